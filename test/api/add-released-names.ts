@@ -5,13 +5,14 @@ import { join } from "node:path";
 import * as ast from "typescript/unstable/ast";
 import { SymbolFlags, type Symbol as Named } from "typescript/unstable/sync";
 import { compile } from "../../packages/bundle/src/api/compiler.ts";
-import { RELEASES, releasedBuild } from "../upgrade/released-build.ts";
+import { RELEASES, buildReleases, releasedBuild } from "../upgrade/released-build.ts";
 import { RELEASED, root } from "./released.ts";
 
 const isTypeOnly = (node: ast.Node): boolean =>
   ast.isExportSpecifier(node) &&
   (node.isTypeOnly || (node.parent.parent as ast.ExportDeclaration).isTypeOnly);
 
+buildReleases();
 for (const commit of RELEASES) {
   const manifest = execFileSync("git", ["show", `${commit}:package.json`], {
     cwd: root,

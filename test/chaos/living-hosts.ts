@@ -11,7 +11,7 @@ import {
 import { startPaidCalls } from "../support/paid-calls.ts";
 import { KINDS, deathsLogged, untilShared, workOf } from "../support/paid-work.ts";
 import { start, type Build } from "../upgrade/processes.ts";
-import { THIRD_RELEASE, releasedBuild } from "../upgrade/released-build.ts";
+import { THIRD_RELEASE, buildReleases } from "../upgrade/released-build.ts";
 import type { Campaign, CampaignOptions } from "./campaign.ts";
 import { quiet } from "./quiet.ts";
 
@@ -42,7 +42,7 @@ export const livingHostCampaign: Campaign = {
   async run(options) {
     const { faults = ["restart", "cut"], scale } = options;
     const count = Math.ceil(FAULTS * scale);
-    releasedBuild(THIRD_RELEASE);
+    buildReleases([THIRD_RELEASE]);
     const results = await Promise.all(
       faults.map(async (fault) => {
         const [current, released] = await (fault === "cut" ? cuts : restarts)(count, options);

@@ -1,13 +1,11 @@
 import { Command, hostGraph, remoteGraph } from "@plexus/workflow";
-import { beforeAll, expect, test } from "vitest";
+import { expect, test } from "vitest";
 import { useMeshes } from "../support/mesh.ts";
 import { start } from "./processes.ts";
 import { refund } from "./programs/refund.ts";
-import { FOURTH_RELEASE, hasRelease, releasedBuild } from "./released-build.ts";
+import { FOURTH_RELEASE, hasRelease } from "./released-build.ts";
 
 const meshes = useMeshes();
-
-beforeAll(() => void (hasRelease && releasedBuild(FOURTH_RELEASE)), 300_000);
 
 test.skipIf(!hasRelease)(
   "the fourth release refuses to apply timeouts, and continues runs to which they were applied",

@@ -6,7 +6,7 @@ import { promisify } from "node:util";
 import { agent, role } from "@plexus/core";
 import { connect } from "@plexus/mesh";
 import { startBroker } from "@plexus/testing";
-import { beforeAll, expect, test, vi } from "vitest";
+import { expect, test, vi } from "vitest";
 import { z } from "zod";
 import { sessionOf } from "../../packages/mesh/src/session-of.ts";
 import { neutral, plexus } from "../support/cli.ts";
@@ -18,8 +18,6 @@ const SOON = { timeout: 20_000 };
 const Shop = agent("shop", {
   capabilities: { order: { input: z.string(), output: z.string(), durable: true } },
 });
-
-beforeAll(() => void (hasRelease && releasedBuild(THIRD_RELEASE)), 300_000);
 
 test.skipIf(!hasRelease)(
   "auth push lets a host delete effects with the credentials that c612fa50 has issued, and they work before and after",

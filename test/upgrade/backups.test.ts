@@ -5,7 +5,7 @@ import { agent, sleep, state } from "@plexus/core";
 import { connect } from "@plexus/mesh";
 import { restoreMesh } from "@plexus/mesh/backup";
 import { spawnNode, startBroker } from "@plexus/testing";
-import { beforeAll, expect, onTestFinished, test } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
 import { z } from "zod";
 import { silent, useMeshes } from "../support/mesh.ts";
 import { FOURTH_RELEASE, hasRelease, releasedBuild } from "./released-build.ts";
@@ -15,8 +15,6 @@ const Latest = state("latest", { schema: z.number() });
 const Desk = agent("desk", {
   capabilities: { echo: { input: z.number(), output: z.number(), durable: true } },
 });
-
-beforeAll(() => void (hasRelease && releasedBuild(FOURTH_RELEASE)), 600_000);
 
 test.skipIf(!hasRelease)(
   "a backup that 0.4.0 has made of a working mesh is restored",

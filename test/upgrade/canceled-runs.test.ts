@@ -1,18 +1,16 @@
 import { agent } from "@plexus/core";
 import { hostGraph, remoteGraph } from "@plexus/workflow";
-import { beforeAll, expect, test } from "vitest";
+import { expect, test } from "vitest";
 import { z } from "zod";
 import { fired, gate, useMeshes } from "../support/mesh.ts";
 import { outcome, start } from "./processes.ts";
 import { trip } from "./programs/trip.ts";
-import { THIRD_RELEASE, hasRelease, releasedBuild } from "./released-build.ts";
+import { THIRD_RELEASE, hasRelease } from "./released-build.ts";
 
 const meshes = useMeshes();
 const Hotel = agent("hotel", {
   capabilities: { reserve: { input: z.null(), output: z.null(), durable: true } },
 });
-
-beforeAll(() => void (hasRelease && releasedBuild(THIRD_RELEASE)), 300_000);
 
 test.skipIf(!hasRelease)(
   "the third release reads and continues threads that have recorded children and stopped nodes",

@@ -1,13 +1,13 @@
 import { assistant, conversation, listConversations } from "@plexus/assistant";
 import { assistantContract, sleep } from "@plexus/core";
 import { tool } from "@plexus/llm";
-import { beforeAll, beforeEach, describe, expect, test } from "vitest";
+import { beforeEach, describe, expect, test } from "vitest";
 import { z } from "zod";
 import { lastOf, useAssistants } from "../support/assistants.ts";
 import { gate } from "../support/mesh.ts";
 import { carries, photo } from "../support/photos.ts";
 import { start } from "./processes.ts";
-import { THIRD_RELEASE, hasRelease, releasedBuild } from "./released-build.ts";
+import { THIRD_RELEASE, hasRelease } from "./released-build.ts";
 
 const rig = useAssistants();
 const NOTE = "cannot be shown to you now: ";
@@ -45,7 +45,6 @@ async function hostUntilPicture(checks = {}) {
 }
 
 describe.skipIf(!hasRelease)("the files of a conversation", { timeout: 120_000 }, () => {
-  beforeAll(() => void releasedBuild(THIRD_RELEASE), 300_000);
   beforeEach(() => {
     rig.provider.always((request) =>
       lastOf(request) === "camera"

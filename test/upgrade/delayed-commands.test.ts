@@ -1,19 +1,18 @@
 import { assistant, conversation } from "@plexus/assistant";
 import { memoryBudget, raceSignal, sleep } from "@plexus/core";
 import { ThreadClient, graphContract, hostGraph, remoteGraph } from "@plexus/workflow";
-import { afterEach, beforeAll, expect, test, vi } from "vitest";
+import { afterEach, expect, test, vi } from "vitest";
 import { AdmissionQueue } from "../../packages/mesh/src/data/partitions/admission-queue.ts";
 import { useAssistants } from "../support/assistants.ts";
 import { gate } from "../support/mesh.ts";
 import { outcome, start } from "./processes.ts";
 import { trip } from "./programs/trip.ts";
-import { FOURTH_RELEASE, hasRelease, releasedBuild } from "./released-build.ts";
+import { FOURTH_RELEASE, hasRelease } from "./released-build.ts";
 
 const assistants = useAssistants();
 const { meshes } = assistants;
 const PATIENT = { timeout: 20_000 };
 
-beforeAll(() => void (hasRelease && releasedBuild(FOURTH_RELEASE)), 300_000);
 afterEach(() => void vi.restoreAllMocks());
 
 test.skipIf(!hasRelease)(

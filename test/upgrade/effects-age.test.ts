@@ -1,17 +1,15 @@
 import { jetstreamManager } from "@nats-io/jetstream";
 import { agent } from "@plexus/core";
-import { beforeAll, expect, test } from "vitest";
+import { expect, test } from "vitest";
 import { z } from "zod";
 import { useMeshes } from "../support/mesh.ts";
 import { outcome, start } from "./processes.ts";
-import { RELEASES, buildReleases, hasRelease } from "./released-build.ts";
+import { RELEASES, hasRelease } from "./released-build.ts";
 
 const meshes = useMeshes();
 const Shop = agent("shop", {
   capabilities: { order: { input: z.void(), output: z.string(), durable: true } },
 });
-
-beforeAll(buildReleases, 600_000);
 
 // Only the first three releases gave effects an age.
 test.skipIf(!hasRelease).each(RELEASES.slice(0, 3))(

@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { ERROR_CODES } from "@plexus/core";
-import { beforeAll, describe, expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { packageFolders } from "../support/imports.ts";
 import { RELEASES, hasRelease, releasedBuild } from "./released-build.ts";
 
@@ -42,8 +42,6 @@ function retryable(codes: typeof ERROR_CODES): object {
 }
 
 describe.skipIf(!hasRelease).each(RELEASES)("what %s exported is exported today", (commit) => {
-  beforeAll(() => void releasedBuild(commit), 300_000);
-
   test("by every package", () => {
     const now = entrances(today);
     let count = 0;

@@ -8,12 +8,10 @@ import { outcome, start, startHost } from "./processes.ts";
 import { hostDesk, hostWalker } from "./programs/agents.ts";
 import { Account, Desk, Walkers } from "./programs/contracts.ts";
 import { review } from "./programs/review.ts";
-import { hasRelease, releasedBuild } from "./released-build.ts";
+import { hasRelease } from "./released-build.ts";
 
 const meshes = useMeshes();
 const Front = agent("front", { capabilities: { ask: { input: z.string(), output: z.unknown() } } });
-
-beforeAll(() => void (hasRelease && releasedBuild()), 300_000);
 
 test.skipIf(!hasRelease)(
   "processes of the last release read records with places and shares, and keep their part of the calls",

@@ -1,14 +1,12 @@
 import { remoteGraph } from "@plexus/workflow";
-import { beforeAll, expect, test } from "vitest";
+import { expect, test } from "vitest";
 import { upTo, useMeshes } from "../support/mesh.ts";
 import { outcome, start, type Build } from "./processes.ts";
-import { SECOND_RELEASE, hasRelease, releasedBuild } from "./released-build.ts";
+import { SECOND_RELEASE, hasRelease } from "./released-build.ts";
 
 const meshes = useMeshes();
 const RUNS = 12;
 const patient = { timeout: 60_000 };
-
-beforeAll(() => void (hasRelease && releasedBuild(SECOND_RELEASE)), 300_000);
 
 test.skipIf(!hasRelease)(
   "running steps move between today's hosts and on to one of the second release, and are paid once",

@@ -1,15 +1,13 @@
-import { beforeAll, expect, test } from "vitest";
+import { expect, test } from "vitest";
 import { upTo, useMeshes } from "../support/mesh.ts";
 import { untilQuiet } from "../support/quiet-leases.ts";
 import { start } from "./processes.ts";
 import { hostAccount, hostWalker } from "./programs/agents.ts";
 import { Account } from "./programs/contracts.ts";
-import { FOURTH_RELEASE, hasRelease, releasedBuild } from "./released-build.ts";
+import { FOURTH_RELEASE, hasRelease } from "./released-build.ts";
 
 const meshes = useMeshes();
 const patient = { timeout: 60_000, interval: 250 };
-
-beforeAll(() => void (hasRelease && releasedBuild(FOURTH_RELEASE)), 300_000);
 
 test.skipIf(!hasRelease).each(["the entity", "another agent"])(
   "a host of 0.4.0 that joins a quiet mesh gets only the partitions that are released to it (anchor: %s)",

@@ -1,12 +1,12 @@
 import { agent } from "@plexus/core";
-import { beforeAll, expect, test } from "vitest";
+import { expect, test } from "vitest";
 import { z } from "zod";
 import { resultsIn, steps } from "../frameworks/steps.ts";
 import { useMeshes } from "../support/mesh.ts";
 import { useModels } from "../support/models.ts";
 import { sized } from "../support/size.ts";
 import { start, type Build } from "./processes.ts";
-import { THIRD_RELEASE, hasRelease, releasedBuild } from "./released-build.ts";
+import { THIRD_RELEASE, hasRelease } from "./released-build.ts";
 
 const meshes = useMeshes();
 const models = useModels();
@@ -14,8 +14,6 @@ const run = { input: z.string(), output: z.string(), durable: true } as const;
 const LOOPS = ["ai-sdk", "openai-agents", "mastra"];
 const UPGRADE: [Build, Build] = [THIRD_RELEASE, "current"];
 const linesOf = (job: string, ...names: string[]) => names.map((name) => `${job} ${name}`);
-
-beforeAll(() => void (hasRelease && releasedBuild(THIRD_RELEASE)), 300_000);
 
 test
   .skipIf(!hasRelease)

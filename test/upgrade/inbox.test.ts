@@ -1,16 +1,14 @@
 import { hostGraph, remoteGraph } from "@plexus/workflow";
-import { beforeAll, expect, test } from "vitest";
+import { expect, test } from "vitest";
 import { nextQuestion, race } from "../inbox/support.ts";
 import { testKey, useGateways } from "../support/gateway.ts";
 import { jsonOf } from "../support/http.ts";
 import { start, startHost } from "./processes.ts";
 import { review } from "./programs/review.ts";
-import { SECOND_RELEASE, buildReleases, hasRelease } from "./released-build.ts";
+import { SECOND_RELEASE, hasRelease } from "./released-build.ts";
 
 const meshes = useGateways();
 const patient = { timeout: 30_000 };
-
-beforeAll(buildReleases, 600_000);
 
 test.skipIf(!hasRelease)(
   "questions of the last release are answered once, before and after its host is killed",

@@ -1,10 +1,10 @@
 import { agent } from "@plexus/core";
-import { beforeAll, expect, test } from "vitest";
+import { expect, test } from "vitest";
 import { z } from "zod";
 import { gate, upTo, useMeshes } from "../support/mesh.ts";
 import { outcome, start } from "./processes.ts";
 import { Texts } from "./programs/contracts.ts";
-import { SECOND_RELEASE, hasRelease, releasedBuild } from "./released-build.ts";
+import { SECOND_RELEASE, hasRelease } from "./released-build.ts";
 
 const meshes = useMeshes();
 const text = { input: z.string(), output: z.string() };
@@ -12,8 +12,6 @@ const Scanner = agent("scanner", { capabilities: { scan: { ...text, durable: tru
 const Ask = agent("ask", { capabilities: { result: text } });
 const large = "x".repeat(1_200_000);
 const patient = { timeout: 30_000 };
-
-beforeAll(() => void (hasRelease && releasedBuild(SECOND_RELEASE)), 300_000);
 
 test.skipIf(!hasRelease)(
   "a process of the second release gets no task with a large value, and is told why it cannot read a large result",

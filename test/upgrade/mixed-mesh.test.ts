@@ -1,17 +1,15 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { TrustAuthority } from "@plexus/core";
-import { beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { upTo, useMeshes } from "../support/mesh.ts";
 import { sized } from "../support/size.ts";
 import { outcome, start, startHost } from "./processes.ts";
 import { Account, Fills, Flags } from "./programs/contracts.ts";
 import { hostEverything } from "./programs/everything.ts";
 import { useEverything } from "./programs/uses.ts";
-import { SECOND_RELEASE, buildReleases, hasRelease } from "./released-build.ts";
+import { SECOND_RELEASE, hasRelease } from "./released-build.ts";
 
 const meshes = useMeshes();
-
-beforeAll(buildReleases, 600_000);
 
 /** What a process sees that uses hosts of both builds. */
 const everything = {

@@ -1,18 +1,16 @@
 import { agent } from "@plexus/core";
 import { Command, remoteGraph } from "@plexus/workflow";
-import { beforeAll, expect, test } from "vitest";
+import { expect, test } from "vitest";
 import { z } from "zod";
 import { useMeshes } from "../support/mesh.ts";
 import { start } from "./processes.ts";
 import { hostBilling } from "./programs/billing.ts";
-import { SECOND_RELEASE, buildReleases, hasRelease } from "./released-build.ts";
+import { SECOND_RELEASE, hasRelease } from "./released-build.ts";
 
 const meshes = useMeshes();
 const Till = agent("till", {
   capabilities: { bill: { input: z.void(), output: z.array(z.string()), durable: true } },
 });
-
-beforeAll(buildReleases, 600_000);
 
 test.skipIf(!hasRelease).each([
   ["released", "current"],

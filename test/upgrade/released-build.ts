@@ -16,14 +16,16 @@ export const THIRD_RELEASE = "c612fa500e7d0ae4f4e473f0e3681c209b7df3b2";
 export const FOURTH_RELEASE = "399d5b0ee7ba35e8aabbc505adafc83bd2f9fe3e";
 export const FIFTH_RELEASE = "3d0b797adecef029f423c023246d243e1a819440";
 
-/** The released commits: what they stored must open, and their processes and programs must work beside today's. */
-export const RELEASES = [
+const BY_NAME = {
   FIRST_RELEASE,
   SECOND_RELEASE,
   THIRD_RELEASE,
   FOURTH_RELEASE,
   FIFTH_RELEASE,
-] as const;
+} as const;
+
+/** The released commits: what they stored must open, and their processes and programs must work beside today's. */
+export const RELEASES = Object.values(BY_NAME);
 
 export type Release = (typeof RELEASES)[number];
 
@@ -40,17 +42,39 @@ export const hasRelease = RELEASES.every(
     spawnSync("git", ["cat-file", "-e", `${commit}^{commit}`], { cwd: root }).status === 0,
 );
 
+const folderOf = (commit: Release) => join(root, ".cache", "released", commit.slice(0, 12));
+
 /**
- * Builds the packages of a released commit, once for each clone, with the third-party packages that are installed.
- * @returns the folder of the build: programs in it that import `@plexus/*` run on the release
+ * The folder of a release's build: programs in it that import `@plexus/*` run on the release.
+ * A test file gets the builds of the releases that it names (`test/suite/build-releases.ts`). Other programs call {@link buildReleases}.
  */
 export function releasedBuild(commit: Release = FIRST_RELEASE): string {
-  const folder = join(root, ".cache", "released", commit.slice(0, 12));
+  const folder = folderOf(commit);
+  if (existsSync(folder)) return folder;
+  throw new Error(`The release ${commit} is not built. Name its constant in the test file.`);
+}
+
+/** The releases that the text of a test file names. `"released"` and `releasedBuild()` name the first. */
+export function releasesNamedIn(source: string): readonly Release[] {
+  if (/\bRELEASES\b/.test(source)) return RELEASES;
+  const named = new Set<string>(source.match(/\b\w+_RELEASE\b/g));
+  if (/"released"|releasedBuild\(\)/.test(source)) named.add("FIRST_RELEASE");
+  return Object.entries(BY_NAME).flatMap(([name, commit]) => (named.has(name) ? [commit] : []));
+}
+
+/** Builds releases, if the clone has them. It blocks the process. */
+export function buildReleases(commits: readonly Release[] = RELEASES): void {
+  if (hasRelease) for (const commit of commits) build(commit);
+}
+
+/** Builds the packages of a released commit, once for each clone, with the third-party packages that are installed. */
+function build(commit: Release): void {
+  const folder = folderOf(commit);
   // Several test files begin at once, and one build is enough.
   for (let ms = 0; ms < BUILD_MS && !existsSync(folder) && isBeingBuilt(folder); ms += LOOK_MS) {
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, LOOK_MS);
   }
-  if (existsSync(folder)) return folder;
+  if (existsSync(folder)) return;
   const draft = `${folder}.${process.pid}`;
   mkdirSync(join(draft, "node_modules", "@plexus"), { recursive: true });
   const files = execFileSync("git", ["archive", commit, "packages", "tsconfig.base.json"], {
@@ -68,7 +92,6 @@ export function releasedBuild(commit: Release = FIRST_RELEASE): string {
   }
   execFileSync(join(modules, ".bin", "tsc"), ["-b", "--noCheck", "packages/cli"], { cwd: draft });
   putInPlace(draft, folder);
-  return folder;
 }
 
 /** Renames a finished folder, unless another process has been faster. */
@@ -89,9 +112,4 @@ function isBeingBuilt(folder: string): boolean {
       return false;
     }
   });
-}
-
-/** Builds all releases, if the clone has them. */
-export function buildReleases(): void {
-  if (hasRelease) for (const commit of RELEASES) releasedBuild(commit);
 }

@@ -1,15 +1,13 @@
 import { TrustAuthority } from "@plexus/core";
 import { publishKeyrings } from "@plexus/mesh";
-import { beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { useMeshes } from "../support/mesh.ts";
 import { sized } from "../support/size.ts";
 import { outcome, start, startHost } from "./processes.ts";
 import { Account } from "./programs/contracts.ts";
-import { SECOND_RELEASE, buildReleases, hasRelease } from "./released-build.ts";
+import { SECOND_RELEASE, hasRelease } from "./released-build.ts";
 
 const meshes = useMeshes();
-
-beforeAll(buildReleases, 600_000);
 
 /** Moves the tasks, and has the processes that follow start isolated. */
 async function isolate(): Promise<void> {

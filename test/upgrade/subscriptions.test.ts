@@ -1,10 +1,10 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { agent, topic } from "@plexus/core";
-import { beforeAll, describe, expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { gate, upTo, useMeshes } from "../support/mesh.ts";
 import { start } from "./processes.ts";
-import { FOURTH_RELEASE, hasRelease, releasedBuild } from "./released-build.ts";
+import { FOURTH_RELEASE, hasRelease } from "./released-build.ts";
 
 const meshes = useMeshes();
 const Numbers = topic("numbers", { schema: z.number(), durable: { partitions: 4 }, key: String });
@@ -21,8 +21,6 @@ async function releasedMember(handled: number[]) {
 }
 
 describe.skipIf(!hasRelease)("a subscriber of 0.4.0", { timeout: 120_000 }, () => {
-  beforeAll(() => void releasedBuild(FOURTH_RELEASE), 300_000);
-
   test("skips no event beside a full member of today", async () => {
     const mesh = await meshes.join();
     const [handled, end] = [[] as number[], gate()];

@@ -1,12 +1,12 @@
 import type { ModelServer } from "@plexus/testing";
 import { Command, lastText, remoteGraph } from "@plexus/workflow";
-import { beforeAll, describe, expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { useMeshes } from "../support/mesh.ts";
 import { useModels } from "../support/models.ts";
 import { ask } from "../support/patterns.ts";
 import { start } from "./processes.ts";
 import { Porter, loops, openDesk } from "./programs/loops.ts";
-import { FIRST_RELEASE, RELEASES, hasRelease, releasedBuild } from "./released-build.ts";
+import { FIRST_RELEASE, RELEASES, hasRelease } from "./released-build.ts";
 
 const meshes = useMeshes();
 const models = useModels();
@@ -33,8 +33,6 @@ const moved = (job: string, thing: string) =>
   `${job} cups by old, ${job} books by old, ${job} ${thing} by new`;
 
 describe.skipIf(!hasRelease).each(RELEASES)("tool loops of %s", (release) => {
-  beforeAll(() => void releasedBuild(release), 300_000);
-
   test("are finished by today's code, which repeats nothing that was recorded", async () => {
     const server = await mover();
     await using llm = await openDesk(server.url);
