@@ -61,7 +61,7 @@ export type {
   AuditCheckpoint, AuditEntry,
   AuditEvent, AuditProblem, AuditReport, BucketReference, Canary, Capability, Listener, Listening,
   CapabilityDescription, ClosedDecision, Command, DecideOptions, Decider, DecisionCheck,
-  DecisionProof, DecisionRecord, DecisionVote, Durability, DurableTopic, Duration, EffectOptions, Entity,
+  DecisionProof, DecisionRecord, DecisionVote, Durability, DurableTopic, Duration, EffectKey, EffectOptions, Entity,
   EnvelopeFields, ErrorCode, EventSchemas, EventSpec, Flow, Folds, Forgettable, Grant, GraphReference,
   Heritage, Isolation, Journal, Kind, Locality, MeshErrorOptions, Only, OpenSpan, Operation, OutsideTopic,
   PlacementName, PlacementSpec, Principal, Priority, Protected, Protection, RecordedEvent, Repeat,

@@ -82,30 +82,24 @@ export type {
   GuardedTool,
 } from "./loop/approval.ts";
 export type { Repeat, RepeatCause } from "./contracts/repeat.ts";
-export { UnrecordedEffects } from "./effects/unrecorded-effects.ts";
+export { asInTask, directEffects } from "./effects/direct-effects.ts";
 export { startReplayed } from "./effects/handler-start.ts";
 export { warnOnce, type WarningLog } from "./effects/warn-once.ts";
 export { EffectNames } from "./effects/effect-names.ts";
 export { forPrompt, inputDigest, type EffectOptions } from "./effects/effect-input.ts";
 export { warnOfIgnoredOption } from "./contracts/unknown-options.ts";
-export { EffectReplay, type NewEffect } from "./guessing/effect-replay.ts";
-export {
-  ANSWERED,
-  placeOf,
-  runningBranch,
-  type Call as ReplayedCall,
-  type Place as CallPlace,
-} from "./guessing/execution/calls.ts";
-export { callerPosition, mayBeOneBranch } from "./guessing/execution/branch.ts";
-export type { Lead as ReplayLead } from "./guessing/execution/leads.ts";
+export type { EnclosingEffect } from "./effects/enclosing-effect.ts";
+export { Effects } from "./effects/effects.ts";
+export { keyOption, loopKey, type EffectKey, type ReadKey } from "./effects/effect-key.ts";
+export { isReservation, type NewEffect } from "./effects/record.ts";
+export { EffectReplay, type EffectStore, type GuessedEffect } from "./guessing/effect-replay.ts";
+export type { Call as ReplayedCall } from "./guessing/execution/calls.ts";
+export { callerPosition } from "./guessing/execution/branch.ts";
+export { WaitMatching, type PlacedWait, type WaitOrigin } from "./guessing/wait-matching.ts";
 export { allowUnhandled, paced } from "./effects/abandoned-branches.ts";
 export { hasRacingCaller } from "./guessing/racing-callers.ts";
 export { afterMicrotasks } from "./effects/microtasks.ts";
-export {
-  isReservation,
-  type EffectOrigin,
-  type EffectRecord,
-} from "./guessing/execution/records.ts";
+export type { EffectOrigin, EffectRecord } from "./guessing/execution/records.ts";
 export { fingerprint, isSameInput } from "./wire/fingerprint.ts";
 export { fromTaggedJson, toTaggedJson } from "./json/tagged-json.ts";
 export { notSchema } from "./contracts/schema.ts";

@@ -29,3 +29,8 @@ export async function outermostBranch<T>(handler: Promise<T>): Promise<T> {
 export function handlerStart<T>(handler: () => T): T {
   return handler();
 }
+
+/** Runs an effect's function, and so marks the stack traces of the code that this function awaits. */
+export async function effectBody<T>(run: () => T): Promise<Awaited<T>> {
+  return await run();
+}

@@ -2,6 +2,8 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { quote } from "../base/errors.ts";
 import { checkEffectOptions, type EffectOptions } from "./effect-input.ts";
 import { EffectNames } from "./effect-names.ts";
+import type { EnclosingEffect } from "./enclosing-effect.ts";
+import type { NewEffect } from "./record.ts";
 import { warnOnce, type WarningLog } from "./warn-once.ts";
 
 interface Running {
@@ -20,18 +22,37 @@ export class UnrecordedEffects {
   readonly #failed = new Set<string>();
   readonly #log: WarningLog;
 
-  constructor(log: WarningLog) {
+  readonly #enclosing: (() => EnclosingEffect | undefined) | undefined;
+
+  /** @param enclosingEffect returns the innermost running effect, of either form */
+  constructor(log: WarningLog, enclosingEffect?: () => EnclosingEffect | undefined) {
+    this.#enclosing = enclosingEffect;
     this.#log = log;
   }
 
+  /** Makes this class the string form of an execution's `Effects`. */
+  effect<T>(
+    name: string,
+    run: (key: string) => T | Promise<T>,
+    carryOut: (effect: NewEffect) => Promise<unknown>,
+    options?: EffectOptions,
+  ): Promise<T> {
+    const outer = this.#enclosing?.();
+    const execute = (id: string) => carryOut({ id, run: async (key) => run(key) });
+    return this.run(name, execute, options, outer?.hasKey ? outer.id : undefined) as Promise<T>;
+  }
+
+  /** @param keyedParent the id of the enclosing effect, if that has a key */
   async run<T>(
     name: string,
     run: (id: string) => T | Promise<T>,
     options?: EffectOptions,
+    keyedParent?: string,
   ): Promise<T> {
     const input = options === undefined ? undefined : checkEffectOptions(name, options);
     const outer = enclosing.getStore();
-    const parent = outer?.effects === this ? outer : undefined;
+    const own = outer?.effects === this ? outer : undefined;
+    const parent = keyedParent === undefined ? own : { path: keyedParent, hasInput: true };
     const hasInput = input !== undefined || parent?.hasInput === true;
     const path = (parent ? `${parent.path}/` : "") + (input ? `${name}@${input}` : name);
     const id = this.#names.next(hasInput ? path : name);

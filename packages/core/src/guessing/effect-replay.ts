@@ -15,6 +15,8 @@ import {
 import { repeatsFailure } from "./caught-failures.ts";
 import { DeliveryOrder, type Turn } from "./execution/delivery-order.ts";
 import { checkEffectOptions, type EffectOptions } from "../effects/effect-input.ts";
+import type { SharedEffects } from "../effects/effects.ts";
+import type { NewEffect } from "../effects/record.ts";
 import { EffectNames } from "../effects/effect-names.ts";
 import { FinalFailures } from "./final-failures.ts";
 import { Progress, type Lead } from "./execution/leads.ts";
@@ -31,20 +33,9 @@ import { Reservations } from "./reservations.ts";
 import { ShiftedBranches } from "./shifted-branches.ts";
 import { demandsInputs } from "./execution/strictness.ts";
 
-/** An effect without a recorded result, as passed to the task's or run's store that executes it. */
-export interface NewEffect {
-  /** The record's name, and the end of the idempotency key. It is unique among the effects, and the same in every execution. */
-  readonly id: string;
+/** A new effect of the string form. */
+export interface GuessedEffect extends NewEffect {
   readonly call: Call;
-  /** Before the effect starts, stores the ids of running effects if a replay could otherwise assign them differently. */
-  prepare(): Promise<unknown> | undefined;
-  /** Marks the effect as not starting in this execution. It keeps its idempotency key, which a crashed process may have used. */
-  postpone(): void;
-  run(key: string): Promise<unknown>;
-  /** Call it once, when the result is available. Returns the call's position and order, to be stored beside the result for replay. */
-  finished(): EffectOrigin;
-  /** Whether a record that another execution has meanwhile stored under the same id belongs to this effect. */
-  owns(origin: EffectOrigin | undefined): boolean;
 }
 
 /** Storage for the effects of a task or of a node's execution. */
@@ -52,7 +43,7 @@ export interface EffectStore extends WarningLog {
   /** The number of the last attempt that ended with an error, or 0 if none has. */
   readonly lastFailed: number;
   /** Returns the records of earlier executions. It is called once. */
-  earlier(): Iterable<EffectRecord> | Promise<Iterable<EffectRecord>>;
+  earlier(): readonly EffectRecord[] | Promise<readonly EffectRecord[]>;
   /** Stores a record, and resolves when it is durable. */
   write(name: string, value: unknown): Promise<unknown>;
   /** Throws if the execution has been stopped and takes no more calls. */
@@ -109,11 +100,11 @@ export class EffectReplay {
   #failures: FinalFailures | undefined;
   #retries: RepeatedInputs | undefined;
 
-  constructor(store: EffectStore) {
+  constructor(store: EffectStore, effects?: SharedEffects) {
     this.#store = store;
-    this.calls = new Calls(new Progress(store.lastFailed));
+    this.calls = new Calls(new Progress(store.lastFailed), effects?.enclosing);
     this.#reservations = new Reservations(this.calls, this.#open, store);
-    const earlier = store.earlier();
+    const earlier = (effects ?? store).earlier();
     if (!(earlier instanceof Promise)) this.#read(earlier);
     else this.#loading = earlier.then((records) => this.#read(records));
   }
@@ -166,7 +157,7 @@ export class EffectReplay {
   async effect<T>(
     name: string,
     run: (key: string) => T | Promise<T>,
-    carryOut: (effect: NewEffect) => Promise<unknown>,
+    carryOut: (effect: GuessedEffect) => Promise<unknown>,
     options?: EffectOptions,
   ): Promise<T> {
     const active = this.#begin(name, run, options ?? {});
@@ -366,7 +357,8 @@ export class EffectReplay {
     // Let calls with a deterministic order take their effect ids first, because no stored record reserves those ids for them.
     if (entry === undefined && call.stray && this.#records.nextRank > 0)
       await this.#order.untilIdle();
-    if (hasStatedInput(active) || this.#keyedByInput.has(call.parent)) this.#keyedByInput.add(call);
+    if (hasStatedInput(active) || call.parent?.hasKey || this.#keyedByInput.has(call.parent))
+      this.#keyedByInput.add(call);
     call.id = entry?.id ?? active.tries?.first.call.id ?? this.newId(this.#baseId(active));
     if (entry !== undefined && entry.result === undefined) {
       active.reserved = Promise.resolve();
@@ -390,7 +382,7 @@ export class EffectReplay {
   async #execute(
     active: Active,
     run: (key: string) => unknown,
-    carryOut: (effect: NewEffect) => Promise<unknown>,
+    carryOut: (effect: GuessedEffect) => Promise<unknown>,
   ): Promise<unknown> {
     const { call } = active;
     const { calls } = this;
@@ -406,18 +398,16 @@ export class EffectReplay {
           const recording = this.#failures!.record(active);
           return recording ? Promise.all([reserving, recording]) : reserving;
         },
+        // The effect keeps its idempotency key, which a crashed process may have used.
         postpone: () => void (active.began = active.postponed = true),
-        run: async (key) => {
-          const result = await calls.inside(call, () => run(key));
-          if (call.suspension) throw call.suspension; // the effect caught a wait's suspension, so its result is invalid
-          return result;
-        },
+        suspend: (suspension) => void (call.suspension ??= suspension),
+        run: (key) => calls.inside(call, () => run(key)),
         finished: () => {
           const origin = originOf(active, calls.parallel, this.#rank++);
           turn = this.#order.enter(call, origin);
           return origin;
         },
-        owns: (origin) => {
+        owns: (origin?: EffectOrigin) => {
           if (hasStatedInput(active) || !(origin?.parallel || origin?.detached)) return true;
           if (origin.timeless && active.timeless && origin.timeless !== active.timeless)
             return false;

@@ -2,7 +2,7 @@ import type { Active } from "./execution/active-effect.ts";
 import type { Calls } from "./execution/calls.ts";
 import { afterMicrotasks } from "../effects/microtasks.ts";
 import { originOf } from "./origin.ts";
-import { RESERVATION } from "./execution/records.ts";
+import { RESERVATION } from "../effects/record.ts";
 import { isStrict } from "./execution/strictness.ts";
 
 interface Store {

@@ -12,7 +12,16 @@ const SETTINGS = [
   "promptCache",
 ];
 /** Fields that belong in a call's `options` argument, and limit the call or loop. */
-const BOUNDS = ["signal", "timeout", "budget", "tenant", "maxSteps", "maxCostUsd", "effects"];
+const BOUNDS = [
+  "signal",
+  "timeout",
+  "budget",
+  "tenant",
+  "maxSteps",
+  "maxCostUsd",
+  "effects",
+  "key",
+];
 
 /**
  * Moves fields that the caller put into the wrong argument of a call. TypeScript catches that mistake only in an object literal, and an

@@ -6,6 +6,7 @@ import {
   type ApprovalAnswer,
   type ApprovalRequest,
   type ApprovalSite,
+  type EffectKey,
   type EffectOptions,
 } from "@plexus/core";
 import type { z } from "zod";
@@ -29,6 +30,16 @@ export interface Recorder {
     options?: EffectOptions,
   ): Promise<T>;
   interrupt?<A>(question: unknown, schema: z.ZodType<A>, options: { readonly name: string }): A;
+}
+
+/** A recorder that takes keys, as the contexts of handlers and nodes do. */
+export interface KeyedRecorder {
+  effect<T>(key: EffectKey | string, run: (key: string) => T | Promise<T>): Promise<T>;
+  interrupt?<A>(
+    question: unknown,
+    schema: z.ZodType<A>,
+    options: { readonly key?: EffectKey; readonly name?: string },
+  ): A;
 }
 
 /**

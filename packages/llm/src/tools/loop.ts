@@ -3,7 +3,10 @@ import {
   forPrompt,
   isMeshError,
   runToolLoop,
+  keyOption,
+  loopKey,
   type Duration,
+  type EffectKey,
   type LiveContext,
   type LoopMemory,
   type LoopRecords,
@@ -17,7 +20,7 @@ import { checkNumber } from "../base/check-number.ts";
 import type { FinishReason, Message, ToolResult, Usage } from "../base/model.ts";
 import { NO_USAGE, addUsage } from "../base/usage.ts";
 import type { Tool } from "./tool.ts";
-import { personAsker, type OnApproval, type Recorder } from "./approval.ts";
+import { personAsker, type KeyedRecorder, type OnApproval, type Recorder } from "./approval.ts";
 
 /** The request of a tool loop: a prompt or conversation, and the tools that the model may call. */
 export interface LoopAsk extends Omit<Ask, "tools" | "schema"> {
@@ -44,7 +47,12 @@ export interface LoopOptions extends CallOptions, PromptOptions {
   readonly partial?: boolean;
   /** Records the loop's results. Default: nothing is recorded, and a restarted loop starts from the beginning. */
   readonly effects?: Effects;
-  /** Distinguishes the loops of one task. Default `llm`. */
+  /**
+   * Identifies the loop among those of one task or node, as a key identifies an effect: `["triage", ticket.id]`. It needs a handler's or
+   * node's context as `effects`. Default: the loop is recognized by its `name` and its prompt.
+   */
+  readonly key?: EffectKey;
+  /** For a loop without a key: distinguishes it from the other loops of one task. Default `llm`. */
   readonly name?: string;
   /** Adds messages between steps: a `workspaceEditor`, or your own `{ news }`. */
   readonly live?: LiveContext;
@@ -102,6 +110,24 @@ function withPrompt(effects: Effects, prompt: unknown): Effects {
   };
 }
 
+/** Adds the ids of a loop's key to the name of each of its effects and questions. */
+function withKey({ effects, name, key }: LoopOptions): Effects {
+  if (effects === undefined || name !== undefined) {
+    const text =
+      "A loop with a key needs a handler's or node's context as effects, and takes no name.";
+    throw new MeshError("INVALID_INPUT", text);
+  }
+  const keyOf = loopKey(key!);
+  const context = effects as KeyedRecorder;
+  return {
+    effect: (step, run) => context.effect(keyOf(step), run),
+    ...(context.interrupt && {
+      interrupt: (question, schema, step) =>
+        context.interrupt!(question, schema, { key: keyOf(step.name) }),
+    }),
+  };
+}
+
 /** The effect names under which the loop called `name` records its steps. */
 function recordsOf(name: string): LoopRecords<ToolResult> {
   return {
@@ -122,13 +148,17 @@ export async function runTools(
   options: LoopOptions,
   audit: Fleet["audit"],
 ): Promise<LoopAnswer> {
-  const { maxSteps = 10, maxCostUsd = Infinity, effects: given, name = "llm", onStep } = options;
+  const { maxSteps = 10, maxCostUsd = Infinity, effects: given, onStep } = options;
+  const key = keyOption(options.key);
+  const name = key?.[0] ?? options.name ?? "llm";
   const { tools, system, prompt: _prompt, attachments: _files, messages: _given, ...rest } = ask;
   checkNumber("INVALID_INPUT", "maxSteps", maxSteps, "1 or more");
   checkNumber("INVALID_INPUT", "maxCostUsd", maxCostUsd, "0 or more");
   const { signal, toolTimeout, live } = options;
   const messages = conversationOf(ask);
-  const effects = given ? withPrompt(given, [route, system, messages]) : once;
+  let effects = once;
+  if (key !== undefined) effects = withKey(options);
+  else if (given) effects = withPrompt(given, [route, system, messages]);
   const askPerson = personAsker(tools, effects, options.onApproval, signal, audit);
   let usage = NO_USAGE;
   let costUsd = 0;

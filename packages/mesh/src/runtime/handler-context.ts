@@ -1,8 +1,8 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import {
   DEFAULT_TENANT,
-  UnrecordedEffects,
-  asRecorded,
+  asInTask,
+  directEffects,
   readLineage,
   renewalMs,
   runningHandler,
@@ -11,8 +11,11 @@ import {
   type Envelope,
   type Heritage,
   type MeshError,
+  type NewEffect,
   tracing,
+  type EffectKey,
   type EffectOptions,
+  type Effects,
 } from "@plexus/core";
 import { nowMs, nowUs } from "../base/clock.ts";
 import type { Once } from "../base/follow-up.ts";
@@ -44,17 +47,16 @@ export interface TaskContext extends Context {
   /** Reports the task's progress, from 0 to 1, to callers that follow the task. */
   progress(fraction: number, note?: string): void;
   /**
-   * Runs `run` and records its result under `name`, unless an earlier execution of this task has already recorded one. If the process dies
-   * between running and recording, the effect runs again. So pass `key`, which is the same in every execution, to any API that accepts an
-   * idempotency key.
+   * Runs `run` and records its result under `key`, such as `["charge", order.id]`, unless an earlier execution has recorded one. The key
+   * alone identifies the effect. Using it twice in one execution fails the task with `INVALID_CONTRACT`, unless the first call has thrown.
    *
-   * Always resolves with the value as it was recorded, even in the first execution: bytes are a Buffer, and `undefined` in a list is null.
-   * Each use of the same name, in a loop or in parallel branches, is a separate effect. A later execution gets the results in the order in
-   * which they were recorded. Where the order of the items may change, as in a pool of workers, state the item: `{ input: order.id }`.
+   * If the process dies between running and recording, the effect runs again. So pass the argument of `run`, which is the same in every
+   * execution, to any API that accepts an idempotency key. The result always comes as it was recorded: bytes are a Buffer, and `undefined`
+   * in a list is null. A string in place of the key is the older form, whose calls are matched by their order. Only that takes `options`.
    */
   effect<T>(
-    name: string,
-    run: (key: string) => T | Promise<T>,
+    key: EffectKey | string,
+    run: (idempotencyKey: string) => T | Promise<T>,
     options?: EffectOptions,
   ): Promise<T>;
 }
@@ -106,7 +108,7 @@ export class Scope implements TaskContext {
   #canceled: MeshError | undefined;
   #controller: AbortController | undefined;
   #listeners: Set<(reason: MeshError) => void> | undefined;
-  #effects: UnrecordedEffects | undefined;
+  #effects: Effects | undefined;
   #beganMs = 0;
 
   constructor(envelope: Handled, deadlineMs: number, log: Logger) {
@@ -185,21 +187,19 @@ export class Scope implements TaskContext {
     // A direct call has no followers to report progress to.
   }
 
-  async effect<T>(
-    name: string,
+  effect<T>(
+    key: EffectKey | string,
     run: (key: string) => T | Promise<T>,
     options?: EffectOptions,
   ): Promise<T> {
-    this.#effects ??= new UnrecordedEffects({
-      owner: this.#log,
-      warn: (text) => this.log.warn({}, text),
-    });
-    const value = await this.#effects.run(name, (id) => run(`${this.id}:${id}`), options);
-    try {
-      return asRecorded(value); // so that a handler sees the same value in a call as in a task
-    } catch {
-      return value; // a call records nothing, so an unencodable value is harmless
-    }
+    this.#effects ??= directEffects({ owner: this.#log, warn: (text) => this.log.warn({}, text) });
+    const carryOut = (one: NewEffect) => one.run(`${this.id}:${one.id}`).then(asInTask);
+    return this.#effects.effect(key, run, carryOut, options);
+  }
+
+  /** The error with which the handler has broken the rule of keys. The execution fails with it even if the handler catches it. */
+  get broken(): MeshError | undefined {
+    return this.#effects?.broken;
   }
 
   /** True if this is a task's handler and it is still executing the task. */

@@ -64,7 +64,8 @@ export interface NodeOptions<
   readonly compensate?: (update: UpdateOf<C>, context: NodeContext) => unknown;
   /**
    * Undoes an execution that was stopped before it returned, because another node failed or the run was canceled. It gets the results
-   * of the `effects` that the execution has recorded, by name, and its `ctx.execution`. Requires `compensate`.
+   * of the `effects` that the execution has recorded, by name, and its `ctx.execution`. The name of a key with ids is followed by `@`
+   * and their hash. Requires `compensate`.
    */
   readonly compensateStopped?: (
     stopped: { readonly effects: Readonly<Record<string, unknown>>; readonly execution: string },

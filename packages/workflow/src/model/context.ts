@@ -1,4 +1,4 @@
-import type { Duration, EffectOptions } from "@plexus/core";
+import type { Duration, EffectKey, EffectOptions } from "@plexus/core";
 import type { z } from "zod";
 
 /** The second argument of a router, after the state. */
@@ -16,13 +16,22 @@ export type NodeLog = Readonly<
   Record<"debug" | "info" | "warn" | "error", (fields: object, text: string) => void>
 >;
 
+/** The option that all waits of a node take. */
+export interface WaitOptions {
+  /**
+   * Identifies the wait, as a key identifies an effect: `["approve", order.id]`. Using a key twice in one execution fails the node.
+   * Default: the wait is matched by its position in the node, which a loop, a branch or a `catch` block can shift.
+   */
+  readonly key?: EffectKey | undefined;
+}
+
 /** Options of `ctx.interrupt`. */
-export interface QuestionOptions {
-  /** The item that the question is about, as plain data. The answer then counts for this item, whichever worker of a pool asks. */
+export interface QuestionOptions extends WaitOptions {
+  /** For a question without a key: the item that it is about, as plain data. */
   readonly input?: unknown;
   /** How long the question stays open, counted from when it was first asked. Default: no timeout. */
   readonly timeout?: Duration | undefined;
-  /** Distinguishes the question from other questions of the node that have the same value. */
+  /** For a question without a key: distinguishes it from other questions of the node that have the same value. */
   readonly name?: string | undefined;
 }
 
@@ -56,11 +65,14 @@ export interface NodeContext extends RouteContext {
     options?: QuestionOptions & { readonly timeout?: undefined },
   ): Answer;
   /** Suspends the node until `duration` has passed since the first call. */
-  sleep(duration: Duration): void;
+  sleep(duration: Duration, options?: WaitOptions): void;
   /** Returns the next event with this name (see `graph.signal`) that `when` accepts, or undefined if `timeout` passes first. */
   waitFor<Value = unknown>(
     event: string,
-    options?: { readonly when?: (value: Value) => boolean; readonly timeout?: Duration },
+    options?: WaitOptions & {
+      readonly when?: (value: Value) => boolean;
+      readonly timeout?: Duration;
+    },
   ): Value | undefined;
   /**
    * Polls the condition, immediately and then at intervals of `every` (default 1 s), until it holds or `timeout` passes. Returns whether
@@ -68,20 +80,21 @@ export interface NodeContext extends RouteContext {
    */
   until(
     condition: () => boolean | Promise<boolean>,
-    options: { readonly every?: Duration; readonly timeout: Duration },
+    options: WaitOptions & { readonly every?: Duration; readonly timeout: Duration },
   ): Promise<boolean>;
   until(
     condition: () => boolean | Promise<boolean>,
-    options?: { readonly every?: Duration; readonly timeout?: undefined },
+    options?: WaitOptions & { readonly every?: Duration; readonly timeout?: undefined },
   ): Promise<void>;
   /**
-   * Calls `run` and records the result under `name`. Later attempts of this execution get the recorded result instead. If the process dies
-   * during `run`, `run` is called again, so pass `key` to services that accept an idempotency key. Where the order of the items may
-   * change, as in a pool of workers, state the item: `{ input: order.id }`.
+   * Calls `run` and records the result under `key`, such as `["charge", order.id]`. Later attempts of this execution get the recorded
+   * result instead. Using a key twice in one attempt fails the node, unless the first call has thrown. If the process dies during `run`,
+   * `run` is called again, so pass its argument to services that accept an idempotency key. A string in place of the key is the older
+   * form, whose calls are matched by their order. Only that takes `options`.
    */
   effect<Value>(
-    name: string,
-    run: (key: string) => Value | Promise<Value>,
+    key: EffectKey | string,
+    run: (idempotencyKey: string) => Value | Promise<Value>,
     options?: EffectOptions,
   ): Promise<Value>;
   /** Sends a value to callers that stream the run in mode `custom`. The value is not recorded. */

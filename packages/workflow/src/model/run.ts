@@ -1,11 +1,4 @@
-import type {
-  RunChild,
-  EffectOrigin,
-  ModelBudgets,
-  CallPlace,
-  ReplayLead,
-  WireError,
-} from "@plexus/core";
+import type { RunChild, EffectOrigin, ModelBudgets, WaitOrigin, WireError } from "@plexus/core";
 import type { ChannelKind } from "./channel.ts";
 
 /** Updates by channel, checked by the channels' schemas. */
@@ -15,24 +8,13 @@ export type Writes = Readonly<Record<string, unknown>>;
 export type Target = string | { readonly node: string; readonly input: unknown };
 
 /** Identifies the wait that an answer belongs to. */
-export interface Asked extends Omit<CallPlace, "woken"> {
-  /** An id that is unique among the waits of the task. */
-  readonly id: string;
+export interface Asked extends WaitOrigin {
+  /** The id of the wait's key, which then identifies it in place of a position. */
+  readonly key?: string;
   readonly op: number;
-  /** The kind of the wait, with the name of its event, or the name and digest of its question. */
-  readonly what: string;
   /** The number of answers that the task had when the wait began. `attempt` is the task's attempt at that time. */
   readonly answers: number;
   readonly attempt: number;
-  /** The id of the effect whose result led to the wait, or "" at the node's start. After a timer or I/O: the next result's index. */
-  readonly cause: string | number;
-  readonly lead?: ReplayLead;
-  /** For the first wait after an effect has failed: that effect's id, and the values by which the wait is recognized. */
-  readonly caught?: { readonly effect: string; readonly marks: readonly (number | string)[] };
-  /** How many effects and waits other branches of the node called synchronously after this wait. */
-  readonly others?: number;
-  /** Set if branches of the node had run concurrently. */
-  readonly parallel?: true;
 }
 
 /** The question, timer or event that a suspended task waits for. `op` numbers its waits, by which records without `asked` are matched. */

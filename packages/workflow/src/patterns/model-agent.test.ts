@@ -2,6 +2,7 @@ import { expect, test } from "vitest";
 import { ask, killedBehindEachRecord, refusal, script } from "../../../../test/support/patterns.ts";
 import { Command } from "../model/command.ts";
 import { MemoryCheckpointer } from "../storage/memory-checkpointer.ts";
+import type { AgentFunction } from "./agent.ts";
 import type { ChatMessage, ToolCall } from "./conversation.ts";
 import { modelAgent, type AgentTool, type ChatModels } from "./model-agent.ts";
 import { network } from "./network.ts";
@@ -289,4 +290,22 @@ test("a tool that needs approval waits for a person, whichever process goes on w
   expect(runs).toBe(0);
   expect(await answer("yes", "t")).toContain("look = run 1");
   expect([runs, asked.length]).toEqual([1, 2]);
+});
+
+test("turns with keys in one node keep their answers when a retry has other items and prompts", async () => {
+  const { models, asked } = scripted({ writer: (_, nth) => ({ text: `answer ${nth}` }) });
+  const writer = modelAgent(models, "writer", { key: ({ task }) => ["write", task![0]!] });
+  const texts: unknown[] = [];
+  const run: AgentFunction = async (input, context) => {
+    for (const item of context.attempt === 1 ? "ab" : "cb")
+      texts.push(await writer({ ...input, task: `${item}, try ${context.attempt}` }, context));
+    if (context.attempt === 1) throw new Error("503");
+    return "done";
+  };
+  const retry = { attempts: 2, first: 0, max: 0 };
+  await network({ agents: { front: { run, retry } } })
+    .compile()
+    .invoke(ask("Write"));
+  expect(texts.flat()).toMatchObject([1, 2, 3, 2].map((nth) => ({ text: `answer ${nth}` })));
+  expect(asked).toHaveLength(3);
 });

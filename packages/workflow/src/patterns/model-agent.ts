@@ -11,6 +11,9 @@ import {
   type MemoryUse,
   type PromptOptions,
   forPrompt,
+  keyOption,
+  loopKey,
+  type EffectKey,
 } from "@plexus/core";
 import type { NodeContext } from "../model/context.ts";
 import type { AgentFunction, AgentInput } from "./agent.ts";
@@ -81,6 +84,11 @@ export interface AgentTool {
 export interface ModelAgentOptions extends PromptOptions {
   readonly system?: string;
   readonly tools?: readonly AgentTool[];
+  /**
+   * Identifies a turn within its node, as a key identifies an effect. Give a function if one node runs several turns, such as one for each
+   * item. Default: a turn is recognized by its route and its prompt.
+   */
+  readonly key?: EffectKey | ((input: AgentInput, context: NodeContext) => EffectKey);
   /** Streams the model's text to callers that stream the run in mode `tokens`. Default: false. */
   readonly stream?: boolean;
   /** The maximum number of model calls in one turn. Exceeding it fails with `STEP_LIMIT`. Default 10. */
@@ -177,8 +185,13 @@ export function modelAgent(
       };
     };
     const messages = input.messages.map((one) => forModel(input, one));
-    const prompted = forPrompt([system, messages, input.task]);
-    const effect: typeof context.effect = (name, work) => context.effect(name, work, prompted);
+    const key =
+      typeof options.key === "function" ? options.key(input, context) : keyOption(options.key);
+    const keyOf = key && loopKey(key);
+    const prefix = key?.[0] ?? route;
+    const prompted = keyOf ? undefined : forPrompt([system, messages, input.task]);
+    const effect = <T>(name: string, work: (key: string) => T | Promise<T>) =>
+      context.effect(keyOf?.(name) ?? name, work, prompted);
     const end = await runToolLoop({
       options,
       prompt: {
@@ -193,7 +206,7 @@ export function modelAgent(
         use: { ...use, source: `${input.agent}, thread ${context.thread}` },
         rank: models.rank && ((query, texts) => models.rank!(query, texts, use)),
         summarise: (name, ask) =>
-          effect(`${route}.${name}`, async (idempotencyKey) => {
+          effect(`${prefix}.${name}`, async (idempotencyKey) => {
             const writer = options.summary?.route ?? options.summary?.role ?? route;
             return (
               await models.generate(writer, ask.tools ? asStep(ask) : ask, {
@@ -210,9 +223,10 @@ export function modelAgent(
         new MeshError("STEP_LIMIT", `its model has not answered within ${maxSteps} calls`),
       effects: { effect },
       durable: true,
-      records: recordsOf(route),
-      askPerson: (request, schema, name) => context.interrupt(request, schema, { name }),
-      askModel: (request, key) => generate(asStep(request), context, key),
+      records: recordsOf(prefix),
+      askPerson: (request, schema, name) =>
+        context.interrupt(request, schema, keyOf ? { key: keyOf(name) } : { name }),
+      askModel: (request, idempotencyKey) => generate(asStep(request), context, idempotencyKey),
       leaves: ({ name }) => transfers.has(name),
     });
     const said = { text: end.answer.text, ...end.kept };

@@ -24,7 +24,7 @@ const UNREACHABLE_CODES = new Set<string>([
 interface TaskContext {
   readonly id: string;
   readonly signal?: AbortSignal;
-  effect<T>(name: string, run: () => T): Promise<T>;
+  effect<T>(key: readonly [string], run: () => T): Promise<T>;
 }
 
 /**
@@ -133,7 +133,7 @@ function reportedBefore(context: TaskContext): Reported {
   return async (checkpoint) => {
     if (!known.has(checkpoint)) {
       let reported = true;
-      await context.effect(`failure ${checkpoint}`, () => (reported = false));
+      await context.effect([`failure ${checkpoint}`], () => (reported = false));
       known.set(checkpoint, reported);
     }
     return known.get(checkpoint)!;

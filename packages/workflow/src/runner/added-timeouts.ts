@@ -5,7 +5,7 @@ import type { Plan } from "../model/plan.ts";
 import { tenantOf, type RunState, type Wait } from "../model/run.ts";
 import { locate, waitingTasks } from "../model/task-lookup.ts";
 import { Execution, type Host } from "./execute.ts";
-import { Suspension } from "./suspension.ts";
+import { Suspension } from "../waits/suspension.ts";
 import { asStep } from "./traced-step.ts";
 
 /** How long a node may take to reach its wait again. */

@@ -15,7 +15,7 @@ import type { StopCheck } from "./stop-check.ts";
 import type { Cache } from "../model/node-cache.ts";
 import type { RunEvent } from "../model/event.ts";
 import { ExecutionContext, type ExecutionServices } from "./execution-context.ts";
-import { warnOfRace } from "./races.ts";
+import { warnOfRace } from "../waits/races.ts";
 import type { Located } from "../model/task-lookup.ts";
 import { nodeAt, type Exits, type NodePlan, type Plan } from "../model/plan.ts";
 import { withSalvaged } from "../model/salvage.ts";

@@ -1,27 +1,32 @@
 import {
   afterMicrotasks,
   callerPosition,
-  fingerprint,
+  type MeshError,
   paced,
   toMeshError,
-  toMs,
   type Duration,
   type EffectOrigin,
   type EffectReplay,
-  type MeshError,
+  type EffectKey,
+  type GuessedEffect,
   type NewEffect,
   type EffectOptions,
 } from "@plexus/core";
 import type { z } from "zod";
-import type { NodeContext, NodeLog, QuestionOptions } from "../model/context.ts";
-import type { Offer, Task, Wait } from "../model/run.ts";
-import { Answers, type Taken, type Waiting } from "./answers.ts";
+import type { NodeContext, NodeLog, QuestionOptions, WaitOptions } from "../model/context.ts";
+import type { Task, Wait } from "../model/run.ts";
+import { Answers, type Taken } from "../waits/answers.ts";
 import type { GraphLog } from "./graph-log.ts";
-import { Races } from "./races.ts";
-import { replayOf } from "./task-replay.ts";
+import {
+  NodeWaits,
+  type Condition,
+  type EventOptions,
+  type PollOptions,
+} from "../waits/node-waits.ts";
+import { Races } from "../waits/races.ts";
+import { effectsOf } from "./task-replay.ts";
 import type { Takeover } from "../threads/takeover.ts";
-import { Suspension, Suspensions } from "./suspension.ts";
-import { takeAnswer, takes, type Take } from "./wait-answer.ts";
+import { Suspension, type Suspensions } from "../waits/suspension.ts";
 
 /** The record of an effect. */
 export interface Noted {
@@ -60,14 +65,16 @@ export class ExecutionContext implements NodeContext {
   readonly #task: Task;
   readonly #around: ExecutionServices;
   #given: Answers | undefined;
-  #suspension: Suspensions | undefined;
+  #nodeWaits: NodeWaits | undefined;
   readonly #effects = new Set<Promise<unknown>>();
-  readonly races = new Races(() => this.#given?.replay.calls.waker);
+  readonly races = new Races(() => this.#given?.effects.waker ?? this.#started?.calls.waker);
   #controller: AbortController | undefined;
   #aborted: MeshError | undefined;
   /** If set, new effects throw this error, while running effects continue. */
   #retired: MeshError | undefined;
   #left = false;
+  /** Set once the node has failed. Returns whether another attempt follows. */
+  #isRetried: (() => boolean) | undefined;
   #refusals = 0;
   /** The number of effects that have started and are not recorded yet. */
   #begun = 0;
@@ -129,96 +136,33 @@ export class ExecutionContext implements NodeContext {
     schema?: z.ZodType<Answer>,
     options: QuestionOptions = {},
   ): Answer | undefined {
-    const { name, timeout } = options;
-    const waiting = this.#answers.findQuestion(question, options);
-    const waitFor = (problem?: string): Wait => ({
-      kind: "interrupt",
-      op: 0,
-      ...(name !== undefined && { name: waiting.offer?.asked?.name ?? this.#replay.newId(name) }),
-      value: question,
-      ...(problem !== undefined && { problem }),
-      ...takes(schema),
-      ...this.#until(waiting.offer, timeout),
-    });
-    return this.#await(waiting, waitFor, takeAnswer(schema));
+    return this.#waits.interrupt(question, schema, options);
   }
 
-  sleep(duration: Duration): void {
-    const until = this.#around.now() + toMs(duration);
+  sleep(duration: Duration, options?: WaitOptions): void {
     // oxlint-disable-next-line typescript/unbound-method -- it only names a stack frame
-    const marks = () => [toMs(duration), callerPosition(this.sleep)];
-    this.#await(
-      this.#answers.find("sleep", { marks }),
-      () => ({ kind: "time", op: 0, until }),
-      () => ({ answer: null }),
-    );
+    this.#waits.sleep(duration, options?.key, () => callerPosition(this.sleep));
   }
 
-  waitFor<Value = unknown>(
-    name: string,
-    options: { readonly when?: (value: Value) => boolean; readonly timeout?: Duration } = {},
-  ): Value | undefined {
-    const { when = () => true, timeout } = options;
-    const fits = (come: unknown): boolean =>
-      !("value" in (come as object)) || when((come as { value: Value }).value);
-    const waiting = this.#answers.find(`event ${name}`, { fits });
-    const taken = this.#await<{ value?: Value }>(
-      waiting,
-      () => ({ kind: "event", op: 0, name, ...this.#until(waiting.offer, timeout) }),
-      (offer) => {
-        if (!fits(offer)) return { refused: undefined };
-        return { answer: "value" in offer ? { value: offer.value as Value } : {} };
-      },
-    );
-    return taken.value;
+  waitFor<Value = unknown>(name: string, options: EventOptions<Value> = {}): Value | undefined {
+    return this.#waits.waitFor(name, options);
   }
 
   until(
-    condition: () => boolean | Promise<boolean>,
-    options: { readonly every?: Duration; readonly timeout: Duration },
+    condition: Condition,
+    options: PollOptions & { readonly timeout: Duration },
   ): Promise<boolean>;
   until(
-    condition: () => boolean | Promise<boolean>,
-    options?: { readonly every?: Duration; readonly timeout?: undefined },
+    condition: Condition,
+    options?: PollOptions & { readonly timeout?: undefined },
   ): Promise<void>;
-  async until(
-    condition: () => boolean | Promise<boolean>,
-    options: { readonly every?: Duration; readonly timeout?: Duration | undefined } = {},
-  ): Promise<boolean | void> {
-    const held = await this.#holds(condition, options);
+  async until(condition: Condition, options: PollOptions = {}): Promise<boolean | void> {
+    const held = await this.#waits.holds(condition, options);
     if (options.timeout !== undefined) return held;
   }
 
-  async #holds(
-    condition: () => boolean | Promise<boolean>,
-    options: { readonly every?: Duration; readonly timeout?: Duration | undefined },
-  ): Promise<boolean> {
-    const { every = "1s", timeout } = options;
-    this.#replay.calls.polls = true;
-    const waiting = this.#answers.find("until", { marks: () => [fingerprint(String(condition))] });
-    const { offer } = waiting;
-    if (waiting.known !== undefined) return !waiting.known.late;
-    const known = offer !== undefined && "deadline" in offer ? offer.deadline : undefined;
-    const deadline =
-      timeout === undefined ? Infinity : (known ?? this.#around.now() + toMs(timeout));
-    if (!this.suspended) {
-      const holds = await condition();
-      if (holds || this.#around.now() >= deadline) {
-        this.#answers.take(waiting, { answer: null, late: !holds });
-        return holds;
-      }
-    }
-    const until = Math.min(this.#around.now() + toMs(every), deadline);
-    return this.#suspend(waiting, () => ({
-      kind: "time",
-      op: 0,
-      until,
-      ...(deadline < Infinity && { deadline }),
-    }));
-  }
-
   async effect<Value>(
-    name: string,
+    key: EffectKey | string,
     run: (key: string) => Value | Promise<Value>,
     options?: EffectOptions,
   ): Promise<Value> {
@@ -226,14 +170,15 @@ export class ExecutionContext implements NodeContext {
     if (this.#left)
       return paced(new Suspension(`the attempt of node ${this.node} has ended`), ++this.#refusals);
     const earlier = this.#suspension;
-    if (earlier) this.#replay.calls.parallel = true;
+    if (earlier && !Array.isArray(key)) this.#replay.calls.parallel = true;
+    if (Array.isArray(key) && key.length === 1) this.#answers.claimName(key[0], true);
     // V8's async stack trace ends at a promise with two handlers, so the attempt tracks a promise of its own.
     const ended = Promise.withResolvers<void>();
     void this.#track(ended.promise);
     // Tracking ends the traces of nested calls here, so that their recorded places do not depend on the branch of this effect.
     const carryOut = (one: NewEffect) => this.#track(this.#carryOut(one, earlier));
     try {
-      return await this.#replay.effect(name, run, carryOut, options);
+      return await this.#answers.effects.effect(key, run, carryOut, options);
     } catch (error) {
       if (!(error instanceof Suspension)) throw error;
       return paced(error, ++this.#refusals); // not awaited, so that the attempt can end during the pause
@@ -243,22 +188,26 @@ export class ExecutionContext implements NodeContext {
   }
 
   async #carryOut(effect: NewEffect, earlier: Suspensions | undefined): Promise<unknown> {
-    if (earlier && !(await earlier.allows(effect.call))) {
-      effect.postpone();
+    const { call } = effect as Partial<GuessedEffect>;
+    if (earlier && !(await earlier.allows(call))) {
+      effect.postpone?.();
       throw new Suspension(`node ${this.node} waits`);
     }
+    // The retry runs what the remaining branches ask for. The string form has its own rule for that.
+    if (!call && this.#isRetried?.() && !this.#answers.effects.enclosing()?.parent)
+      throw new Suspension(`node ${this.node} has ended`);
     if (this.#hasRecorded && this.#due === 0) this.#around.betweenEffects();
     this.#due++;
     try {
       this.#assertActive();
       // Wait for storage first. Otherwise the effect could act on an approval that a crash then loses.
-      await Promise.all([effect.prepare(), this.#around.stored()]);
+      await Promise.all([effect.prepare?.(), this.#around.stored()]);
       this.#assertActive();
       const key = `${this.execution}:${effect.id}`;
       this.#begun++;
       try {
         const value = await this.#run(effect.id, key, () => effect.run(key));
-        return await this.#record(key, { name: effect.id, value, origin: effect.finished() });
+        return await this.#record(key, { name: effect.id, value, origin: effect.finished!() });
       } finally {
         this.#begun--;
       }
@@ -314,7 +263,7 @@ export class ExecutionContext implements NodeContext {
 
   /** The error that prevents a replay of this attempt. The attempt fails with it even if the node has caught it. */
   get broken(): MeshError | undefined {
-    return this.#given?.replay.broken;
+    return this.#given?.effects.broken;
   }
 
   /** Whether a wait has thrown to suspend the node. */
@@ -325,14 +274,15 @@ export class ExecutionContext implements NodeContext {
   /** Whether the node is suspended even though its function has returned. Throws {@link broken}. */
   waits(): boolean {
     if (this.suspended) this.leave();
-    else this.#given?.replay.returned();
+    else this.#started?.returned();
     if (this.broken) throw this.broken;
     return this.suspended;
   }
 
   /** Notes that the node's function has thrown `error`. */
   threw(error: unknown, isRetried: () => boolean): void {
-    if (this.#given) {
+    if (!this.suspended) this.#isRetried = isRetried;
+    if (this.#started) {
       this.#replay.stopLoops = () => new Suspension(`node ${this.node} has ended`);
       this.#replay.runsAgain = () => this.suspended || isRetried();
       const storing = this.#replay.threw(error);
@@ -350,11 +300,9 @@ export class ExecutionContext implements NodeContext {
     const first = this.#suspension?.first;
     if (first === undefined || this.broken) return undefined;
     try {
-      if (!this.#answers.areOfEarlierRelease) this.races.assertNone(this.node);
-      const wait = this.#answers.complete(first.waiting, first.wait, this.node);
-      return { wait, ...this.#answers.taken };
+      return this.#waits.complete(first);
     } catch (error) {
-      this.#replay.broken = toMeshError(error);
+      this.#answers.effects.stop(toMeshError(error));
       return undefined;
     }
   }
@@ -368,44 +316,34 @@ export class ExecutionContext implements NodeContext {
   }
 
   get #replay(): EffectReplay {
-    return this.#answers.replay;
+    return this.#answers.effects.stringForm;
+  }
+
+  /** The engine of the string form, if a call without a key has started it. */
+  get #started(): EffectReplay | undefined {
+    return this.#given?.effects.startedStringForm;
   }
 
   // Created lazily, because most nodes have neither effects nor waits.
   get #answers(): Answers {
-    if (this.#given) return this.#given;
-    const replay = replayOf(this.#task, this.#around, this, () => this.#assertActive());
-    return (this.#given = new Answers(this.#task, replay));
+    return (this.#given ??= new Answers(this.#task, (onReplay) =>
+      effectsOf(this.#task, this.#around, this, () => this.#assertActive(), onReplay),
+    ));
   }
 
-  /** Returns the deadline of a wait. A wait that resumes after rejecting an answer or event keeps its original deadline. */
-  #until(offer: Offer | undefined, timeout: Duration | undefined): { readonly until?: number } {
-    if (offer !== undefined && "until" in offer) return { until: offer.until };
-    return timeout === undefined ? {} : { until: this.#around.now() + toMs(timeout) };
+  get #waits(): NodeWaits {
+    return (this.#nodeWaits ??= new NodeWaits(this, this.#answers, {
+      now: () => this.#around.now(),
+      copy: (value) => this.#around.copy(value),
+      keepAnswer: (name, value) => {
+        if (this.#task.effects[name] !== value)
+          void this.#track(this.#around.note({ name, value }));
+      },
+    }));
   }
 
-  /** Returns a wait's answer from an earlier attempt, or the value that just arrived if `take` accepts it. Otherwise suspends the node. */
-  #await<Answer>(
-    waiting: Waiting,
-    waitFor: (problem?: string) => Wait,
-    take: Take<Answer>,
-  ): Answer {
-    const { known, offer } = waiting;
-    if (known) return (known.late ? undefined : this.#around.copy(known.answer)) as Answer;
-    if (offer === undefined) return this.#suspend(waiting, waitFor);
-    const taken = take(offer);
-    if ("refused" in taken) return this.#suspend(waiting, () => waitFor(taken.refused));
-    if (offer.asked === undefined) {
-      const late = taken.answer === undefined && "timedOut" in offer;
-      this.#answers.take(waiting, { answer: this.#around.copy(taken.answer), late });
-      return this.#around.copy(taken.answer) as Answer;
-    }
-    this.#answers.take(waiting);
-    const { name } = offer.asked;
-    // Store the answer to a named question as an effect now, so that it is recorded before this attempt ends.
-    if (this.#task.effects[name] !== offer)
-      void this.#track(this.#around.note({ name, value: offer }));
-    return taken.answer;
+  get #suspension(): Suspensions | undefined {
+    return this.#nodeWaits?.suspension;
   }
 
   #track<T>(effect: Promise<T>): Promise<T> {
@@ -413,11 +351,5 @@ export class ExecutionContext implements NodeContext {
     const forget = (): boolean => this.#effects.delete(effect);
     effect.then(forget, forget);
     return effect;
-  }
-
-  #suspend(waiting: Waiting, waitFor: () => Wait): never {
-    this.#suspension ??= new Suspensions(this.node, { waiting, wait: waitFor() });
-    this.races.waits(waiting.what);
-    throw this.#suspension.add(waiting.call);
   }
 }

@@ -1,4 +1,4 @@
-import { EffectReplay, type EffectRecord } from "@plexus/core";
+import { EffectReplay, Effects, type EffectRecord, type EffectStore } from "@plexus/core";
 import type { NodeContext } from "../model/context.ts";
 import type { Task } from "../model/run.ts";
 import { isKept } from "../model/task.ts";
@@ -11,13 +11,17 @@ interface Recorder {
   copy(value: unknown): unknown;
 }
 
-/** Creates the effect replay for one attempt, from the task's recorded effects. */
-export function replayOf(
+/**
+ * Creates the effects of one attempt, from the task's records.
+ * @param onReplay is called with the engine of the string form, when a call without a key has started it
+ */
+export function effectsOf(
   task: Task,
   around: Recorder,
   node: Pick<NodeContext, "log">,
   demandActive: () => void,
-): EffectReplay {
+  onReplay: (replay: EffectReplay) => void,
+): Effects<EffectReplay> {
   const { effects, voids = [], origins = {}, offer, spare = [] } = task;
   const records: EffectRecord[] = [];
   const questions = [offer, ...spare].flatMap((one) => one?.asked?.name ?? []);
@@ -26,14 +30,22 @@ export function replayOf(
     if (origin === undefined && isKept(name, effects[name])) questions.push(name);
     else records.push({ name, origin, value: () => around.copy(effects[name]) });
   }
-  const replay = new EffectReplay({
+  const store: EffectStore = {
     lastFailed: task.attempt - 1,
     earlier: () => records,
     write: (name, value) => around.note({ name, value }),
     owner: around.log,
     warn: (text) => node.log.warn({}, text),
     demandActive,
+  };
+  return new Effects({
+    earlier: () => records,
+    copy: (value) => around.copy(value),
+    stringForm(shared) {
+      const replay = new EffectReplay(store, shared);
+      for (const name of questions) replay.exclude(name);
+      onReplay(replay);
+      return replay;
+    },
   });
-  for (const name of questions) replay.exclude(name);
-  return replay;
 }

@@ -1,4 +1,4 @@
-import { handlerStart, outermostBranch } from "../../effects/handler-start.ts";
+import { effectBody, handlerStart, outermostBranch } from "../../effects/handler-start.ts";
 import { isLinkedWorker } from "./linked-frames.ts";
 
 /** How many stack frames to capture: enough to reach from an effect's call to the `Promise.all` around it. */
@@ -7,11 +7,6 @@ const HASH_LENGTH = 8;
 
 /** The suffix of a complete branch path: the stack trace reached the handler's caller, so no outer index is missing. */
 const WHOLE = ".$";
-
-/** Runs an effect's function, and so marks the stack traces of the code that this function awaits. */
-export async function effectBody<T>(run: () => T): Promise<Awaited<T>> {
-  return await run();
-}
 
 /** The position of the running code, read from V8's async stack trace (https://v8.dev/docs/stack-trace-api). */
 export interface Trace {

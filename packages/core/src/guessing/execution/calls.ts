@@ -1,6 +1,7 @@
 import type { AsyncLocalStorage } from "node:async_hooks";
-import { handlerStates, isStarting } from "../../effects/handler-start.ts";
-import { currentTrace, effectBody, isAwaited, type Trace } from "./branch.ts";
+import { effectBody, handlerStates, isStarting } from "../../effects/handler-start.ts";
+import { currentTrace, isAwaited, type Trace } from "./branch.ts";
+import type { EnclosingEffect } from "../../effects/enclosing-effect.ts";
 import type { Lead, Progress } from "./leads.ts";
 import { afterMicrotasks } from "../../effects/microtasks.ts";
 
@@ -87,6 +88,8 @@ export interface Call {
   beside?: Call;
   /** For an effect: the error that a wait inside its function has thrown. */
   suspension?: Error;
+  /** The call stands for an enclosing effect with a key, of which only the id is known. */
+  readonly hasKey?: boolean;
 }
 
 /** The state of the running branch, kept in the async context. */
@@ -131,7 +134,10 @@ export class Calls {
   #refusing = false;
   readonly progress: Progress;
 
-  constructor(progress: Progress) {
+  readonly #enclosing: (() => EnclosingEffect | undefined) | undefined;
+
+  constructor(progress: Progress, enclosing?: () => EnclosingEffect | undefined) {
+    this.#enclosing = enclosing;
     this.progress = progress;
   }
 
@@ -140,8 +146,7 @@ export class Calls {
    * @param traced reads the stack trace even if the call follows no I/O
    */
   add(traced = false): Call {
-    const line = branchStates.getStore();
-    const { parent, last: before } = line?.calls === this ? line : {};
+    const { parent, last: before } = this.#branchState();
     const joins = before !== undefined && this.#burst?.at(-1) === before;
     const burst = joins ? this.#burst! : this.#beginBurst();
     // A call's timing may differ in a replay if that is so for the previous call, and no timer or I/O lies between the two.
@@ -212,6 +217,15 @@ export class Calls {
   /** Runs the function of an effect, with that effect as the parent of the calls that it makes. */
   inside<T>(parent: Call, run: () => T): Promise<T> {
     return branchStates.run({ calls: this, parent }, () => effectBody(run));
+  }
+
+  /** The first call inside an effect with a key begins a branch, as it does inside an effect of the string form. */
+  #branchState(): BranchState {
+    const stored = branchStates.getStore();
+    const state = stored?.calls === this ? stored : {};
+    const enclosing = this.#enclosing?.();
+    const parent = enclosing as Call | undefined;
+    return enclosing?.hasKey && state.parent !== parent ? { parent } : state;
   }
 
   #isLoose(parent: Call | undefined, before: Call | undefined): boolean {

@@ -1,3 +1,9 @@
+import {
+  RESERVATION,
+  isReservation,
+  type EffectRecord as StoredRecord,
+  type RecordOrigin,
+} from "../../effects/record.ts";
 import { indexesOf, isWhole, mayBeOneBranch } from "./branch.ts";
 import { isAnswer, JOINED, followsAnswer, type Place } from "./calls.ts";
 import { Leads, type Lead } from "./leads.ts";
@@ -19,14 +25,9 @@ export interface Round {
 }
 
 /** Stored beside an effect's result, so that a replay gives the result to the same call, in the same order. */
-export interface EffectOrigin extends Place {
+export interface EffectOrigin extends Place, RecordOrigin {
   /** Set beside `parallel` since 0.5.0. Without it, a missing `round`, `item` or `batch` says nothing about the call. */
   readonly version?: 2 | undefined;
-  /** The name that the handler gave the effect, if it differs from the record's name. */
-  readonly name?: string | undefined;
-  /** The hash of the effect's input or prompt, and that of the prompt without dates and times. */
-  readonly input?: string | undefined;
-  readonly timeless?: string | undefined;
   /** The call had no input, although an earlier call of its name had one. */
   readonly dropsInput?: true | undefined;
   readonly round?: Round | undefined;
@@ -69,11 +70,8 @@ export interface EffectOrigin extends Place {
   readonly shared?: string | undefined;
   /** The milliseconds of plain I/O since the previous call of the same name and position ended. */
   readonly gapMs?: number | undefined;
-  /** `use` numbers the calls of this effect name within the parent effect, and `nth` those at the same position. Both start at 0. */
-  readonly use?: number | undefined;
+  /** Numbers the calls of this effect name at the same position, from 0. */
   readonly nth?: number | undefined;
-  /** The result's position in the order in which the handler received its results. */
-  readonly rank?: number | undefined;
   /** Set if branches had run in parallel. A replay then identifies the call by its position in its branch, and not by call count. */
   readonly parallel?: true | undefined;
   /** Set if another branch may have been ahead. A replay then delivers this result only after all results recorded before it. */
@@ -88,13 +86,7 @@ export interface EffectOrigin extends Place {
   readonly postponed?: true | undefined;
 }
 
-/** The stored record of an effect. Records of earlier releases lack `origin`, the position of the call. */
-export interface EffectRecord {
-  readonly name: string;
-  readonly origin?: EffectOrigin | undefined;
-  /** Returns a copy of the recorded result, which the handler may keep. */
-  value(): unknown;
-}
+export type EffectRecord = StoredRecord<EffectOrigin>;
 
 /** The records that earlier executions left for one effect. */
 export interface Entry {
@@ -120,9 +112,6 @@ export function take(entry: Entry): Entry {
   return entry;
 }
 
-/** The name prefix of a record that reserves an effect's id for the call position in its value. Earlier releases never read it. */
-export const RESERVATION = "#reserved ";
-
 /** The name prefix of a {@link FailureRecord}. */
 export const FAILURE = `${RESERVATION}#failed `;
 
@@ -145,11 +134,6 @@ export interface FailureRecord {
   readonly ms: number;
   /** Why the failure is no longer final: the next call has failed too, or the handler has ended with this error. */
   readonly withdrawn?: "nextFailed" | "uncaught";
-}
-
-/** True if a record with this name only reserves an effect's id. Such a record holds no result, and is not shown as an effect. */
-export function isReservation(name: string): boolean {
-  return name.startsWith(RESERVATION);
 }
 
 /**

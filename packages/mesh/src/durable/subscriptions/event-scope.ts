@@ -1,17 +1,21 @@
 import {
-  EffectReplay,
+  asInTask,
+  type EffectKey,
+  type EffectOptions,
+  type EffectReplay,
+  type Effects,
   type Envelope,
   type MeshError,
   type NewEffect,
-  type EffectOptions,
 } from "@plexus/core";
 import {
   StoredEvent,
   type EventMessage,
   type NamedEventContext,
 } from "../../messaging/topics/stored-event.ts";
-import { EffectGate, attemptFailed } from "../workers/effect-gate.ts";
+import { EffectGate } from "../workers/effect-gate.ts";
 import { EffectRecords } from "../workers/effect-records.ts";
+import { recordedEffects, stopBranches } from "../workers/recorded-effects.ts";
 import type { OpenEvent } from "./open-event.ts";
 
 /** A decoded event, from its topic or from its dead letter. */
@@ -29,7 +33,7 @@ export class EventScope extends StoredEvent<EventMessage> implements NamedEventC
   readonly #event: OpenEvent;
   #records: Promise<EffectRecords | undefined> | undefined;
   #loaded: EffectRecords | undefined;
-  #replay: EffectReplay | undefined;
+  #effects: Effects<EffectReplay> | undefined;
   #gate: EffectGate | undefined;
 
   constructor(event: OpenEvent, read: ReadEvent) {
@@ -43,17 +47,17 @@ export class EventScope extends StoredEvent<EventMessage> implements NamedEventC
   }
 
   /** The error that makes a replay impossible. The execution fails with this error even if the handler catches it. */
-  get broken(): MeshError | undefined {
-    return this.#replay?.broken;
+  override get broken(): MeshError | undefined {
+    return this.#effects?.broken;
   }
 
   /** Notes that the handler has returned. */
   returned(): void {
-    this.#replay?.returned();
+    this.#effects?.startedStringForm?.returned();
   }
 
   threw(error: unknown): void {
-    void this.#replay?.threw(error);
+    void this.#effects?.startedStringForm?.threw(error);
   }
 
   /** Reads the effects of earlier executions. Call it before the handler starts. */
@@ -63,14 +67,14 @@ export class EventScope extends StoredEvent<EventMessage> implements NamedEventC
   }
 
   override effect<T>(
-    name: string,
+    name: EffectKey | string,
     run: (key: string) => T | Promise<T>,
     options?: EffectOptions,
   ): Promise<T> {
     const event = this.#event;
     const opened = (this.#records ??= this.#open(event.repeated));
     const gate = (this.#gate ??= new EffectGate());
-    this.#replay ??= new EffectReplay({
+    this.#effects ??= recordedEffects({
       lastFailed: event.lastFailed,
       earlier: () => this.#loaded?.earlier() ?? [],
       owner: event.records,
@@ -81,9 +85,9 @@ export class EventScope extends StoredEvent<EventMessage> implements NamedEventC
       const records = await opened;
       if (this.canceled) throw this.canceled;
       if (records) return records.carryOut(one);
-      return super.effect(name, async () => one.run(`${await event.id()}:${one.id}`));
+      return asInTask(await one.run(`${await event.id()}:${one.id}`));
     };
-    return this.#replay.effect(
+    return this.#effects.effect(
       name,
       run,
       (one) => gate.pass(noCheck, () => carryOut(one)),
@@ -93,7 +97,7 @@ export class EventScope extends StoredEvent<EventMessage> implements NamedEventC
 
   /** Call before the event is delivered again. */
   yieldToRetry(): void {
-    if (this.#replay) this.#replay.stopLoops = attemptFailed;
+    if (this.#effects) stopBranches(this.#effects);
     (this.#gate ??= new EffectGate()).yieldToRetry();
   }
 

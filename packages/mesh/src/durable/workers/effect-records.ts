@@ -53,10 +53,6 @@ interface Task {
   readonly sender: string;
 }
 
-type Recordable = Pick<NewEffect, "id" | "prepare" | "run" | "owns"> & {
-  finished(): EffectOrigin | undefined;
-};
-
 const BATCH = 256;
 /** An effect that predates the submission by this share of the results' retention time is stale. The margin allows for clock skew. */
 const EXPIRED_SHARE = 0.9;
@@ -109,12 +105,11 @@ export class EffectRecords {
 
   /** Records a value that has no place in the order of a replay. Resolves with the first value that any execution has recorded. */
   keepFirst(id: string, value: unknown): Promise<unknown> {
-    const unordered = { prepare: () => undefined, finished: () => undefined, owns: () => true };
-    return this.carryOut({ ...unordered, id, run: async () => value });
+    return this.carryOut({ id, run: async () => value });
   }
 
   /** Runs the effect and records its result. Resolves with the first result that any execution has recorded. */
-  async carryOut(effect: Recordable): Promise<unknown> {
+  async carryOut(effect: NewEffect): Promise<unknown> {
     const { js, store } = this.#services;
     const { id } = effect;
     if (this.#execution.repeated) {
@@ -125,10 +120,10 @@ export class EffectRecords {
       while (other && this.#isLeftOver(other)) other = await last(this.#subject(id, other));
       if (other) return this.#adopt(effect, other.data);
     }
-    await effect.prepare();
+    await effect.prepare?.();
     const value = await effect.run(`${this.#task.id}:${id}`);
     // Fail now if the result cannot be recorded. Otherwise the effect would silently run again later.
-    const origin = effect.finished();
+    const origin = effect.finished?.();
     const encoded = encodePayload(value);
     if (encoded.length > this.#services.runtime.link.maxPayload)
       return this.#storeLarge(effect, encoded, origin);
@@ -146,7 +141,7 @@ export class EffectRecords {
   }
 
   async #storeLarge(
-    effect: Recordable,
+    effect: NewEffect,
     encoded: Uint8Array,
     origin: EffectOrigin | undefined,
   ): Promise<unknown> {
@@ -169,9 +164,9 @@ export class EffectRecords {
     return this.#adopt(effect, first);
   }
 
-  async #adopt(effect: Recordable, data: Uint8Array): Promise<unknown> {
+  async #adopt(effect: NewEffect, data: Uint8Array): Promise<unknown> {
     const record = await this.#read(data);
-    if (effect.owns(record.origin)) return record.value();
+    if (effect.owns?.(record.origin) ?? true) return record.value();
     const text = `Another execution of the task has recorded the effect ${quote(effect.id)} for another branch.`;
     throw new MeshError("CONFLICT", text, { retryable: true });
   }

@@ -1,8 +1,15 @@
-import { EffectReplay, type Envelope, type MeshError, type EffectOptions } from "@plexus/core";
+import type {
+  EffectReplay,
+  Effects,
+  EffectKey,
+  Envelope,
+  MeshError,
+  EffectOptions,
+} from "@plexus/core";
 import { Scope } from "../../runtime/handler-context.ts";
 import type { Logger } from "../../base/log.ts";
 import type { CancelLink } from "../tasks/cancel-links.ts";
-import { attemptFailed } from "./effect-gate.ts";
+import { recordedEffects, stopBranches } from "./recorded-effects.ts";
 import { EffectRecords, type Recording } from "./effect-records.ts";
 import type { HandledEvent } from "../../messaging/calls/listener-context.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
@@ -29,7 +36,7 @@ export class TaskScope extends Scope {
   readonly #services: TaskServices;
   readonly #execution: Execution;
   readonly #tenant: string | undefined;
-  #replay: EffectReplay | undefined;
+  #effects: Effects<EffectReplay> | undefined;
   #followUps: FollowUps | undefined;
 
   constructor(
@@ -88,19 +95,18 @@ export class TaskScope extends Scope {
   }
 
   /** The error that makes a replay impossible. The execution fails with this error even if the handler catches it. */
-  get broken(): MeshError | undefined {
-    return this.#replay?.broken ?? this.#followUps?.broken;
+  override get broken(): MeshError | undefined {
+    return this.#effects?.broken ?? this.#followUps?.broken;
   }
 
   /** Notes that the handler has returned. */
   returned(): void {
-    this.#replay?.returned();
+    this.#effects?.startedStringForm?.returned();
   }
 
   /** Notes that the handler has thrown. */
   threw(error: unknown): Promise<unknown> | undefined {
-    if (this.#replay) this.#replay.stopLoops = attemptFailed;
-    return this.#replay?.threw(error);
+    return this.#effects && stopBranches(this.#effects)?.threw(error);
   }
 
   /** Runs a listener's handler, so that what it publishes, submits or commands takes effect once. */
@@ -114,15 +120,15 @@ export class TaskScope extends Scope {
   }
 
   override effect<T>(
-    name: string,
+    name: EffectKey | string,
     run: (key: string) => T | Promise<T>,
     options?: EffectOptions,
   ): Promise<T> {
     const execution = this.#execution;
     const [records, followUps] = [this.#records, this.#followUps];
     const work: typeof run = followUps ? (key) => followUps.inside(key, () => run(key)) : run;
-    this.#replay ??= new EffectReplay(records);
-    return this.#replay.effect(
+    this.#effects ??= recordedEffects(records);
+    return this.#effects.effect(
       name,
       work,
       (one) => execution.ownership.effect(() => records.carryOut(one)),

@@ -304,6 +304,7 @@ export class ServedCall implements WaitingCall {
   }
 
   #succeed(value: unknown, seq = 0): void {
+    if (this.#scope?.broken) return this.#fail(this.#scope.broken);
     if (!this.#end()) return;
     const { metrics } = this.#served;
     const chunks = this.#envelope.seq === 0 ? 0 : seq;
@@ -330,7 +331,7 @@ export class ServedCall implements WaitingCall {
   #fail(thrown: unknown): void {
     const canceled = this.#scope?.canceled;
     const error = canceled && !isMeshError(thrown) ? canceled : toMeshError(thrown);
-    if (this.#answerError(error)) this.#host.gate.release();
+    if (this.#answerError(this.#scope?.broken ?? error)) this.#host.gate.release();
   }
 
   #answerError(error: MeshError): boolean {

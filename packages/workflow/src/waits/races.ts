@@ -4,6 +4,7 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { MeshError, hasRacingCaller, quote } from "@plexus/core";
 import type { NodeContext } from "../model/context.ts";
+import type { Waiting } from "./answers.ts";
 import { Suspension } from "./suspension.ts";
 
 type Combine = (this: unknown, branches: Iterable<unknown>) => Promise<unknown>;
@@ -130,8 +131,8 @@ export class Races {
   }
 
   /** Called just before a wait throws. Marks the races whose argument is being evaluated. */
-  waits(what: string): void {
-    this.hasRacingCaller ||= !isEnabled() && hasRacingCaller();
+  waits({ what, key }: Waiting): void {
+    if (key === undefined) this.hasRacingCaller ||= !isEnabled() && hasRacingCaller();
     (this.#kinds ??= new Set()).add(what === "sleep" ? "sleep" : "other");
     for (const race of this.#opening) {
       race.cut = true;

@@ -1,4 +1,9 @@
-import { afterMicrotasks, allowUnhandled, type ReplayedCall } from "@plexus/core";
+import {
+  afterMicrotasks,
+  allowUnhandled,
+  type EnclosingEffect,
+  type ReplayedCall,
+} from "@plexus/core";
 import type { Wait } from "../model/run.ts";
 import type { Waiting } from "./answers.ts";
 
@@ -33,11 +38,12 @@ export class Suspensions {
   }
 
   /** Creates the error for a wait to throw. The enclosing effects get no result, even if they catch the error. */
-  add(call: ReplayedCall): Suspension {
+  add(enclosing: EnclosingEffect | undefined): Suspension {
     const suspension = new Suspension(`node ${this.#node} waits`, true);
     // Give the enclosing effects a separate error, so that it is not mistaken for the wait's own suspension going uncaught.
-    for (let { parent } = call; parent; { parent } = parent) {
-      parent.suspension ??= new Suspension(suspension.message, true);
+    for (let running = enclosing; running; running = running.parent) {
+      running.suspension ??= new Suspension(suspension.message, true);
+      running.effect.suspend?.(running.suspension);
     }
     this.#thrown.push(suspension);
     return suspension;
@@ -52,8 +58,8 @@ export class Suspensions {
    * Whether an effect that was called after a wait threw may start. Other branches may continue while one waits. But code that has caught a
    * suspension, as `Promise.any` and `allSettled` do, would record results that are based on a missing answer.
    */
-  async allows(call: ReplayedCall): Promise<boolean> {
-    if (call.burst === this.first.waiting.call.burst) return true; // called with no `await` since the wait threw
+  async allows(call: ReplayedCall | undefined): Promise<boolean> {
+    if (call && call.burst === this.first.waiting.place?.call.burst) return true; // called with no `await` since the wait threw
     await new Promise<void>(afterMicrotasks);
     return this.#thrown.length === 1 && this.#reachedNode;
   }

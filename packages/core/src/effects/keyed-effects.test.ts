@@ -1,0 +1,265 @@
+import { setImmediate as turn } from "node:timers/promises";
+import { describe, expect, test } from "vitest";
+import { asRecorded } from "../wire/recorded.ts";
+import { EffectReplay } from "../guessing/effect-replay.ts";
+import type { EffectOptions } from "./effect-input.ts";
+import type { EffectKey } from "./effect-key.ts";
+import { Effects } from "./effects.ts";
+import { startReplayed } from "./handler-start.ts";
+import type { EffectRecord, NewEffect, RecordOrigin } from "./record.ts";
+
+type Effect = <T>(
+  key: EffectKey | string,
+  run: (key: string) => T | Promise<T>,
+  options?: EffectOptions,
+) => Promise<T>;
+
+/** One piece of work, whose executions share their records. */
+class Work {
+  readonly records: EffectRecord[] = [];
+  /** The idempotency keys of the functions that have run. */
+  readonly ran: string[] = [];
+
+  keep(name: string, value: unknown, origin?: RecordOrigin): unknown {
+    const kept = asRecorded(value);
+    this.records.push({ name, origin, value: () => asRecorded(kept) });
+    return asRecorded(kept);
+  }
+
+  async execute<T>(handler: (effect: Effect) => Promise<T>): Promise<T> {
+    const earlier = [...this.records];
+    const write = async (name: string, value: unknown) => this.keep(name, value);
+    const store = { earlier: () => earlier, write, lastFailed: 0, owner: {}, warn() {} };
+    const effects = new Effects({
+      earlier: () => earlier,
+      copy: asRecorded,
+      stringForm: (shared) => new EffectReplay(store, shared),
+    });
+    const carryOut = async (one: NewEffect) => {
+      await one.prepare?.();
+      const value = await one.run(one.id);
+      return this.keep(one.id, value, one.finished!());
+    };
+    const effect: Effect = (key, run, options) =>
+      effects.effect(key, (id) => (this.ran.push(id), run(id)), carryOut, options);
+    const [outcome] = await Promise.allSettled([startReplayed(() => handler(effect))]);
+    if (effects.broken) throw effects.broken;
+    if (outcome.status === "rejected") throw outcome.reason;
+    return outcome.value;
+  }
+}
+
+const fail = () => Promise.reject(new Error("503"));
+const after = async <T>(turns: number, value: T): Promise<T> => {
+  for (let i = 0; i < turns; i++) await turn();
+  return value;
+};
+const charging = (customers: string[]) => (effect: Effect) =>
+  Promise.all(customers.map((one) => effect(["charge", one], () => `receipt of ${one}`)));
+
+describe("a key", () => {
+  test("finds its record in a list of another order and length", async () => {
+    const work = new Work();
+    await work.execute(charging(["ada", "bob"]));
+    expect(await work.execute(charging(["cy", "bob"]))).toEqual([
+      "receipt of cy",
+      "receipt of bob",
+    ]);
+    expect(new Set(work.ran).size).toBe(3);
+    expect(work.ran).toHaveLength(3);
+  });
+
+  test("differs from one with other ids, another type of id, or none", async () => {
+    const keys: EffectKey[] = [["a"], ["a", 1], ["a", "1"], ["a", 1, 2], ["a", 2, 1], ["a", null]];
+    const work = new Work();
+    const all = (effect: Effect) => Promise.all(keys.map((key, at) => effect(key, () => at)));
+    await work.execute(all);
+    expect(await work.execute(all)).toEqual([0, 1, 2, 3, 4, 5]);
+    expect(work.ran).toHaveLength(6);
+  });
+
+  test("that is used twice fails the execution, although the handler catches that", async () => {
+    const work = new Work();
+    const execution = work.execute(async (effect) => {
+      for (const key of [["charge"], ["charge"], ["mail"]] as const)
+        await effect(key, () => 1).catch(() => 0);
+    });
+    await expect(execution).rejects.toMatchObject({
+      code: "INVALID_CONTRACT",
+      retryable: false,
+      message: expect.stringContaining('["charge", item.id]'),
+    });
+    expect(work.ran).toEqual(["charge"]);
+  });
+
+  test("that parallel branches share runs for neither", async () => {
+    const work = new Work();
+    await expect(work.execute(charging(["ada", "ada"]))).rejects.toThrow("same key");
+    expect(work.ran).toEqual([]);
+  });
+
+  test("may be used again after its call has thrown, with the same idempotency key", async () => {
+    const work = new Work();
+    const retrying = (effect: Effect) =>
+      effect(["charge", 7], fail).catch(() => effect(["charge", 7], () => "paid"));
+    expect([await work.execute(retrying), await work.execute(retrying)]).toEqual(["paid", "paid"]);
+    expect(work.ran).toEqual([work.ran[0], work.ran[0]]);
+  });
+
+  test.for([
+    [[]],
+    [[""]],
+    [[7]],
+    [["#reserved x"]],
+    [["a", undefined]],
+    [["a", NaN]],
+    [["a", fail]],
+  ])("%j is refused", async ([key]) => {
+    const execution = new Work().execute((effect) => effect(key as never, () => 1));
+    await expect(execution).rejects.toMatchObject({ code: "INVALID_INPUT" });
+  });
+
+  test("takes no input beside it", async () => {
+    const execution = new Work().execute((effect) => effect(["a"], () => 1, { input: 1 }));
+    await expect(execution).rejects.toThrow("Put its input into the key");
+  });
+
+  test("may not share its name with a call that has none", async () => {
+    const execution = new Work().execute(async (effect) => {
+      await effect("charge", () => 1);
+      await effect(["charge", 2], () => 2);
+    });
+    await expect(execution).rejects.toThrow("both in a key and without one");
+  });
+});
+
+describe("results", () => {
+  test("keep the winner of a race, also against a call that now ends at once", async () => {
+    const work = new Work();
+    const racing = (turns: number[]) => async (effect: Effect) => {
+      const calls = turns.map((count, at) => effect(["bid", at], () => after(count, at)));
+      const winner = await Promise.race(calls);
+      await Promise.all(calls);
+      return winner;
+    };
+    expect(await work.execute(racing([9, 5, 1]))).toBe(2);
+    expect(await work.execute(racing([0, 0, 0, 0]))).toBe(2);
+  });
+
+  test("that are asked for together arrive in their recorded order", async () => {
+    const work = new Work();
+    const ids = Array.from({ length: 50 }, (_, at) => at);
+    const arrivals = async (effect: Effect) => {
+      const seen: number[] = [];
+      const branch = async (id: number) => {
+        seen.push(await effect(["first", id], () => after((id * 7) % 13, id)));
+        seen.push(await effect(["second", id], () => after((id * 5) % 11, -id)));
+      };
+      await Promise.all(ids.map(branch));
+      return seen;
+    };
+    const first = await work.execute(arrivals);
+    expect(first.filter((id) => id > 0)).not.toEqual(ids.slice(1));
+    expect(await work.execute(arrivals)).toEqual(first);
+  });
+
+  test("wait for no recorded call that the handler leaves out", async () => {
+    const work = new Work();
+    await work.execute(charging(["ada", "bob", "cy"]));
+    const late = after(1, "late");
+    expect(await Promise.race([work.execute(charging(["cy"])), late])).toEqual(["receipt of cy"]);
+  });
+});
+
+describe("a nested effect", () => {
+  const ordering = (inner: EffectKey | string, failing?: number) => async (effect: Effect) => {
+    const receipts = [];
+    for (const id of [1, 2]) {
+      const order = async () => {
+        const receipt = await effect(inner, () => `receipt ${id}`);
+        return id === failing ? fail() : receipt;
+      };
+      receipts.push(await effect(["order", id], order));
+    }
+    return receipts;
+  };
+
+  test.for([["charge"], "charge"] as const)("%j belongs to its enclosing key", async (inner) => {
+    const work = new Work();
+    await expect(work.execute(ordering(inner, 2))).rejects.toThrow("503");
+    expect(await work.execute(ordering(inner))).toEqual(["receipt 1", "receipt 2"]);
+    const [one, two] = [work.ran[0]!, work.ran[2]!];
+    expect(work.ran).toEqual([one, `${one}/charge`, two, `${two}/charge`, two]);
+  });
+
+  test("does not run again when the handler retries its enclosing effect", async () => {
+    const work = new Work();
+    const seen = await work.execute(async (effect) => {
+      const order = (isLast: boolean) => async () => {
+        const [slow, list] = [
+          effect(["slow"], () => after(5, "slow")),
+          await effect(["list"], () => [1]),
+        ];
+        list.push(2);
+        return isLast ? [await slow, list] : fail();
+      };
+      return effect(["order"], order(false)).catch(() => effect(["order"], order(true)));
+    });
+    expect(seen).toEqual(["slow", [1, 2]]);
+    expect(work.ran).toEqual(["order", "order/slow", "order/list", "order"]);
+  });
+});
+
+describe("work that began in the string form", () => {
+  const began = async (handler: (effect: Effect) => Promise<unknown>) => {
+    const work = new Work();
+    await work.execute(handler).catch(() => undefined);
+    return work;
+  };
+
+  test("keeps its records and idempotency keys under the matching keys", async () => {
+    const work = await began(async (effect) => {
+      await effect("ask", () => effect("inner", () => "old"));
+      await effect("outer", () => effect("inner", () => "nested").then(fail)).catch(() => 0);
+      await effect("charge", () => "paid", { input: [7, "visa"] });
+      await effect("charge", fail, { input: 8 });
+    });
+    const before = [...work.ran];
+    const results = await work.execute(async (effect) => [
+      await effect(["ask"], () => "new"),
+      await effect(["outer"], () => effect(["inner"], () => "new")),
+      await effect(["charge", 7, "visa"], () => "new"),
+      await effect(["charge", 8], () => "new"),
+    ]);
+    expect(results).toEqual(["old", "nested", "paid", "new"]);
+    expect(work.ran.slice(before.length)).toEqual(["outer", before.at(-1)]);
+  });
+
+  test.for([
+    { was: [undefined], key: ["charge", "ada"] },
+    { was: [undefined, undefined], key: ["charge"] },
+    { was: [{ input: 1 }, { input: 1 }], key: ["charge", 1] },
+    { was: [{ input: 1 }], key: ["charge"] },
+  ] as const)("with the calls $was cannot continue as $key", async ({ was, key }) => {
+    const work = await began(async (effect) => {
+      for (const options of was) await effect("charge", () => 1, options);
+    });
+    const execution = work.execute((effect) => effect(key, () => 2).catch(() => 0));
+    await expect(execution).rejects.toThrow("cannot continue under keys");
+    expect(work.ran).toHaveLength(was.length);
+  });
+
+  test("is read from records without an origin too", async () => {
+    const work = new Work();
+    for (const name of ["ask", "charge", "charge#2"]) work.keep(name, name);
+    expect(await work.execute((effect) => effect(["ask"], () => "new"))).toBe("ask");
+    const execution = work.execute((effect) => effect(["charge"], () => "new"));
+    await expect(execution).rejects.toThrow("cannot continue under keys");
+  });
+
+  test("gets the records of keys after a rollback", async () => {
+    const work = await began(charging(["ada", "bob"]));
+    const receipt = await work.execute((effect) => effect("charge", () => "new", { input: "bob" }));
+    expect(receipt).toBe("receipt of bob");
+  });
+});

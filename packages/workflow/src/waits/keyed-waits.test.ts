@@ -1,0 +1,203 @@
+import { describe, expect, test, vi } from "vitest";
+import { z } from "zod";
+import { StateGraph } from "../graph/graph.ts";
+import { Command, END, START } from "../model/command.ts";
+import type { NodeContext } from "../model/context.ts";
+import { MemoryCheckpointer } from "../storage/memory-checkpointer.ts";
+
+const thread = "t";
+const yes = z.boolean();
+
+/** A graph of one node, whose code a test can replace as a deploy does. */
+function deployed(first: (ctx: NodeContext) => unknown, attempts = 1) {
+  const code = { run: first };
+  const graph = new StateGraph({ out: z.unknown() })
+    .addNode("work", async (_, ctx) => ({ out: await code.run(ctx) }), {
+      retry: { attempts, first: 0, max: 0 },
+    })
+    .addEdge(START, "work")
+    .addEdge("work", END)
+    .compile({ checkpointer: new MemoryCheckpointer() });
+  const start = () => graph.invoke({}, { thread });
+  const answer = (resume: unknown) => graph.invoke(new Command({ resume }), { thread });
+  const asked = async () => (await graph.getState(thread)).interrupts;
+  return { graph, code, start, answer, asked };
+}
+
+describe("a question with a key", () => {
+  test("keeps its answer when the items change their order, although all ask the same", async () => {
+    const items = ["ada", "bob", "cy"];
+    const { start, answer } = deployed((ctx) =>
+      Object.fromEntries(
+        items.map((one) => [one, ctx.interrupt("Sure?", yes, { key: ["ok", one] })]),
+      ),
+    );
+    await start();
+    items.reverse();
+    await answer(true); // was asked for ada
+    await answer(false);
+    expect((await answer(false)).output?.out).toEqual({ ada: true, bob: false, cy: false });
+  });
+
+  test("that parallel items share fails before anybody is asked", async () => {
+    const { start } = deployed((ctx) =>
+      Promise.allSettled([1, 2].map(async (n) => ctx.interrupt(`Pay ${n}?`, yes, { key: ["ok"] }))),
+    );
+    await expect(start()).rejects.toThrow('["ok", item.id]');
+  });
+
+  test("is asked again if its text has changed, and fails if that goes on", async () => {
+    let count = 0;
+    const { start, answer, asked } = deployed((ctx) =>
+      ctx.interrupt(count++, yes, { key: ["ok"] }),
+    );
+    await start();
+    await answer(true);
+    expect(await asked()).toMatchObject([
+      { value: 1, problem: expect.stringContaining("changed") },
+    ]);
+    await answer(true);
+    await expect(answer(true)).rejects.toThrow("has changed its question");
+  });
+
+  test("leaves its enclosing effect without a result, and is not asked again by a retry of that", async () => {
+    let tries = 0;
+    const { start, answer } = deployed((ctx) => {
+      const pay = () =>
+        ctx.effect(["pay"], () => {
+          let approved = false;
+          try {
+            approved = ctx.interrupt("Sure?", yes, { key: ["ok"] });
+          } catch {
+            return "swallowed";
+          }
+          if (++tries === 1) throw new Error("503");
+          return approved;
+        });
+      return pay().catch(pay);
+    });
+    await start();
+    expect((await answer(true)).output?.out).toBe(true);
+  });
+
+  test("lets no effect record a fallback for its missing answer", async () => {
+    const fallback = vi.fn<() => string>(() => "declined");
+    const { start, answer } = deployed(async (ctx) => {
+      try {
+        return ctx.interrupt("Sure?", yes, { key: ["ok"] });
+      } catch {
+        return ctx.effect(["decline"], fallback);
+      }
+    });
+    await start();
+    expect((await answer(true)).output?.out).toBe(true);
+    expect(fallback).not.toHaveBeenCalled();
+  });
+
+  test("takes no name beside it", async () => {
+    const { start } = deployed((ctx) => ctx.interrupt("Sure?", yes, { key: ["a"], name: "b" }));
+    await expect(start()).rejects.toThrow("takes no name");
+  });
+});
+
+test("a named question and an effect cannot share a record", async () => {
+  const { start } = deployed(async (ctx) => {
+    await ctx.effect(["refund"], () => 1);
+    return ctx.interrupt("Sure?", yes, { name: "refund" });
+  });
+  await expect(start()).rejects.toThrow("both in a key and without one");
+});
+
+test("a skipped back-off does not end a later sleep with a key", async () => {
+  let calls = 0;
+  const { graph, start } = deployed((ctx) => {
+    if (++calls === 1) ctx.sleep(1, { key: ["back off"] });
+    ctx.sleep("1h", { key: ["cool off"] });
+  });
+  const running = start().catch(() => undefined);
+  await vi.waitFor(async () => {
+    const [wait] = (await graph.getState(thread)).waits;
+    expect(wait!.until).toBeGreaterThan(Date.now() + 3_000_000);
+  });
+  await graph.cancel(thread);
+  await running;
+});
+
+test("events and conditions with keys stay with their items", async () => {
+  const items = ["ada", "bob"];
+  const polled = new Set<string>();
+  const { graph, start, answer } = deployed(async (ctx) => {
+    const got: Record<string, unknown> = {};
+    for (const one of items) {
+      await ctx.until(() => !polled.has(one) && !!polled.add(one), { key: ["ready", one] });
+      got[one] = ctx.waitFor("paid", { key: ["paid", one] });
+    }
+    ctx.interrupt("Done?", yes, { key: ["done"] });
+    return got;
+  });
+  const running = start();
+  await vi.waitFor(async () => expect((await graph.getState(thread)).waits).toHaveLength(1));
+  for (const cents of [1, 2]) await graph.signal(thread, "paid", cents);
+  await running;
+  await vi.waitFor(async () => expect((await graph.getState(thread)).interrupts).toHaveLength(1));
+  items.reverse();
+  expect((await answer(true)).output?.out).toEqual({ ada: 1, bob: 2 });
+});
+
+test("the branches of a failed attempt leave their next effects to the retry", async () => {
+  const ran: string[] = [];
+  const { start } = deployed(async (ctx) => {
+    const { attempt } = ctx;
+    const other = async () => {
+      await ctx.effect(["slow"], () => new Promise((resolve) => setTimeout(resolve, 5)));
+      await ctx.effect(["next"], () => ran.push(`next in ${attempt}`));
+    };
+    await Promise.all([other(), attempt === 1 && Promise.reject(new Error("503"))]);
+  }, 2);
+  await start();
+  expect(ran).toEqual(["next in 2"]);
+});
+
+describe("a deploy that adds a key", () => {
+  test.for([
+    { was: {}, key: ["ok"] },
+    { was: { name: "ok" }, key: ["ok"] },
+    { was: { input: 7 }, key: ["ok", 7] },
+  ] as const)("keeps the answer to a question with $was as $key", async ({ was, key }) => {
+    const { code, start, answer } = deployed((ctx) => ctx.interrupt("Sure?", yes, was));
+    await start();
+    code.run = (ctx) => [
+      ctx.interrupt("Sure?", yes, { key }),
+      ctx.interrupt("Really?", yes, { key: ["again"] }),
+    ];
+    await answer(true);
+    expect((await answer(false)).output?.out).toEqual([true, false]);
+  });
+
+  test("asks again if the answer may be another item's", async () => {
+    const { code, start, answer, asked } = deployed((ctx) => ctx.interrupt("Sure?", yes));
+    await start();
+    code.run = (ctx) => ctx.interrupt("Sure?", yes, { key: ["ok", 7] });
+    await answer(true);
+    expect(await asked()).toMatchObject([{ value: "Sure?" }]);
+    expect((await answer(false)).output?.out).toBe(false);
+  });
+
+  test.for([
+    { key: ["paid"], ends: { output: { out: 5 } } },
+    { key: ["paid", 7], ends: { code: "INVALID_CONTRACT" } },
+  ] as const)("loses no received event to $key", async ({ key, ends }) => {
+    const paying = (options: object) => (ctx: NodeContext) => {
+      const cents = ctx.waitFor("paid", options);
+      return ctx.interrupt("Done?", yes, { key: ["done"] }) && cents;
+    };
+    const { graph, code, start, answer, asked } = deployed(paying({}));
+    const running = start();
+    await vi.waitFor(async () => expect((await graph.getState(thread)).waits).toHaveLength(1));
+    await graph.signal(thread, "paid", 5);
+    await running;
+    await vi.waitFor(async () => expect(await asked()).toHaveLength(1));
+    code.run = paying({ key });
+    expect(await answer(true).catch((error: unknown) => error)).toMatchObject(ends);
+  });
+});
