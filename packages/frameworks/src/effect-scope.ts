@@ -81,11 +81,10 @@ export class EffectScope {
 
   /** Opens a scope for an agent that is invoked now. A replay tells parallel invocations apart by their prompts and places. */
   open(agent: string, prompt: unknown): EffectScope {
-    const id = this.inPlace(
-      agent,
-      () => `${agent} ${randomBytes(6).toString("base64url")}`,
-      forPrompt(prompt),
-    );
+    const id = this.inPlace(agent, () => `${agent} ${randomBytes(6).toString("base64url")}`, {
+      ...forPrompt(prompt),
+      builtIn: true,
+    });
     return new EffectScope(this.recording, id, this);
   }
 

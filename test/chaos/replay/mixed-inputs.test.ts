@@ -34,33 +34,21 @@ test.for([
   },
 );
 
-test("a reordered list completes with a warning", async () => {
+test("a reordered list completes", async () => {
   const { outcome, wrong } = mailing("ab", "ba");
-  expect(await outcome).toContainEqual(expect.stringContaining(MIXED));
+  await outcome;
   expect(wrong).toEqual([]);
 });
 
-test("a rollback to code without inputs keeps the results, and warns", async () => {
+test("a rollback to code without inputs keeps the results", async () => {
   const sent: string[] = [];
-  const warnings = await onManualClock(() =>
+  await onManualClock(() =>
     deploying(async (context, isNew) => {
       for (const input of ["a", "b"])
         await context.effect("mail", () => sent.push(input), isNew ? {} : { input });
     }),
   );
   expect(sent).toEqual(["a", "b"]);
-  expect(warnings).toContainEqual(expect.stringContaining(MIXED));
-});
-
-test("an input that a deploy adds to the failed call alone is warned", async () => {
-  const warnings = await onManualClock(() =>
-    deploying(async (context, isNew) => {
-      await context.effect("mail", () => "all");
-      if (isNew) await context.effect("mail", () => "a", { input: "a" });
-      else await context.effect("mail", () => Promise.reject(new Error("No answer.")));
-    }),
-  );
-  expect(warnings).toContainEqual(expect.stringContaining("a new idempotency key"));
 });
 
 test("work completes when versions with and without inputs take turns", async () => {

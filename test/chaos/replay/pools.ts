@@ -220,8 +220,7 @@ export async function tryPools(schedules: Schedule[], run: Runner) {
       tally.completed++;
     } catch (error) {
       const { message } = toMeshError(error);
-      if (schedule.mark === "nothing" && message.includes("state what the effect works on"))
-        tally.stopped++;
+      if (schedule.mark === "nothing" && message.includes("Give each call a key")) tally.stopped++;
       else shipment.wrong.add(message);
     }
     const [first] = shipment.wrong;

@@ -177,8 +177,7 @@ async function judge(program: Step[], seed: number, llm: Models, run: Runner, ta
     if (disturbed !== undisturbed) wrong.push(`it ends with ${disturbed}, not ${undisturbed}`);
   } catch (error) {
     const { message } = toMeshError(error);
-    if (unrecorded && /Give each branch its own name|has another winner/.test(message))
-      tally.stopped++;
+    if (unrecorded && /Give each call a key|has another winner/.test(message)) tally.stopped++;
     else if (racesWait(program) && message.includes("a wait cannot lose")) tally.refused++;
     else wrong.push(message);
   }

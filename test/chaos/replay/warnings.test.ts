@@ -1,112 +1,101 @@
-import { describe, expect, test } from "vitest";
-import { deploying, onManualClock, sleep } from "./deploying.ts";
-import { POOLS } from "./pools.ts";
+import { agent, topic } from "@plexus/core";
+import { openModels } from "@plexus/llm";
+import type { Logger } from "@plexus/mesh";
+import { startModelServer } from "@plexus/testing";
+import { END, START, StateGraph, type NodeContext } from "@plexus/workflow";
+import { expect, test } from "vitest";
+import { z } from "zod";
+import { silent, useMeshes } from "../../support/mesh.ts";
+import { deploying } from "./deploying.ts";
 
-const ITEMS = ["a", "b", "c", "d"];
-const ABOUT_CHARGE = [expect.stringContaining('The effect "charge" has no input')];
+type Context = Pick<NodeContext, "effect">;
 
-const warningsOf: typeof deploying = async (node) =>
-  (await onManualClock(() => deploying(node))).filter((text) => text.startsWith("The effect"));
+const meshes = useMeshes();
+const ITEMS = ["a", "b", "c"];
+const ADVICE = expect.stringContaining('context.effect(["charge", item.id], run)');
 
-describe.for(Object.entries(POOLS))("%s", ([, pool]) => {
-  test("is warned before any deploy or failure has changed its order", async () => {
-    const warnings = await warningsOf((context) =>
-      pool(ITEMS, 2, () => context.effect("charge", () => sleep(5))),
-    );
-    expect(warnings).toEqual(ABOUT_CHARGE);
-  });
+async function chargeAndShip(context: Context): Promise<object> {
+  for (const name of ["charge", "ship"])
+    for (const item of ITEMS) await context.effect(name, () => item);
+  return {};
+}
 
-  test("is not warned with inputs or own names", async () => {
-    const warnings = await warningsOf(async (context) => {
-      await pool(ITEMS, 2, async (input) => {
-        await context.effect("charge", () => sleep(5), { input });
-        await context.effect(`ship ${input}`, () => sleep(5));
-      });
-    });
-    expect(warnings).toEqual([]);
-  });
-});
-
-test.for(["p-map", "p-limit", "p-queue", "workers"] as const)(
-  "a plain loop after %s is not warned",
-  async (pool) => {
-    const warnings = await warningsOf(async (context) => {
-      await POOLS[pool](ITEMS, 2, (input) => context.effect("charge", () => sleep(5), { input }));
-      for (const item of ITEMS) await context.effect("mail", () => item);
-    });
-    expect(warnings).toEqual([]);
-  },
-);
-
-test("a deploy that adds inputs gets one warning", async () => {
-  const warnings = await warningsOf(async (context, isNew) => {
-    for (const input of ITEMS)
-      await context.effect(`charge ${input}`, () => input, isNew ? { input } : {});
-  });
-  expect(warnings).toEqual([expect.stringContaining("new idempotency key")]);
-});
-
-test("a loop is warned if a new item comes before its records", async () => {
-  const warnings = await warningsOf(async (context, isNew) => {
-    for (const input of ITEMS.slice(isNew ? 0 : 1)) {
-      await context.effect("load", () => input, { input });
-      await context.effect("charge", () => input);
-    }
-  });
-  expect(warnings).toEqual(ABOUT_CHARGE);
-});
-
-test("branches are warned if a cache skips one of them", async () => {
-  const warnings = await warningsOf((context, isNew) =>
-    Promise.all(
-      ITEMS.map(async (item) => {
-        if (!isNew || item !== "a") await context.effect("charge", () => sleep(5));
-      }),
-    ),
+/** Runs a graph with these nodes twice, without any replay. Returns the warnings. */
+async function warningsOf(...nodes: ((context: NodeContext) => Promise<unknown>)[]) {
+  const warnings: string[] = [];
+  const graph = nodes.reduce<StateGraph<{}, z.ZodType, z.ZodType, string>>(
+    (built, node, index) =>
+      built
+        .addNode(`node${index}`, (_, context) => node(context).then(() => ({})))
+        .addEdge(START, `node${index}`)
+        .addEdge(`node${index}`, END),
+    new StateGraph({}) as never,
   );
-  expect(warnings).toEqual(ABOUT_CHARGE);
+  const compiled = graph.compile({ log: { warn: (_, text) => void warnings.push(text) } });
+  for (const thread of ["first", "second"]) await compiled.invoke({}, { thread });
+  return warnings;
+}
+
+test("each node that repeats names is warned once, and is shown a key", async () => {
+  expect(await warningsOf(chargeAndShip)).toEqual([ADVICE]);
+  expect(await warningsOf(chargeAndShip, chargeAndShip)).toEqual([ADVICE, ADVICE]);
 });
 
-test("the fallback of a loop's last item is warned, although it runs only once", async () => {
-  const warnings = await warningsOf(async (context) => {
-    for (const item of ITEMS)
-      try {
-        await context.effect("debit", () => item !== "d" || Promise.reject(new Error("Declined.")));
-      } catch {
-        await context.effect("charge", () => item);
-      }
-  });
-  expect(warnings).toEqual(ABOUT_CHARGE);
+test("each capability and each named subscription is warned once", async () => {
+  const warnings: string[] = [];
+  const log: Logger = { ...silent, child: () => log, warn: (_, text) => void warnings.push(text) };
+  const mesh = await meshes.join({ log });
+  const task = { input: z.void(), output: z.object({}), durable: true } as const;
+  const Till = agent("till", { capabilities: { sell: task, rent: task } });
+  const handler = (_: unknown, context: Context) => chargeAndShip(context);
+  await using _till = await mesh.host(Till, { sell: handler, rent: handler });
+  for (const capability of ["sell", "sell", "rent", "rent"] as const)
+    await (await mesh.submit(Till, capability, undefined)).result();
+  expect(warnings).toEqual([ADVICE, ADVICE]);
+
+  const Sales = topic("sales", { schema: z.number(), durable: true });
+  let handled = 0;
+  const subscriber = async (sale: number, context: Context) =>
+    void (await handler(sale, context), handled++);
+  await using _books = await mesh.subscribe(Sales, subscriber, { name: "books" });
+  await using _taxes = await mesh.subscribe(Sales, subscriber, { name: "taxes" });
+  for (const sale of [1, 2]) await mesh.publish(Sales, sale);
+  await expect.poll(() => handled).toBe(4);
+  expect(warnings).toEqual([ADVICE, ADVICE, ADVICE, ADVICE]);
 });
 
-test("workers are warned if each item begins with two effects", async () => {
-  const warnings = await warningsOf((context) =>
-    POOLS.workers(ITEMS, 2, async (input) => {
-      await Promise.all([
-        context.effect("charge", () => sleep(5)),
-        context.effect("ship", () => sleep(5), { input }),
-      ]);
-    }),
-  );
-  expect(warnings).toEqual(ABOUT_CHARGE);
-});
-
-test.for<[string, Parameters<typeof deploying>[0]]>([
+test.for<[string, (context: Context, item: string) => Promise<unknown>]>([
+  ["an input", (context, input) => context.effect("charge", () => 1, { input })],
+  ["its own name", (context, item) => context.effect(`charge ${item}`, () => 1)],
   [
-    "a last batch with one item",
-    async (context) => {
-      for (const batch of [ITEMS, ["e"]])
-        await Promise.all(batch.map((item) => context.effect("charge", () => item)));
-    },
+    "its own enclosing effect",
+    (context, item) => context.effect(`order ${item}`, () => context.effect("charge", () => 1)),
   ],
-  [
-    "a loop inside an effect that fails once",
-    (context, isNew) =>
-      context.effect("bill", async () => {
-        for (const item of ITEMS) await context.effect("charge", () => item);
-        if (!isNew) throw new Error("The bank is offline.");
-      }),
-  ],
-])("%s is not warned", async ([, node]) => {
+  ["Plexus's mark unique", (context) => context.effect("charge", () => 1, { unique: true })],
+  ["Plexus's mark builtIn", (context) => context.effect("charge", () => 1, { builtIn: true })],
+])("a call with %s is not warned", async ([, call]) => {
+  const node = (context: Context) => Promise.all(ITEMS.map((item) => call(context, item)));
   expect(await warningsOf(node)).toEqual([]);
+});
+
+test("tool loops without keys are warned if their prompts differ, because a replay can swap those", async () => {
+  await using server = await startModelServer();
+  server.always(({ messages }) => ({ kind: "reply", text: messages.at(-1)!.text }));
+  await using llm = await openModels({
+    groups: { default: { deployments: [{ model: "m", baseUrl: server.url }] } },
+  });
+  const ask = async (effects: NodeContext, prompts: string[]) => {
+    const answers = [];
+    for (const prompt of prompts)
+      answers.push((await llm.run("clerk", { prompt, tools: [] }, { effects })).text);
+    return answers;
+  };
+  expect(await warningsOf((context) => ask(context, ["a", "a"]))).toEqual([]);
+
+  let answers: string[] = [];
+  const warnings = await deploying(async (context, isNew) => {
+    answers = await ask(context, isNew ? ["c", "b"] : ["a", "b"]);
+  });
+  expect(answers).toEqual(["a", "b"]);
+  expect(warnings).toEqual([expect.stringContaining('key: ["triage", item.id]')]);
 });

@@ -17,6 +17,8 @@ export interface EffectOptions {
   readonly prompt?: PromptDigests | undefined;
   /** @internal The name already identifies the work, so no other item of a pool uses it. */
   readonly unique?: true;
+  /** @internal Plexus makes the call and the user cannot give it a key, so its repeats get no warning. */
+  readonly builtIn?: true;
 }
 
 /** The hashes of a prompt, with and without its dates and times. */
@@ -25,7 +27,7 @@ export interface PromptDigests {
   readonly timeless: string;
 }
 
-const OPTIONS = new Set(["input", "prompt", "unique"]);
+const OPTIONS = new Set(["input", "prompt", "unique", "builtIn"]);
 const TIME = /\d{4}-\d\d-\d\d|\d\d?:\d\d:\d\d(\.\d+)?|\b[1-3]\d{12}\b/g; // the last is `Date.now()`
 const LENGTH = 16; // characters of base64: 96 bits
 

@@ -27,8 +27,7 @@ import { Pools } from "./pools/pools.ts";
 import type { Replay } from "./prompt-matching.ts";
 import { Records, type EffectOrigin, type EffectRecord, type Entry } from "./execution/records.ts";
 import { RepeatedInputs } from "./repeated-inputs.ts";
-import { RepeatedNames } from "./repeated-names.ts";
-import type { WarningLog } from "../effects/warn-once.ts";
+import { warnOfRepeat, type HandlerLog } from "./repeated-names.ts";
 import { Reservations } from "./reservations.ts";
 import { ShiftedBranches } from "./shifted-branches.ts";
 import { demandsInputs } from "./execution/strictness.ts";
@@ -39,7 +38,7 @@ export interface GuessedEffect extends NewEffect {
 }
 
 /** Storage for the effects of a task or of a node's execution. */
-export interface EffectStore extends WarningLog {
+export interface EffectStore extends HandlerLog {
   /** The number of the last attempt that ended with an error, or 0 if none has. */
   readonly lastFailed: number;
   /** Returns the records of earlier executions. It is called once. */
@@ -96,7 +95,6 @@ export class EffectReplay {
   #matching!: Matching;
   #branchCheck!: BranchCheck;
   #shifted!: ShiftedBranches;
-  #repeated!: RepeatedNames;
   #failures: FinalFailures | undefined;
   #retries: RepeatedInputs | undefined;
 
@@ -142,9 +140,8 @@ export class EffectReplay {
     this.#matching = new Matching(replay);
     this.#branchCheck = new BranchCheck(replay);
     this.#shifted = new ShiftedBranches(replay);
-    this.#repeated = new RepeatedNames(replay, this.#store);
     this.#failures = new FinalFailures(replay, this.#store);
-    this.#retries = new RepeatedInputs(replay, this.#failures, this.#store);
+    this.#retries = new RepeatedInputs(replay, this.#failures);
     this.#isReplay = !records.isEmpty;
     this.#rank = this.#records.nextRank;
     if (this.#records.hasReservations) this.calls.unsteady = true;
@@ -301,6 +298,7 @@ export class EffectReplay {
     const previous = latest.get(name);
     const use = (previous?.use ?? -1) + 1;
     if (use > 0 && !digest && !options.unique && demandsInputs()) this.broken ??= lacksInput(name);
+    if (previous && !stated) warnOfRepeat(this.#store, previous, options);
     const alone = open === 0 ? previous?.call : undefined;
     const mayRetry =
       lastFailure !== undefined && !options.unique && repeatsFailure(name, call, alone);
@@ -350,7 +348,6 @@ export class EffectReplay {
     const shifting = this.#isReplay ? this.#shifted.check(active) : undefined;
     const entry = await this.#matching.find(active, this.#branchCheck.recordedPlace(active));
     if (shifting) active.cleared = Promise.all([active.cleared, shifting]);
-    this.#repeated.arrive(active, entry);
     // A postponed round has not begun, so this execution decides its order.
     if (!entry?.origin?.postponed || !active.round)
       active.round = entry?.origin?.round ?? active.round;

@@ -6,7 +6,7 @@ import { afterTicks, BRANCH_WAIT_MS } from "./execution/delivery-order.ts";
 import type { Replay } from "./prompt-matching.ts";
 import { copyError, recordError } from "./execution/recorded-error.ts";
 import { FAILURE, type FailureRecord } from "./execution/records.ts";
-import { warnOnce, type WarningLog } from "../effects/warn-once.ts";
+import type { WarningLog } from "../effects/warn-once.ts";
 
 type Store = WarningLog & { write(name: string, value: unknown): Promise<unknown> };
 
@@ -53,8 +53,6 @@ export class FinalFailures {
     if (!settles?.failures) return undefined;
     const { first, count, failures, error } = settles;
     if (this.#final(inputKey(first)) || this.#uncaught.has(error)) return undefined;
-    const text = `The effect ${quote(first.name)} has failed, and is called again with the same input. That call has a new idempotency key, and a replay throws a copy of the error. Retry inside the effect, and give other work its own name or input.`;
-    warnOnce(this.#store, text);
     return this.#write({
       work: first.work!,
       key: inputKey(first),

@@ -27,12 +27,8 @@ import {
   type Entry,
 } from "./execution/records.ts";
 import { isStrict } from "./execution/strictness.ts";
+import { adviceFor } from "./repeated-names.ts";
 import { hasOtherWinner, otherWinner } from "./winners.ts";
-
-/** The advice for branches that share an effect's name. */
-export function adviceFor(name: string): string {
-  return `Give each branch its own name, or state what the effect works on: effect(${quote(name)}, run, { input: item.id }).`;
-}
 
 /** Finds the record that an earlier execution has stored for a call: by its input, by its prompt, or by its place in the handler. */
 export class Matching {

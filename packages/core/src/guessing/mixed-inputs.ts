@@ -1,6 +1,7 @@
 import { quote } from "../base/errors.ts";
 import { hasStatedInput, type Active } from "./execution/active-effect.ts";
 import { nameKey, type Entry, type Records } from "./execution/records.ts";
+import { keyFor } from "./repeated-names.ts";
 
 /** Whether a call has no input, although an earlier call of its name has stated one. */
 export function dropsInput({ input, afterInput }: Active): boolean {
@@ -18,5 +19,5 @@ export function isMixUp(active: Active, { origin }: Entry, records: Records): bo
 }
 
 export function describeMix(name: string): string {
-  return `The effect ${quote(name)} is used both with and without an input, so a replay cannot tell its records apart after a change of the items or the code. Let unfinished work end with its original items and code, and then give every call an input.`;
+  return `The effect ${quote(name)} is used both with and without an input, so a replay cannot tell its records apart after a change of the items or the code. Let unfinished work end with its original items and code, and then give each call a key: ${keyFor(name)}.`;
 }

@@ -5,7 +5,7 @@ import { areSiblings, awaitPositions } from "./execution/branch.ts";
 import type { FinalFailures } from "./final-failures.ts";
 import type { Replay } from "./prompt-matching.ts";
 import type { Entry } from "./execution/records.ts";
-import { warnOnce, type WarningLog } from "../effects/warn-once.ts";
+import { adviceFor } from "./repeated-names.ts";
 import { isStrict } from "./execution/strictness.ts";
 
 /**
@@ -17,14 +17,12 @@ import { isStrict } from "./execution/strictness.ts";
 export class RepeatedInputs {
   readonly #replay: Replay;
   readonly #final: FinalFailures;
-  readonly #log: WarningLog;
   /** The latest failed call of each `Active.work`. */
   readonly #latest = new Map<string | undefined, Tries>();
 
-  constructor(replay: Replay, final: FinalFailures, log: WarningLog) {
+  constructor(replay: Replay, final: FinalFailures) {
     this.#replay = replay;
     this.#final = final;
-    this.#log = log;
   }
 
   get hasFailures(): boolean {
@@ -50,15 +48,10 @@ export class RepeatedInputs {
     if (tries.failures < tries.count)
       return hasSameCode ? this.#afterRetry(active, tries) : undefined;
     if (hasSameCode && (this.#final.isRetry(tries) ?? this.#isNext(active, tries))) {
-      warnOnce(this.#log, countsAsRetry(active.name));
       Object.assign(active, { tries, input: last.input, reserved: last.reserved });
       tries.last = active;
       tries.count++;
     } else if (!hasSameCode || isOwn || active.use === last.use + 1) settle(active, tries);
-    else {
-      const text = `The effect ${quote(active.name)} has failed, and a later item has the same input. A replay runs the failed call again. If that item is its retry, retry inside the effect instead.`;
-      warnOnce(this.#log, text);
-    }
   }
 
   #isNext({ previous, call }: Active, { last, hasNested }: Tries): boolean {
@@ -72,7 +65,6 @@ export class RepeatedInputs {
     const isNext = active.previous === tries.last.call;
     if (isNext && (!active.call.loose || isStrict())) return settle(active, tries);
     tries.isSettled = true;
-    warnOnce(this.#log, sharesInput(active.name));
   }
 
   /** Stops a call without a record if the call before it may have got its result. */
@@ -103,10 +95,6 @@ function settle(active: Active, tries: Tries): void {
   tries.isSettled = true;
 }
 
-function countsAsRetry(name: string): string {
-  return `The effect ${quote(name)} has failed, and the same statement calls it again with the same input. That counts as a retry: it has the same idempotency key, and a replay gives its result to the first call. If it is other work, such as another provider, add that to the input. Otherwise retry inside the effect.`;
-}
-
 function sharesInput(name: string): string {
-  return `A loop calls the effect ${quote(name)} with one input, so the call after a failure counts as its retry, and a replay may give one round the result of another. Add the round or the item to the input.`;
+  return `A loop calls the effect ${quote(name)} with one input, so the call after a failure counts as its retry, and a replay may give one round the result of another. ${adviceFor(name)}`;
 }

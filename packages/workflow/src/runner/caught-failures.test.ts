@@ -17,7 +17,6 @@ class Refusal extends Error {
 async function mail(
   work: (send: Send, ctx: NodeContext) => Promise<unknown>,
   refused = [1],
-  warnings: string[] = [],
 ) {
   const [sent, keys, results]: [string[], string[], unknown[]] = [[], [], []];
   const node = async (_: unknown, ctx: NodeContext) => {
@@ -42,7 +41,6 @@ async function mail(
     .addEdge("work", END)
     .compile({
       checkpointer: new MemoryCheckpointer(),
-      log: { warn: (_, text) => void warnings.push(text) },
     });
   try {
     for (const input of [{}, new Command({ resume: 1 }), new Command({ resume: 1 })])
@@ -93,10 +91,8 @@ const readingToken = async (send: Send) => {
   }
 };
 
-test("a retry loop that reads a text of its error replays, and is told what it shares", async () => {
-  const warnings: string[] = [];
-  expect(await mail(readingToken, [1, 2], warnings)).toEqual({ sent: "a1 a1 a1", result: "a" });
-  expect(warnings).toEqual([expect.stringContaining("such as another provider")]);
+test("a retry loop that reads a text of its error replays", async () => {
+  expect(await mail(readingToken, [1, 2])).toEqual({ sent: "a1 a1 a1", result: "a" });
 });
 
 test("no replay repeats a retry that backs off in an effect", async () => {
@@ -185,7 +181,7 @@ test("a loop with one input keeps its results once it has gone on after a retry"
 test("a loop whose last round looked like a retry stops before it repeats that round", async () => {
   expect(await mail((send) => each("ab", send))).toEqual({
     sent: "a1 b1",
-    error: expect.stringContaining("Add the round or the item to the input"),
+    error: expect.stringContaining("Give each call a key"),
   });
 });
 

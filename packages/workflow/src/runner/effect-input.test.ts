@@ -11,7 +11,6 @@ import { MemoryCheckpointer } from "../storage/memory-checkpointer.ts";
 /** Fails a node at the end of its first attempt, and returns the result of the second. */
 async function replayed(
   node: (ctx: NodeContext, isFirst: boolean) => unknown,
-  warnings: string[] = [],
 ) {
   const work = async (_: unknown, ctx: NodeContext) => {
     const result = await node(ctx, ctx.attempt === 1);
@@ -24,7 +23,7 @@ async function replayed(
     .addEdge("work", END)
     .compile({
       checkpointer: new MemoryCheckpointer(),
-      log: { warn: (_, text) => void warnings.push(text) },
+      log: { warn: () => undefined },
     });
   return (await graph.invoke({}, { thread: "t" })).output.result;
 }
@@ -182,9 +181,8 @@ describe.concurrent("a replay", () => {
   });
 
   test.each(["before", "after"])(
-    "continues independent loops with plain I/O %s their effects, and warns",
+    "continues independent loops with plain I/O %s their effects",
     async (when) => {
-      const warnings: string[] = [];
       const result = replayed((ctx, isFirst) => {
         const loop = (items: string, index: number) =>
           inTurn(items, async (item) => {
@@ -194,9 +192,8 @@ describe.concurrent("a replay", () => {
             return sleep(ms, seat);
           });
         return Promise.all(["abc", "xyz"].map(loop));
-      }, warnings);
+      });
       expect(String(await result)).toBe("a1,b1,c1,x1,y1,z1");
-      expect(warnings.filter((text) => text.includes("{ input: item.id }"))).toHaveLength(1);
     },
   );
 
@@ -222,17 +219,4 @@ test("an effect ignores an unknown option with a warning", async () => {
   using warn = vi.spyOn(process, "emitWarning").mockReturnValue();
   expect(await replayed((ctx) => book(ctx, "a", { retries: 3 }))).toBe("a1");
   expect(warn).toHaveBeenCalledWith(expect.stringContaining("retries"), expect.anything());
-});
-
-test.for([
-  ["outside an effect is warned of", false, 1],
-  ["in an effect is not warned of", true, 0],
-] as const)("a list that is read %s", async ([, isInEffect, count]) => {
-  const warnings: string[] = [];
-  await replayed(async (ctx, isFirst) => {
-    const unpaid = () => sleep(1, isFirst ? "ab" : "c");
-    const items = await (isInEffect ? ctx.effect("unpaid", unpaid) : unpaid());
-    return inTurn(items, (item) => book(ctx, item));
-  }, warnings);
-  expect(warnings.filter((text) => text.includes("list of items"))).toHaveLength(count);
 });

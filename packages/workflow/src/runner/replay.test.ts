@@ -178,7 +178,7 @@ describe("parallel branches", () => {
     });
     await expect(run.start()).rejects.toMatchObject({
       code: "INVALID_CONTRACT",
-      message: expect.stringContaining("Give each branch its own name"),
+      message: expect.stringContaining("Give each call a key"),
     });
   });
 
@@ -186,7 +186,7 @@ describe("parallel branches", () => {
     test("stop rather than give the approved effect the other's result", async () => {
       const run = payBoth(["pay", "pay"]);
       await run.start();
-      await expect(run.answer(true)).rejects.toThrow("Give each branch its own name");
+      await expect(run.answer(true)).rejects.toThrow("Give each call a key");
     });
 
     test("keep their results if they have names of their own", async () => {

@@ -61,7 +61,7 @@ test.each([
 ])("%s stops before it uses a wrong record, and completes with inputs", async (program) => {
   const { wrong, error } = await run(program);
   expect(wrong).toEqual([]);
-  expect(error).toContain("state what the effect works on");
+  expect(error).toContain("Give each call a key");
   expect(await run(program, true)).toEqual({ wrong: [] });
 });
 

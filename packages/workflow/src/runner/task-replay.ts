@@ -35,6 +35,7 @@ export function effectsOf(
     earlier: () => records,
     write: (name, value) => around.note({ name, value }),
     owner: around.log,
+    capability: task.node,
     warn: (text) => node.log.warn({}, text),
     demandActive,
   };

@@ -30,6 +30,8 @@ import type { TaskOwnership } from "./task-ownership.ts";
 export interface Recording {
   /** The same object for all work of one agent or subscription. */
   readonly owner: object;
+  /** Absent for an event of a named subscription. */
+  readonly address?: { readonly capability: string };
   readonly attempt: number;
   /** The number of the last attempt that ended with an error, or 0 if none did. */
   readonly lastFailed: number;
@@ -75,6 +77,10 @@ export class EffectRecords {
 
   get owner(): object {
     return this.#execution.owner;
+  }
+
+  get capability(): string | undefined {
+    return this.#execution.address?.capability;
   }
 
   get lastFailed(): number {

@@ -21,7 +21,7 @@ import { tenantOfTask } from "../tasks/tenant.ts";
 
 /** The parts of an execution that a `TaskScope` uses. */
 export interface Execution extends Required<Recording> {
-  readonly address: { readonly tenant: string };
+  readonly address: { readonly tenant: string; readonly capability: string };
   readonly delivered: Delivery;
   readonly slot: Slot;
   readonly owner: { readonly chains: { labelsOf(task: string): string[] } };
