@@ -1,8 +1,12 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { QUICK } from "./quick.ts";
+import { QUICK, SLOW_UNITS } from "./quick.ts";
 
-test("each file of the quick run exists", () => {
-  expect(QUICK.filter((file) => !existsSync(join(import.meta.dirname, "../..", file)))).toEqual([]);
+test("each file that the quick run adds or leaves out exists", () => {
+  expect(
+    [...QUICK, ...SLOW_UNITS].filter(
+      (file) => !existsSync(join(import.meta.dirname, "../..", file)),
+    ),
+  ).toEqual([]);
 });

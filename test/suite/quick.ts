@@ -38,3 +38,6 @@ export const QUICK = [
   "test/schedules/schedules.test.ts",
   "test/traces/traces.test.ts",
 ];
+
+/** These need no broker but compute for minutes, so only `npm test -- --all` runs them. */
+export const SLOW_UNITS = ["packages/core/src/guessing/tests/shapes.test.ts"];

@@ -15,7 +15,7 @@ export const WAITING = [
   "permission-table",
   "late-hosts",
   "suspects/bystanders",
-  "chaos/pools",
+  "guessing/tests/pools",
   "assistant/conversations",
   "assistant/handoffs",
   "assistant/job-endings",

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { z } from "zod";
-import { deploying, onManualClock } from "./deploying.ts";
+import { deploying, onManualClock } from "../../../../../test/chaos/replay/deploying.ts";
 
 const MIXED = '"mail" is used both with and without an input';
 

@@ -1,10 +1,14 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
 import { z } from "zod";
-import { StateGraph } from "../graph/graph.ts";
-import { Command, END, START } from "../model/command.ts";
-import type { NodeContext } from "../model/context.ts";
-import { MemoryCheckpointer } from "../storage/memory-checkpointer.ts";
+import {
+  Command,
+  END,
+  MemoryCheckpointer,
+  START,
+  StateGraph,
+  type NodeContext,
+} from "@plexus/workflow";
 
 type Send = (text: string, input?: string) => Promise<string>;
 
@@ -14,10 +18,7 @@ class Refusal extends Error {
 }
 
 /** Runs a node, replays it twice, and lists its mails. A mail's number is that of its key. The mails in `refused` fail. */
-async function mail(
-  work: (send: Send, ctx: NodeContext) => Promise<unknown>,
-  refused = [1],
-) {
+async function mail(work: (send: Send, ctx: NodeContext) => Promise<unknown>, refused = [1]) {
   const [sent, keys, results]: [string[], string[], unknown[]] = [[], [], []];
   const node = async (_: unknown, ctx: NodeContext) => {
     const send: Send = async (text, input = "order") =>

@@ -5,8 +5,8 @@ import { startModelServer } from "@plexus/testing";
 import { END, START, StateGraph, type NodeContext } from "@plexus/workflow";
 import { expect, test } from "vitest";
 import { z } from "zod";
-import { silent, useMeshes } from "../../support/mesh.ts";
-import { deploying } from "./deploying.ts";
+import { silent, useMeshes } from "../../../../../test/support/mesh.ts";
+import { deploying } from "../../../../../test/chaos/replay/deploying.ts";
 
 type Context = Pick<NodeContext, "effect">;
 
@@ -45,10 +45,10 @@ test("each capability and each named subscription is warned once", async () => {
   const warnings: string[] = [];
   const log: Logger = { ...silent, child: () => log, warn: (_, text) => void warnings.push(text) };
   const mesh = await meshes.join({ log });
-  const task = { input: z.void(), output: z.object({}), durable: true } as const;
+  const task = { input: z.void(), output: z.unknown(), durable: true } as const;
   const Till = agent("till", { capabilities: { sell: task, rent: task } });
   const handler = (_: unknown, context: Context) => chargeAndShip(context);
-  await using _till = await mesh.host(Till, { sell: handler, rent: handler });
+  await mesh.host(Till, { sell: handler, rent: handler });
   for (const capability of ["sell", "sell", "rent", "rent"] as const)
     await (await mesh.submit(Till, capability, undefined)).result();
   expect(warnings).toEqual([ADVICE, ADVICE]);
@@ -57,8 +57,8 @@ test("each capability and each named subscription is warned once", async () => {
   let handled = 0;
   const subscriber = async (sale: number, context: Context) =>
     void (await handler(sale, context), handled++);
-  await using _books = await mesh.subscribe(Sales, subscriber, { name: "books" });
-  await using _taxes = await mesh.subscribe(Sales, subscriber, { name: "taxes" });
+  await mesh.subscribe(Sales, subscriber, { name: "books" });
+  await mesh.subscribe(Sales, subscriber, { name: "taxes" });
   for (const sale of [1, 2]) await mesh.publish(Sales, sale);
   await expect.poll(() => handled).toBe(4);
   expect(warnings).toEqual([ADVICE, ADVICE, ADVICE, ADVICE]);

@@ -1,10 +1,14 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
 import { z } from "zod";
-import { StateGraph } from "../graph/graph.ts";
-import { Command, END, START } from "../model/command.ts";
-import type { NodeContext } from "../model/context.ts";
-import { MemoryCheckpointer } from "../storage/memory-checkpointer.ts";
+import {
+  Command,
+  END,
+  MemoryCheckpointer,
+  START,
+  StateGraph,
+  type NodeContext,
+} from "@plexus/workflow";
 
 /**
  * Runs a node whose branches of `Promise.all` are separated by `|`, approves its questions, and replays it once more at its end.

@@ -3,15 +3,10 @@ import { runInThisContext } from "node:vm";
 import { forPrompt } from "@plexus/core";
 import { describe, expect, test, vi } from "vitest";
 import { z } from "zod";
-import { StateGraph } from "../graph/graph.ts";
-import { END, START } from "../model/command.ts";
-import type { NodeContext } from "../model/context.ts";
-import { MemoryCheckpointer } from "../storage/memory-checkpointer.ts";
+import { END, MemoryCheckpointer, START, StateGraph, type NodeContext } from "@plexus/workflow";
 
 /** Fails a node at the end of its first attempt, and returns the result of the second. */
-async function replayed(
-  node: (ctx: NodeContext, isFirst: boolean) => unknown,
-) {
+async function replayed(node: (ctx: NodeContext, isFirst: boolean) => unknown) {
   const work = async (_: unknown, ctx: NodeContext) => {
     const result = await node(ctx, ctx.attempt === 1);
     if (ctx.attempt === 1) throw new Error("once");
