@@ -114,7 +114,7 @@ test("tool loops with keys keep their answers and approvals, whatever their prom
   const clerk = new StateGraph({ texts: z.record(z.string(), z.string()) }, { name: "clerk" })
     .addNode("work", async (_, ctx) => {
       const texts: Record<string, string> = {};
-      for (const one of [...customers]) texts[one] = await run(one, ctx, ["pay", one]);
+      for (const one of customers) texts[one] = await run(one, ctx, ["pay", one]);
       return { texts };
     })
     .addEdge(START, "work")

@@ -57,6 +57,9 @@ const after = async <T>(turns: number, value: T): Promise<T> => {
 const charging = (customers: string[]) => (effect: Effect) =>
   Promise.all(customers.map((one) => effect(["charge", one], () => `receipt of ${one}`)));
 
+const retrying = (effect: Effect) =>
+  effect(["charge", 7], fail).catch(() => effect(["charge", 7], () => "paid"));
+
 describe("a key", () => {
   test("finds its record in a list of another order and length", async () => {
     const work = new Work();
@@ -100,8 +103,6 @@ describe("a key", () => {
 
   test("may be used again after its call has thrown, with the same idempotency key", async () => {
     const work = new Work();
-    const retrying = (effect: Effect) =>
-      effect(["charge", 7], fail).catch(() => effect(["charge", 7], () => "paid"));
     expect([await work.execute(retrying), await work.execute(retrying)]).toEqual(["paid", "paid"]);
     expect(work.ran).toEqual([work.ran[0], work.ran[0]]);
   });
@@ -133,15 +134,16 @@ describe("a key", () => {
   });
 });
 
+const racing = (turns: number[]) => async (effect: Effect) => {
+  const calls = turns.map((count, at) => effect(["bid", at], () => after(count, at)));
+  const winner = await Promise.race(calls);
+  await Promise.all(calls);
+  return winner;
+};
+
 describe("results", () => {
   test("keep the winner of a race, also against a call that now ends at once", async () => {
     const work = new Work();
-    const racing = (turns: number[]) => async (effect: Effect) => {
-      const calls = turns.map((count, at) => effect(["bid", at], () => after(count, at)));
-      const winner = await Promise.race(calls);
-      await Promise.all(calls);
-      return winner;
-    };
     expect(await work.execute(racing([9, 5, 1]))).toBe(2);
     expect(await work.execute(racing([0, 0, 0, 0]))).toBe(2);
   });
@@ -171,19 +173,19 @@ describe("results", () => {
   });
 });
 
-describe("a nested effect", () => {
-  const ordering = (inner: EffectKey | string, failing?: number) => async (effect: Effect) => {
-    const receipts = [];
-    for (const id of [1, 2]) {
-      const order = async () => {
-        const receipt = await effect(inner, () => `receipt ${id}`);
-        return id === failing ? fail() : receipt;
-      };
-      receipts.push(await effect(["order", id], order));
-    }
-    return receipts;
-  };
+const ordering = (inner: EffectKey | string, failing?: number) => async (effect: Effect) => {
+  const receipts = [];
+  for (const id of [1, 2]) {
+    const order = async () => {
+      const receipt = await effect(inner, () => `receipt ${id}`);
+      return id === failing ? fail() : receipt;
+    };
+    receipts.push(await effect(["order", id], order));
+  }
+  return receipts;
+};
 
+describe("a nested effect", () => {
   test.for([["charge"], "charge"] as const)("%j belongs to its enclosing key", async (inner) => {
     const work = new Work();
     await expect(work.execute(ordering(inner, 2))).rejects.toThrow("503");
@@ -210,13 +212,13 @@ describe("a nested effect", () => {
   });
 });
 
-describe("work that began in the string form", () => {
-  const began = async (handler: (effect: Effect) => Promise<unknown>) => {
-    const work = new Work();
-    await work.execute(handler).catch(() => undefined);
-    return work;
-  };
+const began = async (handler: (effect: Effect) => Promise<unknown>) => {
+  const work = new Work();
+  await work.execute(handler).catch(() => undefined);
+  return work;
+};
 
+describe("work that began in the string form", () => {
   test("keeps its records and idempotency keys under the matching keys", async () => {
     const work = await began(async (effect) => {
       await effect("ask", () => effect("inner", () => "old"));

@@ -118,7 +118,7 @@ function withKey({ effects, name, key }: LoopOptions): Effects {
     throw new MeshError("INVALID_INPUT", text);
   }
   const keyOf = loopKey(key!);
-  const context = effects as KeyedRecorder;
+  const context: KeyedRecorder = effects;
   return {
     effect: (step, run) => context.effect(keyOf(step), run),
     ...(context.interrupt && {

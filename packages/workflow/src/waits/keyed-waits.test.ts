@@ -158,6 +158,11 @@ test("the branches of a failed attempt leave their next effects to the retry", a
   expect(ran).toEqual(["next in 2"]);
 });
 
+const paying = (options: object) => (ctx: NodeContext) => {
+  const cents = ctx.waitFor("paid", options);
+  return ctx.interrupt("Done?", yes, { key: ["done"] }) && cents;
+};
+
 describe("a deploy that adds a key", () => {
   test.for([
     { was: {}, key: ["ok"] },
@@ -187,10 +192,6 @@ describe("a deploy that adds a key", () => {
     { key: ["paid"], ends: { output: { out: 5 } } },
     { key: ["paid", 7], ends: { code: "INVALID_CONTRACT" } },
   ] as const)("loses no received event to $key", async ({ key, ends }) => {
-    const paying = (options: object) => (ctx: NodeContext) => {
-      const cents = ctx.waitFor("paid", options);
-      return ctx.interrupt("Done?", yes, { key: ["done"] }) && cents;
-    };
     const { graph, code, start, answer, asked } = deployed(paying({}));
     const running = start();
     await vi.waitFor(async () => expect((await graph.getState(thread)).waits).toHaveLength(1));
