@@ -114,6 +114,7 @@ const height = (folder: string) => MESH_GROUPS.indexOf(folder.split("/")[0]!);
 /** What all parts of mesh stand on. */
 const MESH_BASE = [
   "runtime",
+  "runtime/sends",
   "runtime/suspects",
   "transport/stores",
   "transport/jetstream",
@@ -155,6 +156,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
       "base",
     ],
     "guessing/pools": ["guessing/execution", "effects", "base"],
+    "guessing/follow-ups": ["effects", "wire", "base"],
     "guessing/execution": ["effects", "base"],
     effects: ["contracts", "json", "wire", "base"],
     shards: ["placement", "base"],
@@ -327,12 +329,14 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     "runtime/chains": ["runtime", "base"],
     "runtime/parts": ["runtime", "base"],
     runtime: [
+      "runtime/sends",
       "runtime/suspects",
       "transport/stores",
       "transport/jetstream",
       "transport/connection",
       "base",
     ],
+    "runtime/sends": ["base"],
     "runtime/suspects": ["base"],
     "transport/backup": [
       "transport/stores",
@@ -675,7 +679,7 @@ describe("the files", () => {
         "utf8",
       );
       const section = page.split(/^###? /m).find((text) => text.startsWith(`${packageName}\n`))!;
-      const listed = new Set([...section.matchAll(/^([\w/]+)\/ {2}/gm)].map((row) => row[1]));
+      const listed = new Set([...section.matchAll(/^([\w/-]+)\/ {2}/gm)].map((row) => row[1]));
       expect(listed).toEqual(new Set(Object.keys(FOLDERS[packageName]!)));
     },
   );

@@ -46,7 +46,7 @@ export type {
   SharedState, SpanOptions, SpanRecord, StateChange, StateEntry, StoredEventContext,
   DeadEvent, NamedEventContext, NamedEventHandler,
   StoredEventHandler, StoredEventValue, StreamOptions, SubmitOptions, SubscribeOptions,
-  Subscription, TappedMessage, TaskContext, HandledEvent, ListenerContext,
+  Subscription, TappedMessage, TaskContext, EmitOptions, HandledEvent, ListenerContext,
   TaskEvent, TaskFilter, TaskHandle, TaskOptions,
   TaskOrigin, TaskQuery, TaskReport, TaskSchedule, TaskStatus, ThreadStore, ThreadSummary,
   StuckKey,

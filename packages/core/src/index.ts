@@ -83,7 +83,10 @@ export type {
 } from "./loop/approval.ts";
 export type { Repeat, RepeatCause } from "./contracts/repeat.ts";
 export { asInTask, directEffects } from "./effects/direct-effects.ts";
-export { startReplayed } from "./effects/handler-start.ts";
+export { outermostCall, startReplayed } from "./effects/handler-start.ts";
+export { FOLLOW_UP, SENT } from "./effects/follow-up-records.ts";
+export type { FollowUpCall, Intent, Turn } from "./effects/follow-up-records.ts";
+export { FollowUpGuesses } from "./guessing/follow-ups/guesses.ts";
 export { warnOnce, type WarningLog } from "./effects/warn-once.ts";
 export { EffectNames } from "./effects/effect-names.ts";
 export { forPrompt, inputDigest, type EffectOptions } from "./effects/effect-input.ts";
@@ -137,7 +140,7 @@ export { bothLimits, extendTrail, loopOf, packLineage, readLineage } from "./wir
 export type { Account, Heritage, Limits, Lineage } from "./wire/lineage.ts";
 export { RPC_QUEUE, createSubjects, isIsolated, sharedForm } from "./wire/subjects.ts";
 export type { Isolation, Subjects } from "./wire/subjects.ts";
-export { escapeKey, isSubject, isToken, token, unescapeKey } from "./base/token.ts";
+export { commandId, escapeKey, isSubject, isToken, token, unescapeKey } from "./base/token.ts";
 export { hash32 } from "./base/hash.ts";
 export { buildRing } from "./placement/ring.ts";
 export type { Ring, RingMember } from "./placement/ring.ts";
@@ -305,6 +308,7 @@ export { checkAuditEvent, timedEvent } from "./contracts/audit-event.ts";
 export type { AuditEvent, TimedEvent } from "./contracts/audit-event.ts";
 export {
   GRAPH_PREFIX,
+  LANGGRAPH_PREFIX,
   GRAPH_STREAMS,
   OBSERVED_BUCKETS,
   SCHEDULES_OF,

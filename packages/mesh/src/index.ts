@@ -257,6 +257,7 @@ export type {
 export { choicesOf, type QuestionChoice } from "./durable/questions/choices.ts";
 export { localPerson } from "./durable/questions/local-person.ts";
 export { eventFromJson } from "./messaging/topics/json-event.ts";
+export type { EmitOptions } from "./base/context.ts";
 export type { HandledEvent, ListenerContext } from "./messaging/calls/listener-context.ts";
 export type { HostFeature } from "./base/host-features.ts";
 /** @internal */

@@ -50,6 +50,8 @@ import { endStray } from "./messaging/calls/stream-call.ts";
 import { untilAdmitted } from "./runtime/retry-until-decided.ts";
 import { TapListeners } from "./runtime/tap.ts";
 import { isolationFrom } from "./runtime/isolation.ts";
+import { EmittedEventPublisher } from "./messaging/topics/emitted-events.ts";
+import { assertProtection } from "./runtime/trust.ts";
 import { Watchdog } from "./messaging/calls/watchdog.ts";
 import { cancelChildrenOver } from "./durable/threads/run-children.ts";
 import { withDevMesh } from "./dev-mesh.ts";
@@ -189,6 +191,10 @@ export class Session extends Features implements HostingContext {
       liveness: undefined!,
       personalKeys: undefined!,
       failedWork: (owner) => this.named.failedWork(owner),
+      emitted: new EmittedEventPublisher((topic) => {
+        assertProtection(this, topic);
+        return this.topics.publisher(topic);
+      }),
       chains: undefined!,
       domains: undefined!,
       health: new Health(this.directory, metrics, log),

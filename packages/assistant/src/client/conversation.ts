@@ -48,7 +48,7 @@ import {
 import { readJobs } from "./jobs.ts";
 import { givenOutput, isOutputAnswer, type OutputAnswer } from "./output-answer.ts";
 import type { Reader } from "./reader.ts";
-import { sendInput, sendingTo } from "./sending.ts";
+import { inputId, sendInput, sendingTo } from "./sending.ts";
 import { Source, type ReaderView } from "./source.ts";
 import { TurnStream, readEvents } from "./turn-stream.ts";
 import { featureOf, sendMessage } from "./upload.ts";
@@ -189,7 +189,8 @@ export class Conversation<Output = unknown, Context = unknown> {
 
   /** Sends a message of the user. Await the stream's `result` for the answer, or iterate over it for the pieces. */
   send(text: string, options: SendOptions<Context> = {}): TurnStream<Output> {
-    const { id = randomUUID(), signal, attachments, whileBusy, awaitsJobs, replaces } = options;
+    const { signal, attachments, whileBusy, awaitsJobs, replaces } = options;
+    const id = inputId(this.assistant, options.id);
     const { comparedAt } = options;
     const place = replaces === undefined ? { follows: comparedAt } : { replaces, comparedAt };
     const message = { text, attachments, whileBusy, awaitsJobs, ...place, ...contextIn(options) };
@@ -210,7 +211,8 @@ export class Conversation<Output = unknown, Context = unknown> {
    * turn's.
    */
   regenerate(options: RegenerateOptions<Context> = {}): TurnStream<Output> {
-    const { id = randomUUID(), signal, replaces, comparedAt } = options;
+    const { signal, replaces, comparedAt } = options;
+    const id = inputId(this.assistant, options.id);
     const input = { comparedAt, ...contextIn(options) };
     const own = { id, signal, feature: featureOf(options) };
     const earlier = { id, signal, feature: "Regenerating an earlier answer" };

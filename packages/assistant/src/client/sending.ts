@@ -1,4 +1,5 @@
-import { ChurnSet, newTicket } from "@plexus/core";
+import { randomUUID } from "node:crypto";
+import { ChurnSet, commandId, newTicket, runningHandler } from "@plexus/core";
 import type { Taken } from "../log/commands.ts";
 import type { Source } from "./source.ts";
 import { TurnStream } from "./turn-stream.ts";
@@ -10,6 +11,14 @@ interface Sending {
 }
 
 const unconfirmed = new ChurnSet<{ readonly source: Source; readonly input: Sending }>();
+
+/** Returns the id of a turn's input: the caller's own as a command carries it, or else a new one. */
+export function inputId(assistant: string, id: string | undefined): string {
+  if (id !== undefined) return commandId(id);
+  const cure = "Give the message an id: { id: `${context.id}:name` }.";
+  runningHandler.sendsWithoutId(`message to ${assistant}`, cure);
+  return randomUUID();
+}
 
 /** Sends the input of a turn, and lists it until an owner has answered. A stop or a deletion may reach the owner before it does. */
 export function sendInput<Output>(

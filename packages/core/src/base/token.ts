@@ -47,6 +47,12 @@ export function escapeKey(key: string, limit: number = MAX_ESCAPED): string {
   return escaped.length > most ? hashed(key) : escaped;
 }
 
+/** Returns an id as a command carries it: unchanged if it is well-formed and has at most 256 characters, and otherwise as its hash. */
+export function commandId(id: string): string {
+  if (typeof id !== "string") return id; // the command's client refuses it
+  return id.length <= 256 && id.isWellFormed() ? id : hashed(id);
+}
+
 /** The inverse of {@link escapeKey}. Returns undefined for a hashed key, and for a string that `escapeKey` never produces. */
 export function unescapeKey(escaped: string): string | undefined {
   if (escaped === "=0") return "";

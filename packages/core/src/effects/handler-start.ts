@@ -34,3 +34,8 @@ export function handlerStart<T>(handler: () => T): T {
 export async function effectBody<T>(run: () => T): Promise<Awaited<T>> {
   return await run();
 }
+
+/** Calls a listener's handler or one of its effects, and so marks where the stack traces of follow-ups without an id end. */
+export async function outermostCall<T>(handler: () => T): Promise<Awaited<T>> {
+  return await handler();
+}

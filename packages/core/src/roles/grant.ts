@@ -91,6 +91,9 @@ export interface Grant extends Resource {
 export const SCHEDULES_OF = "schedules:";
 /** The prefix of the name of a graph's entity. */
 export const GRAPH_PREFIX = "workflow-";
+
+/** The name prefix of the journals that hold the threads of LangGraph.js graphs. */
+export const LANGGRAPH_PREFIX = "langgraph-";
 /** The subjects of the topic on which hosts of graphs stream their runs. */
 export const GRAPH_STREAMS = "workflow-streams.*";
 

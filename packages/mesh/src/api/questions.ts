@@ -64,7 +64,8 @@ export class MeshQuestions {
     // The content is part of the target, so that an answer never counts for a question with other words.
     const target = fingerprint([question, options.to]);
     const send = (key: string) => post({ ...options, key });
-    return once({ name: "ask", target, value: null, id: undefined, personal: true, send });
+    const cure = "Give the question a key: { key: `${context.id}:name` }.";
+    return once({ name: "ask", target, value: null, id: undefined, cure, personal: true, send });
   }
 
   /** Waits for the answer to a posted question, as {@link ask} does. Any process may wait. */

@@ -18,48 +18,13 @@ import {
   type Effects,
 } from "@plexus/core";
 import { nowMs, nowUs } from "../base/clock.ts";
-import type { Once } from "../base/follow-up.ts";
+import type { Context, TaskContext } from "../base/context.ts";
 import type { Logger } from "../base/log.ts";
 import { UNDECIDED, isSampled, traceIdOf } from "../base/traceparent.ts";
+import type { Once } from "./sends/follow-up.ts";
 import { idleUntil } from "./suspects/quarantine.ts";
 
-/** The context argument of a handler, which describes the call or event being handled. */
-export interface Context {
-  /** Id of the message being handled (ULID). */
-  readonly id: string;
-  /** The instance or client that sent the message. */
-  readonly sender: string;
-  /** The name in the sender's identity, verified by the message's signature. Undefined if the message was not signed. */
-  readonly principal?: string | undefined;
-  /** Fires when the caller times out or cancels, and at shutdown. Pass it to any API that accepts a signal. */
-  readonly signal: AbortSignal;
-  /** Milliseconds left, or undefined if there is no deadline. A default deadline is extended while the handler waits for a model. */
-  readonly timeLeftMs: number | undefined;
-  /** W3C trace id (32 hex digits): the same for everything one root message caused. */
-  readonly traceId: string;
-  readonly log: Logger;
-}
-
-/** The context argument of a durable capability's handler. In a direct call there is one attempt, and effects are not recorded. */
-export interface TaskContext extends Context {
-  /** Which attempt of the task this is, from 1. */
-  readonly attempt: number;
-  /** Reports the task's progress, from 0 to 1, to callers that follow the task. */
-  progress(fraction: number, note?: string): void;
-  /**
-   * Runs `run` and records its result under `key`, such as `["charge", order.id]`, unless an earlier execution has recorded one. The key
-   * alone identifies the effect. Using it twice in one execution fails the task with `INVALID_CONTRACT`, unless the first call has thrown.
-   *
-   * If the process dies between running and recording, the effect runs again. So pass the argument of `run`, which is the same in every
-   * execution, to any API that accepts an idempotency key. The result always comes as it was recorded: bytes are a Buffer, and `undefined`
-   * in a list is null. A string in place of the key is the older form, whose calls are matched by their order. Only that takes `options`.
-   */
-  effect<T>(
-    key: EffectKey | string,
-    run: (idempotencyKey: string) => T | Promise<T>,
-    options?: EffectOptions,
-  ): Promise<T>;
-}
+export type { Context, TaskContext };
 
 /** Version, trace id, parent span id and flags, in hexadecimal and with dashes (https://www.w3.org/TR/trace-context/). */
 const TRACEPARENT_LENGTH = 55;
@@ -81,7 +46,7 @@ export interface Renewal {
 }
 
 /** The scope of one handler: calls made inside inherit its deadline, cancellation and trace. */
-export class Scope implements TaskContext {
+export class Scope implements Omit<TaskContext, "emit"> {
   readonly id: string;
   /** The handler's deadline in monotonic ms, or Infinity. */
   deadlineMs: number;
@@ -200,6 +165,16 @@ export class Scope implements TaskContext {
   /** The error with which the handler has broken the rule of keys. The execution fails with it even if the handler catches it. */
   get broken(): MeshError | undefined {
     return this.#effects?.broken;
+  }
+
+  /** Returns the function that sends an event or append with this id, if the handler's task has to record it or keep its order. */
+  followUps(_id: string | undefined): Once | undefined {
+    return undefined;
+  }
+
+  /** Warns a listener of a follow-up without an id. @param cure what to write instead */
+  sendsWithoutId(_what: string, _cure: string): void {
+    // Other handlers were never promised that such a message is sent once.
   }
 
   /** True if this is a task's handler and it is still executing the task. */
@@ -337,6 +312,7 @@ export function waitingFor<T>(outcome: Promise<T>, task?: string): Promise<T> {
 
 runningHandler.identity = currentScope;
 runningHandler.waiting = waitingFor;
+runningHandler.sendsWithoutId = (what, cure) => currentScope()?.sendsWithoutId(what, cure);
 runningHandler.heldLimits = () => currentScope()?.heldLimits() ?? [];
 runningHandler.followsRun = async (graph) => currentScope()?.addCancelLink(`run-${graph}`);
 
@@ -389,6 +365,11 @@ export function runInScope<A extends unknown[], R>(
 ): R {
   scope?.begin();
   return scopes.run(scope, run, ...args);
+}
+
+/** Runs work that follows a handler inside the handler's scope, without restarting the handler's time. */
+export function resumeInScope<R>(scope: Scope, run: () => R): R {
+  return scopes.run(scope, run);
 }
 
 /** True for a promise or any other object with a `then` method. */

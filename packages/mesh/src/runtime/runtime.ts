@@ -21,6 +21,7 @@ import type { Metrics } from "../base/metrics.ts";
 import type { Link } from "../transport/connection/link.ts";
 import type { Quorum } from "../transport/jetstream/quorum.ts";
 import type { Trust } from "./trust.ts";
+import type { EmittedEvents } from "./sends/emitted-event.ts";
 import type { Outbox } from "./outbox.ts";
 import type { PersonalKeys } from "./personal-keys.ts";
 import type { LocalityStats } from "../base/locality.ts";
@@ -131,6 +132,7 @@ export interface Runtime {
   /** This process's zone and machine, for preferring nearby instances. Undefined if it was given neither. */
   readonly places: LocalityStats | undefined;
   readonly chains: Chains;
+  readonly emitted: EmittedEvents;
   readonly domains: Domains;
   /** Writes to the audit trail. Undefined if auditing is off in this process. */
   audit: Auditor | undefined;

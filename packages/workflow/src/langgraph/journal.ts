@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import { journal, type Journal, type Protected } from "@plexus/core";
+import { LANGGRAPH_PREFIX, journal, type Journal, type Protected } from "@plexus/core";
 import { z } from "zod";
 
 const Bytes = z.custom<Uint8Array>((value) => value instanceof Uint8Array);
@@ -42,7 +42,6 @@ export type Event = {
 }[keyof typeof EVENTS];
 export type StoredEvent = Event & { readonly sequence: number };
 
-const PREFIX = "langgraph-";
 const INDEX = "index-";
 
 /**
@@ -51,7 +50,7 @@ const INDEX = "index-";
  */
 export function langGraphJournal(name: string, options: Protected = {}): Journal {
   const { protection } = options;
-  return journal(PREFIX + name, {
+  return journal(LANGGRAPH_PREFIX + name, {
     description: `The checkpoints of the LangGraph.js graph ${name}`,
     events: EVENTS,
     ...(protection === undefined ? {} : { protection }),
@@ -60,7 +59,7 @@ export function langGraphJournal(name: string, options: Protected = {}): Journal
 
 /** True for a journal that {@link langGraphJournal} has declared. */
 export function isLangGraphJournal(value: Journal | undefined): boolean {
-  return value?.kind === "journal" && value.name.startsWith(PREFIX);
+  return value?.kind === "journal" && value.name.startsWith(LANGGRAPH_PREFIX);
 }
 
 /** The journal keys of a thread. A step only reads the last event of a key, one event by sequence, or the events of one checkpoint. */

@@ -1,6 +1,7 @@
 import {
   MeshError,
   decodePayload,
+  fingerprint,
   fromWireError,
   isMeshError,
   type Checkpointer,
@@ -61,6 +62,12 @@ export function remoteGraph(mesh: GraphMesh, graph: CompiledGraph | string): Rem
   return new RemoteGraph(mesh, graph);
 }
 
+/** An id counts only within its thread. So stored work, which may run again, sends the same id and input to the same thread. */
+function defaultThread(input: unknown, { id }: RemoteOptions): string {
+  if (id === undefined || !runningHandler.inTask()) return newId();
+  return fingerprint([runningHandler.tenant(), id, input]) || newId();
+}
+
 /** A client for a graph that other processes host. Create it with {@link remoteGraph}. */
 export class RemoteGraph<Input = unknown, Output = unknown> {
   readonly name: string;
@@ -89,7 +96,7 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
     input: Input | Command | null,
     options: RemoteOptions = {},
   ): Promise<RunResult<Output>> {
-    const thread = options.thread ?? newId();
+    const thread = options.thread ?? defaultThread(input, options);
     return this.#result(thread, this.#give(input, options, thread));
   }
 
@@ -98,7 +105,7 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
     input: Input | Command | null,
     options: RemoteOptions & { readonly mode?: M | readonly M[] } = {},
   ): AsyncIterable<StreamItem<M>> & { readonly result: Promise<RunResult<Output>> } {
-    const { mode = "updates" as M, thread = newId() } = options;
+    const { mode = "updates" as M, thread = defaultThread(input, options) } = options;
     return this.#streamed(thread, mode, (watcher) => this.#give(input, options, thread, watcher));
   }
 

@@ -1,5 +1,6 @@
 import {
   MeshError,
+  commandId,
   isMeshError,
   isTransient,
   newTicket,
@@ -82,6 +83,10 @@ export class ThreadClient {
   ): Promise<RunStatusReply> {
     const { signal, durability } = options;
     signal?.throwIfAborted();
+    if (options.id === undefined) {
+      const cure = "Give the call an id: { id: `${context.id}:name` }.";
+      runningHandler.sendsWithoutId(`run ${graphOf(this.#contract.name)}`, cure);
+    }
     const bounds = this.#throughOutages(boundsOf(options));
     const id = options.id === undefined ? newId() : idOf(verb, options.id);
     const run = verb === "invoke" ? id : undefined;
@@ -288,7 +293,7 @@ function heldLimits(): { heldLimits?: string[] } {
 
 /** Prefixes the caller's id with the verb, so that different commands never share an id. */
 function idOf(verb: keyof GraphCommands, id: string): string {
-  return verb === "invoke" ? id : `${verb}:${id}`;
+  return commandId(verb === "invoke" ? id : `${verb}:${id}`);
 }
 
 /** Converts a call's options to a deadline and abort signals. The timeout counts from now. */

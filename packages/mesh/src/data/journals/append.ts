@@ -28,8 +28,8 @@ export interface AppendOptions {
    */
   readonly parents?: readonly EventId[];
   /**
-   * Idempotency key, unique within the journal key: an append that is retried with the same id is not stored again. 1 to 128 printable
-   * ASCII characters without spaces. Default: a new id.
+   * Idempotency key, unique within the journal key: an append that is retried with the same id is not stored again. Readers see it
+   * escaped or hashed unless it is 1 to 128 printable ASCII characters without spaces. Default: a new id.
    */
   readonly id?: EventId;
   /** How long to keep trying to store the append. Default 30 s, at most 2 min. */
@@ -85,7 +85,7 @@ export function prepareAppend(
     events,
     expected = "any",
     parents,
-    id = newId(),
+    id: given = newId(),
   }: AppendOf<{ type: string; data: unknown }>,
   lineage?: Uint8Array,
 ): Append {
@@ -95,10 +95,8 @@ export function prepareAppend(
     if (!condition) throw new MeshError("INVALID_INPUT", `Journal ${name}: ${text}.`);
   };
   ensure(list.length > 0, "an append has at least one event");
-  ensure(
-    typeof id === "string" && ID.test(id),
-    "an id is 1 to 128 printable characters of ASCII, without spaces",
-  );
+  ensure(typeof given === "string" && given !== "", "an id is a non-empty string");
+  const id = ID.test(given) ? given : escapeKey(given);
   const known = expected === "none" || expected === "any";
   ensure(
     known || (Number.isSafeInteger(expected) && expected >= 1),

@@ -13,6 +13,7 @@ import {
   type AppendOptions,
   type Appended,
 } from "./append.ts";
+import { appendOnce } from "./append-once.ts";
 import { currentScope, type Context } from "../../runtime/handler-context.ts";
 import { journalSource, type EventSource } from "./event-source.ts";
 import { compactJournal, type CompactOptions, type Compacted } from "./compact.ts";
@@ -121,7 +122,15 @@ export class OpenJournal implements JournalClient {
       { key, events, ...rest },
       this.#lineage(),
     );
-    return this.#counted(1, this.#writer.append(append, causes(), appendDeadline(timeout), signal));
+    const write = async () => [
+      await this.#counted(
+        1,
+        this.#writer.append(append, causes(), appendDeadline(timeout), signal),
+      ),
+    ];
+    const { services } = this.#context;
+    const hasId = rest.id !== undefined;
+    return (await appendOnce(services, this.#journal.name, [append], hasId, write))[0]!;
   }
 
   async appendAll(
@@ -133,7 +142,8 @@ export class OpenJournal implements JournalClient {
     const prepared = appends.map((one) =>
       prepareAppend(this.#journal, this.#maxPayload, one, lineage),
     );
-    if (prepared.length === 0) return [];
+    const [first, ...others] = prepared;
+    if (first === undefined) return [];
     if (prepared.length > MAX_BATCH) {
       const text = `Journal ${name}: the broker stores ${MAX_BATCH} appends together, not ${prepared.length}.`;
       throw new MeshError("INVALID_INPUT", text);
@@ -142,10 +152,12 @@ export class OpenJournal implements JournalClient {
       const text = `Journal ${name}: give each key once, with all its events.`;
       throw new MeshError("INVALID_INPUT", text);
     }
-    const { length } = prepared;
-    return this.#counted(
-      length,
-      this.#writer.appendAll(prepared, causes(), appendDeadline(timeout), signal),
+    const haveIds = appends.every(({ id }) => id !== undefined);
+    return appendOnce(this.#context.services, name, [first, ...others], haveIds, () =>
+      this.#counted(
+        prepared.length,
+        this.#writer.appendAll(prepared, causes(), appendDeadline(timeout), signal),
+      ),
     );
   }
 

@@ -162,7 +162,7 @@ describe("append", () => {
   test("refuses what makes no sense", async () => {
     const client = await orders();
     await expect(client.append("A", [])).rejects.toMatchObject({ code: "INVALID_INPUT" });
-    await expect(client.append("A", placed(1), { id: "a b" })).rejects.toMatchObject({
+    await expect(client.append("A", placed(1), { id: "" })).rejects.toMatchObject({
       code: "INVALID_INPUT",
     });
     await expect(client.append("A", placed(1), { expected: 0 })).rejects.toMatchObject({

@@ -1,5 +1,6 @@
 import {
   MeshError,
+  commandId,
   encodePayload,
   lasting,
   partitionOf,
@@ -33,7 +34,8 @@ export interface Arrived {
   readonly renewal?: Renewal | undefined;
 }
 
-const MAX_ID = 256;
+/** The `seq` of the answer to a direct command that has emitted nothing, and so has left no record. */
+export const WAS_READ = 1;
 
 /** Encodes a command's input for sending. Throws `UNENCODABLE`. */
 export function encodeInput(input: unknown): Uint8Array {
@@ -79,13 +81,10 @@ export function readSentCommand(envelope: Pick<Envelope, "value">): SentCommand 
   throw new MeshError("BAD_MESSAGE", "Not a command: its payload is not [id, after, input].");
 }
 
-/** Validates and returns a command id: well-formed text of 1 to 256 characters. Throws `INVALID_INPUT`. */
+/** Returns an id as a command carries it. Throws `INVALID_INPUT`. */
 export function validateCommandId(id: string): string {
-  if (typeof id === "string" && id !== "" && id.length <= MAX_ID && id.isWellFormed()) return id;
-  throw new MeshError(
-    "INVALID_INPUT",
-    `The id of a command is a text of 1 to ${MAX_ID} characters.`,
-  );
+  if (typeof id === "string" && id !== "") return commandId(id);
+  throw new MeshError("INVALID_INPUT", "The id of a command is a non-empty string.");
 }
 
 /** Returns the key of a received command. Throws `INVALID_CONTRACT` if the key belongs to another partition. */

@@ -26,7 +26,7 @@ import { objection, timeoutOf } from "./open-requests.ts";
 import { LocalWork } from "./local-work.ts";
 import { nowMs, nowUs } from "../../base/clock.ts";
 import type { InstanceInfo } from "../../runtime/directory.ts";
-import { validateKeyIn, readSentCommand } from "./command.ts";
+import { WAS_READ, validateKeyIn, readSentCommand } from "./command.ts";
 import type { Outcome } from "./record.ts";
 import type { EntityServices } from "./services.ts";
 import type {
@@ -365,7 +365,7 @@ export class HostedEntity implements PartitionContext {
     const body =
       "error" in outcome
         ? { kind: KINDS.error, value: outcome.error }
-        : { kind: KINDS.response, value: outcome.output };
+        : { kind: KINDS.response, value: outcome.output, seq: outcome.wasRead ? WAS_READ : 0 };
     this.#answer({ ...answer, ...body, tally: this.#figures.capabilities.get(name) });
     partition.requests.answered(id, hasMoved ? undefined : body, nowMs() - startedMs);
   }

@@ -19,8 +19,10 @@ import type { PersonalKey } from "../../base/personal-key.ts";
 import type { KeyWaitOptions, PersonalKeys } from "../../runtime/personal-keys.ts";
 import { ciphertextOf, encryptedEvent } from "./encrypted-event.ts";
 
-/** How a command ended. */
-export type Outcome = { readonly output: unknown } | { readonly error: WireError };
+/** How a command ended. `wasRead` is set for a direct command that has emitted nothing. */
+export type Outcome =
+  | { readonly output: unknown; readonly wasRead?: true }
+  | { readonly error: WireError };
 
 /** The journal record of an executed command. Its events and outcome are in one message, so they are stored atomically. */
 export interface CommandRecord {

@@ -20,7 +20,7 @@ import {
 } from "@plexus/core";
 import { z } from "zod";
 import { nowMs, nowUs } from "../../base/clock.ts";
-import type { Once } from "../../base/follow-up.ts";
+import type { Once } from "../../runtime/sends/follow-up.ts";
 import { outsideSchema } from "../../base/schema-issues.ts";
 import { currentScope, outgoingTrace } from "../../runtime/handler-context.ts";
 import { EntityCall } from "./command-call.ts";
@@ -79,6 +79,7 @@ interface Called {
 }
 
 const UNPARSED = z.unknown();
+const CURE = "Give the command an id: { id: `${context.id}:name` }.";
 const SEND_TIMEOUT_MS = 30_000;
 const MAX_SENDING = 65_536; // the most durable commands that may be waiting to be stored
 
@@ -128,16 +129,21 @@ export class EntityCaller {
         if (once === undefined) return this.#execute(name, key, input, options);
         // Record the output as it has arrived, because its schema may transform it.
         const route = this.#routes.get(name)!;
+        let wasRead = false;
+        const onRead = () => void (wasRead = true);
         const output = await once({
           name: `command ${route.entity}.${name}`,
           target: key,
           value: input,
           id: options?.id,
+          cure: CURE,
           personal: this.#entity.forgettable,
+          wasRead: () => wasRead,
           send: (id, value, changed) =>
             this.#execute(name, key, value, withId(options, id, changed), {
               ...route,
               output: UNPARSED,
+              onRead,
             }),
         });
         const parsed = validate(route.output, output);
@@ -232,6 +238,7 @@ export class EntityCaller {
       target: key,
       value: input,
       id: options.id,
+      cure: CURE,
       send: (own, value, changed) => this.#enqueue(name, key, value, withId(options, own, changed)),
     }) ?? this.#enqueue(name, key, input, options));
     if (once) this.#noteSent(this.#partition(key), sequence); // another process may have sent it

@@ -26,7 +26,7 @@ import {
 } from "../../runtime/handler-context.ts";
 import { allStopped, whyGone } from "../../runtime/stopped-hosts.ts";
 import { sendControl } from "../../runtime/control-message.ts";
-import { commandPayload, type SentCommand } from "../../data/partitions/command.ts";
+import { WAS_READ, commandPayload, type SentCommand } from "../../data/partitions/command.ts";
 import { explain } from "../../base/schema-issues.ts";
 import type { Pending } from "../../runtime/inbox.ts";
 import { assertTransferable, doesNotFit } from "../../runtime/outbox.ts";
@@ -182,6 +182,7 @@ export class EntityCall implements Pending {
         } else this.#fail(error);
         return;
       }
+      if (envelope.seq === WAS_READ) this.#route.onRead?.();
       this.#succeed(value);
     } catch (cause) {
       this.#fail(new MeshError("INVALID_OUTPUT", `${this.#what}: ${String(cause)}`, { cause }));

@@ -89,7 +89,7 @@ export async function executeOnce(
     return { error: new MeshError("NO_TASK", text).toJSON() };
   }
   const inherited = active.takeHandoverOutcome(command.id, arrived.envelope.id);
-  if (inherited && "record" in inherited) return inherited.record.outcome;
+  if (inherited && "record" in inherited) return answerOf(inherited);
   if (inherited) noteRepeat(context.host.services.runtime, context.entity, inherited.repeat);
   const ending: Ending = { is: "left" };
   try {
@@ -155,7 +155,7 @@ async function attempts(
     const outcome = failed ? { error: handled.cause.toJSON() } : handled;
     const result = resultOf(active, arrived, failed ? [] : scope.events, outcome);
     if (execution.canceled === undefined) ending.is = result;
-    if (!result.recorded) return outcome;
+    if (!result.recorded) return answerOf(result);
     const once = () =>
       record(context, active, arrived, result, failed ? active.state : scope.state);
     return durable ? untilTaken(context, active.key, once) : once();
@@ -301,6 +301,10 @@ export async function recordFailure(
   const result = resultOf(active, arrived, [], outcome);
   await active.append(result.record, active.state, arrived.envelope.trace);
   return outcome;
+}
+
+function answerOf({ record: { outcome }, recorded }: CommandResult): Outcome {
+  return recorded || "error" in outcome ? outcome : { ...outcome, wasRead: true };
 }
 
 function resultOf(

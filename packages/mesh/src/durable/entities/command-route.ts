@@ -34,4 +34,6 @@ export interface EntityRoute {
   readonly metrics: RequestMetrics;
   /** The command's timeout in the contract, if it has one. */
   readonly timeoutMs: number | undefined;
+  /** Called if the owner answers that the command has emitted nothing. An owner of 0.5.0 or earlier does not say so. */
+  readonly onRead?: () => void;
 }

@@ -1,6 +1,7 @@
-import { currentScope } from "../../runtime/handler-context.ts";
+import { DEFAULT_TENANT, isMeshError } from "@plexus/core";
+import { currentScope, currentTenant } from "../../runtime/handler-context.ts";
 import type { TaskHandle } from "../tasks/handle.ts";
-import type { SubmitOptions } from "../tasks/submit-options.ts";
+import { startOf, type SubmitOptions } from "../tasks/submit-options.ts";
 
 interface Route<H> {
   submit(input: unknown, options: SubmitOptions): Promise<H>;
@@ -14,18 +15,62 @@ export async function submitOnce<H extends TaskHandle>(
   options: SubmitOptions,
   route: Route<H>,
 ): Promise<H> {
-  const once = currentScope()?.once;
-  if (once === undefined) return route.submit(input, options);
-  const { id, found } = await once({
+  const scope = currentScope();
+  if (scope?.once === undefined) return route.submit(input, options);
+  let submitAgain: (() => Promise<H>) | undefined;
+  const { id, found } = await scope.once({
     name: `submit ${name}`,
     value: input,
     id: options.key,
+    cure: "Give the submission a key: { key: `${context.id}:name` }.",
+    terms: {
+      tenant: options.tenant ?? currentTenant() ?? DEFAULT_TENANT,
+      start: startOf(options) ?? "",
+    },
     async send(key, value, changed) {
       const isOwnKey = options.key === undefined;
       const lenient = (isOwnKey || changed) && { anyInput: true };
       const task = await route.submit(value, { ...options, key, ...lenient });
       return { id: task.id, found: isOwnKey ? undefined : task.found };
     },
+    replayed(key, value) {
+      submitAgain = () => {
+        const text = `The result of an earlier execution's task of ${name} has expired, and the handler asks for it. The task is submitted again.`;
+        scope.log.warn({ task: id }, text);
+        return route.submit(value, { ...options, key, anyInput: true });
+      };
+    },
   });
-  return Object.assign(route.open(id), found && { found });
+  const handle = Object.assign(route.open(id), found && { found });
+  return submitAgain ? outlivingResult(handle, () => route.open(id), submitAgain) : handle;
+}
+
+/** Makes a handle submit its task again when it is asked after the result has expired. A task that nobody asks about stays done. */
+function outlivingResult<H extends TaskHandle>(
+  handle: H,
+  open: () => H,
+  submitAgain: () => Promise<H>,
+): H {
+  let successor: Promise<H> | undefined;
+  const current = async (): Promise<H> => successor ?? open();
+  const replace = async (error: unknown): Promise<H> => {
+    if (!isMeshError(error, "NO_TASK")) throw error;
+    return (successor ??= submitAgain());
+  };
+  const ask = <T>(question: (task: H) => Promise<T>): Promise<T> =>
+    current()
+      .then(question)
+      .catch((error: unknown) => replace(error).then(question));
+  const asking: Pick<TaskHandle, "result" | "status" | "events"> = {
+    result: (waiting) => ask((task) => task.result(waiting)),
+    status: () => ask((task) => task.status()),
+    async *events(waiting) {
+      try {
+        yield* (await current()).events(waiting);
+      } catch (error) {
+        yield* (await replace(error)).events(waiting);
+      }
+    },
+  };
+  return Object.assign(handle, asking);
 }

@@ -1,5 +1,4 @@
-import { decodeRecorded, isReservation, ulidToHex } from "@plexus/core";
-import { FOLLOW_UP } from "../../base/follow-up.ts";
+import { FOLLOW_UP, decodeRecorded, isReservation, ulidToHex } from "@plexus/core";
 import { isTraceparent, traceIdOf } from "../../base/traceparent.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
 import { assertTaskWithinLimits, limitsOf } from "./capability-limits.ts";

@@ -1,21 +1,21 @@
 import {
   MAX_TIMER_MS,
   MeshError,
-  asArriving,
   isMeshError,
   runningHandler,
   startReplayed,
   toMeshError,
-  validate,
   type Envelope,
 } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
-import { explain } from "../../base/schema-issues.ts";
+import { invalidOutput } from "../../messaging/calls/handler-success.ts";
 import type { Served } from "../../messaging/calls/served-call.ts";
 import { isThenable, runInScope } from "../../runtime/handler-context.ts";
 import { deadlineOf } from "../tasks/message.ts";
 import type { EndingOwner, Outcome } from "./outcome.ts";
 import { TaskScope, type Execution } from "./scope.ts";
+import { TaskOutbox } from "./task-outbox.ts";
+import type { EmittedEvent } from "../../runtime/sends/emitted-event.ts";
 import { orCanceled } from "../../runtime/deadline.ts";
 
 /** True for a handler that only waits for work recorded elsewhere, such as a workflow run. Executing it again repeats nothing. */
@@ -30,6 +30,8 @@ export class Attempt {
   handling: unknown;
   readonly #owner: EndingOwner;
   readonly #served: Served;
+  readonly #execution: Execution;
+  readonly #sentAt: number;
   readonly #forgettable: boolean;
   /** True if the capability's timeout expires before the task's deadline. */
   readonly #timesOut: boolean;
@@ -43,12 +45,42 @@ export class Attempt {
     this.scope.agent = agent;
     this.#owner = owner;
     this.#served = served;
+    this.#execution = execution;
+    this.#sentAt = envelope.sentAt;
     this.#forgettable = execution.key !== undefined;
     this.#timesOut = ownMs < finalMs;
   }
 
-  /** Runs the handler until it ends. On cancellation or timeout, returns at once without waiting for the handler. */
+  /** Runs the handler and publishes what it has emitted. If an earlier execution's handler has succeeded, only publishes. */
   async run(input: unknown): Promise<Outcome> {
+    const { scope } = this;
+    try {
+      let outbox = TaskOutbox.find(this.#execution.records);
+      if (outbox === undefined) {
+        const outcome = await this.#handle(input);
+        const events = scope.takeEmitted();
+        if (events === undefined || "error" in outcome) return outcome;
+        outbox = await this.#store(outcome.value, events);
+      }
+      return { value: await outbox.publish(this.#owner.services.runtime.emitted, scope) };
+    } catch (error) {
+      return { error: toMeshError(error) };
+    }
+  }
+
+  /** Stores the outbox as if it were a last effect, so that an execution that has lost its task stores none. */
+  #store(value: unknown, events: readonly EmittedEvent[]): Promise<TaskOutbox> {
+    const { scope } = this;
+    // A key whose result has expired gives its id to a new task, maybe within the topic's deduplication window.
+    const prefix = scope.event ? scope.id : `${scope.id}.${this.#sentAt}`;
+    return this.#execution.ownership.effect(() => {
+      if (scope.canceled) throw scope.canceled;
+      return TaskOutbox.store(scope.records, prefix, value, events);
+    });
+  }
+
+  /** Runs the handler until it ends. On cancellation or timeout, returns at once without waiting for the handler. */
+  async #handle(input: unknown): Promise<Outcome> {
     const { scope } = this;
     const served = this.#served;
     const { services, agent } = this.#owner;
@@ -58,7 +90,7 @@ export class Attempt {
       timer = setTimeout(() => scope.cancel(this.#late()), leftMs);
     }
     const handler: Served["handler"] = served.capability.on
-      ? (...given) => scope.withFollowUps(() => served.handler(...given))
+      ? (...given) => scope.withFollowUps(served, () => served.handler(...given))
       : served.handler;
     try {
       const traced = services.runtime.spans?.around(
@@ -73,7 +105,10 @@ export class Attempt {
       this.handling = result;
       const value: unknown = isThenable(result) ? await orCanceled(scope, result) : result;
       scope.returned();
-      return scope.broken ? { error: scope.broken } : accepted(served, value);
+      const sending = scope.endFollowUps();
+      if (sending) await orCanceled(scope, sending);
+      const error = scope.broken ?? invalidOutput(served, value);
+      return error ? { error } : { value };
     } catch (thrown) {
       const storing = !scope.canceled && scope.threw(thrown);
       if (storing) await storing;
@@ -93,15 +128,4 @@ export class Attempt {
     const text = `${this.#served.name} did not end in time.`;
     return new MeshError("TIMEOUT", text, { retryable, ...putOff });
   }
-}
-
-/** Validates the handler's output. Invalid output becomes a retryable error, because another instance may succeed. */
-function accepted({ name, capability }: Served, value: unknown): Outcome {
-  const output = validate(capability.output, value);
-  if (output.success || validate(capability.output, asArriving(value)).success) return { value };
-  const error = new MeshError("INVALID_OUTPUT", `${name}: ${explain(output.error)}`, {
-    details: output.error.issues,
-    retryable: true,
-  });
-  return { error };
 }

@@ -96,6 +96,11 @@ export class EffectRecords {
     this.#loaded = await reading.catch(() => undefined);
   }
 
+  /** The records that were read before the handler started. */
+  get loaded(): readonly EffectRecord[] {
+    return this.#loaded ?? [];
+  }
+
   earlier(): EffectRecord[] | Promise<EffectRecord[]> {
     if (this.#loaded) return this.#loaded;
     return this.#execution.repeated ? this.#services.retryUntilDecided(() => this.#all()) : [];

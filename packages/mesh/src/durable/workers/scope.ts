@@ -1,12 +1,15 @@
-import type {
-  EffectReplay,
-  Effects,
-  EffectKey,
-  Envelope,
-  MeshError,
-  EffectOptions,
+import {
+  type EffectReplay,
+  type Effects,
+  type EffectKey,
+  outermostCall,
+  warnOnce,
+  type Envelope,
+  type MeshError,
+  type EffectOptions,
 } from "@plexus/core";
-import { Scope } from "../../runtime/handler-context.ts";
+import { EmittingScope } from "../../messaging/calls/emitting-scope.ts";
+import type { Once } from "../../runtime/sends/follow-up.ts";
 import type { Logger } from "../../base/log.ts";
 import type { CancelLink } from "../tasks/cancel-links.ts";
 import { recordedEffects, stopBranches } from "./recorded-effects.ts";
@@ -32,12 +35,16 @@ export interface Execution extends Required<Recording> {
 }
 
 /** The scope of a handler that executes a task. */
-export class TaskScope extends Scope {
+export class TaskScope extends EmittingScope {
   readonly #services: TaskServices;
   readonly #execution: Execution;
   readonly #tenant: string | undefined;
   #effects: Effects<EffectReplay> | undefined;
   #followUps: FollowUps | undefined;
+  /** False once the handler has succeeded. Work that outlives the task is independent of it. */
+  #recordsFollowUps = true;
+  /** The hosted capability, if it listens. */
+  #listener: { readonly name: string } | undefined;
 
   constructor(
     services: TaskServices,
@@ -46,7 +53,7 @@ export class TaskScope extends Scope {
     deadlineMs: number,
     log: Logger,
   ) {
-    super(envelope, deadlineMs, log);
+    super(envelope, deadlineMs, log, services.runtime.emitted);
     this.durable = true;
     this.unattended = isUnattended(execution.delivered);
     this.#services = services;
@@ -110,12 +117,50 @@ export class TaskScope extends Scope {
   }
 
   /** Runs a listener's handler, so that what it publishes, submits or commands takes effect once. */
-  withFollowUps(handler: () => unknown): Promise<unknown> {
+  async withFollowUps(
+    listener: { readonly name: string },
+    handler: () => unknown,
+  ): Promise<unknown> {
     this.unattended = true; // also if the task was submitted without an event
-    return (this.#followUps = new FollowUps(this, () => this.#records)).handle(handler);
+    this.#listener = listener;
+    this.once = (followUp) => this.#sender.once(followUp);
+    try {
+      return await outermostCall(handler);
+    } finally {
+      if (this.#followUps?.busy) await this.#followUps.settled();
+    }
   }
 
-  get #records(): EffectRecords {
+  override followUps(id: string | undefined): Once | undefined {
+    if (this.once || !this.#recordsFollowUps) return this.once;
+    // What has no id only waits for its turn, so that it cannot overtake what is being recorded.
+    if (id === undefined && !this.#followUps?.busy) return undefined;
+    return (followUp) => this.#sender.once(followUp);
+  }
+
+  /** Call when the handler has returned. Returns a promise if it has not awaited all of its follow-ups. */
+  endFollowUps(): Promise<void> | undefined {
+    if (this.#followUps?.busy) return this.#followUps.settled().then(() => this.endFollowUps());
+    this.#recordsFollowUps = false;
+    this.once = undefined;
+    return undefined;
+  }
+
+  override sendsWithoutId(what: string, cure: string): void {
+    if (this.#listener === undefined || this.once === undefined) return;
+    const text = `${this.agent}.${this.#listener.name}: the follow-up "${what}" has no id, so a retry can repeat it or mistake it for another. ${cure} Inside an effect, use the effect's key.`;
+    warnOnce({ owner: this.#listener, warn: (line) => this.log.warn({}, line) }, text, "follow-up");
+  }
+
+  override asEffect<T>(run: (key: string) => T | Promise<T>): (key: string) => T | Promise<T> {
+    return super.asEffect(this.#listener ? (key) => outermostCall(() => run(key)) : run);
+  }
+
+  get #sender(): FollowUps {
+    return (this.#followUps ??= new FollowUps(this, () => this.records));
+  }
+
+  get records(): EffectRecords {
     return (this.#execution.records ??= new EffectRecords(this.#services, this.#execution, this));
   }
 
@@ -125,8 +170,8 @@ export class TaskScope extends Scope {
     options?: EffectOptions,
   ): Promise<T> {
     const execution = this.#execution;
-    const [records, followUps] = [this.#records, this.#followUps];
-    const work: typeof run = followUps ? (key) => followUps.inside(key, () => run(key)) : run;
+    const { records } = this;
+    const work = this.asEffect(run);
     this.#effects ??= recordedEffects(records);
     return this.#effects.effect(
       name,

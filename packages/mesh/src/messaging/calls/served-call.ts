@@ -23,6 +23,8 @@ import { pullRequest } from "../../runtime/parts/incoming-transfers.ts";
 import { renewalOf } from "../../runtime/chains/renewal.ts";
 import type { CallOwner } from "./call-owner.ts";
 import { chunkSink } from "./chunk-sink.ts";
+import { EmittingScope } from "./emitting-scope.ts";
+import { publishAfterCall } from "./handler-success.ts";
 import { STREAM_HEARTBEAT_MS, StreamWriter } from "./stream-writer.ts";
 
 /** A handler with its types erased: schemas check what goes in and comes out. */
@@ -241,7 +243,9 @@ export class ServedCall implements WaitingCall {
       const parsing = { owner, name: this.name, schema: capability.input, given };
       warnOfDropped(runtime.log, parsing, parsed.data);
     }
-    const scope = new Scope(this.#envelope, this.deadlineMs, runtime.log);
+    const scope = capability.durable
+      ? new EmittingScope(this.#envelope, this.deadlineMs, runtime.log, runtime.emitted)
+      : new Scope(this.#envelope, this.deadlineMs, runtime.log);
     this.#scope = scope;
     scope.agent = this.#host.contract.name;
     scope.renewable(renewalOf(runtime, this, this.#envelope, this.arrivedMs, this.#askedMs));
@@ -251,12 +255,22 @@ export class ServedCall implements WaitingCall {
     }
     const result = runInScope(scope, this.#traced(scope, handler), parsed.data, scope);
     if (!isThenable(result)) {
-      this.#succeed(result);
+      this.#returned(scope, result);
       return;
     }
     this.#track();
     result.then(
-      (value) => this.#succeed(value),
+      (value) => this.#returned(scope, value),
+      (error: unknown) => this.#fail(error),
+    );
+  }
+
+  #returned(scope: Scope, value: unknown): void {
+    const events = scope instanceof EmittingScope ? scope.takeEmitted() : undefined;
+    if (events === undefined || this.#state === "done") return this.#succeed(value);
+    this.#track();
+    publishAfterCall(this.#host.runtime, scope, this.#served, value, events).then(
+      () => this.#succeed(value),
       (error: unknown) => this.#fail(error),
     );
   }

@@ -1,7 +1,9 @@
 import {
+  KINDS,
   MeshError,
   brokerSubject,
   escapeKey,
+  isMeshError,
   partitionSubject,
   toMeshError,
   toMs,
@@ -11,21 +13,26 @@ import {
   type Topic,
 } from "@plexus/core";
 import { refusal, unheard } from "../../runtime/chains/chain-rules.ts";
-import { nowMs } from "../../base/clock.ts";
-import { eventFollowUp } from "./publish-once.ts";
-import { eventFields, type PublishOptions } from "./publisher.ts";
+import { nowMs, nowUs } from "../../base/clock.ts";
+import { eventFields, eventPayload, type PublishOptions } from "./publisher.ts";
 import { currentScope } from "../../runtime/handler-context.ts";
 import type { Cell } from "../../base/histogram.ts";
+import type { Outgoing } from "../../transport/jetstream/jetstream.ts";
+import { storedIds } from "../../transport/jetstream/stored-ids.ts";
 import type { TopicStore } from "../../transport/stores/topic-store.ts";
-import type { Runtime } from "../../runtime/runtime.ts";
+import { newId, type Runtime } from "../../runtime/runtime.ts";
+import type { EmittedEvent } from "../../runtime/sends/emitted-event.ts";
+import type { FollowUp } from "../../runtime/sends/follow-up.ts";
 import { envelopeBytes } from "../../runtime/stored-envelope.ts";
 import { jsonMessage } from "./json-event.ts";
 import type { TopicServices } from "./services.ts";
 import type { TopicWriter } from "./writer.ts";
 
-const ID = /^[!-~]{1,255}$/;
+const HEADER_ID = /^[!-~]{1,255}$/;
 const MAX_KEY = 1_024;
 const DEFAULT_TIMEOUT_MS = 30_000;
+/** Room for the lineage, the trace and the parent, which an emitted event gets only when it is published. */
+const LATER_FIELDS_BYTES = 1_024;
 
 /** Publishes to one durable topic: encodes each value and hands it to the topic's writer. */
 export class DurablePublisher {
@@ -48,58 +55,124 @@ export class DurablePublisher {
   publish(value: unknown, options: PublishOptions = {}): Promise<void> {
     try {
       this.#store.assertPartitions(this.#topic);
-      const fields = eventFields(this.#runtime, this.#topic, value, options);
-      const once = currentScope()?.once;
+      const given = eventFields(this.#runtime, this.#topic, value, options);
+      // Copy the payload, because the topic's key function may use the encoder too.
+      const fields = { ...given, payload: new Uint8Array(given.payload) };
+      const id = options.id === undefined ? undefined : this.#headerId(options.id);
+      const subject = this.#subject(value, options.key);
+      const once = currentScope()?.followUps(id);
       const published = once
-        ? once(this.#followUp(value, fields, options))
-        : this.#publish(value, fields, options);
+        ? once(this.#followUp(value, subject, fields, id, options))
+        : this.#publish(subject, fields, id, options);
       return typeof fields.lineage === "object" ? unheard(published) : published;
     } catch (error) {
       return refusal(error);
     }
   }
 
-  #followUp(value: unknown, fields: EnvelopeFields, options: PublishOptions) {
-    const kept = { ...fields, payload: Uint8Array.from(fields.payload) };
-    return eventFollowUp(this.#services, this.#topic, value, options, (id, copy) =>
-      this.#publish(copy, kept, { ...options, id }),
-    );
+  /** Validates and encodes an event that is published later. Throws `INVALID_INPUT`, `UNENCODABLE` or `MESSAGE_TOO_LARGE`. */
+  prepare(value: unknown, key: string | undefined): Pick<EmittedEvent, "subject" | "payload"> {
+    const { name } = this.#topic;
+    this.#store.assertPartitions(this.#topic);
+    const payload = new Uint8Array(eventPayload(this.#topic, value));
+    const subject = this.#subject(value, key);
+    const sender = this.#runtime.client;
+    const fields = { kind: KINDS.event, id: newId(), sender, name, sentAt: nowUs(), payload };
+    this.#writer.assertSize(this.#message(subject, fields, key), LATER_FIELDS_BYTES);
+    return { subject, payload };
+  }
+
+  /** Publishes a prepared event in the running handler's chain and trace. This publisher's contract must accept any value. */
+  publishEmitted(event: EmittedEvent, id: string): Promise<void> {
+    const fields = eventFields(this.#runtime, this.#topic, null, event);
+    return this.#publish(event.subject, { ...fields, payload: event.payload }, id, event);
+  }
+
+  /**
+   * Returns those of the ids that are stored on a subject. Undefined if the broker would still drop a copy of each.
+   * @param since the earliest time at which one can have been published, in ms since the epoch
+   */
+  async forgottenIds(
+    subject: string,
+    ids: ReadonlySet<string>,
+    since: number,
+  ): Promise<ReadonlyMap<string, number> | undefined> {
+    const [services, topic] = [this.#services, this.#topic];
+    await services.retryUntilDecided(() => this.#store.open(topic));
+    // The other half of the window is left for the retries of the write.
+    if (Date.now() - since < this.#store.dedupeMs(topic) / 2) return undefined;
+    const { stream } = this.#store.source(topic);
+    const source = { stream, subject, singly: topic.stream !== undefined };
+    try {
+      return await services.retryUntilDecided(() => storedIds(services.js, source, ids, since));
+    } catch (error) {
+      if (!isMeshError(error, "UNAUTHORIZED")) throw error;
+      const text = `an interrupted publish is repeated and may be stored twice, because this role may not read topic ${topic.name}. Add the topic to its subscribes, or give the topic a longer dedupe`;
+      this.#runtime.log.warn({ topic: topic.name, event: [...ids][0] }, text);
+      return new Map();
+    }
+  }
+
+  #followUp(
+    value: unknown,
+    subject: string,
+    fields: EnvelopeFields,
+    id: string | undefined,
+    options: PublishOptions,
+  ): FollowUp<void> {
+    const topic = this.#topic;
+    return {
+      name: `publish ${topic.name}`,
+      target: `${topicSubject(topic, value)} ${options.key ?? topic.key?.(value as never) ?? ""}`,
+      value,
+      id,
+      cure: "Write context.emit(Topic, value), or give the publish an id: { id: `${context.id}:name` }.",
+      send: (own) => this.#publish(subject, fields, own, options),
+      find: async (own, since) => {
+        const found = await this.forgottenIds(subject, new Set([own]), since);
+        return found?.has(own) ? { result: undefined } : undefined;
+      },
+    };
+  }
+
+  /** Returns an id as the broker's header holds it. Throws `INVALID_INPUT`. */
+  #headerId(id: string): string {
+    if (HEADER_ID.test(id)) return id;
+    if (typeof id === "string" && id !== "") return escapeKey(id);
+    throw new MeshError("INVALID_INPUT", `Topic ${this.#topic.name}: an id is a non-empty string.`);
+  }
+
+  #subject(value: unknown, key: string | undefined): string {
+    const topic = this.#topic;
+    const part = topicSubject(topic, value);
+    const partition = topicPartition(topic, value, part, key);
+    const { mesh } = this.#runtime.subjects;
+    return brokerSubject(mesh, topic, partitionSubject(topic, part, partition));
+  }
+
+  #message(subject: string, fields: EnvelopeFields, key: string | undefined): Outgoing {
+    const whole = { ...fields, seq: this.#writer.nextNumber(subject), recipient: storedKey(key) };
+    if (this.#topic.subject !== undefined) return jsonMessage(this.#topic, subject, whole);
+    return { subject, data: envelopeBytes(whole), headers: {} };
   }
 
   async #publish(
-    value: unknown,
+    subject: string,
     fields: EnvelopeFields,
-    { id, key, timeout }: PublishOptions,
+    id: string | undefined,
+    { key, timeout }: PublishOptions,
   ): Promise<void> {
     try {
       const topic = this.#topic;
-      const payload = fields.payload.slice(); // copy, because the topic's key function may use the encoder too
-      if (id !== undefined && !ID.test(id)) {
-        throw new MeshError(
-          "INVALID_INPUT",
-          `Topic ${topic.name}: an id is 1 to 255 printable ASCII characters without spaces.`,
-        );
-      }
       const allowed = this.#runtime.chains.charge(fields.lineage);
       if (allowed !== undefined) await allowed;
-      const part = topicSubject(topic, value);
-      const partition = topicPartition(topic, value, part, key);
-      const subject = brokerSubject(
-        this.#runtime.subjects.mesh,
-        topic,
-        partitionSubject(topic, part, partition),
-      );
-      const seq = this.#writer.nextNumber(subject);
-      const whole = { ...fields, payload, seq, recipient: storedKey(key) };
-      const message =
-        topic.subject === undefined
-          ? { subject, data: envelopeBytes(whole), headers: {} }
-          : jsonMessage(topic, subject, whole);
+      const message = this.#message(subject, fields, key);
       this.#writer.assertCapacity(message);
       const timeoutMs = timeout === undefined ? DEFAULT_TIMEOUT_MS : toMs(timeout);
       // A write may be retried only within the broker's deduplication window.
       const deadlineMs = nowMs() + Math.min(timeoutMs, this.#store.dedupeMs(topic));
       await this.#writer.add(message, id ?? fields.id, deadlineMs);
+      if (id !== undefined) this.#writer.reusedIds.confirmed(id, subject);
       this.#published.value++;
       this.#runtime.figures.topics.published(topic.name, currentScope()?.agent);
     } catch (error) {

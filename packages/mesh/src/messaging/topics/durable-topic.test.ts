@@ -95,7 +95,7 @@ describe("publishing on a durable topic", () => {
     await expect(mesh.publish(Numbers, "x" as never)).rejects.toMatchObject({
       code: "INVALID_INPUT",
     });
-    await expect(mesh.publish(Numbers, 1, { id: "a b" })).rejects.toMatchObject({
+    await expect(mesh.publish(Numbers, 1, { id: "" })).rejects.toMatchObject({
       code: "INVALID_INPUT",
     });
     await expect(mesh.publish(Plain, 1, { id: "a" })).rejects.toMatchObject(invalid);

@@ -21,8 +21,9 @@ import { jsonMessage } from "./json-event.ts";
 /** Options for publishing an event. `id` and `key` apply only to durable topics. */
 export interface PublishOptions {
   /**
-   * Idempotency key: events with the same id are stored once within the topic's `dedupe` window. 1 to 255 printable ASCII characters
-   * without spaces. Default: a new id for each event, so that retried writes are stored once.
+   * Idempotency key, for the whole topic: events with the same id are stored once within the topic's `dedupe` window, and once in all
+   * executions of a task. Subscribers see it escaped or hashed unless it is 1 to 255 printable ASCII characters without spaces.
+   * Default: a new id for each event, so that retried writes are stored once.
    */
   readonly id?: string;
   /** The partition key, which overrides the contract's `key`. */
@@ -175,6 +176,11 @@ function checkEvent(topic: Topic, value: unknown): void {
   if (!parsed.success) throw outsideSchema(`Topic ${topic.name}`, parsed.error);
 }
 
+/** Validates and encodes an event. The result is valid until another payload is encoded. */
+export function eventPayload(topic: Topic, value: unknown): Uint8Array {
+  return encodeChecked(value, (one) => checkEvent(topic, one));
+}
+
 /** The envelope of an event that is published now. Throws `INVALID_INPUT`. Its payload is valid until another one is encoded. */
 export function eventFields(
   runtime: Runtime,
@@ -193,7 +199,7 @@ export function eventFields(
     sentAt: nowUs(),
     parents: scope ? [scope.id] : undefined,
     lineage: runtime.chains.inherit(cause, topic.name, undefined, 0, options),
-    payload: encodeChecked(value, (one) => checkEvent(topic, one)),
+    payload: eventPayload(topic, value),
     trace: runtime.spans?.sent("event", id, topic.name) ?? outgoingTrace(scope),
   };
 }

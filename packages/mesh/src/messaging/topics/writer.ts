@@ -9,10 +9,12 @@ import {
   untilConnected,
   closedError,
 } from "../../runtime/retry-until-decided.ts";
+import { ReusedIds } from "./reused-ids.ts";
 import type { TopicServices } from "./services.ts";
 
 /** One event that waits to be stored. */
 interface Entry extends Outgoing {
+  readonly id: string;
   deadlineMs: number;
   resolve(): void;
   reject(error: MeshError): void;
@@ -44,6 +46,7 @@ const BACKOFF = { firstMs: 50, maxMs: 1_000 };
 export class TopicWriter {
   readonly #services: TopicServices;
   readonly topic: Topic;
+  readonly reusedIds: ReusedIds;
   readonly #numbers = new Map<string, number>();
   #queue: Entry[] = [];
   #bytes = 0;
@@ -58,22 +61,26 @@ export class TopicWriter {
   constructor(services: TopicServices, topic: Topic) {
     this.#services = services;
     this.topic = topic;
+    this.reusedIds = new ReusedIds(services, topic);
   }
 
   /** Checks that an event can be queued. Throws `MESSAGE_TOO_LARGE`, `OVERLOADED`, or `NOT_CONNECTED` after closing. */
-  assertCapacity({ data, headers }: Outgoing): void {
+  assertCapacity(message: Outgoing): void {
     if (this.#services.closed) throw closedError();
-    const { name } = this.topic;
-    const { maxPayload } = this.#services.runtime.link;
-    if (data.length + headerBytes(headers) + HEADER_BYTES > maxPayload) {
-      throw new MeshError(
-        "MESSAGE_TOO_LARGE",
-        `Topic ${name}: ${data.length} bytes do not fit the broker's limit of ${maxPayload}. Send a reference, or raise max_payload.`,
-      );
-    }
-    if (this.#bytes + data.length <= MAX_QUEUED_BYTES) return;
+    this.assertSize(message);
+    if (this.#bytes + message.data.length <= MAX_QUEUED_BYTES) return;
     throw overloaded(
-      `Topic ${name}: ${this.#bytes} bytes wait to be stored. Await each publish, so that it can slow you down.`,
+      `Topic ${this.topic.name}: ${this.#bytes} bytes wait to be stored. Await each publish, so that it can slow you down.`,
+    );
+  }
+
+  /** Throws `MESSAGE_TOO_LARGE` unless the event fits into a message with some bytes to spare. */
+  assertSize({ data, headers }: Outgoing, spareBytes = 0): void {
+    const { maxPayload } = this.#services.runtime.link;
+    if (data.length + headerBytes(headers) + HEADER_BYTES + spareBytes <= maxPayload) return;
+    throw new MeshError(
+      "MESSAGE_TOO_LARGE",
+      `Topic ${this.topic.name}: ${data.length} bytes do not fit the broker's limit of ${maxPayload}. Send a reference, or raise max_payload.`,
     );
   }
 
@@ -89,7 +96,7 @@ export class TopicWriter {
     return new Promise((resolve, reject) => {
       const headers = { ...given, "Nats-Msg-Id": id };
       const state = { settled: false, failure: undefined, writing: false, doubtful: false };
-      const entry: Entry = { subject, data, headers, deadlineMs, resolve, reject, ...state };
+      const entry: Entry = { id, subject, data, headers, deadlineMs, resolve, reject, ...state };
       this.#queue.push(entry);
       this.#unsettled.add(entry);
       this.#bytes += data.length;
@@ -195,9 +202,10 @@ export class TopicWriter {
   async #storeSingly(entries: readonly Entry[]): Promise<void> {
     for (const entry of entries) {
       if (entry.settled) continue;
-      const { subject, data, headers } = entry;
+      const { id, subject, data, headers } = entry;
+      const onDuplicate = (first: number) => void this.reusedIds.dropped(id, subject, first);
       try {
-        await this.#services.js.publish(subject, data, { headers });
+        await this.#services.js.publish(subject, data, { headers, onDuplicate });
         this.#settle(entry);
       } catch (error) {
         if (isTransientWriteError(error)) throw error;

@@ -58,6 +58,8 @@ export class JetStream {
       witness?: string;
       /** How long the broker may take. Default: as for all requests. */
       timeoutMs?: number;
+      /** Called if the broker has dropped the message, with the sequence of the one that had its `Nats-Msg-Id` first. */
+      onDuplicate?: (sequence: number) => void;
     } = {},
   ): Promise<number> {
     const { expect, witness, timeoutMs } = options;
@@ -71,7 +73,8 @@ export class JetStream {
     }
     if (this.#requests.isFull) await this.#requests.room();
     const onStored = this.#link.onStoring?.(subject, data);
-    const confirmed = this.#confirmed({ subject, data, headers, witness, timeoutMs }, data.length);
+    const request = { subject, data, headers, witness, timeoutMs };
+    const confirmed = this.#confirmed(request, data.length, options.onDuplicate);
     if (onStored) confirmed.then(onStored).catch(() => undefined);
     try {
       return await confirmed;
@@ -308,7 +311,11 @@ export class JetStream {
     this.#requests.send({ subject: `${this.#link.api}.${name}`, data, timeoutMs }, waiting);
   }
 
-  #confirmed(request: BrokerRequest, bytes: number): Promise<number> {
+  #confirmed(
+    request: BrokerRequest,
+    bytes: number,
+    onDuplicate?: (sequence: number) => void,
+  ): Promise<number> {
     return new Promise((resolve, reject) => {
       this.#requests.send(request, {
         bytes,
@@ -322,7 +329,10 @@ export class JetStream {
             const error = apiError(request.subject, text);
             if (STORAGE_FULL.has(error.details)) this.#link.refusals.writesWithoutRoom++;
             reject(error);
-          } else resolve(sequence);
+            return;
+          }
+          if (onDuplicate && /"duplicate": ?true/.test(text)) onDuplicate(sequence);
+          resolve(sequence);
         },
         fail: reject,
       });

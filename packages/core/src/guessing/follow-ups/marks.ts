@@ -1,4 +1,6 @@
-import { fingerprint } from "@plexus/core";
+import { fingerprint } from "../../wire/fingerprint.ts";
+import type { FollowUpCall } from "../../effects/follow-up-records.ts";
+import { outermostCall } from "../../effects/handler-start.ts";
 
 /** The hashes by which a later execution recognizes a follow-up among those to the same target. */
 export interface Marks {
@@ -7,6 +9,9 @@ export interface Marks {
   readonly timeless: string;
   /** The calls that led to the follow-up, and the content of their source files. */
   readonly site: string;
+  /** The terms of a submission. An intent of 0.5.0 has none, and so fits a submission with any. */
+  readonly tenant?: string;
+  readonly start?: string;
 }
 
 const MAX_FRAMES = 64;
@@ -15,13 +20,14 @@ const ISO_TIME = /\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?/g;
 const [FIRST_MS, LAST_MS] = [1.6e12, 4e12];
 
 /** Returns the marks of a follow-up that the running code is sending. */
-export function marksOf(value: unknown): Marks {
-  const exact = fingerprint(value);
-  return { value: exact, timeless: exact && fingerprint(withoutTimes(value)), site: callSite() };
+export function marksOf({ value, print, terms }: FollowUpCall): Marks {
+  const timeless = print && fingerprint(withoutTimes(value));
+  return { value: print, timeless, site: callSite(), ...terms };
 }
 
-/** 2 for equal values, 1 for values that differ only in timestamps, otherwise 0. */
+/** 2 for equal values, 1 for values that differ only in timestamps, otherwise 0. Another `delay` or `at` counts as another value. */
 export function likeness(one: Marks, other: Marks): number {
+  if (other.start !== undefined && other.start !== one.start) return 0;
   return Number(one.value === other.value) + Number(one.timeless === other.timeless);
 }
 
@@ -60,9 +66,4 @@ function callSite(): string {
     Error.prepareStackTrace = prepareStackTrace;
     Error.stackTraceLimit = stackTraceLimit;
   }
-}
-
-/** Calls a handler or an effect's function, and so marks where the stack traces of its follow-ups end. */
-export async function outermostCall<T>(handler: () => T): Promise<Awaited<T>> {
-  return await handler();
 }

@@ -1,4 +1,4 @@
-/** An event, a task or a command that a listener's handler sends, and that must take effect once however often the handler runs. */
+/** An event, task, command, append or question that a handler sends, and that must take effect once however often the handler runs. */
 export interface FollowUp<T> {
   /** Names the operation in the log, such as `publish sorted`. */
   readonly name: string;
@@ -7,6 +7,10 @@ export interface FollowUp<T> {
   readonly value: unknown;
   /** The idempotency key that the handler has given. */
   readonly id: string | undefined;
+  /** What to write in a listener instead of a follow-up without an id. */
+  readonly cure: string;
+  /** For whom a task is submitted, and its `delay` or `at`. Both tell submissions without an id apart. */
+  readonly terms?: { readonly tenant: string; readonly start: string };
   /**
    * Sends a copy of the value under an idempotency key. The result is recorded, and returned to later executions.
    * @param changed true if an earlier execution may have used the key with another value
@@ -14,12 +18,15 @@ export interface FollowUp<T> {
   send(id: string, value: unknown, changed: boolean): Promise<T>;
   /** For a target that soon forgets ids: looks for a follow-up that may have been sent since a time, in ms since the epoch. */
   find?(id: string, since: number): Promise<{ readonly result: T } | undefined>;
+  /** True if `send` has changed nothing. Its result is then not recorded, so that a later execution asks again. */
+  wasRead?(): boolean;
+  /** Called in place of `send` if an earlier execution has recorded the result. */
+  replayed?(id: string, value: unknown): void;
   /** True if the result may hold personal data, which must not be recorded. A later execution then sends the same id again. */
   readonly personal?: boolean | undefined;
+  /** True if each execution sends it again when it has no id. A listener's other follow-ups are then matched by value and call site. */
+  readonly needsId?: boolean;
 }
 
 /** Sends a follow-up unless an earlier execution of the task has sent it. */
 export type Once = <T>(followUp: FollowUp<T>) => Promise<T>;
-
-/** The name prefix of the records of follow-ups, which are stored among a task's effects. */
-export const FOLLOW_UP = "#follow-up ";

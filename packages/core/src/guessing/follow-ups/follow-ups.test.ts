@@ -6,8 +6,7 @@ import { z } from "zod";
 import { startLossyWay } from "../../../../../test/support/lost-answer.ts";
 import { gate, silent, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
 import { startSecured } from "../../../../../test/support/secured.ts";
-import type { Mesh } from "../../mesh.ts";
-import type { TaskContext } from "../../runtime/handler-context.ts";
+import type { Mesh, TaskContext } from "@plexus/mesh";
 
 const meshes = useMeshes();
 const Tickets = topic("tickets", { schema: z.null(), durable: true });
@@ -104,7 +103,7 @@ test("every kind of follow-up takes effect once with its first value, across a r
   expect(mails.toSorted()).toEqual(first.toSorted());
   expect(await add("end")).toEqual(["sent 1", "direct 1", "end"]);
   expect(await stored(mesh)).toEqual(["note 1"]);
-  expect(warnings).toContainEqual(expect.stringContaining("publish notes has another value"));
+  expect(warnings).toContainEqual(expect.stringContaining('"publish notes" has no id'));
   expect(await mesh.tasks.effects(task.id, "triage")).toEqual([]);
 });
 
@@ -224,7 +223,9 @@ test("an attempt that has timed out and runs on shares its follow-ups with the n
 test("a command that the handler has retried after a refusal is not executed again", async () => {
   const mesh = await meshes.join();
   let calls = 0;
-  await mesh.host(List, { add: (item) => (failIf(++calls === 1), item) });
+  await mesh.host(List, {
+    add: (item, context) => (failIf(++calls === 1), context.emit("added", item), item),
+  });
   await run(mesh, async (n) => {
     const { add } = mesh.get(List, "ada");
     await add("a").catch(() => add("a"));

@@ -1,0 +1,67 @@
+import { FOLLOW_UP, decodePayload, encodePayload, isMeshError } from "@plexus/core";
+import { resumeInScope, type Scope } from "../../runtime/handler-context.ts";
+import type { Emitted, EmittedEvent, EmittedEvents } from "../../runtime/sends/emitted-event.ts";
+import type { EffectRecords } from "./effect-records.ts";
+
+/** The last record of an execution whose handler has succeeded and has emitted events. */
+interface Success extends Emitted {
+  readonly output: Uint8Array;
+}
+
+/** Releases since 0.5.0 hide records with the prefix of follow-ups from the lists of effects. */
+const SUCCESS = `${FOLLOW_UP}emitted`;
+const PUBLISHED = `${SUCCESS} `;
+
+/**
+ * The transactional outbox of a task. The handler's output and events are stored in one record, and only then are the events published.
+ * An execution that finds the record skips the handler, so every execution publishes the same events under the same ids.
+ */
+export class TaskOutbox {
+  readonly #records: EffectRecords;
+  readonly #success: Success;
+
+  private constructor(records: EffectRecords, success: unknown) {
+    this.#records = records;
+    this.#success = success as Success;
+  }
+
+  /** Returns the outbox that an earlier execution has stored, if there is one. */
+  static find(records: EffectRecords | undefined): TaskOutbox | undefined {
+    const found = records?.loaded.find(({ name }) => name === SUCCESS);
+    return records && found && new TaskOutbox(records, found.value());
+  }
+
+  /** Stores an outbox. If another execution was faster, resolves with the outbox of that one. */
+  static async store(
+    records: EffectRecords,
+    prefix: string,
+    value: unknown,
+    events: readonly EmittedEvent[],
+  ): Promise<TaskOutbox> {
+    const output = new Uint8Array(encodePayload(value));
+    const own: Success = { prefix, at: Date.now(), events, output };
+    return new TaskOutbox(records, await records.keepFirst(SUCCESS, own));
+  }
+
+  /** Publishes the events, and resolves with the handler's output. A timeout or cancel comes too late to stop that. */
+  async publish(publisher: EmittedEvents, scope: Scope): Promise<unknown> {
+    const from = this.#publishedBefore();
+    let published = from;
+    try {
+      await resumeInScope(scope, async () => {
+        for await (published of publisher.publish(this.#success, from))
+          if (isMeshError(scope.canceled, "FORGOTTEN")) throw scope.canceled;
+      });
+    } catch (error) {
+      // A dead letter may be retried when the topics have forgotten the ids or the events, so record how far this execution came.
+      if (published > from) await this.#records.keepFirst(PUBLISHED + published, published);
+      throw error;
+    }
+    return decodePayload(this.#success.output);
+  }
+
+  #publishedBefore(): number {
+    const counts = this.#records.loaded.filter(({ name }) => name.startsWith(PUBLISHED));
+    return Math.max(0, ...counts.map((record) => record.value() as number));
+  }
+}

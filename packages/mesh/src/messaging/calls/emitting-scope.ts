@@ -1,0 +1,68 @@
+import { AsyncLocalStorage } from "node:async_hooks";
+import {
+  MeshError,
+  runningHandler,
+  type EffectKey,
+  type EffectOptions,
+  type Topic,
+} from "@plexus/core";
+import { Scope, type Handled, type TaskContext } from "../../runtime/handler-context.ts";
+import type { Logger } from "../../base/log.ts";
+import type { EmitOptions } from "../../base/context.ts";
+import type { EmittedEvent, EmittedEvents } from "../../runtime/sends/emitted-event.ts";
+
+/** Holds the idempotency key of the effect whose function is running. */
+const effects = new AsyncLocalStorage<{ readonly scope: Scope; readonly key: string }>();
+
+/** The scope of a durable capability's handler, in a task or in a direct call. It collects what the handler emits. */
+export class EmittingScope extends Scope implements TaskContext {
+  readonly #publisher: EmittedEvents;
+  #emitted: EmittedEvent[] | undefined;
+  #collecting = true;
+
+  constructor(envelope: Handled, deadlineMs: number, log: Logger, publisher: EmittedEvents) {
+    super(envelope, deadlineMs, log);
+    this.#publisher = publisher;
+  }
+
+  emit(topic: Topic, value: unknown, options?: EmitOptions): void {
+    if (this.canceled) throw this.canceled;
+    if (!this.#collecting || this.ended) {
+      const text = `context.emit() was called after the handler had ended. Await the work that emits, or use mesh.publish().`;
+      throw new MeshError("CONFLICT", text, { retryable: false });
+    }
+    if (this.effectKey !== undefined || runningHandler.run() !== undefined) {
+      const text = `context.emit() was called inside an effect or a node, which a later execution skips, so the event could be lost. Return the value from there, and emit it afterwards.`;
+      throw new MeshError("INVALID_INPUT", text);
+    }
+    const event = this.#publisher.prepare(topic, value, options);
+    (this.#emitted ??= []).push(event);
+  }
+
+  /** Refuses further events, and returns those so far. Undefined if there are none. */
+  takeEmitted(): EmittedEvent[] | undefined {
+    const emitted = this.#emitted;
+    this.#collecting = false;
+    this.#emitted = undefined;
+    return emitted;
+  }
+
+  /** The idempotency key of this handler's effect whose function is running, if one is. */
+  get effectKey(): string | undefined {
+    const running = effects.getStore();
+    return running?.scope === this ? running.key : undefined;
+  }
+
+  /** Wraps an effect's function, so that what it sends or emits is known to be inside the effect. */
+  asEffect<T>(run: (key: string) => T | Promise<T>): (key: string) => T | Promise<T> {
+    return (key) => effects.run({ scope: this, key }, run, key);
+  }
+
+  override effect<T>(
+    key: EffectKey | string,
+    run: (key: string) => T | Promise<T>,
+    options?: EffectOptions,
+  ): Promise<T> {
+    return super.effect(key, this.asEffect(run), options);
+  }
+}

@@ -1,0 +1,77 @@
+import { MeshError, getOrInsert, quote, type Topic } from "@plexus/core";
+import { z } from "zod";
+import type { EmitOptions } from "../../base/context.ts";
+import type { Emitted, EmittedEvent, EmittedEvents } from "../../runtime/sends/emitted-event.ts";
+import type { DurablePublisher } from "./durable-publisher.ts";
+
+const OPTIONS = new Map([
+  ["key", "string"],
+  ["detached", "boolean"],
+]);
+
+/** What is known about the emitted events on one subject: which of them the topic held at a time, in ms since the epoch. */
+interface Checked {
+  at: number;
+  readonly ids: Set<string>;
+  readonly stored: Set<string>;
+}
+
+/** Publishes what handlers emit through the publishers of durable topics. */
+export class EmittedEventPublisher implements EmittedEvents {
+  readonly #publisher: (topic: Topic) => DurablePublisher;
+
+  constructor(publisher: (topic: Topic) => DurablePublisher) {
+    this.#publisher = publisher;
+  }
+
+  prepare(topic: Topic, value: unknown, options: EmitOptions = {}): EmittedEvent {
+    assertDurable(topic);
+    assertOptions(options);
+    const { schema: _schema, key: _key, ...plain } = topic;
+    const message = this.#publisher(topic).prepare(value, options.key);
+    return { ...options, ...message, topic: { ...plain, description: "" } };
+  }
+
+  async *publish({ prefix, at, events }: Emitted, from: number): AsyncGenerator<number> {
+    const subjects = new Map<string, Checked>();
+    const unchecked = (): Checked => ({ at, ids: new Set(), stored: new Set() });
+    for (const [index, { subject }] of events.entries())
+      getOrInsert(subjects, subject, unchecked).ids.add(`${prefix}:${index}`);
+
+    for (const [index, event] of events.entries()) {
+      if (index < from) continue;
+      const id = `${prefix}:${index}`;
+      const publisher = this.#publisher({ ...event.topic, schema: z.unknown() });
+      const checked = getOrInsert(subjects, event.subject, unchecked);
+      await check(publisher, event.subject, checked);
+      // In a batch, the broker could refuse one event and store the next. So each event waits for the one before.
+      if (!checked.stored.has(id)) await publisher.publishEmitted(event, id);
+      yield index + 1;
+    }
+  }
+}
+
+/** Looks for events that another execution has published so long ago that the broker would not drop their copies. */
+async function check(publisher: DurablePublisher, subject: string, checked: Checked) {
+  const now = Date.now();
+  const found = await publisher.forgottenIds(subject, checked.ids, checked.at);
+  if (found === undefined) return;
+  for (const id of found.keys()) checked.stored.add(id);
+  checked.at = now;
+}
+
+function assertDurable(topic: Topic): void {
+  if (topic?.kind !== "topic")
+    throw new MeshError("INVALID_CONTRACT", "context.emit() takes a contract made by topic().");
+  if (topic.durable !== undefined) return;
+  const text = `Topic ${topic.name} is not declared durable, so context.emit() cannot publish on it once. Declare it \`durable: true\`, or use mesh.publish().`;
+  throw new MeshError("INVALID_CONTRACT", text);
+}
+
+function assertOptions(options: EmitOptions): void {
+  for (const [name, value] of Object.entries(options)) {
+    if (value === undefined || typeof value === OPTIONS.get(name)) continue;
+    const text = `context.emit() takes the options key (a string) and detached (a boolean), not ${name}: ${quote(value)}. Use mesh.publish() with an id for other options.`;
+    throw new MeshError("INVALID_INPUT", text);
+  }
+}

@@ -1,0 +1,114 @@
+import { mkdtemp, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { agent, topic } from "@plexus/core";
+import type { Mesh } from "@plexus/mesh";
+import { backUpMesh, restoreMesh } from "@plexus/mesh/backup";
+import { startBroker, type NodeProcess } from "@plexus/testing";
+import { describe, expect, onTestFinished, test } from "vitest";
+import { z } from "zod";
+import { useMeshes } from "../support/mesh.ts";
+import { storedValues } from "../support/stored-events.ts";
+import { start, type Build } from "./processes.ts";
+import { FIFTH_RELEASE, hasRelease } from "./released-build.ts";
+
+const meshes = useMeshes();
+const Invoices = topic("invoices", { schema: z.string(), durable: { dedupe: "1s" } });
+const Orders = topic("orders", { schema: z.null(), durable: true });
+const Mailer = agent("mailer", {
+  capabilities: { mail: { input: z.string(), output: z.void(), durable: true } },
+});
+const Biller = agent("biller", { capabilities: { bill: { on: Orders } } });
+const PAST_DEDUPE_MS = 2_500;
+
+async function biller(build: Build, ...args: string[]): Promise<NodeProcess> {
+  const program = start(meshes, build, "biller", ...args);
+  await program.waitForLine("ready", 60_000);
+  return program;
+}
+
+const invoicesOf = ({ pid }: NodeProcess) => [`a ${pid}`, `b ${pid}`, `c ${pid}`];
+
+/** Lets a host die when it has published the second of its three events. */
+async function dieMidway(mesh: Mesh) {
+  await using first = await biller("current", "emits", "2", "SIGKILL");
+  const task = await mesh.submit(Biller, "bill", null);
+  await first.exited;
+  const expected = invoicesOf(first);
+  await expect.poll(() => storedValues(mesh, Invoices)).toEqual(expected.slice(0, 2));
+  return { task, expected };
+}
+
+describe("emitted events are stored once and in order", { timeout: 120_000 }, () => {
+  test("after a kill and an expired dedupe window", async () => {
+    const mesh = await meshes.join();
+    const { task, expected } = await dieMidway(mesh);
+    await sleep(PAST_DEDUPE_MS);
+    await using _ = await biller("current", "emits");
+    await task.result();
+    expect(await storedValues(mesh, Invoices)).toEqual(expected);
+  });
+
+  test("after a restore of a backup that was made between two of them", async () => {
+    const { task, expected } = await dieMidway(await meshes.join());
+    const folder = await mkdtemp(join(tmpdir(), "plexus-emitted-"));
+    onTestFinished(() => rm(folder, { recursive: true }));
+    await backUpMesh(meshes.name, folder, { servers: [meshes.broker.url], timeoutMs: 10_000 });
+    await using broker = await startBroker();
+    await restoreMesh(folder, { servers: [broker.url], timeoutMs: 10_000 });
+    await using restored = await meshes.join({ servers: broker.url });
+    await using _ = start({ broker, name: meshes.name }, "current", "biller", "emits");
+    await restored.tasks.get(task.id).result();
+    expect(await storedValues(restored, Invoices)).toEqual(expected);
+  });
+
+  test.for([
+    ["in its handler", ["0"], "second"],
+    ["between two of them", ["1", "SIGSTOP"], "first"],
+  ] as const)("if a host that stood still %s wakes up", async ([, args, winner]) => {
+    const mesh = await meshes.join();
+    await using first = await biller("current", "emits", ...args);
+    const task = await mesh.submit(Biller, "bill", null);
+    await first.waitForLine("handling", 60_000);
+    await using second = await biller("current", "emits");
+    await task.result();
+    await sleep(PAST_DEDUPE_MS);
+    process.kill(first.pid, "SIGCONT");
+    await sleep(1_500);
+    expect(await storedValues(mesh, Invoices)).toEqual(invoicesOf({ first, second }[winner]));
+  });
+
+  test.skipIf(!hasRelease)("if a host of 0.5.0 gets the task in between", async () => {
+    const mesh = await meshes.join();
+    const { task, expected } = await dieMidway(mesh);
+    await using released = await biller(FIFTH_RELEASE, "emits");
+    await released.waitForLine("handling", 60_000);
+    await using _ = await biller("current", "emits");
+    await task.result();
+    expect(await storedValues(mesh, Invoices)).toEqual(expected);
+  });
+});
+
+test.skipIf(!hasRelease).for<[string, Build, Build]>([
+  ["0.5.0 to today", FIFTH_RELEASE, "current"],
+  ["today to 0.5.0", "current", FIFTH_RELEASE],
+])(
+  "follow-ups are not repeated when a task moves from %s",
+  { timeout: 120_000 },
+  async ([, from, to]) => {
+    const mesh = await meshes.join();
+    const mails: string[] = [];
+    await mesh.host(Mailer, { mail: (text) => void mails.push(text) });
+    await using first = await biller(from, "sends", "hangs");
+    const task = await mesh.submit(Biller, "bill", null);
+    await first.waitForLine("sent", 60_000);
+    process.kill(first.pid, "SIGKILL");
+    await sleep(PAST_DEDUPE_MS);
+    await using _ = await biller(to, "sends");
+    await task.result();
+    await sleep(1_500);
+    expect(await storedValues(mesh, Invoices)).toEqual([`named ${first.pid}`]);
+    expect(mails.toSorted()).toEqual(["for a tenant", `keyed ${first.pid}`]);
+  },
+);
