@@ -75,6 +75,8 @@ export class ExecutionContext implements NodeContext {
   #left = false;
   /** Set once the node has failed. Returns whether another attempt follows. */
   #isRetried: (() => boolean) | undefined;
+  /** Set once an effect with a key is left to the retry. A `catch` block must then run no fallback for it, in either form. */
+  #hasRefusedKey = false;
   #refusals = 0;
   /** The number of effects that have started and are not recorded yet. */
   #begun = 0;
@@ -193,9 +195,13 @@ export class ExecutionContext implements NodeContext {
       effect.postpone?.();
       throw new Suspension(`node ${this.node} waits`);
     }
-    // The retry runs what the remaining branches ask for. The string form has its own rule for that.
-    if (!call && this.#isRetried?.() && !this.#answers.effects.enclosing()?.parent)
+    // The retry runs what the remaining branches ask for. The string form has its own rule, which does not see a refused key.
+    const isLeftToRetry = !call || this.#hasRefusedKey;
+    if (isLeftToRetry && this.#isRetried?.() && !this.#answers.effects.enclosing()?.parent) {
+      this.#hasRefusedKey = true;
+      effect.postpone?.();
       throw new Suspension(`node ${this.node} has ended`);
+    }
     if (this.#hasRecorded && this.#due === 0) this.#around.betweenEffects();
     this.#due++;
     try {

@@ -158,6 +158,21 @@ test("the branches of a failed attempt leave their next effects to the retry", a
   expect(ran).toEqual(["next in 2"]);
 });
 
+test("a fallback in the string form does not run for a key that is left to the retry", async () => {
+  const ran: string[] = [];
+  const { start } = deployed(async (ctx) => {
+    const other = async () => {
+      await ctx.effect(["slow"], () => new Promise((resolve) => setTimeout(resolve, 5)));
+      await ctx
+        .effect(["quote"], () => ran.push("quote"))
+        .catch(() => ctx.effect("guess", () => ran.push("guess")));
+    };
+    await Promise.all([other(), ctx.attempt === 1 && Promise.reject(new Error("503"))]);
+  }, 2);
+  await start();
+  expect(ran).toEqual(["quote"]);
+});
+
 const paying = (options: object) => (ctx: NodeContext) => {
   const cents = ctx.waitFor("paid", options);
   return ctx.interrupt("Done?", yes, { key: ["done"] }) && cents;
