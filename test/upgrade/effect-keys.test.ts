@@ -1,0 +1,59 @@
+import type { NodeProcess } from "@plexus/testing";
+import { remoteGraph } from "@plexus/workflow";
+import { describe, expect, onTestFinished, test } from "vitest";
+import { useMeshes } from "../support/mesh.ts";
+import { start } from "./processes.ts";
+import { FIFTH_RELEASE, hasRelease } from "./released-build.ts";
+
+const meshes = useMeshes();
+const KINDS = ["task", "listener", "node"];
+
+/** Kills a host of 0.5.0 in the middle of each kind of work, and lets today's build continue. */
+async function upgrade(before: string, after: string) {
+  const old = start(meshes, FIFTH_RELEASE, "cashier", "old", before);
+  onTestFinished(async () => old[Symbol.asyncDispose]());
+  await old.waitForLine("ready", 60_000);
+  const run = remoteGraph(await meshes.join(), "billing").invoke({}, { thread: "t" });
+  run.catch(() => undefined); // the handler prints how it ends
+  for (const kind of KINDS) await old.waitForLine(`${kind} began bob`);
+  await old.kill("SIGKILL");
+  const current = start(meshes, "current", "cashier", "new", after);
+  onTestFinished(async () => current[Symbol.asyncDispose]());
+  return { old, current };
+}
+
+/** The lines of one kind of work, up to the one that says how it has ended. */
+async function linesOf(host: NodeProcess, kind: string): Promise<string[]> {
+  const lines: string[] = [];
+  for await (const line of host.lines()) {
+    if (line.startsWith(`${kind} `)) lines.push(line);
+    if (line.startsWith(`${kind} ended`)) break;
+  }
+  return lines;
+}
+
+describe.skipIf(!hasRelease)("work that 0.5.0 has left open in the string form", () => {
+  test.for([
+    ["repeated", "repeated"],
+    ["inputs", "inputs"],
+    ["inputs", "keys"],
+  ] as const)("keeps its results and idempotency keys from %s to %s", async ([before, after]) => {
+    const { old, current } = await upgrade(before, after);
+    for (const kind of KINDS) {
+      expect(await linesOf(current, kind)).toEqual([
+        await old.waitForLine(`${kind} began bob`),
+        expect.stringContaining("began cy"),
+        `${kind} ended ask by old, ada by old, abe by old, bob by new, cy by new`,
+      ]);
+    }
+  });
+
+  test("fails under keys if it has repeated a name, says so, and runs no effect", async () => {
+    const { current } = await upgrade("repeated", "keys");
+    for (const kind of KINDS) {
+      expect(await linesOf(current, kind)).toEqual([
+        expect.stringContaining('the string name "charge", and cannot continue under keys'),
+      ]);
+    }
+  });
+});
