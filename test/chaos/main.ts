@@ -15,7 +15,7 @@ import { rateLimitCampaign } from "./rate-limit.ts";
 import { recoveryCampaign } from "./recovery.ts";
 import { simulatedReplicas } from "./replica-schedules.ts";
 import { replicaCampaign } from "./replicas.ts";
-import { replayCampaign } from "./replay/campaign.ts";
+import { keysCampaign, replayCampaign } from "./replay/campaign.ts";
 import { rollingCampaign } from "./rolling.ts";
 import { ruleCampaign } from "./rules.ts";
 import { scheduleCampaign } from "./schedules.ts";
@@ -44,6 +44,7 @@ const campaigns: Record<string, Campaign> = {
   "replicate-sim": simulatedReplicas,
   graphs: graphCampaign,
   replay: replayCampaign,
+  keys: keysCampaign,
   agents: agentCampaign,
   jobs: jobCampaign,
   rules: ruleCampaign,

@@ -1,4 +1,3 @@
-import { onTestFinished, vi } from "vitest";
 import { z } from "zod";
 import { isMeshError } from "@plexus/core";
 import {
@@ -12,17 +11,6 @@ import {
 
 export const sleep = <T = void>(ms: number, value?: T) =>
   new Promise<T>((resolve) => void setTimeout(() => resolve(value as T), ms));
-
-export async function onManualClock<T extends object>(start: () => Promise<T>): Promise<T> {
-  vi.useFakeTimers({
-    toFake: ["setTimeout", "clearTimeout", "setInterval", "clearInterval", "performance"],
-  });
-  onTestFinished(() => void vi.useRealTimers());
-  for (const running = start(); ;) {
-    const outcome = await Promise.race([running, vi.runAllTimersAsync().then(() => undefined)]);
-    if (outcome) return outcome;
-  }
-}
 
 /** Runs a node up to a question at its end, and then its next version. Returns the warnings. */
 export async function deploying(

@@ -3,7 +3,8 @@ import { tool, type Models } from "@plexus/llm";
 import type { TaskContext } from "@plexus/mesh";
 import type { NodeContext } from "@plexus/workflow";
 import { z } from "zod";
-import { draws, type Step } from "./programs.ts";
+import { draws, has, type Step } from "./programs.ts";
+import type { Rewriting } from "./rewriting.ts";
 
 type Context = Pick<TaskContext, "effect"> | NodeContext;
 
@@ -25,14 +26,16 @@ export class Trial {
   readonly #program: readonly Step[];
   readonly #llm: Models;
   readonly #draw: (below: number) => number;
-  readonly #siteOfKey = new Map<string, number>();
-  readonly #keyOfSite = new Map<number, string>();
+  readonly #siteOfKey = new Map<string, string>();
+  readonly #keyOfSite = new Map<string, string>();
   /** Effects whose results a handler has got, so they are recorded. */
-  readonly #recorded = new Set<number>();
+  readonly #recorded = new Set<string>();
+  readonly #rewriting: Rewriting | undefined;
   #executions = 0;
 
   /** @param timing seeds how long each effect takes in each execution */
-  constructor(program: readonly Step[], llm: Models, timing: number) {
+  constructor(program: readonly Step[], llm: Models, timing: number, rewriting?: Rewriting) {
+    this.#rewriting = rewriting;
     this.#program = program;
     this.#llm = llm;
     this.#draw = draws(timing);
@@ -40,6 +43,7 @@ export class Trial {
 
   execute(context: Context): Promise<string> {
     this.open = undefined;
+    this.#rewriting?.begin(context);
     return this.#steps(this.#program, "", {
       context,
       execution: ++this.#executions,
@@ -78,21 +82,26 @@ export class Trial {
       case "named":
         return this.#ask(step, at) + input;
       case "event": {
-        const event = node.waitFor(`event ${step.site}`);
+        const event = node.waitFor(`event ${step.site}`, this.#rewriting?.key("event", step.site));
         this.waitedInRace ||= at.racing;
         return this.#check(step, event, `event ${step.site}`) + input;
       }
       default:
-        node.sleep(0);
+        node.sleep(0, this.#rewriting?.key("sleep", step.site));
         this.waitedInRace ||= at.racing;
         return input;
     }
   }
 
-  async #effect(step: Step, input: string, at: At, work: () => Promise<unknown>): Promise<string> {
-    const { site } = step;
+  async #effect(
+    step: Step,
+    input: string,
+    at: At,
+    work: () => Promise<unknown>,
+    site = String(step.site),
+  ): Promise<string> {
     const own = digest(`${site} ${input}`);
-    const got = await at.context.effect(step.name, async (key) => {
+    const run = async (key: string): Promise<string> => {
       if (this.#recorded.has(site) && at.execution === this.#executions) {
         this.wrong.add(`step ${site} was recorded and ran again`);
       }
@@ -104,7 +113,9 @@ export class Trial {
       await this.#pause();
       await work();
       return own;
-    });
+    };
+    const got = await (this.#rewriting?.effect(at.context, step.name, site, run) ??
+      at.context.effect(step.name, run));
     this.#recorded.add(site);
     return this.#check(step, got, own);
   }
@@ -135,18 +146,23 @@ export class Trial {
     const winner = await (kind === "any"
       ? Promise.any(begun ?? begin())
       : Promise.race(begun ?? begin()));
-    await this.#effect(step, winner, at, () => Promise.resolve());
+    // No record says when a plain timer or a failure came. By the rule, what depends on such a winner has it in its key.
+    const isUnrecorded = has([step], "pause") || has([step], "failure");
+    const site = this.#rewriting && isUnrecorded ? `${step.site} ${winner}` : undefined;
+    await this.#effect(step, winner, at, () => Promise.resolve(), site);
     return input;
   }
 
   async #model(step: Step, input: string, { context }: At): Promise<string> {
     const prompt = digest(`${step.site} ${input}`);
-    const { text } = await this.#llm.run("clerk", { prompt, tools: [echo] }, { effects: context });
+    const options = { effects: context, ...this.#rewriting?.key("model", step.site) };
+    const { text } = await this.#llm.run("clerk", { prompt, tools: [echo] }, options);
     return this.#check(step, text, prompt);
   }
 
   #ask(step: Step, at: At): string {
-    const options = step.kind === "named" ? { name: step.name } : {};
+    const named = step.kind === "named" ? { name: step.name } : {};
+    const options = this.#rewriting?.question(step.site) ?? named;
     try {
       const answer = (at.context as NodeContext).interrupt(`${step.name}?`, z.number(), options);
       this.waitedInRace ||= at.racing;

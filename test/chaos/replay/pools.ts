@@ -17,6 +17,7 @@ import PQueue from "p-queue";
 import { z } from "zod";
 import { BUNDLED } from "./bundled-pools.ts";
 import { draws } from "./programs.ts";
+import type { Rewriting } from "./rewriting.ts";
 import { dying, mortal } from "./trials.ts";
 
 type Pool = (
@@ -75,16 +76,18 @@ export function scheduleOf(seed: number) {
 export type Schedule = ReturnType<typeof scheduleOf>;
 
 /** All executions of one schedule. Each result and each answer names its item, so a swap shows where it happens. */
-class Shipment {
+export class Shipment {
   readonly wrong = new Set<string>();
   readonly schedule: Schedule;
   readonly #llm: Models;
   readonly #draw: (below: number) => number;
   /** The work of each idempotency key, and the key of each work. */
   readonly #pairs = new Map<string, string>();
+  readonly #rewriting: Rewriting | undefined;
   #executions = 0;
 
-  constructor(schedule: Schedule, llm: Models) {
+  constructor(schedule: Schedule, llm: Models, rewriting?: Rewriting) {
+    this.#rewriting = rewriting;
     this.schedule = schedule;
     this.#llm = llm;
     this.#draw = draws(~schedule.seed);
@@ -93,6 +96,7 @@ class Shipment {
   async execute(context: Context): Promise<string> {
     const { pool, items, size, failures, delaysBefore, delaysAfter, steps, asks, mark } =
       this.schedule;
+    this.#rewriting?.begin(context);
     const fails = ++this.#executions <= failures;
     const failing = fails && items[this.#draw(items.length + 2)];
     const { hits } = this.schedule;
@@ -100,10 +104,8 @@ class Shipment {
     const isMiss = () => (hits === "random" ? this.#draw(2) === 0 : !allHit);
     const ask = (item: string): void => {
       if (!context.interrupt || items.indexOf(item) % 3 !== 0) return;
-      this.#check(
-        item,
-        context.interrupt(item, z.string(), mark === "input" ? { input: item } : {}),
-      );
+      const options = this.#rewriting?.question(item) ?? (mark === "input" ? { input: item } : {});
+      this.#check(item, context.interrupt(item, z.string(), options));
     };
     await POOLS[pool](items, size, async (item) => {
       if (delaysBefore && isMiss()) await sleep(this.#draw(30));
@@ -129,14 +131,16 @@ class Shipment {
       if (this.#draw(2) === 0) await sleep(this.#draw(15));
       return work;
     };
+    if (mark === "input" && this.#rewriting)
+      return this.#rewriting.effect(context, step, item, run);
     if (mark === "input") return context.effect(step, run, { input: { item } });
     if (mark !== "prompt") return context.effect(mark === "name" ? work : step, run);
     const tools = [
       tool("act", { description: "Acts", input: z.object({}), run: (_, { key }) => run(key) }),
     ];
     const system = this.schedule.rewords ? crypto.randomUUID() : "Ship parcels.";
-    return (await this.#llm.run("clerk", { system, prompt: work, tools }, { effects: context }))
-      .text;
+    const options = { effects: context, ...this.#rewriting?.key(step, item) };
+    return (await this.#llm.run("clerk", { system, prompt: work, tools }, options)).text;
   }
 
   #check(own: string, got: unknown, what = ""): void {
@@ -144,7 +148,10 @@ class Shipment {
   }
 }
 
-type Runner = (shipment: Shipment, tally: { kills: number; answers: number }) => Promise<unknown>;
+export type Runner = (
+  shipment: Shipment,
+  tally: { kills: number; answers: number },
+) => Promise<unknown>;
 
 /** Runs a schedule as a node, in processes that die at their writes. */
 export const asNode: Runner = async (shipment, tally) => {
@@ -200,18 +207,26 @@ export async function asTasks(mesh: Mesh): Promise<Runner> {
   };
 }
 
-/** Runs the schedules. Only one whose items have no mark may stop, and only with the error that says why. */
-export async function tryPools(schedules: Schedule[], run: Runner) {
-  await using server = await startModelServer();
+/** Opens a model that calls the tool `act` once, and then repeats its prompt if the result agrees with it. */
+export async function openShippers(stack: AsyncDisposableStack): Promise<Models> {
+  const server = stack.use(await startModelServer());
   server.always(({ messages }) => {
     const said = messages.filter(({ role }) => role !== "system");
     const [prompt, result] = [said[0]!.text, said[2]?.text];
     if (result === undefined) return { kind: "reply", toolCalls: [{ name: "act", input: {} }] };
     return { kind: "reply", text: result === prompt ? prompt : `${prompt} with ${result}` };
   });
-  await using llm = await openModels({
-    groups: { default: { deployments: [{ model: "m", baseUrl: server.url }] } },
-  });
+  return stack.use(
+    await openModels({
+      groups: { default: { deployments: [{ model: "m", baseUrl: server.url }] } },
+    }),
+  );
+}
+
+/** Runs the schedules. Only one whose items have no mark may stop, and only with the error that says why. */
+export async function tryPools(schedules: Schedule[], run: Runner) {
+  await using stack = new AsyncDisposableStack();
+  const llm = await openShippers(stack);
   const tally = { completed: 0, stopped: 0, kills: 0, answers: 0, wrong: [] as string[] };
   const judge = async (schedule: Schedule): Promise<void> => {
     const shipment = new Shipment(schedule, llm);

@@ -100,3 +100,14 @@ export function has(steps: readonly Step[], kind: Step["kind"]): boolean {
       ("branches" in step && step.branches.some((branch) => has(branch, kind))),
   );
 }
+
+/** Whether the handler is sure to make two effects of one name outside any other. The loser of a race may never make its calls. */
+export function repeatsName(program: readonly Step[]): boolean {
+  const namesIn = (steps: readonly Step[]): string[] =>
+    steps.flatMap((step) => {
+      if (step.kind === "all") return step.branches.flatMap(namesIn);
+      return step.kind === "effect" ? [step.name] : [];
+    });
+  const names = namesIn(program);
+  return new Set(names).size < names.length;
+}

@@ -11,6 +11,7 @@ import {
 import { z } from "zod";
 import { POOLS } from "./pools.ts";
 import { draws } from "./programs.ts";
+import type { Rewriting } from "./rewriting.ts";
 
 type Work = (item: string) => Promise<void>;
 type Shape = (items: string[], work: Work, isReplay: boolean) => Promise<unknown>;
@@ -153,7 +154,11 @@ export function programs(mark: Program["mark"], seed: number): Program[] {
 const ITEMS = ["a", "b", "c", "d", "e"];
 
 /** Returns the program's node. Each result names its item, so `wrong` gets a line where a swap happens. */
-function nodeOf({ shape, body, trigger, mark, seed }: Program, wrong: string[]) {
+function nodeOf(
+  { shape, body, trigger, mark, seed }: Program,
+  wrong: string[],
+  rewriting?: Rewriting,
+) {
   const draw = draws(seed);
   const odd = ITEMS[seed % ITEMS.length];
   const slow = new Set(ITEMS.filter(() => draw(2) === 0));
@@ -166,9 +171,13 @@ function nodeOf({ shape, body, trigger, mark, seed }: Program, wrong: string[]) 
   };
   const check = (own: string, got = own) => got === own || wrong.push(`${own} got ${got}`);
   const options = (input: string) => (mark === "input" ? { input } : {});
+  const asking = (id: string) => rewriting?.question(id) ?? options(id);
   let executions = 0;
+  // A second call with one key is the same work, whereas the string form gives it its own record.
+  const again = rewriting?.hasKey("quote") ? "" : "again";
 
   return async (_: unknown, context: NodeContext) => {
+    rewriting?.begin(context);
     let login: Promise<void> | undefined;
     const step = async (name: string, item: string, inside?: () => unknown): Promise<void> => {
       const work = `${name} ${item}`;
@@ -184,18 +193,13 @@ function nodeOf({ shape, body, trigger, mark, seed }: Program, wrong: string[]) 
           wrong.push(`${first} ran twice`);
         return work;
       };
-      check(
-        work,
-        await context.effect(
-          mark === "name" ? work : name,
-          run,
-          options(item.replace("again", "")),
-        ),
-      );
+      const id = item.replace("again", "");
+      if (rewriting) check(work, await rewriting.effect(context, name, id, run));
+      else check(work, await context.effect(mark === "name" ? work : name, run, options(id)));
     };
     const work: Work = async (item) => {
       const asks = trigger.startsWith("all") || item === odd;
-      const ask = () => check(item, context.interrupt(item, z.string(), options(item)));
+      const ask = () => check(item, context.interrupt(item, z.string(), asking(item)));
       const flaky = () => item === odd && failOnce(body === "declined" ? `${executions}` : "quote");
       const guess = (id: string) => step("guess", id, () => check(item, odd));
       if (asks && trigger.endsWith("First")) ask();
@@ -203,7 +207,7 @@ function nodeOf({ shape, body, trigger, mark, seed }: Program, wrong: string[]) 
         const id = item + at;
         if (part === "charge" || part === "ship") await step(part, id);
         if (part === "ask" && (ITEMS.indexOf(item) + seed) % 3 === 0)
-          check(id, context.interrupt(id, z.string(), options(id)));
+          check(id, context.interrupt(id, z.string(), asking(id)));
         if (part === "both") await Promise.all([step("charge", id), step("charge", `${id}tax`)]);
         if (part === "inner") await step("order", id, () => step("charge", id));
         if (part === "login") await (login ??= step("login", ""));
@@ -214,7 +218,7 @@ function nodeOf({ shape, body, trigger, mark, seed }: Program, wrong: string[]) 
             await step("quote", id, flaky);
           } catch (error) {
             if (!String(error).includes("offline")) throw error;
-            await (part === "retry" ? step("quote", `${id}again`) : sleep(1 + draw(30)));
+            await (part === "retry" ? step("quote", id + again) : sleep(1 + draw(30)));
           }
         }
         if (part === "skip" || part === "declined") {
@@ -232,18 +236,18 @@ function nodeOf({ shape, body, trigger, mark, seed }: Program, wrong: string[]) 
       if (trigger === "itemFails" && item === odd) failOnce("item");
     };
     await SHAPES[shape](ITEMS, work, executions++ > 0);
-    context.interrupt("end", z.string());
+    context.interrupt("end", z.string(), rewriting?.question("end"));
     return { done: true };
   };
 }
 
 /** Runs a program as a node, and answers its questions. `First` runs it up to the first question. */
-export async function runProgram(program: Program, First = StateGraph) {
+export async function runProgram(program: Program, First = StateGraph, rewriting?: Rewriting) {
   const wrong: string[] = [];
   const warnings: string[] = [];
   const log = { warn: (_: unknown, text: string) => void warnings.push(text) };
   const thread = "t";
-  const [node, checkpointer] = [nodeOf(program, wrong), new MemoryCheckpointer()];
+  const [node, checkpointer] = [nodeOf(program, wrong, rewriting), new MemoryCheckpointer()];
   const compile = (Graph: typeof StateGraph) =>
     new Graph({ done: z.boolean() })
       .addNode("bill", node, { retry: { attempts: 4, first: 0, max: 0 } })

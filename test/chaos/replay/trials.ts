@@ -19,7 +19,7 @@ export interface Tally {
 }
 
 /** Runs a trial to its end, and returns its result. */
-type Runner = (trial: Trial, seed: number, killed?: () => void) => Promise<string>;
+export type TrialRunner = (trial: Trial, seed: number, killed?: () => void) => Promise<string>;
 
 const AT_ONCE = 100;
 const MAX_ROUNDS = 2_000;
@@ -30,7 +30,11 @@ const thread = "t";
  * @param build today's by default
  */
 export function tryNodes(seed: number, count: number, build = current): Promise<Tally> {
-  return compare(seed, count, true, async (trial, own, killed) => {
+  return compare(seed, count, true, nodeRunner(build));
+}
+
+export function nodeRunner(build = current): TrialRunner {
+  return async (trial, own, killed) => {
     const store = new build.MemoryCheckpointer();
     let open: number | undefined; // as of the last write that was stored
     const stored = (): void => void (open = trial.open);
@@ -61,7 +65,7 @@ export function tryNodes(seed: number, count: number, build = current): Promise<
       if (status === "failed") throw new Error(error?.message);
     }
     throw new Error("it never ends");
-  });
+  };
 }
 
 export function mortal(
@@ -101,9 +105,14 @@ const Replayed = agent("replayed", {
 
 /** Runs programs as tasks: once undisturbed, and once in attempts that end and stand still as soon as they write a result. */
 export async function tryTasks(mesh: Mesh, seed: number, count: number): Promise<Tally> {
+  await using stack = new AsyncDisposableStack();
+  return await compare(seed, count, false, await taskRunner(mesh, stack));
+}
+
+export async function taskRunner(mesh: Mesh, stack: AsyncDisposableStack): Promise<TrialRunner> {
   const handlers = new Map<number, (context: TaskContext) => Promise<string>>();
-  await using _ = await mesh.host(Replayed, { run: (id, ctx) => handlers.get(id)!(ctx) });
-  return await compare(seed, count, false, async (trial, own, killed) => {
+  stack.use(await mesh.host(Replayed, { run: (id, ctx) => handlers.get(id)!(ctx) }));
+  return async (trial, own, killed) => {
     const id = handlers.size;
     const draw = draws(own);
     handlers.set(id, (context) =>
@@ -111,7 +120,7 @@ export async function tryTasks(mesh: Mesh, seed: number, count: number): Promise
     );
     const retry = { attempts: MAX_ROUNDS, first: 1, max: 1 };
     return (await mesh.submit(Replayed, "run", id, { retry })).result({ timeout: "5m" });
-  });
+  };
 }
 
 export function dying(
@@ -147,15 +156,26 @@ export function dying(
   return Promise.race([trial.execute({ effect }), death.promise]);
 }
 
-async function compare(seed: number, count: number, waits: boolean, run: Runner): Promise<Tally> {
-  await using server = await startModelServer();
+/** Opens a model that passes its prompt through the tool `echo`. */
+export async function openClerk(stack: AsyncDisposableStack): Promise<Models> {
+  const server = stack.use(await startModelServer());
   server.always(({ messages }) => {
     const { text } = messages.at(-1)!;
     if (messages.length > 1) return { kind: "reply", text };
     return { kind: "reply", toolCalls: [{ name: "echo", input: { text } }] };
   });
   const deployments = [{ model: "m", baseUrl: server.url }];
-  await using llm = await openModels({ groups: { default: { deployments } } });
+  return stack.use(await openModels({ groups: { default: { deployments } } }));
+}
+
+async function compare(
+  seed: number,
+  count: number,
+  waits: boolean,
+  run: TrialRunner,
+): Promise<Tally> {
+  await using stack = new AsyncDisposableStack();
+  const llm = await openClerk(stack);
   const tally: Tally = { programs: 0, kills: 0, stopped: 0, refused: 0, wrong: [] };
   const lane = async (): Promise<void> => {
     while (tally.programs < count) {
@@ -167,7 +187,7 @@ async function compare(seed: number, count: number, waits: boolean, run: Runner)
   return tally;
 }
 
-async function judge(program: Step[], seed: number, llm: Models, run: Runner, tally: Tally) {
+async function judge(program: Step[], seed: number, llm: Models, run: TrialRunner, tally: Tally) {
   const trials = [new Trial(program, llm, seed), new Trial(program, llm, ~seed)] as const;
   const wrong: string[] = [];
   const unrecorded = has(program, "pause") || has(program, "failure") || has(program, "model");

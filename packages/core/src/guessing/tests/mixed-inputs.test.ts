@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import { z } from "zod";
-import { deploying, onManualClock } from "../../../../../test/chaos/replay/deploying.ts";
+import { deploying } from "../../../../../test/chaos/replay/deploying.ts";
+import { onManualClock } from "../../../../../test/chaos/replay/manual-clock.ts";
 
 const MIXED = '"mail" is used both with and without an input';
 

@@ -2,7 +2,8 @@ import PQueue from "p-queue";
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import type { NodeContext } from "@plexus/workflow";
-import { deploying, onManualClock, sleep } from "../../../../../test/chaos/replay/deploying.ts";
+import { deploying, sleep } from "../../../../../test/chaos/replay/deploying.ts";
+import { onManualClock } from "../../../../../test/chaos/replay/manual-clock.ts";
 import { POOLS } from "../../../../../test/chaos/replay/pools.ts";
 
 test.for(["one name", "own names"])(
