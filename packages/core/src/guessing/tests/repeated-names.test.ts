@@ -20,6 +20,8 @@ async function chargeAndShip(context: Context): Promise<object> {
   return {};
 }
 
+const handler = (_: unknown, context: Context) => chargeAndShip(context);
+
 /** Runs a graph with these nodes twice, without any replay. Returns the warnings. */
 async function warningsOf(...nodes: ((context: NodeContext) => Promise<unknown>)[]) {
   const warnings: string[] = [];
@@ -47,7 +49,6 @@ test("each capability and each named subscription is warned once", async () => {
   const mesh = await meshes.join({ log });
   const task = { input: z.void(), output: z.unknown(), durable: true } as const;
   const Till = agent("till", { capabilities: { sell: task, rent: task } });
-  const handler = (_: unknown, context: Context) => chargeAndShip(context);
   await mesh.host(Till, { sell: handler, rent: handler });
   for (const capability of ["sell", "sell", "rent", "rent"] as const)
     await (await mesh.submit(Till, capability, undefined)).result();
