@@ -213,7 +213,9 @@ describe("plexus init", { timeout: SLOW }, () => {
       await expectReport(chat, () => project.run("node", bin, "agents", "ls"));
     }
     await dev.kill("SIGINT");
-    expect((await Array.fromAsync(dev.lines())).join("\n")).not.toContain("may not");
+    const log = (await Array.fromAsync(dev.lines())).join("\n");
+    expect(log).not.toContain("may not");
+    expect(log).not.toMatch(/is repeated .*without a key|has no id/);
   });
 
   test("the command runs a graph that was written for @plexus/workflow", async () => {

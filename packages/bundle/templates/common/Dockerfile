@@ -14,7 +14,7 @@ COPY --from=build /app .
 ENV NODE_ENV=production PLEXUS_HTTP_PORT=8080
 # In a small container, Node.js chooses so little room for new objects that it collects garbage all the time.
 ENV NODE_OPTIONS=--max-semi-space-size=16
-# Fail work that cannot be replayed safely, instead of only logging a warning.
-ENV PLEXUS_CHECK_RACES=1 PLEXUS_STRICT_REPLAY=1
+# Fail a workflow's node that puts a wait into a race, instead of only logging a warning.
+ENV PLEXUS_CHECK_RACES=1
 USER 1000:1000
 ENTRYPOINT ["node", "--import", "/app/first-process.mjs"]

@@ -133,7 +133,7 @@ export interface ModelAgentOptions extends PromptOptions {
  * import { modelAgent, sequential } from "plexus/workflow";
  *
  * await using llm = await openModels();
- * const writer = modelAgent(llm, "writer", { system: "Answer in one sentence." });
+ * const writer = modelAgent(llm, "writer", { system: "Answer in one sentence.", key: ["writer"] });
  * const graph = sequential({ agents: { writer } }).compile();
  * ```
  */

@@ -14,12 +14,13 @@ const ticket = new StateGraph(state, {
   .addNode("assess", ({ text }) => mesh.get(Triage).assess({ text }), { retry: { attempts: 10 } })
   .addNode("approve", ({ refund }, ctx) => ({
     // The run stops here until a person answers, for days if need be.
-    approved: refund <= 50 || ctx.interrupt(`Refund ${refund} euros?`, z.boolean()),
+    approved:
+      refund <= 50 || ctx.interrupt(`Refund ${refund} euros?`, z.boolean(), { key: ["refund"] }),
   }))
   .addNode("answer", async ({ refund, approved }, ctx) => {
     if (refund === 0) return { reply: "Thank you for your message." };
     if (!approved) return { reply: "We cannot refund this." };
-    await ctx.effect("pay", () => console.log(`paying ${refund} euros`)); // recorded: not repeated
+    await ctx.effect(["pay"], () => console.log(`paying ${refund} euros`)); // recorded: not repeated
     return { reply: `We have refunded ${refund} euros.` };
   })
   .addEdge(START, "assess")

@@ -5,7 +5,7 @@ const mesh = await connect({ name: "replies" });
 await mesh.host(Replies, {
   async send({ customer, number, text }, context) {
     // Call your mail service here. Pass it the idempotency key, so that a crash sends no second mail.
-    await context.effect("mail", (_key) => console.log(`to ${customer}, #${number}: ${text}`));
+    await context.effect(["mail"], (_key) => console.log(`to ${customer}, #${number}: ${text}`));
   },
 });
 

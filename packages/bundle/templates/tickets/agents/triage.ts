@@ -15,13 +15,14 @@ const hosted = await mesh.host(
   Triage,
   {
     // If this process dies, another one runs the handler again. It gets the recorded answer,
-    // and the command and the reply take effect once.
+    // and the command and the reply take effect once for their id.
     async sort({ customer, text }, context) {
-      const { object: answer } = await context.effect("ask", () =>
+      const { object: answer } = await context.effect(["ask"], () =>
         llm.object("triage", { system, prompt: text, schema }),
       );
-      const { number } = await mesh.get(Customer, customer).file(answer.category);
-      await mesh.submit(Replies, "send", { customer, number, text: answer.reply });
+      const { id } = context; // the same in every execution
+      const { number } = await mesh.get(Customer, customer).file(answer.category, { id });
+      await mesh.submit(Replies, "send", { customer, number, text: answer.reply }, { key: id });
     },
   },
   { taskConcurrency: 4 }, // few slots, so that you can see what more processes do

@@ -44,7 +44,7 @@ async function tryPrograms(
 
 const matching = (pattern: RegExp) => (one: Program) => pattern.test(Object.values(one).join("/"));
 
-/** The limits in `docs/guides/replay.md`: neither the order of the calls nor an index in `Promise.all` stays with the item. */
+/** The limits in `docs/guides/without-keys.md`: neither the order of the calls nor an index in `Promise.all` stays with the item. */
 function needsInput({ shape, body, trigger }: Program): boolean {
   // A shift is visible only if every branch has a record.
   const hasShifted =
