@@ -73,7 +73,7 @@ export function largeOrderGraph(
     .addNode(
       "vote",
       async ({ order, opinions, review }, ctx) => {
-        await ctx.effect("why", () => reviewedProposal(order, review));
+        await ctx.effect(["why"], () => reviewedProposal(order, review));
         const ballots = opinions.map((one) => ({
           analyst: one.analyst,
           vote: one.vote,
@@ -94,6 +94,7 @@ export function largeOrderGraph(
         const approval = ctx.interrupt(
           { question: approvalQuestion(order, review), ...request },
           Approval,
+          { key: ["approve"] },
         );
         return new Command({
           update: { approval },
