@@ -40,17 +40,15 @@ export function readKey(key: EffectKey, within?: string): ReadKey {
   return { name, input, id: within === undefined ? own : `${within}/${own}` };
 }
 
+const RUNS_AGAIN = "A changed key is another effect, so the first call will run again under it.";
+const NOT_CAUGHT =
+  "A wait throws to suspend its node, so keep it out of loops that retry every error.";
+
 /** The error for a key that one execution uses twice. It names no id, because ids may be personal data. */
 export function repeatedKey(kind: "effect" | "wait", [name, ...ids]: EffectKey): MeshError {
   const start = `${quote(name)}${", …".repeat(ids.length)}`;
-  const text = `The ${kind} [${start}] is called twice with the same key. Add what tells the calls apart, as in [${start}, item.id]. If they mean the same, call it once and keep the result. A changed key is another ${kind}, so the first call will run again under it.`;
+  const text = `The ${kind} [${start}] is called twice with the same key. Add what tells the calls apart, as in [${start}, item.id]. If they mean the same, call it once and keep the result. ${kind === "effect" ? RUNS_AGAIN : NOT_CAUGHT}`;
   return new MeshError("INVALID_CONTRACT", text, { retryable: false });
-}
-
-/** Checks the key of a tool loop. Returns the function that makes the key of one of its steps, whose name begins with the loop's. */
-export function loopKey(key: EffectKey): (step: string) => EffectKey {
-  readKey(key);
-  return (step) => [step, ...key.slice(1)];
 }
 
 /** Returns the option `key` of a wait or a loop. Anything but a list gets only a warning, because earlier releases have ignored it. */

@@ -54,6 +54,11 @@ export class Effects<Form extends StringForm = StringForm> {
     return this.#keyed?.order.waker;
   }
 
+  /** Names the calls with a key that have thrown, latest last. */
+  get keyedFailures(): readonly string[] {
+    return this.#keyed?.failures ?? [];
+  }
+
   get stringForm(): Form {
     return (this.startedStringForm ??= this.#execution.stringForm(this));
   }

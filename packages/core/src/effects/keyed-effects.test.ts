@@ -218,6 +218,14 @@ const began = async (handler: (effect: Effect) => Promise<unknown>) => {
   return work;
 };
 
+test("a name with a slash cannot share the record of a nested effect", async () => {
+  const execution = new Work().execute(async (effect) => {
+    await effect(["a"], () => effect(["b"], () => 1));
+    await effect(["a/b"], () => 2);
+  });
+  await expect(execution).rejects.toThrow("same key");
+});
+
 describe("work that began in the string form", () => {
   test("keeps its records and idempotency keys under the matching keys", async () => {
     const work = await began(async (effect) => {

@@ -1,6 +1,7 @@
 import type { MeshError } from "../base/errors.ts";
 import { getOrInsert } from "../base/objects.ts";
 import { readKey, repeatedKey, type EffectKey, type ReadKey } from "./effect-key.ts";
+import { EffectNames } from "./effect-names.ts";
 import type { EnclosingEffect } from "./enclosing-effect.ts";
 import { effectBody } from "./handler-start.ts";
 import { KeyedRecords, beganWithoutKeys } from "./keyed-records.ts";
@@ -29,10 +30,14 @@ interface Call extends ReadKey {
 /** Runs the effects of one execution that have keys. An effect is identified by its key and its enclosing effect, and by nothing else. */
 export class KeyedEffects {
   readonly order = new ResultOrder();
+  /** One entry for each call that has thrown, latest last: its id and the number of its try. */
+  readonly failures: string[] = [];
+  readonly #tries = new EffectNames();
   readonly #execution: KeyedExecution;
   #records: KeyedRecords | undefined;
   /** The keys that the handler has used outside any effect. */
   readonly #outermost: Pick<EnclosingEffect, "keys"> = {};
+  readonly #parents = new Map<string, string>();
   readonly #uses = new Map<string, number>();
   /** The results of nested effects, by enclosing effect, until that has succeeded. A retry of it in this execution gets them again. */
   readonly #nested = new Map<string, Map<string, Promise<unknown>>>();
@@ -51,7 +56,11 @@ export class KeyedEffects {
     const within = enclosing?.id;
     const read = readKey(key, within);
     const keys = ((enclosing ?? this.#outermost).keys ??= new Set());
-    if (keys.has(read.id)) throw this.#execution.stop(repeatedKey("effect", key));
+    // A name may contain the slash that joins a nested key to its enclosing effect.
+    const isTaken =
+      read.id.includes("/") &&
+      getOrInsert(this.#parents, read.id, () => within ?? "") !== (within ?? "");
+    if (isTaken || keys.has(read.id)) throw this.#execution.stop(repeatedKey("effect", key));
     keys.add(read.id);
     const call: Call = { ...read, within, use: this.#count(within, read.name), run, carryOut };
     let hasResult = false;
@@ -61,7 +70,7 @@ export class KeyedEffects {
       return result;
     } finally {
       await this.order.arrive(call.turn ?? this.#nextTurn(call));
-      if (!hasResult) keys.delete(read.id);
+      if (!hasResult && keys.delete(read.id)) this.failures.push(this.#tries.next(read.id));
     }
   }
 

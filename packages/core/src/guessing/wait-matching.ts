@@ -1,4 +1,5 @@
 import { getOrInsert } from "../base/objects.ts";
+import type { Effects } from "../effects/effects.ts";
 import type { EffectReplay } from "./effect-replay.ts";
 import { mayBeOneBranch } from "./execution/branch.ts";
 import { ANSWERED, placeOf, runningBranch, type Call, type Place } from "./execution/calls.ts";
@@ -35,7 +36,11 @@ export interface PlacedWait {
   readonly branch: string | undefined;
   readonly lead: Lead | undefined;
   readonly caught?: WaitOrigin["caught"];
+  /** The id of the effect with a key that the wait directly follows. It stands in for the previous call of the string form. */
+  readonly afterKey: string | undefined;
 }
+
+type KeyedCalls = Pick<Effects, "waker" | "keyedFailures">;
 
 interface WaitTraits<Recorded> {
   /** Whether the wait would accept an event that was accepted at another position. */
@@ -55,8 +60,11 @@ export class WaitMatching<Recorded extends { readonly to: WaitOrigin }> {
   readonly #expected = new Map<WaitOrigin, () => void>();
   /** The id of the latest effect that had failed before the previous wait. */
   #lastFailure: string | undefined;
+  #lastKeyedFailure: string | undefined;
+  readonly #keyed: KeyedCalls;
 
-  constructor(replay: EffectReplay, recorded: Iterable<Recorded>) {
+  constructor(replay: EffectReplay, keyed: KeyedCalls, recorded: Iterable<Recorded>) {
+    this.#keyed = keyed;
     this.#replay = replay;
     for (const one of recorded) {
       const { to } = one;
@@ -69,7 +77,13 @@ export class WaitMatching<Recorded extends { readonly to: WaitOrigin }> {
   /** Registers a call of a wait. */
   arrive(what: string, traits: WaitTraits<Recorded>): PlacedWait {
     const call = this.#replay.calls.addWait();
-    const waiting = { call, what, branch: runningBranch(), lead: this.#replay.leadOf(call) };
+    const waiting = {
+      call,
+      what,
+      branch: runningBranch(),
+      lead: this.#replay.leadOf(call),
+      afterKey: this.#keyed.waker,
+    };
     // Match recorded waits by position and not by question, so that a changed question does not block the replay of later results.
     for (const [to, reached] of this.#expected) {
       if (!this.isAt(to, this.#spotOf(waiting))) continue;
@@ -80,6 +94,9 @@ export class WaitMatching<Recorded extends { readonly to: WaitOrigin }> {
   }
 
   #caught({ marks }: WaitTraits<Recorded>): WaitOrigin["caught"] {
+    const keyed = this.#keyed.keyedFailures.at(-1);
+    if (marks && keyed !== this.#lastKeyedFailure)
+      return { effect: (this.#lastKeyedFailure = keyed!), marks: marks() };
     const effect = this.#replay.calls.lastFailure;
     if (marks === undefined || effect === undefined || effect === this.#lastFailure)
       return undefined;
@@ -97,7 +114,8 @@ export class WaitMatching<Recorded extends { readonly to: WaitOrigin }> {
       ({ to: { caught } }) =>
         !caught ||
         caught.marks.some((one) => (own ??= marks!()).includes(one)) ||
-        this.#replay.calls.failed.has(caught.effect),
+        this.#replay.calls.failed.has(caught.effect) ||
+        this.#keyed.keyedFailures.includes(caught.effect),
     );
     const here = this.#spotOf(waiting);
     const inParent = ({ to }: { to: WaitOrigin }): boolean => to.within === here.within;
@@ -139,10 +157,11 @@ export class WaitMatching<Recorded extends { readonly to: WaitOrigin }> {
   }
 
   /** Returns a wait's position in the node. Waits that are called with no `await` between them share it, and are answered in order. */
-  #spotOf({ call, branch }: PlacedWait): WaitPosition {
-    const { within, after } = placeOf(call.burst[0]!);
+  #spotOf({ call, branch, afterKey }: PlacedWait): WaitPosition {
+    const { within, after: previous } = placeOf(call.burst[0]!);
+    const after = afterKey ?? previous;
     return {
-      cause: typeof call.cause === "string" ? call.cause : call.cause.rank,
+      cause: afterKey ?? (typeof call.cause === "string" ? call.cause : call.cause.rank),
       ...(within !== undefined && { within }),
       ...(after !== undefined && { after }),
       ...(branch !== undefined && { branch }),

@@ -1,10 +1,10 @@
 import {
+  KeyedLoop,
   MeshError,
   forPrompt,
   isMeshError,
   runToolLoop,
   keyOption,
-  loopKey,
   type Duration,
   type EffectKey,
   type LiveContext,
@@ -110,22 +110,23 @@ function withPrompt(effects: Effects, prompt: unknown): Effects {
   };
 }
 
-/** Adds the ids of a loop's key to the name of each of its effects and questions. */
-function withKey({ effects, name, key }: LoopOptions): Effects {
-  if (effects === undefined || name !== undefined) {
-    const text =
-      "A loop with a key needs a handler's or node's context as effects, and takes no name.";
-    throw new MeshError("INVALID_INPUT", text);
-  }
-  const keyOf = loopKey(key!);
-  const context: KeyedRecorder = effects;
+/** Gives each effect and question of a loop a key. */
+function withKey(context: KeyedRecorder, loop: KeyedLoop): Effects {
   return {
-    effect: (step, run) => context.effect(keyOf(step), run),
+    effect: (step, run) => loop.effect(step, run),
     ...(context.interrupt && {
-      interrupt: (question, schema, step) =>
-        context.interrupt!(question, schema, { key: keyOf(step.name) }),
+      interrupt: (question, schema, { name }) =>
+        loop.question(name, (key) => context.interrupt!(question, schema, { key })),
     }),
   };
+}
+
+function keyedLoop({ effects, name }: LoopOptions, key: EffectKey): KeyedLoop {
+  const context: KeyedRecorder | undefined = effects;
+  if (context !== undefined && name === undefined) return new KeyedLoop(context, key);
+  const text =
+    "A loop with a key needs a handler's or node's context as effects, and takes no name.";
+  throw new MeshError("INVALID_INPUT", text);
 }
 
 /** The effect names under which the loop called `name` records its steps. */
@@ -157,7 +158,8 @@ export async function runTools(
   const { signal, toolTimeout, live } = options;
   const messages = conversationOf(ask);
   let effects = once;
-  if (key !== undefined) effects = withKey(options);
+  const keyed = key && keyedLoop(options, key);
+  if (keyed) effects = withKey(given!, keyed);
   else if (given) effects = withPrompt(given, [route, system, messages]);
   const askPerson = personAsker(tools, effects, options.onApproval, signal, audit);
   let usage = NO_USAGE;
@@ -230,6 +232,9 @@ export async function runTools(
       onStep?.({ type: "model", step, answer });
     },
     onResults: (_step, results) => onStep?.({ type: "tools", step, results }),
+  }).catch((error: unknown) => {
+    keyed?.threw();
+    throw error;
   });
   const { text, finishReason, sources, displaced } = end.answer;
   // Providers refuse a conversation with an empty message.

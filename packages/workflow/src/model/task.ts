@@ -95,8 +95,14 @@ export function keepAnswers(task: Task, { answered, asked = [], late, unused }: 
   }
   task.answers.push(...answered);
   if (late !== undefined) (task.late ??= []).push(...late);
-  if (unused && task.offer !== undefined) (task.spare ??= []).push(task.offer);
+  if (unused && task.offer !== undefined) task.spare = withSpare(task.spare ?? [], task.offer);
   delete task.offer;
+}
+
+/** Adds a wake-up value that no wait has used. For a wait with a key, it replaces an earlier one, which that wait has refused. */
+export function withSpare(spare: readonly Offer[], offer: Offer): Offer[] {
+  const id = offer.to?.key === undefined ? undefined : offer.to.id;
+  return [...spare.filter(({ to }) => id === undefined || to?.id !== id), offer];
 }
 
 /** Removes and returns all pending compensations of the run and its subgraphs, oldest first, with paths relative to this run. */

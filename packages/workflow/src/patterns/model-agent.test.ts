@@ -309,3 +309,23 @@ test("turns with keys in one node keep their answers when a retry has other item
   expect(texts.flat()).toMatchObject([1, 2, 3, 2].map((nth) => ({ text: `answer ${nth}` })));
   expect(asked).toHaveLength(3);
 });
+
+test("a turn that has thrown continues under its key, and a finished one cannot be repeated", async () => {
+  const { models, asked } = scripted({
+    writer(_, nth) {
+      if (nth === 2) throw new Error("503");
+      return nth === 1 ? { toolCalls: [call("look")] } : { text: "written" };
+    },
+  });
+  const writer = modelAgent(models, "writer", { key: ["write"], tools: [look] });
+  const turns: unknown[] = [];
+  const front: AgentFunction = async (input, context) => {
+    const write = async () => writer(input, context);
+    turns.push(await write().catch(write));
+    return write();
+  };
+  const run = network({ agents: { front } }).compile().invoke(ask("Write"));
+  await expect(run).rejects.toThrow("same key");
+  expect(turns.flat().at(-1)).toMatchObject({ text: "written" });
+  expect([asked.length, asked[2]!.key]).toEqual([3, asked[1]!.key]);
+});

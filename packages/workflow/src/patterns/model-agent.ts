@@ -1,4 +1,5 @@
 import {
+  KeyedLoop,
   MeshError,
   checkPromptOptions,
   checkRunnable,
@@ -12,7 +13,6 @@ import {
   type PromptOptions,
   forPrompt,
   keyOption,
-  loopKey,
   type EffectKey,
 } from "@plexus/core";
 import type { NodeContext } from "../model/context.ts";
@@ -187,11 +187,11 @@ export function modelAgent(
     const messages = input.messages.map((one) => forModel(input, one));
     const key =
       typeof options.key === "function" ? options.key(input, context) : keyOption(options.key);
-    const keyOf = key && loopKey(key);
+    const keyed = key && new KeyedLoop(context, key);
     const prefix = key?.[0] ?? route;
-    const prompted = keyOf ? undefined : forPrompt([system, messages, input.task]);
+    const prompted = keyed ? undefined : forPrompt([system, messages, input.task]);
     const effect = <T>(name: string, work: (key: string) => T | Promise<T>) =>
-      context.effect(keyOf?.(name) ?? name, work, prompted);
+      keyed ? keyed.effect(name, work) : context.effect(name, work, prompted);
     const end = await runToolLoop({
       options,
       prompt: {
@@ -225,9 +225,14 @@ export function modelAgent(
       durable: true,
       records: recordsOf(prefix),
       askPerson: (request, schema, name) =>
-        context.interrupt(request, schema, keyOf ? { key: keyOf(name) } : { name }),
+        keyed
+          ? keyed.question(name, (own) => context.interrupt(request, schema, { key: own }))
+          : context.interrupt(request, schema, { name }),
       askModel: (request, idempotencyKey) => generate(asStep(request), context, idempotencyKey),
       leaves: ({ name }) => transfers.has(name),
+    }).catch((error: unknown) => {
+      keyed?.threw();
+      throw error;
     });
     const said = { text: end.answer.text, ...end.kept };
     const working = end.working.map((one): NewChatMessage =>

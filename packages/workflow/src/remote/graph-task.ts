@@ -1,5 +1,5 @@
 import { inspect } from "node:util";
-import { MeshError, isMeshError, runningHandler, sleep } from "@plexus/core";
+import { MeshError, getOrInsert, isMeshError, runningHandler, sleep } from "@plexus/core";
 import type { CompiledGraph } from "../graph/compiled-graph.ts";
 import type { StateSnapshot } from "../runner/history.ts";
 import type { GraphMesh } from "./graph-port.ts";
@@ -128,8 +128,11 @@ function isUnreachable(error: unknown): boolean {
 /** Whether this run failure has already failed the task once. If so, the task is a retried dead letter, and the run is retried too. */
 type Reported = (checkpoint: number) => Promise<boolean>;
 
+/** By execution, because a wrapper may call the handler again, and a key may be used only once. */
+const reportedIn = new WeakMap<TaskContext, Map<number, boolean>>();
+
 function reportedBefore(context: TaskContext): Reported {
-  const known = new Map<number, boolean>();
+  const known = getOrInsert(reportedIn, context, () => new Map<number, boolean>());
   return async (checkpoint) => {
     if (!known.has(checkpoint)) {
       let reported = true;

@@ -172,13 +172,14 @@ export class ExecutionContext implements NodeContext {
     if (this.#left)
       return paced(new Suspension(`the attempt of node ${this.node} has ended`), ++this.#refusals);
     const earlier = this.#suspension;
+    const isInFirstTurn = earlier?.isInFirstTurn === true;
     if (earlier && !Array.isArray(key)) this.#replay.calls.parallel = true;
     if (Array.isArray(key) && key.length === 1) this.#answers.claimName(key[0], true);
     // V8's async stack trace ends at a promise with two handlers, so the attempt tracks a promise of its own.
     const ended = Promise.withResolvers<void>();
     void this.#track(ended.promise);
     // Tracking ends the traces of nested calls here, so that their recorded places do not depend on the branch of this effect.
-    const carryOut = (one: NewEffect) => this.#track(this.#carryOut(one, earlier));
+    const carryOut = (one: NewEffect) => this.#track(this.#carryOut(one, earlier, isInFirstTurn));
     try {
       return await this.#answers.effects.effect(key, run, carryOut, options);
     } catch (error) {
@@ -189,15 +190,21 @@ export class ExecutionContext implements NodeContext {
     }
   }
 
-  async #carryOut(effect: NewEffect, earlier: Suspensions | undefined): Promise<unknown> {
+  async #carryOut(
+    effect: NewEffect,
+    earlier: Suspensions | undefined,
+    wasInFirstTurn: boolean,
+  ): Promise<unknown> {
     const { call } = effect as Partial<GuessedEffect>;
-    if (earlier && !(await earlier.allows(call))) {
+    const { parent } = this.#answers.effects.enclosing()!;
+    if (earlier && !(await earlier.allows(call, wasInFirstTurn))) {
       effect.postpone?.();
+      if (!call || parent?.hasKey) earlier.discardResults(parent);
       throw new Suspension(`node ${this.node} waits`);
     }
     // The retry runs what the remaining branches ask for. The string form has its own rule, which does not see a refused key.
     const isLeftToRetry = !call || this.#hasRefusedKey;
-    if (isLeftToRetry && this.#isRetried?.() && !this.#answers.effects.enclosing()?.parent) {
+    if (isLeftToRetry && this.#isRetried?.() && !parent) {
       this.#hasRefusedKey = true;
       effect.postpone?.();
       throw new Suspension(`node ${this.node} has ended`);

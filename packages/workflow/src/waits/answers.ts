@@ -15,7 +15,7 @@ import {
 } from "@plexus/core";
 import type { QuestionOptions } from "../model/context.ts";
 import type { Asked, Offer, Task, Wait } from "../model/run.ts";
-import { isKept } from "../model/task.ts";
+import { isKept, withSpare } from "../model/task.ts";
 import { KeyedWaits, questionOf, type RecordedWait } from "./keyed-waits.ts";
 
 /** How often a question may come back changed after its answer before the node fails. */
@@ -87,7 +87,7 @@ export class Answers {
     for (const one of offer ? [offer, ...spare] : spare) add(one.to, one);
     this.effects = effectsOf((replay) => {
       const unkeyed = [...this.#left.values()].filter(({ to }) => to.key === undefined);
-      this.#placed = new WaitMatching(replay, unkeyed);
+      this.#placed = new WaitMatching(replay, this.effects, unkeyed);
     });
   }
 
@@ -148,13 +148,16 @@ export class Answers {
     const read = this.effects.claimWait(key);
     const [what, ...others] = kinds(read) as [string, ...string[]];
     this.#keyed ??= new KeyedWaits(this.#left.values());
+    const fits = this.#fits(traits);
+    const isFree = (one: RecordedWait) => this.#left.has(one.has) && (fits?.(one) ?? true);
     const found =
       this.#keyed.find(read.id, what) ??
-      this.#keyed.adopt(read, [what, ...others], this.effects.enclosing()?.id, this.#fits(traits));
+      this.#keyed.adopt(read, [what, ...others], this.effects.enclosing()?.id, isFree);
     const waiting = { what, key: read.id };
     if (found === undefined) return waiting;
-    this.#left.delete(found.has);
     const { has } = found;
+    // An offer stays unused until the wait accepts it or suspends the node, because another branch may suspend the node first.
+    if (typeof has === "number" || found.to.key === undefined) this.#left.delete(has);
     return typeof has === "number"
       ? { ...waiting, known: this.#known(has) }
       : { ...waiting, offer: has };
@@ -167,8 +170,7 @@ export class Answers {
 
   #match(place: PlacedWait, traits: WaitTraits): number | Offer | undefined {
     const found = this.#matching.match(place, { fits: this.#fits(traits), marks: traits.marks });
-    if (found === undefined) return undefined;
-    this.#left.delete(found.has);
+    if (found === undefined || !this.#left.delete(found.has)) return undefined; // a key may have adopted it
     if (typeof found.has === "number") this.#matching.pass(place.call, found.to);
     return found.has;
   }
@@ -187,6 +189,7 @@ export class Answers {
   /** Records that a wait returns. Callers omit `taken` for a named question, whose answer is stored as an effect. */
   take(waiting: Waiting, taken?: NonNullable<Waiting["known"]>): void {
     const { place, offer, key } = waiting;
+    if (offer !== undefined) this.#left.delete(offer);
     // There is no wake-up value if the condition of `until` held at the first poll, so describe the wait here.
     const to = offer === undefined ? this.#describe(waiting, `held ${this.#next}`) : offer.to;
     if (place && offer?.to !== undefined) this.#matching.pass(place.call, offer.to);
@@ -201,7 +204,8 @@ export class Answers {
   complete(waiting: Waiting, wait: Wait, node: string): Wait {
     const { offer, spare = [], attempt } = this.#task;
     const again = waiting.offer?.to;
-    const missed = [...spare, ...(this.#unused ? [offer!] : [])];
+    if (waiting.offer !== undefined) this.#left.delete(waiting.offer);
+    const missed = this.#unused ? withSpare(spare, offer!) : spare;
     const op = again?.op ?? this.#next + missed.length;
     const named = wait.kind === "interrupt" && wait.name !== undefined ? ` ${wait.name}` : "";
     const asked = this.#describe(waiting, again?.id ?? `${op}${named}`, op);

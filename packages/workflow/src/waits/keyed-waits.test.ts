@@ -173,6 +173,119 @@ test("a fallback in the string form does not run for a key that is left to the r
   expect(ran).toEqual(["quote"]);
 });
 
+const ask = async (ctx: NodeContext, id: number) => ctx.interrupt(id, yes, { key: ["ok", id] });
+
+test("an effect beside two waits starts at once", async () => {
+  const send = vi.fn<() => void>();
+  await deployed((ctx) =>
+    Promise.all([ask(ctx, 1), ask(ctx, 2), ctx.effect(["send"], send)]),
+  ).start();
+  expect(send).toHaveBeenCalledOnce();
+});
+
+test("an effect records no result that rests on the postponement of a nested one", async () => {
+  const { start, answer } = deployed((ctx) => {
+    const tool = ctx.effect(["tool"], () =>
+      ctx.effect(["charge"], () => "paid").catch(() => "failed"),
+    );
+    return Promise.all([ask(ctx, 1), ask(ctx, 2), tool]);
+  });
+  await start();
+  await answer(true);
+  expect((await answer(false)).output?.out).toEqual([true, false, "paid"]);
+});
+
+test("an answer that a wait without a key has taken counts for no other", async () => {
+  const { start, answer } = deployed((ctx) => [
+    ctx.interrupt("First?", yes, { key: ["first"] }),
+    ctx.interrupt("Sure?", yes),
+    ctx.interrupt("Sure?", yes, { key: ["second"] }),
+  ]);
+  await start();
+  for (const _ of "12") await answer(true);
+  expect((await answer(false)).output?.out).toEqual([true, true, false]);
+});
+
+test("a valid answer after a refused one is kept, whichever item comes first", async () => {
+  const orders = [
+    [1, 2, 3],
+    [2, 1, 3],
+    [1, 2, 3],
+    [3, 2, 1],
+  ];
+  const { start, answer, asked } = deployed(async (ctx) => {
+    const order = orders.shift() ?? [1, 2, 3];
+    const answers = await Promise.all(order.map((id) => ask(ctx, id)));
+    return order.filter((_, at) => answers[at]);
+  });
+  const questions = [];
+  let result = await start();
+  for (const given of ["maybe", false, true, false]) {
+    questions.push((await asked())[0]!.value);
+    result = await answer(given);
+  }
+  expect([questions, result.output?.out]).toEqual([[1, 2, 1, 3], [1]]);
+});
+
+test("parallel conditions reach their timeouts, whichever is polled first", async () => {
+  let attempts = 0;
+  const { start } = deployed((ctx) => {
+    const slow = attempts++ % 2;
+    const never = (id: number) => () =>
+      new Promise<boolean>((end) => setTimeout(end, id === slow ? 3 : 0, false));
+    return Promise.all(
+      [0, 1].map((id) => ctx.until(never(id), { key: ["up", id], every: 1, timeout: 30 })),
+    );
+  });
+  expect((await start()).output?.out).toEqual([false, false]);
+});
+
+describe("beside effects with keys, a wait without a key", () => {
+  test("gets no answer of another item", async () => {
+    const items = ["a", "b", "c"];
+    let first: string | undefined;
+    const { start, answer } = deployed(async (ctx) => {
+      first = undefined;
+      const one = async (item: string) => {
+        await ctx.effect(
+          ["load", item],
+          () => new Promise((end) => setTimeout(end, item === "a" ? 9 : 1)),
+        );
+        try {
+          return [item, ctx.interrupt("Sure?")];
+        } catch (suspension) {
+          first ??= item;
+          throw suspension;
+        }
+      };
+      return Object.fromEntries(await Promise.all(items.map(one)));
+    });
+    let result = await start();
+    for (let turns = 0; result.status === "waiting" && turns < 20; turns++) {
+      if (turns < 2) items.push(items.shift()!);
+      result = await answer(first);
+    }
+    expect(result.output?.out).toEqual({ a: "a", b: "b", c: "c" });
+  });
+
+  test("is not ended by the back-offs that a replay skips", async () => {
+    let calls = 0;
+    const { graph, start } = deployed(async (ctx) => {
+      const call = () =>
+        ctx.effect(["call"], () => (++calls < 4 ? Promise.reject(new Error("503")) : true));
+      while (!(await call().catch(() => false))) ctx.sleep(1);
+      ctx.sleep("1h");
+    });
+    const running = start().catch(() => undefined);
+    await vi.waitFor(async () => {
+      const [wait] = (await graph.getState(thread)).waits;
+      expect(wait!.until).toBeGreaterThan(Date.now() + 3_000_000);
+    });
+    await graph.cancel(thread);
+    await running;
+  });
+});
+
 const paying = (options: object) => (ctx: NodeContext) => {
   const cents = ctx.waitFor("paid", options);
   return ctx.interrupt("Done?", yes, { key: ["done"] }) && cents;

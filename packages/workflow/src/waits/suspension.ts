@@ -31,22 +31,30 @@ export class Suspensions {
   readonly #node: string;
   readonly #thrown: Suspension[] = [];
   #reachedNode = false;
+  /** True until the code that has called the first wait awaits something. */
+  isInFirstTurn = true;
 
   constructor(node: string, first: First) {
     this.#node = node;
     this.first = first;
+    queueMicrotask(() => (this.isInFirstTurn = false));
   }
 
   /** Creates the error for a wait to throw. The enclosing effects get no result, even if they catch the error. */
   add(enclosing: EnclosingEffect | undefined): Suspension {
     const suspension = new Suspension(`node ${this.#node} waits`, true);
-    // Give the enclosing effects a separate error, so that it is not mistaken for the wait's own suspension going uncaught.
-    for (let running = enclosing; running; running = running.parent) {
-      running.suspension ??= new Suspension(suspension.message, true);
-      running.effect.suspend?.(running.suspension);
-    }
+    this.discardResults(enclosing);
     this.#thrown.push(suspension);
     return suspension;
+  }
+
+  /** Keeps an effect and those around it from recording a result, which would rest on a missing answer. */
+  discardResults(innermost: EnclosingEffect | undefined): void {
+    // They get a separate error, so that it is not mistaken for the wait's own suspension going uncaught.
+    for (let running = innermost; running; running = running.parent) {
+      running.suspension ??= new Suspension(`node ${this.#node} waits`, true);
+      running.effect.suspend?.(running.suspension);
+    }
   }
 
   /** Notes the error that the node's function threw, to detect whether the first suspension went uncaught. */
@@ -57,10 +65,13 @@ export class Suspensions {
   /**
    * Whether an effect that was called after a wait threw may start. Other branches may continue while one waits. But code that has caught a
    * suspension, as `Promise.any` and `allSettled` do, would record results that are based on a missing answer.
+   * @param call is undefined for an effect with a key
+   * @param wasInFirstTurn {@link isInFirstTurn} at the time of the effect's call
    */
-  async allows(call: ReplayedCall | undefined): Promise<boolean> {
+  async allows(call: ReplayedCall | undefined, wasInFirstTurn: boolean): Promise<boolean> {
     if (call && call.burst === this.first.waiting.place?.call.burst) return true; // called with no `await` since the wait threw
     await new Promise<void>(afterMicrotasks);
-    return this.#thrown.length === 1 && this.#reachedNode;
+    const isSibling = call === undefined && wasInFirstTurn;
+    return this.#reachedNode && (isSibling || this.#thrown.length === 1);
   }
 }
