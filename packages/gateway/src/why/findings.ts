@@ -4,6 +4,8 @@ import { TITLES, type Explanation, type Fact, type Part } from "./explanation.ts
 const MAX_FACTS = 100;
 const MAX_VALUE = 16_000;
 const MAX_WORDS = 400;
+/** The name of a record has this after each part whose key has ids. */
+const HASH_OF_IDS = /@[\w-]{16}(?=[/#]|$)/g;
 
 /** Collects the facts of an explanation, without duplicates and within size limits. */
 export class Findings {
@@ -35,8 +37,9 @@ export class Findings {
   }
 
   /** Classifies an effect that a handler or a node has recorded, and adds it as a fact. */
-  effect(name: string, value: unknown, at: number): void {
-    if (/^why(?:\W\d+)?$/.test(name)) this.reasons(value);
+  effect(id: string, value: unknown, at: number): void {
+    const name = id.replaceAll(HASH_OF_IDS, "");
+    if (/(?:^|\/)why(?:\W\d+)?$/.test(name)) this.reasons(value);
     else if (typeof field(value, "model") === "string" && field(value, "finishReason")) {
       this.answer(field(value, "model") as string, value, { at, value });
     } else if (name.endsWith(".approval")) {
@@ -57,7 +60,7 @@ export class Findings {
         at,
         value,
       });
-    } else this.add("steps", { text: `It recorded "${name}".`, at, value });
+    } else this.add("steps", { text: `It recorded "${id}".`, at, value });
   }
 
   /** Adds a model's answer. */
