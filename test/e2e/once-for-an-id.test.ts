@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { jetstreamManager } from "@nats-io/jetstream";
 import { assistant, conversation, serve } from "@plexus/assistant";
-import { MeshError, agent, entity, journal, topic } from "@plexus/core";
+import { MeshError, agent, entity, journal, role, topic } from "@plexus/core";
 import type { Mesh, TaskContext } from "@plexus/mesh";
 import { END, START, StateGraph, hostGraph, remoteGraph } from "@plexus/workflow";
 import { describe, expect, test } from "vitest";
@@ -9,6 +9,7 @@ import { z } from "zod";
 import { startLossyWay } from "../support/lost-answer.ts";
 import { useMeshes } from "../support/mesh.ts";
 import { deployment, useModels } from "../support/models.ts";
+import { startSecured } from "../support/secured.ts";
 import { storedValues, warningLog } from "../support/stored-events.ts";
 
 const meshes = useMeshes();
@@ -264,6 +265,15 @@ describe("an id that a topic drops", () => {
     await mesh.publish(Orders, { shop: "a" }, { id: "same" });
     await mesh.publish(Orders, { shop: "b" }, { id: "other" });
     await expect.poll(() => dropped(log.warnings)).toEqual([expect.stringContaining('"other"')]);
+  });
+
+  test("causes no warning if it is a true repeat, and the role may not read the topic", async () => {
+    const log = warningLog();
+    await using secured = await startSecured([role("shop", { publishes: [Orders] })], { log });
+    for (const name of ["first", "second"])
+      await (await secured.join(name, "shop")).publish(Orders, { shop: "a" }, { id: "7" });
+    await sleep(500);
+    expect(log.warnings).toEqual([]);
   });
 
   test("is warned of if it is in the same batch", async () => {

@@ -11,10 +11,10 @@ export async function storedValues(mesh: Mesh, contract: Topic): Promise<unknown
   return values;
 }
 
-/** A logger that keeps the texts of its warnings. */
+/** A logger that keeps the texts of its warnings and errors. */
 export function warningLog(): Logger & { readonly warnings: string[] } {
   const warnings: string[] = [];
   const warn = (_: unknown, line?: string) => void warnings.push(String(line));
-  const log = { ...silent, warnings, warn, child: () => log };
+  const log = { ...silent, warnings, warn, error: warn, child: () => log };
   return log;
 }

@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { jetstreamManager } from "@nats-io/jetstream";
 import { MeshError, agent, role, topic, type Topic } from "@plexus/core";
+import { END, START, StateGraph } from "@plexus/workflow";
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { startLossyWay } from "../../../../../test/support/lost-answer.ts";
@@ -246,6 +247,34 @@ test.for([
   await task.cancel();
   await hosted.drain();
   await expect.poll(() => storedValues(mesh, Notes), { timeout: 20_000 }).toEqual(upTo(count));
+});
+
+test("a timeout that passes while the events are published comes too late", async () => {
+  const mesh = await meshes.join();
+  const Timed = agent("clerk", { capabilities: { work: { ...work, timeout: 50 } } });
+  let executions = 0;
+  await mesh.host(Timed, {
+    work(_, context) {
+      executions++;
+      for (const n of upTo(3_000)) context.emit(Notes, n);
+      return "done";
+    },
+  });
+  expect(await (await mesh.submit(Timed, "work", null)).result()).toBe("done");
+  expect([executions, await storedValues(mesh, Notes)]).toEqual([1, upTo(3_000)]);
+});
+
+test("a node of a graph that runs in the handler may not emit", async () => {
+  const mesh = await meshes.join();
+  const running = run(mesh, async (context) => {
+    const graph = new StateGraph({ n: z.number() })
+      .addNode("note", () => (context.emit(Notes, "a"), {}))
+      .addEdge(START, "note")
+      .addEdge("note", END);
+    await graph.compile().invoke({ n: 1 });
+    return "done";
+  });
+  await expect(running).rejects.toThrow("inside an effect or a node");
 });
 
 test("a key's next task, after the first one's result has expired, has events of its own", async () => {
