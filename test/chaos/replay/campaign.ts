@@ -1,6 +1,7 @@
 import { connect } from "@plexus/mesh";
 import { startBroker } from "@plexus/testing";
 import type { Campaign } from "../campaign.ts";
+import { quiet } from "../quiet.ts";
 import { openGenerators, type Outcomes } from "./rewritten.ts";
 import { tryNodes, tryTasks, type Tally } from "./trials.ts";
 
@@ -44,7 +45,7 @@ export const keysCampaign: Campaign = {
   async run({ seed, scale, log }) {
     process.env["PLEXUS_CHECK_RACES"] = "1";
     await using broker = await startBroker();
-    await using mesh = await connect({ servers: broker.url, http: false });
+    await using mesh = await connect({ servers: broker.url, http: false, log: quiet });
     await using generators = await openGenerators(mesh);
     const lines: string[] = [];
     const faults: string[] = [];
