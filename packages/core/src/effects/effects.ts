@@ -5,10 +5,13 @@ import type { EffectKey, ReadKey } from "./effect-key.ts";
 import { enclosingEffect, enclosingEffects, type EnclosingEffect } from "./enclosing-effect.ts";
 import { KeyedEffects, type KeyedExecution } from "./keyed-effects.ts";
 import type { EffectRecord, NewEffect } from "./record.ts";
+import type { OtherQueue } from "./result-order.ts";
 
 /** An engine for `effect("name", run)`. */
 interface StringForm {
   readonly broken?: MeshError | undefined;
+  readonly queue?: OtherQueue;
+  readonly nextRank?: number;
   effect<T>(
     name: string,
     run: (key: string) => T | Promise<T>,
@@ -17,8 +20,8 @@ interface StringForm {
   ): Promise<T>;
 }
 
-/** What the two forms share: the earlier records, which are read once, and the innermost effect whose function is running. */
-export type SharedEffects = Pick<Effects, "earlier" | "enclosing">;
+/** What the two forms share: the earlier records, which are read once, the innermost running effect, and the order of results. */
+export type SharedEffects = Pick<Effects, "earlier" | "enclosing" | "keyedQueue">;
 
 /** The storage of one execution, and its engine for the string form. */
 interface Execution<Form> extends Pick<KeyedExecution, "earlier" | "copy"> {
@@ -66,6 +69,8 @@ export class Effects<Form extends StringForm = StringForm> {
   readonly earlier = (): readonly EffectRecord[] | Promise<readonly EffectRecord[]> =>
     (this.#earlier ??= this.#execution.earlier());
 
+  readonly keyedQueue = (): OtherQueue | undefined => this.#keyed?.order;
+
   readonly enclosing = (): EnclosingEffect | undefined => enclosingEffect(this);
 
   /** Returns the call's recorded result. Without a record it calls `carryOut`, which runs the effect and stores its result. */
@@ -107,9 +112,12 @@ export class Effects<Form extends StringForm = StringForm> {
   }
 
   get #withKeys(): KeyedEffects {
-    const { earlier } = this;
-    const copy = (value: unknown) => this.#execution.copy(value);
-    return (this.#keyed ??= new KeyedEffects({ earlier, copy, stop: (one) => this.stop(one) }));
+    return (this.#keyed ??= new KeyedEffects({
+      earlier: this.earlier,
+      copy: (value) => this.#execution.copy(value),
+      stop: (error) => this.stop(error),
+      stringForm: () => this.startedStringForm,
+    }));
   }
 
   async #withKey(

@@ -142,6 +142,26 @@ const racing = (turns: number[]) => async (effect: Effect) => {
 };
 
 describe("results", () => {
+  test.for([
+    [9, 1],
+    [1, 9],
+  ])(
+    "keep the winner of a race between the forms, whose steps take %i and %i turns",
+    async (turns) => {
+      const work = new Work();
+      const mixed = async (effect: Effect) => {
+        const branches = turns.map(async (count, form) => {
+          for (const step of "abc")
+            await effect(form ? `string ${step}` : ["key", step], () => after(count, 0));
+          return form;
+        });
+        return (await Promise.all([Promise.race(branches), ...branches]))[0];
+      };
+      const winner = turns.indexOf(1);
+      expect([await work.execute(mixed), await work.execute(mixed)]).toEqual([winner, winner]);
+    },
+  );
+
   test("keep the winner of a race, also against a call that now ends at once", async () => {
     const work = new Work();
     expect(await work.execute(racing([9, 5, 1]))).toBe(2);

@@ -6,7 +6,7 @@ import type { EnclosingEffect } from "./enclosing-effect.ts";
 import { effectBody } from "./handler-start.ts";
 import { KeyedRecords, beganWithoutKeys } from "./keyed-records.ts";
 import type { EffectRecord, NewEffect, RecordOrigin } from "./record.ts";
-import { ResultOrder, type Turn } from "./result-order.ts";
+import { ResultOrder, type OtherQueue, type Turn } from "./result-order.ts";
 
 /** What effects with keys need of their execution. */
 export interface KeyedExecution {
@@ -16,6 +16,8 @@ export interface KeyedExecution {
   copy(value: unknown): unknown;
   /** Makes the execution fail with this error, even if the handler catches it. Returns the error to throw. */
   stop(error: MeshError): MeshError;
+  /** The engine of the string form, if the handler has used that. */
+  stringForm(): { readonly queue?: OtherQueue; readonly nextRank?: number } | undefined;
 }
 
 /** One call of `effect` with a key. */
@@ -29,7 +31,7 @@ interface Call extends ReadKey {
 
 /** Runs the effects of one execution that have keys. An effect is identified by its key and its enclosing effect, and by nothing else. */
 export class KeyedEffects {
-  readonly order = new ResultOrder();
+  readonly order = new ResultOrder(() => this.#execution.stringForm()?.queue);
   /** One entry for each call that has thrown, latest last: its id and the number of its try. */
   readonly failures: string[] = [];
   readonly #tries = new EffectNames();
@@ -94,7 +96,7 @@ export class KeyedEffects {
     const found = this.#records.find(call, call.within);
     if (found === "unknown") throw this.#execution.stop(beganWithoutKeys(call.name));
     if (found?.result) {
-      call.turn = this.order.reserve(found.id, found.order);
+      call.turn = this.order.reserve({ id: found.id, order: found.order, ranked: found.ranked });
       return found.result.value();
     }
     const id = found?.id ?? call.id;
@@ -113,19 +115,24 @@ export class KeyedEffects {
     return call.carryOut({
       id,
       run: (key) => effectBody(() => call.run(key)),
-      finished: (): RecordOrigin => ({
-        order: this.#nextTurn(call).order,
-        ...(name !== id && { name }),
-        ...(input !== undefined && { input }),
-        ...(within !== undefined && { within }),
-        ...(use > 0 && { use }),
-      }),
+      finished: (): RecordOrigin => {
+        const { order, ranked } = this.#nextTurn(call);
+        return {
+          order,
+          ...(ranked > 0 && { ranked }),
+          ...(name !== id && { name }),
+          ...(input !== undefined && { input }),
+          ...(within !== undefined && { within }),
+          ...(use > 0 && { use }),
+        };
+      },
     });
   }
 
   #nextTurn(call: Call): Turn {
     const order = this.#records ? this.#records.nextOrder++ : 0;
-    return (call.turn = this.order.reserve(call.id, order));
+    const ranked = this.#execution.stringForm()?.nextRank ?? this.#records?.nextRank ?? 0;
+    return (call.turn = this.order.reserve({ id: call.id, order, ranked }));
   }
 
   /** Counts the calls of a name. Only the string form reads the count, if a rollback brings back code without keys. */

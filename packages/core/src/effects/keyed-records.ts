@@ -7,6 +7,7 @@ export interface Earlier {
   readonly id: string;
   readonly result: EffectRecord | undefined;
   readonly order: number;
+  readonly ranked: number;
 }
 
 /** Stands for the enclosing effect of a record without an origin, which may have been any. */
@@ -19,6 +20,8 @@ const place = (within: string | null | undefined, name: string, input = ""): str
 export class KeyedRecords {
   /** The position of the next new result in the order of results. */
   nextOrder = 0;
+  /** The same for the string form. */
+  nextRank = 0;
   readonly #byPlace = new Map<string, Earlier>();
   readonly #ids = new Set<string>();
   /** The places at which the string form has counted calls. No key can say which of their records is its own. */
@@ -61,7 +64,9 @@ export class KeyedRecords {
       if (isLaterUse || (known && known.id !== id)) this.#counted.add(here);
     }
     const order = origin?.order ?? origin?.rank ?? -1;
-    if (!known?.result) this.#byPlace.set(here, { id, result, order });
+    const ranked = origin?.ranked ?? origin?.rank ?? 0;
+    if (!known?.result) this.#byPlace.set(here, { id, result, order, ranked });
+    this.nextRank = Math.max(this.nextRank, (origin?.rank ?? -1) + 1);
     this.#ids.add(id);
     this.nextOrder = Math.max(this.nextOrder, order + 1);
   }

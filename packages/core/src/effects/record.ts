@@ -14,6 +14,8 @@ export interface RecordOrigin {
   readonly rank?: number | undefined;
   /** The same for an effect with a key. The field is another one, so that the string form waits for no call that has a key. */
   readonly order?: number | undefined;
+  /** For an effect with a key: the rank that the next result of the string form was to get. Default 0. */
+  readonly ranked?: number | undefined;
 }
 
 /** The stored record of an effect. Records of early releases lack `origin`. */

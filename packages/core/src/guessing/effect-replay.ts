@@ -68,6 +68,7 @@ export class EffectReplay {
   runsAgain: (() => boolean) | undefined;
   readonly calls: Calls;
   readonly #store: EffectStore;
+  readonly #effects: SharedEffects | undefined;
   readonly #counted = new EffectNames();
   readonly #free = new EffectNames();
   readonly #given = new Set<string>();
@@ -100,6 +101,7 @@ export class EffectReplay {
 
   constructor(store: EffectStore, effects?: SharedEffects) {
     this.#store = store;
+    this.#effects = effects;
     this.calls = new Calls(new Progress(store.lastFailed), effects?.enclosing);
     this.#reservations = new Reservations(this.calls, this.#open, store);
     const earlier = (effects ?? store).earlier();
@@ -114,6 +116,7 @@ export class EffectReplay {
     const order = (this.#order = new DeliveryOrder(calls, records, {
       ms: (call) => (this.broken ? undefined : pools.holdMs(call)),
       delaysBranch: () => pools.rivals.isWatching,
+      keyGoesBefore: (rank) => this.#effects?.keyedQueue()?.goesBefore(rank) === true,
     }));
     const replay: Replay = {
       calls,
@@ -210,6 +213,14 @@ export class EffectReplay {
       this.#open.delete(active);
       this.#openWithin.set(call.parent, this.#openWithin.get(call.parent)! - 1);
     }
+  }
+
+  get queue(): DeliveryOrder {
+    return this.#order;
+  }
+
+  get nextRank(): number {
+    return this.#rank;
   }
 
   /** Call it when the handler has returned, before reading {@link broken}. */

@@ -33,6 +33,8 @@ interface Holds {
   ms(call: Call): number | undefined;
   /** Whether the replay itself delays a branch, which may be the one whose call is missing. */
   delaysBranch(): boolean;
+  /** Whether the result of an effect with a key comes before this rank. */
+  keyGoesBefore(rank: number): boolean;
 }
 
 interface Slot {
@@ -70,6 +72,16 @@ export class DeliveryOrder {
   /** True once a recorded call has failed to come, so that later results no longer have their recorded order. */
   get hasGivenUp(): boolean {
     return !this.#patient;
+  }
+
+  /** Whether a result has just been delivered, or one below this rank is about to be. */
+  goesBefore(rank: number): boolean {
+    return this.#scheduled && (this.#calls.waker !== undefined || this.#dueRank < rank);
+  }
+
+  get #dueRank(): number {
+    const [first] = this.#slots;
+    return first?.deliver ? (first.origin.rank ?? -1) : Infinity;
   }
 
   /** Queues an effect's result in its recorded delivery order (`rank`). Results without a recorded order come first. */
@@ -120,6 +132,7 @@ export class DeliveryOrder {
   #step(): void {
     this.#scheduled = false;
     this.#calls.waker = undefined;
+    if (this.#dueRank < Infinity && this.#holds.keyGoesBefore(this.#dueRank)) return this.advance();
     const decided = this.#doubts.findIndex(({ entry }) => entry.taken);
     const holdMs = (one?: Slot) =>
       one && this.#keepsRounds ? this.#holds.ms(one.call) : undefined;
