@@ -7,7 +7,7 @@ import { END, START, StateGraph, hostGraph, remoteGraph } from "@plexus/workflow
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { startLossyWay } from "../support/lost-answer.ts";
-import { useMeshes } from "../support/mesh.ts";
+import { upTo, useMeshes } from "../support/mesh.ts";
 import { deployment, useModels } from "../support/models.ts";
 import { startSecured } from "../support/secured.ts";
 import { storedValues, warningLog } from "../support/stored-events.ts";
@@ -168,6 +168,27 @@ describe.for(["listener", "task"] as const)("in a %s", (kind) => {
     expect(await storedValues(mesh, Brief)).toEqual([1, 2, 3, 4]);
     expect(await Array.fromAsync(ledger.read(), ({ data }) => data)).toEqual([1, 2, 3, 4]);
   });
+});
+
+test("a task ends although work that it has started goes on publishing with ids, in order", async () => {
+  const mesh = await meshes.join();
+  const ended = new AbortController();
+  const sending: Promise<void>[] = [];
+  const feed = async () => {
+    do {
+      const [n, next] = [sending.length, sending.length + 1];
+      sending.push(mesh.publish(Brief, n, { id: `${n}` }), mesh.publish(Brief, next));
+      await sending[n];
+    } while (!ended.signal.aborted);
+  };
+  let feeding: Promise<unknown> | undefined;
+  const task = await start(mesh, "task", async () => {
+    feeding = Promise.all([feed(), Promise.resolve().then(feed), sleep(0).then(feed)]);
+  });
+  await task.result({ timeout: 10_000 }).finally(() => ended.abort());
+  await feeding;
+  await Promise.all(sending);
+  expect(await storedValues(mesh, Brief)).toEqual(upTo(sending.length));
 });
 
 test("a listener is warned once, in its first execution, of each kind of follow-up without an id, and a task is not", async () => {

@@ -9,6 +9,7 @@ import {
   type EffectOptions,
 } from "@plexus/core";
 import { EmittingScope } from "../../messaging/calls/emitting-scope.ts";
+import { newId } from "../../runtime/runtime.ts";
 import type { Once } from "../../runtime/sends/follow-up.ts";
 import type { Logger } from "../../base/log.ts";
 import type { CancelLink } from "../tasks/cancel-links.ts";
@@ -43,6 +44,8 @@ export class TaskScope extends EmittingScope {
   #followUps: FollowUps | undefined;
   /** False once the handler has succeeded. Work that outlives the task is independent of it. */
   #recordsFollowUps = true;
+  /** Set while the task waits for its last follow-ups. Work that outlives the task sends after them, and the task does not wait for that. */
+  #ending: Promise<void> | undefined;
   /** The hosted capability, if it listens. */
   #listener: { readonly name: string } | undefined;
 
@@ -132,7 +135,10 @@ export class TaskScope extends EmittingScope {
   }
 
   override followUps(id: string | undefined): Once | undefined {
-    if (this.once || !this.#recordsFollowUps) return this.once;
+    if (this.once) return this.once;
+    const ending = this.#ending;
+    if (ending) return (one) => ending.then(() => one.send(id ?? newId(), one.value, false));
+    if (!this.#recordsFollowUps) return undefined;
     // What has no id only waits for its turn, so that it cannot overtake what is being recorded.
     if (id === undefined && !this.#followUps?.busy) return undefined;
     return (followUp) => this.#sender.once(followUp);
@@ -140,10 +146,11 @@ export class TaskScope extends EmittingScope {
 
   /** Call when the handler has returned. Returns a promise if it has not awaited all of its follow-ups. */
   endFollowUps(): Promise<void> | undefined {
-    if (this.#followUps?.busy) return this.#followUps.settled().then(() => this.endFollowUps());
     this.#recordsFollowUps = false;
     this.once = undefined;
-    return undefined;
+    if (!this.#followUps?.busy) return undefined;
+    this.#ending = this.#followUps.settled();
+    return this.#ending.then(() => (this.#ending = undefined));
   }
 
   override sendsWithoutId(what: string, cure: string): void {
