@@ -191,6 +191,31 @@ test("a task ends although work that it has started goes on publishing with ids,
   expect(await storedValues(mesh, Brief)).toEqual(upTo(sending.length));
 });
 
+test("a retry looks for many unconfirmed appends without reading their key once for each", async () => {
+  const mesh = await meshes.join();
+  const [ledger, count] = [mesh.journal(Ledger), 200];
+  const append = (n: number, options = {}) =>
+    ledger.append("one", { type: "booked", data: n }, { id: `${n}`, ...options });
+  await Promise.all(upTo(count / 2).map((n) => append(2 * n)));
+  const sent = async () => {
+    const varz = await fetch(`${meshes.broker.monitorUrl}/varz`);
+    return ((await varz.json()) as { out_msgs: number }).out_msgs;
+  };
+  const before = await sent();
+  const sequences: number[] = [];
+  const task = await start(mesh, "task", async ({ attempt }) => {
+    const options = attempt === 1 ? { signal: AbortSignal.abort() } : {};
+    const outcomes = await Promise.allSettled(upTo(count).map((n) => append(n, options)));
+    failIf(attempt === 1);
+    for (const one of outcomes) if (one.status === "fulfilled") sequences.push(one.value.sequence);
+  });
+  await task.result();
+  expect((await sent()) - before).toBeLessThan(40 * count);
+  const stored = await Array.fromAsync(ledger.read());
+  expect(stored).toHaveLength(count);
+  expect(stored.map(({ data }) => sequences[data])).toEqual(stored.map((one) => one.sequence));
+});
+
 test("a listener is warned once, in its first execution, of each kind of follow-up without an id, and a task is not", async () => {
   const log = warningLog();
   const mesh = await meshes.join({ log });

@@ -11,11 +11,54 @@ interface Source {
   readonly singly?: boolean;
 }
 
+/** A scan that has not begun, so that more callers can join it. */
+interface NextScan {
+  readonly wanted: Set<string>;
+  since: number;
+  readonly found: PromiseWithResolvers<Map<string, number>>;
+}
+
+/** The subjects that are being scanned, each with the scan that follows. */
+const scanning = new WeakMap<JetStream, Map<string, NextScan | undefined>>();
+
 /**
- * Scans a subject for messages with these `Nats-Msg-Id`s, and returns the sequence of each that it finds.
+ * Scans a subject for messages with these `Nats-Msg-Id`s, and returns the sequence of each that it finds. Calls that arrive during a
+ * scan share the next one, because a retry may look for thousands of ids at once.
  * @param since the earliest time at which one can have been sent, in ms since the epoch
  */
 export async function storedIds(
+  js: JetStream,
+  source: Source,
+  wanted: ReadonlySet<string>,
+  since: number,
+): Promise<Map<string, number>> {
+  const subjects = scanning.get(js) ?? new Map<string, NextScan | undefined>();
+  scanning.set(js, subjects);
+  const key = `${source.stream} ${source.subject}`;
+  const isIdle = !subjects.has(key);
+  const next = subjects.get(key) ?? { wanted: new Set(), since, found: Promise.withResolvers() };
+  subjects.set(key, next);
+  for (const id of wanted) next.wanted.add(id);
+  next.since = Math.min(next.since, since);
+  if (isIdle) void scanInTurn(js, source, subjects, key);
+  const found = await next.found.promise;
+  return new Map([...wanted].filter((id) => found.has(id)).map((id) => [id, found.get(id)!]));
+}
+
+async function scanInTurn(
+  js: JetStream,
+  source: Source,
+  subjects: Map<string, NextScan | undefined>,
+  key: string,
+): Promise<void> {
+  for (let next; (next = subjects.get(key));) {
+    subjects.set(key, undefined);
+    await scan(js, source, next.wanted, next.since).then(next.found.resolve, next.found.reject);
+  }
+  subjects.delete(key);
+}
+
+async function scan(
   js: JetStream,
   { stream, subject, singly }: Source,
   wanted: ReadonlySet<string>,
