@@ -212,6 +212,26 @@ test("an unconfirmed event is found in the topic after its dedupe window", async
   expect(await storedValues(reader, Brief)).toEqual(["a1", "b1"]);
 });
 
+test("a search that takes longer than the dedupe window is not repeated for each event", async () => {
+  const [mesh, nats] = await Promise.all([meshes.join(), meshes.nats()]);
+  const { streams } = await jetstreamManager(nats);
+  const [name, subject, others] = [meshes.name, `busy.${meshes.name}`, 8_000];
+  await streams.add({ name, subjects: [subject], duplicate_window: 1e9 });
+  for (const n of upTo(others)) nats.publish(subject, `${n}`);
+  const Busy = topic("busy", { schema: z.number(), subject, stream: name });
+  const unblock = await block(mesh, Notes);
+  await host(mesh, (context) => {
+    context.emit(Notes, "first");
+    for (const n of upTo(50)) context.emit(Busy, n);
+    return "done";
+  });
+  const task = await mesh.submit(Clerk, "work", null);
+  await expect(task.result()).rejects.toMatchObject({ code: "LIMIT_EXCEEDED" });
+  await Promise.all([unblock(), sleep(600)]);
+  await (await mesh.tasks.deadLetters.retry(task.id)).result({ timeout: 20_000 });
+  expect((await streams.info(name)).state.messages).toBe(others + 50);
+});
+
 test("an attempt that has timed out publishes nothing when it returns later", async () => {
   const mesh = await meshes.join();
   const Timed = agent("clerk", { capabilities: { work: { ...work, timeout: 300 } } });

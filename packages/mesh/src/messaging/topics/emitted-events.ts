@@ -53,11 +53,10 @@ export class EmittedEventPublisher implements EmittedEvents {
 
 /** Looks for events that another execution has published so long ago that the broker would not drop their copies. */
 async function check(publisher: DurablePublisher, subject: string, checked: Checked) {
-  const now = Date.now();
   const found = await publisher.forgottenIds(subject, checked.ids, checked.at);
   if (found === undefined) return;
   for (const id of found.keys()) checked.stored.add(id);
-  checked.at = now;
+  checked.at = Date.now(); // from the end of the search, or a slow one would be due again after each event
 }
 
 function assertDurable(topic: Topic): void {
