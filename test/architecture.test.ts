@@ -243,6 +243,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
       ...MESH_BASE,
     ],
     "durable/listeners": [
+      "durable/flow",
       "messaging/calls",
       "durable/tasks",
       "messaging/topics",

@@ -1,4 +1,4 @@
-import { topic } from "@plexus/core";
+import { agent, topic } from "@plexus/core";
 import type { Mesh, TopicInfo, TopicLag } from "@plexus/mesh";
 import { beforeEach, describe, expect, it } from "vitest";
 import { z } from "zod";
@@ -13,6 +13,7 @@ let mesh: Mesh;
 
 const env = () => ({ PLEXUS_SERVERS: meshes.broker.url, PLEXUS_MESH: meshes.name });
 const run = (...args: string[]): Promise<CliResult> => plexus(["topic", ...args], { env: env() });
+const other = (...args: string[]) => plexus(args, { env: env() });
 
 async function json<T>(...args: string[]): Promise<T> {
   const { code, stdout, stderr } = await run(...args, "--json");
@@ -95,6 +96,27 @@ it("plexus topic shows a stuck key, and pauses, rewinds, resumes and removes its
   expect(await json("lag")).toMatchObject([{ paused: false }]);
   expect(await json("remove", ...which)).toMatchObject({ removed: true });
   expect((await run("pause", ...which)).code).toBe(3);
+});
+
+it("an operator finds a listener's event, is told of its backlog, and skips it after a count", async () => {
+  const which = [Ticks.name, "books.add"];
+  const Books = agent("books", { capabilities: { add: { on: Ticks } } });
+  const hosted = await mesh.host(Books, { add() {} });
+  await run("pause", ...which);
+  await publish(0, 6);
+  await expect.poll(() => mesh.topics.lag(Ticks)).toMatchObject([{ pending: 4, ackPending: 2 }]);
+  await hosted.drain();
+  const [found] = JSON.parse((await other("task", "ls", "--search", "tick-1", "--json")).stdout);
+  expect((await other("task", "show", found.id)).stdout).toContain("event tick-1, key odd");
+  expect((await other("task", "cancel", "--all")).stderr).toContain("plexus topic skip");
+  expect((await other("doctor")).stdout).toMatch(/books\.add has 6 open events/);
+  expect((await run("skip", ...which, "--yes")).code).toBe(2);
+  expect(await run("skip", ...which, "--key", "odd")).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining("would skip 3 events"),
+  });
+  expect(await json("skip", ...which, "--all", "--yes")).toMatchObject({ events: 6 });
+  expect(await json("lag")).toMatchObject([{ pending: 0, ackPending: 0 }]);
 });
 
 describe("plexus topic replay", () => {

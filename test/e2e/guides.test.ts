@@ -15,7 +15,7 @@ const PAGES = {
   "guides/deploying": 1,
   "guides/agreement": 4,
   "security/production": 1,
-  "guides/listeners": 1,
+  "guides/listeners": 3,
   "guides/topics": 1,
   "guides/replaying-conversations": 1,
   "guides/tasks": 4,

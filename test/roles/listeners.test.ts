@@ -1,4 +1,4 @@
-import { agent, role, topic } from "@plexus/core";
+import { MeshError, agent, role, topic } from "@plexus/core";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { silent } from "../support/mesh.ts";
@@ -52,4 +52,44 @@ test("hosting an agent is all that its listeners need, and a handler learns only
   await operator.topics.rewind(Tickets, "triage.sort", { sequence: 2 });
   await expect.poll(() => seen[3]).toBe("a 1 by web");
   expect(await web.topics.lag(Tickets)).toMatchObject([{ subscription: "old" }]);
+});
+
+test("a role that may not discard dead letters can skip and rewind, and no event runs an extra time", async () => {
+  const on = { topic: Tickets, afterDeadLetter: "wait", gather: { events: 1 } } as const;
+  const Ledger = agent("ledger", { capabilities: { book: { on } } });
+  const roles = [
+    role("ledger", { hosts: [Ledger] }),
+    role("web", { publishes: [Tickets] }),
+    role("operator", { submits: [Ledger], operates: ["inspect"], subscribes: [Tickets] }),
+    role("mender", { deadLetters: [Ledger] }),
+    role("viewer", { reads: [Ledger], operates: ["inspect"] }),
+  ];
+  await using site = await startSecured(roles, { log: silent, protection: "none" });
+  const join = (name: string) => site.join(name, name);
+  const [host, web, viewer] = [await join("ledger"), await join("web"), await join("viewer")];
+  const [operator, mender] = [await join("operator"), await join("mender")];
+  const seen: string[] = [];
+  let isBroken = true;
+  await host.host(Ledger, {
+    book([entry], { principal }) {
+      if (isBroken) throw new MeshError("INVALID_INPUT", "A bug.");
+      seen.push(`${entry!.customer}${entry!.n} by ${principal}`);
+    },
+  });
+  for (const [n, customer] of ["b", "a", "a", "b"].entries())
+    await web.publish(Tickets, { customer, n }, { id: `e-${n}` });
+  const { deadLetters } = mender.tasks;
+  await expect.poll(() => deadLetters.list()).toHaveLength(2);
+  isBroken = false;
+  await operator.topics.rewind(Tickets, "ledger.book", { sequence: 2 });
+  await expect.poll(() => seen).toEqual(["a1 by web", "a2 by web"]);
+  const refused = viewer.topics.skip(Tickets, "ledger.book", "all");
+  await expect(refused).rejects.toMatchObject({ code: "UNAUTHORIZED" });
+  expect(await operator.topics.skip(Tickets, "ledger.book", "all")).toMatchObject({ events: 1 });
+  await mender.tasks.bulk("retry", await mender.tasks.eligible("retry"));
+  const states = async (text: string) =>
+    (await viewer.tasks.search({ text })).tasks.map(({ state }) => state).toSorted();
+  await expect.poll(() => states("e-1")).toEqual(["canceled", "completed"]);
+  await expect.poll(() => states("e-0")).toEqual(["completed"]);
+  expect(seen.slice(2)).toEqual(["b0 by web"]);
 });

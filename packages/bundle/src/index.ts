@@ -49,7 +49,7 @@ export type {
   Subscription, TappedMessage, TaskContext, EmitOptions, HandledEvent, ListenerContext,
   TaskEvent, TaskFilter, TaskHandle, TaskOptions,
   TaskOrigin, TaskQuery, TaskReport, TaskSchedule, TaskStatus, ThreadStore, ThreadSummary,
-  StuckKey,
+  SkipCount, SkipSelection, StuckKey,
   TlsOptions, TokenSession, TopicInfo, TopicLag, Trace, TraceFilter, TraceOptions, TraceSummary,
   TransferOptions, TransferProgress, VerifyAuditOptions, VersionFigures, VoterWeight,
   WaitForOptions, WaitOptions, Wanted, WeightChange, WorkFigures, WorkKind, WorkspaceOptions,
@@ -59,7 +59,7 @@ export type {
 export type {
   Agent, AgentDescription, ApprovalAnswer, ApprovalRequest, AssistantReference,
   AuditCheckpoint, AuditEntry,
-  AuditEvent, AuditProblem, AuditReport, BucketReference, Canary, Capability, Listener, Listening,
+  AuditEvent, AuditProblem, AuditReport, BucketReference, Canary, Capability, Gather, Listener, Listening,
   CapabilityDescription, ClosedDecision, Command, DecideOptions, Decider, DecisionCheck,
   DecisionProof, DecisionRecord, DecisionVote, Durability, DurableTopic, Duration, EffectKey, EffectOptions, Entity,
   EnvelopeFields, ErrorCode, EventSchemas, EventSpec, Flow, Folds, Forgettable, Grant, GraphReference,

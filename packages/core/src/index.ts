@@ -8,7 +8,13 @@ export type {
   CapabilityDescription,
   Listener,
 } from "./contracts/agent.ts";
-export { checkFrom, type From, type Listening } from "./contracts/listener.ts";
+export {
+  checkFrom,
+  resolveGather,
+  type From,
+  type Gather,
+  type Listening,
+} from "./contracts/listener.ts";
 export { commandTimeoutMs, describeEntity, entity } from "./contracts/entity.ts";
 export type { Command, Entity, Folds } from "./contracts/entity.ts";
 export { isTopicAgent, topicAgent } from "./contracts/topic-agent.ts";

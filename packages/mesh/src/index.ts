@@ -137,7 +137,11 @@ export type {
   StoredEventValue,
 } from "./messaging/topics/stored-event.ts";
 export type { From } from "./transport/stores/cursor-store.ts";
-export type { StuckKey } from "./messaging/topics/subscription-control.ts";
+export type {
+  SkipCount,
+  SkipSelection,
+  StuckKey,
+} from "./messaging/topics/subscription-control.ts";
 export type { TopicInfo, TopicLag } from "./transport/stores/topic-status.ts";
 export type { Bucket, BucketOptions, Entry, PutOptions } from "./data/state/bucket.ts";
 export type {

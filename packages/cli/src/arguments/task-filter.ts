@@ -18,7 +18,10 @@ export function chooseTasks(command: MeshCommand): MeshCommand {
     .option("--agent <name>", "only those of this agent", nameArgument)
     .option("--capability <name>", "only those of this capability", nameArgument)
     .addOption(new Option("--state <state>", "only those in this state").choices(STATES.split(" ")))
-    .option("--search <text>", "only those with this id or key, or this text in their error");
+    .option(
+      "--search <text>",
+      "only those with this id or key, their own or their event's, or this text in their error",
+    );
 }
 
 export function filterOf({ agent, capability, state, search }: FilterOptions): TaskFilter {

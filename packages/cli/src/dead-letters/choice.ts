@@ -59,6 +59,11 @@ async function decideAll(
   const tasks = await mesh.tasks
     .eligible(verb, { ...filterOf(options), signal, onPartial: notePartial })
     .catch(needingTo(verb, options.agent));
+  const ofEvents = verb === "cancel" ? tasks.filter(({ handles }) => handles) : [];
+  for (const name of new Set(ofEvents.map((task) => `${task.agent}.${task.capability}`)))
+    note(
+      `Only the oldest event of each key of ${name} is a task. To skip the others: plexus topic skip <topic> ${name}`,
+    );
   if (tasks.length > 0 && !options.yes) {
     const many = `${tasks.length} ${verb === "cancel" ? "tasks" : "dead letters"}`;
     throw new UsageError(`This would ${verb} ${many}. Add --yes to confirm.`);

@@ -35,6 +35,7 @@ function show(letter: DeadLetterReport): void {
   else if (submittedAt !== undefined) {
     print(`submitted ${new Date(submittedAt).toISOString()} by ${client ?? "an unknown client"}`);
   }
+  printEvent(letter);
   print("");
   printHistory(letter);
   printStack(letter.stack);
@@ -42,6 +43,14 @@ function show(letter: DeadLetterReport): void {
   if (letter.readable) print(`input ${toText(letter.input)}`);
   else if (event) print(`bytes ${escapeControls(Buffer.from(letter.data).toString())}`);
   else print(`The input cannot be read: ${letter.data.length} bytes.`);
+}
+
+/** Prints the event that a listener's task handles. */
+export function printEvent({ handles }: Pick<DeadLetterReport, "handles">): void {
+  if (handles === undefined) return;
+  const { id, key, sequence, ids = [id] } = handles;
+  const more = ids.length > 1 ? `, and ${ids.length - 1} more` : "";
+  print(oneLine(`event ${id}, key ${key}, sequence ${sequence}${more}`));
 }
 
 /** Prints the attempts that a dead letter remembers. */

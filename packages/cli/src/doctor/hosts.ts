@@ -2,6 +2,7 @@ import { isMeshError } from "@plexus/core";
 import { whatStops, type BrokerReport, type CanaryStatus, type InstanceInfo } from "@plexus/mesh";
 import type { Check, DoctorOptions } from "./check.ts";
 import { deadLetterChecks } from "./dead-letters.ts";
+import { listenerChecks } from "./listeners.ts";
 import { runChecks } from "./runs.ts";
 import { joinMesh } from "../arguments/mesh-options.ts";
 
@@ -20,7 +21,7 @@ export async function hostChecks(
   const joined = await joinMesh({ timeout: 2_000, ...options }, quiet, quiet).catch(refusalChecks);
   if (Array.isArray(joined)) return joined;
   await using mesh = joined;
-  const stored = await Promise.all([runChecks(mesh), deadLetterChecks(mesh)]);
+  const stored = await Promise.all([runChecks(mesh), deadLetterChecks(mesh), listenerChecks(mesh)]);
   return [
     ...mesh.agents().flatMap(problemsOf).slice(0, MOST_NAMED),
     ...stored.flat(),

@@ -1,7 +1,7 @@
 import { causeLines, ignoring } from "@plexus/core";
 import type { DeadLetterReport, Mesh, TaskStatus } from "@plexus/mesh";
 import type { Command } from "commander";
-import { printHistory } from "../dead-letters/show.ts";
+import { printEvent, printHistory } from "../dead-letters/show.ts";
 import { haltLine, haltOf } from "../agents/halted.ts";
 import { meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
 import { PLEXUS } from "../terminal/command-name.ts";
@@ -59,6 +59,7 @@ function show(
   print(
     `attempt ${attempt}${instance === undefined ? "" : ` by ${instance}`}, submitted by ${client}`,
   );
+  printEvent(status);
   const text = escapeControls(remark(status));
   if (state === "input_required") print(question(status.waitsFor!));
   else if (status.dueAt !== undefined) {

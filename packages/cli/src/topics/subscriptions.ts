@@ -1,3 +1,4 @@
+import { defined } from "@plexus/core";
 import type { Mesh, StuckKey } from "@plexus/mesh";
 import type { Command } from "commander";
 import { countArgument, meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
@@ -15,7 +16,15 @@ interface RewindOptions extends MeshOptions {
   readonly all?: true;
 }
 
-/** `plexus topic stuck|pause|resume|rewind|remove` */
+interface SkipOptions extends MeshOptions {
+  readonly before?: TypedTime;
+  readonly key?: string;
+  readonly sequence?: number;
+  readonly all?: true;
+  readonly yes?: true;
+}
+
+/** `plexus topic stuck|pause|resume|rewind|skip|remove` */
 export function subscriptionCommands(): Command[] {
   return [
     about("stuck", "list the keys whose oldest event makes no progress, and why")
@@ -36,6 +45,21 @@ export function subscriptionCommands(): Command[] {
       .option("--sequence <n>", "those from this number on", countArgument)
       .option("--all", "all that the topic keeps")
       .inspectAction(rewind),
+    about("skip", "make a listener skip open events; only counts them without --yes")
+      .option(
+        "--before <time>",
+        'those stored before then: a time, or how long ago, such as "1h"',
+        sinceArgument,
+      )
+      .option("--key <key>", "those of this key")
+      .option("--sequence <n>", "those up to this number", countArgument)
+      .option("--all", "all that are open")
+      .option("--yes", "yes, really")
+      .addHelpText(
+        "after",
+        '\nWith --json: {"topic", "subscription", "events", "unread", "sequence"}.',
+      )
+      .inspectAction(skip),
     change(
       "remove",
       "delete the position of a subscription that no process runs",
@@ -96,4 +120,25 @@ async function rewind(
   const lag = (await mesh.topics.lag(topic)).find((one) => one.subscription === subscription);
   const open = plural(lag ? lag.pending + lag.ackPending : 0, "open event");
   print(`Rewound. ${subscription} has ${open}${lag?.paused ? ", and is still paused" : ""}.`);
+}
+
+async function skip(
+  mesh: Mesh,
+  topic: string,
+  subscription: string,
+  { before, key, sequence, all, yes, json }: SkipOptions,
+): Promise<void> {
+  const selection = defined({ before: before?.time, key, sequence });
+  if ((Object.keys(selection).length === 0) === (all === undefined))
+    throw new UsageError("Choose events with --before, --key and --sequence, or give --all.");
+  const count = await mesh.topics.skip(topic, subscription, all ? "all" : selection, {
+    dryRun: !yes,
+  });
+  const { events, unread } = count;
+  const more = unread === 0 ? "" : `, and those of this key among ${unread} that no host has read`;
+  const what = `${plural(events, "event")} of ${subscription}${more}`;
+  if (!yes && events + unread > 0)
+    throw new UsageError(`This would skip ${what}. Add --yes to confirm.`);
+  if (json) printJson({ topic, subscription, ...count });
+  else print(`Skipped ${what}.`);
 }

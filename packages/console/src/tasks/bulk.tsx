@@ -96,6 +96,12 @@ function Count({ action, filter, flags, counted }: BulkProps & { counted: Signal
             </strong>{" "}
             {flags ? "of this filter" : "of the whole mesh"} will be {fate}.
           </p>
+          {action === "cancel" && counted.value.data?.some(({ listens }) => listens) && (
+            <p>
+              Only the oldest event of each key of a listener is a task. Skip the others with{" "}
+              <code>plexus topic skip</code>.
+            </p>
+          )}
           {sent !== undefined && (
             <label class="field">
               Back stops it.

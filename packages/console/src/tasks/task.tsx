@@ -47,6 +47,8 @@ export function Task({ id }: { id: string }) {
                   of={{
                     State: <TaskState task={task} />,
                     Work: task.about,
+                    Event: task.handles && (task.handles.ids ?? [task.handles.id]).join(", "),
+                    Key: task.handles?.key,
                     Attempt: task.attempt,
                     Progress:
                       task.progress !== undefined &&

@@ -9,7 +9,7 @@ import { assertKeyFields } from "./flow.ts";
 import { resolveDurability, type Durability } from "./task.ts";
 import { token } from "../base/token.ts";
 import { forgettableOf, type Forgettable } from "./forgettable.ts";
-import { resolveListener, type Listening } from "./listener.ts";
+import { resolveListener, type Gather, type Listening } from "./listener.ts";
 import type { Topic } from "./topic.ts";
 
 /** One operation of an agent: the schemas of its input and output, and its options. */
@@ -55,7 +55,9 @@ type Completed<C> = C extends { readonly on: infer T extends Topic }
 
 type ListenerOf<C, T extends Topic> = Omit<Capability, "input" | "output" | "stream"> & {
   readonly on: Listening<T>;
-  readonly input: T["schema"];
+  readonly input: C extends { readonly on: { readonly gather: true | Gather } }
+    ? z.ZodArray<T["schema"]>
+    : T["schema"];
   readonly output: C extends { readonly output: infer O extends z.ZodType } ? O : z.ZodUnknown;
   readonly durable: true | Durability;
 };

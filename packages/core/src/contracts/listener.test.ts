@@ -19,6 +19,13 @@ test("a listener is durable, and takes its input and its protection from the top
   expect(agent("triage", Triage)).toEqual(Triage);
 });
 
+test("with gather, a listener's input is an array", () => {
+  const sort = { on: { topic: Tickets, gather: { quiet: "1s" } } } as const;
+  const Triage = agent("triage", { capabilities: { sort } });
+  expectTypeOf(Triage.capabilities.sort.input).toEqualTypeOf<z.ZodArray<typeof schema>>();
+  expect(agent("triage", Triage).capabilities.sort.input.element).toBe(schema);
+});
+
 test.each<[object, string]>([
   [{ on: "tickets" }, "on takes a topic"],
   [{ on: undefined }, "on takes a topic"],
@@ -30,6 +37,13 @@ test.each<[object, string]>([
   [{ on: { topic: Tickets, from: "start" } }, 'from is "new"'],
   [{ on: { topic: Tickets, where: { site: "a" } } }, "has no {site}"],
   [{ on: { topic: Tickets, afterDeadLetter: "block" } }, "afterDeadLetter is"],
+  [{ on: { topic: Tickets, replaces: "triage.sort" } }, "cannot replace itself"],
+  [{ on: { topic: Tickets, replaces: "a.b.c" } }, "or agent.capability"],
+  [{ on: { topic: Tickets, gather: 10 } }, "gather is true, or"],
+  [{ on: { topic: Tickets, gather: { quite: "1s" } } }, "quiet"],
+  [{ on: { topic: Tickets, gather: { events: 0 } } }, "from 1 to 1000"],
+  [{ on: { topic: Tickets, gather: { atMost: "1s" } } }, "needs gather.quiet"],
+  [{ on: { topic: Tickets, gather: true }, durable: { flow: { debounce: "1s" } } }, "gather.quiet"],
 ])("malformed listener %# is refused", (sort, text) => {
   expect(() => agent("triage", { capabilities: { sort: sort as never } })).toThrow(text);
 });

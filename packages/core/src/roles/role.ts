@@ -164,7 +164,7 @@ function listenerGrants(hosted: Hostable): Grant[] {
             right: "subscribes",
             ...resourceOf(on.topic)!,
             unnamed: true,
-            ...(on.replaces && { steers: true }),
+            ...(on.replaces && !on.replaces.includes(".") && { steers: true }),
           },
         ]
       : [],

@@ -93,7 +93,9 @@ export const taskRoutes = ({ mesh }: Backend) => ({
   // The tab sends these ids back, so that any gateway changes exactly the tasks that were counted.
   "tasks/eligible": read(filter.extend({ action }), async (input, { signal }) => {
     const tasks = await mesh.tasks.eligible(input.action, { ...filterOf(input), signal });
-    return tasks.map(({ id, agent }) => ({ id, agent }));
+    return tasks.map(({ id, agent, handles }) =>
+      handles ? { id, agent, listens: true } : { id, agent },
+    );
   }),
   "tasks/bulk": write(
     z.object({ action, tasks: z.array(one.extend({ agent: name })).max(MOST_AT_ONCE) }),

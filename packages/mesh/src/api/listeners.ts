@@ -1,12 +1,36 @@
-import { MeshError, mapConcurrently, type From } from "@plexus/core";
+import {
+  MeshError,
+  isMeshError,
+  mapConcurrently,
+  resolveDurability,
+  type From,
+} from "@plexus/core";
 import { ignoring } from "../base/expected-errors.ts";
 import { sequenceBefore } from "../durable/listeners/first-position.ts";
 import { PositionLog } from "../durable/listeners/position-log.ts";
-import { lagOf, stuckOf, type StoredSubscription } from "../durable/listeners/status.ts";
-import { listeningHosts, positionSubject } from "../durable/listeners/subscription.ts";
-import { queuedTasks } from "../durable/listeners/task-ends.ts";
-import { runningTasks } from "../durable/tasks/host-query.ts";
-import type { StuckKey, SubscriptionControl } from "../messaging/topics/subscription-control.ts";
+import { handOver } from "../durable/listeners/retries.ts";
+import { countSkip, skipOf, tasksToSkip } from "../durable/listeners/skip.ts";
+import {
+  lagOf,
+  oldestOpen,
+  stuckOf,
+  unstarted,
+  type StoredSubscription,
+} from "../durable/listeners/status.ts";
+import {
+  allTakeTurns,
+  listeningHosts,
+  positionSubject,
+} from "../durable/listeners/subscription.ts";
+import { deadTasks, queuedTasks } from "../durable/listeners/task-lists.ts";
+import { findLetter } from "../durable/tasks/dead-letters.ts";
+import { eventOf } from "../durable/tasks/message.ts";
+import type {
+  SkipCount,
+  SkipSelection,
+  StuckKey,
+  SubscriptionControl,
+} from "../messaging/topics/subscription-control.ts";
 import { newId } from "../runtime/runtime.ts";
 import type { Session } from "../session.ts";
 import { noneWithoutStream } from "../transport/jetstream/error.ts";
@@ -56,35 +80,109 @@ export class ListenerControl implements SubscriptionControl {
     await new MeshQueues(this.#session).resume(name);
   }
 
-  /** Cancels the waiting tasks of the events that will be read again, which would otherwise run twice, and first out of order. */
+  /**
+   * Also cancels the waiting tasks and discards the dead letters of the events that will be read again. They would otherwise run twice,
+   * and first out of order.
+   */
   async rewind(topic: string, name: string, to: From): Promise<void> {
-    const { agent, capability, tasks, topics, position, log } = await this.#read(topic, name);
+    const stored = await this.#read(topic, name);
+    const { agent, capability, tasks, topics, position, log } = stored;
     const { stream, subject } = position.progress;
     const before = await sequenceBefore(topics, stream, to);
+    // A task or a dead letter is the only copy of an event that the topic has deleted.
+    const isReadAgain = async (sequence: number, storedAt: number): Promise<boolean> => {
+      const event = sequence > before ? await topics.js.next(stream, subject, sequence) : undefined;
+      return event?.sequence === sequence && event.storedAt === storedAt;
+    };
+    const letters = await deadTasks(tasks, agent, capability); // list them first, because the rewind may cause new ones
     const change = ["rewind", before, newId()] as const;
     await topics.retryUntilDecided(() => log.append(change));
-    const queued = await queuedTasks(tasks, agent, capability);
-    const running = await runningTasks(tasks.runtime);
-    await mapConcurrently([...position.keys.values()], CANCELS_AT_ONCE, async (key) => {
-      const [task, sequence] = [key.task, key.events[0]!];
-      if (!task || sequence <= before || !queued.has(task.id) || running.has(task.id)) return;
-      // The task is the only copy of an event that the topic has deleted.
-      const event = await topics.js.next(stream, subject, sequence);
-      if (event?.sequence === sequence) await this.#cancel(agent, task.id);
+    await mapConcurrently(await unstarted(stored), CANCELS_AT_ONCE, async ({ task, span }) => {
+      if (await isReadAgain(span[0], task.storedAt)) await this.#cancel(agent, task.id);
     });
+    const discarding = mapConcurrently([...letters], CANCELS_AT_ONCE, async (id) => {
+      const letter = await findLetter(tasks, id);
+      const event = letter && eventOf(letter);
+      if (event && (await isReadAgain(event.sequence, event.storedAt)))
+        await this.#session.tasks.deadLetters.discard(id).catch(ignoring("NO_TASK"));
+    });
+    // Without the right to discard them, the letters stay. The dispatcher then releases their keys, and cancels their retries.
+    await discarding.catch(ignoring("UNAUTHORIZED"));
   }
 
-  /** Also cancels the tasks of the subscription's open events. Its dead letters stay. */
+  async skip(
+    topic: string,
+    name: string,
+    which: SkipSelection,
+    dryRun: boolean,
+  ): Promise<SkipCount> {
+    const stored = await this.#read(topic, name);
+    const { agent, capability, tasks, topics, log } = stored;
+    if (!allTakeTurns(listeningHosts(tasks.runtime, agent, capability, topic))) {
+      const text = `A host of ${name} is of an earlier release, which cannot skip events. Upgrade or stop it first.`;
+      throw new MeshError("CONFLICT", text, { retryable: false });
+    }
+    const skip = await skipOf(stored, which);
+    const count = await countSkip(stored, skip);
+    if (dryRun) return count;
+    await topics.retryUntilDecided(() => log.append(["skip", skip]));
+    // Read the position again, because the dispatcher may have made tasks until the request was stored.
+    const covered = await tasksToSkip(await this.#read(topic, name), skip);
+    await mapConcurrently(covered, CANCELS_AT_ONCE, ({ task }) => this.#cancel(agent, task.id));
+    return count;
+  }
+
+  /** Gives the open events back to the subscription that this one has replaced, or else cancels their tasks. Dead letters stay. */
   async remove(topic: string, name: string): Promise<void> {
-    const { agent, capability, tasks, position, log } = await this.#read(topic, name);
+    const stored = await this.#read(topic, name);
+    const { agent, capability, tasks, position, log } = stored;
     const [host] = listeningHosts(tasks.runtime, agent, capability, topic);
     if (host) {
       const text = `Instance ${host.id} still listens to ${topic}, and would create ${name} again. Stop the hosts of ${agent} first, or deploy them without this listener.`;
       throw new MeshError("CONFLICT", text, { retryable: false });
     }
+    const { renamedFrom = name } = position.progress;
+    const otherName = log.copyOf ?? renamedFrom;
+    const other =
+      otherName === name
+        ? undefined
+        : await this.#read(topic, otherName).catch(ignoring("NO_SUBSCRIPTION"));
+    if (other === undefined) await this.#handBack(stored);
+    const queued = await queuedTasks(tasks, agent, capability);
+    const shared = new Set(Array.from(other?.position.keys.values() ?? [], ({ task }) => task?.id));
     const open = [...position.keys.values()].flatMap(({ task }) => task?.id ?? []);
-    await mapConcurrently(open, CANCELS_AT_ONCE, (id) => this.#cancel(agent, id));
+    await mapConcurrently(
+      open.filter((id) => queued.has(id)),
+      CANCELS_AT_ONCE,
+      async (id) => {
+        if (!other || !shared.has(id)) return this.#cancel(agent, id);
+        const message = await tasks.store.queued(id);
+        if (message) await handOver(tasks, message, other, resolveDurability(true));
+      },
+    );
     await log.remove();
+  }
+
+  /** Lets the named subscription that a listener has replaced continue at the listener's oldest open event. */
+  async #handBack(stored: StoredSubscription): Promise<void> {
+    const { topic, tasks, position } = stored;
+    const { replaces, read } = position.progress;
+    if (replaces === undefined) return;
+    const sequence = (await oldestOpen(stored)) ?? read + 1;
+    const warn = (text: string) => tasks.runtime.log.warn({ topic, subscription: replaces }, text);
+    try {
+      await this.#session.topics.named.advance(topic, replaces, sequence);
+      if (sequence < read)
+        warn(
+          `${replaces} continues at the open event ${sequence}, and repeats those up to ${read} that are handled`,
+        );
+    } catch (error) {
+      if (isMeshError(error, "UNAUTHORIZED"))
+        warn(
+          `this role may not move ${replaces} forward, so it would repeat the events before ${sequence}`,
+        );
+      else if (!isMeshError(error, "NO_SUBSCRIPTION")) throw error;
+    }
   }
 
   async #cancel(agent: string, id: string): Promise<void> {
@@ -98,6 +196,7 @@ export class ListenerControl implements SubscriptionControl {
     const position = await log.read();
     if (position === undefined)
       throw new MeshError("NO_SUBSCRIPTION", `Topic ${topic} has no subscription ${name}.`);
+    for (const change of position.skipping()) position.apply(change); // as the dispatcher does
     return {
       agent,
       capability,

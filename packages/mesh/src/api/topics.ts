@@ -12,7 +12,13 @@ import type { TopicInfo, TopicLag } from "../transport/stores/topic-status.ts";
 import { nameOf as targetName } from "../runtime/halts/requests.ts";
 import type { Session } from "../session.ts";
 import type { StoredEventValue } from "../messaging/topics/stored-event.ts";
-import type { StuckKey, SubscriptionControl } from "../messaging/topics/subscription-control.ts";
+import type {
+  SkipCount,
+  SkipSelection,
+  StuckKey,
+  SubscriptionControl,
+} from "../messaging/topics/subscription-control.ts";
+import { checkSelection } from "../durable/listeners/skip.ts";
 import { ListenerControl } from "./listeners.ts";
 
 /** The durable topics of a mesh. */
@@ -47,6 +53,16 @@ export interface MeshTopics {
   resume(topic: Topic | string, subscription: string): Promise<void>;
   /** Makes a subscription handle the events from `to` on again. It never skips an event that has not been handled. */
   rewind(topic: Topic | string, subscription: string, to: Exclude<From, "new">): Promise<void>;
+  /**
+   * Makes a listener skip open events, except those whose handler is running. With `dryRun`, only counts them. Rejects with
+   * `INVALID_INPUT` for a named subscription, and with `CONFLICT` while a host of an earlier release listens.
+   */
+  skip(
+    topic: Topic | string,
+    subscription: string,
+    which: "all" | SkipSelection,
+    options?: { readonly dryRun?: boolean },
+  ): Promise<SkipCount>;
   /** Deletes a subscription's position. The topic keeps its events. Rejects with `CONFLICT` while a process runs the subscription. */
   remove(topic: Topic | string, subscription: string): Promise<void>;
 }
@@ -62,11 +78,14 @@ export function createTopics(session: Session): MeshTopics {
       ...(await topics.named.lag(nameOf(topic))),
       ...(await listeners.lag(nameOf(topic))),
     ];
-    return all.map((one) => {
-      const heir = one.paused && all.find(({ replaces }) => replaces === one.subscription);
-      return heir
-        ? Object.assign(one, { replacedBy: heir.subscription, oldestMs: 0, expired: 0 })
-        : one;
+    return all.map(({ replacedBy, ...one }) => {
+      const heirs = all.filter(({ subscription, replaces }) =>
+        one.agent ? subscription === replacedBy : one.paused && replaces === one.subscription,
+      );
+      const heir = heirs.find((other) => other.replacedBy === undefined) ?? heirs[0];
+      if (heir === undefined) return one;
+      const idle = { oldestMs: 0, expired: 0, runnable: 0 };
+      return Object.assign(one, idle, { replacedBy: heir.subscription });
     });
   }
 
@@ -114,6 +133,23 @@ export function createTopics(session: Session): MeshTopics {
     pause: change("pause"),
     resume: change("resume"),
     remove: change("remove"),
+    async skip(
+      of: Topic | string,
+      subscription: string,
+      which: "all" | SkipSelection,
+      { dryRun = false } = {},
+    ) {
+      const [topic, selection] = [nameOf(of), checkSelection(which)];
+      const { agent } = await find(topic, subscription, true);
+      if (agent === undefined) {
+        const text = `${subscription} is a named subscription, and only a listener can skip events.`;
+        throw new MeshError("INVALID_INPUT", text);
+      }
+      const count = await listeners.skip(topic, subscription, selection, dryRun);
+      const details = { subscription, events: count.events, sequence: count.sequence };
+      if (!dryRun) session.audit?.record({ action: "subscription.skip", target: topic, details });
+      return count;
+    },
     async rewind(of: Topic | string, subscription: string, to: From) {
       if (to === "new")
         throw new MeshError("INVALID_INPUT", 'A rewind skips no events, so it cannot go to "new".');

@@ -38,6 +38,8 @@ interface Parsing {
   readonly name: string;
   readonly schema: z.ZodType;
   readonly given: unknown;
+  /** True to name each field only once in the life of the process. */
+  readonly once?: boolean;
 }
 
 /** Whether parsing dropped a field, at any depth. Runs on every call, so it reads no schema and builds no field paths. */
@@ -47,8 +49,8 @@ export function lacksField(given: unknown, parsed: unknown): boolean {
 
 /** Logs a warning about input fields that the host's contract does not know. Call it only if {@link lacksField} is true. */
 export function warnOfDropped(log: Logger, parsing: Parsing, parsed: unknown): void {
-  const { owner, name, schema, given } = parsing;
-  const seen = seenOf(log, `${owner}.${name}`);
+  const { owner, name, schema, given, once } = parsing;
+  const seen = seenOf(log, `${owner}.${name}`, once ? Infinity : PERIOD_MS);
   const { places } = seen;
   if (seen.warnings >= MAX_WARNINGS) return;
   if (places.size >= MAX_PLACES) places.clear();
@@ -62,12 +64,12 @@ export function warnOfDropped(log: Logger, parsing: Parsing, parsed: unknown): v
   log.warn({ agent: owner, capability: name }, text);
 }
 
-function seenOf(log: Logger, name: string): Seen {
+function seenOf(log: Logger, name: string, periodMs: number): Seen {
   const all = seenBy.get(log) ?? new Map<string, Seen>();
   seenBy.set(log, all);
   const now = nowMs();
   if (now >= (all.get(name)?.untilMs ?? 0)) {
-    all.set(name, { untilMs: now + PERIOD_MS, places: new Set(), warnings: 0 });
+    all.set(name, { untilMs: now + periodMs, places: new Set(), warnings: 0 });
   }
   return all.get(name)!;
 }

@@ -10,6 +10,7 @@ export const HOST_FEATURES = [
   "postponed-commands", // recognizes the durable commands that have ended while an earlier one of their partition was postponed
   "job-cleanup", // finishes a conversation's deletion when its colleagues have a host again
   "tenant-pools", // finds the tasks of tenants that have no consumer, and lets idle consumers of tenants be deleted
+  "listener-turns", // gives a retried event its key's turn, and skips the events that an operator has chosen
 ] as const;
 
 /** The name of something that a host can do and that hosts of earlier releases cannot. */

@@ -31,6 +31,7 @@ import type { TaskRouter } from "../durable/isolation/task-router.ts";
 import { assertProtection, type Trust } from "../runtime/trust.ts";
 import { assertSameIsolation } from "../runtime/isolation.ts";
 import { Listener } from "../durable/listeners/listener.ts";
+import { watchOrphans } from "../durable/listeners/orphans.ts";
 import { listensInfo } from "../durable/listeners/subscription.ts";
 import type { Topics } from "../messaging/topics/topics.ts";
 import { watchUnmovedWork } from "../durable/isolation/unmoved-work.ts";
@@ -107,7 +108,7 @@ export class Hosting {
     const info = {
       ...instanceInfo(runtime, contract, options, place),
       ...canaryInfo(options),
-      ...listensInfo(contract),
+      ...listensInfo(contract, runtime.subjects.mesh),
     };
     await assertCanSubscribe(
       runtime.link,
@@ -149,6 +150,7 @@ export class Hosting {
     const tasks = TaskWorker.needed(work) ? context.tasks.of(contract.name) : undefined;
     tasks?.listen();
     if (tasks) void watchUnmovedWork(runtime, host, "tasks");
+    if (tasks) watchOrphans(tasks.services, context, contract, () => !host.draining);
     const begin = async (): Promise<void> => {
       host.entered = true;
       if (tasks === undefined) return;

@@ -12,8 +12,18 @@ export interface InstanceInfo {
   readonly name: string;
   readonly version: string;
   readonly capabilities: readonly string[];
-  /** For each capability that listens, the name of its topic and a hash of the topic's schema. */
-  readonly listens?: Readonly<Record<string, { readonly topic: string; readonly schema: string }>>;
+  /** For each capability that listens: its topic, a hash of its input's schema, its subject filter, and whether it has `gather`. */
+  readonly listens?: Readonly<
+    Record<
+      string,
+      {
+        readonly topic: string;
+        readonly schema: string;
+        readonly filter?: string;
+        readonly gathers?: true;
+      }
+    >
+  >;
   readonly weight: number;
   readonly concurrency: number;
   /** The hostname of the instance's operating system or container. */

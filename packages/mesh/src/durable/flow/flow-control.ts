@@ -9,7 +9,15 @@ import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import { brokerTime } from "../../transport/jetstream/broker-time.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
 import { isOfTenant, parkedLane, addressOf } from "../../transport/stores/task-lane.ts";
-import { FLOW, HISTORY, RECHECK, deadlineOf, carriedHeaders } from "../tasks/message.ts";
+import {
+  DEBOUNCED,
+  FLOW,
+  HISTORY,
+  RECHECK,
+  TURN,
+  deadlineOf,
+  carriedHeaders,
+} from "../tasks/message.ts";
 import { supersede } from "../tasks/requeue.ts";
 import { nowMs } from "../../base/clock.ts";
 import { UNLIMITED, formatTicket, keyOf, ticketOf, type Ticket } from "./key.ts";
@@ -72,7 +80,7 @@ export class FlowControl {
     const ticket = held ?? {
       key: keyOf(rule, task, address.tenant, input),
       order: delivered.sequence,
-      stage: delivered.header(HISTORY) ? "through" : "new",
+      stage: delivered.header(HISTORY) || delivered.header(TURN) === DEBOUNCED ? "through" : "new",
     };
     return this.#admit(run, task, ticket).catch(async (err: unknown) => {
       if (isMeshError(err, "LIMIT_EXCEEDED")) await run.ownership.leaveQueued(NO_ROOM);

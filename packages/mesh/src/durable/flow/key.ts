@@ -44,7 +44,7 @@ export function keyOf(rule: Rule, task: Envelope, lane: string, input: unknown):
   throw new MeshError("INVALID_INPUT", text);
 }
 
-function fieldOf(within: unknown, field: string): unknown {
+export function fieldOf(within: unknown, field: string): unknown {
   if (typeof within !== "object" || within === null) return undefined;
   return Object.hasOwn(within, field) ? (within as Record<string, unknown>)[field] : undefined;
 }

@@ -1,30 +1,26 @@
-import { ByteCache, Fifo, MeshError, getOrInsert, onAbort } from "@plexus/core";
-import { nowMs } from "../../base/clock.ts";
-import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
+import { Fifo, getOrInsert, onAbort, type MeshError } from "@plexus/core";
 import { newId } from "../../runtime/runtime.ts";
 import { StreamCursor } from "../../runtime/stream-cursor.ts";
 import { subjectMatches } from "../../transport/connection/forbidden-subjects.ts";
-import type { Kept } from "../../transport/connection/guard.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
 import { HistoryEvidence } from "../../transport/jetstream/history-evidence.ts";
 import type { Outgoing } from "../../transport/jetstream/jetstream.ts";
 import { announceQueued } from "../tasks/open-lane.ts";
-import { EventTasks } from "./event-tasks.ts";
+import { EventReader, FETCHES_AT_ONCE } from "./event-reader.ts";
+import { EventTasks, type Group } from "./event-tasks.ts";
+import { Groups } from "./groups.ts";
 import type { PositionLog } from "./position-log.ts";
 import { MAX_ADDED, deletedUnread, type Change, type Position } from "./position.ts";
+import { Retries } from "./retries.ts";
 import type { ListenerSubscription } from "./subscription.ts";
 import { TaskEnds } from "./task-ends.ts";
 
-/** The limits at which a dispatcher stops reading, and leaves further events in the topic. Parked keys are not active. */
+/** The limits at which a dispatcher stops reading, and leaves further events in the topic. Parked and postponed keys are not active. */
 const MOST = { activeKeys: 10_000, keys: 100_000, events: 1_000_000 };
 const MAX_BATCH = 256;
 const MAX_BATCH_BYTES = 2 * 1024 * 1024;
 const TASK_BYTES = 1_024; // an upper bound for what a task adds to its event
-const FETCHES_AT_ONCE = 32;
-const MAX_CACHED = 4_096;
-const MAX_CACHED_BYTES = 4_096; // a larger event is read from the topic again when its turn comes
 const TICK_MS = 1_000;
-const SWEEP_MS = 2_000; // plus 1 ms for each key, because a sweep lists the whole queue
 
 /**
  * Turns a topic's events into tasks, one for each key at a time. Of a waiting event it keeps only the sequence, so the topic stays the
@@ -37,18 +33,17 @@ export class Dispatcher {
   readonly #tasks: EventTasks;
   readonly #ends: TaskEnds;
   readonly #cursor: StreamCursor;
-  readonly #cache = new ByteCache<number, Kept>({ maxEntries: MAX_CACHED });
+  readonly #reader: EventReader;
+  readonly #groups: Groups;
   /** The cursor's deliveries that the position does not list yet. */
   readonly #unread = new Fifo<Delivery>();
   #changes: Change[] = [];
   /** Events up to this sequence may have results that a restore or a power cut has left ahead of the position. */
   #recheckUpTo = 0;
-  /** Set when the topic has lost its events after this sequence. */
-  #lostAfter: number | undefined;
   #failure: MeshError | undefined;
   #woken = Promise.withResolvers<void>();
   #isTickDue = true;
-  #sweepAtMs = 0;
+  #quietTimer: NodeJS.Timeout | undefined;
   #hasWarned = false;
 
   constructor(subscription: ListenerSubscription, log: PositionLog, position: Position) {
@@ -57,16 +52,18 @@ export class Dispatcher {
     this.#subscription = subscription;
     this.#log = log;
     this.#position = position;
-    this.#tasks = new EventTasks(subscription);
-    this.#ends = new TaskEnds(subscription, () => this.#woken.resolve());
-    for (const [key, { task }] of position.keys) if (task) this.#ends.watch(key, task);
+    const reader = (this.#reader = new EventReader(subscription));
+    this.#tasks = new EventTasks(subscription, reader);
+    this.#groups = new Groups(subscription, reader);
+    const retries = new Retries(subscription, reader);
+    this.#ends = new TaskEnds(subscription, position, retries, () => this.#woken.resolve());
     const source = { stream, subject, open: () => topics.store.open(on.topic) };
     const events = {
       take: (delivery: Delivery) => {
         this.#unread.push(delivery);
         this.#woken.resolve();
       },
-      rewound: (kept: number) => (this.#lostAfter = Math.min(kept, this.#lostAfter ?? kept)),
+      rewound: (kept: number) => (reader.lostAfter = Math.min(kept, reader.lostAfter ?? kept)),
       failed: (error: MeshError) => (this.#failure = error),
     };
     this.#cursor = new StreamCursor(topics, source, { sequence: read + 1 }, events, 2 * MAX_ADDED);
@@ -86,6 +83,7 @@ export class Dispatcher {
       const { read, readAt } = this.#position.progress;
       this.#recheckUpTo = (await this.#topicState()).last_seq;
       await this.#cursor.open(readAt > 0 ? { sequence: read, storedAt: readAt } : undefined);
+      for (const change of this.#position.skipping()) this.#apply(change);
       while (!signal.aborted) {
         this.#woken = Promise.withResolvers();
         if (this.#failure) throw this.#failure;
@@ -95,19 +93,23 @@ export class Dispatcher {
         await this.#read();
         const tasks = await this.#start();
         // Drop this step if the topic has lost its end, because the step may have mixed lost and new events of the same sequences.
-        if (this.#lostAfter !== undefined)
-          return await this.#log.commit([["rewind", this.#lostAfter, newId()]]);
-        if (this.#changes.length === 0) await this.#woken.promise;
-        else {
+        const { lostAfter } = this.#reader;
+        if (lostAfter !== undefined)
+          return await this.#log.commit([["rewind", lostAfter, newId(), "lost"]]);
+        const isIdle = this.#changes.length === 0;
+        if (!isIdle) {
           await this.#log.commit(this.#changes.splice(0), tasks);
           for (const { subject } of tasks) announceQueued(this.#subscription.tasks, subject);
           await this.#log.compact(this.#position);
           progressed();
         }
+        await this.#ends.release();
+        if (isIdle) await this.#woken.promise;
       }
     } finally {
       ignore();
       clearInterval(timer);
+      clearTimeout(this.#quietTimer);
       this.#tasks.close();
       this.#ends.close();
       await this.#cursor.end();
@@ -121,22 +123,10 @@ export class Dispatcher {
 
   /** Sweeps for missed results, and passes over the messages that the cursor will never deliver. */
   async #tick(): Promise<void> {
-    const { topics, name } = this.#subscription;
+    const { topics } = this.#subscription;
     const { stream, subject, read } = this.#position.progress;
     this.#isTickDue = false;
-    if (nowMs() >= this.#sweepAtMs) {
-      this.#sweepAtMs = Infinity;
-      void this.#ends
-        .sweep()
-        .catch((err: unknown) =>
-          logBackgroundFailure(
-            topics.runtime.log,
-            { err, name },
-            "tasks of events are not checked",
-          ),
-        )
-        .finally(() => (this.#sweepAtMs = nowMs() + SWEEP_MS + this.#position.keys.size));
-    }
+    this.#ends.sweepIfDue();
     if (this.#unread.size > 0) return;
     const state = await this.#topicState();
     if (state.last_seq <= read) return;
@@ -151,10 +141,11 @@ export class Dispatcher {
 
   /** Lists the delivered events under their keys, as far as the limits allow. */
   async #read(): Promise<void> {
-    const { handled = [], read: before, filtered } = this.#position.progress;
+    const { handled = [], filters = [], read: before, filtered } = this.#position.progress;
     const added = new Map<number, number[]>();
     let [read, readAt] = [before, 0];
     let state;
+    let skipped = 0;
     for (let room = Math.min(MAX_ADDED, this.#room()); room > 0 && this.#unread.size > 0; room--) {
       const event = this.#unread.shift()!;
       const { sequence, subject } = event;
@@ -167,10 +158,15 @@ export class Dispatcher {
       [read, readAt] = [sequence, event.storedAt];
       if (handled.some(([filter, upTo]) => sequence <= upTo && subjectMatches(filter, subject)))
         continue;
-      getOrInsert(added, this.#tasks.keyOf(event), () => []).push(sequence);
-      if (event.data.length <= MAX_CACHED_BYTES)
-        this.#cache.set(sequence, event, event.data.length);
+      if (filters.length > 0 && !filters.some((one) => subjectMatches(one, subject))) continue;
+      const key = this.#reader.keyOf(event);
+      if (this.#position.isSkipped(key, sequence)) skipped++;
+      else {
+        getOrInsert(added, key, () => []).push(sequence);
+        this.#reader.remember(event);
+      }
     }
+    if (skipped > 0) this.#apply(this.#position.countSkipped(skipped));
     for (const [key, sequences] of added) this.#apply(["add", key, sequences]);
     if (read > before) this.#apply(["progress", { read, readAt }]);
   }
@@ -189,63 +185,84 @@ export class Dispatcher {
       const text = `${name} has ${open} open events of ${keys.size} keys, and reads further events only as these end`;
       topics.runtime.log.warn({ subscription: name }, text);
     }
-    return Math.min(room, MOST.activeKeys - keys.size + this.#ends.parked.size);
+    return Math.min(room, MOST.activeKeys - keys.size + this.#ends.inactive);
   }
 
   /** Builds a batch of tasks for the keys that have none. */
   async #start(): Promise<Outgoing[]> {
-    const { ready, keys, progress } = this.#position;
-    const { js, store, runtime } = this.#subscription.tasks;
+    const { keys, started } = this.#position;
+    const { js, store } = this.#subscription.tasks;
     const batch: Outgoing[] = [];
-    if (ready.size === 0) return batch;
+    const now = this.#groups.quiet && this.#position.ready.size > 0 ? await store.clock.now() : 0;
     const most = Math.min(MAX_BATCH, Math.ceil(js.mostInBatch / 2)); // leave room for the log's entries
-    const due = [...ready].slice(0, most);
+    const due = this.#due(now, most);
+    if (due.length === 0) return batch;
     let room = Math.min(MAX_BATCH_BYTES, await store.spareBytes());
     // Keep one task going even if others fill the listeners' half of a sized queue.
-    if (keys.size === ready.size + this.#ends.parked.size) room = Math.max(room, 1);
+    if (started <= this.#ends.parked.size) room = Math.max(room, 1);
     while (due.length > 0 && room > 0) {
       const some = due.splice(0, FETCHES_AT_ONCE);
-      const found = await Promise.all(some.map((key) => this.#fetch(keys.get(key)!.events[0]!)));
+      const found = await Promise.all(
+        some.map((key) => this.#reader.fetch(keys.get(key)!.events[0]!)),
+      );
       for (const [at, key] of some.entries()) {
-        const event = found[at]!;
-        if (typeof event === "number") {
-          const gone = keys.get(key)!.events.findLastIndex((sequence) => sequence < event) + 1;
+        const [oldest, { events }] = [found[at]!, keys.get(key)!];
+        if (typeof oldest === "number") {
+          const gone = events.findLastIndex((sequence) => sequence < oldest) + 1;
           this.#apply(["end", key, gone]);
           this.#expire(gone);
           continue;
         }
-        room -= event.data.length + TASK_BYTES;
+        const { dropped, group } = await this.#groups.choose(key, events, oldest, now);
+        for (const change of this.#position.drop(key, dropped)) this.#apply(change);
+        if (group === undefined) {
+          this.#woken.resolve(); // the next step looks at the other keys, and sets the timer for this one
+          continue;
+        }
+        room -= group.events.reduce((sum, { message }) => sum + message.data.length, TASK_BYTES);
         if (room < 0 && batch.length > 0) break;
-        const recheck = event.sequence <= this.#recheckUpTo;
-        const built = await this.#tasks.build(event, { key, epoch: progress.epoch, recheck });
-        const task = { id: built.id, storedAt: event.storedAt };
-        this.#cache.delete(event.sequence);
-        this.#apply(["task", key, task]);
-        this.#ends.watch(key, task);
-        batch.push(built);
-        runtime.figures.topics.received(
-          this.#subscription.on.topic.name,
-          this.#subscription.contract.name,
-        );
+        batch.push(await this.#build(key, group));
       }
     }
-    runtime.metrics.received.with({ topic: this.#subscription.on.topic.name }).value +=
-      batch.length;
     return batch;
   }
 
-  /** Returns an event. If the topic has deleted it, returns the lowest later sequence that the topic may still have. */
-  async #fetch(sequence: number): Promise<Kept | number> {
-    const { topics, on } = this.#subscription;
-    const { stream, subject } = topics.store.source(on.topic);
-    const found = this.#cache.get(sequence) ?? (await topics.js.next(stream, subject, sequence));
-    if (found) return found.sequence === sequence ? found : found.sequence;
-    // A new leader may not have applied the event yet, so ask again once it has reached the sequence.
-    const { first_seq: first, last_seq: last } = await this.#topicState();
-    if (this.#lostAfter !== undefined) return sequence + 1;
-    if (last >= sequence && !(await topics.js.next(stream, subject, sequence)))
-      return Math.max(first, sequence + 1);
-    throw new MeshError("NOT_CONNECTED", `Stream ${stream} has not reached event ${sequence}.`);
+  /** Lists the keys whose events may start. A group waits until the backlog is read and a pause has ended, so that it is whole. */
+  #due(now: number, most: number): number[] {
+    const { tasks, contract, capability } = this.#subscription;
+    const { ready, keys, progress } = this.#position;
+    const { quiet } = this.#groups;
+    if (quiet && ready.size > 0) {
+      if (progress.read < this.#recheckUpTo && this.#room() > 0) return [];
+      if (tasks.runtime.halts.holdsTasks(contract.name, capability)) return [];
+      quiet.advance(now);
+      clearTimeout(this.#quietTimer);
+      if (quiet.nextAt - now < TICK_MS)
+        this.#quietTimer = setTimeout(() => this.#woken.resolve(), quiet.nextAt - now).unref();
+    }
+    const due: number[] = [];
+    for (const key of ready) {
+      if (due.length === most) break;
+      if (!quiet?.isResting(key, keys.get(key)!.events.length)) due.push(key);
+    }
+    return due;
+  }
+
+  async #build(key: number, group: Group): Promise<Outgoing> {
+    const { tasks, on, contract } = this.#subscription;
+    const { sequence, storedAt } = group.events[0]!.message;
+    const { epoch } = this.#position.progress;
+    const recheck = sequence <= this.#recheckUpTo;
+    const built = await this.#tasks.build(group, { key, epoch, recheck });
+    const task = { id: built.id, storedAt };
+    for (const change of this.#position.start(key, task, group.events.length)) this.#apply(change);
+    this.#ends.watch(key, task);
+    for (const { message } of group.events) {
+      this.#reader.forget(message.sequence);
+      tasks.runtime.figures.topics.received(on.topic.name, contract.name);
+    }
+    tasks.runtime.metrics.received.with({ topic: on.topic.name }).value += group.events.length;
+    return built;
   }
 
   #expire(count: number): void {

@@ -1,21 +1,15 @@
-import { hash } from "node:crypto";
 import {
   DEFAULT_TENANT,
   KINDS,
   encodePayload,
-  resolveDurability,
-  toMeshError,
   ulidToTraceparent,
-  validate,
   type Envelope,
   type ResolvedDurability,
 } from "@plexus/core";
 import { nowUs } from "../../base/clock.ts";
 import { eventTaskId } from "../../base/event-task-id.ts";
-import { keyOfEvent, readStored } from "../../messaging/topics/read-stored.ts";
 import type { HandledEvent } from "../../messaging/calls/listener-context.ts";
 import { envelopeBytes } from "../../runtime/stored-envelope.ts";
-import type { Kept } from "../../transport/connection/guard.ts";
 import type { Outgoing } from "../../transport/jetstream/jetstream.ts";
 import {
   isLargeLane,
@@ -25,64 +19,62 @@ import {
   type TaskLane,
 } from "../../transport/stores/task-lane.ts";
 import { taskWithInput } from "../tasks/large-values.ts";
-import { EVENT, RECHECK, UNREADABLE } from "../tasks/message.ts";
+import { DEBOUNCED, EVENT, HEADER_ROOM, RECHECK, TURN, UNREADABLE } from "../tasks/message.ts";
 import { openLane } from "../tasks/open-lane.ts";
 import { OWN_LANE, TaskPlacement } from "../tasks/placement.ts";
 import { tenantOfTask } from "../tasks/tenant.ts";
 import { typeWithUnknownFields } from "../tasks/unknown-fields.ts";
-import { listeningHosts, type ListenerSubscription } from "./subscription.ts";
+import { MAX_TEXT, isMalformed, type EventReader, type ReadEvent } from "./event-reader.ts";
+import { durabilityOf, type ListenerSubscription } from "./subscription.ts";
 
-/** A stored message, decoded as far as possible. */
-interface Decoded {
-  readonly envelope?: Envelope;
-  readonly value?: unknown;
-  readonly key: string;
-  /** The reason why the message has no value or no key. */
-  readonly problem?: string;
+/** The events of one task, in order. */
+export interface Group {
+  readonly events: readonly ReadEvent[];
+  /** True if the task's input is an array. */
+  readonly isGathered?: boolean;
+  /** True if no host has to debounce the task. */
+  readonly isDebounced?: boolean;
 }
 
-const MAX_TEXT = 255; // limits the texts in a task's headers
-
-/** True for the key of an event that does not parse. Such an event has a key of its own, so it neither waits nor holds anything up. */
-export function isMalformed(key: number): boolean {
-  return key < 0;
+/** The id that an event was published with, if it is known. */
+export function idOf({ message, envelope }: ReadEvent): string {
+  return (message.header("Nats-Msg-Id") || (envelope?.id ?? "")).slice(0, MAX_TEXT);
 }
 
-/** Finds the keys of a subscription's events, and builds their tasks. */
+/** The id of the task that begins with an event. @param name the subscription's */
+export function taskIdOf(name: string, epoch: string, sequence: number, storedAt: number): string {
+  return eventTaskId(`${name} ${epoch} ${sequence} ${storedAt}`);
+}
+
+/** Builds the tasks of a subscription's events. */
 export class EventTasks {
   readonly #subscription: ListenerSubscription;
+  readonly #reader: EventReader;
   readonly #placement: TaskPlacement;
   readonly #durability: ResolvedDurability;
 
-  constructor(subscription: ListenerSubscription) {
-    const { contract, capability } = subscription;
+  constructor(subscription: ListenerSubscription, reader: EventReader) {
     this.#subscription = subscription;
-    this.#durability = resolveDurability(contract.capabilities[capability]!.durable!);
+    this.#reader = reader;
+    this.#durability = durabilityOf(subscription);
     this.#placement = new TaskPlacement(subscription.tasks.runtime);
   }
 
-  /** Hashes an event's key. Two keys with the same hash merely wait for each other. */
-  keyOf(message: Kept): number {
-    const { value, key, problem } = this.#decode(message);
-    // During a deploy another host may accept an event that this schema refuses, so the event keeps its place in the order.
-    if (problem !== undefined || (!this.#accepts(value) && this.#hostsAgree()))
-      return -message.sequence;
-    return hash("sha256", key, "buffer").readUIntBE(0, 6);
-  }
-
   /**
-   * Builds the task of an event, and stores its input if that is large. The host that takes the task validates the input.
+   * Builds the task of some events, and stores its input if that is large. The host that takes the task validates the input.
    * @param terms `recheck` makes that host look for a recorded result and effects first
    */
   async build(
-    message: Kept,
+    { events, isGathered, isDebounced }: Group,
     terms: { readonly key: number; readonly epoch: string; readonly recheck: boolean },
   ): Promise<Outgoing & { readonly id: string }> {
     const { contract, capability, name, on, tasks } = this.#subscription;
     const { runtime } = tasks;
+    const { message, envelope, key = "", problem } = events[0]!;
     const { sequence, storedAt } = message;
-    const { envelope, value, key, problem } = this.#decode(message);
-    const id = eventTaskId(`${name} ${terms.epoch} ${sequence} ${storedAt}`);
+    const value = isGathered ? events.map((one) => one.value) : events[0]!.value;
+    const schema = isGathered ? contract.capabilities[capability]!.input : on.topic.schema;
+    const id = taskIdOf(name, terms.epoch, sequence, storedAt);
     // The task names the publisher as its sender. This host's signature must not vouch for a sender that the event has not proven.
     const isNamed = envelope && (envelope.principal !== undefined || !runtime.trust);
     const fields = {
@@ -96,28 +88,35 @@ export class EventTasks {
       trace: envelope && (envelope.trace ?? ulidToTraceparent(envelope.id)),
       lineage: envelope?.lineage,
       // A listener may ignore fields, unless a deploy is under way and another host may know them.
-      contentType: this.#hostsAgree() ? typeWithUnknownFields(on.topic.schema, value) : undefined,
+      contentType: this.#reader.hostsAgree() ? typeWithUnknownFields(schema, value) : undefined,
       seq: 1,
     };
-    const input = envelope?.payload ?? encodePayload(message.data);
+    const event: HandledEvent = {
+      id: idOf(events[0]!) || id,
+      key: key.slice(0, MAX_TEXT),
+      sequence,
+      storedAt,
+      ...(isGathered && { ids: events.map(idOf) }),
+    };
+    const described = JSON.stringify(event);
+    const input = isGathered
+      ? encodePayload(value)
+      : (envelope?.payload ?? encodePayload(message.data));
+    const idBytes = isGathered ? 2 * Buffer.byteLength(described) : 0; // encryption enlarges a header
     const { bytes, blob } = taskWithInput(
       tasks,
       { id, name, key: undefined },
       input,
       (payload) => envelopeBytes({ ...fields, payload }),
-      tasks.store.capacity / 4, // a sized queue would never take a much larger task
+      // A sized queue would never take a much larger task.
+      Math.min(tasks.store.capacity / 4, runtime.link.maxPayload - HEADER_ROOM - idBytes),
     );
     await blob?.keep();
     const priority = isMalformed(terms.key) ? "high" : "normal";
     const lane = await this.#lane(blob ? largeLane(priority) : priority, key, envelope);
-    const event: HandledEvent = {
-      id: (message.header("Nats-Msg-Id") || (envelope?.id ?? id)).slice(0, MAX_TEXT),
-      key: key.slice(0, MAX_TEXT),
-      sequence,
-      storedAt,
-    };
     const headers = {
-      [EVENT]: JSON.stringify(event),
+      [EVENT]: described,
+      [TURN]: isDebounced ? DEBOUNCED : "1",
       ...(problem !== undefined && { [UNREADABLE]: problem }),
       ...(terms.recheck && { [RECHECK]: "1" }),
     };
@@ -129,47 +128,16 @@ export class EventTasks {
     this.#placement.close();
   }
 
-  /** Opens the queue for an event's task: its tenant's if the contract limits tenants, or a canary's, or else the shared one. */
+  /** Opens the queue for an event's task: its tenant's, or a canary's, or else the shared one. */
   async #lane(priority: LanePriority, key: string, event?: Envelope): Promise<TaskLane> {
     const { contract, capability, tasks } = this.#subscription;
     const durability = this.#durability;
     const lane = { agent: contract.name, capability, priority, tenant: DEFAULT_TENANT };
-    const tenant =
-      durability.tenantConcurrency < Infinity && event && tenantOfTask(event, DEFAULT_TENANT);
+    const tenant = event && tenantOfTask(event, DEFAULT_TENANT);
     const canary = this.#placement.pickForShare(contract, capability, key);
     if (tenant) lane.tenant = laneTenant(lane, tenant);
     else if (canary) lane.tenant = OWN_LANE + canary.id;
     if (tenant || canary || isLargeLane(priority)) await openLane(tasks, lane, durability);
     return lane;
-  }
-
-  #decode(message: Kept): Decoded {
-    const { topic } = this.#subscription.on;
-    let read: Pick<Decoded, "envelope" | "value"> = {};
-    try {
-      const envelope = readStored(topic, message);
-      read = { envelope, value: envelope.value };
-      return { ...read, key: keyOfEvent(topic, message, read.value, envelope) };
-    } catch (error) {
-      // The schema explains an invalid value better than the key function's exception does.
-      if (read.envelope && !this.#accepts(read.value)) return { ...read, key: "" };
-      const text = `Event ${message.sequence} of ${topic.name} cannot be read: ${toMeshError(error).message}`;
-      return { ...read, key: "", problem: text.replaceAll(/\s+/g, " ").slice(0, MAX_TEXT) };
-    }
-  }
-
-  #accepts(value: unknown): boolean {
-    try {
-      return validate(this.#subscription.on.topic.schema, value).success;
-    } catch {
-      return false; // a refinement or a transform has thrown
-    }
-  }
-
-  /** True if all hosts have the same schema of the topic. */
-  #hostsAgree(): boolean {
-    const { contract, capability, on, tasks } = this.#subscription;
-    const hosts = listeningHosts(tasks.runtime, contract.name, capability, on.topic.name);
-    return new Set(hosts.map(({ info }) => info.listens![capability]!.schema)).size <= 1;
   }
 }

@@ -9,7 +9,7 @@ import { HistoryEvidence } from "../../transport/jetstream/history-evidence.ts";
 import { PullRequests, type ConsumerAddress } from "../../transport/jetstream/pull-requests.ts";
 import { Streams } from "../../transport/streams/streams.ts";
 import type { Origin, Progress } from "./position.ts";
-import type { ListenerSubscription } from "./subscription.ts";
+import { announcements, listenerNamed, type ListenerSubscription } from "./subscription.ts";
 
 const LOOK_MS = 250;
 const PULL_NS = 30e9;
@@ -26,14 +26,33 @@ export async function sequenceBefore({ js }: TopicServices, stream: string, from
   return found ? found.sequence - 1 : last;
 }
 
-/** The stream and the filter that a subscription's contract names today. */
-export async function originOf({ topics, on }: ListenerSubscription): Promise<Origin> {
+/**
+ * The stream and the filter that a subscription's hosts name today. If their filters differ, an event counts if any of them selects it.
+ * @param stored stands in for the filter of a host of release 0.5.0, which announces none
+ */
+export async function originOf(
+  subscription: ListenerSubscription,
+  stored?: Origin,
+): Promise<Origin> {
+  const { topics, on } = subscription;
   await topics.store.open(on.topic);
-  const { stream, subject } = topics.store.source(on.topic, on.where);
+  const { stream, subject: own } = topics.store.source(on.topic, on.where);
+  const known = stored?.stream === stream ? [stored.subject] : [];
+  const announced = announcements(subscription).flatMap(({ filter }) => filter ?? known);
+  const filters = [...new Set([own, ...announced])].toSorted();
+  const subject = covering(filters);
   const { subjects }: { subjects?: string[] } = (await topics.js.info(stream)).config; // a mirror has none
   const notes = topics.store.skipped(on.topic.name, "*");
   const filtered = subjects?.filter((one) => one !== notes).join(" ") !== subject;
-  return { stream, subject, filtered };
+  return { stream, subject, filtered, filters: filters.includes(subject) ? [] : filters };
+}
+
+/** The narrowest filter that covers all these filters of one topic. */
+function covering(filters: readonly string[]): string {
+  const [first = [], ...others] = filters.map((one) => one.split("."));
+  return first
+    .map((token, at) => (others.every((one) => one[at] === token) ? token : "*"))
+    .join(".");
 }
 
 /** The consumers of the named subscription that a capability replaces. */
@@ -41,7 +60,7 @@ export async function replacedConsumers({
   topics,
   on,
 }: ListenerSubscription): Promise<ConsumerAddress[]> {
-  if (on.replaces === undefined) return [];
+  if (on.replaces === undefined || listenerNamed(on.replaces)) return [];
   const { stream } = topics.store.source(on.topic);
   const all = await new Streams(topics.runtime.link).consumers(stream);
   const info = await topics.js.info(stream);

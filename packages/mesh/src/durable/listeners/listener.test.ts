@@ -165,7 +165,7 @@ test("with afterDeadLetter: wait, a key waits until its dead letter is retried, 
 test("an event that does not parse is a dead letter at once, even behind a busy key", async () => {
   const mesh = await meshes.join();
   const release = gate();
-  await mesh.host(triage({ afterDeadLetter: "wait" }), { sort: () => release.opened });
+  await mesh.host(triage(), { sort: () => release.opened });
   await publish(mesh, ["a"], 1);
   await mesh.publish(await mesh.topics.get(Tickets.name), { customer: "a", n: "one" });
   (await meshes.nats()).publish(`${meshes.name}.evt.tickets.a`, "not an event");

@@ -1,12 +1,4 @@
-import {
-  MeshError,
-  backoffMs,
-  buildRing,
-  isMeshError,
-  needing,
-  resolveDurability,
-  sleep,
-} from "@plexus/core";
+import { MeshError, backoffMs, buildRing, isMeshError, needing, sleep } from "@plexus/core";
 import { unlessConflict } from "../../base/expected-errors.ts";
 import { runInScope } from "../../runtime/handler-context.ts";
 import { isTransientWriteError } from "../../runtime/retry-until-decided.ts";
@@ -15,7 +7,15 @@ import { Dispatcher } from "./dispatcher.ts";
 import { firstProgress, originOf, replacedConsumers } from "./first-position.ts";
 import { PositionLog } from "./position-log.ts";
 import { Position, type Change } from "./position.ts";
-import { listeningHosts, positionSubject, type ListenerSubscription } from "./subscription.ts";
+import {
+  announcements,
+  durabilityOf,
+  listenerNamed,
+  listeningHosts,
+  positionSubject,
+  type ListenerSubscription,
+} from "./subscription.ts";
+import { formerHosts, formerLog, readOrInherit } from "./succession.ts";
 
 const BACKOFF = { firstMs: 50, maxMs: 2_000 };
 const WATCHERS = 3; // this many successors on the ring ping the host that dispatches
@@ -32,6 +32,9 @@ export class Listener {
   /** The dispatching instance, if this one pings it. */
   #watched: string | undefined;
   #unwatch: (() => void) | undefined;
+  /** The hosts' filters when the term began. */
+  #filters = "";
+  readonly #warned = new Set<string>();
   #isClosed = false;
 
   constructor(subscription: ListenerSubscription, instance: string) {
@@ -42,7 +45,7 @@ export class Listener {
   /** Creates the subscription unless it exists, so that it gets every later event. */
   async open(): Promise<void> {
     const { tasks, topics, on, name, contract } = this.#subscription;
-    const { link, log, directory } = tasks.runtime;
+    const { link, directory } = tasks.runtime;
     const { topic } = on;
     await topics
       .retryUntilDecided(async () => {
@@ -59,21 +62,27 @@ export class Listener {
       }
       const positionLog = this.#newLog();
       // A replaced subscription keeps the events until the dispatcher has taken its position over.
+      if (await formerLog(this.#subscription)?.hasChanged()) return;
       if ((await positionLog.hasChanged()) || (await replacedConsumers(this.#subscription))[0])
         return;
       await unlessConflict(this.#position(positionLog));
     });
     if (!topic.key && topic.parameters.length === 0) {
       const text = `${name} handles events without a key one at a time. To run them side by side, give topic ${topic.name} a key`;
-      log.warn({ subscription: name }, text);
+      this.#warnOnce(text);
     }
     if (contract.forgettable) {
       const text = `${contract.name} is forgettable, but plexus forget does not erase the events of ${name} or their tasks. Publish ids, and keep personal data in a forgettable store`;
-      log.warn({ subscription: name }, text);
+      this.#warnOnce(text);
     }
+    if (durabilityOf(this.#subscription).flow?.singleton) {
+      const text = `${name} has flow.singleton, which has no effect among the events of one key, because they start one after the other. Use flow.debounce or gather`;
+      this.#warnOnce(text);
+    }
+    const agents = new Set([contract.name, listenerNamed(on.replaces)?.agent]);
     if (this.#isClosed) return;
     this.#unwatch ??= directory.watch(({ type, instance }) => {
-      if (type !== "changed" && instance.agent === contract.name) this.#review();
+      if (type !== "changed" && agents.has(instance.agent)) this.#review();
     });
     this.#review();
   }
@@ -95,16 +104,44 @@ export class Listener {
     const [owner, ...successors] = Array.from(ring.successors(name), ({ id }) => id);
     if (this.#watched) runtime.liveness.unwatch(this.#watched);
     this.#watched = successors.slice(0, WATCHERS).includes(this.#instance) ? owner : undefined;
-    const { ackWaitMs } = resolveDurability(contract.capabilities[capability]!.durable!);
+    const { ackWaitMs } = durabilityOf(this.#subscription);
     if (this.#watched) runtime.liveness.watch(this.#watched, ackWaitMs);
-    if (owner !== this.#instance) {
+    const isLeading = owner === this.#instance && !this.#yieldsToFormer();
+    if (this.#haveFiltersChanged() || !isLeading) {
       this.#term?.abort();
       this.#term = undefined;
-    } else if (this.#term === undefined) {
+    }
+    if (isLeading && this.#term === undefined) {
       const { signal } = (this.#term = new AbortController());
       const dispatch = () => runInScope(undefined, () => this.#dispatch(signal));
       this.#dispatching = this.#dispatching.then(dispatch);
     }
+  }
+
+  #yieldsToFormer(): boolean {
+    const { name, on } = this.#subscription;
+    if (formerHosts(this.#subscription).length === 0) return false;
+    this.#warnOnce(`${name} gets no events until the hosts of ${on.replaces} have stopped`);
+    return true;
+  }
+
+  /** Warns if the hosts' filters differ. */
+  #haveFiltersChanged(): boolean {
+    const all = new Set(announcements(this.#subscription).map(({ filter = "" }) => filter));
+    const before = this.#filters;
+    this.#filters = [...all].toSorted().join(" ");
+    all.delete("");
+    if (all.size > 1) {
+      const text = `the hosts of ${this.#subscription.name} differ in where (${[...all].toSorted().join(", ")}). Any of them gets the events that one of them selects, and none those of a host that is down. Unless this is a deploy, give each filter its own capability`;
+      this.#warnOnce(text);
+    }
+    return this.#filters !== before;
+  }
+
+  #warnOnce(text: string): void {
+    const { tasks, name } = this.#subscription;
+    if (!this.#warned.has(text)) tasks.runtime.log.warn({ subscription: name }, text);
+    this.#warned.add(text);
   }
 
   async #dispatch(signal: AbortSignal): Promise<void> {
@@ -141,8 +178,8 @@ export class Listener {
 
   /** Reads the stored position, and creates it or adapts it to this host's contract. */
   async #position(log: PositionLog, signal?: AbortSignal): Promise<Position> {
-    const origin = await originOf(this.#subscription);
-    const stored = await log.read();
+    const stored = await readOrInherit(this.#subscription, log);
+    const origin = await originOf(this.#subscription, stored?.progress);
     if (stored?.progress.stream !== origin.stream) {
       const progress = await firstProgress(this.#subscription, origin, async () => {
         signal?.throwIfAborted();
@@ -151,7 +188,8 @@ export class Listener {
       await log.commit([["begin", progress]]);
       return new Position(progress);
     }
-    if (stored.progress.subject !== origin.subject) {
+    const { subject, filters = [] } = stored.progress;
+    if (subject !== origin.subject || filters.join(" ") !== origin.filters?.join(" ")) {
       const change: Change = ["progress", origin];
       await log.commit([change]);
       stored.apply(change);

@@ -5,7 +5,7 @@ import { connect } from "../../mesh.ts";
 import { sessions } from "../../session-of.ts";
 import { PositionLog } from "./position-log.ts";
 import { positionSubject } from "./subscription.ts";
-import { queuedTasks } from "./task-ends.ts";
+import { queuedTasks } from "./task-lists.ts";
 
 const progress = {
   stream: "s",

@@ -25,6 +25,10 @@ export class PositionLog {
   #bytes = 0;
   /** When the last entry that `read` has seen was stored. */
   changedAt: number | undefined;
+  /** The listener that has written the last entry as a copy of its own, if any. */
+  copyOf: string | undefined;
+  /** The log of a replaced listener, which gets a copy of each change, and the name of this one. */
+  #copy: { readonly log: PositionLog; readonly name: string } | undefined;
 
   constructor(services: TaskServices, subject: string) {
     this.#services = services;
@@ -36,6 +40,7 @@ export class PositionLog {
     const { js, store } = this.#services;
     const entries: Change[][] = [];
     [this.#revision, this.#bytes] = [0, 0];
+    this.#copy = undefined;
     // Stop at today's end, because a busy dispatcher appends as fast as this process reads.
     const end = (await js.last(store.tasks, this.#subject))?.sequence ?? 0;
     for (let isWhole = end === 0; !isWhole;) {
@@ -46,31 +51,49 @@ export class PositionLog {
         this.#bytes += one.data.length + HEADER_BYTES;
         this.changedAt = one.storedAt;
       }
-      isWhole = page.length === 0 || (this.#revision >= end && endsBatch(page.at(-1)!));
+      isWhole =
+        page.length === 0 || (this.#revision >= end && endsBatch(page.at(-1)!, entries.at(-1)!));
     }
+    const last = entries.at(-1)?.at(-1);
+    this.copyOf = last?.[0] === "copy" ? last[1] : undefined;
     return Position.of(entries.flat());
+  }
+
+  /** Stores all later changes in another log of the same stream too, and only if neither log has changed since it was read. */
+  copyTo(log: PositionLog, name: string): void {
+    this.#copy = { log, name };
   }
 
   /** True if another process has written to the log since this one read or wrote it. */
   async hasChanged(): Promise<boolean> {
     const { js, store } = this.#services;
+    if (await this.#copy?.log.hasChanged()) return true;
     return (await js.next(store.tasks, this.#subject, this.#revision + 1)) !== undefined;
   }
 
   /** Stores changes with their tasks, or nothing. Rejects with `CONFLICT` if the log has changed. After any failure, read the log again. */
   async commit(changes: readonly Change[], tasks: readonly Outgoing[] = []): Promise<void> {
     const { js, store } = this.#services;
-    const condition = withExpectation({}, { sequence: this.#revision })!;
-    const entries = this.#encode(changes).map((data, at) => {
-      this.#bytes += data.length + HEADER_BYTES;
-      return { subject: this.#subject, data, headers: at === 0 ? condition : {} };
-    });
-    const all = [...tasks, ...entries];
+    const copy = this.#copy;
+    const entries = this.#entries(changes);
+    for (const { data } of entries) this.#bytes += data.length + HEADER_BYTES;
+    const copies = copy ? copy.log.#entries([...changes, ["copy", copy.name]]) : [];
+    const all = [...tasks, ...copies, ...entries];
     const bytes = all.reduce((sum, { data }) => sum + data.length + HEADER_BYTES, 0);
     await store.assertCapacity(0, bytes);
     this.#revision = await (all.length === 1
-      ? js.publish(this.#subject, all[0]!.data, { headers: condition })
+      ? js.publish(this.#subject, all[0]!.data, { headers: all[0]!.headers })
       : js.publishBatch(newId(), all));
+    if (copy) copy.log.#revision = this.#revision - entries.length; // a batch has consecutive sequences
+  }
+
+  #entries(changes: readonly Change[]): Outgoing[] {
+    const condition = withExpectation({}, { sequence: this.#revision })!;
+    return this.#encode(changes).map((data, at) => ({
+      subject: this.#subject,
+      data,
+      headers: at === 0 ? condition : {},
+    }));
   }
 
   /** The number of events with new keys that the position may gain, before its log would crowd the tasks out of a sized queue. */
@@ -81,13 +104,21 @@ export class PositionLog {
 
   /** Replaces a long log by a snapshot. Readers skip the older entries, so a crash before the purge does no harm. */
   async compact(position: Position): Promise<void> {
-    const { js, store } = this.#services;
+    const { store } = this.#services;
     const slack = Math.min(SLACK_BYTES, store.capacity * QUEUE_SHARE);
     if (this.#bytes < 2 * snapshotBytes(position) + slack) return;
-    const replaced = this.#revision;
+    await this.replace(position);
+  }
+
+  /** Stores a snapshot, and deletes the entries before it. */
+  async replace(position: Position): Promise<void> {
+    const { js, store } = this.#services;
+    const logs = this.#copy ? [this, this.#copy.log] : [this];
+    const replaced = logs.map((log) => [log.#subject, log.#revision] as const);
     this.#bytes = 0;
     await this.commit([...position.snapshot()]);
-    await js.purge(store.tasks, this.#subject, replaced);
+    for (const [subject, upTo] of replaced)
+      if (upTo > 0) await js.purge(store.tasks, subject, upTo);
   }
 
   /** Stores an operator's change without a condition. The dispatcher's next write then fails, and it reads the log again. */
@@ -116,6 +147,10 @@ function snapshotBytes({ keys, open }: Position): number {
   return keys.size * KEY_BYTES + open * EVENT_BYTES;
 }
 
-function endsBatch(entry: { header(name: string): string | undefined }): boolean {
+function endsBatch(
+  entry: { header(name: string): string | undefined },
+  changes: Change[],
+): boolean {
+  if (changes.at(-1)?.[0] === "copy") return true;
   return !entry.header("Nats-Batch-Id") || Boolean(entry.header("Nats-Batch-Commit"));
 }

@@ -1,3 +1,5 @@
+import { hash as digest } from "node:crypto";
+
 /** The settings of a subscription that its position records, so that a process without the contract can operate it. */
 export interface Origin {
   readonly stream: string;
@@ -5,6 +7,14 @@ export interface Origin {
   readonly subject: string;
   /** True if the stream also has events that the filter leaves out. */
   readonly filtered: boolean;
+  /** The filters of all hosts, which `subject` covers. Empty or absent if the hosts agree. */
+  readonly filters?: readonly string[];
+}
+
+/** An operator's request to skip the waiting events up to a sequence, of one key or of all. */
+export interface Skip {
+  readonly upTo: number;
+  readonly key?: number;
 }
 
 /** The part of a position that does not depend on keys. */
@@ -16,18 +26,34 @@ export interface Progress extends Origin {
   /** When the message at `read` was stored, or 0 if that is unknown. It reveals a topic that has lost its end. */
   readonly readAt: number;
   readonly expired: number;
+  /** The number of events that an operator or a debounce has skipped. */
+  readonly skipped?: number;
+  /** The requests to skip that may still match an event. */
+  readonly skips?: readonly Skip[];
+  /** The epochs before the last rewinds, each with the sequence after which its events are read again. */
+  readonly rewound?: readonly (readonly [epoch: string, after: number])[];
+  /** The listener whose position this one has taken over. */
+  readonly renamedFrom?: string;
+  /** The named subscription whose position the listener has taken over. */
   readonly replaces?: string;
   /** For each partition of the replaced subscription, its subject filter and the last sequence that it had handled. */
   readonly handled?: readonly (readonly [filter: string, sequence: number])[];
 }
 
-/** The task of a key's oldest open event. */
+/** The sequences of the first and the last event of a task, and the number of its events. */
+export type Span = readonly [first: number, last: number, count: number];
+
+/** The task of a key's oldest open event, or of a group of events. */
 export interface OpenTask {
   readonly id: string;
   /** When the event was stored. */
   readonly storedAt: number;
   /** Set once the key waits for the task's dead letter: the id that a retry with an edited input has if release 0.4.0 makes it. */
   readonly successor?: string;
+  /** The task's events, unless that is just the first entry of its key. That entry stands for the task in any case. */
+  readonly span?: Span;
+  /** Present if the task is a retried dead letter. It has an entry of its own, and takes turns with the events of `key`. */
+  readonly retry?: { readonly key: number; readonly waits: boolean };
 }
 
 /** A key with open events. */
@@ -37,14 +63,32 @@ export interface OpenKey {
   task: OpenTask | undefined;
 }
 
-/** One stored change of a position. A key is a hash, because the log is not encrypted. */
+/**
+ * One stored change of a position. A key is a hash, because the log is not encrypted. Release 0.5.0 reads the same log, passes over
+ * `skip` and `copy`, and keeps the fields that it does not know. So only `add`, `task`, `end` and `rewind` may change a key's events.
+ */
 export type Change =
   | readonly ["begin", Progress]
   | readonly ["progress", Partial<Progress>]
   | readonly ["add", key: number, sequences: number[]]
   | readonly ["task", key: number, OpenTask]
   | readonly ["end", key: number, events: number]
-  | readonly ["rewind", read: number, epoch: string];
+  | readonly ["rewind", read: number, epoch: string, cause?: "lost"]
+  | readonly ["skip", Skip]
+  /** Ends an entry that the listener of this name has copied into the log of the listener that it replaces. */
+  | readonly ["copy", name: string];
+
+const MAX_REWOUND = 32;
+
+/** Hashes an event's key. Two keys with the same hash merely wait for each other. */
+export function hashKey(key: string): number {
+  return digest("sha256", key, "buffer").readUIntBE(0, 6);
+}
+
+/** The events of a key's task. */
+export function spanOf({ events, task }: OpenKey): Span {
+  return task?.span ?? [events[0]!, events[0]!, 1];
+}
 
 /** The most sequences in one change, so that any change fits into a message. */
 export const MAX_ADDED = 1_000;
@@ -67,10 +111,14 @@ export function deletedUnread(
 export class Position {
   progress: Progress;
   readonly keys = new Map<number, OpenKey>();
-  /** The keys whose oldest event has no task yet, in the order in which they became ready. */
+  /** The keys that may start a retry or their oldest events, in the order in which they became ready. */
   readonly ready = new Set<number>();
   /** The number of open events of all keys. */
   open = 0;
+  /** The number of tasks that have their key's turn. */
+  started = 0;
+  /** The entries of each key's retries: first the one that has the turn, and then the others in the topic's order. */
+  readonly #retries = new Map<number, number[]>();
 
   constructor(progress: Progress) {
     this.progress = progress;
@@ -83,6 +131,12 @@ export class Position {
     const position = new Position(changes[at]![1] as Progress);
     for (const change of changes.slice(at + 1)) position.apply(change);
     return position;
+  }
+
+  /** The sequence up to which every event is read, or will be skipped when it is read. */
+  get passed(): number {
+    const { read, skips = [] } = this.progress;
+    return Math.max(read, ...skips.flatMap(({ key, upTo }) => (key === undefined ? upTo : [])));
   }
 
   apply(change: Change): void {
@@ -101,8 +155,77 @@ export class Position {
           key.task = undefined;
         });
       case "rewind":
-        return this.#rewind(change[1], change[2]);
+        return this.#rewind(change[1], change[2], change[3] === "lost");
+      case "skip":
+        this.progress = { ...this.progress, skips: [...(this.progress.skips ?? []), change[1]] };
+        return;
+      case "copy":
     }
+  }
+
+  /** The changes that give a ready key's first `count` events to one task. */
+  start(key: number, task: OpenTask, count = 1): Change[] {
+    if (count === 1) return [["task", key, task]];
+    const { events } = this.keys.get(key)!;
+    const span: Span = [events[0]!, events[count - 1]!, count];
+    return [
+      ["end", key, count - 1],
+      ["task", key, { ...task, span }],
+    ];
+  }
+
+  /** The changes that make a retried dead letter one of its key's next events. */
+  retry(key: number, sequence: number, task: OpenTask): Change[] {
+    const entry = -(2 ** 48) - hashKey(task.id); // below the keys of malformed events
+    if (this.keys.has(entry)) return [];
+    return [
+      ["add", entry, [sequence]],
+      ["task", entry, { ...task, retry: { key, waits: true } }],
+    ];
+  }
+
+  /** The change that gives a ready key's turn to its oldest retry, if it has one. */
+  startRetry(key: number): Change | undefined {
+    const entry = this.#retries.get(key)?.[0];
+    if (entry === undefined) return undefined;
+    return ["task", entry, { ...this.keys.get(entry)!.task!, retry: { key, waits: false } }];
+  }
+
+  /** The changes that skip a key's first `count` waiting events. Its task, if it has one, goes on. */
+  drop(key: number, count: number): Change[] {
+    if (count === 0) return [];
+    const open = this.keys.get(key)!;
+    const changes: Change[] = [["end", key, count]];
+    if (open.task) changes.push(["task", key, { ...open.task, span: spanOf(open) }]);
+    return [...changes, this.countSkipped(count)];
+  }
+
+  countSkipped(count: number): Change {
+    return ["progress", { skipped: (this.progress.skipped ?? 0) + count }];
+  }
+
+  /** True if an operator has asked to skip this event. */
+  isSkipped(key: number, sequence: number): boolean {
+    const { skips = [] } = this.progress;
+    return skips.some((skip) => sequence <= skip.upTo && (skip.key ?? key) === key);
+  }
+
+  /** Yields the changes that carry out the requests to skip. Apply each before you take the next. */
+  *skipping(): Generator<Change> {
+    const { skips = [], read } = this.progress;
+    if (skips.length === 0) return;
+    for (const [key, { events, task }] of this.keys) {
+      const waiting = events.slice(task ? 1 : 0);
+      yield* this.drop(key, waiting.filter((one) => this.isSkipped(key, one)).length);
+    }
+    const left = skips.filter(({ upTo }) => upTo > read);
+    if (left.length < skips.length) yield ["progress", { skips: left }];
+  }
+
+  /** The former epochs whose task for this event a rewind has made needless, because the event is read again. */
+  epochsRewoundOver(sequence: number): string[] {
+    const { rewound = [] } = this.progress;
+    return rewound.filter(([, after]) => sequence > after).map(([epoch]) => epoch);
   }
 
   /** The shortest log that folds to this position. */
@@ -116,14 +239,19 @@ export class Position {
   }
 
   /** Forgets the events after `to`, which are then read again. A key keeps its task, so that two of its events never run at once. */
-  #rewind(to: number, epoch: string): void {
+  #rewind(to: number, epoch: string, isLost: boolean): void {
     if (epoch === this.progress.epoch) return; // the operator has repeated a write whose answer was lost
-    const { read, handled = [] } = this.progress;
+    const { read, handled = [], skips = [], rewound = [] } = this.progress;
+    // Events that the topic has lost are not read again, so their dead letters still count.
+    const after = isLost ? Number.MAX_SAFE_INTEGER : to;
+    const former = [...rewound, [this.progress.epoch, after] as const].slice(-MAX_REWOUND);
     this.progress = {
       ...this.progress,
       epoch,
       ...(to < read && { read: to, readAt: 0 }),
       handled: handled.map(([filter, sequence]) => [filter, Math.min(sequence, to)]),
+      skips: skips.map((skip) => Object.assign({}, skip, { upTo: Math.min(skip.upTo, to) })),
+      rewound: former.map(([one, before]) => [one, Math.min(before, after)]),
     };
     for (const hash of this.keys.keys()) {
       this.#change(hash, (key) => {
@@ -134,12 +262,57 @@ export class Position {
 
   #change(hash: number, change: (key: OpenKey) => unknown): void {
     const key = this.keys.get(hash) ?? { events: [], task: undefined };
-    this.open -= key.events.length;
+    const before = key.task?.retry;
+    if (before) this.#unlist(before.key, hash);
+    this.#count(key, -1);
     change(key);
-    this.open += key.events.length;
-    if (key.events.length > 0) this.keys.set(hash, key);
-    else this.keys.delete(hash);
-    if (key.events.length > 0 && !key.task) this.ready.add(hash);
+    if (key.events.length > 0) {
+      this.keys.set(hash, key);
+      this.#count(key, 1);
+      if (key.task?.retry) this.#list(key.task.retry.key, hash);
+    } else this.keys.delete(hash);
+    for (const one of [hash, before?.key, key.task?.retry?.key])
+      if (one !== undefined) this.#review(one);
+  }
+
+  #count({ events, task }: OpenKey, sign: number): void {
+    this.open += sign * events.length;
+    if (hasTurn(task)) this.started += sign;
+  }
+
+  /** A key is ready if it has work, and neither its own task nor a retry has its turn. */
+  #review(hash: number): void {
+    const key = this.keys.get(hash);
+    const retry = this.keys.get(this.#retries.get(hash)?.[0] ?? NaN);
+    const isBusy = key?.task !== undefined || hasTurn(retry?.task);
+    if ((key ?? retry) && !isBusy) this.ready.add(hash);
     else this.ready.delete(hash);
   }
+
+  #list(key: number, entry: number): void {
+    const entries = this.#retries.get(key) ?? [];
+    const rank = (one: number): number => {
+      const { events, task } = this.keys.get(one)!;
+      return hasTurn(task) ? 0 : events[0]!;
+    };
+    let [low, high] = [0, entries.length];
+    while (low < high) {
+      const middle = (low + high) >> 1;
+      if (rank(entries[middle]!) <= rank(entry)) low = middle + 1;
+      else high = middle;
+    }
+    entries.splice(low, 0, entry);
+    this.#retries.set(key, entries);
+  }
+
+  #unlist(key: number, entry: number): void {
+    const entries = this.#retries.get(key)!;
+    entries.splice(entries.indexOf(entry), 1);
+    if (entries.length === 0) this.#retries.delete(key);
+  }
+}
+
+/** True for a task that may run. Only a retry has a task before its key is free. */
+export function hasTurn(task: OpenTask | undefined): boolean {
+  return task !== undefined && !task.retry?.waits;
 }

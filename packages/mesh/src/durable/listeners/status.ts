@@ -12,8 +12,8 @@ import { HISTORY, eventOf, parseHistory } from "../tasks/message.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { isDueLater, queuedStatus } from "../tasks/status.ts";
 import type { PositionLog } from "./position-log.ts";
-import { deletedUnread, type Position } from "./position.ts";
-import { deadTasks, queuedTasks } from "./task-ends.ts";
+import { deletedUnread, spanOf, type Position } from "./position.ts";
+import { deadTasks, queuedTasks } from "./task-lists.ts";
 
 /** A listening capability's subscription, as a process without the contract finds it at the broker. */
 export interface StoredSubscription {
@@ -33,16 +33,34 @@ const READS_AT_ONCE = 16;
 async function openKeys({ tasks, agent, capability, position }: StoredSubscription) {
   const queued = await queuedTasks(tasks, agent, capability);
   const dead = await deadTasks(tasks, agent, capability);
-  const keys = [...position.keys.values()].flatMap(({ events, task }) => {
+  const keys = [...position.keys.values()].flatMap((open) => {
+    const { events, task } = open;
     const subject = task && queued.get(task.id);
     const isOpen = subject !== undefined || (task?.successor !== undefined && dead.has(task.id));
     const ended = task && !isOpen ? 1 : 0;
     if (events.length === ended) return [];
     const isRunnable = subject ? !isDueLater({ subject }) : !isOpen;
     const waiting = events.slice(task ? 1 : 0);
-    return { task: isOpen ? task : undefined, sequence: events[ended]!, waiting, isRunnable };
+    const [sequence, , inHand] = isOpen ? spanOf(open) : [events[ended]!, 0, 0];
+    return { task: isOpen ? task : undefined, sequence, inHand, waiting, isRunnable };
   });
   return { keys: keys.toSorted((a, b) => a.sequence - b.sequence), deadLetters: dead.size };
+}
+
+/** The sequence of the oldest event that the dispatcher has read and that has not ended. */
+export async function oldestOpen(subscription: StoredSubscription): Promise<number | undefined> {
+  return (await openKeys(subscription)).keys[0]?.sequence;
+}
+
+/** Lists the position's tasks that are queued, and that no host is running. */
+export async function unstarted({ tasks, agent, capability, position }: StoredSubscription) {
+  const queued = await queuedTasks(tasks, agent, capability);
+  const running = await runningTasks(tasks.runtime);
+  return [...position.keys].flatMap(([key, open]) => {
+    const { task } = open;
+    if (!task || !queued.has(task.id) || running.has(task.id)) return [];
+    return { key: task.retry?.key ?? key, task, span: spanOf(open) };
+  });
 }
 
 export async function lagOf(
@@ -50,7 +68,8 @@ export async function lagOf(
   partitions: number,
 ): Promise<TopicLag> {
   const { agent, capability, topic, topics, position, log } = subscription;
-  const { stream, subject, read, expired, replaces, filtered } = position.progress;
+  const { stream, subject, expired, replaces, filtered, skipped } = position.progress;
+  const read = position.passed;
   const { keys, deadLetters } = await openKeys(subscription);
   // The owner of an existing stream may have deleted it, and a restore does not bring it back.
   const info = await noneWithoutStream(topics.js.info(stream));
@@ -71,7 +90,6 @@ export async function lagOf(
     const count = () => topics.js.count(stream, subject, read + 1);
     unread = (await ifAllowed(topics, `DIRECT.GET.${stream}`, count)) ?? unread;
   }
-  const started = keys.filter(({ task }) => task);
   let oldestAt = keys[0]?.task?.storedAt;
   if (info && keys.length + unread > 0)
     oldestAt ??= (await first(sequence))?.storedAt ?? Date.parse(state.last_ts);
@@ -85,6 +103,8 @@ export async function lagOf(
     subscription: `${agent}.${capability}`,
     agent,
     ...(replaces !== undefined && { replaces }),
+    ...(log.copyOf !== undefined && { replacedBy: log.copyOf }),
+    ...(skipped !== undefined && { skipped }),
     // The keys of unread events are unknown. They count as one, so that an autoscaler starts a host that reads them.
     runnable: paused ? 0 : runnable || Math.min(1, unread),
     oldestMs: oldestAt === undefined ? 0 : Math.max(0, Date.parse(ts) - oldestAt),
@@ -92,11 +112,11 @@ export async function lagOf(
       expired +
       waiting.length -
       kept.length +
-      deletedUnread(position.progress, state, next?.sequence),
+      deletedUnread({ read, filtered }, state, next?.sequence),
     paused,
     partitions,
     pending: kept.length + unread,
-    ackPending: started.length,
+    ackPending: keys.reduce((sum, { inHand }) => sum + inHand, 0),
     redelivered: keys.length - due.length,
     givenUp: deadLetters,
     lastActive: log.changedAt,

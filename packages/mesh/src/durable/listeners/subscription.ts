@@ -1,5 +1,12 @@
 import { hash } from "node:crypto";
-import { describeAgent, type Agent, type Listening } from "@plexus/core";
+import {
+  describeAgent,
+  resolveDurability,
+  brokerSubject,
+  topicPattern,
+  type Agent,
+  type Listening,
+} from "@plexus/core";
 import type { TopicServices } from "../../messaging/topics/services.ts";
 import type { InstanceInfo, Peer } from "../../runtime/directory.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
@@ -17,12 +24,18 @@ export interface ListenerSubscription {
 }
 
 /** The field of an instance's record that announces its listening capabilities. */
-export function listensInfo(contract: Agent): Pick<InstanceInfo, "listens"> {
+export function listensInfo(contract: Agent, mesh: string): Pick<InstanceInfo, "listens"> {
   if (!Object.values(contract.capabilities).some(({ on }) => on)) return {};
-  const listens: Record<string, { topic: string; schema: string }> = {};
-  for (const [name, { on, input }] of Object.entries(describeAgent(contract).capabilities)) {
-    if (on)
-      listens[name] = { topic: on, schema: hash("sha256", JSON.stringify(input)).slice(0, 8) };
+  const listens: Record<string, NonNullable<InstanceInfo["listens"]>[string]> = {};
+  for (const [name, { input }] of Object.entries(describeAgent(contract).capabilities)) {
+    const { on } = contract.capabilities[name]!;
+    if (on === undefined) continue;
+    listens[name] = {
+      topic: on.topic.name,
+      schema: hash("sha256", JSON.stringify(input)).slice(0, 8),
+      filter: brokerSubject(mesh, on.topic, topicPattern(on.topic, on.where)),
+      ...(on.gather && { gathers: true }),
+    };
   }
   return { listens };
 }
@@ -37,6 +50,27 @@ export function listeningHosts(
   return directory
     .candidates(agent, capability)
     .filter(({ info }) => info.listens?.[capability]?.topic === topic);
+}
+
+export function durabilityOf({ contract, capability }: ListenerSubscription) {
+  return resolveDurability(contract.capabilities[capability]!.durable!);
+}
+
+/** What the live instances of a subscription announce about it. */
+export function announcements({ tasks, contract, capability, on }: ListenerSubscription) {
+  const hosts = listeningHosts(tasks.runtime, contract.name, capability, on.topic.name);
+  return hosts.map(({ info }) => info.listens![capability]!);
+}
+
+/** True if all these hosts keep retries in their key's order and carry out a skip. Those of release 0.5.0 do neither. */
+export function allTakeTurns(hosts: readonly Peer[]): boolean {
+  return hosts.every(({ info }) => info.features?.includes("listener-turns"));
+}
+
+/** The agent and the capability of a listener's name. Undefined for the name of a named subscription. */
+export function listenerNamed(name = ""): { agent: string; capability: string } | undefined {
+  const [agent = "", capability] = name.split(".");
+  return capability === undefined ? undefined : { agent, capability };
 }
 
 /** The subject of a subscription's position. The agent and the capability may be wildcards. */

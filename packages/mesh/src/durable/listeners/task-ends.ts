@@ -1,76 +1,128 @@
 import { KINDS, mapConcurrently, type Envelope } from "@plexus/core";
-import { dispatcherOf, editedTaskId } from "../../base/event-task-id.ts";
+import { nowMs } from "../../base/clock.ts";
+import { dispatcherOf, editedTaskId, isEventTask } from "../../base/event-task-id.ts";
+import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import { HistoryEvidence } from "../../transport/jetstream/history-evidence.ts";
-import { addressOf } from "../../transport/stores/task-lane.ts";
+import { AWAITS_TURN, addressOf } from "../../transport/stores/task-lane.ts";
 import { successorId } from "../tasks/dead-letter.ts";
 import { findLetter } from "../tasks/dead-letters.ts";
 import { unwrapResult } from "../tasks/large-result.ts";
 import { TaskNotificationFeed } from "../tasks/notifications.ts";
-import type { TaskServices } from "../tasks/services.ts";
-import { isMalformed } from "./event-tasks.ts";
-import type { Change, OpenTask } from "./position.ts";
+import { isDueLater } from "../tasks/status.ts";
+import { SET_ASIDE } from "../tasks/message.ts";
+import { isMalformed } from "./event-reader.ts";
+import { taskIdOf } from "./event-tasks.ts";
+import { hasTurn, spanOf, type Change, type OpenTask, type Position } from "./position.ts";
+import type { Retries, Retry } from "./retries.ts";
 import type { ListenerSubscription } from "./subscription.ts";
+import { takeOverTasks } from "./succession.ts";
+import { deadTasks, queuedTasks } from "./task-lists.ts";
 
+const SWEEP_MS = 2_000; // plus 1 ms for each key, because a sweep lists the whole queue
+const IDLE_SWEEP_MS = 30_000; // without tasks, a sweep only finds a retry whose notification was lost
+const SETTLE_MS = 200; // release 0.5.0 queues the retries of a key in any order, so wait for the others
 const CHECKS_AT_ONCE = 32;
 
-/** Lists a capability's queued tasks: the subject of each, by its id. */
-export async function queuedTasks(tasks: TaskServices, agent: string, capability: string) {
-  const { js, store, runtime } = tasks;
-  const all = runtime.subjects.task(agent, capability, "*", "*", "*");
-  return new Map((await js.subjects(store.tasks, all)).map((one) => [addressOf(one).id, one]));
-}
-
-/** Lists the ids of a capability's dead letters. */
-export async function deadTasks(tasks: TaskServices, agent: string, capability: string) {
-  const { js, store, runtime } = tasks;
-  const prefix = runtime.subjects.dead(agent, capability, "");
-  const subjects = await js.subjects(store.dead, `${prefix}>`);
-  return new Set(subjects.map((one) => one.slice(prefix.length).split(".")[0]!));
-}
-
-/** Finds out when the tasks of a subscription's events end. Hosts push their results, and a sweep of the queue finds the missed ones. */
+/**
+ * Finds out when the tasks of a subscription's events end, and when dead letters are retried. Hosts push both, and a sweep of the queue
+ * finds what was missed.
+ */
 export class TaskEnds {
   /** The ids of the tasks that wait for a person, or whose key waits for their dead letter. */
   readonly parked = new Set<string>();
   readonly #subscription: ListenerSubscription;
+  readonly #position: Position;
+  readonly #retries: Retries;
   readonly #onChange: () => void;
   readonly #feed: TaskNotificationFeed;
-  readonly #watched = new Map<string, { readonly key: number; readonly task: OpenTask }>();
-  #changes: Change[] = [];
+  /** The key of each open task in the position. */
+  readonly #watched = new Map<string, number>();
+  /** The tasks that have their key's turn, and that a host may have set aside. */
+  readonly #due = new Set<string>();
+  #ends: [key: number, next: Pick<OpenTask, "id" | "successor"> | undefined][] = [];
+  #found: Retry[] = [];
+  /** The number of tasks that waited at the broker for a later attempt during the last sweep. */
+  #postponed = 0;
+  #isSweeping = false;
+  #sweptAtMs = -Infinity;
+  #sweepByMs = Infinity;
 
-  constructor(subscription: ListenerSubscription, onChange: () => void) {
+  constructor(
+    subscription: ListenerSubscription,
+    position: Position,
+    retries: Retries,
+    onChange: () => void,
+  ) {
     const { tasks, contract, capability } = subscription;
     this.#subscription = subscription;
+    this.#position = position;
+    this.#retries = retries;
     this.#onChange = onChange;
     this.#feed = new TaskNotificationFeed(tasks.runtime, dispatcherOf(contract.name, capability), {
       received: (envelope) => this.#notified(unwrapResult(envelope)),
       refused: (id) => this.#checkSoon(id),
     });
+    for (const [key, { task }] of position.keys) if (task) this.watch(key, task);
+  }
+
+  /** The number of tasks that need no host for now. */
+  get inactive(): number {
+    return this.parked.size + this.#postponed;
   }
 
   /** Watches a key's task. Call it before the task is stored, because the result may arrive before the broker's confirmation. */
-  watch(key: number, task: OpenTask): void {
-    this.#watched.set(task.id, { key, task });
+  watch(key: number, task: Pick<OpenTask, "id" | "successor">): void {
+    this.#watched.set(task.id, key);
     if (task.successor) this.parked.add(task.id);
   }
 
-  /** Returns the changes of the position that have gathered since the last call. */
-  take(): Change[] {
-    return this.#changes.splice(0);
+  /** Yields the changes for the tasks that have ended or were retried, and for the retries whose key is free. Apply each at once. */
+  *take(): Generator<Change> {
+    const position = this.#position;
+    for (const [key, next] of this.#ends.splice(0)) {
+      const { successor: _, ...task } = position.keys.get(key)!.task!;
+      if (next && next.id !== task.id) this.#due.add(next.id);
+      yield next ? ["task", key, { ...task, ...next }] : ["end", key, 1];
+    }
+    for (const { key, sequence, task, parent = "" } of this.#found.splice(0)) {
+      // A key that waits for a dead letter passes its turn to the task with the corrected input.
+      if (this.#watched.has(task.id) || this.#holds(parent)) continue;
+      for (const change of position.retry(key, sequence, task)) {
+        if (change[0] === "task") this.watch(change[1], task);
+        yield change;
+      }
+    }
+    for (const key of position.ready) {
+      const change = position.startRetry(key);
+      if (change?.[0] !== "task") continue;
+      this.#due.add(change[2].id);
+      yield change;
+    }
   }
 
-  /** Checks the tasks that have left the queue. Every watched task must be stored when this is called. */
-  async sweep(): Promise<void> {
-    const { tasks, contract, capability, on } = this.#subscription;
-    const watched = [...this.#watched.values()].map(({ task }) => task);
-    if (watched.length === 0) return;
-    const queued = await queuedTasks(tasks, contract.name, capability);
-    const holds = on.afterDeadLetter === "wait" && watched.some(({ successor }) => successor);
-    const dead = holds ? await deadTasks(tasks, contract.name, capability) : undefined;
-    const gone = watched.filter(
-      ({ id, successor }) => !queued.has(id) && !(successor && dead?.has(id)),
+  /** Lets the retries run that have got their turn. The position must be stored when this is called. */
+  async release(): Promise<void> {
+    const due = [...this.#due].filter((id) => hasTurn(this.#taskOf(id)));
+    this.#due.clear();
+    const { log } = this.#subscription.tasks.runtime;
+    await mapConcurrently(due, CHECKS_AT_ONCE, (task) =>
+      this.#retries.release(task, this.#isRewound(task)).catch((err: unknown) => {
+        logBackgroundFailure(log, { err, task }, "a retried event waits until the next sweep");
+      }),
     );
-    await mapConcurrently(gone, CHECKS_AT_ONCE, ({ id }) => this.#check(id));
+  }
+
+  /** Starts a sweep if one is due. Every watched task must be stored when this is called. */
+  sweepIfDue(): void {
+    const { tasks, name } = this.#subscription;
+    const pauseMs = this.#watched.size === 0 ? IDLE_SWEEP_MS : SWEEP_MS;
+    const dueMs = Math.min(this.#sweptAtMs + pauseMs, this.#sweepByMs) + this.#position.keys.size;
+    if (this.#isSweeping || nowMs() < dueMs) return;
+    [this.#isSweeping, this.#sweepByMs] = [true, Infinity];
+    const text = "tasks of events are not checked";
+    void this.#sweep()
+      .catch((err: unknown) => logBackgroundFailure(tasks.runtime.log, { err, name }, text))
+      .finally(() => ([this.#isSweeping, this.#sweptAtMs] = [false, nowMs()]));
   }
 
   close(): void {
@@ -78,8 +130,37 @@ export class TaskEnds {
     this.#watched.clear();
   }
 
+  /** Checks the tasks that have left the queue, and looks for retries among those that the position lacks. */
+  async #sweep(): Promise<void> {
+    const { tasks, contract, capability } = this.#subscription;
+    const watched = [...this.#watched.keys()];
+    const queued = await queuedTasks(tasks, contract.name, capability);
+    const isHeld = (id: string) => this.#taskOf(id)?.successor !== undefined && this.#holds(id);
+    const dead = watched.some(isHeld)
+      ? await deadTasks(tasks, contract.name, capability)
+      : undefined;
+    const gone = watched.filter((id) => !queued.has(id) && !(isHeld(id) && dead?.has(id)));
+    await takeOverTasks(this.#subscription, this.#position, gone);
+    await mapConcurrently(gone, CHECKS_AT_ONCE, (id) => this.#check(id));
+    const unknown: string[] = [];
+    this.#postponed = 0;
+    for (const [id, subject] of queued) {
+      if (addressOf(subject).priority === AWAITS_TURN) this.#setAside(id);
+      if (!this.#watched.has(id)) unknown.push(id);
+      else if (isDueLater({ subject }) && !this.parked.has(id)) this.#postponed++;
+    }
+    const found = await this.#retries.find(unknown.filter(isEventTask));
+    this.#found = this.#found.concat(found);
+    this.#onChange();
+  }
+
   #notified(envelope: Envelope): void {
     const { id, kind, name } = envelope;
+    if (kind === KINDS.event && name === SET_ASIDE) {
+      this.#setAside(id);
+      if (!this.#watched.has(id)) this.#sweepByMs = Math.min(this.#sweepByMs, nowMs() + SETTLE_MS);
+      return this.#onChange();
+    }
     if (!this.#watched.has(id)) return;
     if (kind === KINDS.response) this.#replace(id, undefined);
     else if (kind === KINDS.error) this.#checkSoon(id);
@@ -91,15 +172,45 @@ export class TaskEnds {
     }
   }
 
+  /** Notes a task that a host has set aside. It may have failed and been retried before this dispatcher has seen it end. */
+  #setAside(id: string): void {
+    const task = this.#taskOf(id);
+    if (task === undefined) return;
+    // The event of a malformed task may have a key now, so it is looked up like any other retry.
+    if (!task.retry && isMalformed(this.#watched.get(id)!)) this.#replace(id, undefined);
+    else this.#due.add(id);
+  }
+
+  #taskOf(id: string): OpenTask | undefined {
+    const task = this.#position.keys.get(this.#watched.get(id) ?? NaN)?.task;
+    return task?.id === id ? task : undefined;
+  }
+
+  /** True if a task's key waits for its dead letter. */
+  #holds(id: string): boolean {
+    const task = this.#taskOf(id);
+    if (task === undefined || this.#subscription.on.afterDeadLetter !== "wait") return false;
+    return !isMalformed(task.retry?.key ?? this.#watched.get(id)!) && !this.#isRewound(id);
+  }
+
+  /** True if a rewind has gone back over a task's events since the task was made. */
+  #isRewound(id: string): boolean {
+    const open = this.#position.keys.get(this.#watched.get(id) ?? NaN);
+    if (open?.task === undefined) return false;
+    const [[first], { storedAt }] = [spanOf(open), open.task];
+    const epochs = this.#position.epochsRewoundOver(first);
+    return epochs.some((epoch) => taskIdOf(this.#subscription.name, epoch, first, storedAt) === id);
+  }
+
   #checkSoon(id: string): void {
     this.#check(id).catch(() => undefined); // the next sweep repeats a check that has failed
   }
 
   async #check(id: string): Promise<void> {
-    const { tasks, on } = this.#subscription;
-    const { key = 0, task } = this.#watched.get(id) ?? {};
+    const { tasks } = this.#subscription;
+    const task = this.#taskOf(id);
     if (task === undefined) return;
-    const holds = on.afterDeadLetter === "wait" && !isMalformed(key);
+    const holds = this.#holds(id);
     // Look for the dead letter before and after the queue, because a failure or a retry moves the task from one to the other.
     let letter = holds ? await findLetter(tasks, id) : undefined;
     if (letter === undefined) {
@@ -109,23 +220,26 @@ export class TaskEnds {
         await new HistoryEvidence(tasks.js, tasks.store.dead).assertMajority();
       letter = holds ? await findLetter(tasks, id) : undefined;
     }
-    if (letter) return this.#replace(id, { ...task, successor: successorId(letter) });
-    const { successor, storedAt } = task;
-    for (const edited of [holds && editedTaskId(id), successor]) {
-      if (edited && (await tasks.store.find(edited)))
-        return this.#replace(id, { id: edited, storedAt });
+    if (letter) {
+      const successor = successorId(letter);
+      if (successor !== task.successor) this.#replace(id, { id, successor });
+      return;
+    }
+    for (const edited of [holds && editedTaskId(id), task.successor]) {
+      if (edited && !this.#watched.has(edited) && (await tasks.store.find(edited)))
+        return this.#replace(id, { id: edited });
     }
     this.#replace(id, undefined);
   }
 
   /** Ends the event of a task, or lets its key wait for `next`. */
-  #replace(id: string, next: OpenTask | undefined): void {
-    const key = this.#watched.get(id)?.key;
+  #replace(id: string, next: Pick<OpenTask, "id" | "successor"> | undefined): void {
+    const key = this.#watched.get(id);
     if (key === undefined) return;
     this.#watched.delete(id);
     this.parked.delete(id);
     if (next) this.watch(key, next);
-    this.#changes.push(next ? ["task", key, next] : ["end", key, 1]);
+    this.#ends.push([key, next]);
     this.#onChange();
   }
 }

@@ -1,4 +1,5 @@
 import { MeshError, isMeshError, toMeshError, mapConcurrently } from "@plexus/core";
+import { isEventTask } from "../../base/event-task-id.ts";
 import type { DeadLetters } from "../tasks/dead-letters.ts";
 import type { TaskHandle } from "../tasks/handle.ts";
 import type { FoundTask } from "./task-digest.ts";
@@ -40,9 +41,35 @@ export async function eligible(
   // Searching only dead letters is cheaper, but a text filter also needs the results, which hold more of an error's text.
   const state = filter.state ?? (action === "cancel" || filter.text ? undefined : "dead");
   const found = await tasks.search({ ...filter, state, limit: Infinity });
-  return found.tasks
+  const all = found.tasks
     .filter((task) => (action === "cancel" ? task.endedAt === undefined : task.dead))
     .toReversed();
+  // Events keep their topic's order even if an older one has failed again, because a caller may act on the list in parts.
+  const events = all
+    .filter(({ handles }) => handles)
+    .toSorted(inTopicOrder)
+    .values();
+  return all.map((task) => (task.handles ? events.next().value! : task));
+}
+
+function inTopicOrder(a: Pick<FoundTask, "handles">, b: Pick<FoundTask, "handles">): number {
+  return (a.handles?.sequence ?? 0) - (b.handles?.sequence ?? 0);
+}
+
+/** Splits dead letters into series that may be retried side by side. The events of one key are one series, in order. */
+async function seriesOf(tasks: Tasks, targets: readonly BulkTarget[], signal?: AbortSignal) {
+  const letters = await mapConcurrently(targets, AT_ONCE, async (target) => {
+    signal?.throwIfAborted();
+    const known: BulkTarget & Pick<FoundTask, "handles"> = target;
+    if (known.handles || !isEventTask(target.id)) return known;
+    // The retry reports the error if the letter cannot be read.
+    const { handles } = await tasks.deadLetters.get(target.id).catch(() => known);
+    return handles ? { ...target, handles } : known;
+  });
+  const series = Map.groupBy(letters, ({ id, agent, handles }) =>
+    handles ? `${agent} ${handles.key}` : id,
+  );
+  return Array.from(series.values(), (one) => one.toSorted(inTopicOrder));
 }
 
 /** Applies the action to the tasks, 16 at a time. */
@@ -54,7 +81,7 @@ export async function actOn(
 ): Promise<BulkOutcome> {
   assertBulkAction(action);
   const outcome: BulkOutcome = { done: [], failed: [] };
-  await mapConcurrently(targets, AT_ONCE, async (task) => {
+  const act = async (task: BulkTarget): Promise<void> => {
     signal?.throwIfAborted();
     const { id } = task;
     try {
@@ -62,6 +89,11 @@ export async function actOn(
     } catch (error) {
       if (!isMeshError(error, "NO_TASK")) outcome.failed.push({ id, error: toMeshError(error) });
     }
+  };
+  const all =
+    action === "retry" ? await seriesOf(tasks, targets, signal) : targets.map((one) => [one]);
+  await mapConcurrently(all, AT_ONCE, async (series) => {
+    for (const task of series) await act(task);
   });
   return outcome;
 }

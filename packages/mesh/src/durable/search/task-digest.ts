@@ -94,7 +94,10 @@ export class TaskDigest {
       if (again && !this.#hasEnded(again)) continue;
       const letter = dead.get(id)?.task;
       if (letter?.about !== undefined) yield letter; // the result is that of an earlier retry
-      else yield task.error && letter ? { ...task, dead: true } : task;
+      else
+        yield task.error && letter
+          ? { ...task, ...(letter.handles && { handles: letter.handles }), dead: true }
+          : task;
     }
     // A dead letter is kept for longer than its result.
     for (const { id, task } of dead.values()) if (!ended.has(id) && !queued.has(id)) yield task;
@@ -128,8 +131,14 @@ function ofResult(result: StoredMessage): TaskStatus {
 
 /** Builds a task's status from its dead letter. */
 export function ofLetter(letter: DeadLetter): TaskStatus & { dead: true; about?: string } {
-  const { id, agent, capability, reason, message, attempts, at, about } = letter;
-  const which = { id, agent, capability, ...(about !== undefined && { about }) };
+  const { id, agent, capability, reason, message, attempts, at, about, handles } = letter;
+  const which = {
+    id,
+    agent,
+    capability,
+    ...(about !== undefined && { about }),
+    ...(handles && { handles }),
+  };
   const error = { code: reason as ErrorCode, message, retryable: false };
   const state = stateAfter(error.code);
   return { ...which, state, attempt: attempts, client: "", endedAt: at, error, dead: true };

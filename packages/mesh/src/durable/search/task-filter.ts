@@ -8,7 +8,7 @@ export interface TaskFilter {
   readonly capability?: string | undefined;
   /** A task state, or `dead` to select the dead letters. */
   readonly state?: TaskState | "dead" | undefined;
-  /** Matches an id or its start or end, a whole key, or part of an error's code or message (case-insensitive). */
+  /** Matches an id or its start or end, a whole key, an event's whole id or key, or part of an error's code or message (case-insensitive). */
   readonly text?: string | undefined;
 }
 
@@ -49,7 +49,9 @@ function textMatcher(text: string): (task: FoundTask) => boolean {
     ]);
   };
   return (task) => {
-    const { id } = task;
+    const { id, handles } = task;
+    if (handles && [handles.id, handles.key].includes(text)) return true;
+    if (handles?.ids?.includes(text)) return true;
     if (mayBeId && (id.startsWith(upper) || id.endsWith(upper))) return true;
     const why = task.error ?? task.waitsFor;
     if (why && `${why.code}: ${why.message}`.toLowerCase().includes(lower)) return true;

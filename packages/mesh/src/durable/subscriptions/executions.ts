@@ -1,4 +1,5 @@
 import { ChurnSet, MeshError, startReplayed, toMeshError, type Topic } from "@plexus/core";
+import { lacksField, warnOfDropped } from "../../base/dropped-fields.ts";
 import type { Cell } from "../../base/histogram.ts";
 import { eventSubject, readStored } from "../../messaging/topics/read-stored.ts";
 import type { TopicServices } from "../../messaging/topics/services.ts";
@@ -152,7 +153,13 @@ export class Executions {
         subject: eventSubject(topic, message.subject),
         partition,
       };
-      return { event, value: eventValue(topic, read.envelope), scope: new EventScope(event, read) };
+      const value = eventValue(topic, read.envelope);
+      const given = read.envelope.value;
+      if (lacksField(given, value)) {
+        const parsing = { owner: topic.name, name: this.#name, schema: topic.schema, given };
+        warnOfDropped(this.#runtime.log, { ...parsing, once: true }, value);
+      }
+      return { event, value, scope: new EventScope(event, read) };
     } catch (error) {
       if (read === undefined) noteBadMessage(this.#runtime, toMeshError(error), message.subject);
       // A Plexus publisher has validated the value, so during a deploy another member may know its schema.

@@ -15,7 +15,7 @@ import { runInScope } from "../../runtime/handler-context.ts";
 import { envelopeBytes, readEnvelope, submitterOf } from "../../runtime/stored-envelope.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { dropInput } from "./large-values.ts";
-import { INPUT, START, finalState, readResult, resultFields, headersOf } from "./message.ts";
+import { EVENT, INPUT, START, finalState, readResult, resultFields, headersOf } from "./message.ts";
 import type { TaskServices } from "./services.ts";
 import {
   isDetached,
@@ -170,20 +170,21 @@ export function reasonOf(task: string, why: EarlyEnd): string {
 }
 
 /** Stores "canceled" as the task's result, which blocks any later result. Returns false if the task already has another result. */
-async function recordCanceled(
+export async function recordCanceled(
   services: TaskServices,
   id: string,
   queued: StoredMessage,
+  why = `Canceled by ${services.runtime.client}.`,
 ): Promise<boolean> {
   const { runtime, js, store } = services;
   const { agent, capability } = addressOf(queued.subject);
   const task = readEnvelope(queued.data);
   const sender = submitterOf(task);
   const about = { id, client: sender ?? "unknown", name: `${agent}.${capability}` };
-  const canceled = new MeshError("CANCELED", `Canceled by ${runtime.client}.`);
+  const canceled = new MeshError("CANCELED", why);
   const fields = resultFields(about, runtime.client, { error: canceled }, task.seq);
   const bytes = Uint8Array.from(envelopeBytes(fields));
-  const headers = headersOf(queued, INPUT, START);
+  const headers = headersOf(queued, INPUT, START, EVENT);
   const { subjects } = runtime;
   const subject = store.isolated ? subjects.canceled(id) : subjects.done(id);
   const options = { ...store.unended(id), ...(Object.keys(headers).length > 0 && { headers }) };

@@ -18,6 +18,7 @@ import {
   REASON,
   KEPT_HEADERS,
   STACK,
+  handlesOf,
   parseHistory,
   taskFields,
   type FailedAttempt,
@@ -31,6 +32,7 @@ import type { NewBlob } from "../../data/blobs/blob.ts";
 import { isReference } from "../../data/blobs/reference.ts";
 import { priorityOf, addressOf } from "../../transport/stores/task-lane.ts";
 import { contentOf, inputOwner, taskWithInput } from "./large-values.ts";
+import type { HandledEvent } from "../../messaging/calls/listener-context.ts";
 import type { TaskServices } from "./services.ts";
 import { isEncrypted } from "../../base/personal-key.ts";
 
@@ -44,6 +46,8 @@ export interface DeadLetter {
   readonly capability: string;
   /** Present if the work is not a task or an event. It names the work, whose kind is in `capability`, such as `command` or `turn`. */
   readonly about?: string;
+  /** The event that a listener's task handles. */
+  readonly handles?: HandledEvent;
   /** The error code with which the task failed. */
   readonly reason: string;
   readonly message: string;
@@ -109,6 +113,7 @@ export function summarize(message: StoredMessage): DeadLetter {
     agent,
     capability,
     ...(typeof about === "string" && { about }),
+    ...handlesOf(message),
     reason: message.header(REASON) ?? "",
     message: message.header(MESSAGE) ?? "",
     attempts: last?.attempt ?? 1,

@@ -33,7 +33,7 @@ import { noneWithoutStream } from "../../transport/jetstream/error.ts";
 import type { NewBlob } from "../../data/blobs/blob.ts";
 import { largeLane, addressOf } from "../../transport/stores/task-lane.ts";
 import { dropInput } from "./large-values.ts";
-import { openLane } from "./open-lane.ts";
+import { announceQueued, openLane } from "./open-lane.ts";
 import { inWords } from "../../runtime/encrypted-task.ts";
 
 const ACKNOWLEDGED_MS = 5_000; // how long to wait for the ack; if the host dies first, the next host acks after ackWait
@@ -84,7 +84,7 @@ export class StoredLetters {
   }
 
   /**
-   * Queues the task again, starting from its first attempt. Recorded effects stay recorded.
+   * Queues the task again, starting from its first attempt. Recorded effects stay recorded. A listener's task waits for its key.
    * Rejects with `NO_TASK`, or with `CONFLICT` if the task is already queued or has meanwhile completed or been canceled.
    *
    * This process may crash between any two steps, and another process may retry at the same time, so the order is:
@@ -160,6 +160,7 @@ export class StoredLetters {
       const bytes = Uint8Array.from(firstAttempt(letter));
       await this.#queue(id, origin, bytes, headersOf(letter, ...KEPT_HEADERS, ABOUT));
     }
+    announceQueued(this.#services, queue);
     runtime.audit?.record({
       action: "task.retry",
       target: `${agent}.${capability}`,

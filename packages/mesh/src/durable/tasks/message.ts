@@ -16,6 +16,7 @@ import { envelopeBytes, readEnvelope } from "../../runtime/stored-envelope.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
 import { encryptOutcome } from "../../runtime/encrypted-task.ts";
 import type { HandledEvent } from "../../messaging/calls/listener-context.ts";
+import { RECHECK } from "../../transport/stores/task-lane.ts";
 import { unwrapResult } from "./large-result.ts";
 
 // NATS headers of the messages in the task streams.
@@ -26,14 +27,16 @@ export const INPUT = "Plexus-Input"; // the fingerprint of the input, for a task
 export const START = "Plexus-Start"; // the submitted `delay` or `at`, for a task with a key
 export const FLOW = "Plexus-Flow"; // the flow key and arrival time of a task that flow control has held back
 export const EVENT = "Plexus-Event"; // JSON of the event that the task handles
-export const UNREADABLE = "Plexus-Unreadable"; // why the task's event cannot be read; only a retry with another input drops this
+export const UNREADABLE = "Plexus-Unreadable"; // why the task's event cannot be read; dropped once the event or a corrected input can be read
+export const TURN = "Plexus-Turn"; // present if a dispatcher has given the task its key's turn; a dead letter does not keep it
+export const DEBOUNCED = "debounced"; // the value of that header if the dispatcher has also applied the flow's debounce
 export const UNATTENDED = "Plexus-Unattended"; // present if a schedule has submitted the task
 export const DUE = "Plexus-Due"; // when a task in a pool became due, in ms since the epoch
 export const COPY_OF = "Plexus-Copy-Of"; // the sequence of the message that a task in a pool was copied from
 export const ON_BEHALF_OF = "Plexus-On-Behalf-Of"; // the agents whose hosts may have the task canceled, and its labels, with commas between
 /** The headers that a task keeps through its attempts and as a dead letter. */
 export const KEPT_HEADERS = [RETRY, INPUT, EVENT, UNREADABLE, UNATTENDED, ON_BEHALF_OF];
-export { RECHECK } from "../../transport/stores/task-lane.ts";
+export { RECHECK };
 export const REASON = "Plexus-Reason"; // the error code of a dead letter
 export const MESSAGE = "Plexus-Message"; // the error message of a dead letter
 export const ABOUT = "Plexus-About"; // JSON of a text that names the command, turn or run for which a dead letter stands
@@ -55,7 +58,7 @@ export function headersOf(
 
 /** Returns the headers to copy when a task is requeued as the same attempt. */
 export function carriedHeaders(task: Pick<StoredMessage, "header">): Record<string, string> {
-  return headersOf(task, HISTORY, STACK, ...KEPT_HEADERS, START, FLOW);
+  return headersOf(task, HISTORY, STACK, ...KEPT_HEADERS, START, FLOW, TURN);
 }
 
 /** When a queued attempt became due, in milliseconds since the epoch by the broker's clock. */
@@ -74,6 +77,18 @@ export function eventOf(task: Pick<StoredMessage, "header">): HandledEvent | und
   return text ? ifReadable(() => JSON.parse(text) as HandledEvent) : undefined;
 }
 
+/** True if an event's task may be a retry that has not had its key's turn. The dispatcher lets it go at once if it has. */
+export function lacksTurn(task: Pick<StoredMessage, "header">): boolean {
+  if (task.header(TURN) || task.header(HISTORY)) return false;
+  return Boolean(task.header(EVENT) && task.header(RECHECK));
+}
+
+/** The field of a status or a dead letter that names the task's event. */
+export function handlesOf(task: Pick<StoredMessage, "header">): { handles?: HandledEvent } {
+  const handles = eventOf(task);
+  return handles ? { handles } : {};
+}
+
 /** The notifications that a host sends to a task's submitter before the result. */
 export type TaskNotification = "started" | "reassigned" | "progress" | "retried";
 
@@ -82,6 +97,9 @@ export type TaskNotification = "started" | "reassigned" | "progress" | "retried"
  * pass that on to the task's event listeners.
  */
 export const UNRECORDED = "unrecorded";
+
+/** The name of the event that tells a dispatcher of a task that is set aside. */
+export const SET_ASIDE = "set-aside";
 
 /** One failed attempt. */
 export interface FailedAttempt {

@@ -1,8 +1,9 @@
 import { KINDS, fromWireError, type TaskState, type WireError } from "@plexus/core";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
-import { parkedAt, addressOf } from "../../transport/stores/task-lane.ts";
-import { HISTORY, finalState, parseHistory, readResult } from "./message.ts";
+import { AWAITS_TURN, parkedAt, addressOf } from "../../transport/stores/task-lane.ts";
+import { HISTORY, finalState, handlesOf, parseHistory, readResult } from "./message.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
+import type { HandledEvent } from "../../messaging/calls/listener-context.ts";
 import type { RunReport } from "./host-query.ts";
 import { tenantOfTask } from "./tenant.ts";
 import { inWords } from "../../runtime/encrypted-task.ts";
@@ -34,7 +35,14 @@ export interface TaskStatus {
   /** The question that the task has asked a person. Present while the task is due or running again to check for the answer. */
   readonly asked?: Pick<WireError, "code" | "message">;
   readonly error?: WireError;
+  /** The event that a listener's task handles. */
+  readonly handles?: HandledEvent;
 }
+
+const BEHIND_KEY = {
+  code: "RATE_LIMITED",
+  message: "The retried event waits until no other event of its key is being handled.",
+} as const;
 
 const PARKED = {
   code: "RATE_LIMITED",
@@ -56,6 +64,7 @@ export function endedStatus(result: StoredMessage): TaskStatus {
     instance: envelope.sender,
     client: envelope.recipient ?? "",
     endedAt: result.storedAt,
+    ...handlesOf(result),
     ...(failed ? { error: fromWireError(envelope.value).toJSON() } : {}),
   };
 }
@@ -71,9 +80,11 @@ export async function clearStatus(keys: PersonalKeys, status: TaskStatus): Promi
   };
 }
 
-/** True if a queued message is scheduled for later, or is parked by flow control. */
+/** True if a queued message is scheduled for later, is parked by flow control, or waits for its key. */
 export function isDueLater({ subject }: Pick<StoredMessage, "subject">): boolean {
-  return addressOf(subject).priority === "retry" || parkedAt(subject) !== undefined;
+  return (
+    ["retry", AWAITS_TURN].includes(addressOf(subject).priority) || parkedAt(subject) !== undefined
+  );
 }
 
 /** True if a queued task is postponed until a person answers. */
@@ -94,6 +105,7 @@ export function queuedStatus(message: StoredMessage, run: RunReport | undefined)
     client: envelope.sender,
     ...(tenant !== undefined && { tenant }),
     submittedAt: Math.round(envelope.sentAt / 1_000),
+    ...handlesOf(message),
     ...(last?.code === "INPUT_REQUIRED" && { asked: { code: last.code, message: last.message } }),
   };
   if (run === undefined || isDueLater(message)) {
@@ -122,6 +134,7 @@ export function workedOn({ attempt, instance, fraction, note, waitsFor }: RunRep
 /** Returns when a queued task is due and why it is waiting. */
 function waiting(message: StoredMessage): Pick<TaskStatus, "dueAt" | "waitsFor"> {
   if (parkedAt(message.subject)) return { waitsFor: PARKED };
+  if (addressOf(message.subject).priority === AWAITS_TURN) return { waitsFor: BEHIND_KEY };
   const at = message.header("Nats-Schedule")?.slice("@at ".length);
   if (!isDueLater(message) || at === undefined) return {};
   const last = parseHistory(message.header(HISTORY)).at(-1);

@@ -1,7 +1,7 @@
 import { CONFIRM_MS } from "../../transport/jetstream/conditions.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
 import { addressOf, isOfTenant, poolAt } from "../../transport/stores/task-lane.ts";
-import { EVENT, FLOW, HISTORY, INPUT, RECHECK } from "../tasks/message.ts";
+import { EVENT, FLOW, HISTORY, INPUT, RECHECK, TURN } from "../tasks/message.ts";
 import { taskId } from "../tasks/negative-ack.ts";
 import type { TaskServices } from "../tasks/services.ts";
 
@@ -24,6 +24,8 @@ export function mayBeCopy(delivered: Delivery, sentAt: number): boolean {
   const isConditional = delivered.header(INPUT) ?? delivered.header(EVENT);
   if (delivered.header(RECHECK) !== undefined && !isConditional) return true;
   if (delivered.header(HISTORY) !== undefined) return true;
+  // A dispatcher stores a task that has its turn once. The message that it has just moved may still be there, but is never delivered.
+  if (delivered.header(TURN) !== undefined) return false;
   return delivered.storedAt - sentAt / 1_000 >= CONFIRM_MS;
 }
 

@@ -302,8 +302,8 @@ export class TaskOutcome {
     }
     const { subjects } = runtime;
     const witness = subjects.recorded(client, runtime.client, id, String(fields.sentAt));
-    const print = this.#run.delivered.headers?.get(INPUT);
-    const about = print ? { headers: { [INPUT]: print } } : {};
+    const headers = headersOf(this.#run.delivered, INPUT, EVENT);
+    const about = Object.keys(headers).length > 0 ? { headers } : {};
     let attempts = 0;
     try {
       const write = (): Promise<number> => {

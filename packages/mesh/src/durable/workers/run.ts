@@ -30,7 +30,8 @@ import { readEnvelope, submitterOf } from "../../runtime/stored-envelope.ts";
 import type { Execution, TaskScope } from "./scope.ts";
 import type { CancelLink } from "../tasks/cancel-links.ts";
 import { LinkedWork, type LinkedWorkOwner } from "./linked-work.ts";
-import { readInput, type Reading, type SchemaMatcher } from "./schema-matcher.ts";
+import { readTaskInput, type Reading, type SchemaMatcher } from "./schema-matcher.ts";
+import { mustAwaitTurn, awaitTurn } from "./turn.ts";
 import { isLate } from "./stop-check.ts";
 import { NO_ROOM, TaskRoom } from "./task-room.ts";
 import { Slot, type Slots } from "./slot.ts";
@@ -236,6 +237,7 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
       return;
     }
     const { served, durability } = known;
+    if (mustAwaitTurn(this, served)) return awaitTurn(this);
     const held = this.#canceled ? undefined : ownership.admit(durability.deliveries);
     if (held) await held;
     if (ownership.released) return;
@@ -258,7 +260,7 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
         throw new MeshError("DEADLINE_EXCEEDED", "The deadline passed in the queue.");
       }
       const value = isReference(clear) ? await this.#fetchInput(clear) : decodePayload(clear);
-      const reading = readInput(served, value, envelope.contentType);
+      const reading = readTaskInput(served, this.delivered, value, envelope.contentType);
       if (reading.is !== "understood") {
         if (await this.#passOn(reading, value, envelope, durability)) return;
         if (reading.is === "refused") throw reading.error;

@@ -8,6 +8,7 @@ import {
   type Agent,
   type AgentDescription,
 } from "@plexus/core";
+import type { z } from "zod";
 import { fieldNames } from "../../base/dropped-fields.ts";
 import { undeclaredFields } from "../../base/json-schema-fields.ts";
 import { explain } from "../../base/schema-issues.ts";
@@ -16,7 +17,8 @@ import type { InstanceReport } from "../../runtime/membership/instance-report.ts
 import { ask } from "../../runtime/control-request.ts";
 import type { InstanceInfo } from "../../runtime/directory.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
-import type { FailedAttempt } from "../tasks/message.ts";
+import type { Delivery } from "../../transport/jetstream/delivery.ts";
+import { eventOf, type FailedAttempt } from "../tasks/message.ts";
 import { knownToSubmitter } from "../tasks/unknown-fields.ts";
 
 /** The result of parsing a task's input with the host's contract. */
@@ -39,13 +41,34 @@ const ANSWER_MS = 1_000;
 const SILENCE_MS = 30_000; // longer than the registry takes to drop a hung instance
 const MAX_WARNINGS = 100;
 
-export function readInput({ capability }: Served, value: unknown, contentType?: string): Reading {
-  const parsed = validate(capability.input, value);
+/** Parses a task's input. A listener's task may be from before a deploy that has added or removed `gather`. */
+export function readTaskInput(
+  { capability: { on, input } }: Served,
+  task: Pick<Delivery, "header">,
+  value: unknown,
+  contentType?: string,
+): Reading {
+  const event = on && eventOf(task);
+  if (!on || !event) return readInput(input, value, contentType);
+  // An operator may have given a single event an array as its corrected input, or a group a single event.
+  const isGroup =
+    Array.isArray(value) && (event.ids !== undefined || !validate(on.topic.schema, value).success);
+  if (on.gather && !isGroup) {
+    const one = readInput(on.topic.schema, value, contentType);
+    return one.is === "refused" ? one : { ...one, input: [one.input] };
+  }
+  if (on.gather || !isGroup || !event.ids) return readInput(input, value, contentType);
+  const text = "The task has a group of events. Start a host that has gather, and retry the task.";
+  return { is: "refused", error: new MeshError("INVALID_INPUT", text) };
+}
+
+function readInput(schema: z.ZodType, value: unknown, contentType?: string): Reading {
+  const parsed = validate(schema, value);
   if (!parsed.success) {
     return { is: "refused", error: new MeshError("INVALID_INPUT", explain(parsed.error)) };
   }
   const input = parsed.data;
-  const unknown = typeof value === "object" ? unknownFields(capability.input, value) : [];
+  const unknown = typeof value === "object" ? unknownFields(schema, value) : [];
   const isMeant = unknown.length === 0 ? undefined : knownToSubmitter(contentType);
   const lost = isMeant ? unknown.filter(isMeant) : unknown;
   if (lost.length === 0) return { is: "understood", input };

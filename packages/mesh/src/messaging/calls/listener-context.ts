@@ -2,7 +2,7 @@ import { getOrInsert } from "@plexus/core";
 import type { Scope, TaskContext } from "../../runtime/handler-context.ts";
 import { idleUntil } from "../../runtime/suspects/quarantine.ts";
 
-/** The event that a listening capability handles. */
+/** The event that a listening capability handles. With `gather`, it is the oldest of the group. */
 export interface HandledEvent {
   /** The `id` that the event was published with, or else a generated id. */
   readonly id: string;
@@ -12,6 +12,8 @@ export interface HandledEvent {
   readonly sequence: number;
   /** When the event was stored, in milliseconds since the epoch by the broker's clock. */
   readonly storedAt: number;
+  /** With `gather`, the ids of all events of the group, in order. */
+  readonly ids?: readonly string[];
 }
 
 /** The context argument of a listening capability's handler. */

@@ -95,6 +95,17 @@ export class NamedControl implements SubscriptionControl {
     await this.#ask(async () => this.#lag.record(await this.#find(topic, subscription)));
   }
 
+  /** Moves a paused subscription forward to a sequence, past the events that the listener which replaced it has handled. */
+  async advance(topic: string, subscription: string, sequence: number): Promise<void> {
+    const { js } = this.#services;
+    const plan = await this.#ask(async () => {
+      const named = await this.#settled(topic, subscription);
+      if (!named.consumers.every(({ paused }) => paused)) return undefined;
+      return planRewind(js, named, sequence, 0, Math.max);
+    });
+    if (plan) await this.#ask(() => finishRewind(js, plan));
+  }
+
   async remove(topic: string, subscription: string, isReplaced = false): Promise<void> {
     const { stream, consumers, plan } = await this.#ask(() => this.#find(topic, subscription));
     if (consumers.some((one) => one.num_waiting > 0 || (isWorking(one) && !isReplaced)))
@@ -121,6 +132,10 @@ export class NamedControl implements SubscriptionControl {
       keepMs = stream.config.max_age / NS_PER_MS;
       if (plan && (isFirst || timeOf(plan.ts) - timeOf(plan.created) > ABANDONED_MS))
         await finishRewind(js, plan);
+      if (isFirst && named.consumers.some(({ paused }) => paused)) {
+        const text = `subscription ${subscription} of topic ${topic} is paused, and gets no events until plexus topic resume. If a listener has replaced it, remove that first with plexus topic remove`;
+        log.warn({ topic, subscription }, text);
+      }
       const expired = await this.#lag.record(named);
       if (expired > 0)
         log.warn(

@@ -34,6 +34,8 @@ export interface PublishOptions {
   readonly detached?: boolean;
   /** Limits on everything that this event causes. */
   readonly budget?: Budget;
+  /** The tenant for which the event is published. Tenants take turns at a listener. Default: the tenant of the running handler. */
+  readonly tenant?: string;
 }
 
 const CONFIRM_MS = 250;
@@ -188,6 +190,7 @@ export function eventFields(
   value: unknown,
   options?: PublishOptions,
 ): EnvelopeFields {
+  if (options?.tenant !== undefined) checkTenant(topic, options.tenant);
   const scope = currentScope();
   const cause = options?.detached === true ? undefined : scope;
   const id = newId();
@@ -202,6 +205,14 @@ export function eventFields(
     payload: eventPayload(topic, value),
     trace: runtime.spans?.sent("event", id, topic.name) ?? outgoingTrace(scope),
   };
+}
+
+function checkTenant({ name, subject }: Topic, tenant: unknown): void {
+  if (typeof tenant !== "string" || tenant === "")
+    throw new MeshError("INVALID_INPUT", `Topic ${name}: a tenant is a text that is not empty.`);
+  if (subject === undefined) return;
+  const text = `Topic ${name} has plain JSON messages, which cannot carry a tenant.`;
+  throw new MeshError("INVALID_INPUT", text);
 }
 
 function refuseOptions({ name }: Topic, { id, key }: PublishOptions): void {

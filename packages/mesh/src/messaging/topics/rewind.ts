@@ -19,12 +19,16 @@ const STARTS = "plexus-starts";
 const REWOUND = "plexus-rewound";
 type Start = [name: string, filter: string, sequence: number];
 
-/** Stores the plan of a rewind to a sequence. A partition that has not got that far keeps its position. */
+/**
+ * Stores the plan of a rewind to a sequence. A partition that has not got that far keeps its position.
+ * @param choose `Math.max` to move forward instead
+ */
 export function planRewind(
   js: BrokerApi,
   named: Named,
   to: number,
   expired: number,
+  choose = Math.min,
 ): Promise<ConsumerInfo> {
   const { topic, subscription, consumers, stream } = named;
   const { opt_start_time: _, ...config } = (consumers.find((one) => one.paused) ?? consumers[0]!)
@@ -32,7 +36,7 @@ export function planRewind(
   const starts = consumers.map((one): Start => [
     one.name,
     one.config.filter_subject!,
-    Math.max(stream.state.first_seq, Math.min(to, openFrom(one))),
+    Math.max(stream.state.first_seq, choose(to, openFrom(one))),
   ]);
   const name = consumers[0]!.name.replace(/p0$/, "rewind");
   return putConsumer(js, "create", stream.config.name, {

@@ -18,6 +18,24 @@ export interface StuckKey {
   readonly task?: string;
 }
 
+/** Selects the open events that a listener is to skip. An event must meet all conditions that are given. */
+export interface SkipSelection {
+  /** Events that were stored before this time. */
+  readonly before?: number | Date;
+  readonly key?: string;
+  /** Events up to and including this sequence. */
+  readonly sequence?: number;
+}
+
+/** The events that a skip covers. */
+export interface SkipCount {
+  readonly events: number;
+  /** Events that no host has read yet, so that their key is unknown. Those with the given `key` are skipped too. */
+  readonly unread: number;
+  /** The last sequence that the skip covers. Pass it as `sequence` to skip no more than what a dry run has counted. */
+  readonly sequence: number;
+}
+
 /** An operator's access to one kind of subscription: named ones, or those of listening capabilities. Topics are given by name. */
 export interface SubscriptionControl {
   lag(topic: string): Promise<TopicLag[]>;

@@ -78,6 +78,9 @@ export function parkedLane(key: string, priority: string): string {
   return `${PARKED}${key}+${priority}`;
 }
 
+/** The token that replaces the priority in the subject of a retried event that waits for its key. No consumer delivers that subject. */
+export const AWAITS_TURN = "turn";
+
 /** The tokens of the subject on which a task is queued. */
 export interface TaskAddress {
   readonly agent: string;

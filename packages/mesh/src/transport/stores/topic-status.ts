@@ -33,7 +33,7 @@ export interface TopicLag {
   readonly agent?: string;
   /** The named subscription whose position a listening capability has taken over. */
   readonly replaces?: string;
-  /** The listening capability that has taken over this named subscription, which then has no runnable, oldest or expired events. */
+  /** The listening capability that has taken over this subscription, which then has no runnable, oldest or expired events. */
   readonly replacedBy?: string;
   /** Events that are running or could run now: at most one for each key, or for each partition of a named subscription. */
   readonly runnable: number;
@@ -41,6 +41,8 @@ export interface TopicLag {
   readonly oldestMs: number;
   /** Events that the topic deleted before they were handled. */
   readonly expired: number;
+  /** Events of a listening capability that an operator or a debounce has skipped before they had a task. */
+  readonly skipped?: number;
   readonly paused: boolean;
   readonly partitions: number;
   /** Events that were not delivered yet. */

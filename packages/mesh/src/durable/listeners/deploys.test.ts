@@ -1,0 +1,122 @@
+import { MeshError, agent, sleep, topic, type Listening } from "@plexus/core";
+import { expect, test } from "vitest";
+import { z } from "zod";
+import { silent, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
+import type { Mesh } from "../../mesh.ts";
+
+const meshes = useMeshes();
+
+const Ticket = z.object({ customer: z.string(), n: z.number() });
+const Tickets = topic("tickets.{customer}", { schema: Ticket, durable: true });
+type Ticket = z.infer<typeof Ticket>;
+const triage = (capability: string, options: Pick<Listening, "where" | "replaces"> = {}) =>
+  agent("triage", { capabilities: { [capability]: { on: { topic: Tickets, ...options } } } });
+const publish = (mesh: Mesh, numbers: number[], customer = "a") =>
+  Promise.all(numbers.map((n) => mesh.publish(Tickets, { customer, n })));
+
+async function joinWarned() {
+  const warnings: unknown[] = [];
+  const log = { ...silent, warn: (_: unknown, text?: string) => void warnings.push(text) };
+  const mesh = await meshes.join({ log: { ...log, child: () => log } });
+  const about = (words: string) => warnings.filter((text) => String(text).includes(words));
+  return { mesh, about };
+}
+
+test("a rename and its rollback under load handle each event once and in order", async () => {
+  const [mesh, seen] = [await meshes.join(), [] as number[]];
+  const handler = async ({ n }: Ticket) => void seen.push(await sleep(10).then(() => n));
+  const sort = () => mesh.host(triage("sort"), { sort: handler });
+  const classify = () =>
+    mesh.host(triage("classify", { replaces: "triage.sort" }), { classify: handler });
+  let current = await sort();
+  for (const [round, next] of [classify, sort, classify].entries()) {
+    await publish(
+      mesh,
+      upTo(40).map((n) => 40 * round + n),
+    );
+    await expect.poll(() => seen.length).toBeGreaterThan(40 * round + 5);
+    const former = current;
+    current = await next();
+    await former.drain();
+  }
+  await expect.poll(() => seen).toEqual(upTo(120));
+  await expect
+    .poll(() => mesh.topics.lag(Tickets))
+    .toContainEqual(expect.objectContaining({ replacedBy: "triage.classify" }));
+  await mesh.topics.remove(Tickets, "triage.sort");
+  await publish(mesh, [120]);
+  await expect.poll(() => seen).toEqual(upTo(121));
+});
+
+test("a renamed listener gets the queued tasks with their effects, and the retries of earlier dead letters", async () => {
+  const [mesh, seen] = [await meshes.join(), [] as string[]];
+  const old = await mesh.host(triage("sort"), {
+    async sort({ n }, context) {
+      if (n === 0) throw new MeshError("INVALID_INPUT", "No.");
+      await context.effect("ask", () => "paid before");
+      throw new MeshError("RATE_LIMITED", "Later.", { details: { retryAfterMs: 600_000 } });
+    },
+  });
+  await publish(mesh, upTo(3));
+  await expect
+    .poll(() => mesh.topics.stuck(Tickets, "triage.sort"))
+    .toMatchObject([{ state: "postponed" }]);
+  await old.drain();
+  await mesh.tasks.bulk("retry", await mesh.tasks.eligible("retry"));
+  await mesh.host(triage("classify", { replaces: "triage.sort" }), {
+    classify: async ({ n }, context) =>
+      seen.push(`${n} ${await context.effect("ask", () => "now")}`),
+  });
+  await expect.poll(() => seen.toSorted()).toEqual(["0 now", "1 paid before", "2 now"]);
+});
+
+test("the hosts of an agent warn of its listener that has open events and no host", async () => {
+  const { mesh, about } = await joinWarned();
+  await (await mesh.host(triage("sort"), { sort() {} })).drain();
+  await publish(mesh, upTo(2));
+  await mesh.host(triage("classify"), { classify() {} });
+  await expect.poll(() => about("triage.sort has 2 open events")).toHaveLength(1);
+});
+
+test("hosts whose where differs are warned, and get what any of them selects", async () => {
+  const [{ mesh, about }, seen] = [await joinWarned(), [] as string[]];
+  const host = (customer: string) =>
+    mesh.host(triage("sort", { where: { customer } }), { sort: (one) => seen.push(one.customer) });
+  const publishAll = () => Promise.all(["asia", "eu", "us"].map((one) => publish(mesh, [0], one)));
+  const eu = await host("eu");
+  await host("us");
+  await publishAll();
+  await expect.poll(() => seen.toSorted()).toEqual(["eu", "us"]);
+  expect(about("differ in where")).toHaveLength(2);
+  await eu.drain();
+  await publishAll();
+  await expect.poll(() => seen.toSorted()).toEqual(["eu", "us", "us"]);
+});
+
+test("after a rollback, a named subscription says that it is paused, and continues after its listener", async () => {
+  const [{ mesh, about }, seen] = [await joinWarned(), [] as number[]];
+  const sort = ({ n }: Ticket) => void seen.push(n);
+  await (await mesh.subscribe(Tickets, sort, { name: "old" })).unsubscribe();
+  const hosted = await mesh.host(triage("sort", { replaces: "old" }), { sort });
+  await publish(mesh, [0, 1]);
+  await expect.poll(() => seen).toEqual([0, 1]);
+  await hosted.drain();
+  await publish(mesh, [2]);
+  await mesh.subscribe(Tickets, sort, { name: "old" });
+  await expect.poll(() => about("is paused")).toHaveLength(1);
+  await mesh.topics.remove(Tickets, "triage.sort");
+  await mesh.topics.resume(Tickets, "old");
+  await expect.poll(() => seen).toEqual([0, 1, 2]);
+});
+
+test("a dropped field is named once for each subscription, and so is a singleton", async () => {
+  const [{ mesh, about }, seen] = [await joinWarned(), [] as unknown[]];
+  const sort = (one: Ticket) => void seen.push(one);
+  const durable = { flow: { by: "customer", singleton: "cancel" } } as const;
+  await mesh.host(agent("triage", { capabilities: { sort: { on: Tickets, durable } } }), { sort });
+  await mesh.subscribe(Tickets, sort, { name: "named" });
+  const untyped = await mesh.topics.get(Tickets.name);
+  for (const n of upTo(3)) await mesh.publish(untyped, { customer: "a", n, dryRun: true });
+  await expect.poll(() => seen).toHaveLength(6);
+  expect([about("dryRun").length, about("flow.singleton").length]).toEqual([2, 1]);
+});

@@ -1,0 +1,170 @@
+import {
+  ByteCache,
+  MeshError,
+  decodePayload,
+  toMeshError,
+  unescapeKey,
+  validate,
+  type Envelope,
+} from "@plexus/core";
+import { lacksField, warnOfDropped } from "../../base/dropped-fields.ts";
+import { ifReadable } from "../../base/expected-errors.ts";
+import type { HandledEvent } from "../../messaging/calls/listener-context.ts";
+import { eventSubject, keyOfEvent, readStored } from "../../messaging/topics/read-stored.ts";
+import { readEnvelope } from "../../runtime/stored-envelope.ts";
+import type { Kept } from "../../transport/connection/guard.ts";
+import { contentOf, inputOwner } from "../tasks/large-values.ts";
+import { UNREADABLE } from "../tasks/message.ts";
+import { hashKey } from "./position.ts";
+import { announcements, type ListenerSubscription } from "./subscription.ts";
+
+/** A stored message, decoded as far as possible. */
+export interface ReadEvent {
+  readonly message: Kept;
+  readonly envelope?: Envelope;
+  readonly value?: unknown;
+  /** Undefined if the key is not known. */
+  readonly key: string | undefined;
+  /** The reason why the message has no value or no key. */
+  readonly problem?: string;
+}
+
+export const MAX_TEXT = 255; // limits the texts in a task's headers
+export const FETCHES_AT_ONCE = 32;
+const MAX_CACHED = 4_096;
+const MAX_CACHED_BYTES = 4_096; // a larger event is read from the topic again when its turn comes
+
+/** True for the key of an event that does not parse. Such an event has a key of its own, so it neither waits nor holds anything up. */
+export function isMalformed(key: number): boolean {
+  return key < 0;
+}
+
+/** Fetches and decodes a subscription's events, and finds their keys. */
+export class EventReader {
+  /** Set when the topic has lost its events after this sequence. */
+  lostAfter: number | undefined;
+  readonly #subscription: ListenerSubscription;
+  readonly #cache = new ByteCache<number, Kept>({ maxEntries: MAX_CACHED });
+
+  constructor(subscription: ListenerSubscription) {
+    this.#subscription = subscription;
+  }
+
+  remember(event: Kept): void {
+    if (event.data.length <= MAX_CACHED_BYTES)
+      this.#cache.set(event.sequence, event, event.data.length);
+  }
+
+  forget(sequence: number): void {
+    this.#cache.delete(sequence);
+  }
+
+  /** Returns an event. If the topic has deleted it, returns the lowest later sequence that the topic may still have. */
+  async fetch(sequence: number): Promise<Kept | number> {
+    const { topics, on } = this.#subscription;
+    const { stream, subject } = topics.store.source(on.topic);
+    const found = this.#cache.get(sequence) ?? (await topics.js.next(stream, subject, sequence));
+    if (found) return found.sequence === sequence ? found : found.sequence;
+    // A new leader may not have applied the event yet, so ask again once it has reached the sequence.
+    const { first_seq: first, last_seq: last } = (await topics.js.info(stream)).state;
+    if (this.lostAfter !== undefined) return sequence + 1;
+    if (last >= sequence && !(await topics.js.next(stream, subject, sequence)))
+      return Math.max(first, sequence + 1);
+    throw new MeshError("NOT_CONNECTED", `Stream ${stream} has not reached event ${sequence}.`);
+  }
+
+  /** Yields events in order, until one of them is deleted. */
+  async *each(sequences: readonly number[]): AsyncGenerator<ReadEvent> {
+    for (let at = 0; at < sequences.length; at += FETCHES_AT_ONCE) {
+      const some = sequences.slice(at, at + FETCHES_AT_ONCE);
+      for (const found of await Promise.all(some.map((one) => this.fetch(one)))) {
+        if (typeof found === "number") return;
+        yield this.decode(found);
+      }
+    }
+  }
+
+  /** The key under which the position lists a new event. Warns if the schema drops a field of the event. */
+  keyOf(message: Kept): number {
+    const { contract, capability, on, tasks } = this.#subscription;
+    const { value, key, problem } = this.decode(message);
+    const parsed = problem === undefined ? this.#parse(value) : undefined;
+    if (parsed && lacksField(value, parsed.data) && this.hostsAgree()) {
+      const parsing = { owner: contract.name, name: capability, schema: on.topic.schema };
+      warnOfDropped(tasks.runtime.log, { ...parsing, given: value, once: true }, parsed.data);
+    }
+    if (parsed || (key !== undefined && on.afterDeadLetter === "wait")) return hashKey(key ?? "");
+    // During a deploy another host may accept an event that this schema refuses, so the event keeps its place in the order.
+    return problem === undefined && !this.hostsAgree() ? hashKey(key ?? "") : -message.sequence;
+  }
+
+  /** Finds the key of a retried event anew, because its input or the topic's key function may have been corrected. */
+  async retried(task: Kept, event: HandledEvent): Promise<Pick<ReadEvent, "key" | "problem">> {
+    const { topics, tasks, contract, on } = this.#subscription;
+    const { stream, subject } = topics.store.source(on.topic);
+    const found = await topics.js.next(stream, subject, event.sequence);
+    const isKept = found?.sequence === event.sequence && found.storedAt === event.storedAt;
+    const stored = isKept ? this.decode(found) : undefined;
+    const { id, payload } = readEnvelope(task.data);
+    const input = await contentOf(tasks, contract.name, inputOwner(id), payload).then(
+      (bytes) => ifReadable(() => decodePayload(bytes)),
+      () => undefined, // the host reports an input that it cannot read
+    );
+    const value: unknown = on.gather && !this.accepts(input) ? [input].flat()[0] : input;
+    const problem = task.header(UNREADABLE);
+    const unchanged = { key: (stored?.key ?? event.key) || undefined, ...(problem && { problem }) };
+    if (!this.accepts(value) || (problem && stored?.problem)) return unchanged;
+    if (!stored && event.key !== "") return { key: event.key }; // it may have been published with a key
+    const envelope = stored?.envelope ?? ({} as Envelope);
+    try {
+      return { key: keyOfEvent(on.topic, stored?.message ?? task, value, envelope) };
+    } catch {
+      return unchanged;
+    }
+  }
+
+  decode(message: Kept): ReadEvent {
+    const { topic } = this.#subscription.on;
+    let read: Omit<ReadEvent, "key"> = { message };
+    try {
+      const envelope = readStored(topic, message);
+      read = { message, envelope, value: envelope.value };
+      return { ...read, key: keyOfEvent(topic, message, read.value, envelope) };
+    } catch (error) {
+      const key = this.#keyInSubject(message);
+      // The schema explains an invalid value better than the key function's exception does.
+      if (read.envelope && !this.accepts(read.value)) return { ...read, key };
+      const text = `Event ${message.sequence} of ${topic.name} cannot be read: ${toMeshError(error).message}`;
+      return { ...read, key, problem: text.replaceAll(/\s+/g, " ").slice(0, MAX_TEXT) };
+    }
+  }
+
+  accepts(value: unknown): boolean {
+    return this.#parse(value) !== undefined;
+  }
+
+  /** True if all hosts have the same schema of the topic. */
+  hostsAgree(): boolean {
+    return new Set(announcements(this.#subscription).map(({ schema }) => schema)).size <= 1;
+  }
+
+  #parse(value: unknown): { readonly data: unknown } | undefined {
+    try {
+      const parsed = validate(this.#subscription.on.topic.schema, value);
+      return parsed.success ? parsed : undefined;
+    } catch {
+      return undefined; // a refinement or a transform has thrown
+    }
+  }
+
+  /** The key of a message without a usable value, if the topic's keys do not depend on a function. */
+  #keyInSubject(message: Kept): string | undefined {
+    const { topic } = this.#subscription.on;
+    if (topic.key) return undefined;
+    const subject = eventSubject(topic, message.subject);
+    if (topic.parameters.length === 0) return subject;
+    const [parts, tokens] = [(topic.subject ?? topic.name).split("."), subject.split(".")];
+    const values = topic.parameters.map((name) => tokens[parts.indexOf(`{${name}}`)] ?? "");
+    return values.map((token) => unescapeKey(token) ?? token).join("/");
+  }
+}

@@ -1,0 +1,60 @@
+import { KINDS, type NextAttempt } from "@plexus/core";
+import { dispatcherOf } from "../../base/event-task-id.ts";
+import type { Served } from "../../messaging/calls/served-call.ts";
+import { brokerTime } from "../../transport/jetstream/broker-time.ts";
+import type { Delivery } from "../../transport/jetstream/delivery.ts";
+import { AWAITS_TURN, addressOf, type TaskAddress } from "../../transport/stores/task-lane.ts";
+import { RECHECK, SET_ASIDE, carriedHeaders, lacksTurn, resultFields } from "../tasks/message.ts";
+import { supersede } from "../tasks/requeue.ts";
+import type { TaskServices } from "../tasks/services.ts";
+
+/*
+ * Any release retries a dead letter by queueing its task again. The host that gets such a task of a listener sets it aside, and the
+ * dispatcher moves it back when its key is free. So the order does not depend on the release or the rights of who retries.
+ */
+
+/** The parts of a task's execution that setting it aside uses. */
+interface Run {
+  readonly owner: { readonly services: TaskServices };
+  readonly instance: string;
+  readonly address: TaskAddress;
+  readonly delivered: Delivery;
+  readonly requeueTarget: { subject(): string };
+  readonly ownership: { done(): void; leaveQueued(next: NextAttempt): Promise<void> };
+}
+
+const ASIDE_MS = 600_000; // the broker then queues the task again, in case a rollback has left no dispatcher that would
+const NO_ROOM: NextAttempt = { delayMs: 500, attempt: 1, refusals: { postponed: 1, since: 0 } };
+
+/** True if a host must set a task aside. It must not while a host of release 0.5.0 may be the dispatcher. */
+export function mustAwaitTurn({ owner, address, delivered }: Run, served: Served): boolean {
+  if (!served.capability.on || !lacksTurn(delivered)) return false;
+  const hosts = owner.services.runtime.directory.candidates(address.agent, address.capability);
+  return hosts.every(({ info }) => info.features?.includes("listener-turns"));
+}
+
+/** Stores a task where no host fetches it, acknowledges its delivery, and tells the dispatcher. */
+export async function awaitTurn(run: Run): Promise<void> {
+  const { services } = run.owner;
+  const { subjects, outbox, link } = services.runtime;
+  const { agent, capability, id } = run.address;
+  const lane = run.requeueTarget.subject();
+  const message = {
+    subject: subjects.task(agent, capability, AWAITS_TURN, addressOf(lane).tenant, id),
+    data: run.delivered.data,
+    headers: {
+      ...carriedHeaders(run.delivered),
+      "Nats-Schedule": `@at ${brokerTime(Math.ceil(await services.store.clock.now()) + ASIDE_MS)}`,
+      "Nats-Schedule-Target": lane,
+      [RECHECK]: "1",
+    },
+  };
+  const stored = await services.retryUntilDecided(() =>
+    supersede(services, run.delivered, message),
+  );
+  if (stored === "full") return run.ownership.leaveQueued(NO_ROOM);
+  run.ownership.done();
+  const client = dispatcherOf(agent, capability);
+  const fields = resultFields({ id, client, name: SET_ASIDE }, run.instance, { value: null }, 1);
+  if (link.connected) outbox.add(subjects.taskEvents(client), { ...fields, kind: KINDS.event });
+}
