@@ -120,3 +120,18 @@ test("a dropped field is named once for each subscription, and so is a singleton
   await expect.poll(() => seen).toHaveLength(6);
   expect([about("dryRun").length, about("flow.singleton").length]).toEqual([2, 1]);
 });
+
+test("a paused listener stays paused when it is renamed", async () => {
+  const [{ mesh, about }, seen] = [await joinWarned(), [] as number[]];
+  const old = await mesh.host(triage("sort"), { sort() {} });
+  await mesh.topics.pause(Tickets, "triage.sort");
+  await old.drain();
+  await publish(mesh, upTo(2));
+  await mesh.host(triage("classify", { replaces: "triage.sort" }), {
+    classify: ({ n }) => seen.push(n),
+  });
+  await expect.poll(() => about("while triage.sort is paused")).toHaveLength(1);
+  expect(seen).toEqual([]);
+  await mesh.topics.resume(Tickets, "triage.sort");
+  await expect.poll(() => seen).toEqual([0, 1]);
+});

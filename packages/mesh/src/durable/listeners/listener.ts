@@ -178,7 +178,7 @@ export class Listener {
 
   /** Reads the stored position, and creates it or adapts it to this host's contract. */
   async #position(log: PositionLog, signal?: AbortSignal): Promise<Position> {
-    const stored = await readOrInherit(this.#subscription, log);
+    const stored = await readOrInherit(this.#subscription, log, signal);
     const origin = await originOf(this.#subscription, stored?.progress);
     if (stored?.progress.stream !== origin.stream) {
       const progress = await firstProgress(this.#subscription, origin, async () => {

@@ -1,4 +1,4 @@
-import { MeshError, mapConcurrently } from "@plexus/core";
+import { MeshError, mapConcurrently, raceSignal } from "@plexus/core";
 import { isEventTask } from "../../base/event-task-id.ts";
 import { ownerOf } from "../../runtime/isolation.ts";
 import type { Peer } from "../../runtime/directory.ts";
@@ -46,10 +46,14 @@ export function formerLog(subscription: ListenerSubscription): PositionLog | und
   );
 }
 
-/** Reads a subscription's position, or takes over that of the listener that it replaces if that has dispatched last. */
+/**
+ * Reads a subscription's position, or takes over that of the listener that it replaces if that has dispatched last.
+ * @param signal ends the wait for that listener's pause or halt to end
+ */
 export async function readOrInherit(
   subscription: ListenerSubscription,
   log: PositionLog,
+  signal?: AbortSignal,
 ): Promise<Position | undefined> {
   const { tasks, name, on } = subscription;
   const own = await log.read();
@@ -62,10 +66,30 @@ export async function readOrInherit(
     return own;
   }
   const position = own && other.copyOf === name ? own : former;
+  if (position === former && signal && (await outwaitPause(subscription, signal)))
+    return readOrInherit(subscription, log, signal);
   position.apply(["progress", { renamedFrom: on.replaces! }]);
   log.copyTo(other, name);
   await log.replace(position);
   return position;
+}
+
+/** Waits while the listener that a subscription replaces is paused or halted. Returns true if it has waited. */
+async function outwaitPause(
+  { tasks, name, on }: ListenerSubscription,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const { halts, log } = tasks.runtime;
+  const { agent, capability } = listenerNamed(on.replaces)!;
+  if (!halts.holdsTasks(agent, capability)) return false;
+  const text = `${name} gets no events while ${on.replaces} is paused or halted`;
+  log.warn({ subscription: name }, text);
+  const resumed = Promise.withResolvers<void>();
+  const unwatch = halts.watch(() => {
+    if (!halts.holdsTasks(agent, capability)) resumed.resolve();
+  });
+  await raceSignal(resumed.promise, signal).finally(unwatch);
+  return true;
 }
 
 /**
