@@ -8,6 +8,7 @@ import {
 import { ignoring } from "../base/expected-errors.ts";
 import { sequenceBefore } from "../durable/listeners/first-position.ts";
 import { PositionLog } from "../durable/listeners/position-log.ts";
+import type { Change } from "../durable/listeners/position.ts";
 import { handOver } from "../durable/listeners/retries.ts";
 import { countSkip, skipOf, tasksToSkip } from "../durable/listeners/skip.ts";
 import {
@@ -86,7 +87,7 @@ export class ListenerControl implements SubscriptionControl {
    */
   async rewind(topic: string, name: string, to: From): Promise<void> {
     const stored = await this.#read(topic, name);
-    const { agent, capability, tasks, topics, position, log } = stored;
+    const { agent, capability, tasks, topics, position } = stored;
     const { stream, subject } = position.progress;
     const before = await sequenceBefore(topics, stream, to);
     // A task or a dead letter is the only copy of an event that the topic has deleted.
@@ -95,8 +96,7 @@ export class ListenerControl implements SubscriptionControl {
       return event?.sequence === sequence && event.storedAt === storedAt;
     };
     const letters = await deadTasks(tasks, agent, capability); // list them first, because the rewind may cause new ones
-    const change = ["rewind", before, newId()] as const;
-    await topics.retryUntilDecided(() => log.append(change));
+    await this.#append(stored, ["rewind", before, newId()]);
     await mapConcurrently(await unstarted(stored), CANCELS_AT_ONCE, async ({ task, span }) => {
       if (await isReadAgain(span[0], task.storedAt)) await this.#cancel(agent, task.id);
     });
@@ -117,7 +117,7 @@ export class ListenerControl implements SubscriptionControl {
     dryRun: boolean,
   ): Promise<SkipCount> {
     const stored = await this.#read(topic, name);
-    const { agent, capability, tasks, topics, log } = stored;
+    const { agent, capability, tasks } = stored;
     if (!allTakeTurns(listeningHosts(tasks.runtime, agent, capability, topic))) {
       const text = `A host of ${name} is of an earlier release, which cannot skip events. Upgrade or stop it first.`;
       throw new MeshError("CONFLICT", text, { retryable: false });
@@ -125,7 +125,7 @@ export class ListenerControl implements SubscriptionControl {
     const skip = await skipOf(stored, which);
     const count = await countSkip(stored, skip);
     if (dryRun) return count;
-    await topics.retryUntilDecided(() => log.append(["skip", skip]));
+    await this.#append(stored, ["skip", skip]);
     // Read the position again, because the dispatcher may have made tasks until the request was stored.
     const covered = await tasksToSkip(await this.#read(topic, name), skip);
     await mapConcurrently(covered, CANCELS_AT_ONCE, ({ task }) => this.#cancel(agent, task.id));
@@ -183,6 +183,23 @@ export class ListenerControl implements SubscriptionControl {
         );
       else if (!isMeshError(error, "NO_SUBSCRIPTION")) throw error;
     }
+  }
+
+  /** Stores an operator's change. A renamed listener may have no host that would copy it, and a rollback reads only the former log. */
+  async #append(stored: StoredSubscription, change: Change): Promise<void> {
+    const { agent, capability, topic, topics, position, log } = stored;
+    const name = `${agent}.${capability}`;
+    const { renamedFrom = name } = position.progress;
+    await topics.retryUntilDecided(() => log.append(change));
+    if (renamedFrom === name) return;
+    const copy = async (): Promise<void> => {
+      const former = (await this.#read(topic, renamedFrom)).log;
+      // A conflict means that a dispatcher has written since. It has then copied the change, or is that of a rollback.
+      if (former.copyOf === name) await former.commit([change, ["copy", name]]);
+    };
+    await topics
+      .retryUntilDecided(copy)
+      .catch(ignoring("CONFLICT", "NO_SUBSCRIPTION", "UNAUTHORIZED"));
   }
 
   async #cancel(agent: string, id: string): Promise<void> {

@@ -135,3 +135,19 @@ test("a paused listener stays paused when it is renamed", async () => {
   await mesh.topics.resume(Tickets, "triage.sort");
   await expect.poll(() => seen).toEqual([0, 1]);
 });
+
+test("a rewind and a skip between a renamed listener's stop and its rollback count", async () => {
+  const [mesh, seen] = [await meshes.join(), [] as number[]];
+  const handler = ({ n }: Ticket) => void seen.push(n);
+  await (await mesh.host(triage("sort"), { sort: handler })).drain();
+  const renamed = await mesh.host(triage("classify", { replaces: "triage.sort" }), {
+    classify: handler,
+  });
+  await publish(mesh, upTo(3));
+  await expect.poll(() => seen).toEqual([0, 1, 2]);
+  await renamed.drain();
+  await mesh.topics.rewind(Tickets, "triage.classify", "all");
+  await mesh.topics.skip(Tickets, "triage.classify", { sequence: 1 });
+  await mesh.host(triage("sort"), { sort: handler });
+  await expect.poll(() => seen).toEqual([0, 1, 2, 1, 2]);
+});
