@@ -151,3 +151,18 @@ test("a rewind and a skip between a renamed listener's stop and its rollback cou
   await mesh.host(triage("sort"), { sort: handler });
   await expect.poll(() => seen).toEqual([0, 1, 2, 1, 2]);
 });
+
+test("a successor that was hosted without replaces is told how to get the backlog", async () => {
+  const [{ mesh, about }, seen] = [await joinWarned(), [] as number[]];
+  const classify = ({ n }: Ticket) => void seen.push(n);
+  await (await mesh.host(triage("sort"), { sort() {} })).drain();
+  await publish(mesh, upTo(2));
+  await (await mesh.host(triage("classify"), { classify })).drain();
+  const host = () => mesh.host(triage("classify", { replaces: "triage.sort" }), { classify });
+  const late = await host();
+  await expect.poll(() => about("remove triage.classify")).not.toHaveLength(0);
+  await late.drain();
+  await mesh.topics.remove(Tickets, "triage.classify");
+  await host();
+  await expect.poll(() => seen).toEqual([0, 1]);
+});

@@ -61,7 +61,7 @@ export async function readOrInherit(
   const former = await other?.read();
   if (other === undefined || former === undefined) return own;
   if (own && own.progress.renamedFrom !== on.replaces) {
-    const text = `${name} has a position of its own, so it does not take over that of ${on.replaces}`;
+    const text = `${name} has a position of its own, so it does not take over that of ${on.replaces}. To take it over, stop these hosts and remove ${name} with plexus topic remove. It then repeats the events that it has handled so far`;
     if (other.copyOf === undefined) tasks.runtime.log.warn({ subscription: name }, text);
     return own;
   }
