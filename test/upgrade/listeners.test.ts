@@ -71,6 +71,27 @@ describe.skipIf(!hasRelease)("a listener of 0.5.0", { timeout: 120_000 }, () => 
     await expect.poll(() => handled.toSorted((a, b) => a - b), patient).toEqual(upTo(24));
   });
 
+  test("whose where differs from today's host's lets in no event that neither selects", async () => {
+    const [mesh, handled] = [await meshes.join(), [] as number[]];
+    const on = { topic: Entries, where: { account: "b" } };
+    const publishTo = (account: string, n: number) => mesh.publish(Entries, { account, n });
+    await using _ = await releasedHost(handled, "narrow");
+    // The hash decides who dispatches, so add hosts until one of today's does.
+    while (handled.length === 0) {
+      await mesh.host(agent("ledger", { capabilities: { book: { on } } }), {
+        book: ({ n }) => void handled.push(n),
+      });
+      await sleep(300).then(() => publishTo("b", 0));
+      await sleep(300);
+    }
+    await mesh.topics.rewind(Entries, "ledger.book", { sequence: 1_000 }); // makes it read its position again
+    await publishTo("c", 1);
+    await publishTo("b", 2);
+    await expect.poll(() => handled, patient).toContain(2);
+    await expect.poll(() => mesh.topics.lag(Entries), patient).toMatchObject([{ ackPending: 0 }]);
+    expect(handled).not.toContain(1);
+  });
+
   test("is renamed by today's, and after a rollback repeats no event", async () => {
     const [mesh, handled] = [await meshes.join(), [] as number[]];
     const on = { topic: Entries, replaces: "ledger.book" };

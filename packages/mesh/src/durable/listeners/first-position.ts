@@ -37,7 +37,7 @@ export async function originOf(
   const { topics, on } = subscription;
   await topics.store.open(on.topic);
   const { stream, subject: own } = topics.store.source(on.topic, on.where);
-  const known = stored?.stream === stream ? [stored.subject] : [];
+  const known = stored?.stream === stream ? filtersOf(stored) : [];
   const announced = announcements(subscription).flatMap(({ filter }) => filter ?? known);
   const filters = [...new Set([own, ...announced])].toSorted();
   const subject = covering(filters);
@@ -45,6 +45,11 @@ export async function originOf(
   const notes = topics.store.skipped(on.topic.name, "*");
   const filtered = subjects?.filter((one) => one !== notes).join(" ") !== subject;
   return { stream, subject, filtered, filters: filters.includes(subject) ? [] : filters };
+}
+
+/** The filters that a position has stored. Release 0.5.0 changes only the subject, and may leave outdated filters behind. */
+function filtersOf({ subject, filters = [] }: Origin): readonly string[] {
+  return covering(filters) === subject ? filters : [subject];
 }
 
 /** The narrowest filter that covers all these filters of one topic. */
