@@ -108,6 +108,8 @@ it("an operator finds a listener's event, is told of its backlog, and skips it a
   await hosted.drain();
   const [found] = JSON.parse((await other("task", "ls", "--search", "tick-1", "--json")).stdout);
   expect((await other("task", "show", found.id)).stdout).toContain("event tick-1, key odd");
+  expect((await other("task", "ls", "--search", "odd")).stdout).toContain("event tick-1");
+  expect((await run("skip", ...which, "--key", "odd", "--key", "even", "--yes")).code).toBe(2);
   expect((await other("task", "cancel", "--all")).stderr).toContain("plexus topic skip");
   expect((await other("doctor")).stdout).toMatch(/books\.add has 6 open events/);
   expect((await run("skip", ...which, "--yes")).code).toBe(2);

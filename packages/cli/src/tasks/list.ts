@@ -114,6 +114,12 @@ function rows(tasks: readonly TaskStatus[]): string[][] {
     String(task.attempt),
     timing(task),
     task.instance ?? "-",
-    task.state === "input_required" ? "see below" : oneLine(remark(task)),
+    task.state === "input_required" ? "see below" : oneLine(withEvent(task)),
   ]);
+}
+
+/** Adds the id of a listener's event to the remark, so that the tasks of one key can be told apart. */
+function withEvent(task: TaskStatus): string {
+  const event = task.handles && `event ${task.handles.id}`;
+  return [remark(task), event].filter(Boolean).join("; ");
 }

@@ -1,6 +1,6 @@
 import { defined } from "@plexus/core";
 import type { Mesh, StuckKey } from "@plexus/mesh";
-import type { Command } from "commander";
+import { InvalidArgumentError, type Command } from "commander";
 import { countArgument, meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
 import { sinceArgument, type TypedTime } from "../arguments/time-argument.ts";
 import { UsageError } from "../terminal/exit-codes.ts";
@@ -51,7 +51,7 @@ export function subscriptionCommands(): Command[] {
         'those stored before then: a time, or how long ago, such as "1h"',
         sinceArgument,
       )
-      .option("--key <key>", "those of this key")
+      .option("--key <key>", "those of this key", onlyKey)
       .option("--sequence <n>", "those up to this number", countArgument)
       .option("--all", "all that are open")
       .option("--yes", "yes, really")
@@ -122,6 +122,11 @@ async function rewind(
   print(`Rewound. ${subscription} has ${open}${lag?.paused ? ", and is still paused" : ""}.`);
 }
 
+function onlyKey(key: string, earlier: string | undefined): string {
+  if (earlier === undefined) return key;
+  throw new InvalidArgumentError("Skip one key at a time.");
+}
+
 async function skip(
   mesh: Mesh,
   topic: string,
@@ -140,5 +145,5 @@ async function skip(
   if (!yes && events + unread > 0)
     throw new UsageError(`This would skip ${what}. Add --yes to confirm.`);
   if (json) printJson({ topic, subscription, ...count });
-  else print(`Skipped ${what}.`);
+  else print(yes ? `Skipped ${what}.` : `${subscription} has no such open events.`);
 }

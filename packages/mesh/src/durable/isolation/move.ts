@@ -6,6 +6,7 @@ import type { JetStream } from "../../transport/jetstream/jetstream.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import type { StoredObject } from "../../transport/stores/object-bucket.ts";
 import {
+  AWAITS_TURN,
   isLargeLane,
   laneName,
   parkedAt,
@@ -162,7 +163,8 @@ export class Move {
       unpooled(subject).split(".");
     if (id === undefined || agent !== runtime.subjects.owner) return subject;
     const tenant = lane.startsWith(OWN_LANE) ? DEFAULT_TENANT : lane;
-    if ((tenant !== DEFAULT_TENANT || isLargeLane(priority)) && priority !== "retry") {
+    const isInLane = priority !== "retry" && priority !== AWAITS_TURN;
+    if (isInLane && (tenant !== DEFAULT_TENANT || isLargeLane(priority))) {
       await this.#ask(() =>
         store.requestLane({ agent, capability, priority: priority as LanePriority, tenant }),
       );

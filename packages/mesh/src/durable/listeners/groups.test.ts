@@ -7,7 +7,7 @@ import {
   type Flow,
   type Gather,
 } from "@plexus/core";
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { z } from "zod";
 import { gate, inTurn, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
 import type { Mesh } from "../../mesh.ts";
@@ -138,7 +138,8 @@ test("tenants take turns", async () => {
   release.open();
   await expect.poll(() => order).toContain("small");
   expect(order.indexOf("small")).toBeLessThan(40);
-  await expect(publish(mesh, [1], {}, { tenant: "" })).rejects.toMatchObject({
-    code: "INVALID_INPUT",
-  });
+  using warning = vi.spyOn(process, "emitWarning").mockImplementation(() => undefined);
+  await publish(mesh, [1], { service: "other" }, { tenant: "" });
+  expect(warning.mock.calls).toEqual([[expect.stringContaining("a tenant is"), "PlexusWarning"]]);
+  await expect.poll(() => order).toContain(undefined);
 });

@@ -36,7 +36,7 @@ export function watchOrphans(
       const isListening = listeningHosts(tasks.runtime, agent, capability, topic).length > 0;
       const open = isListening ? 0 : await openEvents(subject, capability, topic);
       isOpen ||= open === 0;
-      if (open === 0) continue;
+      if (open === 0 || open === "replaced") continue;
       warned.add(subject);
       const text = `${name} has ${open} open events of topic ${topic} and no host. Give its successor on: { replaces: "${name}" }, or remove it with plexus topic remove`;
       log.warn({ subscription: name, topic }, text);
@@ -44,10 +44,15 @@ export function watchOrphans(
     return isOpen;
   }
 
-  async function openEvents(subject: string, capability: string, topic: string): Promise<number> {
+  async function openEvents(
+    subject: string,
+    capability: string,
+    topic: string,
+  ): Promise<number | "replaced"> {
     const positionLog = new PositionLog(tasks, subject);
     const position = await positionLog.read();
-    if (position === undefined || positionLog.copyOf !== undefined) return 0;
+    if (positionLog.copyOf !== undefined) return "replaced";
+    if (position === undefined) return 0;
     const topics = session.topics.services;
     const reading = lagOf(
       { tasks, topics, agent, capability, topic, log: positionLog, position },

@@ -1,6 +1,6 @@
 import { setImmediate as turn } from "node:timers/promises";
 import { BoundedMap, KINDS, brokerSubject, settledWithin, withRight, validate } from "@plexus/core";
-import { MeshError } from "@plexus/core";
+import { MeshError, warnOfIgnoredOption } from "@plexus/core";
 import { encodeChecked } from "@plexus/core";
 import { topicSubject } from "@plexus/core";
 import { type Duration } from "@plexus/core";
@@ -190,7 +190,10 @@ export function eventFields(
   value: unknown,
   options?: PublishOptions,
 ): EnvelopeFields {
-  if (options?.tenant !== undefined) checkTenant(topic, options.tenant);
+  if (options?.tenant !== undefined && !carriesTenant(topic, options.tenant)) {
+    const { tenant: _, ...others } = options;
+    return eventFields(runtime, topic, value, others);
+  }
   const scope = currentScope();
   const cause = options?.detached === true ? undefined : scope;
   const id = newId();
@@ -207,12 +210,15 @@ export function eventFields(
   };
 }
 
-function checkTenant({ name, subject }: Topic, tenant: unknown): void {
-  if (typeof tenant !== "string" || tenant === "")
-    throw new MeshError("INVALID_INPUT", `Topic ${name}: a tenant is a text that is not empty.`);
-  if (subject === undefined) return;
-  const text = `Topic ${name} has plain JSON messages, which cannot carry a tenant.`;
-  throw new MeshError("INVALID_INPUT", text);
+/** Warns of a tenant that an event cannot have. It is not refused, because earlier releases have accepted it. */
+function carriesTenant({ name, subject }: Topic, tenant: unknown): boolean {
+  const isText = typeof tenant === "string" && tenant !== "";
+  if (isText && subject === undefined) return true;
+  const why = isText
+    ? "plain JSON messages cannot carry a tenant"
+    : "a tenant is a non-empty string";
+  warnOfIgnoredOption(`Topic ${name}: ${why}.`);
+  return false;
 }
 
 function refuseOptions({ name }: Topic, { id, key }: PublishOptions): void {
