@@ -123,6 +123,26 @@ test.each([
   expect(await mesh.topics.lag(Alerts)).toMatchObject([{ skipped: 5 - expected.length }]);
 });
 
+test("a debounce hands over the newest event after atMost, although the burst goes on", async () => {
+  const [mesh, seen] = [await meshes.join(), [] as number[]];
+  const flow = { by: "service", debounce: { wait: "2s", atMost: "2s" } } as const;
+  await mesh.host(single(flow), { read: ({ n }) => seen.push(n) });
+  let n = 0;
+  await expect.poll(() => publish(mesh, [n++]).then(() => seen.length)).toBeGreaterThan(0);
+  expect(seen[0]).toBeGreaterThan(0);
+});
+
+test("the events of other flow keys do not prolong a debounce", async () => {
+  const [mesh, seen] = [await meshes.join(), [] as number[]];
+  await mesh.host(single({ by: ["service", "text"], debounce: "2s" }), {
+    read: ({ n }) => seen.push(n),
+  });
+  await publish(mesh, [0], { text: "noisy" });
+  await publish(mesh, [1], { text: "calm" });
+  let n = 2;
+  await expect.poll(() => publish(mesh, [n++], { text: "noisy" }).then(() => seen)).toContain(1);
+});
+
 test("tenants take turns", async () => {
   const [mesh, order, release] = [await meshes.join(), [] as unknown[], gate()];
   await mesh.host(

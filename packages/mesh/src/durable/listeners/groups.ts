@@ -13,6 +13,14 @@ interface Choice {
   readonly group?: Group;
 }
 
+/** A waiting event that a debounce has looked at. */
+interface Seen {
+  /** Undefined for an event that its host will refuse. */
+  readonly flowKey: string | undefined;
+  /** When the event was stored, or the oldest of those that were skipped for it. */
+  since: number;
+}
+
 const MAX_GROUP_BYTES = 512 * 1024;
 const MAX_IDS_BYTES = 32 * 1024; // a task's headers list the ids, and the broker allows 64 kB of headers
 const LOOK_AHEAD = 1_000; // a debounce looks this far for a newer event with the same flow key
@@ -24,8 +32,8 @@ export class Groups {
   readonly #subscription: ListenerSubscription;
   readonly #reader: EventReader;
   readonly #debounce: ResolvedFlow | undefined;
-  /** The flow keys of the events that a debounce has looked at and left waiting, by sequence. */
-  readonly #flowKeys = new Map<number, string | undefined>();
+  /** By sequence. It is not stored, so `atMost` begins anew with another dispatcher. */
+  readonly #seen = new Map<number, Seen>();
 
   constructor(subscription: ListenerSubscription, reader: EventReader) {
     const { name, on } = subscription;
@@ -54,13 +62,13 @@ export class Groups {
     const first = this.#reader.decode(oldest);
     const alone = { dropped: 0, group: { events: [first] } };
     if (this.quiet === undefined || isMalformed(key)) return alone;
+    if (this.#debounce) return this.#lastOfBurst(this.#debounce, key, waiting, first, now);
     if (this.quiet.needsQuiet(waiting.length)) {
       const newest = await this.#reader.fetch(waiting.at(-1)!);
       const { storedAt } = typeof newest === "number" ? oldest : newest;
       if (this.quiet.rests(key, oldest.storedAt, storedAt, now)) return { dropped: 0 };
     }
     if (!this.#isSound(first)) return alone;
-    if (this.#debounce) return this.#lastOfBurst(this.#debounce, waiting, first);
     // During a deploy that adds or removes `gather`, every host can take a single event.
     if (!announcements(this.#subscription).every(({ gathers }) => gathers)) return alone;
     const events = await this.#gather(first, waiting.slice(1, this.quiet.most));
@@ -84,21 +92,41 @@ export class Groups {
     return group;
   }
 
-  /** Drops the oldest events for as long as a later one has the same flow key. Starts the oldest once it has no such successor. */
-  async #lastOfBurst(flow: ResolvedFlow, waiting: readonly number[], first: ReadEvent) {
+  /**
+   * Drops the oldest events for as long as a later one has the same flow key. The next one starts when it is as old as the quiet time,
+   * whatever other flow keys do, or when it or one behind it has waited for `atMost`.
+   */
+  async #lastOfBurst(
+    flow: ResolvedFlow,
+    key: number,
+    waiting: readonly number[],
+    first: ReadEvent,
+    now: number,
+  ): Promise<Choice> {
     const window = waiting.slice(0, LOOK_AHEAD);
-    const known = this.#flowKeys;
-    for await (const event of this.#reader.each(window.filter((one) => !known.has(one))))
-      known.set(event.message.sequence, this.#flowKeyOf(flow, event));
-    const keys = window.map((sequence) => known.get(sequence));
-    const lastAt = new Map(keys.map((one, at) => [one, at]));
-    const dropped = keys.findIndex((one, at) => one === undefined || lastAt.get(one) === at);
-    for (const sequence of window.slice(0, dropped || 1)) known.delete(sequence);
-    if (dropped > 0) return { dropped };
-    return { dropped, group: { events: [first], isDebounced: staysInKey(flow, first) } };
+    for await (const event of this.#reader.each(window.filter((one) => !this.#seen.has(one)))) {
+      const { sequence, storedAt } = event.message;
+      this.#seen.set(sequence, { flowKey: this.#flowKeyOf(flow, event), since: storedAt });
+    }
+    const seen = window.map((one) => this.#seen.get(one) ?? { flowKey: undefined, since: now });
+    const last = new Map(seen.map((one) => [one.flowKey, one]));
+    const dropped = seen.findIndex((one) => !one.flowKey || last.get(one.flowKey) === one);
+    for (const [at, { flowKey, since }] of seen.slice(0, dropped).entries()) {
+      last.get(flowKey)!.since = Math.min(last.get(flowKey)!.since, since);
+      this.#seen.delete(window[at]!);
+    }
+    if (dropped > 0 && waiting.length > window.length) return { dropped };
+    // Decide in this step, because under steady traffic each step finds a newer event.
+    const next = dropped === 0 ? first.message : await this.#reader.fetch(window[dropped]!);
+    if (typeof next === "number") return { dropped };
+    const since = Math.min(...seen.slice(dropped).map((one) => one.since));
+    if (this.quiet!.rests(key, since, next.storedAt, now)) return { dropped };
+    this.#seen.delete(next.sequence);
+    const event = dropped === 0 ? first : this.#reader.decode(next);
+    const isDebounced = this.#isSound(event) && staysInKey(flow, event);
+    return { dropped, group: { events: [event], isDebounced } };
   }
 
-  /** Undefined for an event that its host will refuse. */
   #flowKeyOf(flow: ResolvedFlow, event: ReadEvent): string | undefined {
     const values = valuesOf(flow, event);
     if (!this.#isSound(event) || values.includes(undefined)) return undefined;
