@@ -84,6 +84,7 @@ export class Dispatcher {
       this.#recheckUpTo = (await this.#topicState()).last_seq;
       await this.#cursor.open(readAt > 0 ? { sequence: read, storedAt: readAt } : undefined);
       for (const change of this.#position.skipping()) this.#apply(change);
+      await this.#ends.sweepIfDue(); // what was retried while no host ran goes before the waiting events
       while (!signal.aborted) {
         this.#woken = Promise.withResolvers();
         if (this.#failure) throw this.#failure;
@@ -126,7 +127,7 @@ export class Dispatcher {
     const { topics } = this.#subscription;
     const { stream, subject, read } = this.#position.progress;
     this.#isTickDue = false;
-    this.#ends.sweepIfDue();
+    void this.#ends.sweepIfDue();
     if (this.#unread.size > 0) return;
     const state = await this.#topicState();
     if (state.last_seq <= read) return;

@@ -69,6 +69,31 @@ test("retries wait for their key's running event, and go before its waiting ones
   await expect.poll(() => one.steps).toEqual(oneByOne(9, 1, 7, 10));
 });
 
+test.each(["before", "while"])(
+  "retries that no host saw keep their order if the last event failed %s its host stopped",
+  async (when) => {
+    const [mesh, one, started, release] = [await meshes.join(), handler(), gate(), gate()];
+    const broken = await mesh.host(triage(), {
+      async sort({ n }) {
+        if (n === 3) started.open();
+        if (n === 3 && when === "while") await release.opened;
+        throw refusal;
+      },
+    });
+    await publish(mesh, 1, 2, 3);
+    await started.opened;
+    if (when === "before")
+      await expect.poll(() => mesh.topics.lag(Tickets)).toMatchObject([{ ackPending: 0 }]);
+    await Promise.all([broken.drain(), sleep(200).then(release.open)]);
+    await letters(mesh, 3);
+    await mesh.tasks.bulk("retry", await mesh.tasks.eligible("retry"));
+    await publish(mesh, 4);
+    one.isBroken = false;
+    await mesh.host(triage(), { sort: one.sort });
+    await expect.poll(() => one.steps).toEqual(oneByOne(1, 2, 3, 4));
+  },
+);
+
 const contracts = (key: (ticket: Ticket) => string) => {
   const Mails = topic("mails", { schema: Ticket, durable: true, key });
   return [Mails, agent("triage", { capabilities: { sort: { on: Mails } } })] as const;

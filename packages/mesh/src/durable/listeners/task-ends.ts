@@ -84,18 +84,31 @@ export class TaskEnds {
       if (next && next.id !== task.id) this.#due.add(next.id);
       yield next ? ["task", key, { ...task, ...next }] : ["end", key, 1];
     }
-    for (const { key, sequence, task, parent = "" } of this.#found.splice(0)) {
+    const found = this.#found.splice(0);
+    for (const retry of found) {
       // A key that waits for a dead letter passes its turn to the task with the corrected input.
-      if (this.#watched.has(task.id) || this.#holds(parent)) continue;
-      for (const change of position.retry(key, sequence, task)) {
-        if (change[0] === "task") this.watch(change[1], task);
-        yield change;
+      if (!this.#watched.has(retry.task.id) && !this.#holds(retry.parent ?? ""))
+        yield* this.#list(retry);
+    }
+    for (const retry of found.filter(({ task }) => this.#mayGiveWay(task.id))) {
+      const key = this.#watched.get(retry.task.id)!;
+      if (position.startRetry(key) === undefined) this.#due.add(retry.task.id);
+      else {
+        yield ["end", key, 1];
+        yield* this.#list({ ...retry, key });
       }
     }
     for (const key of position.ready) {
       const change = position.startRetry(key);
       if (change?.[0] !== "task") continue;
       this.#due.add(change[2].id);
+      yield change;
+    }
+  }
+
+  *#list({ key, sequence, task }: Retry): Generator<Change> {
+    for (const change of this.#position.retry(key, sequence, task)) {
+      if (change[0] === "task") this.watch(change[1], task);
       yield change;
     }
   }
@@ -112,15 +125,15 @@ export class TaskEnds {
     );
   }
 
-  /** Starts a sweep if one is due. Every watched task must be stored when this is called. */
-  sweepIfDue(): void {
+  /** Sweeps if it is time, and never rejects. Every watched task must be stored when this is called. */
+  async sweepIfDue(): Promise<void> {
     const { tasks, name } = this.#subscription;
     const pauseMs = this.#watched.size === 0 ? IDLE_SWEEP_MS : SWEEP_MS;
     const dueMs = Math.min(this.#sweptAtMs + pauseMs, this.#sweepByMs) + this.#position.keys.size;
     if (this.#isSweeping || nowMs() < dueMs) return;
     [this.#isSweeping, this.#sweepByMs] = [true, Infinity];
     const text = "tasks of events are not checked";
-    void this.#sweep()
+    await this.#sweep()
       .catch((err: unknown) => logBackgroundFailure(tasks.runtime.log, { err, name }, text))
       .finally(() => ([this.#isSweeping, this.#sweptAtMs] = [false, nowMs()]));
   }
@@ -145,8 +158,9 @@ export class TaskEnds {
     const unknown: string[] = [];
     this.#postponed = 0;
     for (const [id, subject] of queued) {
-      if (addressOf(subject).priority === AWAITS_TURN) this.#setAside(id);
-      if (!this.#watched.has(id)) unknown.push(id);
+      const isAside = addressOf(subject).priority === AWAITS_TURN;
+      if (isAside) this.#setAside(id);
+      if (!this.#watched.has(id) || (isAside && this.#mayGiveWay(id))) unknown.push(id);
       else if (isDueLater({ subject }) && !this.parked.has(id)) this.#postponed++;
     }
     const found = await this.#retries.find(unknown.filter(isEventTask));
@@ -158,7 +172,8 @@ export class TaskEnds {
     const { id, kind, name } = envelope;
     if (kind === KINDS.event && name === SET_ASIDE) {
       this.#setAside(id);
-      if (!this.#watched.has(id)) this.#sweepByMs = Math.min(this.#sweepByMs, nowMs() + SETTLE_MS);
+      if (!this.#watched.has(id) || this.#mayGiveWay(id))
+        this.#sweepByMs = Math.min(this.#sweepByMs, nowMs() + SETTLE_MS);
       return this.#onChange();
     }
     if (!this.#watched.has(id)) return;
@@ -178,7 +193,13 @@ export class TaskEnds {
     if (task === undefined) return;
     // The event of a malformed task may have a key now, so it is looked up like any other retry.
     if (!task.retry && isMalformed(this.#watched.get(id)!)) this.#replace(id, undefined);
-    else this.#due.add(id);
+    else if (!this.#mayGiveWay(id)) this.#due.add(id);
+  }
+
+  /** True for a key's own task that, if it is set aside, must wait until a sweep has looked for retries of older events. */
+  #mayGiveWay(id: string): boolean {
+    const task = this.#taskOf(id);
+    return task !== undefined && !task.retry && !this.#holds(id);
   }
 
   #taskOf(id: string): OpenTask | undefined {
