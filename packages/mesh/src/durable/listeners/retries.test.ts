@@ -118,6 +118,26 @@ test("after a key function is mended, the retry waits for the key that it now gi
   expect((await retried.status()).handles).toMatchObject({ key: "k" });
 });
 
+test("a correction that changes the key releases the key that waits, and waits for the new one", async () => {
+  const [mesh, one] = [await meshes.join(), handler()];
+  const [Mails] = contracts(({ customer }) => customer);
+  const on = { topic: Mails, afterDeadLetter: "wait" } as const;
+  await mesh.host(agent("triage", { capabilities: { sort: { on } } }), { sort: one.sort });
+  await mesh.publish(Mails, { customer: "typo", n: 1 });
+  const [letter] = await letters(mesh, 1);
+  one.isBroken = false;
+  await mesh.publish(Mails, { customer: "a", n: 9 });
+  await expect.poll(() => one.steps).toEqual(["9"]);
+  const input = { customer: "a", n: 1 };
+  const corrected = await mesh.tasks.deadLetters.retry(letter!.id, { input });
+  await mesh.publish(Mails, { customer: "typo", n: 2 });
+  await expect.poll(() => one.steps).toEqual(["9", "2", "end"]);
+  one.release.open();
+  await corrected.result();
+  expect(one.steps).toEqual(["9", "2", "end", "end", "1", "end"]);
+  expect((await corrected.status()).handles).toMatchObject({ key: "a" });
+});
+
 test.each(["value", "bytes"])("a key that waits is held by an event with bad %s", async (bad) => {
   const [mesh, one] = [await meshes.join(), handler()];
   one.isBroken = false;

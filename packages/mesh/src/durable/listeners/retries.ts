@@ -1,4 +1,5 @@
 import { DEFAULT_TENANT, mapConcurrently, type ResolvedDurability } from "@plexus/core";
+import { isEventTask } from "../../base/event-task-id.ts";
 import { unlessConflict } from "../../base/expected-errors.ts";
 import { envelopeBytes, readEnvelope } from "../../runtime/stored-envelope.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
@@ -69,7 +70,8 @@ export class Retries {
     }
     const headers: Record<string, string> = { [TURN]: "1" };
     const event = eventOf(queued);
-    if (event && (event.key === "" || queued.header(UNREADABLE))) {
+    const isCorrected = isEventTask(readEnvelope(queued.data).parents?.[0] ?? "");
+    if (event && (event.key === "" || isCorrected || queued.header(UNREADABLE))) {
       const { key = "", problem = "" } = await this.#reader.retried(queued, event);
       headers[EVENT] = JSON.stringify({ ...event, key: key.slice(0, MAX_TEXT) });
       headers[UNREADABLE] = problem;

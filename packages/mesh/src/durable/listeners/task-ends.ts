@@ -247,8 +247,12 @@ export class TaskEnds {
       return;
     }
     for (const edited of [holds && editedTaskId(id), task.successor]) {
-      if (edited && !this.#watched.has(edited) && (await tasks.store.find(edited)))
-        return this.#replace(id, { id: edited });
+      if (!edited || this.#watched.has(edited) || !(await tasks.store.find(edited))) continue;
+      // A correction that gives the event another key waits for that key, like any other retry.
+      const [retry] = await this.#retries.find([edited]);
+      const key = task.retry?.key ?? this.#watched.get(id);
+      const hasMoved = retry !== undefined && retry.key !== key && !isMalformed(retry.key);
+      return this.#replace(id, hasMoved ? undefined : { id: edited });
     }
     this.#replace(id, undefined);
   }
