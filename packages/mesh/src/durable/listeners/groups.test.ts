@@ -159,7 +159,7 @@ test("tenants take turns", async () => {
   await expect.poll(() => order).toContain("small");
   expect(order.indexOf("small")).toBeLessThan(40);
   using warning = vi.spyOn(process, "emitWarning").mockImplementation(() => undefined);
-  await publish(mesh, [1], { service: "other" }, { tenant: "" });
+  await publish(mesh, [100], { service: "other" }, { tenant: "" });
   expect(warning.mock.calls).toEqual([[expect.stringContaining("a tenant is"), "PlexusWarning"]]);
   await expect.poll(() => order).toContain(undefined);
 });
