@@ -82,9 +82,9 @@ test.each(["before", "while"])(
     });
     await publish(mesh, 1, 2, 3);
     await started.opened;
-    if (when === "before")
-      await expect.poll(() => mesh.topics.lag(Tickets)).toMatchObject([{ ackPending: 0 }]);
-    await Promise.all([broken.drain(), sleep(200).then(release.open)]);
+    const inHand = when === "before" ? { ackPending: 0 } : {};
+    await expect.poll(() => mesh.topics.lag(Tickets)).toMatchObject([inHand]);
+    await Promise.all([broken.drain(), sleep(200).then(() => release.open())]);
     await letters(mesh, 3);
     await mesh.tasks.bulk("retry", await mesh.tasks.eligible("retry"));
     await publish(mesh, 4);
