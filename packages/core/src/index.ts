@@ -455,3 +455,16 @@ export {
   failedWorkRecords,
   type WorkKind,
 } from "./roles/failed-work.ts";
+/** @deprecated The names of version 0.5.0 that no other package uses any more. */
+export { UnrecordedEffects } from "./effects/unrecorded-effects.ts";
+/** @deprecated The names of version 0.5.0 that no other package uses any more. */
+export {
+  ANSWERED,
+  placeOf,
+  runningBranch,
+  type Place as CallPlace,
+} from "./guessing/execution/calls.ts";
+/** @deprecated The names of version 0.5.0 that no other package uses any more. */
+export { mayBeOneBranch } from "./guessing/execution/branch.ts";
+/** @deprecated The names of version 0.5.0 that no other package uses any more. */
+export type { Lead as ReplayLead } from "./guessing/execution/leads.ts";
