@@ -60,7 +60,7 @@ for (const [path, { dev, optional, link, resolved }] of Object.entries(packages)
     copy(join(path, "package.json"), () => true);
   }
 }
-for (const file of globSync(join(target, "packages/**/*.js"))) dropComments(file);
+for (const file of globSync(join(target, "packages/**/*.js"))) keepTokens(file);
 if (process.env.GATEWAY === "1")
   copy("dist/lib/console-site.js", () => true, "packages/console/dist/site.js");
 copy("deploy/image", () => true, "image");
@@ -94,17 +94,18 @@ function copy(path, filter, to = path) {
   cpSync(path, join(target, to), { recursive: true, filter });
 }
 
-/** Removes the comments of a built file. Its lines stay where they are, so that stack traces match the build. */
-function dropComments(file) {
-  const [source, onComment] = [readFileSync(file, "utf8"), []];
-  parse(source, { ecmaVersion: "latest", sourceType: "module", onComment });
-  let [kept, at] = ["", 0];
-  for (const { start, end } of onComment) {
-    if (source.startsWith("#!", start)) continue;
-    kept += source.slice(at, start) + (source.slice(start, end).replaceAll(/[^\n]/g, "") || " ");
+/** Removes the comments and the indentation of a built file. Its lines stay where they are, so that stack traces match the build. */
+function keepTokens(file) {
+  const [source, onToken] = [readFileSync(file, "utf8"), []];
+  parse(source, { ecmaVersion: "latest", sourceType: "module", onToken });
+  let kept = /^#!.*/.exec(source)?.[0] ?? "";
+  let at = kept.length;
+  for (const { start, end } of onToken) {
+    const gap = source.slice(at, start);
+    kept += (gap && (gap.replaceAll(/[^\n]/g, "") || " ")) + source.slice(start, end);
     at = end;
   }
-  writeFileSync(file, kept + source.slice(at));
+  writeFileSync(file, kept);
 }
 
 function isUsed(path) {
