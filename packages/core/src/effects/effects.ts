@@ -20,7 +20,7 @@ interface StringForm {
   ): Promise<T>;
 }
 
-/** What the two forms share: the earlier records, which are read once, the innermost running effect, and the order of results. */
+/** Both forms use the same earlier records, the same innermost running effect, and one order of results. */
 export type SharedEffects = Pick<Effects, "earlier" | "enclosing" | "keyedQueue">;
 
 /** The storage of one execution, and its engine for the string form. */

@@ -8,7 +8,7 @@ import { KeyedRecords, beganWithoutKeys } from "./keyed-records.ts";
 import type { EffectRecord, NewEffect, RecordOrigin } from "./record.ts";
 import { ResultOrder, type OtherQueue, type Turn } from "./result-order.ts";
 
-/** What effects with keys need of their execution. */
+/** The services that an execution provides to its effects with keys. */
 export interface KeyedExecution {
   /** Returns the records of earlier executions. */
   earlier(): readonly EffectRecord[] | Promise<readonly EffectRecord[]>;

@@ -2,7 +2,7 @@ import { MeshError, quote } from "../base/errors.ts";
 import type { ReadKey } from "./effect-key.ts";
 import { RESERVATION, isReservation, type EffectRecord, type RecordOrigin } from "./record.ts";
 
-/** What earlier executions have stored for one effect. It has no result if the string form has only reserved its id. */
+/** The record of one effect from an earlier execution. It has no result if the string form has only reserved its id. */
 export interface Earlier {
   readonly id: string;
   readonly result: EffectRecord | undefined;

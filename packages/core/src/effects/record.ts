@@ -1,4 +1,4 @@
-/** What is stored beside an effect's result to say which call it belongs to. The string form adds more. */
+/** These fields are stored beside an effect's result, and identify its call. The string form adds more. */
 export interface RecordOrigin {
   /** The id of the enclosing effect, whose function made the call. */
   readonly within?: string | undefined;

@@ -7,7 +7,7 @@ import { idOf, type Group } from "./event-tasks.ts";
 import { QuietKeys } from "./quiet-keys.ts";
 import { announcements, durabilityOf, type ListenerSubscription } from "./subscription.ts";
 
-/** What to do with a key's waiting events: skip the first `dropped`, and then start a task if there is a `group`. */
+/** The decision on a key's waiting events: skip the first `dropped`, and then start a task if there is a `group`. */
 interface Choice {
   readonly dropped: number;
   readonly group?: Group;

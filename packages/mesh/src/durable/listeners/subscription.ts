@@ -56,7 +56,7 @@ export function durabilityOf({ contract, capability }: ListenerSubscription) {
   return resolveDurability(contract.capabilities[capability]!.durable!);
 }
 
-/** What the live instances of a subscription announce about it. */
+/** The settings that the live instances of a subscription announce. */
 export function announcements({ tasks, contract, capability, on }: ListenerSubscription) {
   const hosts = listeningHosts(tasks.runtime, contract.name, capability, on.topic.name);
   return hosts.map(({ info }) => info.listens![capability]!);

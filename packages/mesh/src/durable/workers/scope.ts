@@ -139,7 +139,7 @@ export class TaskScope extends EmittingScope {
     const ending = this.#ending;
     if (ending) return (one) => ending.then(() => one.send(id ?? newId(), one.value, false));
     if (!this.#recordsFollowUps) return undefined;
-    // What has no id only waits for its turn, so that it cannot overtake what is being recorded.
+    // A send without an id only waits for its turn, so that it cannot overtake a send that is being recorded.
     if (id === undefined && !this.#followUps?.busy) return undefined;
     return (followUp) => this.#sender.once(followUp);
   }

@@ -9,7 +9,7 @@ const OPTIONS = new Map([
   ["detached", "boolean"],
 ]);
 
-/** What is known about the emitted events on one subject: which of them the topic held at a time, in ms since the epoch. */
+/** The emitted events on one subject, and those of them that the topic held at a time, in ms since the epoch. */
 interface Checked {
   at: number;
   readonly ids: Set<string>;

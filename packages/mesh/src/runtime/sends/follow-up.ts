@@ -7,7 +7,7 @@ export interface FollowUp<T> {
   readonly value: unknown;
   /** The idempotency key that the handler has given. */
   readonly id: string | undefined;
-  /** What to write in a listener instead of a follow-up without an id. */
+  /** The advice that a listener's warning gives for a follow-up without an id. */
   readonly cure: string;
   /** For whom a task is submitted, and its `delay` or `at`. Both tell submissions without an id apart. */
   readonly terms?: { readonly tenant: string; readonly start: string };
