@@ -169,6 +169,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
   },
   mesh: {
     api: [
+      "durable/dead-letters",
       ".",
       "durable/listeners",
       "trust/audit",
@@ -211,7 +212,13 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
       ...MESH_BASE,
     ],
     "durable/values": ["durable/tasks", "data/blobs", ...MESH_BASE],
-    "durable/search": ["durable/tenants", "durable/tasks", "runtime/membership", ...MESH_BASE],
+    "durable/search": [
+      "durable/dead-letters",
+      "durable/tenants",
+      "durable/tasks",
+      "runtime/membership",
+      ...MESH_BASE,
+    ],
     "durable/schedules": [
       ".",
       "data/blobs",
@@ -234,6 +241,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
       ...MESH_BASE,
     ],
     "durable/isolation": [
+      "durable/dead-letters",
       "durable/search",
       "transport/streams",
       "durable/workers",
@@ -243,6 +251,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
       ...MESH_BASE,
     ],
     "durable/listeners": [
+      "durable/dead-letters",
       "durable/flow",
       "messaging/calls",
       "durable/tasks",
@@ -291,11 +300,19 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     ],
     "messaging/topics": ["runtime/chains", "transport/diagnosis", ...MESH_BASE],
     "durable/subscriptions": [
+      "durable/dead-letters",
       "durable/values",
       "durable/workers",
       "durable/tasks",
       "messaging/topics",
       "runtime/chains",
+      ...MESH_BASE,
+    ],
+    "durable/dead-letters": [
+      "durable/workers",
+      "durable/tasks",
+      "data/blobs",
+      "messaging/calls",
       ...MESH_BASE,
     ],
     "durable/flow": ["durable/tasks", ...MESH_BASE],

@@ -101,8 +101,12 @@ export type { ListTasksOptions } from "./durable/search/list.ts";
 export type { IsolateOptions } from "./durable/isolation/isolate.ts";
 export type { Moved } from "./durable/isolation/move.ts";
 export type { LargeValue, LargeValues } from "./durable/values/stored-values.ts";
-export type { DeadLetters } from "./durable/tasks/dead-letters.ts";
-export type { DeadEvent, DeadLetter, DeadLetterReport } from "./durable/tasks/dead-letter.ts";
+export type { DeadLetters } from "./durable/dead-letters/dead-letters.ts";
+export type {
+  DeadEvent,
+  DeadLetter,
+  DeadLetterReport,
+} from "./durable/dead-letters/dead-letter.ts";
 export type { ListOptions } from "./durable/tasks/list-options.ts";
 export type { FailedAttempt } from "./durable/tasks/message.ts";
 export type { Handler, Handlers, HostOptions } from "./messaging/calls/host-options.ts";

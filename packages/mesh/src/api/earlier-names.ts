@@ -8,7 +8,7 @@ import type { TopicLag } from "../transport/stores/topic-status.ts";
 import type { ShardInfo } from "../data/partitions/shards.ts";
 import type { MembershipChange } from "../runtime/directory.ts";
 import type { Balance } from "../durable/search/balance.ts";
-import type { DeadLetters } from "../durable/tasks/dead-letters.ts";
+import type { DeadLetters } from "../durable/dead-letters/dead-letters.ts";
 import type { TaskHandle } from "../durable/tasks/handle.ts";
 import type { ListTasksOptions } from "../durable/search/list.ts";
 import type { TaskStatus } from "../durable/tasks/status.ts";

@@ -24,7 +24,7 @@ import {
   positionSubject,
 } from "../durable/listeners/subscription.ts";
 import { deadTasks, queuedTasks } from "../durable/listeners/task-lists.ts";
-import { findLetter } from "../durable/tasks/dead-letters.ts";
+import { findLetter } from "../durable/dead-letters/dead-letters.ts";
 import { eventOf } from "../durable/tasks/message.ts";
 import type {
   SkipCount,

@@ -10,7 +10,7 @@ import type { FoundTasks, TaskQuery } from "../durable/search/task-index.ts";
 import { reportOn, type TaskReport } from "../durable/search/task-report.ts";
 import type { FailedWork, WorkOwner } from "../base/failed-work.ts";
 import type { Session } from "../session.ts";
-import type { DeadLetters } from "../durable/tasks/dead-letters.ts";
+import type { DeadLetters } from "../durable/dead-letters/dead-letters.ts";
 import { validateTaskId, type TaskHandle } from "../durable/tasks/handle.ts";
 import type { ListTasksOptions } from "../durable/search/list.ts";
 import type { TaskStatus } from "../durable/tasks/status.ts";

@@ -14,7 +14,7 @@ import {
   type LanePriority,
 } from "../../transport/stores/task-lane.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
-import { LETTER, originOf } from "../tasks/dead-letter.ts";
+import { LETTER, originOf } from "../dead-letters/dead-letter.ts";
 import {
   HISTORY,
   INPUT,

@@ -25,7 +25,7 @@ import {
   withinLimits,
 } from "../search/capability-limits.ts";
 import { stopCheck, type StopCheck } from "../workers/stop-check.ts";
-import { StoredLetters, noLetter, type DeadLetters } from "../tasks/dead-letters.ts";
+import { StoredLetters, noLetter, type DeadLetters } from "../dead-letters/dead-letters.ts";
 import { validateTaskId, type Handle, type TaskHandle } from "../tasks/handle.ts";
 import { keyedId } from "../tasks/keyed-task.ts";
 import { checkListOptions, type ListOptions } from "../tasks/list-options.ts";

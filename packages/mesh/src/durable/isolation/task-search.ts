@@ -15,7 +15,7 @@ import type { TaskServices } from "../tasks/services.ts";
 import { taskServices, type TaskOptions } from "../workers/tasks.ts";
 import { noTask } from "../tasks/watch.ts";
 import { ignoring } from "../../base/expected-errors.ts";
-import { findLetter } from "../tasks/dead-letters.ts";
+import { findLetter } from "../dead-letters/dead-letters.ts";
 
 /** The name of an isolated agent, or undefined for all agents that share streams. */
 export type Owner = string | undefined;

@@ -4,8 +4,8 @@ import { dispatcherOf, editedTaskId, isEventTask } from "../../base/event-task-i
 import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import { HistoryEvidence } from "../../transport/jetstream/history-evidence.ts";
 import { AWAITS_TURN, addressOf } from "../../transport/stores/task-lane.ts";
-import { successorId } from "../tasks/dead-letter.ts";
-import { findLetter } from "../tasks/dead-letters.ts";
+import { successorId } from "../dead-letters/dead-letter.ts";
+import { findLetter } from "../dead-letters/dead-letters.ts";
 import { unwrapResult } from "../tasks/large-result.ts";
 import { TaskNotificationFeed } from "../tasks/notifications.ts";
 import { isDueLater } from "../tasks/status.ts";

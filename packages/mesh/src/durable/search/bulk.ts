@@ -1,6 +1,6 @@
 import { MeshError, isMeshError, toMeshError, mapConcurrently } from "@plexus/core";
 import { isEventTask } from "../../base/event-task-id.ts";
-import type { DeadLetters } from "../tasks/dead-letters.ts";
+import type { DeadLetters } from "../dead-letters/dead-letters.ts";
 import type { TaskHandle } from "../tasks/handle.ts";
 import type { FoundTask } from "./task-digest.ts";
 import type { FoundTasks, TaskQuery } from "./task-index.ts";

@@ -1,7 +1,7 @@
 import { sharedForm, type ErrorCode, withRootCause } from "@plexus/core";
 import { ifReadable } from "../../base/expected-errors.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
-import { summarize, type DeadLetter } from "../tasks/dead-letter.ts";
+import { summarize, type DeadLetter } from "../dead-letters/dead-letter.ts";
 import { runningTasks, type HostReport } from "../tasks/host-query.ts";
 import { HISTORY, parseHistory, stateAfter } from "../tasks/message.ts";
 import type { TaskServices } from "../tasks/services.ts";

@@ -1,7 +1,7 @@
 import { toMeshError } from "@plexus/core";
 import { ignoring } from "../../base/expected-errors.ts";
-import { clearLetter, describeLetter, type DeadLetterReport } from "../tasks/dead-letter.ts";
-import type { DeadLetters } from "../tasks/dead-letters.ts";
+import { clearLetter, describeLetter, type DeadLetterReport } from "../dead-letters/dead-letter.ts";
+import type { DeadLetters } from "../dead-letters/dead-letters.ts";
 import type { TaskHandle } from "../tasks/handle.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import type { TaskStatus } from "../tasks/status.ts";

@@ -5,12 +5,12 @@ import type { TopicServices } from "../../messaging/topics/services.ts";
 import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import { envelopeBytes, readEnvelope } from "../../runtime/stored-envelope.ts";
 import type { ConsumerAddress } from "../../transport/jetstream/pull-requests.ts";
-import type { EventLetter } from "../tasks/dead-letter.ts";
+import type { EventLetter } from "../dead-letters/dead-letter.ts";
 import { contentOf, inputOwner } from "../tasks/large-values.ts";
 import type { Encodable } from "../tasks/message.ts";
 import type { EventRecords } from "./event-records.ts";
 import type { ReadEvent } from "./event-scope.ts";
-import { LetterQueue, type LetterTask } from "./letter-queue.ts";
+import { LetterQueue, type LetterTask } from "../dead-letters/letter-queue.ts";
 import { RETRIES, type OpenEvent } from "./open-event.ts";
 
 /**

@@ -9,7 +9,7 @@ import { Sweeper } from "../values/sweeper.ts";
 import { taskServices, type TaskOptions } from "../workers/tasks.ts";
 import { EventRecords } from "./event-records.ts";
 import { NamedSubscriber } from "./named-subscriber.ts";
-import { WorkLetters } from "./work-letters.ts";
+import { WorkLetters } from "../dead-letters/work-letters.ts";
 
 /**
  * Creates one connection's members of named subscriptions, and the dead letters of its other work. It has its own clients for the task

@@ -12,11 +12,11 @@ import {
   type DeadLetter,
   type DeadLetterReport,
 } from "./dead-letter.ts";
-import { checkListOptions, type ListOptions } from "./list-options.ts";
+import { checkListOptions, type ListOptions } from "../tasks/list-options.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { newest } from "../../transport/jetstream/newest-messages.ts";
 import { newId } from "../../runtime/runtime.ts";
-import type { TaskHandle } from "./handle.ts";
+import type { TaskHandle } from "../tasks/handle.ts";
 import {
   ABOUT,
   EVENT,
@@ -27,13 +27,13 @@ import {
   finalState,
   readResult,
   headersOf,
-} from "./message.ts";
-import type { TaskServices } from "./services.ts";
+} from "../tasks/message.ts";
+import type { TaskServices } from "../tasks/services.ts";
 import { noneWithoutStream } from "../../transport/jetstream/error.ts";
 import type { NewBlob } from "../../data/blobs/blob.ts";
 import { largeLane, addressOf } from "../../transport/stores/task-lane.ts";
-import { dropInput } from "./large-values.ts";
-import { announceQueued, openLane } from "./open-lane.ts";
+import { dropInput } from "../tasks/large-values.ts";
+import { announceQueued, openLane } from "../tasks/open-lane.ts";
 import { inWords } from "../../runtime/encrypted-task.ts";
 
 const ACKNOWLEDGED_MS = 5_000; // how long to wait for the ack; if the host dies first, the next host acks after ackWait

@@ -21,7 +21,7 @@ import { contentOf, inputOwner } from "../tasks/large-values.ts";
 import { ABOUT, headersOf, type Encodable, type FailedAttempt } from "../tasks/message.ts";
 import { taskId } from "../tasks/negative-ack.ts";
 import type { TaskServices } from "../tasks/services.ts";
-import { ACK } from "./lane.ts";
+import { ACK } from "../workers/delayed-ack.ts";
 import { LetterQueue } from "./letter-queue.ts";
 
 const ACK_WAIT_MS = 5_000; // after this silence, another host takes a retry

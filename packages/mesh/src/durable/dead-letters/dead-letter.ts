@@ -22,18 +22,18 @@ import {
   parseHistory,
   taskFields,
   type FailedAttempt,
-} from "./message.ts";
+} from "../tasks/message.ts";
 import { envelopeBytes, lastingLineage, readEnvelope } from "../../runtime/stored-envelope.ts";
 import { nowUs } from "../../base/clock.ts";
-import { keyedId } from "./keyed-task.ts";
-import { OWN_LANE } from "./placement.ts";
+import { keyedId } from "../tasks/keyed-task.ts";
+import { OWN_LANE } from "../tasks/placement.ts";
 import { inWords, keyOf } from "../../runtime/encrypted-task.ts";
 import type { NewBlob } from "../../data/blobs/blob.ts";
 import { isReference } from "../../data/blobs/reference.ts";
 import { priorityOf, addressOf } from "../../transport/stores/task-lane.ts";
-import { contentOf, inputOwner, taskWithInput } from "./large-values.ts";
+import { contentOf, inputOwner, taskWithInput } from "../tasks/large-values.ts";
 import type { HandledEvent } from "../../messaging/calls/listener-context.ts";
-import type { TaskServices } from "./services.ts";
+import type { TaskServices } from "../tasks/services.ts";
 import { isEncrypted } from "../../base/personal-key.ts";
 
 /** The headers of a dead letter. */
