@@ -11,11 +11,11 @@ import { sized } from "./test/support/size.ts";
 
 const besideSources = ["packages/*/src/**/*.test.ts", "packages/examples/*/src/**/*.test.ts"];
 const acrossPackages = "test/**/*.test.ts";
-const containers = "test/containers/**/*.test.ts";
+const containers = "test/distribution/containers/**/*.test.ts";
 /** Its libraries read their provider's address when they are loaded, so it needs a new worker. */
-const frameworks = "test/frameworks/agents.test.ts";
+const frameworks = "test/interop/frameworks/agents.test.ts";
 /** MCP's official runner waits only 500 ms for some responses, so no other test runs beside it. */
-const conformance = "test/mcp/conformance.test.ts";
+const conformance = "test/interop/mcp/conformance.test.ts";
 
 // Not in watch mode, where the sources change after this has run.
 const joins = process.argv.includes("run") && process.env["PLEXUS_TEST_JOIN"] !== "0";
@@ -78,8 +78,8 @@ const phases: NonNullable<TestProjectInlineConfiguration["test"]>[][] = [
       name: "containers",
       include: [containers],
       exclude: campaigns,
-      globalSetup: "test/containers/setup.ts",
-      setupFiles: "test/containers/built.ts",
+      globalSetup: "test/distribution/containers/setup.ts",
+      setupFiles: "test/distribution/containers/built.ts",
       env: { TESTCONTAINERS_RYUK_DISABLED: "true" },
       isolate: true,
     },

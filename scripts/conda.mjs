@@ -4,29 +4,35 @@ import { root, run } from "./child.mjs";
 import { findOnPath } from "./debian.mjs";
 import { say } from "./say.mjs";
 
-/** Helm for the chart's tests. test/chart/helm.ts looks for it. */
+/** Helm for the chart's tests. test/distribution/chart/helm.ts looks for it. */
 export function provideHelm() {
   if (findOnPath("helm")) return undefined;
-  return provide("test/chart", "helm", "PLEXUS_HELM", "helm", ["kubernetes-helm"]);
+  return provide("test/distribution/chart", "helm", "PLEXUS_HELM", "helm", ["kubernetes-helm"]);
 }
 
-/** llama.cpp's server, in the version whose answers the tests know. test/llama/server.ts looks for it. */
+/** llama.cpp's server, in the version whose answers the tests know. test/interop/llama/server.ts looks for it. */
 export function provideLlama() {
   const spec = "llama.cpp=9222=cpu*";
-  return provide("test/llama", "llama-server", "PLEXUS_LLAMA_SERVER", "llama", [spec]);
+  return provide("test/interop/llama", "llama-server", "PLEXUS_LLAMA_SERVER", "llama", [spec]);
 }
 
 /** PostgreSQL with pgvector, for the recipe for retrieval. */
 export function providePostgres() {
   const specs = ["postgresql", "pgvector"];
-  return provide("test/recipes/retrieval", "postgres", "PLEXUS_POSTGRES_BIN", "postgres", specs);
+  return provide(
+    "test/interop/recipes/retrieval",
+    "postgres",
+    "PLEXUS_POSTGRES_BIN",
+    "postgres",
+    specs,
+  );
 }
 
 /** Python for the manual's Python program. pip adds the NATS client. */
 export function providePython() {
   const pip = ["-m", "pip", "install", "nats-py>=2,<3"];
   return provide(
-    "test/recipes/python",
+    "test/interop/recipes/python",
     "python",
     "PLEXUS_PYTHON",
     "python",

@@ -10,7 +10,7 @@ import {
 import { tmpdir } from "node:os";
 import { delimiter, join, relative, resolve } from "node:path";
 import { parseArgs } from "node:util";
-import { PROGRAMS } from "../test/install/programs.ts";
+import { PROGRAMS } from "../test/distribution/install/programs.ts";
 import { root, run } from "./child.mjs";
 import { main } from "./main.mjs";
 import { Failure, seconds } from "./say.mjs";

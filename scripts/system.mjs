@@ -15,7 +15,7 @@ import { Failure, say } from "./say.mjs";
  */
 const needs = {
   console: {
-    tests: "test/console",
+    tests: "test/features/console",
     what: "Chromium",
     lack: () => (process.env.PLEXUS_CHROMIUM ? undefined : packagesOf({ chromium: "chromium" })),
   },
@@ -25,7 +25,7 @@ const needs = {
     lack: () => packagesOf({ bwrap: "bubblewrap" }),
   },
   monitoring: {
-    tests: "the Prometheus tests of test/monitoring",
+    tests: "the Prometheus tests of test/distribution/monitoring",
     what: "Prometheus, or apt's package lists to unpack it from",
     async lack() {
       if (findOnPath("prometheus") || (await hasPackageLists())) return undefined;

@@ -1,4 +1,12 @@
-import { closeSync, mkdirSync, mkdtempSync, openSync, readFileSync, rmSync } from "node:fs";
+import {
+  closeSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  openSync,
+  readFileSync,
+  rmSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join, relative } from "node:path";
 import { stripVTControlCharacters } from "node:util";
@@ -27,7 +35,9 @@ export async function test(given) {
   const args = given.filter((arg) => arg !== "--all");
   const isQuick = given.length === 0;
   const isWhole = !isQuick && args.length === 0;
-  const mayRun = (name) => isWhole || args.some((arg) => arg.includes(name));
+  // An argument names a folder of tests, or the group that contains it.
+  const mayRun = (name) =>
+    isWhole || args.some((arg) => arg.includes(name) || existsSync(join(root, arg, name)));
   const system = await planSystem(mayRun); // first, while the person who could answer is still there
   // One after the other, since micromamba locks its cache.
   const fromConda = async () => [

@@ -736,7 +736,7 @@ it("tests start long-lived processes only through test/support/processes.ts or s
     exclude: ["**/node_modules"],
   }).filter((file) => startsProcesses.test(readFileSync(join(REPOSITORY, file), "utf8")));
   expect(files.toSorted()).toEqual([
-    "test/imports/unruly-server.ts", // plays a server whose child outlives it
+    "test/interop/imports/unruly-server.ts", // plays a server whose child outlives it
     "test/support/processes.ts",
   ]);
 });

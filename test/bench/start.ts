@@ -1,7 +1,7 @@
 import { appendFileSync } from "node:fs";
 import { join } from "node:path";
 import { pickPort, spawnNode } from "@plexus/testing";
-import { Project, root } from "../install/project.ts";
+import { Project, root } from "../distribution/install/project.ts";
 import { sleep } from "./clock.ts";
 import type { Bench, Measurement } from "./rounds.ts";
 

@@ -5,7 +5,7 @@ import type { ModelServer, StubRequest } from "@plexus/testing";
 import { hostGraph, modelAgent, network, remoteGraph, sequential } from "@plexus/workflow";
 import { expect, test } from "vitest";
 import { z } from "zod";
-import { askConsole } from "../console/support.ts";
+import { askConsole } from "../features/console/support.ts";
 import { pdf, png } from "../support/files.ts";
 import { useMeshes } from "../support/mesh.ts";
 import { deployment, useModels } from "../support/models.ts";

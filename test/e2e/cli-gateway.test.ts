@@ -5,7 +5,7 @@ import { createServer, type AddressInfo } from "node:net";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { ERAS, clientOf } from "../mcp/clients.ts";
+import { ERAS, clientOf } from "../interop/mcp/clients.ts";
 import { plexus, startPlexus, startShared, type SharedProcess } from "../support/cli.ts";
 
 const root = join(import.meta.dirname, "..", "..");

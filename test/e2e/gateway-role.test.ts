@@ -2,7 +2,7 @@ import { agent, role, state, topic } from "@plexus/core";
 import { gatewayRole, startGateway } from "@plexus/gateway";
 import { expect, test } from "vitest";
 import { z } from "zod";
-import { clientOf } from "../mcp/clients.ts";
+import { clientOf } from "../interop/mcp/clients.ts";
 import { silent } from "../support/mesh.ts";
 import { startSecured } from "../support/secured.ts";
 

@@ -41,7 +41,7 @@ describePage("docs/gateway/a2a.md", 1, { fragments: 2 });
 describePage("docs/gateway/mcp.md", 1, { fragments: 3 });
 describePage("docs/security/roles.md", 1, { fragments: 3 });
 describePage("packages/core/README.md", 1);
-describePage("docs/guides/outside-events.md", 1, { fragments: 1 }); // test/recipes runs the other one
+describePage("docs/guides/outside-events.md", 1, { fragments: 1 }); // test/interop/recipes runs the other one
 
 describe("about models,", () => {
   const url = useModel(forModels);

@@ -25,12 +25,15 @@ export const CAMPAIGNS: Readonly<Record<string, readonly string[]>> = {
     "packages/core/src/workspace/machine.test.ts",
     "packages/workspace/src/client/workspace-conflicts.test.ts",
   ],
-  "test/containers/brokers.test.ts": [
+  "test/distribution/containers/brokers.test.ts": [
     "test/e2e/cluster.test.ts",
     "test/e2e/tasks.test.ts",
     "test/chaos/linearizability.test.ts",
     "packages/mesh/src/transport/connection/lame-duck.test.ts",
   ],
-  "test/install/ai-versions.test.ts": ["test/assistant/clicks.test.ts"],
-  "test/install/next.test.ts": ["test/assistant/browser.test.ts", "test/assistant/clicks.test.ts"],
+  "test/distribution/install/ai-versions.test.ts": ["test/features/assistant/clicks.test.ts"],
+  "test/distribution/install/next.test.ts": [
+    "test/features/assistant/browser.test.ts",
+    "test/features/assistant/clicks.test.ts",
+  ],
 };

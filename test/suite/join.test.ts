@@ -1,6 +1,6 @@
 import { execFileSync } from "node:child_process";
 import { expect, test } from "vitest";
-import { Project } from "../install/project.ts";
+import { Project } from "../distribution/install/project.ts";
 import { joinCommonJs, joinPackage } from "./join.ts";
 
 test("joined sources exist once, however they are imported, and follow each change", async () => {

@@ -3,11 +3,11 @@ import { WAITING } from "./waiting.ts";
 
 /** Files that take far longer than their size suggests, which is all that vitest knows of them in a new clone. */
 const LONG = [
-  /test\/(?:install|upgrade|chaos)\//,
+  /test\/(?:distribution\/install|upgrade|chaos)\//,
   /test\/e2e\/(?:trading|crew|cli-dev|cli-input)/,
   /\/(?:task-cluster|resume|cluster|rotation|matrix|conformance|demo)\.test/,
-  /test\/(?:console\/pages|e2e\/guides)/,
-  /test\/containers\/(?:brokers|monitoring|project)/,
+  /test\/(?:features\/console\/pages|e2e\/guides)/,
+  /test\/distribution\/containers\/(?:brokers|monitoring|project)/,
 ];
 
 const isLong = ({ moduleId }: TestSpecification) => LONG.some((name) => name.test(moduleId));

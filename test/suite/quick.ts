@@ -1,6 +1,6 @@
 /** The path through each area that `npm test` takes on a real broker. */
 export const QUICK = [
-  "test/assistant/conversations.test.ts",
+  "test/features/assistant/conversations.test.ts",
   "test/e2e/host-killed.test.ts",
   "test/e2e/takeover.test.ts",
   "packages/mesh/src/durable/listeners/listener.test.ts",
@@ -25,18 +25,18 @@ export const QUICK = [
   "packages/gateway/src/models/clients.test.ts",
   "packages/workflow/src/langgraph/langgraph.test.ts",
   "packages/workspace/src/client/workspace.test.ts",
-  "test/assistant/jobs-combined.test.ts",
-  "test/assistant/route-guards.test.ts",
-  "test/console/api.test.ts",
+  "test/features/assistant/jobs-combined.test.ts",
+  "test/features/assistant/route-guards.test.ts",
+  "test/features/console/api.test.ts",
   "test/e2e/cli-topic.test.ts",
   "test/e2e/graph-children.test.ts",
-  "test/frameworks/failed-runs.test.ts",
-  "test/mcp/requests.test.ts",
-  "test/monitoring/monitor.test.ts",
-  "test/retention/erasing.test.ts",
-  "test/roles/refusals.test.ts",
-  "test/schedules/schedules.test.ts",
-  "test/traces/traces.test.ts",
+  "test/interop/frameworks/failed-runs.test.ts",
+  "test/interop/mcp/requests.test.ts",
+  "test/distribution/monitoring/monitor.test.ts",
+  "test/features/retention/erasing.test.ts",
+  "test/features/roles/refusals.test.ts",
+  "test/features/schedules/schedules.test.ts",
+  "test/features/traces/traces.test.ts",
 ];
 
 /** These need no broker but compute for minutes, so only `npm test -- --all` runs them. */

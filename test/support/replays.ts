@@ -7,7 +7,7 @@ import { jsonDigest } from "@plexus/core";
 import type { ModelServer, StubReply, StubRequest } from "@plexus/testing";
 import type { Finding } from "../../packages/cli/src/replay/findings.ts";
 import type { Report } from "../../packages/cli/src/replay/report.ts";
-import type { RecordedMessage } from "../recordings/data.ts";
+import type { RecordedMessage } from "../interop/recordings/data.ts";
 import { plexus } from "./cli.ts";
 
 /** Conversations by their ids. */

@@ -1,7 +1,7 @@
 import { agent } from "@plexus/core";
 import { expect, test } from "vitest";
 import { z } from "zod";
-import { resultsIn, steps } from "../frameworks/steps.ts";
+import { resultsIn, steps } from "../interop/frameworks/steps.ts";
 import { useMeshes } from "../support/mesh.ts";
 import { useModels } from "../support/models.ts";
 import { sized } from "../support/size.ts";

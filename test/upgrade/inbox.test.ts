@@ -1,6 +1,6 @@
 import { hostGraph, remoteGraph } from "@plexus/workflow";
 import { expect, test } from "vitest";
-import { nextQuestion, race } from "../inbox/support.ts";
+import { nextQuestion, race } from "../features/inbox/support.ts";
 import { testKey, useGateways } from "../support/gateway.ts";
 import { jsonOf } from "../support/http.ts";
 import { start, startHost } from "./processes.ts";

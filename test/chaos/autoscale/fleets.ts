@@ -3,7 +3,7 @@ import { startBroker } from "@plexus/testing";
 import { freePort } from "../../support/free-port.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..", "..");
-export const AGENTS = join(ROOT, "test", "containers", "agents");
+export const AGENTS = join(ROOT, "test", "distribution", "containers", "agents");
 
 /** A broker, and a place for replicas of the clerk. */
 export interface Fleet {
@@ -21,9 +21,9 @@ export async function processes(stack: AsyncDisposableStack): Promise<Fleet> {
 export async function containers(stack: AsyncDisposableStack): Promise<Fleet> {
   process.env["TESTCONTAINERS_RYUK_DISABLED"] = "true"; // it would have to be pulled
   const { getContainerRuntimeClient } = await import("testcontainers");
-  const { Container } = await import("../../containers/container.ts");
-  const { buildBases } = await import("../../containers/images.ts");
-  const { OWN } = await import("../../containers/leftovers.ts");
+  const { Container } = await import("../../distribution/containers/container.ts");
+  const { buildBases } = await import("../../distribution/containers/images.ts");
+  const { OWN } = await import("../../distribution/containers/leftovers.ts");
   const { dockerode } = (await getContainerRuntimeClient()).container;
   const images = await buildBases();
   const network = await dockerode.createNetwork({ Name: OWN });

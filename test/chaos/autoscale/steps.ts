@@ -5,7 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { settledWithin } from "@plexus/core";
 import { connect } from "@plexus/mesh";
 import { seededRandom, spawnNode } from "@plexus/testing";
-import { Clerk } from "../../containers/agents/contract.ts";
+import { Clerk } from "../../distribution/containers/agents/contract.ts";
 import type { CampaignOptions } from "../campaign.ts";
 import { AGENTS, type Fleet } from "./fleets.ts";
 

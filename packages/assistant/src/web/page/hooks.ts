@@ -1,5 +1,5 @@
 // A `Chat` has no public way to observe it or to give it an error. This file holds all use of its other members, which are the same
-// in versions 5 to 7 of `ai`. test/install/ai-versions.test.ts runs them.
+// in versions 5 to 7 of `ai`. test/distribution/install/ai-versions.test.ts runs them.
 import { isReading, type ApprovalResponse, type ShownMessage, type ToolOutput } from "./chat.ts";
 import { isInterrupted, isReplaceable, reword } from "./errors.ts";
 

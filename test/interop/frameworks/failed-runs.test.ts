@@ -1,0 +1,108 @@
+import {
+  Agent,
+  OutputGuardrailTripwireTriggered,
+  RunContext,
+  Usage,
+  tool,
+  type Model,
+} from "@openai/agents";
+import { hostRecorded } from "@plexus/frameworks";
+import { hostAgent, recordedRun } from "@plexus/frameworks/openai-agents";
+import { expect, test, vi } from "vitest";
+import { z } from "zod";
+import { useMeshes } from "../../support/mesh.ts";
+
+/* What follows when OpenAI's SDK has failed a run: retries, dead letters, and functions that catch its errors. */
+
+const meshes = useMeshes();
+const runner = { tracingDisabled: true };
+const QUICK = { attempts: 3, first: 1, max: 1 };
+
+/** An agent whose model calls the one tool, if there is one, and then says "Done." */
+function clerk(execute?: (run: RunContext<string[]>) => unknown, rest: object = {}): Agent {
+  const getResponse = async ({ input }: { input: unknown[] }) => {
+    const call = { type: "function_call", callId: "c", name: "work", arguments: "{}" };
+    const text = {
+      type: "message",
+      role: "assistant",
+      content: [{ type: "output_text", text: "Done." }],
+    };
+    const item = execute && input.length === 1 ? call : text;
+    return { usage: new Usage(), output: [{ ...item, status: "completed" }] };
+  };
+  const about = { name: "work", description: "", parameters: z.object({}), errorFunction: null };
+  const tools = [tool({ ...about, execute: (_, run) => execute!(run as RunContext<string[]>) })];
+  return new Agent({ name: "clerk", model: { getResponse } as never, tools, ...rest });
+}
+
+function judged() {
+  let count = 0;
+  const execute = async () => ({ tripwireTriggered: ++count === 1, outputInfo: "Rude." });
+  return {
+    agent: clerk(undefined, { outputGuardrails: [{ name: "judge", execute }] }),
+    count: () => count,
+  };
+}
+
+test("a tripped guardrail is not asked again by the retries that the user has set", async () => {
+  const { agent, count } = judged();
+  await using hosted = await hostAgent(await meshes.join(), "clerk", agent, {
+    runner,
+    retry: QUICK,
+  });
+  await expect(hosted.run("Go.")).rejects.toThrow("guardrail");
+  expect(count()).toBe(1);
+});
+
+test("a hosted function catches the SDK's tripwire, also on replay, and its own error is retried", async () => {
+  const { agent, count } = judged();
+  const caught: unknown[] = [];
+  await using hosted = await hostRecorded(await meshes.join(), "clerk", async (text) => {
+    const answer = await recordedRun(agent, text, { runner }).catch((error: unknown) => {
+      if (error instanceof OutputGuardrailTripwireTriggered)
+        caught.push(error.result.output.outputInfo);
+      return "Blocked.";
+    });
+    if (caught.length === 1) throw new Error("Not yet.");
+    return String(answer);
+  });
+  expect([await hosted.run("Go."), caught, count()]).toEqual(["Blocked.", ["Rude.", "Rude."], 1]);
+});
+
+test("a tool whose error has failed a hosted function runs again only when the dead letter is retried", async () => {
+  let runs = 0;
+  const agent = clerk(() => (++runs === 1 ? Promise.reject(new Error("It is down.")) : "ok"));
+  const mesh = await meshes.join();
+  await using hosted = await hostRecorded(mesh, "clerk", async (text) =>
+    String(await recordedRun(agent, text, { runner })),
+  );
+  const task = await mesh.submit(hosted.contract, "run", "Go.");
+  await expect(task.result()).rejects.toThrow("It is down.");
+  await mesh.tasks.deadLetters.retry(task.id);
+  expect([await mesh.tasks.get(task.id).result(), runs]).toEqual(["Done.", 2]);
+});
+
+test("the retries that the user has set execute a failed tool again, with a RunContext of their own", async () => {
+  const seen: number[] = [];
+  const agent = clerk(({ context }) => {
+    if (seen.push(context.push("item")) === 1) throw new Error("It is down.");
+  });
+  const run = { context: new RunContext<unknown>([]) };
+  await using hosted = await hostAgent(await meshes.join(), "clerk", agent, {
+    runner,
+    run,
+    retry: QUICK,
+  });
+  expect([await hosted.run("Go."), seen, run.context.context]).toEqual(["Done.", [1, 1], []]);
+});
+
+test("a provider's outage is retried also where Plexus does not limit the model", async () => {
+  const agent = clerk();
+  const outage = Object.assign(new Error("Unavailable."), { status: 503 });
+  vi.spyOn(agent.model as Model, "getResponse").mockRejectedValueOnce(outage);
+  await using hosted = await hostAgent(await meshes.join(), "clerk", agent, {
+    runner,
+    limits: false,
+  });
+  expect(await hosted.run("Go.")).toBe("Done.");
+});
