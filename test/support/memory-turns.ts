@@ -163,7 +163,6 @@ export class MemoryTurns implements AsyncDisposable {
     };
     const gone = new AbortController();
     const conversationHost = new ConversationHost({
-      keysByCall: () => true,
       assistant,
       store: {
         own: async (thread) => {
@@ -176,7 +175,6 @@ export class MemoryTurns implements AsyncDisposable {
       runTurn: (context) => runTurn(served, context),
       publish: (_thread, frame) => void this.frames.push(frame),
       deleted: async () => undefined,
-      hasEarlierHost: () => false,
       checkOutput: async () => null,
       moreHandlers: (access) => ({
         ...copyHandlers(access, assistant, log),

@@ -27,7 +27,6 @@ import { admitPerson } from "./team/person.ts";
 import { checkTeamRights, assertSpeakerRight } from "./team/rights-check.ts";
 import { TurnExecutor } from "./team/turn-executor.ts";
 import { TitleWriter } from "./team/title-writer.ts";
-import { hasEarlierHost } from "./upgraded.ts";
 
 /** How long a drain waits for titles before it hands over. A later title goes to the next owner, which needs the right `runs`. */
 const TITLE_GRACE_MS = 2_000;
@@ -105,15 +104,12 @@ export async function serve(
         failures,
         afterTurn: titles.afterTurn,
         review: reviewer(jobs, erasures),
-        // A hand-off may reach the host of any assistant.
-        keysByCall: () => !hasEarlierHost(mesh),
         observe: closingJobs(mesh, turnMetrics({ mesh, assistant })),
         handoffRunner: new HandoffRunner(
           { mesh, name, colleagues: team.colleagues, shown, runTurn: executor.run },
           store,
         ),
         erasuresOf: (state, command) => erasuresOf(state, command, team.colleagues),
-        storesErasures: () => erasures.areStored,
         deleted: async (thread, parts) => {
           titles.cancel(thread);
           // A colleague without a host must not keep the other work from ending.
@@ -129,7 +125,6 @@ export async function serve(
           ...jobHandlers(mesh, access, name),
           ...editHandlers(assistant, access, colleagueRewinder(mesh, name, team.colleagues)),
         }),
-        hasEarlierHost: () => hasEarlierHost(mesh, name),
         hasCalledOff: (thread, state, work) =>
           hasCalledOff(mesh, { home: name, thread, state }, work),
         checkOutput: outputChecker(mesh, assistant),

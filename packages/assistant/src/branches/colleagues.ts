@@ -33,7 +33,7 @@ export function colleagueRewinder(
     for (const [name, turns] of asked) {
       const source = askedBy(mesh, { home, thread: stored.thread }, name);
       if (!(await source.store.summary(source.thread))) continue;
-      await source.sendCommand("rewind", { turns: [...turns] }, { signal, feature: "An edit" });
+      await source.sendCommand("rewind", { turns: [...turns] }, { signal });
     }
     return asked;
   };

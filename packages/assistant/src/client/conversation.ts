@@ -18,14 +18,12 @@ import {
 import type { Mesh } from "@plexus/mesh";
 import type { Assistant } from "../assistant.ts";
 import type { GivenAnswer } from "../log/commands.ts";
-import { USER_TOOLS } from "../log/continuation.ts";
 import {
   DETAIL_INPUTS,
   checkDetail,
   metadataInput,
   type ConversationMetadata,
 } from "../log/detail-inputs.ts";
-import { JOBS_FEATURE } from "../log/jobs.ts";
 import { contextIn } from "../log/message-context.ts";
 import {
   assertOptions,
@@ -51,7 +49,7 @@ import type { Reader } from "./reader.ts";
 import { inputId, sendInput, sendingTo } from "./sending.ts";
 import { Source, type ReaderView } from "./source.ts";
 import { TurnStream, readEvents } from "./turn-stream.ts";
-import { featureOf, sendMessage } from "./upload.ts";
+import { sendMessage } from "./upload.ts";
 
 /** Options of a request that starts a turn. */
 export interface TurnOptions<Context = unknown> {
@@ -196,7 +194,7 @@ export class Conversation<Output = unknown, Context = unknown> {
     const message = { text, attachments, whileBusy, awaitsJobs, ...place, ...contextIn(options) };
     const submit = (ticket: number, isRead: boolean) => {
       const { unattended = runningHandler.inTask() && !isRead } = options;
-      const commandOptions = { id, signal, ticket, feature: featureOf(options) };
+      const commandOptions = { id, signal, ticket };
       return sendMessage(
         this.#source,
         { ...message, ...options.ui, ...(unattended && { unattended }) },
@@ -214,12 +212,10 @@ export class Conversation<Output = unknown, Context = unknown> {
     const { signal, replaces, comparedAt } = options;
     const id = inputId(this.assistant, options.id);
     const input = { comparedAt, ...contextIn(options) };
-    const own = { id, signal, feature: featureOf(options) };
-    const earlier = { id, signal, feature: "Regenerating an earlier answer" };
     const submit = (ticket: number) =>
       replaces === undefined
-        ? this.#source.sendCommand("regenerate", contextIn(options), { ...own, ticket })
-        : this.#source.sendCommand("redo", { replaces, ...input }, { ...earlier, ticket });
+        ? this.#source.sendCommand("regenerate", contextIn(options), { id, signal, ticket })
+        : this.#source.sendCommand("redo", { replaces, ...input }, { id, signal, ticket });
     return sendInput(this.#source, { id, replaces, signal }, submit);
   }
 
@@ -250,7 +246,7 @@ export class Conversation<Output = unknown, Context = unknown> {
     answers: readonly GivenAnswer[],
     { by, asUser, quiet, id, signal }: AnswerOptions & { readonly quiet?: boolean } = {},
   ): TurnStream<Output> {
-    const commandOptions = { id, signal, feature: USER_TOOLS };
+    const commandOptions = { id, signal };
     const submit = () =>
       this.#source.sendCommand("answerAll", { answers, by, asUser, quiet }, commandOptions);
     return new TurnStream(this.#source, answers[0]!.question, submit, signal);
@@ -284,11 +280,7 @@ export class Conversation<Output = unknown, Context = unknown> {
       { ...this.address, id },
       view,
     );
-    await copy.#source.sendCommand(
-      "fork",
-      { source: this.address.id, before },
-      { feature: "A fork" },
-    );
+    await copy.#source.sendCommand("fork", { source: this.address.id, before });
     return copy;
   }
 
@@ -350,7 +342,7 @@ export class Conversation<Output = unknown, Context = unknown> {
 
   /** Cancels a background job and its child jobs. False if the job has already ended. Rejects with `INVALID_INPUT` for an unknown id. */
   cancelJob(job: string, { signal }: DetailOptions = {}): Promise<boolean> {
-    return this.#source.sendCommand("cancelJob", { job }, { signal, feature: JOBS_FEATURE });
+    return this.#source.sendCommand("cancelJob", { job }, { signal });
   }
 
   /** Ends the running turn and all jobs but reminders, or only the turn of that id and its jobs. What they have done stays. False if there is none. */
@@ -361,13 +353,13 @@ export class Conversation<Output = unknown, Context = unknown> {
   /** Sets a title of 1 to 200 characters, which no model overwrites. Rejects with `INVALID_INPUT` if the conversation has no message. */
   async rename(title: string, { signal }: DetailOptions = {}): Promise<void> {
     const input = checkDetail(DETAIL_INPUTS.rename, { title });
-    await this.#source.sendCommand("rename", input, { signal, feature: "A title" });
+    await this.#source.sendCommand("rename", input, { signal });
   }
 
   /** Replaces your own data about the conversation: a JSON object of at most 4 KiB. Lists return it, and no customer or model gets it. */
   async setMetadata(metadata: ConversationMetadata, { signal }: DetailOptions = {}): Promise<void> {
     const input = metadataInput(metadata);
-    await this.#source.sendCommand("setMetadata", input, { signal, feature: "Metadata" });
+    await this.#source.sendCommand("setMetadata", input, { signal });
   }
 
   /**
@@ -383,7 +375,7 @@ export class Conversation<Output = unknown, Context = unknown> {
     { signal }: DetailOptions = {},
   ): Promise<void> {
     const input = checkDetail(DETAIL_INPUTS.feedback, feedback);
-    await this.#source.sendCommand("feedback", input, { signal, feature: "Feedback" });
+    await this.#source.sendCommand("feedback", input, { signal });
   }
 
   /** Reads the current title, metadata and feedback. It needs no host. */

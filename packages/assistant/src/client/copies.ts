@@ -5,8 +5,6 @@ import type { Json, MessageFormat } from "../formats/neutral-message.ts";
 import { isUnfinished } from "../log/copy.ts";
 import { branchBackwards, entriesOf } from "./backwards.ts";
 import type { Source } from "./source.ts";
-import { hasCheckMark } from "../formats/check-marks.ts";
-import { allHostsHave, needsUpgrade } from "../upgraded.ts";
 import { ownJobs } from "../log/jobs.ts";
 import { readState } from "../log/state.ts";
 
@@ -41,11 +39,9 @@ export async function importInto(
 ): Promise<void> {
   assertOptions("import", options, ["context"]);
   const text = importText(messages);
-  if (messages.some(hasCheckMark) && !allHostsHave(source.mesh, source.assistant, "check-marks"))
-    throw needsUpgrade("An import of text that was kept from the model", source.assistant);
   if (messages.length === 0) return;
   const input = { messages: text, ...options };
-  const warning = await source.sendCommand("import", input, { feature: "An import" });
+  const warning = await source.sendCommand("import", input);
   if (warning)
     source.mesh.log.warn(
       { assistant: source.assistant, conversation: source.thread },

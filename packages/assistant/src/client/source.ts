@@ -1,7 +1,6 @@
-import { assistantContract, isMeshError, newTicket, type Duration } from "@plexus/core";
+import { assistantContract, newTicket, type Duration, type Entity } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import { ThreadClient, boundsOf } from "@plexus/workflow";
-import { needsUpgrade } from "../upgraded.ts";
 import {
   STOPPABLE,
   type CommandInput,
@@ -30,8 +29,6 @@ export interface CommandOptions {
   readonly timeout?: Duration | undefined;
   /** Makes several commands count as one call for a deletion that overtakes them. */
   readonly ticket?: number;
-  /** Names a feature of the command that a host of an earlier release would misread. The command is refused while such a host runs. */
-  readonly feature?: string | undefined;
 }
 
 /** A client's access to one conversation: the stored entries, commands to the owner, and the frames that the owner publishes. */
@@ -42,6 +39,7 @@ export class Source {
   readonly store: ReturnType<Mesh["threads"]>;
   readonly view: ReaderView;
   readonly #owners: ThreadClient;
+  readonly #commands: Entity["commands"];
 
   constructor(mesh: Mesh, assistant: string, thread: string, view = EVERYTHING) {
     const contract = assistantContract(assistant);
@@ -50,6 +48,7 @@ export class Source {
     this.thread = thread;
     this.view = view;
     this.store = mesh.threads(contract);
+    this.#commands = contract.commands;
     this.#owners = new ThreadClient(mesh, contract);
   }
 
@@ -57,7 +56,7 @@ export class Source {
   async sendCommand<K extends keyof ConversationCommands>(
     command: K,
     input: CommandInput<K>,
-    { id, signal, timeout, feature, ticket }: CommandOptions = {},
+    { id, signal, timeout, ticket }: CommandOptions = {},
   ): Promise<CommandOutput<K>> {
     const bounds = {
       ...boundsOf({ detach: signal, timeout }),
@@ -66,11 +65,9 @@ export class Source {
     };
     const give = (name: string, value: unknown) =>
       this.#owners.command(this.thread, name, value, id, bounds);
-    const response = feature
-      ? give("upgraded", { feature, command, input }).catch((error: unknown) => {
-          throw isMeshError(error, "NO_CAPABILITY") ? needsUpgrade(feature, this.assistant) : error;
-        })
-      : give(command, input);
+    const response = Object.hasOwn(this.#commands, command)
+      ? give(command, input)
+      : give("upgraded", { feature: command, command, input }); // 0.5.0 requires `feature`
     return (await this.viewed(response)) as CommandOutput<K>;
   }
 

@@ -1,4 +1,4 @@
-import { isMeshError, raceSignal } from "@plexus/core";
+import { raceSignal } from "@plexus/core";
 import { assertMessageFits, sizeOfMessage } from "../files/limits.ts";
 import type { CommandInput, Taken } from "../log/commands.ts";
 import type { Source, CommandOptions } from "./source.ts";
@@ -21,31 +21,16 @@ export async function sendMessage(
   const submit = () =>
     replaces === undefined
       ? source.sendCommand("send", message, commandOptions)
-      : source.sendCommand(
-          "edit",
-          { ...message, replaces },
-          { ...commandOptions, feature: "An edit" },
-        );
+      : source.sendCommand("edit", { ...message, replaces }, commandOptions);
   if (size.text + size.files <= UNANNOUNCED_BYTES) return submit();
   assertMessageFits(size);
   const entering = uploads.enter(`${source.assistant} ${source.thread}`);
   try {
     await (signal ? raceSignal(entering, signal) : entering);
     const question = { text: "", announces: { id, ...size } };
-    await source.sendCommand("send", question, { signal, ticket }).catch((error: unknown) => {
-      // A host of an earlier release has no limits, and refuses the announcement as an empty message.
-      if (!isMeshError(error, "INVALID_INPUT")) throw error;
-    });
+    await source.sendCommand("send", question, { signal, ticket });
     return await submit();
   } finally {
     void entering.then((place) => place[Symbol.dispose]());
   }
-}
-
-/**
- * Names the feature that needs upgraded hosts: a host of an earlier release would drop `context`. Losing `pageContext` is acceptable,
- * because every assistant without a schema for it drops it too.
- */
-export function featureOf({ context }: { readonly context?: unknown }): string | undefined {
-  return context === undefined ? undefined : "A message with a context";
 }

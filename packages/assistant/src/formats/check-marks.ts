@@ -19,9 +19,3 @@ export function checkMarkIn(part: unknown): unknown {
   const { plexus } = Object(callProviderMetadata ?? providerMetadata) as Json;
   return (Object(plexus) as Json)["forModel"];
 }
-
-/** Whether a part of a message has a {@link checkMark}. */
-export function hasCheckMark(message: unknown): boolean {
-  const { parts } = Object(message) as Json;
-  return Array.isArray(parts) && parts.some((part) => checkMarkIn(part) !== undefined);
-}

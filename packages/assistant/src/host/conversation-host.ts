@@ -1,6 +1,7 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import {
   BoundedSet,
+  MeshError,
   isHandoffLock,
   type Checkpointer,
   type DelayedCommand,
@@ -24,7 +25,6 @@ import type { Frame } from "../log/frames.ts";
 import { contextIn } from "../log/message-context.ts";
 import { shownBy, type Shown } from "../log/shown.ts";
 import type { AfterTurn, RunTurn } from "../turn/context.ts";
-import { needsUpgrade } from "../upgraded.ts";
 import { withAnswerAudit } from "./answer-audit.ts";
 import { answerAll } from "./answers.ts";
 import type { BroadcastObserver } from "./broadcast.ts";
@@ -63,11 +63,7 @@ export interface HostParts extends DeletionParts {
   readonly afterTurn?: AfterTurn;
   /** Called between turns, to end the work that has no host. */
   readonly review?: (log: OwnedLog, thread: string) => void;
-  /** False while a host of an earlier release could continue a turn, and would give its tools different idempotency keys. */
-  readonly keysByCall: () => boolean;
   publish(thread: string, frame: Frame): void;
-  /** Whether a host of an earlier release serves the assistant too. */
-  hasEarlierHost(): boolean;
   observe?(thread: string): BroadcastObserver;
   /** Whether this conversation has stopped or deleted the work that a colleague asks about. */
   hasCalledOff?(
@@ -201,9 +197,12 @@ export class ConversationHost implements ThreadKeeper {
       },
       speak: async (input, call) => parts.handoffRunner.speak(parse(INPUTS.speak, input), call),
       upgraded: async (wrapped, call) => {
-        const { feature, command, input } = parse(INPUTS.upgraded, wrapped);
-        if (parts.hasEarlierHost() || !Object.hasOwn(this.handlers, command))
-          throw needsUpgrade(feature, parts.assistant.name);
+        const { command, input } = parse(INPUTS.upgraded, wrapped);
+        if (!Object.hasOwn(this.handlers, command))
+          throw new MeshError(
+            "NO_CAPABILITY",
+            `Assistant ${parts.assistant.name} has no command ${command}.`,
+          );
         return this.handlers[command]!(input, call);
       },
       draft: async (input, { thread }) => {
@@ -316,7 +315,7 @@ export class ConversationHost implements ThreadKeeper {
   }
 
   #open(thread: string) {
-    const { assistant, store, runTurn, keysByCall, afterTurn, failures } = this.#parts;
+    const { assistant, store, runTurn, afterTurn, failures } = this.#parts;
     // Publish outside the turn's context, so that a frame gets no span and counts towards no budget.
     const publish = (frame: Frame): void =>
       this.#outsideCommands(() => this.#parts.publish(thread, frame));
@@ -327,8 +326,6 @@ export class ConversationHost implements ThreadKeeper {
         home: assistant.name,
         thread,
         runTurn,
-        keysByCall,
-        storesErasures: () => this.#parts.storesErasures?.() === true,
         review: this.#parts.review,
         failures,
         afterTurn: (turn, end) => afterTurn?.(log, thread, turn, end, this.handlers),

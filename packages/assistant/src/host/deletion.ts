@@ -9,8 +9,6 @@ export interface DeletionParts {
   readonly failures?: FailedTurns;
   /** Lists the parts of a deleted conversation that other assistants have. */
   erasuresOf?(state: OwnedLog["state"], command: string): readonly Erasure[];
-  /** False while a host of an earlier release could take the conversation over, and would not finish stored erasures. */
-  storesErasures?(): boolean;
   /** Deletes a deleted conversation's data, and returns what has to wait. The command is answered afterwards, so a retry finishes it. */
   deleted(thread: string, erasures: readonly Erasure[]): Promise<readonly Erasure[] | undefined>;
 }
@@ -51,7 +49,7 @@ export async function deleteConversation(
       const { deletedAt, erasures: earlier = [] } = log.state;
       const erasures = parts.erasuresOf?.(log.state, id) ?? [];
       // Store the erasures with the deletion, so that a turn under the reused id finishes them before it asks a colleague.
-      if (output && parts.storesErasures?.()) setErasures(log, [...earlier, ...erasures]);
+      if (output) setErasures(log, [...earlier, ...erasures]);
       return { failed, output, deletedAt, erasures };
     });
     if (decided === undefined) continue;

@@ -88,7 +88,7 @@ export class FailedTurns implements Disposable {
   async #retry(turn: string, call: ThreadCall): Promise<void> {
     const { thread, id, signal } = call;
     const source = new Source(this.#mesh, this.#assistant.name, thread);
-    const options = { id, signal, feature: "The retry of a turn" };
+    const options = { id, signal };
     try {
       await this.#owner()["retry"]!({ turn }, call).catch(() =>
         source.sendCommand("retry", { turn }, options),

@@ -193,8 +193,4 @@ export function afterTurnOfJobs(log: OwnedLog, turn: RunningTurn): void {
   const isOrphan = ({ job, work }: JobRecord) =>
     work!.turn === turn.id && !hasEnded(job) && !job.startedAt && !receipts.has(job.id);
   stopJobs(log, "The turn has ended before the job had begun.", isOrphan);
-  // Force a snapshot if the turn used jobs: hosts of earlier releases skip job entries, but preserve the state in a snapshot.
-  const hasStarted = ownJobs(log.state).some(({ work }) => work!.turn === turn.id);
-  const hasRead = [...parts.flatMap(({ inputs }) => inputs), ...steps].some((one) => "jobs" in one);
-  if (hasStarted || hasRead) log.batch(() => undefined);
 }

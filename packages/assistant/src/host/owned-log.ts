@@ -118,7 +118,7 @@ export class OwnedLog implements AsyncDisposable {
 
   /**
    * Stores all entries that `work` adds in one write.
-   * @param snapshot a snapshot follows, from which hosts of earlier releases can continue without knowing these entries
+   * @param snapshot a snapshot follows, so that readers need not fold these entries
    */
   batch<T>(work: () => T, snapshot = true): T {
     let result: T;

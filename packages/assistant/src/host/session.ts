@@ -50,8 +50,6 @@ interface SessionParts {
   readonly home: string;
   readonly thread: string;
   readonly runTurn: RunTurn;
-  readonly keysByCall: () => boolean;
-  readonly storesErasures: () => boolean;
   readonly failures: FailedTurns | undefined;
   readonly review: ((log: OwnedLog, thread: string) => void) | undefined;
   readonly afterTurn: (turn: RunningTurn, end: TurnEndEntry) => void;
@@ -178,7 +176,7 @@ export class Session {
       ...(regenerates && state[WITHHELD]?.turn === regenerates && { retries: true as const }),
       ...continuedBy(state, inputs),
       ...(speaker && { speaker }),
-      ...(this.#parts.keysByCall() && { keyedByCall: true as const }),
+      keyedByCall: true,
     } as const;
     const entries =
       first.type === "report"
@@ -289,8 +287,7 @@ export class Session {
     const hasBegun = (effect: string) =>
       bySpeaker.includes(effect) || this.#effects?.begun.has(effect) === true;
     for (const entry of closeOpenCalls(turn, outcome, hasBegun)) log.add(entry);
-    if (outcome.unstopped?.length && this.#parts.storesErasures())
-      addStops(log, turn.id, outcome.unstopped);
+    if (outcome.unstopped?.length) addStops(log, turn.id, outcome.unstopped);
     const next = nextSpeaker(turn, outcome);
     if (!next && queued.length === 0) endReminders(log, "error" in outcome && !turn.ending);
     const entries = next

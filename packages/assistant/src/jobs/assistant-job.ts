@@ -8,7 +8,7 @@ import {
 import type { ConversationEvent } from "../client/events.ts";
 import type { Source } from "../client/source.ts";
 import type { JobOutcome } from "../log/job-commands.ts";
-import { JOBS_FEATURE, type JobRecord } from "../log/jobs.ts";
+import type { JobRecord } from "../log/jobs.ts";
 import { contextIn } from "../log/message-context.ts";
 import { readState, threadStateOf } from "../log/state.ts";
 import { sourceOfJob } from "../team/colleague.ts";
@@ -174,7 +174,7 @@ async function send(
     try {
       // A message that is on its way is not given up for a cancellation, which has to follow it.
       const timeout = sendingMs(timeLeft());
-      await child.sendCommand("send", message, { id, timeout, feature: JOBS_FEATURE });
+      await child.sendCommand("send", message, { id, timeout });
       return undefined;
     } catch (error) {
       const codes = ["INVALID_INPUT", "MESSAGE_TOO_LARGE", "UNAUTHORIZED", "UNTRUSTED"] as const;

@@ -9,7 +9,7 @@ import type { OwnedLog } from "../host/owned-log.ts";
 import type { CommandInput } from "../log/commands.ts";
 import { JOB_INPUTS, type JobCommands, type JobReading } from "../log/job-commands.ts";
 import { MAX_BATCH, resultsText } from "../log/job-words.ts";
-import { JOBS_FEATURE, hasEnded, isUnlisted, ownJobs, type JobRecord } from "../log/jobs.ts";
+import { hasEnded, isUnlisted, ownJobs, type JobRecord } from "../log/jobs.ts";
 import type { ConversationState } from "../log/state.ts";
 import { sourceOfJob } from "../team/colleague.ts";
 import { isCalledOff } from "../team/callers.ts";
@@ -47,9 +47,8 @@ export function jobHandlers(
       return decide.jobNamed(log.state, top).job;
     });
     if (typeof decided === "boolean") return decided;
-    const commandOptions = { id: call.id, feature: JOBS_FEATURE };
     const below = { job: `job-${path.join(".")}` };
-    return sourceOfJob(mesh, call.thread, decided).sendCommand("cancelJob", below, commandOptions);
+    return sourceOfJob(mesh, call.thread, decided).sendCommand("cancelJob", below, { id: call.id });
   }
 
   async function readJobs(input: unknown, call: ThreadCall): Promise<JobReading | null> {

@@ -4,7 +4,6 @@ import type { OwnedLog } from "../host/owned-log.ts";
 import { ERASURES, REMOVED_MS, nextReview, type Erasure } from "../log/review-time.ts";
 import { askedBy } from "../team/colleague.ts";
 import { deleteColleague, stopAsked } from "../team/work-below.ts";
-import { allHostsHave } from "../upgraded.ts";
 import { isPermanent } from "./link.ts";
 import { deleteJobs } from "./remote-work.ts";
 
@@ -40,11 +39,6 @@ export class Erasures {
     this.#home = home;
   }
 
-  /** Whether every host of this assistant would finish a stored erasure. */
-  get areStored(): boolean {
-    return allHostsHave(this.#mesh, this.#home, "job-cleanup");
-  }
-
   /** Resolves with the erasures that are still pending, for the owner to store. */
   async begin(thread: string, erasures: readonly Erasure[]): Promise<Erasure[]> {
     const parts = erasures.map((one) => this.#unlessDone(one, this.#erase(one, thread)));
@@ -67,7 +61,6 @@ export class Erasures {
   }
 
   async #unlessDone(erasure: Erasure, deleting: Promise<void>): Promise<Erasure[]> {
-    if (!this.areStored) return deleting.then(() => []);
     try {
       await raceSignal(deleting, AbortSignal.timeout(DELETE_MS));
       return [];

@@ -14,7 +14,6 @@ import type { Mesh, TaskContext } from "@plexus/mesh";
 import type { Assistant } from "../assistant.ts";
 import { Source } from "../client/source.ts";
 import { JOB_DEFAULTS } from "../job-options.ts";
-import { JOBS_FEATURE } from "../log/jobs.ts";
 import { lacksRight } from "../team/rights-check.ts";
 import { submitFor } from "../team/safeguards.ts";
 import type { TurnContext } from "../turn/context.ts";
@@ -122,9 +121,7 @@ export class JobHost implements JobServices {
   #wake({ home, thread, key }: JobAddress): Promise<unknown> {
     const { mesh, draining: signal } = this;
     const source = new Source(mesh, home, thread);
-    return this.outsideTasks(() =>
-      source.sendCommand("wakeJob", { key }, { feature: JOBS_FEATURE, signal }),
-    );
+    return this.outsideTasks(() => source.sendCommand("wakeJob", { key }, { signal }));
   }
 
   /** Ends a task. An error that no retry would mend makes it a dead letter. Any other postpones it, because the conversation waits. */

@@ -4,7 +4,7 @@ import type { ConversationEvent } from "../client/events.ts";
 import type { Source } from "../client/source.ts";
 import type { CommandInput, CommandOutput, ConversationCommands } from "../log/commands.ts";
 import type { JobUpdate } from "../log/job-commands.ts";
-import { JOBS_FEATURE, hasEnded, type JobRecord } from "../log/jobs.ts";
+import { hasEnded, type JobRecord } from "../log/jobs.ts";
 import { partitionsHere } from "./placement.ts";
 import { WakeSignal } from "./watch.ts";
 
@@ -151,9 +151,8 @@ export class JobLink implements Disposable {
     signal = this.leaving,
   ): Promise<CommandOutput<K>> {
     const keyed = { ...input, key: this.key } as CommandInput<K>;
-    const commandOptions = { feature: JOBS_FEATURE, signal };
     return persistently(this.source, signal, () =>
-      this.#outsideJob(() => this.source.sendCommand(command, keyed, commandOptions)),
+      this.#outsideJob(() => this.source.sendCommand(command, keyed, { signal })),
     );
   }
 

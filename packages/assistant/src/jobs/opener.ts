@@ -1,7 +1,6 @@
 import { MeshError } from "@plexus/core";
 import type { Source } from "../client/source.ts";
 import type { NewJob } from "../log/job-commands.ts";
-import { JOBS_FEATURE } from "../log/jobs.ts";
 import { LIMIT_REACHED } from "../log/wake-ups.ts";
 import { UserFacingError } from "../user-facing-error.ts";
 import type { JobAllowance } from "./allowance.ts";
@@ -39,7 +38,7 @@ export class JobOpener {
           if (excess.includes(job)) reject(new UserFacingError(LIMIT_REACHED));
         const batch = wanted.filter(({ job }) => !excess.includes(job));
         const jobs = batch.map(({ job }) => job);
-        const answers = await this.#source.sendCommand("openJobs", jobs, { feature: JOBS_FEATURE });
+        const answers = await this.#source.sendCommand("openJobs", jobs);
         for (const [at, answer] of answers.entries()) {
           if ("id" in answer) batch[at]!.resolve(answer.id);
           else batch[at]!.reject(new MeshError("STEP_LIMIT", answer.refusal));

@@ -19,7 +19,7 @@ import { Source } from "../client/source.ts";
 import { JOB_DEFAULTS } from "../job-options.ts";
 import type { CommandInput } from "../log/commands.ts";
 import { askedIn, clipped } from "../log/job-words.ts";
-import { JOBS_FEATURE, hasEnded } from "../log/jobs.ts";
+import { hasEnded } from "../log/jobs.ts";
 import { contextOfTurn } from "../log/message-context.ts";
 import { requestOf } from "../log/running-turn.ts";
 import { callersOf } from "../team/callers.ts";
@@ -161,10 +161,7 @@ class JobCalls {
       description: "Lists your background jobs and reminders, with their status and progress.",
       input: INPUTS.none,
       run: async (_, { signal }) => {
-        const jobs = await this.#source.sendCommand("listJobs", null, {
-          feature: JOBS_FEATURE,
-          signal,
-        });
+        const jobs = await this.#source.sendCommand("listJobs", null, { signal });
         const first = [
           ...jobs.filter((one) => !hasEnded(one)),
           ...jobs.filter(hasEnded).toReversed(),
@@ -178,7 +175,7 @@ class JobCalls {
       input: INPUTS.cancel,
       run: async ({ job: id }, { key }) => {
         const input = { job: id, byModel: true };
-        if (!(await this.#source.sendCommand("cancelJob", input, { feature: JOBS_FEATURE })))
+        if (!(await this.#source.sendCommand("cancelJob", input)))
           return `${id} has ended already.`;
         this.#context.remarks.set(key, { jobs: [id] });
         return `${id} is canceled. What it has done until now stays done.`;
@@ -203,11 +200,7 @@ class JobCalls {
         "Sends a further message to an assistant that is still working on a job of yours.",
       input: INPUTS.message,
       run: async ({ job: id, message: text }, { key }) => {
-        await this.#source.sendCommand(
-          "messageJob",
-          { job: id, text },
-          { id: key, feature: JOBS_FEATURE },
-        );
+        await this.#source.sendCommand("messageJob", { job: id, text }, { id: key });
         return `${id} will read the message. Its result will answer that, too.`;
       },
     });
@@ -276,12 +269,7 @@ class JobCalls {
       });
       for (;;) {
         const until = Date.now() < ends ? wanted.until : "now";
-        const commandOptions = { feature: JOBS_FEATURE, signal };
-        const read = await this.#source.sendCommand(
-          "readJobs",
-          { ...wanted, until },
-          commandOptions,
-        );
+        const read = await this.#source.sendCommand("readJobs", { ...wanted, until }, { signal });
         if (read) return read;
         await wakeSignal.next(signal, ends - Date.now());
         await sleep(SETTLE_MS, signal);

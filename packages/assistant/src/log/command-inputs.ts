@@ -76,7 +76,7 @@ export const INPUTS = {
   rewind: z.object({ turns: z.array(z.string()) }),
   import: z.object({ messages: z.string().startsWith("["), context: contexts.context }),
   fork: z.object({ source: z.string(), before: z.string().optional() }),
-  upgraded: z.object({ feature: z.string(), command: z.string(), input: z.unknown() }),
+  upgraded: z.object({ command: z.string(), input: z.unknown() }),
   report: z.object({
     ...contexts,
     assistant: z.string(),

@@ -148,10 +148,7 @@ export interface ConversationCommands extends DetailCommands, JobCommands {
   stop(input: InputOf<"stop">): boolean;
   /** Deletes the conversation. Returns false if there was nothing to delete. */
   delete(input: InputOf<"delete">): boolean;
-  /**
-   * Carries out another command, unless a host of an earlier release serves the assistant. Such a host does not know this command, so it
-   * cannot misread the other one. `feature` names what needs the upgrade, at the start of a sentence.
-   */
+  /** Carries out a command that the contract does not list. */
   upgraded(input: InputOf<"upgraded">): unknown;
   /** Returns the draft that follows the entry at `position`, or null if there is none. Includes fragments only if `parts` is set. */
   draft(input: { readonly parts: true } | null): (Draft & { readonly position: number }) | null;

@@ -7,9 +7,6 @@ import { holdsCall } from "./transcript.ts";
  * answer's turn continues that turn: a page shows both as one message, and the model reads the value as the call's ordinary result.
  */
 
-/** The feature's name in the error that is thrown while a host of an earlier release serves the assistant. */
-export const USER_TOOLS = "A tool that the user answers";
-
 /** The last turn's assistant message, with its open questions. An answer to one of them continues that message instead of a new one. */
 export interface Continuable {
   /** The id of the last turn. It reveals a stale record, because a host of an earlier release does not update the record. */

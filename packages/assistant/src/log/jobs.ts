@@ -102,8 +102,6 @@ interface State {
   readonly messages: PromptMessage[];
 }
 
-/** The feature's name in the error that is thrown while a host of an earlier release serves the assistant. */
-export const JOBS_FEATURE = "Work in the background";
 /** Maximum number of finished jobs kept in the conversation's state. Older jobs remain only in the log. */
 const MAX_ENDED = 1_000;
 /** Characters of a result that stay in the state after the model has read it. */

@@ -131,11 +131,7 @@ export async function hostedTools(
   const home = site.assistant.name;
   const source = new Source(mesh, name, handoffLockThread(home, thread));
   const ask = (results: Results, timeout?: number) =>
-    source.sendCommand(
-      "modelOutputs",
-      { thread, context, results },
-      { feature: "An import", timeout },
-    );
+    source.sendCommand("modelOutputs", { thread, context, results }, { timeout });
   try {
     assertProtected(mesh, { home }, ASSISTANT_PREFIX + name);
     await mesh.agents.waitFor(ASSISTANT_PREFIX + name, { timeout: APPEAR_MS });

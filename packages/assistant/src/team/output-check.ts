@@ -4,7 +4,6 @@ import { sdkTool } from "../ai-sdk/tool.ts";
 import type { Assistant } from "../assistant.ts";
 import { Source } from "../client/source.ts";
 import type { CheckOutput } from "../log/commands.ts";
-import { USER_TOOLS } from "../log/continuation.ts";
 import { readToolList } from "../tool-list.ts";
 import { functionBounds } from "../turn/setting.ts";
 import { valuesOf } from "../turn/turn-values.ts";
@@ -20,7 +19,7 @@ export function outputChecker(mesh: Mesh, assistant: Assistant): CheckOutput {
     const { thread, tool: name, output } = given;
     if (speaker !== assistant.name) {
       const lockSource = new Source(mesh, speaker, handoffLockThread(assistant.name, thread));
-      return lockSource.sendCommand("checkOutput", given, { feature: USER_TOOLS });
+      return lockSource.sendCommand("checkOutput", given);
     }
     await using opened = new AsyncDisposableStack();
     const values = valuesOf(assistant, given);

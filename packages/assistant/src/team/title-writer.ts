@@ -19,7 +19,6 @@ import { firstPart, requestOf, type RunningTurn } from "../log/running-turn.ts";
 import { isNote } from "../log/transcript.ts";
 import { budgetsOf } from "../turn/budget.ts";
 import type { AfterTurn } from "../turn/context.ts";
-import { hasEarlierHost } from "../upgraded.ts";
 import { recordedChoice } from "./chosen.ts";
 import type { TurnExecutor } from "./turn-executor.ts";
 
@@ -65,7 +64,7 @@ export class TitleWriter {
     const { name, title, perTurn } = this.#assistant;
     if (!title || this.#isDraining || end.status !== "completed" || end.blocked) return;
     const { isTitled, titleCommand } = detailsOf(state);
-    if (isTitled || titleCommand || state.caller || hasEarlierHost(this.#mesh, name)) return;
+    if (isTitled || titleCommand || state.caller) return;
     const first = firstPart(turn);
     // Only a turn that this assistant has begun records the result of its function in `budget`.
     const chosen = first.speaker ? undefined : recordedChoice({ turn: first })?.budget;
@@ -114,7 +113,7 @@ export class TitleWriter {
       await owner["entitle"]!({ title }, { thread, id, signal, owned: signal });
     } catch (error) {
       if (!isMeshError(error)) throw error;
-      const commandOptions = { id, signal, timeout: STORE_MS, feature: "A title" };
+      const commandOptions = { id, signal, timeout: STORE_MS };
       await new Source(this.#mesh, name, thread).sendCommand("entitle", { title }, commandOptions);
     }
   }

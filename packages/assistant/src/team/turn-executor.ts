@@ -10,7 +10,6 @@ import { DefinitionRecorder } from "../turn/definition.ts";
 import type { Served } from "../turn/setting.ts";
 import { runTurn } from "../turn/turn.ts";
 import { valuesOfTurn } from "../turn/turn-values.ts";
-import { hasEarlierHost } from "../upgraded.ts";
 import { obeyingCallers } from "./callers.ts";
 import { chosenDefinition } from "./chosen.ts";
 import { ModelPool } from "./model-pool.ts";
@@ -115,8 +114,7 @@ export class TurnExecutor implements AsyncDisposable {
   async #served(context: TurnContext, opened: AsyncDisposableStack): Promise<Served> {
     const [mesh, defined] = [this.#mesh, this.#assistant];
     const values = valuesOfTurn(defined, context.turn);
-    const hosts = { hasEarlierHost: (name: string) => hasEarlierHost(mesh, name) };
-    const common = { mesh, values, ...hosts, ...this.#fixed };
+    const common = { mesh, values, ...this.#fixed };
     if (defined.perTurn === undefined) {
       const tools = this.#equip(defined, context, await this.team.toolsOf(context, values));
       return { ...common, assistant: defined, tools, ...(await this.route(defined, opened)) };

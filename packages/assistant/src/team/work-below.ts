@@ -8,7 +8,7 @@ import {
 } from "@plexus/core";
 import { PartnerRights, type Mesh } from "@plexus/mesh";
 import type { Source } from "../client/source.ts";
-import { JOBS_FEATURE, ownJobs, remoteWorkOf } from "../log/jobs.ts";
+import { ownJobs, remoteWorkOf } from "../log/jobs.ts";
 import { isReused, readState, type ConversationState } from "../log/state.ts";
 import { messagesOf, openCalls } from "../log/transcript.ts";
 import { askingTurn } from "./callers.ts";
@@ -177,6 +177,5 @@ export function colleaguesOf(calls: readonly { readonly name: string }[]): strin
 
 async function close(source: Source): Promise<void> {
   const last = await source.store.summary(source.thread);
-  if (last && last.state !== "canceled")
-    await source.sendCommand("closeJob", null, { feature: JOBS_FEATURE });
+  if (last && last.state !== "canceled") await source.sendCommand("closeJob", null);
 }

@@ -5,7 +5,7 @@ import { callEffect } from "../log/transcript.ts";
 import type { TurnSetting } from "./setting.ts";
 
 // A tool's key must not depend on the turn's id, which is new when a turn begins again after a restore. Turns without `keyedByCall`
-// keep the key of their effect, as hosts of earlier releases give it.
+// keep the key of their effect, with which an earlier release has begun them.
 
 /**
  * The idempotency key of the call that an effect executes. It derives from the conversation, the input that began the turn, the tool and

@@ -34,8 +34,6 @@ export interface Served {
   readonly form: JsonForm | undefined;
   readonly tools: readonly Tool[];
   readonly skills?: OfferedSkills | undefined;
-  /** Whether a host of an earlier release serves an assistant. If this method is absent, no such host is assumed. */
-  hasEarlierHost?(assistant: string): boolean;
   /** The turn's context, as the assistant's schemas have read it. */
   readonly values: MessageContext;
 }

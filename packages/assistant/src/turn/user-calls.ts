@@ -1,11 +1,9 @@
 import { errorText, forModel, toJson, withTimeout, type ToolResultEntry } from "@plexus/core";
 import type { Tool, UserOutput } from "@plexus/llm";
-import { USER_TOOLS } from "../log/continuation.ts";
 import type { AnswerInput } from "../log/deferred.ts";
 import type { RunningTurn } from "../log/running-turn.ts";
 import { MAX_QUESTIONS } from "../log/state.ts";
 import { callEffect, draftEffect, holdsCall, recordOf, replyEffect } from "../log/transcript.ts";
-import { needsUpgrade } from "../upgraded.ts";
 import { checked } from "./reason.ts";
 import { functionBounds, type TurnSetting } from "./setting.ts";
 import { countToolCall, reportToolFailure } from "./tool-outcomes.ts";
@@ -22,13 +20,13 @@ const WITHHELD = "The user's answer was withheld from you.";
  * Returns why the user cannot be asked to answer a call, or undefined if the user can.
  * @param unrecorded the number of this step's questions that the state does not have yet
  */
-export function whyUserCannotAnswer(setting: TurnSetting, unrecorded: number): string | undefined {
-  const { state, home, assistant } = setting;
+export function whyUserCannotAnswer(
+  { state }: TurnSetting,
+  unrecorded: number,
+): string | undefined {
   if (state.caller) {
     return "Only a user can answer this tool, and you were asked by another assistant. Say in your answer what you need from the user.";
   }
-  const behind = [home, assistant.name].find((name) => setting.hasEarlierHost?.(name));
-  if (behind !== undefined) return needsUpgrade(USER_TOOLS, behind).message;
   const isFull = state.questions.length + unrecorded >= MAX_QUESTIONS;
   return isFull ? `${MAX_QUESTIONS} calls wait for an answer already.` : undefined;
 }

@@ -85,7 +85,7 @@ export async function alignWithPage(
     return messages.at(-1)!.id;
   }
   const input = { to: target, replaces: later.at(-1)?.id ?? target, comparedAt };
-  await source.sendCommand("switchBranch", input, { feature: "A switch of branches" });
+  await source.sendCommand("switchBranch", input);
   return undefined;
 }
 

@@ -37,7 +37,7 @@ export function assistantContract(
       stop: command("Ends the running turn"),
       delete: command("Deletes the conversation"),
       hold: command("Begins nothing in conversations while they are pruned"),
-      upgraded: command("Carries out a command that hosts of earlier releases would misread"),
+      upgraded: command("Carries out a command that is not listed here"),
       draft: command("Tells the text that the model is writing"),
     },
   });

@@ -33,7 +33,7 @@ export interface OutboxEvents {
 }
 
 /** The error for a payload that exceeds the broker's message size. */
-export function doesNotFit(
+function doesNotFit(
   { name, payload }: Pick<EnvelopeFields, "name" | "payload">,
   maxPayload: number,
 ): MeshError {
@@ -45,7 +45,7 @@ export function doesNotFit(
 
 /**
  * Rethrows an outbox error, unless the message is merely too large and can be offered in parts instead.
- * @param takesParts whether the receiver can pull parts, which processes of earlier releases cannot
+ * @param takesParts whether the receiver can pull parts, which a process without Plexus may not
  */
 export function assertTransferable(
   refusal: unknown,

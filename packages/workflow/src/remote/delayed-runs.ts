@@ -1,4 +1,4 @@
-import { ignoring, newTicket, type DelayedCommand, type ThreadCall } from "@plexus/core";
+import { ignoring, type DelayedCommand, type ThreadCall } from "@plexus/core";
 import type { CompiledGraph } from "../graph/compiled-graph.ts";
 import type { InvokeOptions, RunResult } from "../runner/graph-options.ts";
 import type { GraphCommands } from "./graph-contract.ts";
@@ -39,10 +39,7 @@ export class DelayedRuns {
     call: ThreadCall,
   ): Promise<boolean> {
     const { thread, id } = call;
-    const ofRun = Promise.all([
-      graph.cancel(thread, reason, { id, question, ...(run && { run }) }),
-      run && !question && refuseUpload(call, run),
-    ]).then(([isCanceled]) => isCanceled);
+    const ofRun = graph.cancel(thread, reason, { id, question, ...(run && { run }) });
     const overtaken = question ? [] : overtakenBy(call, run);
     if (overtaken.length === 0) return ofRun;
     const outcome = ofRun.then(async (isCanceled) => {
@@ -68,13 +65,6 @@ function overtakenBy({ thread, id, delayed }: ThreadCall, run?: string): Delayed
   return own.length > 0
     ? own
     : all.filter(({ refusal, names }) => !refusal && (!run || names.includes(run)));
-}
-
-/** A client of 0.4.0 names its run only inside its upload. If such an upload waits, this refuses the run's id for when it arrives. */
-async function refuseUpload({ thread, delayed }: ThreadCall, run: string): Promise<void> {
-  if (!delayed?.of(thread).some(({ names, refusal }) => names.length === 0 && !refusal)) return;
-  const upload = { thread, ticket: String(newTicket()), names: [], continuedBy: [run] };
-  await delayed.refuse([upload], "", CANCELED_EARLY).catch(ignoring("FENCED"));
 }
 
 /** Resolves when the next owner would refuse the call that begins this run too. */

@@ -215,17 +215,6 @@ export class EntityCaller {
     return new EntityCall(route, this.#partition(key), key, command, options).run(signal);
   }
 
-  /** Asks the owner for the outcome of a durable command. */
-  async #outcome(called: Called, sequence: number, options: CommandOptions): Promise<unknown> {
-    try {
-      return await this.#call(called, sequence, options);
-    } catch (error) {
-      // An owner of the previous release refuses a fingerprint in a query, so ask again without it.
-      if (called.print === undefined || !isMeshError(error, "BAD_MESSAGE")) throw error;
-      return this.#call({ ...called, print: undefined }, sequence, options);
-    }
-  }
-
   async #send(
     name: string,
     key: string,
@@ -244,7 +233,7 @@ export class EntityCaller {
     if (once) this.#noteSent(this.#partition(key), sequence); // another process may have sent it
     return {
       id,
-      result: (waiting = {}) => this.#outcome({ name, key, print }, sequence, { ...waiting, id }),
+      result: (waiting = {}) => this.#call({ name, key, print }, sequence, { ...waiting, id }),
     };
   }
 

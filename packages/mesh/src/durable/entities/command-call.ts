@@ -29,7 +29,7 @@ import { sendControl } from "../../runtime/control-message.ts";
 import { WAS_READ, commandPayload, type SentCommand } from "../../data/partitions/command.ts";
 import { explain } from "../../base/schema-issues.ts";
 import type { Pending } from "../../runtime/inbox.ts";
-import { assertTransferable, doesNotFit } from "../../runtime/outbox.ts";
+import { assertTransferable } from "../../runtime/outbox.ts";
 import { OutgoingTransfer } from "../../runtime/parts/outgoing-transfer.ts";
 import { isMoved } from "../../data/partitions/partition-log.ts";
 import { isRenewal, leewayField, renewedMs } from "../../runtime/chains/renewal.ts";
@@ -172,14 +172,9 @@ export class EntityCall implements Pending {
       const { value } = envelope;
       if (envelope.kind === KINDS.error) {
         const error = fromWireError(value);
-        const unread = this.#offer !== undefined && error.code === "BAD_MESSAGE";
         if (error.code === "OVERLOADED" && this.#options.isLastTry?.()) this.#abandon();
         if (isMoved(error)) this.#turnedAway(error);
-        else if (unread) {
-          // An owner of an earlier release, which cannot receive a command in parts, has joined meanwhile.
-          const { name, runtime } = this.#route;
-          this.#fail(doesNotFit({ name, payload: this.#payload }, runtime.link.maxPayload));
-        } else this.#fail(error);
+        else this.#fail(error);
         return;
       }
       if (envelope.seq === WAS_READ) this.#route.onRead?.();
@@ -327,19 +322,14 @@ export class EntityCall implements Pending {
     }
   }
 
-  /** Sends the command, or only announces a large one for the owner to fetch. All hosts must support that, as any may own the partition. */
+  /** Sends the command, or only announces a large one for the owner to fetch. */
   #transmit(fields: EnvelopeFields): string | undefined {
-    const { runtime, entity, name } = this.#route;
+    const { runtime } = this.#route;
     if (this.#offer === undefined) {
       try {
         return runtime.outbox.add(this.#subject, fields, runtime.inbox.nextReply);
       } catch (refusal) {
-        const hosts = runtime.directory.candidates(entity, name);
-        assertTransferable(
-          refusal,
-          fields,
-          hosts.every(({ info }) => info.takesParts),
-        );
+        assertTransferable(refusal, fields, true);
       }
       this.#offer = new OutgoingTransfer(runtime, this.#subject, fields);
     }

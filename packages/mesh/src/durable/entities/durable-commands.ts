@@ -200,9 +200,7 @@ export class DurableCommands {
    * the commands run in strict order until the deadly one comes first.
    */
   get #mayOvertake(): boolean {
-    if (this.#postponed.isFull || this.#postponed.oldest?.sequence === this.#suspect) return false;
-    const hosts = this.#services.runtime.directory.instancesOf(this.#context.entity);
-    return hosts.every(({ info }) => info.features?.includes("postponed-commands"));
+    return !this.#postponed.isFull && this.#postponed.oldest?.sequence !== this.#suspect;
   }
 
   #postpone(command: OpenCommand, postponement: Postponement): void {

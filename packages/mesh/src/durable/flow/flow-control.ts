@@ -8,7 +8,12 @@ import {
 import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import { brokerTime } from "../../transport/jetstream/broker-time.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
-import { isOfTenant, parkedLane, addressOf } from "../../transport/stores/task-lane.ts";
+import {
+  isOfTenant,
+  parkedLane,
+  addressOf,
+  type TaskAddress,
+} from "../../transport/stores/task-lane.ts";
 import {
   DEBOUNCED,
   FLOW,
@@ -18,6 +23,7 @@ import {
   deadlineOf,
   carriedHeaders,
 } from "../tasks/message.ts";
+import { requeueSubject } from "../tasks/placement.ts";
 import { supersede } from "../tasks/requeue.ts";
 import { nowMs } from "../../base/clock.ts";
 import { UNLIMITED, formatTicket, keyOf, ticketOf, type Ticket } from "./key.ts";
@@ -29,9 +35,8 @@ import { Sweep } from "./sweep.ts";
 
 /** The parts of a task's execution that flow control uses. */
 export interface FlowRun extends Parent {
-  readonly address: Record<"capability" | "priority" | "tenant", string>;
+  readonly address: TaskAddress;
   readonly delivered: Delivery;
-  readonly requeueTarget: { subject(): string };
   readonly ownership: {
     readonly released: boolean;
     done(): void;
@@ -169,7 +174,7 @@ export class FlowControl {
     const { services, agent } = this.#owner;
     const { runtime } = services;
     const { id, delivered, ownership } = run;
-    const lane = run.requeueTarget.subject();
+    const lane = requeueSubject(runtime.subjects, run.address);
     const { tenant } = addressOf(lane);
     const message = {
       subject: runtime.subjects.task(agent, run.address.capability, where, tenant, id),

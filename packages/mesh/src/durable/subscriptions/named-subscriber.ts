@@ -182,7 +182,7 @@ export class NamedSubscriber implements Subscription, LaneOwner {
     if (this.#ended && this.#idle) this.#onIdle?.();
   }
 
-  /** Keeps an event for later. Heartbeats continue, so the broker counts no delivery, and members of earlier releases see none. */
+  /** Keeps an event for later. Heartbeats continue, so the broker counts no delivery. */
   #postpone(event: OpenEvent, ms: number): void {
     if (this.#ended) return void this.#handBack(event);
     this.#leave(event, "postponed");
@@ -211,9 +211,9 @@ export class NamedSubscriber implements Subscription, LaneOwner {
     }
   }
 
-  /** Leaves an event that has found no slot to the other members, unless that would use up one of its deliveries. */
+  /** Leaves an event that has found no slot to the other members. */
   async #passOn(event: OpenEvent): Promise<void> {
-    // Members of 0.4.0 count returned deliveries too, and skip an event that has none left.
+    // The bound keeps an event from circling among members that are all busy.
     if (event.delivery.deliveries >= this.#executions.failures.maxDeliveries) return;
     if ((await this.#records.open()) && event.state === "queued") await this.#handBack(event);
   }

@@ -1,9 +1,16 @@
-import type { Agent, Envelope, PlacementSpec } from "@plexus/core";
+import {
+  DEFAULT_TENANT,
+  type Agent,
+  type Envelope,
+  type PlacementSpec,
+  type Subjects,
+} from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { InstanceChoice } from "../../messaging/calls/instance-choice.ts";
 import { sendTaskControl } from "../../runtime/control-message.ts";
 import type { Peer } from "../../runtime/directory.ts";
 import { newId, type Runtime } from "../../runtime/runtime.ts";
+import type { TaskAddress } from "../../transport/stores/task-lane.ts";
 
 interface Placed {
   readonly peer: Peer;
@@ -114,4 +121,15 @@ export class TaskPlacement {
     const runtime = this.#runtime;
     if (runtime.link.connected) sendTaskControl(runtime, "lost", newId(), { agent, instance });
   }
+}
+
+/**
+ * The subject on which an unfinished task is queued again. A task leaves the lane of its instance,
+ * which may be gone by then.
+ * @param placed the lane of another instance that should get the task
+ */
+export function requeueSubject(subjects: Subjects, address: TaskAddress, placed?: string): string {
+  const { agent, capability, priority, tenant, id } = address;
+  const shared = tenant.startsWith(OWN_LANE) ? DEFAULT_TENANT : tenant;
+  return subjects.task(agent, capability, priority, placed ?? shared, id);
 }

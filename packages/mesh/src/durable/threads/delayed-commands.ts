@@ -90,7 +90,7 @@ export class StoredDelayedCommands implements DelayedCommands {
     if (last) this.#hasStaleIds = (await nextMessage(source, 1))?.sequence !== last.sequence;
   }
 
-  /** Like {@link callOf}, but finds the call that a client without tickets, such as 0.4.0, continues with a new request. */
+  /** Like {@link callOf}, but finds the call that a new request without a ticket continues. */
   identify(request: Envelope, command: string): Required<Call> {
     const call = callOf(request);
     if (request.seq || this.#continued.size === 0) return call;

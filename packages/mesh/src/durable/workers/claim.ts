@@ -94,7 +94,7 @@ export class Claim {
     }
   }
 
-  /** @param other undefined for a host of an earlier release, which never yields */
+  /** @param other undefined for a host without Plexus, which never yields */
   #yieldsTo(other: ExecutionRank | undefined): boolean {
     const own = this.standing;
     if (other === undefined) return !own.owns;

@@ -20,7 +20,6 @@ import { resultFields } from "../tasks/message.ts";
 import { NewBlob, dropBlob, readBlob } from "../../data/blobs/blob.ts";
 import { isReference } from "../../data/blobs/reference.ts";
 import { effectOwner } from "../tasks/large-values.ts";
-import type { RequeueTarget } from "./requeue-target.ts";
 import { NOTE } from "../tasks/negative-ack.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import type { TaskRoom } from "./task-room.ts";
@@ -42,8 +41,7 @@ export interface Recording {
   readonly repeated: boolean;
   /** The encryption key of the person whom the task is about. */
   readonly key: PersonalKey | undefined;
-  /** This and `ownership` are absent for an event of a named subscription, which is in no task queue. */
-  readonly requeueTarget?: RequeueTarget;
+  /** Absent for an event of a named subscription, which is in no task queue. */
   readonly ownership?: Pick<TaskOwnership, "doubt" | "effect">;
   readonly room?: TaskRoom | undefined;
   /** Retries a write until it is stored. While the broker refuses the write, notifies the task's waiters. */
@@ -61,7 +59,7 @@ const EXPIRED_SHARE = 0.9;
 
 /**
  * Reads and writes the recorded effects of one task. Each effect has its own subject, which accepts one message. The message holds an
- * envelope with the result, and a second envelope with the effect's origin, which earlier releases skip.
+ * envelope with the result, and a second envelope with the effect's origin.
  */
 export class EffectRecords {
   readonly #services: TaskServices;
@@ -162,12 +160,8 @@ export class EffectRecords {
     execution.room?.add(encoded.length);
     const blob = new NewBlob(this.#services, owner, encoded, `The effect ${quote(id)}`);
     const bytes = this.#encode(id, blob.reference, origin);
-    await execution.record(this.#services.store.objects.stream, async () => {
-      await blob.keep();
-      await execution.requeueTarget?.holdsLarge();
-    });
+    await execution.record(this.#services.store.objects.stream, () => blob.keep());
     const first = await this.#store(id, bytes, blob);
-    execution.requeueTarget?.evadeEarlierHosts();
     if (first === undefined || Buffer.compare(first, bytes) === 0)
       return decodeRecorded(blob.content);
     execution.ownership?.doubt(); // another execution has recorded the effect first
@@ -258,7 +252,6 @@ export class EffectRecords {
       return { ...record, value: () => decodeRecorded(clear ?? this.#clear(result)) };
     const services = this.#services;
     try {
-      await services.retryUntilDecided(async () => this.#execution.requeueTarget?.holdsLarge());
       const owner = effectOwner(this.#task.id, name);
       await this.#execution.room?.reserve(clear);
       const content = await readBlob(services, owner, clear, { untilMs: Infinity });

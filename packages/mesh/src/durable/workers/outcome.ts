@@ -44,17 +44,17 @@ import { envelopeBytes } from "../../runtime/stored-envelope.ts";
 import {
   addressOf,
   isLargeLane,
+  unpooled,
   type TaskLane,
   type TaskAddress,
 } from "../../transport/stores/task-lane.ts";
 import { openLane } from "../tasks/open-lane.ts";
-import type { RequeueTarget } from "./requeue-target.ts";
 import { NewBlob, dropBlob } from "../../data/blobs/blob.ts";
 import { wrapResult } from "../tasks/large-result.ts";
 import { dropInput, resultOwner } from "../tasks/large-values.ts";
 import { supersede } from "../tasks/requeue.ts";
 import { isPassedOn } from "./schema-matcher.ts";
-import { OWN_LANE } from "../tasks/placement.ts";
+import { OWN_LANE, requeueSubject } from "../tasks/placement.ts";
 import { submittedPolicy } from "../tasks/retry.ts";
 import type { Work } from "../../base/activity.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
@@ -87,7 +87,6 @@ export interface EndingRun {
   readonly instance: string;
   readonly address: TaskAddress;
   readonly delivered: Delivery;
-  readonly requeueTarget: RequeueTarget;
   readonly ownership: Pick<TaskOwnership, "done" | "leaveQueued" | "yieldToRetry">;
   readonly attempt: number;
   /** The client that submitted the task, or empty if unknown. */
@@ -218,7 +217,7 @@ export class TaskOutcome {
     const { services, agent } = this.#run.owner;
     const { runtime, store } = services;
     const { capability, id } = this.#run.address;
-    const target = this.#run.requeueTarget.subject(placed);
+    const target = requeueSubject(runtime.subjects, this.#run.address, placed);
     const { tenant } = addressOf(target); // a signature covers this token, so it must not change when the broker moves the task
     const next = envelopeBytes({
       ...taskFields(envelope),
@@ -257,7 +256,7 @@ export class TaskOutcome {
       [MESSAGE]: wordsOf(this.#run, error),
       ...stackHeader(this.#run, error),
       [HISTORY]: formatHistory(this.#historyWith(error)),
-      [ORIGIN]: this.#run.requeueTarget.origin,
+      [ORIGIN]: unpooled(this.#run.delivered.subject),
       ...headersOf(this.#run.delivered, ...KEPT_HEADERS),
     };
     const subject = runtime.subjects.dead(agent, capability, id);

@@ -40,7 +40,6 @@ import { readBlob } from "../../data/blobs/blob.ts";
 import { isReference } from "../../data/blobs/reference.ts";
 import { inputOwner } from "../tasks/large-values.ts";
 import type { RequestedCancels } from "./requested-cancels.ts";
-import { RequeueTarget } from "./requeue-target.ts";
 import type { FlowControl } from "../flow/flow-control.ts";
 import { awaitedQuestion } from "../../messaging/calls/listener-context.ts";
 import { forgotten } from "../../runtime/personal-keys.ts";
@@ -74,7 +73,6 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
   readonly delivered: Delivery;
   readonly ownership: TaskOwnership;
   readonly slot: Slot;
-  #requeueTarget: RequeueTarget | undefined;
   key: PersonalKey | undefined;
   room: TaskRoom | undefined;
   records: EffectRecords | undefined;
@@ -185,11 +183,6 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
   /** Created on first use, because most tasks have no children or runs to cancel. */
   get linkedWork(): LinkedWork {
     return (this.#linkedWork ??= new LinkedWork(this.owner, this.id));
-  }
-
-  /** Created on first use, because most tasks end in their first execution. */
-  get requeueTarget(): RequeueTarget {
-    return (this.#requeueTarget ??= new RequeueTarget(this));
   }
 
   addCancelLink(link: CancelLink): Promise<void> {

@@ -19,7 +19,6 @@ import {
   type Mark,
   type Stage,
 } from "../tasks/negative-ack.ts";
-import type { RequeueTarget } from "./requeue-target.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import type { ExecutionRank } from "../tasks/host-query.ts";
 import { poolAt, type TaskAddress } from "../../transport/stores/task-lane.ts";
@@ -44,7 +43,6 @@ export interface OwningWorker {
 export interface HeldRun {
   readonly address: TaskAddress;
   readonly delivered: Delivery;
-  readonly requeueTarget: RequeueTarget;
   /** True if the handler only waits for work that is recorded elsewhere. */
   readonly follows: boolean;
   cancel(reason: MeshError): void;
@@ -149,7 +147,7 @@ export class TaskOwnership {
     const { delivered, address } = this.#run;
     if (!poolAt(delivered.subject)) return mayBeCopy ? otherCopy(services, delivered) : undefined;
     if (!(await dropOriginal(services, delivered))) return "earlier";
-    if (!allPool(services, address)) this.#claim.doubt(); // a host of an earlier release does not look for the copy
+    if (!allPool(services, address)) this.#claim.doubt(); // a host without Plexus does not look for the copy
     // The original may have run and requeued the task.
     const copy = await otherCopy(services, delivered);
     return mayBeCopy || copy === "superseded" ? copy : undefined;
@@ -236,7 +234,7 @@ export class TaskOwnership {
   handBack(reason: MeshError, why: Mark): void {
     if (this.#release()) {
       const mark = this.#phase === "taken" ? undefined : why;
-      void this.#run.requeueTarget.giveBack(mark).then(() => this.#run.ended());
+      void giveBack(this.#owner.services, this.#run.delivered, mark).then(() => this.#run.ended());
     }
     this.#stop(reason);
   }

@@ -6,6 +6,7 @@ import type { Delivery } from "../../transport/jetstream/delivery.ts";
 import { AWAITS_TURN, addressOf, type TaskAddress } from "../../transport/stores/task-lane.ts";
 import { RECHECK, SET_ASIDE, carriedHeaders, lacksTurn, resultFields } from "../tasks/message.ts";
 import { supersede } from "../tasks/requeue.ts";
+import { requeueSubject } from "../tasks/placement.ts";
 import type { TaskServices } from "../tasks/services.ts";
 
 /*
@@ -19,7 +20,6 @@ interface Run {
   readonly instance: string;
   readonly address: TaskAddress;
   readonly delivered: Delivery;
-  readonly requeueTarget: { subject(): string };
   readonly ownership: { done(): void; leaveQueued(next: NextAttempt): Promise<void> };
 }
 
@@ -38,7 +38,7 @@ export async function awaitTurn(run: Run): Promise<void> {
   const { services } = run.owner;
   const { subjects, outbox, link } = services.runtime;
   const { agent, capability, id } = run.address;
-  const lane = run.requeueTarget.subject();
+  const lane = requeueSubject(subjects, run.address);
   const message = {
     subject: subjects.task(agent, capability, AWAITS_TURN, addressOf(lane).tenant, id),
     data: run.delivered.data,
