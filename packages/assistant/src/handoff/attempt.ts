@@ -157,7 +157,7 @@ export class HandoffAttempt {
     if (turn.earlier.length === 0 && effects.addAttached()) await log.stored();
     if (!("error" in outcome)) return { is: "ended", summary, unstopped };
     // Only this process knows which calls it has begun.
-    const closing = closeOpenCalls(turn, outcome, (effect) => effects.begun.has(effect));
+    const closing = closeOpenCalls(state, turn, outcome, (effect) => effects.begun.has(effect));
     for (const entry of closing) log.add(entry);
     // Flush the draft, because a stopped turn keeps the model's partial reply.
     if (turn.ending || closing.length > 0) await log.stored();

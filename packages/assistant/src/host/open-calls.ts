@@ -9,6 +9,7 @@ import {
   type AnswerInput,
 } from "../log/deferred.ts";
 import type { RunningTurn } from "../log/running-turn.ts";
+import type { ConversationState } from "../log/state.ts";
 import { openCalls } from "../log/transcript.ts";
 import { questionId } from "../turn/call-key.ts";
 import type { TurnOutcome } from "../turn/context.ts";
@@ -17,9 +18,11 @@ import { isContextMismatch } from "../turn/turn-values.ts";
 /**
  * The entries for the calls that a turn leaves without a result. A call that has certainly not begun says so. If it was approved, and an
  * error or the lack of a host has prevented it, it stays owed: as a question that the conversation's owner approves again.
+ * A stop does not end that debt. Canceling the job that the conversation works for does.
  * @param hasBegun whether the turn's present execution may have begun an effect
  */
 export function closeOpenCalls(
+  { jobs }: ConversationState,
   turn: RunningTurn,
   outcome: TurnOutcome,
   hasBegun: (effect: string) => boolean,
@@ -31,7 +34,7 @@ export function closeOpenCalls(
   const hasFailed = !lacksHost && "error" in outcome && turn.lost < MAX_DEATHS;
   const answers = owedCalls(turn);
   const approved = writtenOff(turn, mayHaveBegun).flatMap((result, at): ConversationEntry[] =>
-    result.output === NOT_BEGUN && (lacksHost || hasFailed) && turn.ending !== "stopped"
+    result.output === NOT_BEGUN && (lacksHost || hasFailed) && !jobs?.closed
       ? [{ ...result, output: STILL_OWED }, owedQuestion(turn, answers[at]!, hasFailed)]
       : [result],
   );

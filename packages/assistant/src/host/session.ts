@@ -286,7 +286,7 @@ export class Session {
     this.#effects?.addAttached();
     const hasBegun = (effect: string) =>
       bySpeaker.includes(effect) || this.#effects?.begun.has(effect) === true;
-    for (const entry of closeOpenCalls(turn, outcome, hasBegun)) log.add(entry);
+    for (const entry of closeOpenCalls(log.state, turn, outcome, hasBegun)) log.add(entry);
     if (outcome.unstopped?.length) addStops(log, turn.id, outcome.unstopped);
     const next = nextSpeaker(turn, outcome);
     if (!next && queued.length === 0) endReminders(log, "error" in outcome && !turn.ending);
