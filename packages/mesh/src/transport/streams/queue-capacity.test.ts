@@ -5,6 +5,8 @@ import { z } from "zod";
 import { silent, upTo } from "../../../../../test/support/mesh.ts";
 import { connect, type Mesh } from "../../mesh.ts";
 import type { TaskHandle } from "../../durable/tasks/handle.ts";
+import { sessionOf } from "../../session-of.ts";
+import { QueueCapacity } from "./queue-capacity.ts";
 
 const Input = z.object({ n: z.number(), pad: z.string() });
 const retry = { attempts: 4, backoff: { initial: 5, max: 10 } };
@@ -80,6 +82,21 @@ test("small tasks whose failures outgrow the queue get their attempts, and no mo
   });
   expect(await endsOf(tasks)).toEqual(new Set(["completed"]));
   expect(new Set(runs.values())).toEqual(new Set([4]));
+});
+
+test("a queue that the broker has just reported as missing still has its size", async () => {
+  await using broker = await startBroker();
+  await using site = await sized(broker.url, 1);
+  const { js, store, runtime } = sessionOf(site.mesh).tasks.services(undefined);
+  const capacity = new QueueCapacity(js, store.tasks, runtime.link.maxPayload);
+  const add = (n: number) =>
+    capacity.addTask({ subject: `m.task.${n}`, data: new Uint8Array(10_000) });
+  await expect(add(0)).rejects.toMatchObject({ code: "NOT_CONNECTED" });
+  await store.open();
+  const settled = await Promise.allSettled(upTo(40).map(add));
+  const confirmed = settled.filter(({ status }) => status === "fulfilled").length;
+  expect(confirmed).toBeGreaterThan(0);
+  expect((await js.info(store.tasks)).state.messages).toBe(confirmed);
 });
 
 test("a dead letter that the queue has no room for stays, and pushes no task out", async () => {

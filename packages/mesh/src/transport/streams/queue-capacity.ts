@@ -1,6 +1,6 @@
 import { MeshError, isMeshError, oneAtATime, overloaded, sleep } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
-import { isUndecided, noneWithoutStream } from "../jetstream/error.ts";
+import { isUndecided } from "../jetstream/error.ts";
 import { headerBytes, type Expectation, type JetStream } from "../jetstream/jetstream.ts";
 
 const FRESH_MS = 1_000;
@@ -164,11 +164,15 @@ export class QueueCapacity {
     return (this.#look = { beganMs: nowMs(), sight: this.#see() });
   }
 
+  /**
+   * Rejects with a retryable error if the broker reports no stream. A busy cluster also does that
+   * for a stream that has just been created, so the answer does not mean that there is no limit.
+   */
   async #see(): Promise<FillLevel> {
-    const { config, state } = (await noneWithoutStream(this.#js.info(this.#stream))) ?? {};
-    const limit = config?.max_bytes ?? 0;
+    const { config, state } = await this.#js.info(this.#stream);
+    const limit = config.max_bytes;
     const marks = watermarksOf(limit, this.#maxPayload);
-    return { limit, marks, bytes: state?.bytes ?? 0, last: state?.last_seq ?? 0, added: 0 };
+    return { limit, marks, bytes: state.bytes, last: state.last_seq, added: 0 };
   }
 
   #refusal({ limit, marks }: FillLevel, needed: number): MeshError {
