@@ -84,7 +84,8 @@ export class EventScope extends StoredEvent<EventMessage> implements NamedEventC
     const carryOut = async (one: NewEffect): Promise<unknown> => {
       const records = await opened;
       if (this.canceled) throw this.canceled;
-      if (records) return records.carryOut(one);
+      // The `await` keeps the handler in the async stack traces that the string form reads.
+      if (records) return await records.carryOut(one);
       return asInTask(await one.run(`${await event.id()}:${one.id}`));
     };
     return this.#effects.effect(

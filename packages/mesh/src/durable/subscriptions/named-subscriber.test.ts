@@ -55,6 +55,23 @@ describe("effects", () => {
     await expect.poll(() => got).toEqual(["1", "2", "3", "4"]);
   });
 
+  test("that are nested in parallel branches keep their keys when another member continues", async () => {
+    const mesh = await meshes.join();
+    const keys: string[][] = [[], [], []];
+    const member = (finish: () => unknown) => (_: number, context: NamedEventContext) => {
+      const charge = (item: number) =>
+        context.effect("charge", (key) => keys[item]!.push(key) && finish());
+      return Promise.all(upTo(3).map((item) => context.effect("order", () => charge(item))));
+    };
+    const hanging = member(() => gate().opened);
+    const first = await mesh.subscribe(Numbers, hanging, { name: "a", drainTimeout: 1 });
+    await mesh.publish(Numbers, 1);
+    await expect.poll(() => keys.flat()).toHaveLength(3);
+    await first.unsubscribe();
+    await mesh.subscribe(Numbers, member(String), { name: "a" });
+    await expect.poll(() => keys).toEqual(keys.map(([key]) => [key, key]));
+  });
+
   test("are kept while the event is open or a dead letter, and no longer", async () => {
     const mesh = await meshes.join();
     const [recorded, fail] = [gate(), gate()];
