@@ -7,17 +7,12 @@ import {
 } from "@plexus/core";
 import { ignoring } from "../base/expected-errors.ts";
 import { sequenceBefore } from "../durable/listeners/first-position.ts";
+import { openEvents } from "../durable/listeners/open-events.ts";
 import { PositionLog } from "../durable/listeners/position-log.ts";
 import type { Change } from "../durable/listeners/position.ts";
 import { handOver } from "../durable/listeners/retries.ts";
 import { countSkip, skipOf, tasksToSkip } from "../durable/listeners/skip.ts";
-import {
-  lagOf,
-  oldestOpen,
-  stuckOf,
-  unstarted,
-  type StoredSubscription,
-} from "../durable/listeners/status.ts";
+import { lagOf, stuckOf, unstarted, type StoredSubscription } from "../durable/listeners/status.ts";
 import {
   allTakeTurns,
   listeningHosts,
@@ -26,6 +21,7 @@ import {
 import { deadTasks, queuedTasks } from "../durable/listeners/task-lists.ts";
 import { findLetter } from "../durable/dead-letters/dead-letters.ts";
 import { eventOf } from "../durable/tasks/message.ts";
+import { HandledRanges } from "../messaging/topics/handled-ranges.ts";
 import type {
   SkipCount,
   SkipSelection,
@@ -163,24 +159,27 @@ export class ListenerControl implements SubscriptionControl {
     await log.remove();
   }
 
-  /** Lets the named subscription that a listener has replaced continue at the listener's oldest open event. */
+  /** Lets the named subscription that a listener has replaced continue with the open events. */
   async #handBack(stored: StoredSubscription): Promise<void> {
     const { topic, tasks, position } = stored;
-    const { replaces, read } = position.progress;
+    const { replaces } = position.progress;
     if (replaces === undefined) return;
-    const sequence = (await oldestOpen(stored)) ?? read + 1;
+    const { topics } = this.#session;
     const warn = (text: string) => tasks.runtime.log.warn({ topic, subscription: replaces }, text);
     try {
-      await this.#session.topics.named.advance(topic, replaces, sequence);
-      if (sequence < read)
-        warn(
-          `${replaces} continues at the open event ${sequence}, and repeats those up to ${read} that are handled`,
-        );
+      const open = await openEvents(stored, () => topics.find(topic));
+      const sequence = Math.min(open[0] ?? Infinity, position.passed + 1);
+      const ranges = HandledRanges.around(open, position.passed);
+      const handled = ranges.isEmpty ? undefined : ranges.encode();
+      await topics.named.advance(topic, replaces, sequence, handled);
+      if (ranges.isEmpty) return;
+      const repeater = handled ? "A process of Plexus 0.5.0" : "Too many events are open, so it";
+      warn(
+        `${replaces} continues at the open event ${sequence}. ${repeater} repeats the handled events up to ${position.passed}`,
+      );
     } catch (error) {
       if (isMeshError(error, "UNAUTHORIZED"))
-        warn(
-          `this role may not move ${replaces} forward, so it would repeat the events before ${sequence}`,
-        );
+        warn(`this role may not move ${replaces} forward, so it would repeat the handled events`);
       else if (!isMeshError(error, "NO_SUBSCRIPTION")) throw error;
     }
   }

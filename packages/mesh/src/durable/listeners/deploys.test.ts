@@ -109,6 +109,44 @@ test("after a rollback, a named subscription says that it is paused, and continu
   await expect.poll(() => seen).toEqual([0, 1, 2]);
 });
 
+test.each([
+  { member: "new", gather: false },
+  { member: "surviving", gather: false },
+  { member: "new", gather: true },
+])(
+  "a rollback gives a $member member only the open events, in order (gather: $gather)",
+  async ({ member, gather }) => {
+    const [mesh, seen] = [await meshes.join(), [] as number[]];
+    const subscribe = () => mesh.subscribe(Tickets, ({ n }) => seen.push(n), { name: "old" });
+    const first = await subscribe();
+    await publish(mesh, [0]);
+    await expect.poll(() => seen).toEqual([0]);
+    if (member === "new") await first.unsubscribe();
+    await mesh.topics.pause(Tickets, "old");
+    for (const [at, customer] of "abaabbab".split("").entries())
+      await publish(mesh, [at + 1], customer);
+    const on = { topic: Tickets, replaces: "old", ...(gather && { gather }) };
+    const hosted = await mesh.host(agent("triage", { capabilities: { sort: { on } } }), {
+      sort(input: Ticket | Ticket[]) {
+        const tickets = [input].flat();
+        const later = { retryable: true, details: { retryAfterMs: 60_000 } };
+        if (tickets[0]!.customer === "a") throw new MeshError("RATE_LIMITED", "Later.", later);
+        seen.push(...tickets.map(({ n }) => n));
+      },
+    });
+    await expect.poll(() => seen).toEqual([0, 2, 5, 6, 8]);
+    await hosted.drain();
+    await publish(mesh, [9], "b");
+    if (member === "new") await subscribe();
+    await mesh.topics.remove(Tickets, "triage.sort");
+    await mesh.topics.resume(Tickets, "old");
+    await expect.poll(() => seen.slice(5)).toEqual([1, 3, 4, 7, 9]);
+
+    await mesh.topics.rewind(Tickets, "old", "all");
+    await expect.poll(() => seen.slice(10)).toEqual(upTo(10));
+  },
+);
+
 test("a dropped field is named once for each subscription, and so is a singleton", async () => {
   const [{ mesh, about }, seen] = [await joinWarned(), [] as unknown[]];
   const sort = (one: Ticket) => void seen.push(one);

@@ -30,7 +30,7 @@ const SLOW_MS = 60_000; // a key counts as stuck once its handler has run for th
 const READS_AT_ONCE = 16;
 
 /** Compares a position's keys with the queue. A task may have ended since the position was stored, or while no host dispatched. */
-async function openKeys({ tasks, agent, capability, position }: StoredSubscription) {
+export async function openKeys({ tasks, agent, capability, position }: StoredSubscription) {
   const queued = await queuedTasks(tasks, agent, capability);
   const dead = await deadTasks(tasks, agent, capability);
   const keys = [...position.keys.values()].flatMap((open) => {
@@ -45,11 +45,6 @@ async function openKeys({ tasks, agent, capability, position }: StoredSubscripti
     return { task: isOpen ? task : undefined, sequence, inHand, waiting, isRunnable };
   });
   return { keys: keys.toSorted((a, b) => a.sequence - b.sequence), deadLetters: dead.size };
-}
-
-/** The sequence of the oldest event that the dispatcher has read and that has not ended. */
-export async function oldestOpen(subscription: StoredSubscription): Promise<number | undefined> {
-  return (await openKeys(subscription)).keys[0]?.sequence;
 }
 
 /** Lists the position's tasks that are queued, and that no host is running. */

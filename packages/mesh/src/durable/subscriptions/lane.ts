@@ -1,18 +1,21 @@
 import type { MeshError } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
+import { HANDLED, HandledRanges } from "../../messaging/topics/handled-ranges.ts";
 import type { TopicServices } from "../../messaging/topics/services.ts";
 import type { ConsumerInfo } from "../../transport/jetstream/broker-api.ts";
 import { ContinuousPull } from "../../transport/jetstream/continuous-pull.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
 import type { ConsumerAddress } from "../../transport/jetstream/pull-requests.ts";
 import { EPOCH } from "../../transport/stores/topic-store.ts";
-import type { OpenEvent } from "./open-event.ts";
+import { RETRIES, type OpenEvent } from "./open-event.ts";
 
 /** The services that one partition of a named subscription (a `Lane`) needs from its subscriber. */
 export interface LaneOwner {
   event(delivery: Delivery, lane: Lane): OpenEvent;
   /** Starts handling an event whose turn has come. The owner calls {@link Lane.done} afterwards. */
   admit(event: OpenEvent): void;
+  /** Acknowledges an event without its handler. */
+  skip(event: OpenEvent): void;
   /** Called when the consumer does not answer. The lane then waits for {@link Lane.resume}. */
   failed(why: string): void;
 }
@@ -47,6 +50,11 @@ export class Lane {
   #epochUntilMs = -Infinity;
   #lastSequence = 0;
   #lastDelivery = 0;
+  #lastDeliveryMs = -Infinity;
+  /** The events that a listener has handled while it replaced this subscription. */
+  #handled: HandledRanges | undefined;
+  /** True if a listener may have been rolled back since the consumer's metadata were read. */
+  #mayBeAdvanced = true;
   #stopped = false;
 
   constructor(
@@ -103,16 +111,25 @@ export class Lane {
     const asking = this.#services.retryUntilDecided(ask, { unneeded: () => this.#stopped });
     const info = await asking.catch(() => undefined);
     if (info === undefined) return this.#epoch;
-    const epoch = info.config.metadata?.[EPOCH] ?? "";
-    if (epoch !== this.#epoch) this.#lastDone = this.#knownDone = NOTHING;
+    const { [EPOCH]: epoch = "", [HANDLED]: handled } = info.config.metadata ?? {};
+    if (epoch !== this.#epoch) {
+      this.#lastDone = this.#knownDone = NOTHING;
+      this.#handled = undefined;
+    }
+    if (handled) this.#handled ??= HandledRanges.decode(handled);
     this.#epochUntilMs = nowMs() + EPOCH_MS;
     return (this.#epoch = epoch);
   }
 
   #take(delivery: Delivery): void {
-    const { sequence, consumerSequence } = delivery;
+    const { sequence, consumerSequence, storedAt } = delivery;
     if (sequence <= this.#lastSequence || consumerSequence <= this.#lastDelivery)
       this.#epochUntilMs = -Infinity;
+    // A rollback restarts the count of deliveries, after a pause in which events have waited.
+    const now = nowMs();
+    const hasWaited = Math.min(now - this.#lastDeliveryMs, Date.now() - storedAt) >= EPOCH_MS;
+    if (hasWaited || consumerSequence <= this.#lastDelivery) this.#mayBeAdvanced = true;
+    this.#lastDeliveryMs = now;
     this.#lastSequence = sequence;
     this.#lastDelivery = consumerSequence;
     // A finished event comes again after a lost acknowledgement, and after a rewind. Only the epoch tells the two apart.
@@ -140,7 +157,17 @@ export class Lane {
     }
     const event = this.#owner.event(delivery, this);
     // An earlier event can still be running if the broker has withdrawn it. Even then, handle one event at a time.
-    if (this.events.push(event) === 1) this.#owner.admit(event);
+    if (this.events.push(event) === 1) void this.#admit(event);
+  }
+
+  async #admit(event: OpenEvent): Promise<void> {
+    if (this.#mayBeAdvanced && this.partition !== RETRIES) {
+      this.#mayBeAdvanced = false;
+      await this.epoch();
+      if (event.state !== "queued") return; // a drain has returned it
+    }
+    if (this.#handled?.has(event.delivery.sequence)) this.#owner.skip(event);
+    else this.#owner.admit(event);
   }
 
   /** Reports an event's outcome to the broker, and starts the next event. Without a connection, an ACK is sent after the reconnection. */
@@ -154,7 +181,7 @@ export class Lane {
       this.#unsent = sent ? undefined : ack;
     }
     this.#pull?.release(event.delivery);
-    if (at === 0 && this.events[0]) this.#owner.admit(this.events[0]);
+    if (at === 0 && this.events[0]) void this.#admit(this.events[0]);
   }
 
   /** Tells the broker that this partition's events are still in progress. */

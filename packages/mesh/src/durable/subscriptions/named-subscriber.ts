@@ -151,6 +151,10 @@ export class NamedSubscriber implements Subscription, LaneOwner {
     this.#intake?.update();
   }
 
+  skip(event: OpenEvent): void {
+    this.#conclude(event, ACK);
+  }
+
   failed(why: string): void {
     void this.#recover(why);
   }

@@ -95,13 +95,21 @@ export class NamedControl implements SubscriptionControl {
     await this.#ask(async () => this.#lag.record(await this.#find(topic, subscription)));
   }
 
-  /** Moves a paused subscription forward to a sequence, past the events that the listener which replaced it has handled. */
-  async advance(topic: string, subscription: string, sequence: number): Promise<void> {
+  /**
+   * Moves a paused subscription past the events that the listener which replaced it has handled.
+   * @param handled the encoded ranges of those that lie after `sequence`
+   */
+  async advance(
+    topic: string,
+    subscription: string,
+    sequence: number,
+    handled?: string,
+  ): Promise<void> {
     const { js } = this.#services;
     const plan = await this.#ask(async () => {
       const named = await this.#settled(topic, subscription);
       if (!named.consumers.every(({ paused }) => paused)) return undefined;
-      return planRewind(js, named, sequence, 0, Math.max);
+      return planRewind(js, named, sequence, 0, { handled });
     });
     if (plan) await this.#ask(() => finishRewind(js, plan));
   }

@@ -9,6 +9,7 @@ import type {
 import { EPOCH, SUBSCRIPTION, TOPIC } from "../../transport/stores/topic-store.ts";
 import { CONSUMER_EXISTS, CONSUMER_MISSING } from "../../transport/jetstream/error.ts";
 import { REWINDS, openFrom, putConsumer, type Named } from "./consumers.ts";
+import { HANDLED } from "./handled-ranges.ts";
 import { EXPIRED } from "./named-lag.ts";
 
 // A rewind resets each consumer. The broker refuses that for a sequence before the consumer's start, so such a consumer is replaced.
@@ -21,15 +22,16 @@ type Start = [name: string, filter: string, sequence: number];
 
 /**
  * Stores the plan of a rewind to a sequence. A partition that has not got that far keeps its position.
- * @param choose `Math.max` to move forward instead
+ * @param forward moves forward instead, and names the later events that are handled
  */
 export function planRewind(
   js: BrokerApi,
   named: Named,
   to: number,
   expired: number,
-  choose = Math.min,
+  forward?: { readonly handled: string | undefined },
 ): Promise<ConsumerInfo> {
+  const choose = forward ? Math.max : Math.min;
   const { topic, subscription, consumers, stream } = named;
   const { opt_start_time: _, ...config } = (consumers.find((one) => one.paused) ?? consumers[0]!)
     .config;
@@ -51,6 +53,7 @@ export function planRewind(
       [EPOCH]: newId(),
       [EXPIRED]: String(expired),
       [STARTS]: JSON.stringify(starts),
+      ...(forward?.handled && { [HANDLED]: forward.handled }),
     },
   }).catch((cause: unknown) => {
     if (!exists(cause)) throw cause;
