@@ -23,12 +23,17 @@ function common(host?: Host) {
     run: ({ piece }, { signal }) => host!.act(piece, signal),
   });
   const toolTimeout = host?.options.toolTimeout;
-  return { model: "work", maxTokens: TOKENS, tools: [act], ...(toolTimeout && { toolTimeout }) };
+  const model = host?.options.needs ? () => host.need().then(() => "work") : "work";
+  return { model, maxTokens: TOKENS, tools: [act], ...(toolTimeout && { toolTimeout }) };
 }
 
 /** Gives the person's own turn the group `setup`, so that a fault meets only the turn after it. */
 function groupOf(host?: Host) {
-  return ({ id }: { id: string }) => host!.post("group", id);
+  return async ({ id }: { id: string }) => {
+    const group = await host!.post("group", id);
+    if (group === "work") await host!.need();
+    return group;
+  };
 }
 
 function served(host: Host, name: string) {
@@ -130,6 +135,8 @@ export const job: Kind = {
   recordsSteps: false,
   column: {
     ...ALL_APPLY,
+    absent: FAILURE_IS_RESULT,
+    full: FAILURE_IS_RESULT,
     budget: FAILURE_IS_RESULT,
     unreadable: FAILURE_IS_RESULT,
     attempts: FAILURE_IS_RESULT,

@@ -229,7 +229,12 @@ export const framework: Kind = {
       execute: ({ piece }, { abortSignal }) => host.act(piece, abortSignal),
     });
     const model = languageModel(llm, "work");
-    const guest = new ToolLoopAgent({ model, tools: { act }, maxOutputTokens: TOKENS });
+    const guest = new ToolLoopAgent({
+      model,
+      tools: { act },
+      maxOutputTokens: TOKENS,
+      prepareStep: () => host.need(),
+    });
     return [await hostAgent(mesh, "guest", guest, { llm, input: inputSchema(options.old) })];
   },
   start: async (mesh, input) =>

@@ -1,4 +1,4 @@
-import { MeshError, agent, type Duration } from "@plexus/core";
+import { MeshError, agent, topic, type Duration } from "@plexus/core";
 import { openModels, type BudgetOptions, type Models } from "@plexus/llm";
 import type { Mesh } from "@plexus/mesh";
 import { z } from "zod";
@@ -17,6 +17,8 @@ export interface HostOptions {
   readonly callTimeout?: Duration;
   readonly toolTimeout?: Duration;
   readonly budgets?: BudgetOptions;
+  /** Uses another part of the mesh. The work calls it outside any tool that a model runs. */
+  readonly needs?: (mesh: Mesh) => Promise<unknown>;
 }
 
 /** The part of a handler's context that the work uses. */
@@ -32,6 +34,12 @@ export const Errands = agent("errands", {
     spend: { input: z.string(), output: z.void(), timeout: "2m" },
   },
 });
+
+/** The agent and the topic that work may need. */
+export const Neighbor = agent("neighbor", {
+  capabilities: { ping: { input: z.void(), output: z.void() } },
+});
+export const Archive = topic("archive", { schema: z.string(), durable: true });
 
 /** One connection with its models, and the work that every kind does. */
 export class Host {
@@ -75,9 +83,14 @@ export class Host {
     const { signal } = context;
     const step = (name: string, run: () => Promise<string>) => context.effect?.(name, run) ?? run();
     await step("first", () => this.ask(`Do ${piece}.`, signal));
+    await this.need();
     const report = await step("tool", () => this.act(piece, signal));
     await step("second", () => this.ask(report, signal));
   };
+
+  async need(): Promise<undefined> {
+    await this.options.needs?.(this.mesh);
+  }
 
   async ask(prompt: string, signal: AbortSignal): Promise<string> {
     return (await this.llm.generate("work", { prompt, maxTokens: TOKENS }, { signal })).text;

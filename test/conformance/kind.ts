@@ -7,6 +7,8 @@ import type { Host } from "./host.ts";
 export type RuleName =
   | "outage"
   | "rate-limit"
+  | "absent"
+  | "full"
   | "election"
   | "budget"
   | "renewal"
@@ -55,6 +57,8 @@ export interface Kind {
 export const ALL_APPLY: Kind["column"] = {
   outage: true,
   "rate-limit": true,
+  absent: true,
+  full: true,
   election: true,
   budget: true,
   renewal: true,

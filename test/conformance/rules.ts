@@ -6,6 +6,7 @@ import type { NodeProcess } from "@plexus/testing";
 import type { Cell } from "./cell.ts";
 import { Errands, Host } from "./host.ts";
 import type { RuleName } from "./kind.ts";
+import { outlastsAbsence, outlastsFullStore } from "./shortages.ts";
 
 /** A row of the table in docs/guarantees.md, with the check that every kind of work must pass. */
 interface Rule {
@@ -34,6 +35,12 @@ export const RULES: Readonly<Record<RuleName, Rule>> = {
     long: true,
     check: (cell) => outlasts(cell, 429, /RATE_LIMITED/),
   },
+  absent: {
+    when: "An agent or entity that it needs has no host.",
+    work: WAITS,
+    check: outlastsAbsence,
+  },
+  full: { when: "The store is full.", work: WAITS, check: outlastsFullStore },
   election: {
     when: "The brokers elect a leader.",
     work: "waits, and repeats no model call",

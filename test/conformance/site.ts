@@ -1,7 +1,13 @@
+import { readFileSync } from "node:fs";
+import {
+  connect as connectNats,
+  credsAuthenticator,
+  type NatsConnection,
+} from "@nats-io/transport-node";
 import { role, type RoleSpec } from "@plexus/core";
 import { connect, type ConnectOptions, type Mesh } from "@plexus/mesh";
 import { spawnNode, startBroker, type Cluster, type NodeProcess } from "@plexus/testing";
-import { Errands } from "./host.ts";
+import { Archive, Errands, Neighbor } from "./host.ts";
 import { KINDS } from "./kinds.ts";
 
 /** The brokers of one row. */
@@ -11,6 +17,8 @@ export interface Site extends AsyncDisposable {
   readonly cluster: Cluster | undefined;
   /** Connects with the rights of one kind. The connection's log goes to `lines`. */
   join(name: string, kind: string, lines: string[]): Promise<Mesh>;
+  /** Connects a plain NATS client with all rights. */
+  nats(): Promise<NatsConnection>;
   /** Starts a process that hosts the kinds, each with the URL of its provider. */
   spawn(name: string, providers: readonly (readonly [string, string])[]): Promise<NodeProcess>;
 }
@@ -27,11 +35,18 @@ export async function startSite(kinds: readonly string[], isSecured: boolean): P
     return connect({ servers, name, http: false, log: logTo(lines), ...(creds && { creds }) });
   };
   const mesh = secured?.admin ?? opened.use(await join("operator", "", []));
+  let clients = 0;
   const kept = opened.move();
   return {
     mesh,
     cluster: secured?.cluster,
     join,
+    async nats() {
+      const creds = await secured?.issue(`plain-${++clients}`, "admin");
+      const login = creds && { authenticator: credsAuthenticator(readFileSync(creds)) };
+      const client = await connectNats({ servers: servers.split(","), ...login });
+      return kept.adopt(client, () => client.close());
+    },
     async spawn(name, providers) {
       const env = { PLEXUS_SERVERS: servers, PLEXUS_CREDS: await secured?.issue(name, "all") };
       const args = [name, ...providers.map((pair) => pair.join("="))];
@@ -48,7 +63,7 @@ async function startCluster(kinds: readonly string[]) {
 }
 
 function roleOf(name: string, kinds: readonly string[]) {
-  const rights: Record<string, unknown[]> = { calls: [Errands] };
+  const rights: Record<string, unknown[]> = { calls: [Errands, Neighbor], publishes: [Archive] };
   for (const [right, list] of kinds.flatMap((kind) => Object.entries(KINDS[kind]!.rights)))
     (rights[right] ??= []).push(...(list as unknown[]));
   return role(name, { ...(rights as RoleSpec), models: true });

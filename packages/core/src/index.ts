@@ -184,6 +184,7 @@ export {
   mayTryElsewhere,
 } from "./resilience/retry.ts";
 export { MAX_PUSHBACK_MS, pushbackMs, pushbackOf } from "./resilience/pushback.ts";
+export { STORAGE_FULL, STREAM_FULL, asResultOf } from "./resilience/shortage.ts";
 export { nextAttempt, waitReasonOf } from "./resilience/next-attempt.ts";
 export type { NextAttempt, Refusals, WaitReason } from "./resilience/next-attempt.ts";
 export type { Pushback } from "./resilience/pushback.ts";

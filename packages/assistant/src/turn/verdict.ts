@@ -84,6 +84,6 @@ function failureOf(thrown: MeshError, text: string): MeshError {
   const { retryAfterMs, renewsAt, neverFits, broker } = Object(details) as Record<string, unknown>;
   return new MeshError(code, text, {
     retryable: retryable || code === "AGENT_FAILED",
-    details: { retryAfterMs, renewsAt, neverFits, broker },
+    details: typeof details === "number" ? details : { retryAfterMs, renewsAt, neverFits, broker },
   });
 }

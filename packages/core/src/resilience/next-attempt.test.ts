@@ -2,10 +2,13 @@ import { expect, test } from "vitest";
 import { MeshError, overloaded, toMeshError } from "../base/errors.ts";
 import { nextAttempt, type FailedExecution, type Refusals } from "./next-attempt.ts";
 import { RetryPace } from "./retry-pace.ts";
+import { STREAM_FULL, asResultOf } from "./shortage.ts";
 
 const DAY = 86_400_000;
 const policy = { attempts: 3, backoff: { firstMs: 200, maxMs: 30_000, factor: 2 } };
 const open = new MeshError("BREAKER_OPEN", "no", { details: { retryAfterMs: 10_000 } });
+const absent = new MeshError("NO_AGENT", "no");
+const limit = (details?: unknown) => new MeshError("LIMIT_EXCEEDED", "no", { details });
 const spent = (more = {}) =>
   new MeshError("BUDGET_EXCEEDED", "no", { details: { budget: "mesh", ...more } });
 
@@ -37,6 +40,10 @@ test.each([
   ["rate-limit", new MeshError("RATE_LIMITED", "no")],
   ["broker", new MeshError("NOT_CONNECTED", "no")],
   ["broker", new MeshError("TIMEOUT", "no", { details: { broker: true } })],
+  ["host", absent],
+  ["host", limit({ instance: "i", stops: "record" })],
+  ["store", limit(STREAM_FULL)],
+  ["store", limit(10_023)],
   ["capacity", overloaded("no")],
   ["budget", spent({ renewsAt: DAY })],
 ])("a wait for the %s uses up no attempt, also if the handler wraps the error", (reason, cause) => {
@@ -44,6 +51,32 @@ test.each([
     const waits = { attempt: 3, waitsFor: reason, refusals: { postponed: 1, since: 7 } };
     expect(decide(error, { attempt: 3, now: 7 })).toMatchObject(waits);
   }
+});
+
+test.each([
+  ["a handler's own limit", limit()],
+  ["a batch with too many messages", limit(10_199)],
+  ["a message that is too large", new MeshError("MESSAGE_TOO_LARGE", "no", { details: 10_054 })],
+  ["an instance that has left", new MeshError("NO_AGENT", "no", { details: { instance: "i" } })],
+  ["a run that has failed", new MeshError("NO_AGENT", "no", { details: { run: "r" } })],
+  ["a task that has failed", asResultOf("t", toMeshError(new Error("no", { cause: absent })))],
+])("work does not wait for %s", (_, error) => {
+  expect(decide(error, { attempt: 3 })).toBeUndefined();
+});
+
+test("an absent agent and a full store are ordinary failures for a caller who needs a quick error", () => {
+  expect(decide(absent, { urgent: true })).toEqual({ attempt: 2, delayMs: 100 });
+  expect(decide(limit(STREAM_FULL), { urgent: true })).toBeUndefined();
+});
+
+test("an agent that never comes costs a few hundred executions, and is given up after a day", () => {
+  let [now, executions] = [0, 0];
+  for (let next = decide(absent); next; executions++) {
+    now += next.delayMs;
+    next = decide(absent, { now, history: [next.refusals!] });
+  }
+  expect(now / DAY).toBeCloseTo(1);
+  expect(executions).toBeLessThan(400);
 });
 
 test("only work that an answer can reach waits for one", () => {

@@ -1,8 +1,9 @@
 import type { Random } from "../base/clock.ts";
 import type { ErrorCode, MeshError } from "../base/errors.ts";
-import { MAX_PUSHBACK_MS, decisiveError, pushbackMs, pushbackOf } from "./pushback.ts";
+import { MAX_PUSHBACK_MS, decisiveError, detailsOf, pushbackMs, pushbackOf } from "./pushback.ts";
 import { RetryPace } from "./retry-pace.ts";
 import { backoffMs, type Backoff } from "./retry.ts";
+import { shortageOf } from "./shortage.ts";
 
 const POLL = { firstMs: 1_000, maxMs: 300_000, factor: 4 };
 const BUDGET_POLL = { firstMs: 2_000, maxMs: 60_000 };
@@ -10,13 +11,20 @@ const BUDGET_POLL = { firstMs: 2_000, maxMs: 60_000 };
 const PACED_GROWTH = 8;
 /** Paced pauses end at multiples of this time, because retries that run together share their round trips to the broker. */
 const BATCH_MS = 5_000;
+/** A pause for a host or a store is at least this share of the time waited so far. */
+const SHORTAGE_GROWTH = 0.1;
 const PAST_MS = 50; // schedule just after the deadline, since a check just before it would be cut off
 
-/** The reason for a postponement. `provider` stands for an open breaker or an outage, and `capacity` for any other temporary refusal. */
+/**
+ * The reason for a postponement. `provider` stands for an open breaker or an outage, `host` for an
+ * agent without a host, `store` for a full store, and `capacity` for any other temporary refusal.
+ */
 export type WaitReason =
   | "provider"
   | "rate-limit"
   | "broker"
+  | "host"
+  | "store"
   | "budget"
   | "halt"
   | "answer"
@@ -42,6 +50,8 @@ export interface FailedExecution {
   readonly history: readonly (Partial<Refusals> & { readonly code?: string })[];
   /** True if a caller may be waiting for the result. Such work waits for a budget only if it has a deadline after the renewal. */
   readonly awaited?: boolean;
+  /** True if a caller needs a quick error, so that the work does not wait for a host or a store. */
+  readonly urgent?: boolean;
   /** True if `INPUT_REQUIRED` makes the work wait for a person. Other work would repeat forever, because no answer can reach it. */
   readonly answerable?: boolean;
 }
@@ -87,7 +97,8 @@ export function nextAttempt(
   const { error, attempt } = failed;
   const asks = failed.answerable === true && error.code === "INPUT_REQUIRED";
   const waitsFor = asks ? "answer" : waitReasonOf(error);
-  if (waitsFor === undefined) {
+  const isShortage = waitsFor === "host" || waitsFor === "store";
+  if (waitsFor === undefined || (isShortage && failed.urgent)) {
     const again = (error.retryable || failed.accident) && !isSpent(decisiveError(error));
     if (!again || attempt >= attempts) return undefined;
     const delayMs = backoffMs(backoff, attempt, random);
@@ -117,7 +128,13 @@ export function nextAttempt(
   const pushback = pushbackOf(error) ?? { afterMs: undefined };
   const leastMs = pushbackMs(pushback, backoff, postponed, patienceMs, random);
   if (leastMs === undefined) return undefined;
-  const delayMs = waitsFor === "provider" ? paced(leastMs, patienceMs / 2) : leastMs;
+  let delayMs = leastMs;
+  if (waitsFor === "provider") delayMs = paced(leastMs, patienceMs / 2);
+  if (isShortage) {
+    // A misspelled agent never comes, so the pauses outgrow those of the retry policy.
+    const grownMs = Math.min((now - since) * SHORTAGE_GROWTH, POLL.maxMs, patienceMs / 2);
+    delayMs = paced(Math.max(leastMs, Math.ceil(grownMs)), patienceMs / 2);
+  }
   return { delayMs, attempt, refusals, waitsFor };
 }
 
@@ -127,7 +144,7 @@ export function waitReasonOf(error: MeshError): WaitReason | undefined {
   if (cause.code === "NOT_CONNECTED" && cause.retryable) return "broker";
   if (cause.code === "TIMEOUT" && detailsOf(cause)["broker"] === true) return "broker";
   if (renewalOf(cause) !== undefined) return "budget";
-  return pushbackOf(cause) && (REASONS[cause.code] ?? "capacity");
+  return pushbackOf(cause) ? (REASONS[cause.code] ?? "capacity") : shortageOf(error);
 }
 
 /** Waits for an answer or a budget may take weeks, so they are counted apart from the refusals that are given up after a day. */
@@ -151,8 +168,4 @@ function renewalOf(error: MeshError): number | undefined {
   const { renewsAt, neverFits } = detailsOf(error);
   const renews = error.code === "BUDGET_EXCEEDED" && Number.isFinite(renewsAt) && !neverFits;
   return renews ? (renewsAt as number) : undefined;
-}
-
-function detailsOf({ details }: MeshError): Record<string, unknown> {
-  return Object(details) as Record<string, unknown>;
 }

@@ -39,6 +39,10 @@ export function decisiveError(error: MeshError): MeshError {
   return error;
 }
 
+export function detailsOf({ details }: MeshError): Record<string, unknown> {
+  return Object(details) as Record<string, unknown>;
+}
+
 function ownPushback({ code, message, retryable, details }: MeshError): Pushback | undefined {
   if (!retryable) return undefined;
   const told = (details as { retryAfterMs?: unknown } | null | undefined)?.retryAfterMs;

@@ -291,10 +291,10 @@ interface WorkEntry {
   readonly since: number;
 }
 
-/** A pause before the next execution. `host` means a host that has the work's code, and no reason means an ordinary retry. @internal */
+/** A pause before the next execution. No reason means an ordinary retry. @internal */
 export interface Pause {
   readonly delayMs: number;
-  readonly waitsFor?: WaitReason | "host" | undefined;
+  readonly waitsFor?: WaitReason | undefined;
   readonly refusals?: { readonly since: number } | undefined;
 }
 

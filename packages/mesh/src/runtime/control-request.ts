@@ -36,7 +36,7 @@ export function askAt(
     };
     const gone = (): void => {
       const text = `No live instance ${instance ?? "listens there and"} is in the mesh.`;
-      fail(new MeshError("NO_AGENT", text));
+      fail(new MeshError("NO_AGENT", text, instance ? { details: { instance } } : {}));
     };
     const pending: Pending = {
       id: newId(),

@@ -365,7 +365,8 @@ export class Execution {
       { postponed: attempt - 1, since, ...(renewsAt !== undefined && { renewsAt }) },
     ];
     const awaited = this.#awaitedBy !== "nobody";
-    const failed = { error, accident: true, attempt: attempt - before, history, awaited };
+    const urgent = !this.unattended;
+    const failed = { error, accident: true, attempt: attempt - before, history, awaited, urgent };
     return nextAttempt(failed, Infinity, policy ?? ONE_ATTEMPT, {
       now,
       random: () => this.#host.random(),

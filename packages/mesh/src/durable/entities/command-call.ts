@@ -188,7 +188,7 @@ export class EntityCall implements Pending {
     const lasts = nowMs() - (this.#unownedMs ?? Infinity) >= VACANT_MS;
     if (!lasts || !isMeshError(cause, "LIMIT_EXCEEDED")) return this.#pause();
     const text = `${this.#what}: no host can take its partition. ${cause.message}`;
-    this.#giveUp(new MeshError("LIMIT_EXCEEDED", text, { cause }));
+    this.#giveUp(new MeshError("LIMIT_EXCEEDED", text, { cause, details: { stops: "commands" } }));
   }
 
   /** Fails the command because no host can continue. Warns that an owner that received it may have stored it without an ack. */

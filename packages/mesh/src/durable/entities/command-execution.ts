@@ -283,8 +283,8 @@ async function record(
   } catch (cause) {
     if (isMoved(cause) || isMeshError(cause, "FORGOTTEN") || (durable && isRefusal(cause)))
       throw cause;
-    const { code, message } = toMeshError(cause); // the record cannot be encoded, or is too large
-    const error = new MeshError(code, `It cannot be recorded: ${message}`);
+    const { code, message, details } = toMeshError(cause); // the record cannot be encoded, or is too large
+    const error = new MeshError(code, `It cannot be recorded: ${message}`, { details });
     return durable ? recordFailure(context, active, arrived, error) : { error: error.toJSON() };
   }
 }

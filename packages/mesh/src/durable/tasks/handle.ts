@@ -2,6 +2,7 @@ import {
   KINDS,
   MAX_TIMER_MS,
   MeshError,
+  asResultOf,
   decodePayload,
   fromWireError,
   rejectAtCaller,
@@ -134,7 +135,8 @@ export class Handle implements TaskHandle {
         news: () => {},
         ended: (result) => {
           try {
-            if (result.kind === KINDS.error) resolve(rejectAtCaller(fromWireError(result.value)));
+            if (result.kind === KINDS.error)
+              resolve(rejectAtCaller(asResultOf(this.id, fromWireError(result.value))));
             else if (isReference(result.payload)) resolve(this.#fetch(result, options));
             else resolve(this.#parse(result.value));
           } catch (error) {

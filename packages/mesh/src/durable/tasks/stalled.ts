@@ -42,9 +42,9 @@ export class StalledHosts {
     const errors = live.map(({ id }) => hosts.get(id));
     const [error] = errors;
     if (error === undefined || errors.includes(undefined)) return undefined;
-    const { code, message } = fromWireError(error);
+    const { code, message, details } = fromWireError(error);
     const text = `All slots for ${agent}.${capability} are taken by tasks that have ended and whose results cannot be recorded. Once they can, the hosts take new tasks by themselves. ${message}`;
-    return new MeshError(code, text);
+    return new MeshError(code, text, { details });
   }
 
   /** Returns an error if no live instance can fetch the task queued on `subject`. Undefined if one can, has it already, or none runs. */

@@ -281,7 +281,11 @@ export class TaskWatch {
           (await this.#stalled.unfetched(id, queued.subject)));
       if (this.#watched.get(id) !== watched) return;
       if (why) {
-        this.#giveUp(id, watched, new MeshError(why.code, `Task ${id} is queued. ${why.message}`));
+        this.#giveUp(
+          id,
+          watched,
+          new MeshError(why.code, `Task ${id} is queued. ${why.message}`, { details: why.details }),
+        );
         return;
       }
     } catch (error) {

@@ -370,9 +370,9 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
   }
 
   record<T>(stream: string, write: () => Promise<T>): Promise<T> {
-    const refused = ({ code, message }: MeshError): void => {
+    const refused = ({ code, message, details }: MeshError): void => {
       const text = `Stream ${stream} refuses the outcome of task ${this.id}; its host keeps trying. ${message}`;
-      this.unrecorded = new MeshError(code, text);
+      this.unrecorded = new MeshError(code, text, { details });
       this.#send(KINDS.event, UNRECORDED, { error: this.unrecorded });
     };
     const { services, agent } = this.owner;

@@ -17,6 +17,7 @@ const Counts = topic("counts", { schema: z.object({ n: z.number() }), durable: t
 const Brief = topic("brief", { schema: z.unknown(), durable: { dedupe: "1s" } });
 const durable = { retry: { attempts: 2, first: 1, max: 1 } };
 const work = { input: z.null(), output: z.string(), durable };
+const WAITS_FOR_STORE = { attempt: 1, waitsFor: { code: "LIMIT_EXCEEDED" } };
 const Clerk = agent("clerk", { capabilities: { work } });
 
 type Handler = (context: TaskContext) => string | Promise<string>;
@@ -155,7 +156,7 @@ test("a handler that emits nothing stores no record", async () => {
   expect((await streams.info(`${meshes.name}-effects`)).state.last_seq).toBe(0);
 });
 
-test("a full topic makes a dead letter, whose retry elsewhere publishes the rest of a large outbox without the handler", async () => {
+test("a full topic postpones the task, and another host publishes the rest of a large outbox without the handler", async () => {
   const [mesh, other] = await Promise.all([meshes.join(), meshes.join()]);
   const unblock = await block(mesh, Notes);
   const [large, output] = ["e".repeat(600_000), "o".repeat(2_000_000)];
@@ -167,9 +168,10 @@ test("a full topic makes a dead letter, whose retry elsewhere publishes the rest
   };
   const first = await host(mesh, handler);
   const task = await mesh.submit(Clerk, "work", null);
-  await expect(task.result()).rejects.toMatchObject({ code: "LIMIT_EXCEEDED" });
-  await Promise.all([first.drain(), unblock(), host(other, handler)]);
-  expect((await (await mesh.tasks.deadLetters.retry(task.id)).result()) === output).toBe(true);
+  await expect.poll(() => task.status(), { timeout: 20_000 }).toMatchObject(WAITS_FOR_STORE);
+  await first.drain();
+  await Promise.all([unblock(), host(other, handler)]);
+  expect((await task.result()) === output).toBe(true);
   expect(await storedValues(mesh, Counts)).toEqual([{ n: 1 }]);
   const lengths = (await storedValues(mesh, Notes)).map((one) => String(one).length);
   expect([executions, ...lengths]).toEqual([1, large.length, large.length, 4]);
@@ -226,9 +228,10 @@ test("a search that takes longer than the dedupe window is not repeated for each
     return "done";
   });
   const task = await mesh.submit(Clerk, "work", null);
-  await expect(task.result()).rejects.toMatchObject({ code: "LIMIT_EXCEEDED" });
-  await Promise.all([unblock(), sleep(600)]);
-  await (await mesh.tasks.deadLetters.retry(task.id)).result({ timeout: 20_000 });
+  await expect.poll(() => task.status(), { timeout: 20_000 }).toMatchObject(WAITS_FOR_STORE);
+  await sleep(600);
+  await unblock();
+  await task.result({ timeout: 20_000 });
   expect((await streams.info(name)).state.messages).toBe(others + 50);
 });
 

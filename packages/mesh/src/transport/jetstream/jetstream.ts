@@ -1,11 +1,10 @@
 import { setImmediate as turn } from "node:timers/promises";
 import type { StreamInfo } from "@nats-io/jetstream";
-import { isMeshError, MeshError } from "@plexus/core";
+import { isMeshError, MeshError, STORAGE_FULL } from "@plexus/core";
 import { brokerTime } from "./broker-time.ts";
 import { CONFIRM_MS, probeSubject, withExpectation, type Expectation } from "./conditions.ts";
 import { NOT_FOUND, collectBatch, type Batch } from "./direct-reads.ts";
 import { apiAnswer, apiError, isSubjectTaken, saysNoMessage, unknownOutcome } from "./error.ts";
-import { STORAGE_FULL } from "./limits.ts";
 import { lastAtOneMoment, lastPages, type LastSource } from "./last-messages.ts";
 import { Histories, type StreamHistory } from "./history.ts";
 import type { Link } from "../connection/link.ts";

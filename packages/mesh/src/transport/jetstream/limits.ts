@@ -23,9 +23,6 @@ const SETTINGS: Readonly<Record<number, string>> = {
   10_199: "An atomic batch has more messages than allowed: raise jetstream.limits.batch.max_msgs",
 };
 
-/** The error codes which mean that the storage of the whole account or server is used up. */
-export const STORAGE_FULL: ReadonlySet<unknown> = new Set([10_002, 10_023, 10_028, 10_047]);
-
 /** Advice on what to change when a limit is reached, as a sentence without the final period. */
 export function remedyFor(code: number): string {
   return SETTINGS[code] ?? "Raise that limit of the account or the server";

@@ -39,7 +39,8 @@ function partly(link: Link): (cause: MeshError) => never {
   return (cause) => {
     if (cause.details !== ACCOUNT_FULL) throw cause;
     const text = `The broker may have stored a part of a journal's batch: read its keys. ${cause.message}`;
-    const error = new MeshError("LIMIT_EXCEEDED", text, { cause, details: ACCOUNT_FULL });
+    // The error has no number, so that work does not wait and repeat the batch by itself.
+    const error = new MeshError("LIMIT_EXCEEDED", text, { cause });
     link.reportError(error);
     throw error;
   };

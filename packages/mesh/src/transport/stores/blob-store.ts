@@ -1,5 +1,5 @@
 import { DiscardPolicy, RetentionPolicy } from "@nats-io/jetstream";
-import { MeshError, mapConcurrently, type Subjects } from "@plexus/core";
+import { MeshError, STREAM_FULL, mapConcurrently, type Subjects } from "@plexus/core";
 import { MAX_CONTENT, nameOf, type ContentName } from "@plexus/workspace";
 import { unlessConflict } from "../../base/expected-errors.ts";
 import type { JetStream } from "../jetstream/jetstream.ts";
@@ -82,7 +82,7 @@ export class BlobStore extends LazyStore {
     });
     if (config.metadata?.[DELETING] === hash) {
       const text = `The store is full, and a prune is deleting the content ${hash}. Commit again when a prune of contents has ended.`;
-      throw new MeshError("LIMIT_EXCEEDED", text);
+      throw new MeshError("LIMIT_EXCEEDED", text, { details: STREAM_FULL });
     }
     const parts = Math.ceil(size / PART);
     for (let part = 0; part < parts; part++)

@@ -1,5 +1,5 @@
 import { DiscardPolicy, jetstream, type StreamInfo } from "@nats-io/jetstream";
-import { MeshError, isMeshError, type Subjects } from "@plexus/core";
+import { MeshError, STREAM_FULL, isMeshError, type Subjects } from "@plexus/core";
 import { denialIn } from "../connection/denial.ts";
 import type { Link } from "../connection/link.ts";
 import { apiError, noneWithoutStream, refusalIn, unknownOutcome } from "../jetstream/error.ts";
@@ -154,7 +154,8 @@ export class ObjectBucket {
   #assertCapacity({ config: { max_bytes: limit }, state }: StreamInfo, size: number): void {
     if (limit <= 0 || state.bytes + size <= limit) return;
     const text = `Stream ${this.stream} has room for ${Math.max(0, limit - state.bytes)} of its ${limit} bytes, and the value has ${size}. Raise its max_bytes.`;
-    throw new MeshError(size > limit ? "MESSAGE_TOO_LARGE" : "LIMIT_EXCEEDED", text);
+    if (size > limit) throw new MeshError("MESSAGE_TOO_LARGE", text);
+    throw new MeshError("LIMIT_EXCEEDED", text, { details: STREAM_FULL });
   }
 
   #failure(cause: unknown): MeshError {

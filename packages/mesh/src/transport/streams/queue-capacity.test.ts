@@ -1,4 +1,4 @@
-import { agent, MeshError } from "@plexus/core";
+import { agent, MeshError, waitReasonOf } from "@plexus/core";
 import { startBroker, startCluster } from "@plexus/testing";
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
@@ -35,6 +35,7 @@ async function overfill(meshes: readonly Mesh[], count: number, padding: number)
     one.status === "rejected" ? [one.reason as MeshError] : [],
   );
   expect(new Set(refused.map(({ code }) => code))).toEqual(new Set(["LIMIT_EXCEEDED"]));
+  expect(new Set(refused.map(waitReasonOf))).toEqual(new Set(["store"]));
   const tasks = settled.flatMap((one) => (one.status === "fulfilled" ? [one.value] : []));
   expect(tasks.length * (padding + 1_000)).toBeGreaterThan(QUEUE_BYTES / 4);
   return tasks;

@@ -1,4 +1,4 @@
-import { MeshError, isMeshError, oneAtATime, overloaded, sleep } from "@plexus/core";
+import { MeshError, STREAM_FULL, isMeshError, oneAtATime, overloaded, sleep } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { isUndecided } from "../jetstream/error.ts";
 import { headerBytes, type Expectation, type JetStream } from "../jetstream/jetstream.ts";
@@ -176,11 +176,11 @@ export class QueueCapacity {
   }
 
   #refusal({ limit, marks }: FillLevel, needed: number): MeshError {
-    const text =
-      needed > marks.largest
-        ? `A task may fill a quarter of stream ${this.#stream}, which holds ${limit} bytes; this one takes ${needed}. Send a reference, or raise its max_bytes.`
-        : `Stream ${this.#stream} is full: it holds ${limit} bytes, of which new tasks may fill ${Math.floor(marks.task)}. Host more instances, or raise its max_bytes.`;
-    return new MeshError("LIMIT_EXCEEDED", text);
+    const neverFits = needed > marks.largest;
+    const text = neverFits
+      ? `A task may fill a quarter of stream ${this.#stream}, which holds ${limit} bytes; this one takes ${needed}. Send a reference, or raise its max_bytes.`
+      : `Stream ${this.#stream} is full: it holds ${limit} bytes, of which new tasks may fill ${Math.floor(marks.task)}. Host more instances, or raise its max_bytes.`;
+    return new MeshError("LIMIT_EXCEEDED", text, neverFits ? {} : { details: STREAM_FULL });
   }
 }
 

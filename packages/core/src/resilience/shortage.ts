@@ -1,0 +1,33 @@
+import { MeshError } from "../base/errors.ts";
+import { decisiveError, detailsOf } from "./pushback.ts";
+
+/** JetStream's error number for a full stream. Plexus's own checks of capacity use it too. */
+export const STREAM_FULL = 10_077;
+/** JetStream's error numbers for an account or a server whose storage is used up. */
+export const STORAGE_FULL: ReadonlySet<unknown> = new Set([10_002, 10_023, 10_028, 10_047]);
+
+/** Tells whether an error reports an agent without a host, or a full store. */
+export function shortageOf(error: MeshError): "host" | "store" | undefined {
+  const cause = decisiveError(error);
+  if (hasEnded(error) || hasEnded(cause)) return undefined;
+  const { code, retryable, details } = cause;
+  const { instance, stops } = detailsOf(cause);
+  // An agent can return, but a particular instance cannot.
+  if (code === "NO_AGENT" && retryable && !instance) return "host";
+  if (code !== "LIMIT_EXCEEDED") return undefined;
+  if (stops) return "host"; // a limit of the broker stops the agent's hosts
+  return details === STREAM_FULL || STORAGE_FULL.has(details) ? "store" : undefined;
+}
+
+/** Returns a failed task's error for its caller, who must not wait for the same shortage again. */
+export function asResultOf(task: string, error: MeshError): MeshError {
+  if (!shortageOf(error)) return error;
+  const { code, message, retryable, cause } = error;
+  return new MeshError(code, message, { retryable, cause, details: { task } });
+}
+
+/** True for the error of a task or run that has failed for good, which no wait changes. */
+function hasEnded(error: MeshError): boolean {
+  const { task, run } = detailsOf(error);
+  return (task ?? run) !== undefined;
+}
