@@ -1,17 +1,8 @@
-import {
-  DEFAULT_TENANT,
-  KINDS,
-  resolveDurability,
-  type Envelope,
-  type MeshError,
-} from "@plexus/core";
+import { DEFAULT_TENANT, KINDS, type Envelope, type MeshError } from "@plexus/core";
 import { nowUs } from "../../base/clock.ts";
 import { unlessConflict } from "../../base/expected-errors.ts";
 import { envelopeBytes } from "../../runtime/stored-envelope.ts";
-import type { LinkSubscription } from "../../transport/connection/link.ts";
-import { noneWithoutStream } from "../../transport/jetstream/error.ts";
-import type { ConsumerAddress } from "../../transport/jetstream/pull-requests.ts";
-import { laneName, type TaskLane } from "../../transport/stores/task-lane.ts";
+import type { TaskLane } from "../../transport/stores/task-lane.ts";
 import { taskWithInput } from "../tasks/large-values.ts";
 import {
   HISTORY,
@@ -25,6 +16,7 @@ import {
 } from "../tasks/message.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { stackHeader } from "../workers/failure.ts";
+import { RetryConsumer, type RetryTaker } from "./retry-consumer.ts";
 
 /** The task that stands for failed work in the dead letters. */
 export type LetterTask = ReturnType<typeof taskWithInput>;
@@ -36,45 +28,14 @@ export type LetterTask = ReturnType<typeof taskWithInput>;
 export class LetterQueue {
   readonly #services: TaskServices;
   readonly #lane: TaskLane;
-  #watching: LinkSubscription | undefined;
-  #closed = false;
 
   constructor(services: TaskServices, agent: string, capability: string) {
     this.#services = services;
     this.#lane = { agent, capability, priority: "normal", tenant: DEFAULT_TENANT };
   }
 
-  get closed(): boolean {
-    return this.#closed;
-  }
-
-  /** Calls `onRetry` if a retry is queued, and whenever one is. Call it again after a reconnection. */
-  async watch(onRetry: () => void): Promise<void> {
-    const { js, store, runtime } = this.#services;
-    const filter = store.filter(this.#lane);
-    const queued = () => noneWithoutStream(js.last(store.tasks, filter));
-    await queued(); // a process that may not read the queue stops here
-    if (this.#closed) return;
-    this.#watching ??= runtime.link.stream(filter, onRetry, () => (this.#watching = undefined));
-    if (await queued()) onRetry();
-  }
-
-  close(): void {
-    this.#closed = true;
-    this.#watching?.unsubscribe();
-  }
-
-  /** Creates the consumer of the retries, which delivers up to `atOnce` of them at a time. */
-  async consumer(ackWaitMs: number, atOnce: number): Promise<ConsumerAddress> {
-    const { store } = this.#services;
-    const lane = this.#lane;
-    await store.open();
-    await store.settleLane(lane, {
-      ...resolveDurability(true),
-      ackWaitMs,
-      tenantConcurrency: atOnce,
-    });
-    return { stream: store.tasks, consumer: laneName(lane), filter: store.filter(lane) };
+  retries(taker: RetryTaker): RetryConsumer {
+    return new RetryConsumer(this.#services, this.#lane, taker);
   }
 
   /** Builds the task of a dead letter from its encoded input. */

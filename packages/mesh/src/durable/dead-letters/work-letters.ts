@@ -4,18 +4,19 @@ import {
   decodePayload,
   encodePayload,
   failedWorkAgent,
+  ignoring,
   isMeshError,
   sleep,
   toMeshError,
   withRootCause,
 } from "@plexus/core";
-import { ignoring } from "../../base/expected-errors.ts";
 import type { FailedWork, Failure, WorkOwner } from "../../base/failed-work.ts";
 import { isRefusal, logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
 import { ContinuousPull } from "../../transport/jetstream/continuous-pull.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
-import { noneWithoutStream } from "../../transport/jetstream/error.ts";
+import { isNoStream } from "../../transport/jetstream/error.ts";
+import type { ConsumerAddress } from "../../transport/jetstream/pull-requests.ts";
 import { keyedId } from "../tasks/keyed-task.ts";
 import { contentOf, inputOwner } from "../tasks/large-values.ts";
 import { ABOUT, headersOf, type Encodable, type FailedAttempt } from "../tasks/message.ts";
@@ -23,11 +24,12 @@ import { taskId } from "../tasks/negative-ack.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { ACK } from "../workers/delayed-ack.ts";
 import { LetterQueue } from "./letter-queue.ts";
+import type { RetryConsumer } from "./retry-consumer.ts";
 
 const ACK_WAIT_MS = 5_000; // after this silence, another host takes a retry
 const WORKING = Buffer.from("+WPI");
 const ELSEWHERE = Buffer.from('-NAK {"delay":200000000}'); // for a retry that only the owner of the work may start
-const AT_ONCE = 64;
+const PULL = { window: 64 };
 const RESTARTS = 5; // how often a host tries to start the work before it is a dead letter again
 const PAUSE_MS = 1_000;
 const MAX_ABOUT = 200;
@@ -38,17 +40,23 @@ export class WorkLetters<Ref> implements FailedWork<Ref> {
   readonly #owner: WorkOwner<Ref>;
   readonly #agent: string;
   readonly #queue: LetterQueue;
+  readonly #retries: RetryConsumer;
   readonly #closing = new AbortController();
   #stopWatching: (() => void) | undefined;
   #pull: ContinuousPull | undefined;
-  #isOpening = false;
 
   constructor(services: TaskServices, owner: WorkOwner<Ref>) {
     this.#services = services;
     this.#owner = owner;
     this.#agent = failedWorkAgent(owner.kind, owner.owner);
     this.#queue = new LetterQueue(services, this.#agent, owner.kind);
-    void this.#watch();
+    this.#retries = this.#queue.retries({
+      ackWaitMs: ACK_WAIT_MS,
+      atOnce: PULL.window,
+      isAllowed: () => this.#isAllowed,
+      pull: (address) => this.#pullFrom(address),
+    });
+    this.#watch();
   }
 
   async store({
@@ -92,8 +100,8 @@ export class WorkLetters<Ref> implements FailedWork<Ref> {
   async drop(key: string, name: string): Promise<void> {
     const { js, store, runtime } = this.#services;
     const subject = runtime.subjects.dead(this.#agent, this.#owner.kind, this.#idOf(key, name));
-    await this.#ifAllowed("a dead letter was not removed", async () => {
-      if (await noneWithoutStream(js.last(store.dead, subject)))
+    await this.#retries.inBackground("a dead letter was not removed", async () => {
+      if (await js.last(store.dead, subject).catch(ignoring(isNoStream, "UNAUTHORIZED")))
         await js.purge(store.dead, subject);
     });
   }
@@ -101,7 +109,7 @@ export class WorkLetters<Ref> implements FailedWork<Ref> {
   close(): void {
     this.#closing.abort();
     this.#stopWatching?.();
-    this.#queue.close();
+    this.#retries.close();
     this.#pull?.end();
   }
 
@@ -115,51 +123,24 @@ export class WorkLetters<Ref> implements FailedWork<Ref> {
     return !scopes || "*" in scopes || (store.isolated && STORES_LETTERS + this.#agent in scopes);
   }
 
-  get #isClosed(): boolean {
-    return this.#queue.closed || this.#services.closed;
-  }
-
-  async #ifAllowed(otherwise: string, request: () => Promise<unknown>): Promise<void> {
-    if (!this.#isAllowed) return;
-    try {
-      await this.#services
-        .retryUntilDecided(request, { unneeded: () => this.#isClosed })
-        .catch(ignoring("UNAUTHORIZED"));
-    } catch (err) {
-      if (!this.#isClosed) logBackgroundFailure(this.#services.runtime.log, { err }, otherwise);
-    }
-  }
-
-  async #watch(): Promise<void> {
-    if (this.#isClosed) return this.close();
-    this.#stopWatching = this.#services.runtime.whenConnected(() => void this.#watch());
+  #watch(): void {
+    if (this.#retries.closed) return this.close();
+    this.#stopWatching = this.#services.runtime.whenConnected(() => this.#watch());
     this.#pull?.restart();
-    const onRetry = (): void => void (this.#pull ?? this.#open());
-    await this.#ifAllowed("retries are not seen", () => this.#queue.watch(onRetry));
+    this.#retries.watch();
   }
 
-  /** Starts or resumes pulling. A host pulls only after the first retry, so that a mesh without failures has no consumer for them. */
-  async #open(): Promise<void> {
-    if (this.#isOpening || this.#isClosed) return;
-    this.#isOpening = true;
-    this.#pull?.end();
-    this.#pull = undefined;
-    await this.#ifAllowed("retries are not taken", async () => {
-      const address = await this.#queue.consumer(ACK_WAIT_MS, AT_ONCE);
-      if (this.#isClosed) return;
-      const inbox = this.#services.nextInbox("retries");
-      this.#pull = new ContinuousPull(
-        this.#services.runtime.link,
-        inbox,
-        address,
-        { window: AT_ONCE },
-        {
-          take: (delivery) => void this.#take(delivery),
-          failed: () => void setTimeout(() => void this.#open(), PAUSE_MS).unref(),
-        },
-      );
+  #pullFrom(address: ConsumerAddress): void {
+    const inbox = this.#services.nextInbox("retries");
+    this.#pull = new ContinuousPull(this.#services.runtime.link, inbox, address, PULL, {
+      take: (delivery) => void this.#take(delivery),
+      failed: () => void setTimeout(() => void this.#resume(), PAUSE_MS).unref(),
     });
-    this.#isOpening = false;
+  }
+
+  async #resume(): Promise<void> {
+    await this.#retries.inBackground("retries are not taken", () => this.#retries.repair());
+    if (!this.#retries.closed) this.#pull?.resume();
   }
 
   async #take(delivery: Delivery): Promise<void> {
@@ -179,7 +160,7 @@ export class WorkLetters<Ref> implements FailedWork<Ref> {
       link.publish(delivery.ack, ACK);
     } catch (err) {
       if (isMeshError(err, "FENCED") && link.connected) link.publish(delivery.ack, ELSEWHERE);
-      else if (!this.#isClosed)
+      else if (!this.#retries.closed)
         logBackgroundFailure(log, { err, task: id }, "a retry will be delivered again");
     } finally {
       clearInterval(working);

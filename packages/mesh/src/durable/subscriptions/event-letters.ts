@@ -2,15 +2,14 @@ import { KINDS, decodePayload, encodePayload, type MeshError, type Topic } from 
 import { ifReadable } from "../../base/expected-errors.ts";
 import { eventSubject, readStored } from "../../messaging/topics/read-stored.ts";
 import type { TopicServices } from "../../messaging/topics/services.ts";
-import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import { envelopeBytes, readEnvelope } from "../../runtime/stored-envelope.ts";
-import type { ConsumerAddress } from "../../transport/jetstream/pull-requests.ts";
 import type { EventLetter } from "../dead-letters/dead-letter.ts";
 import { contentOf, inputOwner } from "../tasks/large-values.ts";
 import type { Encodable } from "../tasks/message.ts";
 import type { EventRecords } from "./event-records.ts";
 import type { ReadEvent } from "./event-scope.ts";
 import { LetterQueue, type LetterTask } from "../dead-letters/letter-queue.ts";
+import type { RetryConsumer, RetryTaker } from "../dead-letters/retry-consumer.ts";
 import { RETRIES, type OpenEvent } from "./open-event.ts";
 
 /**
@@ -30,24 +29,10 @@ export class EventLetters {
     this.#queue = new LetterQueue(records.services, records.agent, records.subscription);
   }
 
-  /** Calls `onRetry` if a retry is queued, and whenever one is. Call it again after a reconnection. Never rejects. */
-  async watch(onRetry: () => void): Promise<void> {
-    const { log } = this.#topics.runtime;
-    await this.#records
-      .look(
-        () => this.#queue.watch(onRetry),
-        () => this.#queue.closed,
-      )
-      .catch((err: unknown) => logBackgroundFailure(log, { err }, "retries are not seen"));
-  }
-
-  close(): void {
-    this.#queue.close();
-  }
-
-  /** Creates the consumer of the retries, which delivers them one at a time. */
-  consumer(ackWaitMs: number): Promise<ConsumerAddress> {
-    return this.#queue.consumer(ackWaitMs, 1);
+  /** Returns the consumer of the retries, which delivers them one at a time. */
+  retries(ackWaitMs: number, pull: RetryTaker["pull"]): RetryConsumer {
+    const isAllowed = () => this.#records.mayRead;
+    return this.#queue.retries({ ackWaitMs, atOnce: 1, isAllowed, pull });
   }
 
   /** Stores an event as a dead letter, and resolves with the letter's id. Resolves with undefined if this process cannot keep records. */

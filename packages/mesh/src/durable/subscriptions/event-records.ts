@@ -97,13 +97,17 @@ export class EventRecords {
 
   /** Reads without creating the streams. Resolves with undefined if they do not exist, or if this process may not read them. */
   async look<T>(read: () => Promise<T>, unneeded: () => boolean): Promise<T | undefined> {
-    const { trust } = this.services.runtime;
-    const scopes = trust?.directory.roles[trust.principal.role];
-    // A refusal would add a line to the broker's log, so do not ask if the key directory shows that the role lacks the right.
-    if (scopes && !scopes["*"] && !scopes[`agent:${this.agent}`]) return undefined;
+    if (!this.mayRead) return undefined;
     return this.services
       .retryUntilDecided(() => noneWithoutStream(read()), { unneeded })
       .catch(ignoring("UNAUTHORIZED"));
+  }
+
+  /** False if the key directory shows that the role lacks the right. The broker logs refusals. */
+  get mayRead(): boolean {
+    const { trust } = this.services.runtime;
+    const scopes = trust?.directory.roles[trust.principal.role];
+    return !scopes || Boolean(scopes["*"] ?? scopes[`agent:${this.agent}`]);
   }
 
   /** Retries a write until it is stored, also while the stream is full, because it records something that has already happened. */

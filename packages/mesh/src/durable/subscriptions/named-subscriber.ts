@@ -21,6 +21,7 @@ import { assertCanFetch } from "../../transport/connection/permission-probe.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
 import type { ConsumerAddress } from "../../transport/jetstream/pull-requests.ts";
 import type { From } from "../../transport/stores/cursor-store.ts";
+import type { RetryConsumer } from "../dead-letters/retry-consumer.ts";
 import { EventLetters } from "./event-letters.ts";
 import type { EventRecords } from "./event-records.ts";
 import { Executions } from "./executions.ts";
@@ -42,7 +43,7 @@ export class NamedSubscriber implements Subscription, LaneOwner {
   readonly #from: From;
   readonly #where: NamedSubscribeOptions["where"];
   readonly #records: EventRecords;
-  readonly #letters: EventLetters;
+  readonly #retries: RetryConsumer;
   readonly #executions: Executions;
   readonly #ackWaitMs: number;
   readonly #drainLimits: DrainLimits;
@@ -55,7 +56,6 @@ export class NamedSubscriber implements Subscription, LaneOwner {
   #intake: Intake | undefined;
   #ignoreHalts: (() => void) | undefined;
   #beats: NodeJS.Timeout | undefined;
-  #hasRetries = false;
   #recovering = false;
   #ended: Promise<void> | undefined;
   #onIdle: (() => void) | undefined;
@@ -85,8 +85,9 @@ export class NamedSubscriber implements Subscription, LaneOwner {
     this.#from = from;
     this.#where = where;
     this.#records = records;
-    this.#letters = new EventLetters(services, records, topic);
-    this.#executions = new Executions(services, this.#letters, topic, handler, options, {
+    const letters = new EventLetters(services, records, topic);
+    this.#retries = letters.retries(this.#ackWaitMs, (address) => this.#pullRetries(address));
+    this.#executions = new Executions(services, letters, topic, handler, options, {
       conclude: (event, answer) => this.#conclude(event, answer),
       postpone: (event, ms) => this.#postpone(event, ms),
       handBack: (event) => void this.#handBack(event),
@@ -118,14 +119,14 @@ export class NamedSubscriber implements Subscription, LaneOwner {
     this.#ignoreHalts = this.#runtime.halts.watch(() => this.#executions.obeyHalts());
     const refusals = await Promise.all(this.#lanes.map((lane) => lane.refusal()));
     const refusal = refusals.find((one) => one !== undefined);
-    if (refusal === undefined) return this.#watchRetries();
+    if (refusal === undefined) return this.#retries.watch();
     await this.unsubscribe();
     throw refusal;
   }
 
   restored(): void {
     for (const lane of this.#lanes) lane.restored();
-    this.#watchRetries();
+    this.#retries.watch();
   }
 
   unsubscribe(): Promise<void> {
@@ -230,26 +231,11 @@ export class NamedSubscriber implements Subscription, LaneOwner {
     this.#conclude(event, NAK);
   }
 
-  #watchRetries(): void {
-    void this.#letters.watch(() => void this.#openRetries());
-  }
-
-  async #openRetries(): Promise<void> {
-    if (this.#hasRetries) return;
-    this.#hasRetries = true;
-    try {
-      const make = () => this.#letters.consumer(this.#ackWaitMs);
-      const address = await this.#services.resume(make, () => this.#ended !== undefined);
-      if (this.#ended) return;
-      const lane = new Lane(this, this.#services, address, RETRIES);
-      this.#lanes.push(lane);
-      if (this.#intake) this.#intake.add(lane);
-      else lane.open();
-    } catch (err) {
-      this.#hasRetries = false;
-      const about = { err, topic: this.#topic.name, subscription: this.#name };
-      if (!this.#ended) this.#runtime.log.error(about, "retried dead letters cannot be fetched");
-    }
+  #pullRetries(address: ConsumerAddress): void {
+    const lane = new Lane(this, this.#services, address, RETRIES);
+    this.#lanes.push(lane);
+    if (this.#intake) this.#intake.add(lane);
+    else lane.open();
   }
 
   /** Creates the subscription's consumers, unless they exist. */
@@ -264,7 +250,7 @@ export class NamedSubscriber implements Subscription, LaneOwner {
       this.#ackWaitMs,
     );
     await assertCanFetch(this.#runtime.link, addresses, true);
-    if (this.#hasRetries) await this.#letters.consumer(this.#ackWaitMs);
+    await this.#retries.repair();
     return addresses;
   }
 
@@ -295,7 +281,7 @@ export class NamedSubscriber implements Subscription, LaneOwner {
 
   /** Stops pulling, waits for running handlers and then for their model calls and effects, and returns the other events. */
   async #end(): Promise<void> {
-    this.#letters.close();
+    this.#retries.close();
     await Promise.all(this.#lanes.map((lane) => lane.stop()));
     this.#ignoreHalts?.();
     this.#executions.drain();
