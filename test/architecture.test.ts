@@ -114,6 +114,7 @@ const height = (folder: string) => MESH_GROUPS.indexOf(folder.split("/")[0]!);
 /** What all parts of mesh stand on. */
 const MESH_BASE = [
   "runtime",
+  "runtime/attempts",
   "runtime/sends",
   "runtime/suspects",
   "transport/stores",
@@ -344,6 +345,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     "observation/traces": MESH_BASE,
     "trust/identity": ["durable/tasks", ...MESH_BASE],
     "trust/audit": ["trust/identity", ...MESH_BASE],
+    "runtime/attempts": ["runtime"],
     "runtime/chains": ["runtime", "base"],
     "runtime/parts": ["runtime", "base"],
     runtime: [

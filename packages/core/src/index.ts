@@ -185,6 +185,19 @@ export {
 } from "./resilience/retry.ts";
 export { MAX_PUSHBACK_MS, pushbackMs, pushbackOf } from "./resilience/pushback.ts";
 export { STORAGE_FULL, STREAM_FULL, asResultOf } from "./resilience/shortage.ts";
+export {
+  concludeAttempt,
+  countPause,
+  decideAttempt,
+  logAttempt,
+} from "./resilience/attempt-outcome.ts";
+export type {
+  AttemptFailure,
+  AttemptObserver,
+  WorkOutcome,
+  WorkFacts,
+  WorkStorage,
+} from "./resilience/attempt-outcome.ts";
 export { nextAttempt, waitReasonOf } from "./resilience/next-attempt.ts";
 export type { NextAttempt, Refusals, WaitReason } from "./resilience/next-attempt.ts";
 export type { Pushback } from "./resilience/pushback.ts";

@@ -168,7 +168,7 @@ test("a run's failed attempts are logged, and each step has its stack and its lo
     remoteGraph(mesh, graph).invoke({ account: "bank-9" }, { thread: "t1" }),
   ).rejects.toThrow("fetch failed");
   expect(lines.map(([said]) => said)).toEqual([
-    expect.stringMatching(/^node pay of graph payout has failed in attempt 1: .*bank-9/),
+    expect.stringMatching(/^node pay of graph payout has failed in attempt 1 and .*bank-9/),
     expect.stringMatching(/^the run on thread t1 [^]*at reachBank [^]*bank-9/),
   ]);
   const store = mesh.threads(graphContract("payout"));

@@ -3,7 +3,7 @@ import {
   conversationAt,
   isMeshError,
   withoutWords,
-  type NextAttempt,
+  type AttemptObserver,
   type ThreadCall,
   type ThreadKeeper,
 } from "@plexus/core";
@@ -22,6 +22,7 @@ interface TurnRef {
 
 /** Tells operators about the turns of one assistant that wait or have failed: in the log, in metrics, and as dead letters. */
 export class FailedTurns implements Disposable {
+  readonly observer: AttemptObserver;
   readonly #mesh: Mesh;
   readonly #assistant: Assistant;
   readonly #owner: () => ThreadKeeper["handlers"];
@@ -29,6 +30,7 @@ export class FailedTurns implements Disposable {
 
   /** @param owner returns the command handlers of this process */
   constructor(mesh: Mesh, assistant: Assistant, owner: () => ThreadKeeper["handlers"]) {
+    this.observer = { log: mesh.log, metrics: { work: mesh.tasks.openWork } };
     this.#mesh = mesh;
     this.#assistant = assistant;
     this.#owner = owner;
@@ -40,27 +42,14 @@ export class FailedTurns implements Disposable {
     });
   }
 
-  /** Reports that a turn will continue later. A wait is logged once, however long it lasts. */
-  postponed(thread: string, err: MeshError, next: NextAttempt): void {
-    const { name } = this.#assistant;
-    const { waitsFor, refusals } = next;
-    this.#mesh.tasks.openWork.waiting("turn", name, next);
-    if (refusals && refusals.postponed > 1) return;
-    const outlook = waitsFor ? `waits (${waitsFor})` : "is tried again";
-    const fields = { err, assistant: name, conversation: thread, waitsFor, code: err.code };
-    this.#mesh.log.warn(fields, `a turn of assistant ${name} ${outlook}: ${err.message}`);
-  }
-
-  /** Reports the final failure of a turn, and resolves when its dead letter is stored, if it leaves one. */
+  /** Stores the dead letter of a turn that has failed for good, if it leaves one. */
   async failed(
     thread: string,
     state: ConversationState,
     turn: RunningTurn,
     err: MeshError,
   ): Promise<void> {
-    const { name, forgettable } = this.#assistant;
-    const text = `a turn of assistant ${turn.speaker ?? name} has failed: ${err.message}`;
-    this.#mesh.log.warn({ err, assistant: name, conversation: thread }, text);
+    const { forgettable } = this.#assistant;
     if (!leavesDeadLetter(state, turn)) return;
     // An error may quote the conversation, and `plexus forget` erases no dead letter.
     const outlivesText =

@@ -2,6 +2,8 @@ import { randomUUID } from "node:crypto";
 import {
   MAX_DEATHS,
   MeshError,
+  concludeAttempt,
+  decideAttempt,
   isMeshError,
   onAbort,
   toMeshError,
@@ -10,6 +12,7 @@ import {
   type NextSpeaker,
   type Permit,
   type TurnEndEntry,
+  type WorkStorage,
 } from "@plexus/core";
 import { Takeover } from "@plexus/workflow";
 import { answeredTogether, continuedBy } from "../log/continuation.ts";
@@ -40,7 +43,7 @@ import {
   isAwaited,
   sleepsUntil,
 } from "../log/unattended.ts";
-import { nextAttemptOf } from "../turn/postponement.ts";
+import { factsOf, failureOf } from "../turn/postponement.ts";
 import type { FailedTurns } from "./failed-turns.ts";
 import { resumptionOf } from "./resumption.ts";
 
@@ -54,6 +57,8 @@ interface SessionParts {
   readonly review: ((log: OwnedLog, thread: string) => void) | undefined;
   readonly afterTurn: (turn: RunningTurn, end: TurnEndEntry) => void;
 }
+
+type FailedOutcome = Extract<TurnOutcome, { error: MeshError }>;
 
 /** Asks for the permission to execute a turn whose current step has lost this many processes. */
 export type Admit = (deaths: number) => Permit | undefined;
@@ -243,18 +248,24 @@ export class Session {
   }
 
   /** Postpones a turn that has failed, or ends it. */
-  async #afterFailure(
-    turn: RunningTurn,
-    outcome: Extract<TurnOutcome, { error: MeshError }>,
-  ): Promise<void> {
+  async #afterFailure(turn: RunningTurn, outcome: FailedOutcome): Promise<void> {
+    const [{ log }, { error }] = [this, outcome];
+    const facts = factsOf(this.#parts, log.state, turn);
+    let failure = failureOf(turn, error);
+    if (this.#mustYield(turn) && decideAttempt(facts, failure)) return this.#yield(turn, error);
+    if (blocksPerson(log.state, turn)) failure = { error, final: true };
+    const storage: WorkStorage<Promise<void> | void> = {
+      facts: () => facts,
+      complete: () => this.#conclude(turn, outcome),
+      postpone: ({ code }, { delayMs, ...next }) =>
+        void log.add(POSTPONED.of({ ...next, code, until: Math.ceil(Date.now() + delayMs) })),
+      giveUp: () => this.#giveUp(turn, outcome),
+    };
+    return concludeAttempt(this.#parts.failures?.observer, storage, failure);
+  }
+
+  async #giveUp(turn: RunningTurn, outcome: FailedOutcome): Promise<void> {
     const [{ log }, { thread, failures }, { error }] = [this, this.#parts, outcome];
-    const next = nextAttemptOf(log.state, turn, error);
-    if (next && this.#mustYield(turn)) return this.#yield(turn, error);
-    if (next && !blocksPerson(log.state, turn)) {
-      const { delayMs, ...rest } = next;
-      log.add(POSTPONED.of({ ...rest, code: error.code, until: Math.ceil(Date.now() + delayMs) }));
-      return failures?.postponed(thread, error, next);
-    }
     // Store the dead letter before the turn's end, so that a crash between the two loses nothing.
     await failures?.failed(thread, log.state, turn, error);
     const isCalledOff = log.state.turn !== turn || turn.ending !== undefined;

@@ -1,9 +1,9 @@
 import {
-  nextAttempt,
   resolveRetry,
   waitReasonOf,
+  type AttemptFailure,
   type MeshError,
-  type NextAttempt,
+  type WorkFacts,
 } from "@plexus/core";
 import type { RunningTurn } from "../log/running-turn.ts";
 import type { ConversationState } from "../log/state.ts";
@@ -22,22 +22,26 @@ export function mayPostpone(turn: RunningTurn, error: MeshError): boolean {
   return waitReasonOf(error) === "broker" && Date.now() - since < BROKER_WAIT_MS;
 }
 
-/** Decides when a turn continues after an error, by the rules of tasks. Returns undefined if the turn has failed for good. */
-export function nextAttemptOf(
-  { caller }: ConversationState,
-  turn: RunningTurn,
-  error: MeshError,
-): NextAttempt | undefined {
-  if (!mayPostpone(turn, error)) return undefined;
-  const { postponed } = turn;
+export function failureOf(turn: RunningTurn, error: MeshError): AttemptFailure {
   const isException = error.code === "AGENT_FAILED" && error.cause !== undefined;
-  const failed = {
-    error,
-    accident: isException && userTextOf(error.toJSON()) === undefined,
+  const accident = isException && userTextOf(error.toJSON()) === undefined;
+  return { error, accident, final: !mayPostpone(turn, error) };
+}
+
+export function factsOf(
+  { home, thread }: { readonly home: string; readonly thread: string },
+  { caller }: ConversationState,
+  { postponed, speaker = home }: RunningTurn,
+): WorkFacts {
+  return {
+    kind: "turn",
+    owner: home,
+    title: `a turn of assistant ${speaker}`,
+    fields: { assistant: home, conversation: thread },
     attempt: postponed?.attempt ?? 1,
     history: postponed ? [{ code: postponed.code, ...postponed.refusals }] : [],
     // A job would miss its deadline before a budget renews, so its parent gets the error.
     awaited: caller?.jobDepth !== undefined,
+    policy: RETRY,
   };
-  return nextAttempt(failed, Infinity, RETRY);
 }

@@ -167,6 +167,16 @@ export class Scope implements Omit<TaskContext, "emit"> {
     return this.#effects?.broken;
   }
 
+  /** Called when the handler has returned. Returns a promise if its outcome has to wait. */
+  returned(): Promise<unknown> | undefined {
+    return undefined;
+  }
+
+  /** Like {@link returned}, for a handler that has thrown. */
+  threw(_error: unknown): Promise<unknown> | undefined {
+    return undefined;
+  }
+
   /** Returns the function that sends an event or append with this id, if the handler's task has to record it or keep its order. */
   followUps(_id: string | undefined): Once | undefined {
     return undefined;

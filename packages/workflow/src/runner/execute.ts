@@ -100,18 +100,12 @@ export class Execution {
   report(event: Failed): void {
     const pause = this.#pause;
     if (pause) this.#host.oversight?.count(pause);
-    if (pause?.waitsFor && this.unattended && this.#located.task.refusedSince === undefined) {
-      const about = { code: event.error.code, waitsFor: pause.waitsFor };
-      this.context.log.warn(
-        about,
-        `the node is postponed by ${about.code}, which uses up no attempt`,
-      );
-    }
+    const beginsWait = this.unattended && this.#located.task.refusedSince === undefined;
     const inner = this.#located.task.undoes !== undefined || this.#id.includes("/");
     const goesOn = event.retryAt !== undefined || event.instead !== undefined;
     if (event.error.code === "GRAPH_CHANGED") return; // the session already warns about missing compensations
-    if (event.refusedSince === undefined && (goesOn || inner))
-      this.#host.log.failed(this.context, event);
+    if (pause?.waitsFor ? beginsWait : goesOn || inner)
+      this.#host.log.failed(this.context, event, pause);
   }
 
   /** Runs the attempt. Returns synchronously if the node is synchronous. Never throws. */

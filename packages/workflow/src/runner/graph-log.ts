@@ -1,4 +1,4 @@
-import { withRootCause } from "@plexus/core";
+import { fromWireError, logAttempt, type NextAttempt } from "@plexus/core";
 import type { NodeContext, NodeLog } from "../model/context.ts";
 import type { RunEvent } from "../model/event.ts";
 import type { Plan } from "../model/plan.ts";
@@ -33,19 +33,15 @@ export class GraphLog {
     return { debug: at("debug"), info: at("info"), warn: at("warn"), error: at("error") };
   }
 
-  /** Logs a failed attempt. For a forgettable graph it logs only the error code, because log lines cannot be erased. */
   failed(
     { thread, run, node, attempt }: Place,
     { error }: Extract<RunEvent, { type: "failed" }>,
+    next: NextAttempt | undefined,
   ): void {
-    const { name: graph, forgettable } = this.#plan;
-    const { code } = error;
-    const what = `node ${node} of graph ${graph} has failed in attempt ${attempt}`;
-    const about = { graph, run, node, attempt, code };
-    if (forgettable) this.#log?.warn(about, `${what}: ${code}; its words are kept encrypted`);
-    else {
-      const err = originalError(error);
-      this.#log?.warn({ err, thread, ...about }, `${what}: ${withRootCause(error)}`);
-    }
+    if (this.#log === undefined) return;
+    const { name: graph, forgettable: isPersonal } = this.#plan;
+    const fields = { graph, run, node, ...(!isPersonal && { thread }) };
+    const work = { title: `node ${node} of graph ${graph}`, fields, attempt, isPersonal };
+    logAttempt(this.#log, work, originalError(error) ?? fromWireError(error), next);
   }
 }

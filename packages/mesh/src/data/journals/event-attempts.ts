@@ -1,19 +1,21 @@
 import {
   MAX_DEATHS,
-  MeshError,
-  nextAttempt,
   raceSignal,
   sleep,
-  toMeshError,
-  type Journal,
-  type Refusals,
+  type WorkOutcome,
+  type MeshError,
+  type NextAttempt,
+  type Permit,
   type StoredWork,
+  type WorkFacts,
 } from "@plexus/core";
 import { isStopped } from "../../runtime/chains/chain-rules.ts";
-import { Scope, runInScope, type Context, type Handled } from "../../runtime/handler-context.ts";
+import { Scope, type Context, type Handled } from "../../runtime/handler-context.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
-import { FollowerLetter } from "./follower-letter.ts";
+import type { FollowerLetter } from "./follower-letter.ts";
 import type { JournalEvent } from "./record.ts";
+import { runAttempt, type AttemptedWork, type Gates } from "../../runtime/attempts/sequence.ts";
+import { runHandler } from "../../runtime/attempts/run-handler.ts";
 
 /** A handler with its types erased. */
 export type FollowHandler = (event: JournalEvent, context: Context) => unknown;
@@ -29,145 +31,156 @@ const RETRY = { attempts: 10, backoff: { firstMs: 100, maxMs: 10_000, factor: 2 
 /** The pause after a chain's limit has stopped the handler. It is long because each attempt may pay for a model and fail again. */
 const STOPPED_MS = 3_600_000;
 
-/** Runs a follower's handler for one event until it succeeds. A follower never skips an event, not even one that is a dead letter. */
-export class EventAttempts {
-  /** Undefined for a follower without a name, which ends with its process. */
+/** The follower whose handler an event goes to. */
+export interface EventFollower {
+  readonly runtime: Runtime;
+  readonly journal: string;
+  /** The name of the journal, followed by that of the follower if it has one. */
+  readonly owner: string;
+  readonly handler: FollowHandler;
+  readonly stopping: AbortSignal;
+  /** This and `count` are undefined for a follower without a name, which ends with its process. */
   readonly letter: FollowerLetter | undefined;
-  readonly #runtime: Runtime;
-  readonly #journal: string;
-  readonly #owner: string;
-  readonly #handler: FollowHandler;
-  readonly #count: DeathCount | undefined;
-  #running: Scope | undefined;
+  readonly count: DeathCount | undefined;
+}
+
+const GATES: Gates<EventAttempts> = { claim: [awaitResume], prepare: [storePosition] };
+
+/** The attempts at one event. A follower never skips an event, not even a dead letter. */
+export class EventAttempts implements AttemptedWork<boolean> {
+  readonly follower: EventFollower;
+  permit: Permit | undefined;
+  /** The scope of the running handler. */
+  scope: Scope | undefined;
+  readonly #event: JournalEvent;
+  #handled: Handled;
+  #attempt = 1;
+  #history: WorkFacts["history"] = [];
   /** Aborts when an operator retries the dead letter. */
-  #retried = new AbortController();
+  #retried: AbortController | undefined;
 
-  constructor(
-    runtime: Runtime,
-    journal: Journal,
-    name: string | undefined,
-    handler: FollowHandler,
-    count: DeathCount | undefined,
-  ) {
-    this.#count = count;
-    this.#runtime = runtime;
-    this.#journal = journal.name;
-    this.#owner = name === undefined ? journal.name : `${journal.name}.${name}`;
-    this.#handler = handler;
-    if (name !== undefined)
-      this.letter = new FollowerLetter(runtime, journal, name, "follower", () =>
-        this.#retried.abort(),
-      );
+  constructor(follower: EventFollower, event: JournalEvent, handled: Handled) {
+    this.follower = follower;
+    this.#event = event;
+    this.#handled = handled;
   }
 
-  /** True while the handler is waiting for a model. */
-  get receiving(): boolean {
-    return this.#running?.receiving === true;
-  }
-
-  cancel(reason: MeshError): void {
-    this.#running?.cancel(reason);
+  /** A handler that ends during a drain still completes its event. */
+  get released(): boolean {
+    return this.follower.stopping.aborted && this.scope === undefined;
   }
 
   /** Returns false if the follower was stopped before the handler succeeded. */
-  async handle(event: JournalEvent, facts: Handled, stopping: AbortSignal): Promise<boolean> {
-    const { metrics, log, halts } = this.#runtime;
-    const [journal, { sequence }] = [this.#journal, event];
-    let attempt = 1;
-    let history: (Partial<Refusals> & { code: string })[] = [];
-    for (;;) {
-      while (this.letter && halts.ofProcess && !stopping.aborted) await halts.changed(stopping);
-      if (stopping.aborted) return false;
-      if (this.#retried.signal.aborted) {
-        this.#retried = new AbortController();
-        facts = { ...facts, lineage: undefined }; // the old chain would refuse the handler's messages again
+  async untilHandled(): Promise<boolean> {
+    while (!this.released) {
+      try {
+        if (await runAttempt(this.follower.runtime, this, GATES)) return true;
+      } finally {
+        this.#endExecution();
       }
-      const count = this.#count;
-      if (count && count.deaths >= MAX_DEATHS) {
-        await this.#suspend(sequence, count, stopping);
-        continue;
-      }
-      const error = await (count
-        ? this.#runPermitted(event, facts, count, stopping)
-        : this.#run(event, facts));
-      if (error === undefined) {
-        this.letter?.drop();
-        return true;
-      }
-      if (stopping.aborted || (this.letter && halts.ofProcess)) continue;
-      if (count?.deaths) void count.countDeath(false); // the event only waits until its next attempt
-      metrics.handlerErrors.with({ topic: journal }).value++;
-      const next = nextAttempt({ error, accident: true, attempt, history }, Infinity, RETRY);
-      const about = { err: error, journal, sequence, attempt, waitsFor: next?.waitsFor };
-      if (!next?.refusals) log.warn(about, "handler of a journal's event failed");
-      else if (next.refusals.postponed === 1) log.warn(about, "a journal's event is postponed");
-      if (next) history = [{ code: error.code, ...next.refusals }];
-      else
-        await raceSignal(Promise.resolve(this.letter?.store(sequence, error, attempt)), stopping);
-      attempt = next?.attempt ?? attempt + 1;
-      const delayMs = isStopped(error) && facts.lineage ? STOPPED_MS : RETRY.backoff.maxMs;
-      const pause = next ?? { delayMs };
-      const ended = metrics.work.waiting("follower", this.#owner, pause);
-      await sleep(pause.delayMs, AbortSignal.any([stopping, this.#retried.signal])).then(
-        ended,
-        ended,
-      );
     }
+    return false;
   }
 
-  /** Makes a deadly event a dead letter. It gets one more try when an operator retries it, or after a long pause. */
-  async #suspend(sequence: number, count: DeathCount, stopping: AbortSignal): Promise<void> {
-    const text = `${count.deaths} processes have ended, one after the other, while they handled this event.`;
-    const error = new MeshError("AGENT_LOST", text);
-    await raceSignal(Promise.resolve(this.letter?.store(sequence, error, count.deaths)), stopping);
-    const ended = this.#runtime.metrics.work.waiting("follower", this.#owner, {
-      delayMs: STOPPED_MS,
-    });
-    await sleep(STOPPED_MS, AbortSignal.any([stopping, this.#retried.signal])).then(ended, ended);
-    // A leader that is stopped, as by a deploy, leaves that try to the next one, whose code may be mended.
-    count.deaths = MAX_DEATHS - 1;
+  /** Ends the pause, and leaves the event's chain, which would refuse the handler again. */
+  retryNow(): void {
+    this.#handled = { ...this.#handled, lineage: undefined };
+    (this.#retried ??= new AbortController()).abort();
   }
 
-  async #runPermitted(
-    event: JournalEvent,
-    facts: Handled,
-    count: DeathCount,
-    stopping: AbortSignal,
-  ) {
-    const permit = this.#runtime.quarantine.admit({
+  deathCount(): StoredWork | undefined {
+    const { count } = this.follower;
+    if (count === undefined) return undefined;
+    return {
       deaths: count.deaths,
-      describe: () => `event ${event.sequence} of follower ${this.#owner}`,
+      describe: () => this.facts().title,
       countDeath: (counts) => count.countDeath(counts),
-    });
-    try {
-      const ready = permit.pending ?? count.begin();
-      if (ready) await raceSignal(ready, stopping);
-      return await permit.run(() => this.#run(event, facts));
-    } finally {
-      permit.end();
-    }
+    };
   }
 
-  /** Resolves with the handler's error, if it fails. */
-  async #run(event: JournalEvent, facts: Handled): Promise<MeshError | undefined> {
-    const { metrics, log, halts } = this.#runtime;
-    const scope = (this.#running = new Scope(facts, Infinity, log));
+  async run(): Promise<WorkOutcome | "left"> {
+    const { runtime, journal, owner, handler, stopping, letter, count } = this.follower;
+    const { metrics, log, halts } = runtime;
+    const scope = (this.scope = new Scope(this.#handled, Infinity, log));
     scope.unattended = true;
     scope.durable = true; // its model calls wait for a slot and for a slow answer
-    const ended = metrics.work.running("follower", this.#owner);
+    const ended = metrics.work.running("follower", owner);
     const unwatch = halts.watch(() => {
-      const halted = this.letter && halts.stopProcess();
+      const halted = letter && halts.stopProcess();
       if (halted) scope.cancel(halted);
     });
-    try {
-      await runInScope(scope, this.#handler, event, scope);
-      return undefined;
-    } catch (error) {
-      return toMeshError(error);
-    } finally {
-      unwatch();
-      ended();
-      this.#running = undefined;
-    }
+    const outcome = await runHandler(scope, handler, this.#event);
+    unwatch();
+    ended();
+    if (!("error" in outcome)) return outcome;
+    this.#endExecution();
+    if (stopping.aborted || (letter && halts.ofProcess)) return "left";
+    if (count?.deaths) void count.countDeath(false); // the event only waits until its next attempt
+    metrics.handlerErrors.with({ topic: journal }).value++;
+    return { error: outcome.error, accident: outcome.error !== scope.broken };
   }
+
+  facts(): WorkFacts {
+    const { journal, owner } = this.follower;
+    const { sequence } = this.#event;
+    return {
+      kind: "follower",
+      owner,
+      title: `event ${sequence} of follower ${owner}`,
+      fields: { journal, sequence },
+      attempt: this.#attempt,
+      history: this.#history,
+      policy: RETRY,
+    };
+  }
+
+  complete(): boolean {
+    this.follower.letter?.drop();
+    return true;
+  }
+
+  async postpone({ code }: MeshError, next: NextAttempt, endWait?: () => void): Promise<boolean> {
+    this.#attempt = next.attempt;
+    this.#history = [{ code, ...next.refusals }];
+    await this.#pause(next.delayMs, endWait);
+    return false;
+  }
+
+  /** Stores the dead letter. The event gets another try after a pause, or from an operator. */
+  async giveUp(error: MeshError): Promise<boolean> {
+    const { runtime, owner, stopping, letter, count } = this.follower;
+    const isDeadly = count !== undefined && count.deaths >= MAX_DEATHS;
+    const attempts = isDeadly ? count.deaths : this.#attempt++;
+    if (letter) await raceSignal(letter.store(this.#event.sequence, error, attempts), stopping);
+    const isCostly = isDeadly || (isStopped(error) && this.#handled.lineage);
+    const delayMs = isCostly ? STOPPED_MS : RETRY.backoff.maxMs;
+    await this.#pause(delayMs, runtime.metrics.work.waiting("follower", owner, { delayMs }));
+    // A leader that a deploy stops leaves that try to the next one, whose code may be mended.
+    if (isDeadly) count.deaths = MAX_DEATHS - 1;
+    return false;
+  }
+
+  async #pause(ms: number, endWait: (() => void) | undefined): Promise<void> {
+    const { signal } = (this.#retried ??= new AbortController());
+    await sleep(ms, AbortSignal.any([this.follower.stopping, signal])).catch(() => undefined);
+    this.#retried = undefined;
+    endWait?.();
+  }
+
+  #endExecution(): void {
+    this.permit?.end();
+    this.permit = undefined;
+    this.scope = undefined;
+  }
+}
+
+function awaitResume({ follower }: EventAttempts): Promise<"left"> | undefined {
+  const { halts } = follower.runtime;
+  if (!follower.letter || !halts.ofProcess) return undefined;
+  return halts.changed(follower.stopping).then(() => "left");
+}
+
+function storePosition({ follower }: EventAttempts): Promise<void> | undefined {
+  const storing = follower.count?.begin();
+  return storing && raceSignal(storing, follower.stopping);
 }

@@ -9,7 +9,12 @@ import {
   type Journal,
 } from "@plexus/core";
 import { drainLimits, type DrainLimits } from "../../base/drain-limits.ts";
-import { EventAttempts, type DeathCount, type FollowHandler } from "./event-attempts.ts";
+import {
+  EventAttempts,
+  type DeathCount,
+  type EventFollower,
+  type FollowHandler,
+} from "./event-attempts.ts";
 import { clearEventsOf } from "./record.ts";
 import type { JournalServices } from "./services.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
@@ -17,6 +22,7 @@ import { StreamCursor, type CursorSource } from "../../runtime/stream-cursor.ts"
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
 import { milestone } from "./milestone.ts";
 import { unlessForgotten } from "../../runtime/personal-keys.ts";
+import { FollowerLetter } from "./follower-letter.ts";
 
 /** A reader's position in a journal, given as the last event that the reader has handled. */
 export interface Position {
@@ -58,7 +64,7 @@ const POLL_MS = 250;
 export class Follower implements JournalSubscription {
   readonly #services: JournalServices;
   readonly #journal: Journal;
-  readonly #attempts: EventAttempts;
+  readonly #follower: EventFollower;
   readonly #inheritsBudget: boolean;
   readonly #handled: (position: TimedPosition) => void;
   readonly #limits: DrainLimits;
@@ -72,6 +78,9 @@ export class Follower implements JournalSubscription {
   readonly caughtUp = this.#caughtUp.promise;
   readonly ended = this.#ended.promise;
   #position: TimedPosition;
+  #current: EventAttempts | undefined;
+  /** An operator's retry may reach a new leader before the event does. */
+  #isRetried = false;
   #target = Infinity;
   #working: Promise<void> | undefined;
   #drained: Promise<void> | undefined;
@@ -91,7 +100,20 @@ export class Follower implements JournalSubscription {
     this.#journal = journal;
     this.#handled = handled;
     this.#limits = drainLimits(drainTimeout);
-    this.#attempts = new EventAttempts(services.runtime, journal, name, handler, deaths);
+    const { runtime } = services;
+    const retry = (): void => {
+      this.#isRetried = true;
+      this.#current?.retryNow();
+    };
+    this.#follower = {
+      runtime,
+      journal: journal.name,
+      owner: name ? `${journal.name}.${name}` : journal.name,
+      handler,
+      stopping: this.#stopping.signal,
+      letter: name ? new FollowerLetter(runtime, journal, name, "follower", retry) : undefined,
+      count: deaths,
+    };
     this.#inheritsBudget = inheritBudget;
     this.#position = after;
     // Start at the position's own append, which may have unhandled events left.
@@ -120,7 +142,7 @@ export class Follower implements JournalSubscription {
     await this.#cursor
       .open(storedAt === undefined ? undefined : { sequence, storedAt })
       .catch((error: unknown) => {
-        this.#attempts.letter?.close();
+        this.#follower.letter?.close();
         throw error;
       });
   }
@@ -135,7 +157,7 @@ export class Follower implements JournalSubscription {
 
   async #stop(): Promise<void> {
     await Promise.all([this.drain(), this.#cursor.end(), this.#working]);
-    this.#attempts.letter?.close();
+    this.#follower.letter?.close();
     this.#ended.resolve();
     this.#caughtUp.reject(new MeshError("CANCELED", "The subscription has ended."));
   }
@@ -147,12 +169,13 @@ export class Follower implements JournalSubscription {
 
   async #drain(): Promise<void> {
     this.#stopping.abort();
+    if (this.#current?.permit?.pending) this.#current.permit.end();
     const { workMs, effectsMs } = this.#limits;
     const working = this.#working;
     if (!working || (await settledWithin(working, workMs))) return;
-    for (let ms = workMs; ms < effectsMs && this.#attempts.receiving; ms += POLL_MS)
+    for (let ms = workMs; ms < effectsMs && this.#current?.scope?.receiving; ms += POLL_MS)
       if (await settledWithin(working, POLL_MS)) return;
-    this.#attempts.cancel(new MeshError("CANCELED", "The subscription has ended."));
+    this.#current?.scope?.cancel(new MeshError("CANCELED", "The subscription has ended."));
   }
 
   #enqueue(next: Delivery | number): void {
@@ -180,7 +203,7 @@ export class Follower implements JournalSubscription {
       this.#queue.length = 0;
     } catch (error) {
       if (this.#stopping.signal.aborted) return;
-      const storing = this.#attempts.letter?.store(this.#position.sequence, toMeshError(error));
+      const storing = this.#follower.letter?.store(this.#position.sequence, toMeshError(error));
       if (storing) await settledWithin(storing, this.#limits.workMs);
       this.#fail(toMeshError(error));
     } finally {
@@ -205,7 +228,10 @@ export class Follower implements JournalSubscription {
       if (sequence === at && event.index <= behind) continue;
       const { id, by: sender } = event;
       const facts = { id, sender, trace: envelope.trace, lineage, depth: 0 };
-      if (!(await this.#attempts.handle(event, facts, this.#stopping.signal))) return;
+      this.#current = new EventAttempts(this.#follower, event, facts);
+      if (this.#isRetried) this.#current.retryNow();
+      if (!(await this.#current.untilHandled())) return;
+      this.#isRetried = false;
       this.#position = { sequence, index: event.index, storedAt };
       this.#handled(this.#position);
     }

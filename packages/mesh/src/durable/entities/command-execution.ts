@@ -4,12 +4,11 @@ import {
   decodePayload,
   isMeshError,
   isSameInput,
-  nextAttempt,
   quote,
-  resolveRetry,
   sleep,
   toMeshError,
   validate,
+  type WorkOutcome,
   type RecordedEvent,
 } from "@plexus/core";
 import { isRefusal } from "../../runtime/retry-until-decided.ts";
@@ -18,7 +17,6 @@ import { SlowCommand, type CommandResult } from "./slow-command.ts";
 import { noteRepeat } from "../../runtime/repeats.ts";
 import { nowMs } from "../../base/clock.ts";
 import { CommandScope, type EntityContext } from "./command-scope.ts";
-import { isThenable, runInScope } from "../../runtime/handler-context.ts";
 
 import type { Outcome } from "../../data/partitions/record.ts";
 import { isMoved } from "../../data/partitions/partition-log.ts";
@@ -26,9 +24,10 @@ import type { Execution } from "../../data/partitions/in-flight.ts";
 import { lacksField, warnOfDropped } from "../../base/dropped-fields.ts";
 import { outsideSchema } from "../../base/schema-issues.ts";
 import { orCanceled } from "../../runtime/deadline.ts";
-import { giveWayToAbleOwner } from "./able-owner.ts";
-import { isRejection, sendersId, type CommandLetters } from "./command-letters.ts";
-import type { OpenCommand, Postponement } from "./postponed-commands.ts";
+import { sendersId, type CommandLetters } from "./command-letters.ts";
+import type { OpenCommand } from "./postponed-commands.ts";
+import { runHandler } from "../../runtime/attempts/run-handler.ts";
+import { Postponed, StoredAttempts, type Admission } from "./stored-attempts.ts";
 
 /** A handler with its types erased. */
 export type CommandHandler = (input: unknown, context: EntityContext) => unknown;
@@ -43,28 +42,9 @@ export interface ExecutionContext extends KeyContext {
   unrecorded: { readonly key: string; readonly refusal: MeshError } | undefined;
 }
 
-const RETRY = resolveRetry();
-const OTHER_HOST_MS = 2_000;
-const LEAVING_PAUSE_MS = 250;
 const REFUSED_PAUSE_MS = 500;
 const HUNG_MS = 500; // a handler that ran for less than this before its caller's deadline does not count as hung
 const DEADLINE_LAG_MS = 100; // a caller's cancel message arrives slightly before its deadline passes here
-
-/** Ends the execution of a durable command that has to wait, so that it holds neither its key nor its partition meanwhile. */
-export class Postponed extends Error {
-  readonly postponement: Postponement;
-
-  constructor(postponement: Postponement) {
-    super("The command is postponed.");
-    this.postponement = postponement;
-  }
-}
-
-/** A failed attempt. `began` is false if this host's contract has refused the command. */
-interface Failure {
-  readonly cause: MeshError;
-  readonly began: boolean;
-}
 
 /**
  * Executes and records a command, unless it is already recorded. A direct command that fails, or emits no events, leaves no record. A
@@ -75,6 +55,7 @@ export async function executeOnce(
   active: ActiveKey,
   arrived: Arrived,
   execution: Execution,
+  admission?: Admission,
 ): Promise<Outcome> {
   const { command } = arrived;
   if (active.remembers(command.id)) {
@@ -91,16 +72,18 @@ export async function executeOnce(
   const inherited = active.takeHandoverOutcome(command.id, arrived.envelope.id);
   if (inherited && "record" in inherited) return answerOf(inherited);
   if (inherited) noteRepeat(context.host.services.runtime, context.entity, inherited.repeat);
-  const ending: Ending = { is: "left" };
+  const run = new CommandRun(context, active, arrived, execution);
   try {
-    const outcome = await attempts(context, active, arrived, execution, ending);
+    const outcome = await (isDurable(arrived)
+      ? new StoredAttempts(run, arrived, admission).untilRecorded()
+      : run.record(await run.handle()));
     // The new owner also has the caller's request, so answer only if this process still owns the partition.
     if (context.slow.has(execution)) context.journal.assertOwned();
     return outcome;
   } catch (error) {
     const hasMoved = !context.owned() || isMoved(error);
     if (hasMoved || error instanceof Postponed)
-      await context.slow.get(execution)?.handOver(ending.is);
+      await context.slow.get(execution)?.handOver(run.handover);
     throw error;
   } finally {
     context.slow.get(execution)?.end();
@@ -108,138 +91,113 @@ export async function executeOnce(
   }
 }
 
-/** The outcome to hand to the next owner if the partition has moved by the time the command ends. */
-interface Ending {
-  is: Parameters<SlowCommand["handOver"]>[0];
-}
+/** Calls the handler of a direct or durable command, and records its outcome. */
+class CommandRun {
+  readonly context: ExecutionContext;
+  readonly active: ActiveKey;
+  /** What the next owner gets if the partition has moved by the time the command ends. */
+  handover: Parameters<SlowCommand["handOver"]>[0] = "left";
+  /** False if this host's contract has refused the command. */
+  began = false;
+  readonly #arrived: Arrived;
+  readonly #execution: Execution;
+  #scope: CommandScope | undefined;
 
-async function attempts(
-  context: ExecutionContext,
-  active: ActiveKey,
-  arrived: Arrived,
-  execution: Execution,
-  ending: Ending,
-): Promise<Outcome> {
-  const { command, name } = arrived;
-  const durable = isDurable(arrived) ? arrived : undefined;
-  const id = durable ? sendersId(command.id) : command.id;
-  const slow = (): void => {
-    if (context.slow.has(execution)) return;
-    context.slow.set(execution, new SlowCommand(context, active, command.id, name));
-  };
-  for (let attempt = durable?.postponed?.attempt ?? 1; ;) {
-    const { deadlineMs } = execution;
+  constructor(
+    context: ExecutionContext,
+    active: ActiveKey,
+    arrived: Arrived,
+    execution: Execution,
+  ) {
+    this.context = context;
+    this.active = active;
+    this.#arrived = arrived;
+    this.#execution = execution;
+  }
+
+  /** Rejects only if the handler was stopped by a loss of ownership or by a halt. */
+  async handle(): Promise<WorkOutcome> {
+    const { context, active } = this;
+    const { command, envelope, renewal, key, name } = this.#arrived;
+    const execution = this.#execution;
+    const durable = isDurable(this.#arrived);
+    const id = durable ? sendersId(command.id) : command.id;
     const startedMs = nowMs();
-    const scope = new CommandScope(active, id, arrived.envelope, deadlineMs, context.log);
+    const scope = new CommandScope(active, id, envelope, execution.deadlineMs, context.log);
     scope.agent = context.entity;
     if (durable) scope.durable = scope.unattended = true;
-    scope.renewable(arrived.renewal);
+    scope.renewable(renewal);
+    const slow = (): void => {
+      if (context.slow.has(execution)) return;
+      context.slow.set(execution, new SlowCommand(context, active, command.id, name));
+    };
     execution.watched = { sinceMs: startedMs, slow };
-    const handled = await handle(context, scope, arrived, execution).catch((error: unknown) => {
-      ending.is = isMoved(error) ? "drain_timeout" : "halted";
-      throw error;
-    });
-    const failed = "cause" in handled;
-    if (failed && durable) {
-      const place = { key: active.key, partition: context.partition };
-      // A failure uses up no attempt while the partition is about to leave a failing owner.
-      const next = context.host.failedAt(place, name, handled.cause, startedMs)
-        ? { attempt, delayMs: LEAVING_PAUSE_MS }
-        : await afterFailure(context, durable, handled, attempt);
-      if (next) {
-        ({ attempt } = next);
-        await sleep(next.delayMs, context.stopping); // rejects once the partition has moved
-        continue;
-      }
-    }
-    const outcome = failed ? { error: handled.cause.toJSON() } : handled;
-    const result = resultOf(active, arrived, failed ? [] : scope.events, outcome);
-    if (execution.canceled === undefined) ending.is = result;
-    if (!result.recorded) return answerOf(result);
-    const once = () =>
-      record(context, active, arrived, result, failed ? active.state : scope.state);
-    return durable ? untilTaken(context, active.key, once) : once();
-  }
-}
-
-/** Returns the next attempt of a failed durable command, or throws {@link Postponed}, or stores its dead letter and returns undefined. */
-async function afterFailure(
-  { host, letters }: ExecutionContext,
-  command: OpenCommand,
-  { cause, began }: Failure,
-  attempt: number,
-): Promise<{ attempt: number; delayMs: number } | undefined> {
-  const { postponed: last } = command;
-  if (!began && (await giveWayToAbleOwner(host, command))) {
-    const refusals = last?.refusals ?? { postponed: 1, since: Date.now() };
-    throw new Postponed({ cause, attempt, refusals, waitsFor: "host", delayMs: OTHER_HOST_MS });
-  }
-  const history = last ? [{ code: last.cause.code, ...last.refusals }] : [];
-  const leftMs = cause.code === "HALTED" ? Number.MAX_SAFE_INTEGER : Infinity; // a halt may last longer than a day
-  // A plain error is not retried, because handlers throw one to refuse a command.
-  const next = nextAttempt({ error: cause, accident: false, attempt, history }, leftMs, RETRY);
-  if (next?.refusals) throw new Postponed({ ...next, cause });
-  if (!next && !(began && isRejection(cause))) await letters.store(command, cause, attempt);
-  return next;
-}
-
-function isDurable(arrived: Arrived): arrived is OpenCommand {
-  return arrived.sequence !== undefined;
-}
-
-/** Runs the handler and returns its outcome. Rejects only if the handler was stopped by a loss of ownership or by a halt. */
-async function handle(
-  context: ExecutionContext,
-  scope: CommandScope,
-  { key, name, command }: Arrived,
-  execution: Execution,
-): Promise<{ readonly output: unknown } | Failure> {
-  const { host, handlers, partition } = context;
-  const { contract } = host;
-  const startedMs = nowMs();
-  let began = false;
-  const done = scope.unattended
-    ? host.services.runtime.metrics.work.running("command", contract.name)
-    : undefined;
-  execution.scope = scope;
-  try {
-    if (execution.canceled) throw execution.canceled;
-    const spec = Object.hasOwn(contract.commands, name) ? contract.commands[name] : undefined;
-    const handler = handlers.get(name);
-    if (spec === undefined || handler === undefined) {
-      throw new MeshError("NO_CAPABILITY", `Entity ${contract.name} has no command ${name}.`);
-    }
-    if (scope.deadlineMs <= nowMs()) {
-      throw new MeshError("DEADLINE_EXCEEDED", `${name}: the deadline passed before its turn.`);
-    }
-    const given = command.input && decodePayload(command.input);
-    const parsed = validate(spec.input, given);
-    if (!parsed.success) throw outsideSchema(`${contract.name}.${name}`, parsed.error);
-    if (lacksField(given, parsed.data)) {
-      const parsing = { owner: contract.name, name, schema: spec.input, given };
-      warnOfDropped(host.services.runtime.log, parsing, parsed.data);
-    }
-    const traced = host.services.runtime.spans?.around(handler, scope, "command", contract, name);
-    began = true;
-    const result = runInScope(scope, traced ?? handler, parsed.data, scope);
-    return { output: isThenable(result) ? await orCanceled(scope, result) : result };
-  } catch (thrown) {
+    execution.scope = this.#scope = scope;
+    const ending = this.#call(scope);
+    const outcome = ending instanceof Promise ? await ending : ending;
+    scope.ended = true;
+    execution.scope = execution.watched = undefined;
+    if (!("error" in outcome)) return outcome;
     const { canceled } = execution;
-    if (isMoved(canceled) || isMeshError(canceled, "HALTED")) throw canceled;
+    if (isMoved(canceled) || isMeshError(canceled, "HALTED")) {
+      this.handover = isMoved(canceled) ? "drain_timeout" : "halted";
+      throw canceled;
+    }
     const now = nowMs();
     const hangs = scope.canceled !== undefined && now - startedMs >= HUNG_MS;
     if (hangs && now >= scope.deadlineMs - DEADLINE_LAG_MS) {
       const error = new MeshError("TIMEOUT", `${name} did not end in time.`);
-      host.failedAt({ key, partition }, name, error, startedMs);
+      context.host.failedAt({ key, partition: context.partition }, name, error, startedMs);
     }
-    const cause = scope.canceled && !isMeshError(thrown) ? scope.canceled : toMeshError(thrown);
-    return { cause, began };
-  } finally {
-    done?.();
-    scope.ended = true;
-    execution.scope = undefined;
-    execution.watched = undefined;
+    // A plain error is no accident, because handlers throw one to refuse a command.
+    return { error: outcome.error };
   }
+
+  #call(scope: CommandScope): WorkOutcome | Promise<WorkOutcome> {
+    const { host, handlers } = this.context;
+    const { contract } = host;
+    const { name, command } = this.#arrived;
+    try {
+      if (this.#execution.canceled) throw this.#execution.canceled;
+      const spec = Object.hasOwn(contract.commands, name) ? contract.commands[name] : undefined;
+      const handler = handlers.get(name);
+      if (spec === undefined || handler === undefined) {
+        throw new MeshError("NO_CAPABILITY", `Entity ${contract.name} has no command ${name}.`);
+      }
+      if (scope.deadlineMs <= nowMs()) {
+        throw new MeshError("DEADLINE_EXCEEDED", `${name}: the deadline passed before its turn.`);
+      }
+      const given = command.input && decodePayload(command.input);
+      const parsed = validate(spec.input, given);
+      if (!parsed.success) throw outsideSchema(`${contract.name}.${name}`, parsed.error);
+      if (lacksField(given, parsed.data)) {
+        const parsing = { owner: contract.name, name, schema: spec.input, given };
+        warnOfDropped(host.services.runtime.log, parsing, parsed.data);
+      }
+      const traced = host.services.runtime.spans?.around(handler, scope, "command", contract, name);
+      this.began = true;
+      return runHandler(scope, traced ?? handler, parsed.data, (one) => orCanceled(scope, one));
+    } catch (thrown) {
+      return { error: toMeshError(thrown) };
+    }
+  }
+
+  record(ended: WorkOutcome): Outcome | Promise<Outcome> {
+    const { context, active } = this;
+    const arrived = this.#arrived;
+    const failed = "error" in ended;
+    const { events, state } = failed ? { events: [], state: active.state } : this.#scope!;
+    const outcome = failed ? { error: ended.error.toJSON() } : { output: ended.value };
+    const result = resultOf(active, arrived, events, outcome);
+    if (this.#execution.canceled === undefined) this.handover = result;
+    if (!result.recorded) return answerOf(result);
+    const once = () => record(context, active, arrived, result, state);
+    return isDurable(arrived) ? untilTaken(context, active.key, once) : once();
+  }
+}
+
+function isDurable(arrived: Arrived): arrived is OpenCommand {
+  return arrived.sequence !== undefined;
 }
 
 /** Retries recording a durable command until the broker has room and permits it. The handler does not run again. */
@@ -289,8 +247,8 @@ async function record(
   }
 }
 
-/** Records that a durable command has ended without being executed, and makes it a dead letter. */
-export async function recordFailure(
+/** Makes a durable command whose outcome cannot be recorded a dead letter. */
+async function recordFailure(
   { letters }: ExecutionContext,
   active: ActiveKey,
   arrived: OpenCommand,

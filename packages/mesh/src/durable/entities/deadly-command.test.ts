@@ -64,7 +64,7 @@ test("a durable command is given up at the tenth death, whatever owners leave as
   });
   await expect(sent.result()).rejects.toMatchObject({
     code: "AGENT_LOST",
-    message: expect.stringMatching(/^10 owners/),
+    message: expect.stringMatching(/^10 processes/),
   });
   expect(begun).toBe(fates.length);
   over.open();

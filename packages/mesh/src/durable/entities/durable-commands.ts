@@ -1,5 +1,4 @@
 import {
-  MAX_DEATHS,
   MeshError,
   escapeKey,
   ignoring,
@@ -7,15 +6,11 @@ import {
   raceSignal,
   sleep,
   toMeshError,
+  type StoredWork,
 } from "@plexus/core";
 import type { ActiveKeys } from "./active-keys.ts";
 import { nowMs } from "../../base/clock.ts";
-import {
-  Postponed,
-  executeOnce,
-  recordFailure,
-  type ExecutionContext,
-} from "./command-execution.ts";
+import { executeOnce, type ExecutionContext } from "./command-execution.ts";
 import { CommandFeed, type StoredCommand } from "./command-feed.ts";
 import { decryptSent, executionOf, readSentCommand } from "../../data/partitions/command.ts";
 import { NOT_BEGUN, type Outcome } from "../../data/partitions/record.ts";
@@ -31,6 +26,7 @@ import { PostponedCommands, type OpenCommand, type Postponement } from "./postpo
 import { sendersId } from "./command-letters.ts";
 import type { ActiveKey } from "./active-key.ts";
 import { ifReadable } from "../../base/expected-errors.ts";
+import { Postponed, type Admission } from "./stored-attempts.ts";
 
 /** The partition whose durable commands are executed. */
 export interface LaneContext extends ExecutionContext {
@@ -204,21 +200,10 @@ export class DurableCommands {
   }
 
   #postpone(command: OpenCommand, postponement: Postponement): void {
-    const { entity, log, stopping } = this.#context;
+    const { stopping } = this.#context;
+    if (stopping.aborted) postponement.endWait?.();
     stopping.throwIfAborted();
-    const { waitsFor, cause } = postponement;
-    if (waitsFor !== command.postponed?.waitsFor) {
-      const about = {
-        entity,
-        command: command.name,
-        id: command.command.id,
-        code: cause.code,
-        waitsFor,
-      };
-      log.warn(about, `a durable command is postponed by ${cause.code}, which uses up no attempt`);
-    }
-    const done = this.#services.runtime.metrics.work.waiting("command", entity, postponement);
-    this.#postponed.postpone(command, postponement, done);
+    this.#postponed.postpone(command, postponement);
   }
 
   #hasPassed(key: string, after: number): boolean {
@@ -294,15 +279,17 @@ export class DurableCommands {
     for (;;) {
       await halts.passed(entity, arrived.name, stopping);
       stopping.throwIfAborted();
-      const permit = quarantine.admit({
+      const count: StoredWork = {
         deaths: tries,
         describe: () => `command ${arrived.command.id} of ${entity}.${arrived.name}`,
         countDeath: (counts) =>
           counts ? journal.meet(arrived.sequence, false) : journal.settle({ guest: false }),
-      });
+      };
+      // A suspect waits before it takes its key's turn, so that direct commands go on.
+      const permit = quarantine.admit(count);
       try {
         if (permit.pending) await raceSignal(permit.pending, stopping);
-        return await permit.run(() => this.#executeOnce(arrived, tries));
+        return await this.#executeOnce(arrived, { ...count, permit });
       } catch (error) {
         if (!isMeshError(error, "HALTED")) throw error;
       } finally {
@@ -311,7 +298,7 @@ export class DurableCommands {
     }
   }
 
-  #executeOnce(arrived: OpenCommand, tries: number): Promise<Outcome> {
+  #executeOnce(arrived: OpenCommand, admission: Admission): Promise<Outcome> {
     const { keys, underway } = this.#context;
     const { key, command } = arrived;
     return underway.durable(key, executionOf(command), (execution) => {
@@ -320,9 +307,7 @@ export class DurableCommands {
       return keys.inTurn(key, async (active) => {
         if (this.#context.lapsed) await this.#context.confirmed();
         this.#context.stopping.throwIfAborted();
-        if (tries < MAX_DEATHS) return executeOnce(this.#context, active, arrived, execution);
-        const text = `${tries} owners of its partition vanished while they executed it.`;
-        return recordFailure(this.#context, active, arrived, new MeshError("AGENT_LOST", text));
+        return executeOnce(this.#context, active, arrived, execution, admission);
       });
     });
   }

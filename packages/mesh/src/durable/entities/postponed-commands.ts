@@ -1,12 +1,17 @@
-import { Fifo, MAX_TIMER_MS, getOrInsert, type MeshError, type Refusals } from "@plexus/core";
-import type { Pause } from "../../base/metrics.ts";
+import {
+  Fifo,
+  MAX_TIMER_MS,
+  getOrInsert,
+  type MeshError,
+  type NextAttempt,
+  type WaitReason,
+} from "@plexus/core";
 import type { Arrived } from "../../data/partitions/command.ts";
 
 /** The next execution of a durable command that has to wait, and the error that says why. */
-export interface Postponement extends Pause {
+export interface Postponement extends NextAttempt {
   readonly cause: MeshError;
-  readonly attempt: number;
-  readonly refusals?: Refusals;
+  readonly endWait: (() => void) | undefined;
 }
 
 /** A durable command that has been read and has not ended. */
@@ -65,8 +70,7 @@ export class PostponedCommands {
     this.#bytes += command.data.length + BYTES_PER_COMMAND;
   }
 
-  /** @param onEnd is called when the wait is over */
-  postpone(command: OpenCommand, postponement: Postponement, onEnd: () => void): void {
+  postpone(command: OpenCommand, postponement: Postponement): void {
     this.add(command);
     command.postponed = postponement;
     const timer = setTimeout(
@@ -75,7 +79,7 @@ export class PostponedCommands {
     );
     this.#sleeping.set(command, () => {
       clearTimeout(timer);
-      onEnd();
+      postponement.endWait?.();
     });
   }
 
@@ -90,7 +94,7 @@ export class PostponedCommands {
   }
 
   /** Ends the waits for this reason, or all waits. */
-  wake(reason?: Pause["waitsFor"]): void {
+  wake(reason?: WaitReason): void {
     for (const command of this.#sleeping.keys())
       if (reason === undefined || command.postponed?.waitsFor === reason) this.#wake(command);
   }

@@ -1,10 +1,11 @@
 import {
   MeshError,
-  nextAttempt,
   toMs,
   withRootCause,
   type Backoff,
+  type Refusals,
   type Topic,
+  type WorkFacts,
 } from "@plexus/core";
 import type { TopicServices } from "../../messaging/topics/services.ts";
 import type { NamedSubscribeOptions } from "../../messaging/topics/stored-event.ts";
@@ -14,7 +15,7 @@ import { RETRIES, type OpenEvent } from "./open-event.ts";
 
 const GIVE_UP_AGAIN_MS = 1_000;
 
-/** Decides what follows the failure of an event in a named subscription: a postponement, another delivery, or a dead letter. */
+/** Stores the failures of a named subscription's events. */
 export class EventFailures {
   readonly maxDeliveries: number;
   readonly #services: TopicServices;
@@ -50,35 +51,37 @@ export class EventFailures {
     return this.#givenUp;
   }
 
-  /**
-   * Resolves with the reply to the broker, or with the ms for which the member keeps the event before it tries again. Never rejects.
-   * @param final true if no further attempt can help
-   */
-  async answer(event: OpenEvent, error: MeshError, final: boolean): Promise<Uint8Array | number> {
-    const topic = this.#topic.name;
-    const subscription = this.#subscription;
+  facts({ attempt, history, delivery: { sequence } }: OpenEvent): WorkFacts {
+    const [topic, subscription] = [this.#topic.name, this.#subscription];
+    return {
+      kind: "subscriber",
+      owner: subscription,
+      title: `event ${sequence} of ${topic} for ${subscription}`,
+      fields: { topic, subscription, sequence, deliveries: attempt },
+      attempt,
+      history,
+      answerable: true,
+      policy: { attempts: this.maxDeliveries, backoff: this.#backoff },
+    };
+  }
+
+  /** Adds a failure to the event's history. Consecutive postponements become one entry. */
+  add(event: OpenEvent, error: MeshError, refusals?: Refusals): void {
     const { attempt, history } = event;
-    const { sequence } = event.delivery;
-    const about = { topic, subscription, sequence, deliveries: attempt };
-    const { metrics, log, client: instance } = this.#services.runtime;
-    metrics.handlerErrors.with({ topic }).value++;
-    // `maxDeliveries` applies to every error, also to one that is not `retryable`.
-    const failed = { error, accident: true, attempt, history, answerable: true };
-    const policy = { attempts: this.maxDeliveries, backoff: this.#backoff };
-    const next = final ? undefined : nextAttempt(failed, Infinity, policy);
+    const { metrics, client: instance } = this.#services.runtime;
+    metrics.handlerErrors.with({ topic: this.#topic.name }).value++;
     const [code, message] = [error.code, withRootCause(error)];
-    const isPostponedAgain = next?.refusals && history.at(-1)?.postponed;
-    const entry = { attempt, at: Date.now(), instance, code, message, ...next?.refusals };
-    event.history = [...(isPostponedAgain ? history.slice(0, -1) : history), entry];
-    if (next) {
-      const text = next.refusals
-        ? "the event is postponed, which uses up no delivery"
-        : "subscriber failed, the event will be delivered again";
-      log[isPostponedAgain ? "debug" : "warn"]({ err: error, ...about }, text);
-      if (next.refusals) metrics.work.waiting("subscriber", subscription, next);
-      await event.note();
-      return next.refusals ? next.delayMs : nakAfter(next.delayMs);
-    }
+    const earlier = refusals && history.at(-1)?.postponed ? history.slice(0, -1) : history;
+    event.history = [...earlier, { attempt, at: Date.now(), instance, code, message, ...refusals }];
+  }
+
+  /** Stores the dead letter. Resolves with the reply to the broker, and never rejects. */
+  async giveUp(event: OpenEvent, error: MeshError): Promise<Uint8Array> {
+    const { metrics, log } = this.#services.runtime;
+    const { fields: about, attempt } = this.facts(event);
+    const { sequence } = event.delivery;
+    const [code, message] = [error.code, withRootCause(error)];
+    this.add(event, error);
     let deadLetter;
     try {
       deadLetter = await this.#letters.store(event, error);
@@ -89,7 +92,7 @@ export class EventFailures {
       return nakAfter(GIVE_UP_AGAIN_MS);
     }
     this.#givenUp++;
-    metrics.givenUp.with({ topic, subscription }).value++;
+    metrics.givenUp.with({ topic: this.#topic.name, subscription: this.#subscription }).value++;
     log.error(
       { err: error, ...about, deadLetter },
       "event given up: the subscription continues with the next one",
@@ -114,6 +117,6 @@ export class EventFailures {
   }
 }
 
-function nakAfter(ms: number): Uint8Array {
+export function nakAfter(ms: number): Uint8Array {
   return Buffer.from(`-NAK {"delay":${Math.ceil(ms * 1e6)}}`);
 }

@@ -31,15 +31,17 @@ const LAST_STEP_MS = 1_000; // in a drain, the time that a handler gets to end a
 /** The context of one execution of a named subscription's handler. It records effects as a task's context does. */
 export class EventScope extends StoredEvent<EventMessage> implements NamedEventContext {
   readonly #event: OpenEvent;
+  readonly #isLast: boolean;
   #records: Promise<EffectRecords | undefined> | undefined;
   #loaded: EffectRecords | undefined;
   #effects: Effects<EffectReplay> | undefined;
   #gate: EffectGate | undefined;
 
-  constructor(event: OpenEvent, read: ReadEvent) {
+  constructor(event: OpenEvent, read: ReadEvent, isLast: boolean) {
     super(read.envelope, read.message, read, event.records.services.runtime.log);
     this.unattended = true;
     this.#event = event;
+    this.#isLast = isLast;
   }
 
   override get deliveries(): number {
@@ -51,12 +53,12 @@ export class EventScope extends StoredEvent<EventMessage> implements NamedEventC
     return this.#effects?.broken;
   }
 
-  /** Notes that the handler has returned. */
-  returned(): void {
+  override returned(): undefined {
     this.#effects?.startedStringForm?.returned();
   }
 
-  threw(error: unknown): void {
+  override threw(error: unknown): undefined {
+    if (!this.#isLast) this.yieldToRetry();
     void this.#effects?.startedStringForm?.threw(error);
   }
 

@@ -1,22 +1,21 @@
 import {
   MAX_TIMER_MS,
   MeshError,
-  isMeshError,
   runningHandler,
-  startReplayed,
   toMeshError,
+  type WorkOutcome,
   type Envelope,
 } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { invalidOutput } from "../../messaging/calls/handler-success.ts";
 import type { Served } from "../../messaging/calls/served-call.ts";
-import { isThenable, runInScope } from "../../runtime/handler-context.ts";
 import { deadlineOf } from "../tasks/message.ts";
-import type { EndingOwner, Outcome } from "./outcome.ts";
+import type { EndingOwner } from "./outcome.ts";
 import { TaskScope, type Execution } from "./scope.ts";
 import { TaskOutbox } from "./task-outbox.ts";
 import type { EmittedEvent } from "../../runtime/sends/emitted-event.ts";
 import { orCanceled } from "../../runtime/deadline.ts";
+import { runHandler } from "../../runtime/attempts/run-handler.ts";
 
 /** True for a handler that only waits for work recorded elsewhere, such as a workflow run. Executing it again repeats nothing. */
 export function onlyFollows({ handler }: Served): boolean {
@@ -26,7 +25,7 @@ export function onlyFollows({ handler }: Served): boolean {
 /** One call of a task's handler. */
 export class Attempt {
   readonly scope: TaskScope;
-  /** The handler's return value. If it is a promise, it may still be pending after the attempt has ended. */
+  /** The promise of an asynchronous handler, which may still be pending after the attempt has ended. */
   handling: unknown;
   readonly #owner: EndingOwner;
   readonly #served: Served;
@@ -52,7 +51,7 @@ export class Attempt {
   }
 
   /** Runs the handler and publishes what it has emitted. If an earlier execution's handler has succeeded, only publishes. */
-  async run(input: unknown): Promise<Outcome> {
+  async run(input: unknown): Promise<WorkOutcome> {
     const { scope } = this;
     try {
       let outbox = TaskOutbox.find(this.#execution.records);
@@ -80,7 +79,7 @@ export class Attempt {
   }
 
   /** Runs the handler until it ends. On cancellation or timeout, returns at once without waiting for the handler. */
-  async #handle(input: unknown): Promise<Outcome> {
+  async #handle(input: unknown): Promise<WorkOutcome> {
     const { scope } = this;
     const served = this.#served;
     const { services, agent } = this.#owner;
@@ -101,21 +100,13 @@ export class Attempt {
         served.name,
         this.#owner.metrics(served.name).duration,
       );
-      const result = startReplayed(() => runInScope(scope, traced ?? handler, input, scope));
-      this.handling = result;
-      const value: unknown = isThenable(result) ? await orCanceled(scope, result) : result;
-      scope.returned();
-      const sending = scope.endFollowUps();
-      if (sending) await orCanceled(scope, sending);
-      const error = scope.broken ?? invalidOutput(served, value);
-      return error ? { error } : { value };
-    } catch (thrown) {
-      const storing = !scope.canceled && scope.threw(thrown);
-      if (storing) await storing;
-      if (scope.broken) return { error: scope.broken };
-      const canceled = scope.canceled;
-      if (canceled && !isMeshError(thrown)) return { error: canceled };
-      return { error: toMeshError(thrown), accident: !isMeshError(thrown) };
+      const ending = runHandler(scope, traced ?? handler, input, (handling) => {
+        this.handling = handling;
+        return orCanceled(scope, handling);
+      });
+      const outcome = ending instanceof Promise ? await ending : ending;
+      const error = "value" in outcome && invalidOutput(served, outcome.value);
+      return error ? { error } : outcome;
     } finally {
       clearTimeout(timer);
     }

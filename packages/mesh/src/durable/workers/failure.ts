@@ -7,9 +7,7 @@ import type { TaskServices } from "../tasks/services.ts";
 /** The execution that has failed. */
 interface FailedRun {
   readonly owner: { readonly services: TaskServices; readonly agent: string };
-  readonly address: { readonly capability: string; readonly id: string };
   readonly delivered: { readonly data: Uint8Array };
-  readonly attempt: number;
   /** The encryption key of the person whom the task is about. */
   readonly key: PersonalKey | undefined;
 }
@@ -25,10 +23,7 @@ export function wordsOf({ key }: FailedRun, error: MeshError): string {
 }
 
 /** Builds the header with a failed attempt's stack and causes, shortened to fit into the task's message. */
-export function stackHeader(
-  run: Pick<FailedRun, "key" | "owner" | "delivered">,
-  error: MeshError,
-): Record<string, string> {
+export function stackHeader(run: FailedRun, error: MeshError): Record<string, string> {
   const { key, owner, delivered } = run;
   const room = owner.services.runtime.link.maxPayload - delivered.data.length - OTHER_HEADERS;
   for (let most = MAX_STACK; most >= 250; most /= 2) {
@@ -38,20 +33,4 @@ export function stackHeader(
     if (Buffer.byteLength(header) <= room) return { [STACK]: header };
   }
   return {};
-}
-
-/** Logs a failed attempt. For a task about a person, logs only the error code, because logs cannot be forgotten. */
-export function logFailure(run: FailedRun, error: MeshError, retryInMs?: number): void {
-  const { owner, address, attempt, key } = run;
-  const { agent } = owner;
-  const { capability, id } = address;
-  const { code, cause } = error;
-  const next =
-    retryInMs === undefined ? "for good" : `and is tried again in ${Math.round(retryInMs)} ms`;
-  const why = key ? `${code}; its words are kept encrypted` : withRootCause(error);
-  const err = code === "AGENT_FAILED" ? (cause ?? error) : error;
-  owner.services.runtime.log.warn(
-    { ...(!key && { err }), agent, capability, task: id, attempt, code },
-    `task ${id} of ${agent}.${capability} has failed in attempt ${attempt} ${next}: ${why}`,
-  );
 }

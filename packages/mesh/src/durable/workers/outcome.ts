@@ -6,12 +6,15 @@ import {
   MeshError,
   encodePayload,
   isMeshError,
-  nextAttempt,
+  logAttempt,
+  resolveRetry,
+  type WorkOutcome,
   type Envelope,
   type NextAttempt,
   type Refusals,
   type ResolvedDurability,
   type ResolvedRetry,
+  type WorkFacts,
 } from "@plexus/core";
 import { nowMs, nowUs } from "../../base/clock.ts";
 import { brokerTime } from "../../transport/jetstream/broker-time.ts";
@@ -58,18 +61,9 @@ import { OWN_LANE, requeueSubject } from "../tasks/placement.ts";
 import { submittedPolicy } from "../tasks/retry.ts";
 import type { Work } from "../../base/activity.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
-import { logFailure, stackHeader, wordsOf } from "./failure.ts";
+import { stackHeader, wordsOf } from "./failure.ts";
 import type { TaskOwnership } from "./task-ownership.ts";
 import { unlessConflict } from "../../base/expected-errors.ts";
-
-/** The outcome of an execution: a value or an error. */
-export type Outcome =
-  | { readonly value: unknown }
-  | {
-      readonly error: MeshError;
-      /** True if the handler threw something other than a `MeshError`, so the failure was not deliberate. */
-      readonly accident?: boolean;
-    };
 
 /** The parts of the worker that `TaskOutcome` uses. */
 export interface EndingOwner {
@@ -102,6 +96,7 @@ export interface EndingRun {
 }
 
 const MAX_TEXT = 300;
+const ONE_ATTEMPT = resolveRetry({ attempts: 1 });
 const PASS_ON_MS = 200;
 
 /** Ends an execution by recording its result, scheduling the next attempt, or storing a dead letter. */
@@ -109,6 +104,7 @@ export class TaskOutcome {
   readonly #run: EndingRun;
   /** The task's envelope, whose trace and parents are copied into the result. */
   #task: Envelope | undefined;
+  #policy = ONE_ATTEMPT;
   /** The size of the input. Undefined if the message is not a task that this agent takes. */
   #bytesIn: number | undefined;
 
@@ -136,35 +132,36 @@ export class TaskOutcome {
     tally.bytesOut += bytesOut;
   }
 
-  /** Handles the handler's outcome: records it, schedules a retry, or makes the task a dead letter. */
-  async conclude(outcome: Outcome, envelope: Envelope, policy: ResolvedRetry): Promise<void> {
+  /** Called when the handler starts. Only from then on can a failure lead to another attempt. */
+  started(envelope: Envelope, policy: ResolvedRetry): void {
     this.#task = envelope;
-    if (!("error" in outcome)) {
-      await this.record(outcome);
-      return;
-    }
-    const { error, accident = false } = outcome;
-    const { attempt, delivered } = this.#run;
-    const awaited = !isUnattended(delivered);
-    const next = nextAttempt(
-      { error, accident, attempt, history: this.history(), awaited, answerable: true },
-      deadlineOf(envelope) - nowMs(),
-      submittedPolicy(delivered.headers?.get(RETRY)) ?? policy,
-    );
-    if (next !== undefined) await this.#retry(error, envelope, next);
-    else if (error.code === "CANCELED" || (error.code === "FORGOTTEN" && this.#run.key))
-      await this.record(outcome);
-    else await this.giveUp(error);
+    this.#policy = policy;
+  }
+
+  facts(): WorkFacts {
+    const { attempt, delivered, address, key } = this.#run;
+    const { agent, capability, id } = address;
+    return {
+      kind: "task",
+      owner: agent,
+      title: `task ${id} of ${agent}.${capability}`,
+      fields: { agent, capability, task: id },
+      isPersonal: key !== undefined,
+      isQueued: true,
+      attempt,
+      history: this.history(),
+      awaited: !isUnattended(delivered),
+      answerable: true,
+      policy: submittedPolicy(delivered.headers?.get(RETRY)) ?? this.#policy,
+      leftMs: this.#task ? deadlineOf(this.#task) - nowMs() : 0,
+    };
   }
 
   /** Schedules the next attempt in the broker, so that the task holds no slot while it waits. */
-  async #retry(error: MeshError, envelope: Envelope, following: NextAttempt): Promise<void> {
+  async retry(error: MeshError, envelope: Envelope, following: NextAttempt): Promise<void> {
     const { services, agent } = this.#run.owner;
     const { capability } = this.#run.address;
     this.#run.ownership.yieldToRetry();
-    if (!following.refusals) logFailure(this.#run, error, following.delayMs);
-    else if (following.waitsFor !== "answer" && following.waitsFor !== "capacity")
-      services.runtime.metrics.work.waiting("task", agent, following);
     const isStored = await this.#requeue(error, envelope, following);
     if (error.code !== "INPUT_REQUIRED")
       services.runtime.metrics.taskRetries.with({ agent, capability }).value++;
@@ -250,7 +247,6 @@ export class TaskOutcome {
     const { services, agent } = this.#run.owner;
     const { runtime, js } = services;
     const { capability, id } = this.#run.address;
-    logFailure(this.#run, error);
     const headers = {
       [REASON]: error.code,
       [MESSAGE]: wordsOf(this.#run, error),
@@ -271,7 +267,7 @@ export class TaskOutcome {
    * Records the task's result. The first result wins, and a later execution discards its own.
    * @param blob the blob that holds the value, or `true` to create one because the broker has refused the value as too large
    */
-  async record(outcome: Outcome, blob?: NewBlob | true): Promise<void> {
+  async record(outcome: WorkOutcome, blob?: NewBlob | true): Promise<void> {
     const { services, agent } = this.#run.owner;
     const { runtime, js } = services;
     const { capability, id } = this.#run.address;
@@ -364,8 +360,9 @@ export class TaskOutcome {
   }
 
   /** Handles an outcome that cannot be encoded or is too large: a value fails the task, and an error loses its details. */
-  async #recordLess(outcome: Outcome, why: MeshError): Promise<void> {
+  async #recordLess(outcome: WorkOutcome, why: MeshError): Promise<void> {
     if (!("error" in outcome)) {
+      logAttempt(this.#run.owner.services.runtime.log, this.facts(), why);
       await this.giveUp(why);
       return;
     }

@@ -1,59 +1,41 @@
 import {
   KINDS,
   MeshError,
-  decodePayload,
-  isMeshError,
-  keyBucket,
-  toMeshError,
+  type WorkOutcome,
   type Envelope,
   type Kind,
+  type NextAttempt,
+  type Permit,
   type ResolvedDurability,
+  type StoredWork,
+  type WorkFacts,
 } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
 import type { Served } from "../../messaging/calls/served-call.ts";
 import { Attempt, onlyFollows } from "./attempt.ts";
-import { mayBeCopy } from "./copies.ts";
-import { EffectRecords } from "./effect-records.ts";
+import type { EffectRecords } from "./effect-records.ts";
 import type { RunReport } from "../tasks/host-query.ts";
 import { TaskOwnership, type OwningWorker, type HeldRun } from "./task-ownership.ts";
-import { TaskOutcome, type EndingOwner, type EndingRun, type Outcome } from "./outcome.ts";
-import {
-  UNREADABLE,
-  UNRECORDED,
-  deadlineOf,
-  dueSince,
-  resultFields,
-  type TaskNotification,
-} from "../tasks/message.ts";
-import { readEnvelope, submitterOf } from "../../runtime/stored-envelope.ts";
+import { TaskOutcome } from "./outcome.ts";
+import { UNRECORDED, dueSince, resultFields, type TaskNotification } from "../tasks/message.ts";
 import type { Execution, TaskScope } from "./scope.ts";
 import type { CancelLink } from "../tasks/cancel-links.ts";
 import { LinkedWork, type LinkedWorkOwner } from "./linked-work.ts";
-import { readTaskInput, type Reading, type SchemaMatcher } from "./schema-matcher.ts";
-import { mustAwaitTurn, awaitTurn } from "./turn.ts";
 import { isLate } from "./stop-check.ts";
-import { NO_ROOM, TaskRoom } from "./task-room.ts";
+import { NO_ROOM, type TaskRoom } from "./task-room.ts";
 import { Slot, type Slots } from "./slot.ts";
-import { isEncrypted, labelOf, type PersonalKey } from "../../base/personal-key.ts";
-import { readBlob } from "../../data/blobs/blob.ts";
-import { isReference } from "../../data/blobs/reference.ts";
-import { inputOwner } from "../tasks/large-values.ts";
-import type { RequestedCancels } from "./requested-cancels.ts";
-import type { FlowControl } from "../flow/flow-control.ts";
+import type { PersonalKey } from "../../base/personal-key.ts";
 import { awaitedQuestion } from "../../messaging/calls/listener-context.ts";
-import { forgotten } from "../../runtime/personal-keys.ts";
 import { QUARANTINED } from "../../runtime/suspects/quarantine.ts";
 import { addressOf, type TaskAddress } from "../../transport/stores/task-lane.ts";
+import { runAttempt, type AttemptedWork } from "../../runtime/attempts/sequence.ts";
+import { TASK_GATES, type GatedRun, type GateOwner } from "./gates.ts";
 
 /** The parts of the worker that a `TaskRun` uses. */
-export interface RunOwner extends EndingOwner, OwningWorker, LinkedWorkOwner {
-  readonly schemaMatcher: SchemaMatcher;
+export interface RunOwner extends GateOwner, OwningWorker, LinkedWorkOwner {
   readonly slots: Slots;
-  readonly requestedCancels: RequestedCancels;
-  readonly flow: FlowControl;
   readonly chains: Execution["owner"]["chains"];
-  served(capability: string): { served: Served; durability: ResolvedDurability } | undefined;
   /** Called when the handler has ended. `error` is undefined if the handler returned valid output. */
   executed(run: TaskRun, error: MeshError | undefined): void;
   /** Acknowledges the delivery after its result is recorded. The ack may be delayed briefly. */
@@ -65,7 +47,7 @@ export interface RunOwner extends EndingOwner, OwningWorker, LinkedWorkOwner {
 const PROGRESS_MS = 100; // the minimum interval between progress notifications
 
 /** One execution of a task, from its delivery until the delivery is acknowledged or returned. */
-export class TaskRun implements Execution, EndingRun, HeldRun {
+export class TaskRun implements AttemptedWork, Execution, GatedRun, HeldRun {
   readonly id: string;
   readonly instance: string;
   readonly owner: RunOwner;
@@ -73,11 +55,17 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
   readonly delivered: Delivery;
   readonly ownership: TaskOwnership;
   readonly slot: Slot;
+  envelope!: Envelope;
+  served!: Served;
+  durability!: ResolvedDurability;
+  payload!: Uint8Array;
+  input: unknown;
+  permit: Permit | undefined;
   key: PersonalKey | undefined;
   room: TaskRoom | undefined;
   records: EffectRecords | undefined;
-  #unwatch: (() => void) | undefined;
-  readonly #ending = new TaskOutcome(this);
+  unwatchKey: (() => void) | undefined;
+  readonly ending = new TaskOutcome(this);
   readonly #startedAt = Date.now();
   /** When the execution started, in ms on the monotonic clock. */
   readonly startedMs = nowMs();
@@ -86,7 +74,7 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
   submittedAt = 0;
   client = "";
   #scope: TaskScope | undefined;
-  #canceled: MeshError | undefined;
+  canceled: MeshError | undefined;
   #linkedWork: LinkedWork | undefined;
   #began = false;
   #announced = false;
@@ -112,7 +100,7 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
   }
 
   get lastFailed(): number {
-    return this.#ending.history().findLast(({ postponed }) => !postponed)?.attempt ?? 0;
+    return this.ending.history().findLast(({ postponed }) => !postponed)?.attempt ?? 0;
   }
 
   get follows(): boolean {
@@ -127,7 +115,7 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
       code: "INPUT_REQUIRED",
       message: `Question ${question} has no answer yet.`,
     } as const;
-    const held = this.room?.pending ? NO_ROOM : this.ownership.permit?.pending && QUARANTINED;
+    const held = this.room?.pending ? NO_ROOM : this.permit?.pending && QUARANTINED;
     const { code, message } = this.unrecorded ?? held ?? (question ? asks : {});
     return {
       instance,
@@ -145,7 +133,7 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
   async start(): Promise<void> {
     const { services } = this.owner;
     try {
-      await this.#run();
+      await runAttempt(services.runtime, this, TASK_GATES);
     } catch (error) {
       // The outcome could not be stored, so let the broker redeliver the task to any host.
       const { log } = services.runtime;
@@ -174,8 +162,8 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
   }
 
   cancel(reason: MeshError): void {
-    this.#canceled ??= reason;
-    if (!this.#began) this.ownership.permit?.end();
+    this.canceled ??= reason;
+    if (!this.#began) this.permit?.end();
     if (!this.#began) this.room?.release();
     this.#scope?.cancel(reason);
   }
@@ -200,154 +188,59 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
     this.notify("progress", { fraction, ...(note === undefined ? {} : { note }) });
   }
 
-  async #run(): Promise<void> {
-    if (this.ownership.released) return; // the task was returned while it waited to start
-    const ending = this.#ending;
-    let envelope: Envelope;
-    try {
-      envelope = readEnvelope(this.delivered.data);
-      if (envelope.kind !== KINDS.task_delegation || envelope.id !== this.id) {
-        throw new MeshError("BAD_MESSAGE", "It is not the task that its subject names.");
-      }
-    } catch (error) {
-      await ending.giveUp(toMeshError(error));
-      return;
-    }
-    this.attempt = Math.max(1, envelope.seq);
-    this.submittedAt = Math.min(envelope.sentAt / 1_000, this.delivered.storedAt);
-    this.client = submitterOf(envelope) ?? "";
-    const { ownership } = this;
-    const isCopy = mayBeCopy(this.delivered, envelope.sentAt);
-    if ((isCopy || !ownership.takeAtOnce()) && !(await ownership.take(isCopy))) return;
-    const { agent } = this.owner;
-    const { lost, failed } = ownership.past;
-    this.attempt += failed;
-    const { capability } = this.address;
-    const known = this.owner.served(capability);
-    if (known === undefined) {
-      const text = `Agent ${agent} has no durable ${capability}.`;
-      await ending.giveUp(new MeshError("NO_CAPABILITY", text));
-      return;
-    }
-    const { served, durability } = known;
-    if (mustAwaitTurn(this, served)) return awaitTurn(this);
-    const held = this.#canceled ? undefined : ownership.admit(durability.deliveries);
-    if (held) await held;
-    if (ownership.released) return;
-    ending.begin(envelope);
-    let input: unknown;
-    try {
-      const unreadable = this.delivered.header(UNREADABLE);
-      if (unreadable) throw new MeshError("BAD_MESSAGE", unreadable);
-      if (isEncrypted(envelope.payload)) await this.#fetchKey(envelope);
-      if (lost >= durability.deliveries && !this.follows) {
-        const text = `It was delivered ${lost + 1} times, and each time its instance was lost or fell silent.`;
-        throw new MeshError("AGENT_LOST", text);
-      }
-      const clear = this.key ? this.key.decrypt(envelope.payload) : envelope.payload;
-      if (!ownership.released && !this.#canceled)
-        this.room = new TaskRoom(this.slot, agent, envelope);
-      const waiting = this.room?.reserve(clear);
-      if (waiting && (await waiting.then(() => ownership.released))) return;
-      if (deadlineOf(envelope) <= nowMs()) {
-        throw new MeshError("DEADLINE_EXCEEDED", "The deadline passed in the queue.");
-      }
-      const value = isReference(clear) ? await this.#fetchInput(clear) : decodePayload(clear);
-      const reading = readTaskInput(served, this.delivered, value, envelope.contentType);
-      if (reading.is !== "understood") {
-        if (await this.#passOn(reading, value, envelope, durability)) return;
-        if (reading.is === "refused") throw reading.error;
-        this.owner.schemaMatcher.dropped(capability, this.id, reading.error);
-      }
-      input = reading.input;
-      const admitted = this.owner.flow.admit(this, envelope, input);
-      if (admitted && !(await admitted)) return;
-    } catch (error) {
-      if (this.ownership.released) return;
-      if (isMeshError(error, "FORGOTTEN") || error === this.#canceled)
-        await ending.record({ error: error as MeshError });
-      else await ending.giveUp(toMeshError(error));
-      if (isMeshError(error, "DEADLINE_EXCEEDED")) this.linkedWork.end("late");
-      return;
-    }
-    if (this.repeated && !this.follows) {
-      this.records = new EffectRecords(this.owner.services, this, envelope);
-      await this.records.load(() => ownership.released || this.#canceled !== undefined);
-    }
-    const checking = this.owner.requestedCancels.check(this);
-    if (checking) await checking;
-    if (this.ownership.released) return; // the task was returned meanwhile
-    if (this.#canceled) {
-      await ending.record({ error: this.#canceled });
-      return;
-    }
+  get released(): boolean {
+    return this.ownership.released;
+  }
+
+  deathCount(): StoredWork | undefined {
+    if (this.canceled || this.follows) return undefined;
+    return this.ownership.deathCount(this.durability.deliveries);
+  }
+
+  async run(): Promise<WorkOutcome> {
+    const { owner, ownership, delivered, envelope } = this;
     this.#began = true;
-    const waitMs = Math.max(0, this.#startedAt - dueSince(this.delivered));
-    if (this.delivered.deliveries === 1)
-      this.owner.metrics(capability).wait.observe(waitMs / 1_000);
+    this.ending.started(envelope, this.durability.retry);
+    const waitMs = Math.max(0, this.#startedAt - dueSince(delivered));
+    if (delivered.deliveries === 1)
+      owner.metrics(this.address.capability).wait.observe(waitMs / 1_000);
     if (ownership.past.cause === "host_lost") this.#reassigned();
     ownership.begin();
-    const attempt = new Attempt(this.owner, this, served, envelope);
+    const attempt = new Attempt(owner, this, this.served, envelope);
     this.#scope = attempt.scope;
-    const outcome = await (ownership.permit?.run(() => attempt.run(input)) ?? attempt.run(input));
-    const lingering = "error" in outcome && this.owner.flow.outlast(this, attempt.handling);
+    const outcome = await attempt.run(this.input);
+    this.input = undefined; // a delayed acknowledgement must not keep it in memory
+    const error = "error" in outcome ? outcome.error : undefined;
+    const lingering = error && owner.flow.outlast(this, attempt.handling);
     if (lingering) await lingering;
-    this.owner.executed(this, "error" in outcome ? outcome.error : undefined);
-    const confirming = ownership.conclude("error" in outcome && this.#canceled === undefined);
+    owner.executed(this, error);
+    const confirming = ownership.conclude(error !== undefined && this.canceled === undefined);
     if (confirming) await confirming;
-    if (this.ownership.released) return;
-    await ending.conclude(outcome, envelope, durability.retry);
-    if (envelope.deadline !== undefined && "error" in outcome && isLate(outcome.error)) {
-      this.#linkedWork?.end("late");
-    }
+    return outcome;
   }
 
-  /** Requeues the task for a host whose contract fits the input better. Returns true if this execution no longer has the task. */
-  async #passOn(
-    { is, error }: Exclude<Reading, { is: "understood" }>,
-    value: unknown,
-    envelope: Envelope,
-    durability: ResolvedDurability,
-  ): Promise<boolean> {
-    const better = await this.owner.schemaMatcher.better({
-      capability: this.address.capability,
-      value,
-      contentType: envelope.contentType,
-      refused: is === "refused",
-      history: this.#ending.history(),
-    });
-    if (better === undefined || this.ownership.released) return this.ownership.released;
-    await this.#ending
-      .passOn(error, envelope, better.instance, durability)
-      .catch(() => this.ownership.abandon());
-    return true;
+  facts(): WorkFacts {
+    return this.ending.facts();
   }
 
-  /** Fetches the encryption key of the person whom the task is about. Cancels the task if that person is forgotten. */
-  async #fetchKey({ payload }: Envelope): Promise<void> {
-    const { personalKeys } = this.owner.services.runtime;
-    const bucket = keyBucket("agent", this.owner.agent);
-    const { token } = labelOf(payload);
-    this.#unwatch = personalKeys.onForgotten(bucket, (gone) => {
-      if (gone === token) this.cancel(forgotten());
-    });
-    const patience = { untilMs: Infinity, unneeded: () => this.ownership.released };
-    this.key = await personalKeys.getOrThrow(bucket, token, patience);
+  isResult(error: MeshError): boolean {
+    if (!this.#began) return error === this.canceled || error.code === "FORGOTTEN";
+    return error.code === "CANCELED" || (error.code === "FORGOTTEN" && this.key !== undefined);
   }
 
-  /** Fetches and decodes a large input, so that the execution keeps no bytes. The blob is gone if the task was canceled or has ended. */
-  async #fetchInput(reference: Uint8Array): Promise<unknown> {
-    const { services } = this.owner;
-    const unneeded = (): boolean => this.ownership.released || this.#canceled !== undefined;
-    const patience = { untilMs: Infinity, unneeded };
-    try {
-      return decodePayload(await readBlob(services, inputOwner(this.id), reference, patience));
-    } catch (error) {
-      if (services.closed) this.ownership.abandon();
-      else if (await services.retryUntilDecided(() => services.store.result(this.id)))
-        this.ownership.done();
-      throw this.#canceled ?? error;
-    }
+  complete(outcome: WorkOutcome): Promise<void> {
+    return this.ending.record(outcome);
+  }
+
+  postpone(error: MeshError, next: NextAttempt): Promise<void> {
+    return this.ending.retry(error, this.envelope, next);
+  }
+
+  async giveUp(error: MeshError): Promise<void> {
+    await this.ending.giveUp(error);
+    if (!isLate(error) || this.envelope.deadline === undefined) return;
+    // Before the handler, only an earlier execution can have linked work.
+    (this.#began ? this.#linkedWork : this.linkedWork)?.end("late");
   }
 
   /** Reports that this execution has taken the task over from a host that stopped sending heartbeats. */
@@ -364,7 +257,7 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
   }
 
   ended(): void {
-    this.#unwatch?.();
+    this.unwatchKey?.();
     this.room?.release();
     this.owner.ended(this);
   }
@@ -386,7 +279,7 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
     this.#send(KINDS.control, news, { value });
   }
 
-  #send(kind: Kind, name: string, outcome: Outcome): void {
+  #send(kind: Kind, name: string, outcome: WorkOutcome): void {
     const { runtime } = this.owner.services;
     if (this.client === "" || !runtime.link.connected) return;
     const task = { id: this.id, client: this.client, name };

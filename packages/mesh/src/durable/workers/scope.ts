@@ -22,6 +22,7 @@ import { FollowUps } from "./follow-ups.ts";
 import type { Slot } from "./slot.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { tenantOfTask } from "../tasks/tenant.ts";
+import { orCanceled } from "../../runtime/deadline.ts";
 
 /** The parts of an execution that a `TaskScope` uses. */
 export interface Execution extends Required<Recording> {
@@ -109,13 +110,13 @@ export class TaskScope extends EmittingScope {
     return this.#effects?.broken ?? this.#followUps?.broken;
   }
 
-  /** Notes that the handler has returned. */
-  returned(): void {
+  override returned(): Promise<unknown> | undefined {
     this.#effects?.startedStringForm?.returned();
+    const sending = this.#endFollowUps();
+    return sending && orCanceled(this, sending);
   }
 
-  /** Notes that the handler has thrown. */
-  threw(error: unknown): Promise<unknown> | undefined {
+  override threw(error: unknown): Promise<unknown> | undefined {
     return this.#effects && stopBranches(this.#effects)?.threw(error);
   }
 
@@ -145,7 +146,7 @@ export class TaskScope extends EmittingScope {
   }
 
   /** Call when the handler has returned. Returns a promise if it has not awaited all of its follow-ups. */
-  endFollowUps(): Promise<void> | undefined {
+  #endFollowUps(): Promise<void> | undefined {
     this.#recordsFollowUps = false;
     this.once = undefined;
     if (!this.#followUps?.busy) return undefined;

@@ -1,4 +1,10 @@
-import { MeshError, type NextAttempt, type Permit, type RepeatCause } from "@plexus/core";
+import {
+  MeshError,
+  type NextAttempt,
+  type Permit,
+  type RepeatCause,
+  type StoredWork,
+} from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
 import { noteRepeat } from "../../runtime/repeats.ts";
@@ -45,6 +51,7 @@ export interface HeldRun {
   readonly delivered: Delivery;
   /** True if the handler only waits for work that is recorded elsewhere. */
   readonly follows: boolean;
+  readonly permit: Permit | undefined;
   cancel(reason: MeshError): void;
   acknowledge(): void;
   /** Called when the execution has released its task. */
@@ -61,7 +68,6 @@ export class TaskOwnership {
   /** True if another execution may have recorded effects or the result. */
   contested: boolean;
   past = NO_PAST;
-  permit: Permit | undefined;
   #stage: Stage | undefined;
   readonly #owner: OwningWorker;
   readonly #run: HeldRun;
@@ -100,10 +106,10 @@ export class TaskOwnership {
   }
 
   /**
-   * Checks whether this execution may start. Returns false if the task has ended, runs on another instance, or was returned.
+   * Claims the task, or releases it if it has ended or runs on another instance.
    * @param mayBeCopy whether the queue may hold another message of the same attempt
    */
-  async take(mayBeCopy: boolean): Promise<boolean> {
+  async take(mayBeCopy: boolean): Promise<void> {
     const { services, lanes } = this.#owner;
     const { delivered, address } = this.#run;
     const claim = this.#claim;
@@ -125,7 +131,7 @@ export class TaskOwnership {
     // Return the duplicate with a delay instead of dropping it, since the earlier message's host may be yielding to this one.
     if (copy === "earlier" && this.#release())
       void giveBack(services, delivered, undefined, NAK_LATER).then(() => this.#run.ended());
-    if (this.released) return false;
+    if (this.released) return;
     this.past = past;
     // Another suspect may end the process while this one still asks who owns the task.
     if (past.lost >= SUSPECT_FROM && !this.#run.follows) void this.#countDeath(false);
@@ -139,7 +145,6 @@ export class TaskOwnership {
       if (early === undefined) this.#verdict = verdict;
       else this.#obey(early);
     } else claim.own();
-    return !this.released;
   }
 
   async #otherCopy(mayBeCopy: boolean): Promise<Copy> {
@@ -153,18 +158,16 @@ export class TaskOwnership {
     return mayBeCopy || copy === "superseded" ? copy : undefined;
   }
 
-  /** Asks the quarantine whether the task may begin. Returns a promise if it must wait. @param limit the capability's `deliveries` */
-  admit(limit: number): Promise<void> | undefined {
-    const { services, agent } = this.#owner;
-    const { address, follows } = this.#run;
-    if (follows || this.released) return undefined;
-    this.permit = services.runtime.quarantine.admit({
+  /** @param limit the capability's `deliveries` */
+  deathCount(limit: number): StoredWork {
+    const { agent } = this.#owner;
+    const { address } = this.#run;
+    return {
       deaths: this.past.lost,
       limit,
       describe: () => `task ${address.id} of ${agent}.${address.capability}`,
       countDeath: (counts) => this.#countDeath(counts),
-    });
-    return this.permit.pending;
+    };
   }
 
   #countDeath(counts: boolean): Promise<unknown> | undefined {
@@ -317,7 +320,7 @@ export class TaskOwnership {
     if (this.released) return false;
     clearTimeout(this.#leaving);
     this.released = true;
-    this.permit?.end();
+    this.#run.permit?.end();
     return true;
   }
 }

@@ -307,8 +307,8 @@ export class TaskWorker implements RunOwner {
     const { workMs, effectsMs } = this.#host.drainLimits;
     const reached = watchForBroker(this.services.runtime.link, workMs);
     const reason = new MeshError("CANCELED", "The instance is shutting down.");
-    for (const { ownership, room } of this.runs.values())
-      if (ownership.permit?.pending ?? room?.pending) ownership.handBack(reason, "stopped");
+    for (const { ownership, permit, room } of this.runs.values())
+      if (permit?.pending ?? room?.pending) ownership.handBack(reason, "stopped");
     await this.#settled(workMs);
     if (effectsMs > workMs && reached()) {
       for (const run of this.runs.values()) run.ownership.handOn(reason, run.receiving);

@@ -1,0 +1,137 @@
+import {
+  countPause,
+  resolveRetry,
+  sleep,
+  type WorkOutcome,
+  type MeshError,
+  type NextAttempt,
+  type Permit,
+  type StoredWork,
+  type WorkFacts,
+} from "@plexus/core";
+import { nowMs } from "../../base/clock.ts";
+import type { Outcome } from "../../data/partitions/record.ts";
+import { runAttempt, type AttemptedWork } from "../../runtime/attempts/sequence.ts";
+import { giveWayToAbleOwner } from "./able-owner.ts";
+import type { ActiveKey, KeyContext } from "./active-key.ts";
+import { isRejection, type CommandLetters } from "./command-letters.ts";
+import type { OpenCommand, Postponement } from "./postponed-commands.ts";
+
+const RETRY = resolveRetry();
+const OTHER_HOST_MS = 2_000;
+const LEAVING_PAUSE_MS = 250;
+
+/** Ends the execution of a durable command that has to wait, so that it holds neither its key nor its partition meanwhile. */
+export class Postponed extends Error {
+  readonly postponement: Postponement;
+
+  constructor(postponement: Postponement) {
+    super("The command is postponed.");
+    this.postponement = postponement;
+  }
+}
+
+/** How the quarantine has admitted a durable command, before the command took its key's turn. */
+export interface Admission extends StoredWork {
+  readonly permit: Permit;
+}
+
+/** The execution of a command in its key's turn. */
+interface Run {
+  readonly context: KeyContext & { readonly letters: CommandLetters };
+  readonly active: ActiveKey;
+  readonly began: boolean;
+  handle(): Promise<WorkOutcome>;
+  record(outcome: WorkOutcome): Outcome | Promise<Outcome>;
+}
+
+/** The attempts at a durable command. It keeps its key's turn between them, unless it has to wait. */
+export class StoredAttempts implements AttemptedWork<Outcome | undefined> {
+  /** An owner that has lost the partition still hands the outcome to the next one. */
+  readonly released = false;
+  permit: Permit | undefined;
+  readonly #run: Run;
+  readonly #command: OpenCommand;
+  readonly #admission: Admission | undefined;
+  #attempt: number;
+
+  constructor(run: Run, command: OpenCommand, admission: Admission | undefined) {
+    this.#run = run;
+    this.#command = command;
+    this.#admission = admission;
+    this.permit = admission?.permit;
+    this.#attempt = command.postponed?.attempt ?? 1;
+  }
+
+  /** Rejects with {@link Postponed}, or once the partition has moved. */
+  async untilRecorded(): Promise<Outcome> {
+    const { runtime } = this.#run.context.host.services;
+    let outcome: Outcome | undefined;
+    while (!outcome) outcome = await runAttempt(runtime, this, { claim: [], prepare: [] });
+    return outcome;
+  }
+
+  deathCount(): StoredWork | undefined {
+    return this.#admission;
+  }
+
+  async run(): Promise<WorkOutcome | "left"> {
+    const { host, entity, partition, stopping } = this.#run.context;
+    const { runtime } = host.services;
+    const { key, name, postponed } = this.#command;
+    const startedMs = nowMs();
+    const ended = runtime.metrics.work.running("command", entity);
+    const outcome = await this.#run.handle().finally(ended);
+    if (!("error" in outcome)) return outcome;
+    const { error } = outcome;
+    // A failure uses up no attempt while the partition is about to leave a failing owner.
+    if (host.failedAt({ key, partition }, name, error, startedMs))
+      return sleep(LEAVING_PAUSE_MS, stopping).then(() => "left" as const);
+    if (this.#run.began || !(await giveWayToAbleOwner(host, this.#command))) return outcome;
+    const { postponed: times = 0, since = Date.now() } = postponed?.refusals ?? {};
+    const next: NextAttempt = {
+      attempt: this.#attempt,
+      delayMs: OTHER_HOST_MS,
+      waitsFor: "host",
+      refusals: { postponed: times + 1, since },
+    };
+    const endWait = countPause(runtime, this.facts(error), error, next);
+    throw new Postponed({ ...next, cause: error, endWait });
+  }
+
+  facts({ code }: MeshError): WorkFacts {
+    const { entity } = this.#run.context;
+    const { name, command, postponed } = this.#command;
+    return {
+      kind: "command",
+      owner: entity,
+      title: `command ${command.id} of ${entity}.${name}`,
+      fields: { entity, command: name, id: command.id },
+      isPersonal: this.#run.active.encrypts,
+      attempt: this.#attempt,
+      history: postponed ? [{ code: postponed.cause.code, ...postponed.refusals }] : [],
+      waitedFor: postponed?.waitsFor,
+      policy: RETRY,
+      leftMs: code === "HALTED" ? Number.MAX_SAFE_INTEGER : Infinity, // a halt may outlast a day
+    };
+  }
+
+  isResult(error: MeshError): boolean {
+    return this.#run.began && isRejection(error);
+  }
+
+  complete(outcome: WorkOutcome): Outcome | Promise<Outcome> {
+    return this.#run.record(outcome);
+  }
+
+  async postpone(cause: MeshError, next: NextAttempt, endWait?: () => void): Promise<undefined> {
+    if (next.refusals) throw new Postponed({ ...next, cause, endWait });
+    this.#attempt = next.attempt;
+    await sleep(next.delayMs, this.#run.context.stopping).finally(endWait);
+  }
+
+  async giveUp(error: MeshError): Promise<Outcome> {
+    await this.#run.context.letters.store(this.#command, error, this.#attempt);
+    return this.#run.record({ error });
+  }
+}

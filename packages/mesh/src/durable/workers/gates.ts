@@ -1,0 +1,240 @@
+import {
+  KINDS,
+  MeshError,
+  decodePayload,
+  keyBucket,
+  toMeshError,
+  type AttemptFailure,
+  type Envelope,
+  type ResolvedDurability,
+} from "@plexus/core";
+import { nowMs } from "../../base/clock.ts";
+import { isEncrypted, labelOf, type PersonalKey } from "../../base/personal-key.ts";
+import { readBlob } from "../../data/blobs/blob.ts";
+import { isReference } from "../../data/blobs/reference.ts";
+import type { Served } from "../../messaging/calls/served-call.ts";
+import type { Gate, GateResult, Gates } from "../../runtime/attempts/sequence.ts";
+import { forgotten } from "../../runtime/personal-keys.ts";
+import { readEnvelope, submitterOf } from "../../runtime/stored-envelope.ts";
+import type { FlowControl } from "../flow/flow-control.ts";
+import { inputOwner } from "../tasks/large-values.ts";
+import { UNREADABLE, deadlineOf } from "../tasks/message.ts";
+import { mayBeCopy } from "./copies.ts";
+import { EffectRecords } from "./effect-records.ts";
+import type { EndingOwner, EndingRun, TaskOutcome } from "./outcome.ts";
+import type { RequestedCancels } from "./requested-cancels.ts";
+import { readTaskInput, type Reading, type SchemaMatcher } from "./schema-matcher.ts";
+import type { Slot } from "./slot.ts";
+import type { TaskOwnership } from "./task-ownership.ts";
+import { TaskRoom } from "./task-room.ts";
+import { awaitTurn, mustAwaitTurn } from "./turn.ts";
+
+/** The parts of the worker that the gates use. */
+export interface GateOwner extends EndingOwner {
+  readonly schemaMatcher: SchemaMatcher;
+  readonly requestedCancels: RequestedCancels;
+  readonly flow: FlowControl;
+  served(capability: string): { served: Served; durability: ResolvedDurability } | undefined;
+}
+
+/** An execution before its handler starts. The gates fill in the fields that are not read-only. */
+export interface GatedRun extends EndingRun {
+  readonly id: string;
+  readonly owner: GateOwner;
+  readonly ownership: TaskOwnership;
+  readonly ending: TaskOutcome;
+  readonly slot: Slot;
+  readonly canceled: MeshError | undefined;
+  readonly follows: boolean;
+  readonly repeated: boolean;
+  readonly lastFailed: number;
+  envelope: Envelope;
+  attempt: number;
+  submittedAt: number;
+  client: string;
+  served: Served;
+  durability: ResolvedDurability;
+  key: PersonalKey | undefined;
+  unwatchKey: (() => void) | undefined;
+  room: TaskRoom | undefined;
+  /** The decrypted input, or the reference to a large one. */
+  payload: Uint8Array;
+  input: unknown;
+  records: EffectRecords | undefined;
+  cancel(reason: MeshError): void;
+}
+
+type Result = ReturnType<Gate<GatedRun>>;
+
+/** What a task passes before its handler. If a gate throws, the broker delivers the task again. */
+export const TASK_GATES: Gates<GatedRun> = {
+  claim: [orGiveUp(readTask), takeOwnership, findCapability, keepKeyOrder, orGiveUp(openPayload)],
+  prepare: [
+    orGiveUp(reserveMemory),
+    checkDeadline,
+    orGiveUp(decodeInput),
+    orGiveUp(validateInput),
+    orGiveUp(obeyLimits),
+    loadEffects,
+    findRequestedCancel,
+    obeyCancel,
+  ],
+};
+
+function readTask(run: GatedRun): Result {
+  const envelope = readEnvelope(run.delivered.data);
+  if (envelope.kind !== KINDS.task_delegation || envelope.id !== run.id)
+    throw new MeshError("BAD_MESSAGE", "It is not the task that its subject names.");
+  run.envelope = envelope;
+  run.attempt = Math.max(1, envelope.seq);
+  run.submittedAt = Math.min(envelope.sentAt / 1_000, run.delivered.storedAt);
+  run.client = submitterOf(envelope) ?? "";
+}
+
+function takeOwnership(run: GatedRun): Result {
+  const { ownership } = run;
+  const isCopy = mayBeCopy(run.delivered, run.envelope.sentAt);
+  if (!isCopy && ownership.takeAtOnce()) return undefined;
+  return ownership.take(isCopy).then(() => void (run.attempt += ownership.past.failed));
+}
+
+function findCapability(run: GatedRun): Result {
+  const { agent, capability } = run.address;
+  const known = run.owner.served(capability);
+  if (known === undefined)
+    return final(new MeshError("NO_CAPABILITY", `Agent ${agent} has no durable ${capability}.`));
+  run.served = known.served;
+  run.durability = known.durability;
+  return undefined;
+}
+
+function keepKeyOrder(run: GatedRun): Result {
+  return mustAwaitTurn(run, run.served) ? awaitTurn(run).then(() => "left" as const) : undefined;
+}
+
+function openPayload(run: GatedRun): Result {
+  const { envelope } = run;
+  run.ending.begin(envelope);
+  const unreadable = run.delivered.header(UNREADABLE);
+  if (unreadable) throw new MeshError("BAD_MESSAGE", unreadable);
+  run.payload = envelope.payload;
+  return isEncrypted(envelope.payload) ? decrypt(run) : undefined;
+}
+
+/** Fetches the key of the person whom the task is about. Forgetting the person cancels the task. */
+async function decrypt(run: GatedRun): Promise<void> {
+  const { owner, envelope, ownership } = run;
+  const { personalKeys } = owner.services.runtime;
+  const bucket = keyBucket("agent", owner.agent);
+  const { token } = labelOf(envelope.payload);
+  run.unwatchKey = personalKeys.onForgotten(bucket, (gone) => {
+    if (gone === token) run.cancel(forgotten());
+  });
+  const patience = { untilMs: Infinity, unneeded: () => ownership.released };
+  run.key = await personalKeys.getOrThrow(bucket, token, patience);
+  run.payload = run.key.decrypt(envelope.payload);
+}
+
+function reserveMemory(run: GatedRun): Result {
+  if (run.canceled) return undefined;
+  run.room = new TaskRoom(run.slot, run.owner.agent, run.envelope);
+  return run.room.reserve(run.payload);
+}
+
+function checkDeadline({ envelope }: GatedRun): Result {
+  if (deadlineOf(envelope) > nowMs()) return undefined;
+  return final(new MeshError("DEADLINE_EXCEEDED", "The deadline passed in the queue."));
+}
+
+function decodeInput(run: GatedRun): Result {
+  if (isReference(run.payload)) return fetchInput(run);
+  run.input = decodePayload(run.payload);
+  return undefined;
+}
+
+/** Fetches a large input, and keeps none of its bytes. The blob is gone if the task has ended. */
+async function fetchInput(run: GatedRun): Promise<void> {
+  const { id, ownership, payload } = run;
+  const { services } = run.owner;
+  const patience = { untilMs: Infinity, unneeded: () => isStopped(run) };
+  try {
+    run.input = decodePayload(await readBlob(services, inputOwner(id), payload, patience));
+  } catch (error) {
+    if (services.closed) ownership.abandon();
+    else if (await services.retryUntilDecided(() => services.store.result(id))) ownership.done();
+    throw run.canceled ?? error;
+  }
+}
+
+function validateInput(run: GatedRun): Result {
+  const reading = readTaskInput(run.served, run.delivered, run.input, run.envelope.contentType);
+  if (reading.is !== "understood") return passOn(run, reading);
+  run.input = reading.input;
+  return undefined;
+}
+
+/** Requeues the task for a host whose contract fits the input better, if there is one. */
+async function passOn(
+  run: GatedRun,
+  reading: Exclude<Reading, { is: "understood" }>,
+): Promise<GateResult> {
+  const { owner, ownership, ending, envelope } = run;
+  const { capability } = run.address;
+  const better = await owner.schemaMatcher.better({
+    capability,
+    value: run.input,
+    contentType: envelope.contentType,
+    refused: reading.is === "refused",
+    history: ending.history(),
+  });
+  if (ownership.released) return "left";
+  if (better) {
+    await ending
+      .passOn(reading.error, envelope, better.instance, run.durability)
+      .catch(() => ownership.abandon());
+    return "left";
+  }
+  if (reading.is === "refused") throw reading.error;
+  owner.schemaMatcher.dropped(capability, run.id, reading.error);
+  run.input = reading.input;
+  return undefined;
+}
+
+function obeyLimits(run: GatedRun): Result {
+  const admitting = run.owner.flow.admit(run, run.envelope, run.input);
+  return admitting?.then((isAdmitted) => (isAdmitted ? undefined : "left"));
+}
+
+function loadEffects(run: GatedRun): Result {
+  if (!run.repeated || run.follows) return undefined;
+  run.records = new EffectRecords(run.owner.services, run, run.envelope);
+  return run.records.load(() => isStopped(run));
+}
+
+function findRequestedCancel(run: GatedRun): Result {
+  return run.owner.requestedCancels.check(run);
+}
+
+function obeyCancel({ canceled }: GatedRun): Result {
+  return canceled && final(canceled);
+}
+
+function isStopped({ ownership, canceled }: GatedRun): boolean {
+  return ownership.released || canceled !== undefined;
+}
+
+/** Makes an exception of the gate end the task, because every host would meet it. */
+function orGiveUp(gate: Gate<GatedRun>): Gate<GatedRun> {
+  return (run) => {
+    try {
+      const result = gate(run);
+      return result instanceof Promise ? result.catch(final) : result;
+    } catch (thrown) {
+      return final(thrown);
+    }
+  };
+}
+
+function final(thrown: unknown): AttemptFailure {
+  return { error: toMeshError(thrown), final: true };
+}

@@ -1,0 +1,44 @@
+import { isMeshError, startReplayed, toMeshError, type WorkOutcome } from "@plexus/core";
+import { isThenable, runInScope, type Scope } from "../handler-context.ts";
+
+type Ending = WorkOutcome | Promise<WorkOutcome>;
+
+/**
+ * Calls a handler with its effects. Returns synchronously if the handler does, and never throws.
+ * @param wait awaits an asynchronous handler, and may stop doing so when the scope is canceled
+ */
+export function runHandler<Input, S extends Scope>(
+  scope: S,
+  handler: (input: Input, scope: S) => unknown,
+  input: Input,
+  wait = (handling: PromiseLike<unknown>): Promise<unknown> => Promise.resolve(handling),
+): Ending {
+  try {
+    const call = () => runInScope(scope, handler, input, scope);
+    const result = scope.durable ? startReplayed(call) : call();
+    if (!isThenable(result)) return returned(scope, result);
+    return wait(result).then(
+      (value) => returned(scope, value),
+      (thrown: unknown) => threw(scope, thrown),
+    );
+  } catch (thrown) {
+    return threw(scope, thrown);
+  }
+}
+
+function returned(scope: Scope, value: unknown): Ending {
+  const outcome = (): WorkOutcome => (scope.broken ? { error: scope.broken } : { value });
+  const sending = scope.returned();
+  return sending ? sending.then(outcome, (thrown: unknown) => threw(scope, thrown)) : outcome();
+}
+
+function threw(scope: Scope, thrown: unknown): Ending {
+  const outcome = (): WorkOutcome => {
+    if (scope.broken) return { error: scope.broken };
+    if (isMeshError(thrown)) return { error: thrown };
+    if (scope.canceled) return { error: scope.canceled };
+    return { error: toMeshError(thrown), accident: true };
+  };
+  const storing = scope.canceled ? undefined : scope.threw(thrown);
+  return storing ? storing.then(outcome, outcome) : outcome();
+}
