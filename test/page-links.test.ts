@@ -38,8 +38,8 @@ function linksOf(page: string): string[] {
 }
 
 /** Links of a page that lead nowhere. */
-function brokenLinks(page: string): string[] {
-  return linksOf(page)
+function brokenLinks(page: string, links = linksOf(page)): string[] {
+  return links
     .filter((link) => {
       const [path = "", anchor] = link.split("#");
       const target = path === "" ? join(root, page) : join(root, dirname(page), path);
@@ -51,7 +51,7 @@ function brokenLinks(page: string): string[] {
 
 test("links between pages lead somewhere", () => {
   expect(pages.length).toBeGreaterThan(20);
-  expect(pages.flatMap(brokenLinks)).toEqual([]);
+  expect(pages.flatMap((page) => brokenLinks(page))).toEqual([]);
 });
 
 test("the package has each file that its pages link to, except the tests behind the guarantees", () => {
@@ -80,4 +80,10 @@ test("the sources that pages name exist", () => {
       .map((path) => `${page}: ${path}`),
   );
   expect(missing).toEqual([]);
+});
+
+test("each alert names a section of the manual", () => {
+  const alerts = readFileSync(join(root, "deploy/monitoring/rules.yml"), "utf8").split("- alert:");
+  const links = alerts.slice(1).map((alert) => /runbook: (\S+)/.exec(alert)?.[1] ?? alert);
+  expect(brokenLinks("README.md", links)).toEqual([]);
 });

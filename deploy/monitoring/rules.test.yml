@@ -48,6 +48,7 @@ tests:
             exp_annotations:
               summary: Tasks of slow wait, and the oldest has been due for 15m 0s.
               action: "Run `plexus load slow`. If all slots are taken, start more instances, or cancel what hangs with `plexus task cancel`."
+              runbook: docs/operating/troubleshooting.md#tasks-and-entities
 
   - name: errors that go on, and not callers' mistakes
     interval: 1m
@@ -185,6 +186,23 @@ tests:
           - { labels: '{alertname="PlexusQuestionWaits"}', value: 1 }
           - { labels: '{alertname="PlexusScheduleLate"}', value: 1 }
           - { labels: '{alertname="PlexusScheduleBroken",state="unattended"}', value: 1 }
+
+  - name: listeners that stay without a host or behind, and not a deploy or a short delay
+    interval: 1m
+    input_series:
+      - { series: 'plexus_subscription_lag{subscription="gone"}', values: 5+0x30 }
+      - { series: 'plexus_subscription_runnable{subscription="gone"}', values: 1+0x30 }
+      - { series: 'plexus_subscription_unhosted{subscription="gone"}', values: 1 1 1 0+0x9 1+0x20 }
+      - { series: 'plexus_subscription_stalled_age_seconds{subscription="slow"}', values: 0+60x30 }
+      - { series: "plexus_monitor_up", values: 1+0x30 }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 2m, exp_samples: [] }
+      - { expr: *firing, eval_time: 15m, exp_samples: [] }
+      - expr: *firing
+        eval_time: 22m
+        exp_samples:
+          - { labels: '{alertname="PlexusListenerWithoutHost",subscription="gone"}', value: 1 }
+          - { labels: '{alertname="PlexusListenerStalled",subscription="slow"}', value: 1 }
 
   - name: events that expire or soon will, and not an old loss or the lag of a pause
     interval: 1m

@@ -99,6 +99,7 @@ groups:
         annotations:
           summary: "Tasks of {{ $labels.agent }} wait, and the oldest has been due for {{ $value | humanizeDuration }}."
           action: "Run `plexus load {{ $labels.agent }}`. If all slots are taken, start more instances, or cancel what hangs with `plexus task cancel`."
+          runbook: docs/operating/troubleshooting.md#tasks-and-entities
 
       - alert: PlexusQueueWithoutHost
         expr: |
@@ -110,6 +111,7 @@ groups:
         annotations:
           summary: "{{ $value }} tasks wait for {{ $labels.agent }}, which no process hosts."
           action: "Start the agent, and read why it ended in its log. The tasks are kept: `plexus queue ls`."
+          runbook: docs/operating/troubleshooting.md#tasks-and-entities
 
       - alert: PlexusQueuePaused
         expr: |
@@ -120,6 +122,7 @@ groups:
         annotations:
           summary: "The queue of {{ $labels.agent }} has been paused or halted for an hour."
           action: "`plexus queue ls` and `plexus halt` say who did it and why. Ask that person before you resume it."
+          runbook: docs/guides/schedules.md#pausing-a-queue
 
       - alert: PlexusResultsRefused
         expr: |
@@ -129,6 +132,7 @@ groups:
         annotations:
           summary: "The broker refuses the results of {{ $labels.agent }}."
           action: "`plexus doctor` names the full stream. Give it room. Do not restart the hosts: they hold the results."
+          runbook: docs/operating/backup.md#a-full-store
 
       - alert: PlexusWritesRefused
         expr: |
@@ -137,6 +141,7 @@ groups:
         annotations:
           summary: "The broker refuses writes, because its storage is full."
           action: "Free room with `plexus prune`, or raise the broker's max_file_store or the account's max_file. The hosts continue by themselves."
+          runbook: docs/operating/backup.md#a-full-store
 
       - alert: PlexusStoreFull
         expr: |
@@ -146,6 +151,7 @@ groups:
         annotations:
           summary: "{{ $labels.store }} has used {{ $value | humanizePercentage }} of its room."
           action: "Free room with `plexus prune`, or give the store more. A full store refuses all new work."
+          runbook: docs/operating/backup.md#a-full-store
 
       - alert: PlexusStoreFills
         expr: |
@@ -155,6 +161,7 @@ groups:
         annotations:
           summary: "{{ $labels.store }} has used more than three quarters of its room."
           action: "`plexus prune --dry-run` shows what the retention would free. Prune regularly, or give the store more room."
+          runbook: docs/operating/backup.md#retention
 
       - alert: PlexusStoreGrows
         expr: |
@@ -164,6 +171,7 @@ groups:
         annotations:
           summary: "{{ $labels.store }} has more than a million subjects, which the broker keeps in memory."
           action: "Set a retention, and run `plexus prune` regularly."
+          runbook: docs/operating/backup.md#retention
 
       # increase() alone misses a counter that appears with its first count.
       - alert: PlexusDeadLetters
@@ -173,6 +181,7 @@ groups:
         annotations:
           summary: "Work of {{ $labels.agent }} has failed for good."
           action: "Read the errors with `plexus dlq ls --agent {{ $labels.agent }}`. Mend the cause, then `plexus dlq retry`."
+          runbook: docs/operating/dead-letters.md
 
       # 0.01 is the budget: 99 % of calls succeed. At 14.4 times that, an hour uses 2 % of the budget of 30 days.
       - alert: PlexusErrorBudgetBurnsFast
@@ -184,6 +193,7 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of the calls of {{ $labels.agent }} failed in the last hour."
           action: "`plexus agents ls` marks failing instances: `plexus agents drain` them. If all fail, roll back the last deployment."
+          runbook: docs/operating/troubleshooting.md#debugging-a-failure
 
       - alert: PlexusErrorBudgetBurns
         expr: |
@@ -194,6 +204,7 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of the calls of {{ $labels.agent }} failed in the last six hours."
           action: "Watch the errors with `plexus tail --agent {{ $labels.agent }}`."
+          runbook: docs/operating/troubleshooting.md#debugging-a-failure
 
       # At least three turns and more than half, or at least three and all of those in half an hour. increase() estimates, hence 2.5.
       - alert: PlexusTurnsFail
@@ -209,6 +220,7 @@ groups:
         annotations:
           summary: "Most turns of assistant {{ $labels.assistant }} fail."
           action: "Its hosts log each error with `a turn of assistant`. Check the model's provider, the budgets with `plexus llm usage`, and the last deployment."
+          runbook: docs/operating/monitoring.md#logs
 
       - alert: PlexusAllToolsFail
         expr: |
@@ -219,6 +231,7 @@ groups:
         annotations:
           summary: "Nearly all tool calls of assistant {{ $labels.assistant }} fail."
           action: "Its hosts log each call with `has failed`, and with the reason. Check the services that the tools use, and the last deployment."
+          runbook: docs/operating/monitoring.md#logs
 
       - alert: PlexusToolFails
         expr: |
@@ -229,6 +242,7 @@ groups:
         annotations:
           summary: "Nearly all calls of the tool {{ $labels.tool }} of assistant {{ $labels.assistant }} fail."
           action: "Its hosts log each call with `tool {{ $labels.tool }} of {{ $labels.assistant }} has failed`, and with the reason."
+          runbook: docs/operating/monitoring.md#logs
 
       # A breaker needs traffic to open, and stays closed for a refused key. Here one refusal or two other failures are
       # enough, if no answer has followed.
@@ -247,6 +261,7 @@ groups:
         annotations:
           summary: "The provider of model {{ $labels.model }} fails most requests."
           action: "The label outcome of plexus_llm_attempts_total has the cause. auth: replace the key. credit: pay. missing: correct the model's name or address. Otherwise check the provider's status, and add a fallback."
+          runbook: docs/operating/monitoring.md#a-provider-fails
 
       # Without a monitor that sees the agents, all of them would seem to be gone.
       - alert: PlexusAgentWithoutHost
@@ -258,6 +273,7 @@ groups:
         annotations:
           summary: "No process hosts {{ $labels.agent }} any more."
           action: "Start it, and read why it ended in its log. If you have retired it, run `plexus halt {{ $labels.agent }}`."
+          runbook: docs/operating/monitoring.md#agents-without-hosts
 
       - alert: PlexusBreakerOpen
         expr: |
@@ -267,6 +283,7 @@ groups:
         annotations:
           summary: "Model {{ $labels.model }} fails, and its breaker is open."
           action: "Run `plexus llm breakers`, and check the provider's status, your key and your credit. Without a fallback, `plexus queue pause` keeps tasks from failing."
+          runbook: docs/guides/circuit-breakers.md#when-a-breaker-opens
 
       - alert: PlexusModelBudgetLow
         expr: |
@@ -275,6 +292,7 @@ groups:
         annotations:
           summary: "A budget for models has crossed its threshold {{ $labels.threshold }}."
           action: "`plexus llm usage` shows who spends it. Raise it with `plexus llm budget set`, or `plexus halt` that agent."
+          runbook: docs/guides/budgets.md#alerts
 
       - alert: PlexusWorkRepeated
         expr: |
@@ -283,6 +301,7 @@ groups:
         annotations:
           summary: "Work of {{ $labels.agent }} ({{ $labels.kind }}) was executed again, and may have been paid twice: {{ $labels.cause }}."
           action: "The hosts log each repeat with `is executed again`. host_lost: find out why a process died or hung, and check its memory and grace period. drain_timeout: raise drainTimeout and the grace period. store_lost: run `plexus doctor`."
+          runbook: docs/guarantees.md#when-work-is-paid-twice
 
       - alert: PlexusLoopStopped
         expr: |
@@ -291,6 +310,7 @@ groups:
         annotations:
           summary: "Agents trigger each other without end: {{ $labels.loop }}."
           action: "The chain was cut. If it begins again and again, `plexus halt` one of its agents."
+          runbook: docs/guides/budgets.md#loops
 
       - alert: PlexusLoopGoesOn
         expr: |
@@ -299,6 +319,7 @@ groups:
         annotations:
           summary: "A slow cycle keeps starting itself again: {{ $labels.loop }}."
           action: "If that is not intended, `plexus halt` one of its agents. The warning in the host's log names the option that ends it."
+          runbook: docs/guides/budgets.md#loops
 
       - alert: PlexusWorkHangs
         expr: |
@@ -307,6 +328,7 @@ groups:
         annotations:
           summary: "A {{ $labels.kind }} of {{ $labels.owner }} has been in one handler for more than an hour."
           action: "The work behind it waits. Restart the host so that the work runs again, and give the handler's requests a timeout."
+          runbook: docs/guarantees.md#accepted-work
 
       - alert: PlexusWorkWaits
         expr: |
@@ -315,6 +337,31 @@ groups:
         annotations:
           summary: "A {{ $labels.kind }} of {{ $labels.owner }} has waited for more than 15 minutes: {{ $labels.state }}."
           action: "It continues by itself when the cause is gone, and the host's log has the error. Raise a budget with `plexus llm budget set`."
+          runbook: docs/guarantees.md#accepted-work
+
+      - alert: PlexusListenerWithoutHost
+        expr: |
+          subscription:plexus_subscription_lag:max > 0
+          and on (mesh, topic, subscription) plexus_subscription_unhosted == 1
+          and on (mesh, topic, subscription) plexus_subscription_runnable > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} events of {{ $labels.topic }} wait for {{ $labels.subscription }}, which no process hosts."
+          action: "Start its agent, and read why it ended in its log. If you no longer need the listener, run `plexus topic remove`."
+          runbook: docs/guides/listeners.md#lag-and-stuck-keys
+
+      - alert: PlexusListenerStalled
+        expr: |
+          max by (mesh, topic, subscription) (plexus_subscription_stalled_age_seconds) > 900
+          unless on (mesh, topic, subscription) plexus_subscription_paused == 1
+          unless on (mesh, topic, subscription) (plexus_subscription_unhosted == 1 and plexus_subscription_runnable > 0)
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "An event of {{ $labels.topic }} has waited for {{ $labels.subscription }} for {{ $value | humanizeDuration }}."
+          action: "Run `plexus topic stuck` for the reason. If no key is stuck, start more instances, or drop a stale backlog with `plexus topic skip`."
+          runbook: docs/guides/listeners.md#lag-and-stuck-keys
 
       - alert: PlexusSubscriptionLags
         expr: |
@@ -326,6 +373,7 @@ groups:
         annotations:
           summary: "Subscription {{ $labels.subscription }} of {{ $labels.topic }} is {{ $value }} events behind, and does not catch up."
           action: "Run `plexus topic lag`. Start subscribers before the topic drops its oldest events."
+          runbook: docs/guides/listeners.md#lag-and-stuck-keys
 
       - alert: PlexusEventsNearExpiry
         expr: |
@@ -335,6 +383,7 @@ groups:
         annotations:
           summary: "An event has waited for {{ $labels.subscription }} for over half of the time that {{ $labels.topic }} keeps it."
           action: "Run `plexus topic lag` and `plexus topic stuck`. Start or resume the subscription, or lengthen the topic's keep."
+          runbook: docs/guides/listeners.md#expired-events
 
       - alert: PlexusEventsExpired
         expr: |
@@ -344,6 +393,7 @@ groups:
         annotations:
           summary: "Topic {{ $labels.topic }} has deleted events that {{ $labels.subscription }} had not handled, {{ $value }} so far."
           action: "Run `plexus topic lag`. Raise the topic's keep or maxBytes. If the subscription is retired, run `plexus topic remove`."
+          runbook: docs/guides/listeners.md#expired-events
 
       - alert: PlexusEventsLost
         expr: |
@@ -353,6 +403,7 @@ groups:
         annotations:
           summary: "Events of {{ $labels.topic }} were not handled."
           action: "Read the subscribers' logs: they fail or are too slow. `plexus dlq ls` shows the events that a named subscription gave up."
+          runbook: docs/guides/topics.md
 
       - alert: PlexusQuestionWaits
         expr: |
@@ -362,6 +413,7 @@ groups:
         annotations:
           summary: "A question has waited for a person for {{ $value | humanizeDuration }}."
           action: "Answer or delegate it in the console, or with `plexus inbox`."
+          runbook: docs/guides/inbox.md#reminders-and-timeouts
 
       - alert: PlexusScheduleLate
         expr: |
@@ -371,6 +423,7 @@ groups:
         annotations:
           summary: "A schedule has been due for {{ $value | humanizeDuration }} without firing."
           action: "`plexus schedule ls` names it and the cause. Most often its agent has no host: start one."
+          runbook: docs/guides/schedules.md#when-a-schedule-does-not-fire
 
       - alert: PlexusScheduleBroken
         expr: |
@@ -380,6 +433,7 @@ groups:
         annotations:
           summary: "{{ $value }} schedules are {{ $labels.state }}."
           action: "`plexus schedule ls` says what each needs before its next time."
+          runbook: docs/guides/schedules.md#when-a-schedule-does-not-fire
 
       - alert: PlexusReplicasMissing
         expr: |
@@ -389,6 +443,7 @@ groups:
         annotations:
           summary: "{{ $value }} streams lack a copy. The loss of one more broker may stop the mesh."
           action: "Run `plexus doctor`, and bring the missing broker back with its disk. Restart no other broker until this has ended."
+          runbook: docs/operating/brokers.md#clusters
 
       - alert: PlexusNoReplicas
         expr: |
@@ -398,6 +453,7 @@ groups:
         annotations:
           summary: "{{ $value }} streams are kept by a single broker."
           action: "Run three brokers, and check them with `plexus doctor`. If one broker is what you want, remove this rule."
+          runbook: docs/operating/brokers.md#clusters
 
       - alert: PlexusDisconnected
         expr: |
@@ -407,6 +463,7 @@ groups:
         annotations:
           summary: "{{ $value }} processes of {{ $labels.job }} have no broker."
           action: "Run `plexus doctor` with their credentials. They reconnect by themselves, so do not restart them."
+          runbook: docs/operating/troubleshooting.md#connections-and-brokers
 
       # A stall ends when the host has nothing to retry, and begins again with the next message. The window bridges such gaps.
       - alert: PlexusHostStalled
@@ -417,6 +474,7 @@ groups:
         annotations:
           summary: "{{ $value }} processes of {{ $labels.job }} are connected, but make no progress."
           action: "`plexus doctor` and their /readyz give the reason. They continue by themselves when it is gone."
+          runbook: docs/operating/monitoring.md#stalled-hosts
 
       # Each instance has its own alert, so that the drains of a long rolling update do not add up.
       - alert: PlexusNotReady
@@ -427,6 +485,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} of {{ $labels.job }} has been {{ $labels.reason }} for ten minutes, and takes no work."
           action: "Read its log. Restart or remove the process once it has drained."
+          runbook: docs/operating/monitoring.md#health-probes-and-metrics
 
       - alert: PlexusTargetDown
         expr: |
@@ -436,6 +495,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} of {{ $labels.job }} does not answer Prometheus."
           action: "Read its log: it hangs or fails to start. If it runs, let Prometheus reach its port."
+          runbook: docs/operating/monitoring.md#health-probes-and-metrics
 
       # Agents may be scaled to zero, so PlexusAgentWithoutHost and PlexusQueueWithoutHost watch their jobs instead.
       - alert: PlexusTargetMissing
@@ -448,6 +508,7 @@ groups:
         annotations:
           summary: "Prometheus finds no process of {{ $labels.job }} any more."
           action: "Start it. If you have retired it, silence this alert for six hours."
+          runbook: docs/operating/monitoring.md#health-probes-and-metrics
 
       - alert: PlexusRestartsOften
         expr: |
@@ -457,6 +518,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} of {{ $labels.job }} has restarted {{ $value }} times in half an hour."
           action: "Read the log of its previous run, and check whether it was killed for its memory."
+          runbook: docs/operating/monitoring.md#logs
 
       # Only what has not been renewed lately: credentials may be short-lived on purpose.
       - alert: PlexusCertificateExpires
@@ -467,6 +529,7 @@ groups:
         annotations:
           summary: "The {{ $labels.kind }} certificate of {{ $labels.job }} expires in {{ $value | humanizeDuration }}."
           action: "Login or identity: run `plexus auth issue`, or replace the client's TLS certificate. Broker: replace its certificate, and restart the brokers one by one."
+          runbook: docs/security/production.md#renewing-credentials
 
       - alert: PlexusCertificateExpiresNow
         expr: |
@@ -478,6 +541,7 @@ groups:
         annotations:
           summary: "The {{ $labels.kind }} certificate of {{ $labels.job }} expires in {{ $value | humanizeDuration }}."
           action: "Login or identity: run `plexus auth issue`, or replace the client's TLS certificate. Broker: replace its certificate, and restart the brokers one by one."
+          runbook: docs/security/production.md#renewing-credentials
 
       - alert: PlexusMonitorBlind
         expr: |
@@ -487,6 +551,7 @@ groups:
         annotations:
           summary: "The monitor cannot read the {{ $labels.source }}, so their alerts are silent."
           action: "The log of `plexus monitor` has the reason, or the line that its role lacks."
+          runbook: docs/operating/monitoring.md#the-whole-mesh
 
       - alert: PlexusMonitorDown
         expr: |
@@ -497,3 +562,4 @@ groups:
         annotations:
           summary: "No monitor is scraped, so the alerts about queues and schedules are silent."
           action: "Start `plexus monitor`, and look at Prometheus' targets."
+          runbook: docs/operating/monitoring.md#the-whole-mesh

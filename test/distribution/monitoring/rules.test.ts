@@ -3,6 +3,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { assistant } from "@plexus/assistant";
+import { MeshError, agent, topic } from "@plexus/core";
 import { openModels, tool } from "@plexus/llm";
 import { frontOf, monitorMesh } from "@plexus/mesh";
 import { planOf, startAutoscaler } from "@plexus/ops";
@@ -12,7 +13,7 @@ import { z } from "zod";
 import { dashboards } from "../../../deploy/monitoring/dashboards.ts";
 import { testChat } from "../../../packages/assistant/src/testing/test-chat.ts";
 import { Project, root } from "../install/project.ts";
-import { useMeshes } from "../../support/mesh.ts";
+import { gate, useMeshes } from "../../support/mesh.ts";
 import { hasPrometheus, prometheusProgram } from "../../support/prometheus.ts";
 
 const cwd = join(root, "deploy", "monitoring");
@@ -59,6 +60,50 @@ describe.skipIf(!hasPrometheus)("promtool", { timeout: 300_000 }, () => {
     expect(new Set(all(read("../../docs/operating/monitoring.md"), /`(Plexus\w+)`/g))).toEqual(
       alerts,
     );
+  });
+
+  test("pages for stalled listeners, on the figures of a real monitor", async () => {
+    const mesh = await meshes.join();
+    const News = topic("news", { schema: z.number(), durable: true });
+    const failing = (code: "RATE_LIMITED" | "INPUT_REQUIRED") => () => {
+      throw new MeshError(code, "Later.", { retryable: true, details: { retryAfterMs: 600_000 } });
+    };
+    const host = (name: string, read: () => unknown) =>
+      mesh.host(
+        agent(name, { capabilities: { read: { on: News } } }),
+        { read },
+        { drainTimeout: 1 },
+      );
+    for (const name of ["gone", "paused"]) await (await host(name, String)).drain();
+    await mesh.topics.pause(News, "paused.read");
+    await host("well", String);
+    await host("hung", () => gate().opened);
+    await host("postponed", failing("RATE_LIMITED"));
+    await host("suspended", failing("INPUT_REQUIRED"));
+    await host("asking", () => mesh.questions.ask("Go?", { key: "go" }));
+    await mesh.publish(News, 1);
+    monitorMesh(mesh);
+    using scratch = new Project();
+
+    /** Plays one scrape to the rules for half an hour, in which the ages grow. */
+    async function play(): Promise<string> {
+      const lines = (await mesh.metrics.metrics()).matchAll(/^(plexus_subscription\S+) (\S+)$/gm);
+      const input_series = Array.from(lines, ([, series = "", value]) => ({
+        series,
+        values: `${value}+${series.includes("_age_") && Number(value) > 0 ? 60 : 0}x30`,
+      }));
+      const expr = `count by (alertname, subscription) (ALERTS{alertstate="firing",severity="critical",topic="news"})`;
+      const exp_samples = [
+        '{alertname="PlexusListenerWithoutHost",subscription="gone.read"}',
+        '{alertname="PlexusListenerStalled",subscription="hung.read"}',
+        '{alertname="PlexusListenerStalled",subscription="postponed.read"}',
+      ].map((labels) => ({ labels, value: 1 }));
+      const promql_expr_test = [{ expr, eval_time: "25m", exp_samples }];
+      const tests = [{ interval: "1m", input_series, promql_expr_test }];
+      scratch.write("test.yml", JSON.stringify({ rule_files: [join(cwd, "rules.yml")], tests }));
+      return promtool("test", "rules", scratch.path("test.yml"));
+    }
+    await expect.poll(play, { interval: 1_000, timeout: 60_000 }).toContain("SUCCESS");
   });
 
   test("takes every query of the dashboards", async () => {

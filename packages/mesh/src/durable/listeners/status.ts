@@ -10,7 +10,7 @@ import { findLetter } from "../dead-letters/dead-letters.ts";
 import { ASKING, runningTasks, type RunReport } from "../tasks/host-query.ts";
 import { HISTORY, eventOf, parseHistory } from "../tasks/message.ts";
 import type { TaskServices } from "../tasks/services.ts";
-import { isDueLater, queuedStatus } from "../tasks/status.ts";
+import { awaitsInput, isDueLater, queuedStatus } from "../tasks/status.ts";
 import type { PositionLog } from "./position-log.ts";
 import { deletedUnread, spanOf, type Position } from "./position.ts";
 import { deadTasks, queuedTasks } from "./task-lists.ts";
@@ -28,6 +28,7 @@ export interface StoredSubscription {
 
 const SLOW_MS = 60_000; // a key counts as stuck once its handler has run for this long
 const READS_AT_ONCE = 16;
+const MAX_ASKED = 100; // the most delayed tasks that are read to see whether they wait for a person
 
 /** Compares a position's keys with the queue. A task may have ended since the position was stored, or while no host dispatched. */
 export async function openKeys({ tasks, agent, capability, position }: StoredSubscription) {
@@ -58,6 +59,17 @@ export async function unstarted({ tasks, agent, capability, position }: StoredSu
   });
 }
 
+type KeyStatus = Awaited<ReturnType<typeof openKeys>>["keys"][number];
+
+/** Finds the first key whose task does not wait at the broker for a person, as a graph's does. */
+async function firstWithoutQuestion({ store }: TaskServices, keys: readonly KeyStatus[]) {
+  for (const key of keys.slice(0, MAX_ASKED)) {
+    const queued = key.isRunnable ? undefined : await store.queued(key.task!.id);
+    if (queued === undefined || !awaitsInput(queued)) return key;
+  }
+  return keys.find(({ isRunnable }) => isRunnable);
+}
+
 export async function lagOf(
   subscription: StoredSubscription,
   partitions: number,
@@ -73,7 +85,6 @@ export async function lagOf(
   const waiting = keys.flatMap((key) => key.waiting);
   const kept = waiting.filter((one) => one >= state.first_seq);
   let unread = Math.max(0, state.last_seq - Math.max(read, state.first_seq - 1));
-  const sequence = keys[0]?.sequence ?? read + 1;
   const first = async (from: number) => {
     const ask = async () =>
       (await new HistoryEvidence(topics.js, stream).first(subject, { sequence: from })) ?? null;
@@ -85,14 +96,21 @@ export async function lagOf(
     const count = () => topics.js.count(stream, subject, read + 1);
     unread = (await ifAllowed(topics, `DIRECT.GET.${stream}`, count)) ?? unread;
   }
-  let oldestAt = keys[0]?.task?.storedAt;
-  if (info && keys.length + unread > 0)
-    oldestAt ??= (await first(sequence))?.storedAt ?? Date.parse(state.last_ts);
+  /** The age of a key's oldest event. Without a key, that of the first unread event. */
+  const ageMs = async (key: KeyStatus | undefined): Promise<number> => {
+    let storedAt = key?.task?.storedAt;
+    if (info && (key || unread > 0))
+      storedAt ??= (await first(key?.sequence ?? read + 1))?.storedAt ?? Date.parse(state.last_ts);
+    return storedAt === undefined ? 0 : Math.max(0, Date.parse(ts) - storedAt);
+  };
+  const oldestMs = await ageMs(keys[0]);
   const paused = topics.runtime.halts.holdsTasks(agent, capability);
   const due = keys.filter(({ isRunnable }) => isRunnable);
   const mayAsk = !paused && due.some(({ task }) => task);
   const asking = mayAsk ? await runningTasks(subscription.tasks.runtime, ASKING) : undefined;
-  const runnable = due.filter(({ task }) => !(task && asking?.has(task.id))).length;
+  const others = keys.filter(({ task }) => !(task && asking?.has(task.id)));
+  const runnable = others.filter(({ isRunnable }) => isRunnable).length;
+  const stalled = await firstWithoutQuestion(subscription.tasks, others);
   return {
     topic,
     subscription: `${agent}.${capability}`,
@@ -102,7 +120,8 @@ export async function lagOf(
     ...(skipped !== undefined && { skipped }),
     // The keys of unread events are unknown. They count as one, so that an autoscaler starts a host that reads them.
     runnable: paused ? 0 : runnable || Math.min(1, unread),
-    oldestMs: oldestAt === undefined ? 0 : Math.max(0, Date.parse(ts) - oldestAt),
+    oldestMs,
+    stalledMs: stalled === keys[0] ? oldestMs : await ageMs(stalled),
     expired:
       expired +
       waiting.length -

@@ -93,8 +93,21 @@ function subscriptionSource(): Source {
       ],
       ["plexus_subscription_expired", "Events that the topic deleted before they were handled"],
       ["plexus_subscription_paused", "1 while a subscription is paused"],
+      ["plexus_subscription_unhosted", "1 while no process hosts a listener"],
+      [
+        "plexus_subscription_stalled_age_seconds",
+        "The age of a listener's oldest event whose key does not wait for a person",
+      ],
     ],
-    async read({ topics, log }) {
+    async read(mesh) {
+      const { topics, log } = mesh;
+      const hosted = new Set(
+        mesh
+          .agents()
+          .flatMap(({ agent, listens = {} }) =>
+            Object.entries(listens).map(([name, { topic }]) => `${topic} ${agent}.${name}`),
+          ),
+      );
       const rows = (await topics.list()).map(async ({ topic, keepMs }) =>
         (await topics.lag(topic))
           .filter((lag) => !lag.replacedBy)
@@ -125,6 +138,8 @@ function subscriptionSource(): Source {
               keepMs / 1_000,
               expired,
               Number(paused),
+              Number(agent !== undefined && !hosted.has(key)),
+              (lag.stalledMs ?? 0) / 1_000,
             ] as const;
           }),
       );

@@ -39,6 +39,8 @@ export interface TopicLag {
   readonly runnable: number;
   /** The age of the oldest event that has not been handled, or 0 if there is none. */
   readonly oldestMs: number;
+  /** For a listener, `oldestMs` without the keys that wait for a person's answer. */
+  readonly stalledMs?: number;
   /** Events that the topic deleted before they were handled. */
   readonly expired: number;
   /** Events of a listening capability that an operator or a debounce has skipped before they had a task. */
