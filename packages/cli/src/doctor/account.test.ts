@@ -47,12 +47,13 @@ test("a stream that runs out of consumers is named, also under the server's defa
   const probed = await probeBroker({ servers: [broker.url], timeoutMs: 2_000 });
   const report = probed.jetstream as JetStreamReport;
   const tasks = report.use!.find(({ store }) => store === "plexus-tasks")!;
-  expect(tasks.consumers).toEqual({ count: 3, limit: undefined });
+  expect(tasks.consumers).toEqual({ count: 3, limit: 1_000_000 });
   const at = (count: number, limit?: number) =>
     accountChecks({ ...report, use: [{ ...tasks, consumers: { count, limit } }] }, "plexus").find(
       ({ check }) => check === "consumers",
     );
   expect(at(3)).toMatchObject({ status: "ok", detail: expect.stringContaining("at most 1000") });
+  expect(at(3, 5_000)?.detail).toContain("at most 5000 of each stream,");
   expect(at(800)).toMatchObject({ status: "warn" });
   expect(at(1_000)).toMatchObject({ status: "fail", detail: "plexus-tasks has 1000 of 1000" });
   expect(at(1_000, 5_000)).toMatchObject({ status: "ok" });

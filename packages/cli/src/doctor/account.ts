@@ -169,8 +169,10 @@ function consumerCheck(
         "Upgrade hosts of 0.4.0 or older, which keep a consumer for each tenant. Otherwise raise max_consumers of the stream or the account.",
     };
   }
-  if (most === Infinity) return { check, status: "ok", detail: "no limit" };
-  const source = byDefault ? " unless the server sets default_max_consumers" : "";
-  const detail = `at most ${most} of each stream${source}, and so as many processes in a mesh`;
-  return okOrWarn(check, most >= FEW_CONSUMERS, detail, "Raise max_consumers of the account.");
+  const stated = use.flatMap(({ consumers }) => (consumers ? (consumers.limit ?? most) : []));
+  const least = Math.min(ofAccount, ...stated);
+  if (least === Infinity) return { check, status: "ok", detail: "no limit" };
+  const source = byDefault && least === most ? " unless the server sets default_max_consumers" : "";
+  const detail = `at most ${least} of each stream${source}, and so as many processes in a mesh`;
+  return okOrWarn(check, ofAccount >= FEW_CONSUMERS, detail, "Raise max_consumers of the account.");
 }

@@ -1,4 +1,5 @@
 import { mapConcurrently } from "@plexus/core";
+import { ignoring } from "../../base/expected-errors.ts";
 import { ifAllowed } from "../../messaging/topics/if-allowed.ts";
 import type { TopicServices } from "../../messaging/topics/services.ts";
 import type { StuckKey } from "../../messaging/topics/subscription-control.ts";
@@ -64,7 +65,8 @@ type KeyStatus = Awaited<ReturnType<typeof openKeys>>["keys"][number];
 /** Finds the first key whose task does not wait at the broker for a person, as a graph's does. */
 async function firstWithoutQuestion({ store }: TaskServices, keys: readonly KeyStatus[]) {
   for (const key of keys.slice(0, MAX_ASKED)) {
-    const queued = key.isRunnable ? undefined : await store.queued(key.task!.id);
+    if (key.isRunnable) return key;
+    const queued = await store.queued(key.task!.id).catch(ignoring("UNAUTHORIZED", "UNTRUSTED"));
     if (queued === undefined || !awaitsInput(queued)) return key;
   }
   return keys.find(({ isRunnable }) => isRunnable);

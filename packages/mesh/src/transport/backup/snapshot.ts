@@ -3,6 +3,7 @@ import type { StreamConfig, StreamInfo, StreamState } from "@nats-io/jetstream";
 import { MeshError, isMeshError, withRestore } from "@plexus/core";
 import { apiAnswer } from "../jetstream/error.ts";
 import { UNCUT, isBeingPruned } from "../streams/audit-prune.ts";
+import { withinAccountLimit } from "../streams/consumer-limit.ts";
 import { REPLICAS, replicated } from "../streams/replicas.ts";
 import { RESTORES, restoresIn } from "../streams/restore-mark.ts";
 import { TOO_FEW_NODES } from "../streams/streams.ts";
@@ -98,11 +99,12 @@ async function begin(
     const restores = withRestore(restoresIn(config), backup, Date.now());
     kept.metadata = { ...config.metadata, [RESTORES]: JSON.stringify(restores) };
   }
-  const ask = async (own: Partial<StreamConfig>): Promise<string> => {
-    const request = { config: { ...kept, ...own }, state };
-    const name = `STREAM.RESTORE.${config.name}`;
-    return (await connection.api<{ deliver_subject: string }>(name, request)).deliver_subject;
-  };
+  const ask = (own: Partial<StreamConfig>) =>
+    withinAccountLimit(async (limit) => {
+      const request = { config: { ...kept, ...own, ...limit }, state };
+      const name = `STREAM.RESTORE.${config.name}`;
+      return (await connection.api<{ deliver_subject: string }>(name, request)).deliver_subject;
+    });
   // Mark the replica count as chosen by Plexus, so that processes raise it once there are enough servers.
   const given = (replicas: number) => ask(replicated(replicas, kept.metadata));
   if (!connection.link.clustered) return given(1);

@@ -52,6 +52,7 @@ export function isNoConsumer(error: unknown): boolean {
 
 /** True if a consumer was refused because its stream or account has as many as it may. */
 export function isConsumerLimit(error: unknown): boolean {
+  if (isMeshError(error) && error.details === MAX_CONSUMERS) return true;
   return refusalIn(error)?.code === MAX_CONSUMERS;
 }
 

@@ -19,6 +19,7 @@ import {
 } from "../jetstream/error.ts";
 import type { JetStream } from "../jetstream/jetstream.ts";
 import { assertRestored } from "../streams/restore-mark.ts";
+import { allowManyConsumers } from "../streams/streams.ts";
 import { assertJetStream } from "../jetstream/require-jetstream.ts";
 import { KeyValueStream } from "./key-value-stream.ts";
 import { Leaderless } from "./leaderless-stream.ts";
@@ -134,6 +135,7 @@ export class RegistryStore {
     });
     const found = await this.#values.info();
     if (found !== undefined) assertRestored(found);
+    if (make) await allowManyConsumers(this.#link, found);
     this.#absence = undefined;
     this.#end = found !== undefined && this.#link.clustered ? newestRevision(found) : 0;
     if (found !== undefined) this.#storage = found.config.storage;

@@ -20,6 +20,7 @@ import {
 import { denialIn } from "../connection/denial.ts";
 import type { Link } from "../connection/link.ts";
 import { adjustConsumerConfig, adjustStreamConfig, refusing } from "./adjust-config.ts";
+import { MANY_CONSUMERS, withinAccountLimit } from "./consumer-limit.ts";
 import { REPLICAS, replicated } from "./replicas.ts";
 
 const API_TIMEOUT_MS = 10_000; // a cluster places a stream in a second or two, and takes longer after losing a node
@@ -80,6 +81,7 @@ export class Streams {
     let blind: MeshError | undefined; // set if this user may not read the stream's info
     try {
       const found = await this.info(name);
+      await allowManyConsumers(this.#link, found);
       if (found !== undefined) return found;
     } catch (error) {
       if (!isMeshError(error, "UNAUTHORIZED") || this.#link.refusals.role) throw error;
@@ -109,7 +111,9 @@ export class Streams {
 
   /** Changes settings of a stream. */
   async update(name: string, config: Partial<StreamConfig>): Promise<void> {
-    await this.#askAbout(`stream ${name}`, ({ streams }) => streams.update(name, config));
+    await this.#askAbout(`stream ${name}`, ({ streams }) =>
+      withinAccountLimit((limit) => streams.update(name, { ...limit, ...config })),
+    );
   }
 
   /** A stream's info, or undefined if it does not exist. With `subjects`, it includes the message count of each matching subject. */
@@ -248,11 +252,17 @@ export class Streams {
       try {
         // The loop tries an adjusted config only if the previous one was refused.
         const asked = {
+          ...MANY_CONSUMERS,
           ...whole,
           ...(clustered ? replicated(num_replicas, config.metadata) : { num_replicas }),
         };
         return await this.#ask((manager) =>
-          this.#unlessRefused(`CREATE.${config.name}`, manager.streams.add(asked)),
+          withinAccountLimit((limit) =>
+            this.#unlessRefused(
+              `CREATE.${config.name}`,
+              manager.streams.add({ ...asked, ...limit }),
+            ),
+          ),
         );
       } catch (cause) {
         if (num_replicas > 1 && tooFewNodes(cause)) num_replicas = 1;
@@ -352,4 +362,9 @@ export async function tryUpdate(
     return status === "fulfilled";
   };
   return refusals.trying([subject], update).finally(ignore);
+}
+
+/** States the limit of consumers on a stream of an earlier release, if the user and account may. */
+export async function allowManyConsumers(link: Link, info: StreamInfo | undefined): Promise<void> {
+  if (info?.config.max_consumers === -1) await tryUpdate(link, info.config.name, MANY_CONSUMERS);
 }
