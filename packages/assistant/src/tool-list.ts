@@ -1,6 +1,7 @@
 import {
   MeshError,
   didYouMean,
+  isPlainObject,
   isToken,
   quote,
   toTimerMs,
@@ -142,8 +143,9 @@ function isOwnTool(item: unknown): item is Tool {
 export function isToolRecord(item: unknown): item is ToolRecord {
   if (typeof item !== "object" || item === null) return false;
   // `import * as tools` has no prototype. A promise or a Map has no fields, but must not pass as an empty record.
-  const isPlain = [null, Object.prototype].includes(Object.getPrototypeOf(item) as object | null);
-  return isPlain && Object.values(item).every((one) => isOwnTool(one) || isSdkTool(one));
+  return (
+    isPlainObject(item) && Object.values(item).every((one) => isOwnTool(one) || isSdkTool(one))
+  );
 }
 
 export function isToolClient(item: unknown): item is ToolClient {

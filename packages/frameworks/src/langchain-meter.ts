@@ -3,12 +3,11 @@ import {
   type LanguageModelV4CallOptions,
   type LanguageModelV4GenerateResult,
 } from "@ai-sdk/provider";
-import { onAbort } from "@plexus/core";
+import { isPlainObject, onAbort } from "@plexus/core";
 import { noteModelFailure } from "./final-errors.ts";
 import type { EffectScope } from "./effect-scope.ts";
 import { limited } from "./model-call.ts";
 import { searchFields } from "./outline.ts";
-import { isPlain } from "./stored.ts";
 
 /** The fields of a LangChain message that this adapter uses. */
 export interface Message {
@@ -138,7 +137,7 @@ export class ModelMeter implements AsyncDisposable {
 export function textOf({ content }: Message): string {
   if (!Array.isArray(content)) return typeof content === "string" ? content : "";
   return content
-    .map((part) => (isPlain(part) && part["type"] === "text" ? part["text"] : ""))
+    .map((part) => (isPlainObject(part) && part["type"] === "text" ? part["text"] : ""))
     .join("");
 }
 
@@ -159,10 +158,10 @@ function optionsOf(messages: Message[], tools: unknown, maxOutputTokens: number 
 
 /** Converts a LangChain file or image part to the form that `outline` understands. */
 function partOf(part: unknown): unknown {
-  if (!isPlain(part)) return part;
+  if (!isPlainObject(part)) return part;
   const { image_url: image, source, mimeType, mime_type: mediaType = mimeType } = part;
-  if (image) return { type: "image", url: isPlain(image) ? image["url"] : image };
-  if (!isPlain(source) || source["type"] !== "base64") return { ...part, mediaType };
+  if (image) return { type: "image", url: isPlainObject(image) ? image["url"] : image };
+  if (!isPlainObject(source) || source["type"] !== "base64") return { ...part, mediaType };
   return { type: "file", data: source["data"], mediaType: source["media_type"] };
 }
 

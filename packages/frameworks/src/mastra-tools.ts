@@ -1,8 +1,7 @@
 import type { AgentExecutionOptionsBase } from "@mastra/core/agent";
-import { MeshError, quote } from "@plexus/core";
+import { MeshError, isPlainObject, quote } from "@plexus/core";
 import { effectScopes, type EffectScope, type ToolUse } from "./effect-scope.ts";
 import { changesBetween, copyOf, isShared, tracked, type Tracked } from "./run-context.ts";
-import { isPlain } from "./stored.ts";
 
 export type Options = AgentExecutionOptionsBase<unknown>;
 export type Step = Parameters<NonNullable<Options["prepareStep"]>>[0];
@@ -145,12 +144,12 @@ async function decide(
 }
 
 function withStoredMark(result: unknown): unknown {
-  if (!isPlain(result) || !(INVALID in result)) return result;
+  if (!isPlainObject(result) || !(INVALID in result)) return result;
   return { ...result, [STORED_INVALID]: result[INVALID] };
 }
 
 function withMark(stored: unknown): unknown {
-  if (!isPlain(stored) || !(STORED_INVALID in stored)) return stored;
+  if (!isPlainObject(stored) || !(STORED_INVALID in stored)) return stored;
   const { [STORED_INVALID]: value, ...result } = stored;
   return Object.defineProperty(result, INVALID, { value });
 }

@@ -1,6 +1,6 @@
 import type { LanguageModelV4CallOptions } from "@ai-sdk/provider";
+import { isPlainObject } from "@plexus/core";
 import type { Ask, Attachment, JsonSchema, Message } from "@plexus/llm";
-import { isPlain } from "./stored.ts";
 
 /** The types of the parts that hold a file, in the three frameworks. */
 const FILE =
@@ -46,7 +46,7 @@ function toMessage({ role, content }: { role: string; content: unknown }): Messa
   // A file counts by its pixels or pages, and not by the length of its base64.
   const withoutFiles = (value: unknown): unknown => {
     if (Array.isArray(value)) return value.map(withoutFiles);
-    if (!isPlain(value)) return value;
+    if (!isPlainObject(value)) return value;
     const { type, data } = value;
     const isFile = typeof type === "string" && FILE.test(type) && !isText(data);
     if (isFile) return void attachments.push(attachmentOf(value));
@@ -64,12 +64,14 @@ function toMessage({ role, content }: { role: string; content: unknown }): Messa
 }
 
 function isText(part: unknown): part is { text: string } {
-  return isPlain(part) && String(part["type"]).endsWith("text") && typeof part["text"] === "string";
+  return (
+    isPlainObject(part) && String(part["type"]).endsWith("text") && typeof part["text"] === "string"
+  );
 }
 
 function attachmentOf(part: Record<string, unknown>): Attachment {
   const given = part["data"] ?? part["image"] ?? part["file"] ?? part["audio"] ?? part["url"];
-  const data = isPlain(given) ? given["data"] : given;
+  const data = isPlainObject(given) ? given["data"] : given;
   const inline = typeof data === "string" ? /^data:([^;,]*)[^,]*,/.exec(data) : null;
   const kind = /image|screenshot|audio/.exec(String(part["type"]))?.[0];
   const usual = kind ? (kind === "audio" ? kind : "image") : "application/pdf";

@@ -1,5 +1,6 @@
 import { isDeepStrictEqual, types } from "node:util";
-import { fromStored, isPlain, toStoredIfPossible } from "./stored.ts";
+import { isPlainObject } from "@plexus/core";
+import { fromStored, toStoredIfPossible } from "./stored.ts";
 
 /*
  * Tools may change the context object of their run. A replay does not execute a recorded tool, so the tool's record lists its
@@ -131,7 +132,7 @@ function prototypeOf(value: object): object | null {
 
 function isContainer(value: object): boolean {
   const kinds: unknown[] = [Array.prototype, Map.prototype, Set.prototype];
-  return !types.isProxy(value) && (isPlain(value) || kinds.includes(prototypeOf(value)));
+  return !types.isProxy(value) && (isPlainObject(value) || kinds.includes(prototypeOf(value)));
 }
 
 function hasFields(value: unknown, isRoot: boolean): value is object {

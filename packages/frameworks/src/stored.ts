@@ -1,3 +1,5 @@
+import { isPlainObject } from "@plexus/core";
+
 const ADDRESS = "plexus:url";
 
 /** Converts a value to recordable data. A class instance becomes its fields or its `toJSON` result, and functions are dropped. */
@@ -27,15 +29,10 @@ export function toStoredIfPossible(value: unknown): unknown {
 /** The inverse of {@link toStored}, as far as the value was preserved. */
 export function fromStored(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(fromStored);
-  if (!isPlain(value)) return value;
+  if (!isPlainObject(value)) return value;
   const address = value[ADDRESS];
   if (typeof address === "string") return new URL(address);
   return Object.fromEntries(Object.entries(value).map(([key, one]) => [key, fromStored(one)]));
-}
-
-export function isPlain(value: unknown): value is Record<string, unknown> {
-  if (typeof value !== "object" || value === null) return false;
-  return [Object.prototype, null].includes(Object.getPrototypeOf(value) as object | null);
 }
 
 /** An error as it is recorded. */

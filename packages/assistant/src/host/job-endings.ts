@@ -1,7 +1,13 @@
 import { randomUUID } from "node:crypto";
-import type { Job, JobEntry, SettledQuestion, TurnCost } from "@plexus/core";
+import {
+  truncate,
+  type Job,
+  type JobEntry,
+  type SettledQuestion,
+  type TurnCost,
+} from "@plexus/core";
 import type { JobOutcome } from "../log/job-commands.ts";
-import { MAX_BATCH, clipped, effectOf, endingOf, resultsText } from "../log/job-words.ts";
+import { MAX_BATCH, effectOf, endingOf, resultsText } from "../log/job-words.ts";
 import {
   hasEnded,
   isWithin,
@@ -60,7 +66,7 @@ export function endJob(log: Log, record: JobRecord, outcome: JobOutcome, deliver
 
 function ended(open: Job, status: Job["status"], text: string): Job {
   const { progress: _, ...job } = open;
-  const error = status !== "completed" && { error: clipped(text, MAX_ERROR) };
+  const error = status !== "completed" && { error: truncate(text, MAX_ERROR) };
   return { ...job, status, ...error, endedAt: Date.now() };
 }
 

@@ -6,6 +6,7 @@ import {
   keepWaiting,
   sleep,
   toTimerMs,
+  truncate,
   type AskingAssistant,
   type Duration,
   type Job,
@@ -18,7 +19,7 @@ import type { Assistant } from "../assistant.ts";
 import { Source } from "../client/source.ts";
 import { JOB_DEFAULTS } from "../job-options.ts";
 import type { CommandInput } from "../log/commands.ts";
-import { askedIn, clipped } from "../log/job-words.ts";
+import { askedIn } from "../log/job-words.ts";
 import { hasEnded } from "../log/jobs.ts";
 import { contextOfTurn } from "../log/message-context.ts";
 import { requestOf } from "../log/running-turn.ts";
@@ -285,7 +286,7 @@ class JobCalls {
 
 function listed(one: Job) {
   const { id, status, progress, dueAt } = one;
-  const latest = progress !== undefined && { progress: clipped(JSON.stringify(progress), 100) };
+  const latest = progress !== undefined && { progress: truncate(JSON.stringify(progress), 100) };
   const due = dueAt && { at: new Date(dueAt).toISOString() };
   return { job: id, asked: askedIn(one, 100), status, ...latest, ...due };
 }

@@ -1,4 +1,4 @@
-import { quotedOutput, type Job } from "@plexus/core";
+import { quotedOutput, truncate, type Job } from "@plexus/core";
 import type { JobRecord } from "./jobs.ts";
 
 /** Maximum characters of the job results that the model gets at once: about 16,000 tokens. A single result may use them all. */
@@ -20,20 +20,15 @@ const ENDINGS: Partial<Record<Job["status"], string>> = {
   canceled: "was canceled",
 };
 
-/** Cuts a text to a length, and marks the cut. */
-export function clipped(text: string, length: number): string {
-  return text.length <= length ? text : `${text.slice(0, length).toWellFormed()}…`;
-}
-
 /** Shortens a value for display in a job's status: returns the value itself if it is small, or else the start of its JSON text. */
 export function excerptOf(value: unknown): unknown {
   const json = JSON.stringify(value ?? null);
-  return json.length <= MAX_INPUT ? (value ?? null) : clipped(json, MAX_INPUT);
+  return json.length <= MAX_INPUT ? (value ?? null) : truncate(json, MAX_INPUT);
 }
 
 /** Formats the tool call that started a job as `name(input)`, with the input truncated to `length` characters. */
 export function askedIn({ name, input }: Job, length: number): string {
-  return `${name}(${clipped(typeof input === "string" ? input : JSON.stringify(input), length)})`;
+  return `${name}(${truncate(typeof input === "string" ? input : JSON.stringify(input), length)})`;
 }
 
 export const endingOf = ({ id, status }: Job): string => `${id} ${ENDINGS[status]}.`;
@@ -47,8 +42,8 @@ export function resultsText(records: readonly JobRecord[], now = Date.now()): st
     const text = result?.text ?? "";
     if (inSource) return `${job.id}, ${askedIn(job, askLength)}: ${text}`;
     if (job.kind === "reminder" && job.status === "completed")
-      return `Your reminder ${job.id} for ${new Date(job.dueAt!).toISOString()} is due. Your note: ${quotedOutput(clipped(text, share))}`;
-    return `${job.id}, ${askedIn(job, askLength)}, ${ENDINGS[job.status]}: ${quotedOutput(clipped(text, share))}`;
+      return `Your reminder ${job.id} for ${new Date(job.dueAt!).toISOString()} is due. Your note: ${quotedOutput(truncate(text, share))}`;
+    return `${job.id}, ${askedIn(job, askLength)}, ${ENDINGS[job.status]}: ${quotedOutput(truncate(text, share))}`;
   });
   const isCut = records.some(
     ({ readAt, result }) => readAt !== undefined || (result?.text.length ?? 0) > share,

@@ -2,7 +2,7 @@ import { inspect } from "node:util";
 import type { InstanceInfo, TappedMessage } from "@plexus/mesh";
 import { toLine } from "../terminal/output.ts";
 import { visible } from "../terminal/terminal.ts";
-import { sharedForm } from "@plexus/core";
+import { sharedForm, subjectMatches } from "@plexus/core";
 
 /** The name of a mesh and its live instances. */
 interface Members {
@@ -45,12 +45,11 @@ export function createFilter(
   filter: TailFilter,
 ): (message: TappedMessage) => boolean {
   const { pattern, kind, agent, name, sender, match } = filter;
-  const expected = pattern?.split(".");
   return (message) =>
     (kind === undefined || kind.includes(message.kind) || kind.includes(shownKind(message))) &&
     (name === undefined || message.name === name) &&
     (sender === undefined || message.sender.startsWith(sender)) &&
-    (expected === undefined || covers(expected, localSubject(mesh.mesh, message.subject))) &&
+    (pattern === undefined || covers(pattern, localSubject(mesh.mesh, message.subject))) &&
     (agent === undefined || concerns(mesh, agent, message)) &&
     (match === undefined ||
       message.name.includes(match) ||
@@ -84,13 +83,10 @@ function contains(message: TappedMessage, text: string): boolean {
   );
 }
 
-function covers(expected: readonly string[], subject: string): boolean {
-  const parts = subject.split(".");
-  for (const [index, wanted] of expected.entries()) {
-    if (wanted === ">") return parts.length > index;
-    if (index >= parts.length || (wanted !== "*" && wanted !== parts[index])) return false;
-  }
-  return expected.at(-1) !== "*" || parts.length === expected.length;
+/** A pattern also covers the subjects below it, unless it ends in `*`. */
+function covers(pattern: string, subject: string): boolean {
+  if (subjectMatches(pattern, subject)) return true;
+  return !pattern.endsWith("*") && subjectMatches(`${pattern}.>`, subject);
 }
 
 /** Whether a message goes to the agent or comes from one of its processes. */

@@ -1,4 +1,4 @@
-import { describeAttachment, outputText } from "@plexus/core";
+import { describeAttachment, outputText, truncate } from "@plexus/core";
 import type { Ask, Message } from "@plexus/llm";
 
 /** One of the messages that precede a replayed model step, as shown in the report or to the judging model. */
@@ -14,8 +14,7 @@ const MAX_CHARACTERS = 1_500;
 export function excerptOf({ messages = [] }: Ask): Line[] {
   return messages.slice(-MAX_MESSAGES).map((message) => {
     const text = textOf(message);
-    const cut = `${text.slice(0, MAX_CHARACTERS).toWellFormed()} …`;
-    return { role: message.role, text: text.length > MAX_CHARACTERS ? cut : text };
+    return { role: message.role, text: truncate(text, MAX_CHARACTERS, " …") };
   });
 }
 

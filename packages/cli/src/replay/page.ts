@@ -1,5 +1,5 @@
 import type { LabelledCall } from "@plexus/assistant";
-import { canonicalJson } from "@plexus/core";
+import { canonicalJson, truncate } from "@plexus/core";
 import { KINDS, RISKS, onlyIn, type Decision } from "./difference.ts";
 import type { Line } from "./excerpt.ts";
 import type { Finding, Findings } from "./findings.ts";
@@ -131,6 +131,5 @@ function withoutComma(line: string): string {
 }
 
 function cut(text: string): string {
-  if (text.length <= MAX_CHARACTERS) return text;
-  return `${text.slice(0, MAX_CHARACTERS).toWellFormed()} … (--json has the rest)`;
+  return truncate(text, MAX_CHARACTERS, " … (--json has the rest)");
 }

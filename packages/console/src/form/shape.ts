@@ -36,7 +36,7 @@ export interface Shape extends Schema {
 /** Maximum nesting depth of a form. A deeper form is unreadable, and a recursive schema would never end. */
 const DEEPEST = 6;
 
-const isRecord = (value: unknown): value is Record<string, unknown> =>
+export const isRecord = (value: unknown): value is Record<string, unknown> =>
   typeof value === "object" && value !== null && !Array.isArray(value);
 
 export const memberOf = (value: unknown, name: string): unknown =>

@@ -1,4 +1,5 @@
 import { useState } from "preact/hooks";
+import { isRecord } from "../form/shape.ts";
 import { chatLink } from "../assistants/address.ts";
 import { SchemaForm } from "../form/schema-form.tsx";
 import {
@@ -14,7 +15,7 @@ import {
   type Output,
   type Problem,
 } from "../ui/index.ts";
-import { Readable, isRecord } from "./readable.tsx";
+import { Readable } from "./readable.tsx";
 
 export type Question = Output<"questions/list">["questions"][number];
 

@@ -1,9 +1,7 @@
+import { isRecord } from "../form/shape.ts";
 import { Facts, Json, Table } from "../ui/index.ts";
 
 const MAX_ITEMS = 20;
-
-export const isRecord = (value: unknown): value is Record<string, unknown> =>
-  typeof value === "object" && value !== null && !Array.isArray(value);
 
 /** Turns a field name into words: `orderId` becomes "Order id". */
 const words = (name: string) =>

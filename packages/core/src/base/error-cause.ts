@@ -1,4 +1,5 @@
 import { types } from "node:util";
+import { truncate } from "./truncate.ts";
 import { withoutSecrets } from "./secrets.ts";
 
 /** The serialized form of one cause of an error. It has only texts and a retry delay: no stack, and no other property. */
@@ -198,7 +199,7 @@ function take(budget: Budget, text: string, most: number): string {
   const clean = withoutSecrets(text.slice(0, 4 * most));
   const length = Math.min(most, Math.max(0, budget.text));
   budget.text -= Math.min(clean.length, length);
-  return clean.length <= length ? clean : `${clean.slice(0, length)}…`;
+  return truncate(clean, length);
 }
 
 /** Reads a property of a thrown value. Returns undefined if its getter throws. */

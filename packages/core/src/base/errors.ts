@@ -1,4 +1,5 @@
 import { inspect } from "node:util";
+import { truncate } from "./truncate.ts";
 import { describeCause, isError, reviveCause, type WireCause } from "./error-cause.ts";
 import { withoutSecrets } from "./secrets.ts";
 
@@ -154,7 +155,7 @@ export class MeshError extends Error {
    */
   toJSON(): WireError {
     const { code, retryable, details } = this;
-    const message = withoutSecrets(clip(this.message, MAX_MESSAGE));
+    const message = withoutSecrets(truncate(this.message, MAX_MESSAGE));
     const cause = describeCause(this);
     return {
       code,
@@ -230,11 +231,11 @@ export function fromWireError(wire: unknown): MeshError {
     cause: reviveCause(cause, rebuild),
     ...(typeof retryable === "boolean" ? { retryable } : {}),
   };
-  const text = clip(typeof message === "string" ? message : "no message", MAX_MESSAGE);
+  const text = truncate(typeof message === "string" ? message : "no message", MAX_MESSAGE);
   if (typeof code === "string" && Object.hasOwn(ERROR_CODES, code)) {
     return new MeshError(code as ErrorCode, text, options);
   }
-  const name = typeof code === "string" ? clip(code, MAX_QUOTED) : "no code";
+  const name = typeof code === "string" ? truncate(code, MAX_QUOTED) : "no code";
   return new MeshError("AGENT_FAILED", `${name}: ${text}`, options);
 }
 
@@ -261,8 +262,8 @@ export function withoutWords({ code }: MeshError): MeshError {
 /** Formats any value for an error message, truncated to a bounded length. */
 export function quote(value: unknown): string {
   return typeof value === "string"
-    ? JSON.stringify(clip(value, MAX_QUOTED))
-    : clip(inspect(value, { depth: 1 }), MAX_QUOTED);
+    ? JSON.stringify(truncate(value, MAX_QUOTED))
+    : truncate(inspect(value, { depth: 1 }), MAX_QUOTED);
 }
 
 function describeThrown(error: unknown): string {
@@ -273,8 +274,4 @@ function describeThrown(error: unknown): string {
   } catch {
     return "threw something that cannot be described"; // its getters or its toString throw
   }
-}
-
-function clip(text: string, length: number): string {
-  return text.length <= length ? text : `${text.slice(0, length)}…`;
 }

@@ -73,12 +73,6 @@ export function attachmentsOf(message: PromptMessage | undefined): readonly Atta
   return (message?.role === "user" && message.attachments) || [];
 }
 
-/** Shortens a text of more than `most` characters to its beginning and its end. */
-export function clipped(text: string, most: number): string {
-  if (text.length <= most) return text;
-  return `${text.slice(0, most / 2)} […] ${text.slice(-most / 2)}`.toWellFormed();
-}
-
 /** A message without the summary that it may carry. */
 export function bare(message: PromptMessage): PromptMessage {
   if (message.summary === undefined) return message;

@@ -1,6 +1,7 @@
+import { truncateMiddle } from "../base/truncate.ts";
 import { MeshError, quote } from "../base/errors.ts";
 import { acceptable } from "./call-ids.ts";
-import { bare, clipped, type PromptMessage, type Summary } from "./message.ts";
+import { bare, type PromptMessage, type Summary } from "./message.ts";
 import { Summarizer, type CachedStep, type Summarise, type SummaryOptions } from "./summarizer.ts";
 import { changingParts } from "./segments.ts";
 import type { SummaryContent } from "./summary-request.ts";
@@ -189,7 +190,7 @@ export class Prompter {
   /** Builds the search query for relevant facts and tools. */
   #query(asked: { readonly text: string } | undefined): string {
     const { task, system } = this.#loop;
-    return clipped([task, asked ? asked.text : system].filter(Boolean).join("\n"), 2_000);
+    return truncateMiddle([task, asked ? asked.text : system].filter(Boolean).join("\n"), 2_000);
   }
 
   /** Counts a step that only searched for tools, so that it is exempt from the step limit, up to `FREE_LOOKUPS` times. */

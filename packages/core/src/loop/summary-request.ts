@@ -1,4 +1,5 @@
-import { clipped, contentOf, type PromptMessage, type Summary } from "./message.ts";
+import { truncateMiddle } from "../base/truncate.ts";
+import { contentOf, type PromptMessage, type Summary } from "./message.ts";
 
 /** A request to a model for a summary. */
 export interface SummaryAsk {
@@ -45,7 +46,7 @@ export function summaryAsk(
     decisions: numbered(before),
     messages: messages.map((one) => ({
       role: one.role,
-      text: clipped(
+      text: truncateMiddle(
         contentOf(one),
         4 * (one.role === "tool" ? Math.min(maxTokens, clipTokens) : clipTokens),
       ),

@@ -1,5 +1,6 @@
+import { truncateMiddle } from "../base/truncate.ts";
 import { withCalls, withResults } from "./changed.ts";
-import { clipped, type PromptMessage } from "./message.ts";
+import { type PromptMessage } from "./message.ts";
 import { changingParts } from "./segments.ts";
 
 /** A tool in the tool loop's format. */
@@ -128,7 +129,7 @@ export class ToolSearch {
   #specOf({ name, description, schema }: PromptTool): object {
     return this.#caller
       ? { name, description, input: schema }
-      : { name, description: clipped(description, 300) };
+      : { name, description: truncateMiddle(description, 300) };
   }
 
   /** Returns the names of the tools that a step used or found. With several searches, the best match of each comes first. */

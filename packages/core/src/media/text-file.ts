@@ -1,4 +1,4 @@
-import { PieceDecoder } from "../base/piece-decoder.ts";
+import { PieceDecoder } from "./piece-decoder.ts";
 
 /** The content of a text file, or the sentence that says why it cannot be read. */
 export type FileText = { readonly text: string } | { readonly problem: string };

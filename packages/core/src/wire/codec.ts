@@ -196,11 +196,11 @@ function isPlain(value: unknown): boolean {
     alteration.seen ||= value.constructor !== Uint8Array; // usually a Buffer, which arrives as a plain Uint8Array
     return true;
   }
-  return isRecord(value) && !Object.hasOwn(value, "__proto__"); // receivers refuse a `__proto__` key
+  return isPlainInAnyRealm(value) && !Object.hasOwn(value, "__proto__"); // receivers refuse a `__proto__` key
 }
 
 /** True for a plain object, even from another realm (a vm context, a test runner). */
-export function isRecord(value: unknown): value is Record<string, unknown> {
+export function isPlainInAnyRealm(value: unknown): value is Record<string, unknown> {
   if (typeof value !== "object" || value === null) return false;
   const prototype: unknown = Object.getPrototypeOf(value);
   return (

@@ -1,6 +1,6 @@
 import { hash } from "node:crypto";
 import { types } from "node:util";
-import { encodePayload, isRecord } from "./codec.ts";
+import { encodePayload, isPlainInAnyRealm } from "./codec.ts";
 
 const LENGTH = 22; // characters of base64: 132 bits
 
@@ -34,7 +34,7 @@ function isCopy(made: unknown, given: unknown): boolean {
     for (let i = 0; i < made.length; i++) if (!isCopy(made[i], given[i])) return false;
     return true;
   }
-  if (!isRecord(made) || !isRecord(given)) return false;
+  if (!isPlainInAnyRealm(made) || !isPlainInAnyRealm(given)) return false;
   const [names, others] = [Object.keys(made), Object.keys(given)];
   return (
     names.length === others.length &&
@@ -54,7 +54,7 @@ function digest(value: unknown): string {
 function inOrder(value: unknown): unknown {
   if (typeof value !== "object" || value === null) return value;
   if (Array.isArray(value)) return value.map(inOrder);
-  if (isRecord(value)) {
+  if (isPlainInAnyRealm(value)) {
     const ordered: Record<string, unknown> = {};
     for (const name of Object.keys(value).toSorted()) {
       const item = value[name];

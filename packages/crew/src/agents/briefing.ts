@@ -1,4 +1,5 @@
 import { posix } from "node:path";
+import { truncate } from "@plexus/core";
 import type { CrewContext } from "./crew-context.ts";
 
 /** If all subfolder rules together have at most this many characters, every agent gets all of them. */
@@ -47,5 +48,5 @@ export function paragraphs(...texts: (string | false | undefined)[]): string {
 }
 
 export function cut(text: string, length: number): string {
-  return text.length <= length ? text : `${text.slice(0, length).toWellFormed()} … (cut here)`;
+  return truncate(text, length, " … (cut here)");
 }

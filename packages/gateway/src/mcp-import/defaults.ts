@@ -1,12 +1,9 @@
+import { isPlainObject } from "@plexus/core";
+
 type Json = Record<string, unknown>;
 
 /** Defaults that are nested deeper than this are left to the server. */
 const MAX_DEPTH = 32;
-
-function isPlain(value: unknown): value is Json {
-  if (typeof value !== "object" || value === null) return false;
-  return [Object.prototype, null].includes(Object.getPrototypeOf(value) as object | null);
-}
 
 /**
  * Fills in a value's missing fields, at any depth, from the defaults of a remote JSON Schema. Many servers list a field with a default as
@@ -14,7 +11,7 @@ function isPlain(value: unknown): value is Json {
  */
 export function withDefaults(input: unknown, root: Json): unknown {
   function fill(value: unknown, given: readonly unknown[], depth: number): unknown {
-    if (depth > MAX_DEPTH || !(Array.isArray(value) || isPlain(value))) return value;
+    if (depth > MAX_DEPTH || !(Array.isArray(value) || isPlainObject(value))) return value;
     const schemas = expanded(given, root);
     if (schemas.length === 0) return value;
     if (Array.isArray(value)) {
@@ -23,7 +20,9 @@ export function withDefaults(input: unknown, root: Json): unknown {
     }
     const required = new Set(schemas.flatMap((one) => one["required"]));
     const fields = Map.groupBy(
-      schemas.flatMap(({ properties }) => (isPlain(properties) ? Object.entries(properties) : [])),
+      schemas.flatMap(({ properties }) =>
+        isPlainObject(properties) ? Object.entries(properties) : [],
+      ),
       ([name]) => name,
     );
     const filled = new Map(Object.entries(value));
@@ -44,11 +43,11 @@ export function withDefaults(input: unknown, root: Json): unknown {
 
 /** The given schemas, plus all schemas that apply to the same value through `$ref`, `allOf` and a nullable `anyOf`. */
 function expanded(schemas: readonly unknown[], root: Json): Json[] {
-  const found = new Set(schemas.filter(isPlain));
+  const found = new Set(schemas.filter(isPlainObject));
   for (const { $ref, allOf, anyOf } of found) {
-    const branches = [anyOf].flat().filter((one) => !isPlain(one) || one["type"] !== "null");
+    const branches = [anyOf].flat().filter((one) => !isPlainObject(one) || one["type"] !== "null");
     const more = [referred($ref, root), allOf, branches.length === 1 ? branches : []].flat();
-    for (const one of more.filter(isPlain)) found.add(one);
+    for (const one of more.filter(isPlainObject)) found.add(one);
   }
   return [...found];
 }

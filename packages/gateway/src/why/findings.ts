@@ -1,4 +1,4 @@
-import { approvalIn, dropOldest, isMeshError, toJson } from "@plexus/core";
+import { approvalIn, dropOldest, isMeshError, toJson, truncate } from "@plexus/core";
 import { TITLES, type Explanation, type Fact, type Part } from "./explanation.ts";
 
 const MAX_FACTS = 100;
@@ -105,7 +105,7 @@ export function field(value: unknown, name: string): unknown {
 /** Formats a value for use in a sentence, truncated to `most` characters. */
 export function words(value: unknown, most = MAX_WORDS): string {
   const text = typeof value === "string" ? value : JSON.stringify(toJson(value ?? null));
-  return text.length > most ? `${text.slice(0, most)}…` : text;
+  return truncate(text, most);
 }
 
 /** A person's answer in words. */

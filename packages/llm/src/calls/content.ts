@@ -1,3 +1,4 @@
+import { truncateMiddle } from "@plexus/core";
 import type { Answer } from "../answers/answer.ts";
 import type { Message, ToolCall } from "../base/model.ts";
 import type { CallContent } from "./record.ts";
@@ -50,7 +51,5 @@ export function contentOf(
 }
 
 function cut(text: string): string {
-  if (text.length <= MAX_TEXT) return text;
-  const gap = `\n[${text.length - MAX_TEXT} characters are not kept]\n`;
-  return (text.slice(0, MAX_TEXT / 2) + gap + text.slice(-MAX_TEXT / 2)).toWellFormed();
+  return truncateMiddle(text, MAX_TEXT, `\n[${text.length - MAX_TEXT} characters are not kept]\n`);
 }

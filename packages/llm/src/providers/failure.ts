@@ -1,4 +1,4 @@
-import { resetMs, retryAfterMs, type ResponseHeaders } from "@plexus/core";
+import { resetMs, retryAfterMs, truncate, type ResponseHeaders } from "@plexus/core";
 import {
   APICallError,
   EmptyResponseBodyError,
@@ -239,5 +239,5 @@ function rootOf(error: unknown): string {
 /** Shortens a provider's message to one line without control characters. */
 function clip(text: string): string {
   const line = text.replace(/[\s\p{Cc}]+/gu, " ").trim();
-  return line.length <= MAX_TEXT ? line : `${line.slice(0, MAX_TEXT)}…`;
+  return truncate(line, MAX_TEXT);
 }

@@ -8,7 +8,7 @@ import type {
   ToolResult,
   ToolSpec,
 } from "../base/model.ts";
-import { fromStrict, isRecord, toStrict } from "./strict-schema.ts";
+import { fromStrict, isRecordSchema, toStrict } from "./strict-schema.ts";
 
 /** A request in the form that all providers take. */
 export interface SentRequest extends ModelRequest {
@@ -118,7 +118,7 @@ function isObject(schema: JsonSchema): boolean {
 
 /** Whether answers for this schema are wrapped in an object. Strict schemas cannot express a record as an object. */
 function isWrapped(schema: JsonSchema): boolean {
-  return !isObject(schema) || isRecord(schema);
+  return !isObject(schema) || isRecordSchema(schema);
 }
 
 function wrap(schema: JsonSchema, name: string): JsonSchema {

@@ -41,11 +41,12 @@ export function toStrict(root: JsonSchema): Strict | undefined {
     const choices = anyOf ?? oneOf;
     if (Array.isArray(choices)) {
       const kinds = alternatives(root, node);
-      const ambiguous = kinds.some(isRecord) && kinds.some((kind) => kind["type"] === "array");
+      const ambiguous =
+        kinds.some(isRecordSchema) && kinds.some((kind) => kind["type"] === "array");
       if (ambiguous || "properties" in fieldsOf(node)) expressible = false;
       return { ...about, anyOf: choices.map(convert) };
     }
-    if (isRecord(node)) {
+    if (isRecordSchema(node)) {
       exact = false;
       const entry = {
         key: node["propertyNames"] ?? { type: "string" },
@@ -114,7 +115,7 @@ export function fromStrict(root: JsonSchema, answer: unknown): unknown {
     if (typeof value !== "object" || value === null) return value;
     const kinds = schemas.flatMap((one) => alternatives(root, one));
     if (Array.isArray(value)) {
-      const records = kinds.filter(isRecord);
+      const records = kinds.filter(isRecordSchema);
       if (
         records.length > 0 &&
         value.every(isEntry) &&
@@ -209,7 +210,7 @@ function requiredOf(schema: unknown): readonly unknown[] {
 }
 
 /** Whether a schema describes a record: an object with arbitrary keys and one value type. */
-export function isRecord(schema: unknown): schema is Node {
+export function isRecordSchema(schema: unknown): schema is Node {
   const { type, additionalProperties } = fieldsOf(schema);
   return type === "object" && propertiesOf(schema) === undefined && isObject(additionalProperties);
 }

@@ -1,5 +1,13 @@
 import { hash } from "node:crypto";
-import { MeshError, didYouMean, quote, toTimerMs, token, type StateMachine } from "@plexus/core";
+import {
+  MeshError,
+  didYouMean,
+  isObject,
+  quote,
+  toTimerMs,
+  token,
+  type StateMachine,
+} from "@plexus/core";
 import type { Group } from "@plexus/core/pbft";
 import { isKey } from "./keys.ts";
 import type { ReplicateOptions } from "./types.ts";
@@ -93,7 +101,7 @@ export function groupConfigOf(machine: StateMachine, options: ReplicateOptions):
 /** Validates a map of public keys, and sorts it by name so that all members get the same order. */
 function keysIn(option: string, keys: ReplicateOptions["replicas"]): [string, string][] {
   ensure(
-    typeof keys === "object" && keys !== null && !Array.isArray(keys),
+    isObject(keys),
     `${option} is an object of names and public keys`,
     " replicaKey() makes a key.",
   );

@@ -1,4 +1,4 @@
-import { MeshError, encodePayload } from "@plexus/core";
+import { MeshError, encodePayload, isPlainObject } from "@plexus/core";
 
 const MAX_DEPTH = 64;
 
@@ -19,15 +19,13 @@ export function assertStorable(value: unknown, before: unknown, depth = 0): void
       if (key !== item) assertStorable(key, undefined, depth + 1);
       assertStorable(item, before instanceof Map ? before.get(key) : undefined, depth + 1);
     }
-  } else if (isRecord(value)) {
-    const old = isRecord(before) ? before : {};
+  } else if (isStorableObject(value)) {
+    const old = isStorableObject(before) ? before : {};
     for (const key of Object.keys(value))
       assertStorable(value[key], Object.hasOwn(old, key) ? old[key] : undefined, depth + 1);
   } else encodePayload(value);
 }
 
-function isRecord(value: unknown): value is Record<string, unknown> {
-  if (typeof value !== "object" || value === null || Object.hasOwn(value, "__proto__"))
-    return false;
-  return (Object.getPrototypeOf(value) ?? Object.prototype) === Object.prototype;
+function isStorableObject(value: unknown): value is Record<string, unknown> {
+  return isPlainObject(value) && !Object.hasOwn(value, "__proto__");
 }

@@ -1,4 +1,4 @@
-import { MeshError, didYouMean, isToken, quote, toMs, type Duration } from "@plexus/core";
+import { MeshError, didYouMean, isObject, isToken, quote, toMs, type Duration } from "@plexus/core";
 import { ifReadable } from "../base/expected-errors.ts";
 
 /** An age with its unit, such as `"30d"` or `"12h"`. */
@@ -68,7 +68,7 @@ const LEAST_OF_TASKS_MS = 1_000;
 
 /** Throws `INVALID_INPUT` for an invalid {@link Retention}. Ages must have a unit, because a mistake would delete too much. */
 export function checkRetention(policy: Retention): void {
-  if (!isRecord(policy)) throw invalid('it is an object, such as { threads: "30d" }');
+  if (!isObject(policy as unknown)) throw invalid('it is an object, such as { threads: "30d" }');
   const kinds = Object.keys(FORMS);
   for (const [kind, given] of Object.entries(policy)) {
     if (!kinds.includes(kind)) {
@@ -76,10 +76,10 @@ export function checkRetention(policy: Retention): void {
     }
     if (given === undefined) continue;
     const form = FORMS[kind as keyof Retention];
-    if (form === "names" && !isRecord(given)) {
+    if (form === "names" && !isObject(given)) {
       throw invalid(`${kind} has an age for each name, such as { orders: "90d" }`);
     }
-    if (form === "age" || !isRecord(given)) checkAge(kind, given);
+    if (form === "age" || !isObject(given)) checkAge(kind, given);
     else {
       for (const [name, age] of Object.entries(given)) {
         if (!isToken(name) && (name !== "*" || form === "names"))
@@ -103,10 +103,6 @@ export function ageOf(ages: Retention["threads"], name: string): number | undefi
 function checkAge(what: string, age: unknown): void {
   if (typeof age === "string" && ifReadable(() => toMs(age as Age)) !== undefined) return;
   throw invalid(`${what} is an age with its unit, such as "30d" or "12h", not ${quote(age)}`);
-}
-
-function isRecord(value: unknown): value is object {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
 function invalid(text: string, advice = ""): MeshError {

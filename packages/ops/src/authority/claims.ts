@@ -1,5 +1,5 @@
 // Builds the NATS JWTs that configure the broker.
-import type { Role } from "@plexus/core";
+import { subjectMatches, type Role } from "@plexus/core";
 import { permissionsOf } from "@plexus/mesh";
 import {
   NO_LIMITS,
@@ -107,12 +107,8 @@ function fewest(subjects: readonly string[]): string[] {
 }
 
 function includes(wide: string, narrow: string): boolean {
-  const [pattern, tokens] = [wide.split("."), narrow.split(".")];
-  const fits = pattern.every((token, at) => {
-    const own = tokens[at];
-    return own !== undefined && (token === ">" || token === own || (token === "*" && own !== ">"));
-  });
-  return fits && (pattern.at(-1) === ">" || pattern.length === tokens.length);
+  if (narrow.endsWith(">") && !wide.endsWith(">")) return false; // `*` covers only one token
+  return subjectMatches(wide, narrow);
 }
 
 /** Creates a user with the claims `nats`. The broker refuses a user of a scoped key that has its own permissions or limits. */

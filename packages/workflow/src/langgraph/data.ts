@@ -46,7 +46,3 @@ function fieldsOf(value: object, plain: (part: unknown) => unknown): Record<stri
   const fields = Object.entries(value).map(([key, part]) => [key, plain(part)] as const);
   return Object.fromEntries(fields.filter(([, part]) => part !== undefined));
 }
-
-export function isRecord(value: unknown): value is Record<string, unknown> {
-  return typeof value === "object" && value !== null;
-}

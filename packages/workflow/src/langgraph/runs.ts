@@ -1,8 +1,8 @@
-import { MeshError, isMeshError, runningHandler } from "@plexus/core";
+import { MeshError, isMeshError, isObject, runningHandler } from "@plexus/core";
 import { newId } from "../model/id.ts";
 import { planStart, fresh, type Ask, type StartPlan } from "./start-plan.ts";
 import type { LangGraphChunk, LangGraphMode, LangGraphResume, LangGraphState } from "./contract.ts";
-import { isRecord, toPlain } from "./data.ts";
+import { toPlain } from "./data.ts";
 import { toCoded } from "./errors.ts";
 import { saverStoreOf } from "./saver.ts";
 import {
@@ -199,7 +199,7 @@ export class LangGraphRuns {
       const [path, kind, data] = (subgraphs ? item : [[], ...(item as unknown[])]) as Item;
       if (wanted.has(kind)) yield { mode: kind, path, data: toPlain(data) };
       if (kind !== "values" || path.length > 0) continue;
-      const open = isRecord(data) ? data[INTERRUPT] : undefined;
+      const open = isObject(data) ? data[INTERRUPT] : undefined;
       if (Array.isArray(open)) (asked ??= []).push(...(open as Question[]));
       else values = data;
     }
@@ -225,7 +225,7 @@ export class LangGraphRuns {
 
   #output(values: unknown): unknown {
     const { outputChannels } = this.#graph;
-    if (!Array.isArray(outputChannels) || !isRecord(values)) return toPlain(values);
+    if (!Array.isArray(outputChannels) || !isObject(values)) return toPlain(values);
     const known = outputChannels.filter((key: string) => values[key] !== undefined);
     return Object.fromEntries(known.map((key: string) => [key, toPlain(values[key])]));
   }

@@ -1,6 +1,5 @@
-import { MeshError } from "@plexus/core";
+import { MeshError, isObject } from "@plexus/core";
 import { answeredInterrupt } from "../model/interrupt.ts";
-import { isRecord } from "./data.ts";
 import type { Run } from "./journal.ts";
 import type { ThreadLease } from "./thread-lease.ts";
 import type { LangGraph, OpenQuestion, ThreadState } from "./thread-state.ts";
@@ -94,7 +93,7 @@ function stopsBefore({ interruptBefore: nodes }: LangGraph, next: readonly strin
 
 /** Rejects inputs that would steer the run: LangGraph executes a Command, and treats a missing input as a resumption. */
 function assertInput(input: unknown): unknown {
-  if (input === undefined || input === null || (isRecord(input) && "lg_name" in input)) {
+  if (input === undefined || input === null || (isObject(input) && "lg_name" in input)) {
     throw new MeshError(
       "INVALID_INPUT",
       "A run begins with an input that is data, and no command.",

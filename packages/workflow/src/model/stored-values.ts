@@ -1,4 +1,4 @@
-import { mapParts, unknownFields, type FieldPath } from "@plexus/core";
+import { isObject, mapParts, unknownFields, type FieldPath } from "@plexus/core";
 import { z } from "zod";
 
 /* Handles values stored under an earlier schema. They are never parsed again: that would apply transforms twice and drop fields. */
@@ -8,7 +8,7 @@ type Fields = Record<string, unknown>;
 /** Fills in the schema's default for each field that the value lacks, at any depth. */
 export function withDefaults(schema: z.ZodType, value: unknown): unknown {
   return mapParts(schema, value, "output", (part, forms) => {
-    if (typeof part !== "object" || part === null || Array.isArray(part)) return part;
+    if (!isObject(part)) return part;
     const added: Fields = {};
     for (const { _zod } of forms) {
       if (_zod.def.type !== "object") continue;
@@ -71,8 +71,8 @@ export function parseKeeping(
   if (!parsed.success) return parsed;
   const data = mapParts(schema, parsed.data, "output", (part, forms, path) => {
     const fields = taken.get(placeOf(path));
-    const isObject = forms.some(({ _zod }) => _zod.def.type === "object");
-    return fields && isObject ? { ...(part as Fields), ...fields } : part;
+    const hasObjectForm = forms.some(({ _zod }) => _zod.def.type === "object");
+    return fields && hasObjectForm ? { ...(part as Fields), ...fields } : part;
   });
   return { success: true, data };
 }

@@ -1,5 +1,5 @@
 import { inspect } from "node:util";
-import { MeshError, getOrInsert, isMeshError, runningHandler, sleep } from "@plexus/core";
+import { MeshError, getOrInsert, isMeshError, runningHandler, sleep, truncate } from "@plexus/core";
 import type { CompiledGraph } from "../graph/compiled-graph.ts";
 import type { StateSnapshot } from "../runner/history.ts";
 import type { GraphMesh } from "./graph-port.ts";
@@ -155,7 +155,7 @@ function inputRequired(
     );
   }
   const question = typeof first.value === "string" ? first.value : inspect(first.value);
-  const brief = question.length > 120 ? `${question.slice(0, 120).toWellFormed()}…` : question;
+  const brief = truncate(question, 120);
   const takes = describeSchema(answerSchemas?.[first.id] ?? {});
   const text = `${brief} Answer ${takes}: plexus workflow resume ${graph} ${thread} --interrupt ${first.id} --answer <answer>`;
   if (interrupts.length > 1 || text.length > MAX_TEXT) {

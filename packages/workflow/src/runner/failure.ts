@@ -22,13 +22,9 @@ export function failure(thread: string, { error, run, step, uncompensated }: Run
       run,
       step,
       ...(uncompensated.length > 0 ? { uncompensated } : {}),
-      ...(isRecord(details) ? details : {}),
+      ...(typeof details === "object" ? details : {}),
     },
   });
   failures.add(reported);
   return reported;
-}
-
-function isRecord(value: unknown): value is Record<string, unknown> {
-  return typeof value === "object" && value !== null;
 }

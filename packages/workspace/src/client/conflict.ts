@@ -7,6 +7,7 @@ import {
   isMeshError,
   sleep,
   toMs,
+  truncate,
   type Clash,
   type CommitAnswer,
   type ConflictDetected,
@@ -239,5 +240,5 @@ export async function conflictError(
 
 async function diffOf(services: WorkspaceServices, { path, base, theirs }: Clash): Promise<string> {
   const diff = await services.diff(path, base, theirs);
-  return diff.length <= MAX_DIFF ? diff : `${diff.slice(0, MAX_DIFF)}…\n`;
+  return truncate(diff, MAX_DIFF, "…\n");
 }

@@ -1,4 +1,4 @@
-import { MeshError } from "@plexus/core";
+import { MeshError, truncateMiddle } from "@plexus/core";
 
 /** The maximum number of characters that a model is shown at once. */
 export const MAX_SHOWN = 24_000;
@@ -11,9 +11,7 @@ export function refuse(text: string): never {
 
 /** Shortens a long text to its beginning and its end. */
 export function clipped(text: string, max: number): string {
-  if (text.length <= max) return text;
-  const gap = ` [… ${text.length - max} characters left out …] `;
-  return `${text.slice(0, max / 2)}${gap}${text.slice(-max / 2)}`.toWellFormed();
+  return truncateMiddle(text, max, ` [… ${text.length - max} characters left out …] `);
 }
 
 /** The leading rows that fit into `max` characters, and at least one. */

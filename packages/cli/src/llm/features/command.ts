@@ -1,4 +1,4 @@
-import { didYouMean, quote } from "@plexus/core";
+import { didYouMean, quote, truncate } from "@plexus/core";
 import { Command, InvalidArgumentError } from "commander";
 import { amountArgument } from "../../arguments/amount-argument.ts";
 import { countArgument, meshOptions, type MeshOptions } from "../../arguments/mesh-options.ts";
@@ -146,7 +146,7 @@ function row({ what, status, ms, costUsd, unpriced, said }: Trial): string[] {
     what,
     status === "skipped" ? "-" : `${ms} ms`,
     costUsd === 0 && !unpriced ? "-" : dollars(costUsd, unpriced),
-    isAnswer && line.length > SHOWN ? `${line.slice(0, SHOWN)}…` : line,
+    isAnswer ? truncate(line, SHOWN) : line,
   ];
 }
 

@@ -1,7 +1,6 @@
-import { Fifo, getOrInsert, onAbort, type MeshError } from "@plexus/core";
+import { Fifo, getOrInsert, onAbort, subjectMatches, type MeshError } from "@plexus/core";
 import { newId } from "../../runtime/runtime.ts";
 import { StreamCursor } from "../../runtime/stream-cursor.ts";
-import { subjectMatches } from "../../transport/connection/forbidden-subjects.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
 import { HistoryEvidence } from "../../transport/jetstream/history-evidence.ts";
 import type { Outgoing } from "../../transport/jetstream/jetstream.ts";

@@ -1,3 +1,5 @@
+import { truncate } from "@plexus/core";
+
 const TITLES = ["question", "title", "text", "prompt", "message"];
 const MAX_TEXT = 300;
 
@@ -10,7 +12,7 @@ export function toolOf(value: unknown): string | undefined {
 /** Renders a question's JSON value as one sentence. */
 export function textOf(value: unknown): string {
   const text = wordsOf(value);
-  return text.length > MAX_TEXT ? `${text.slice(0, MAX_TEXT).toWellFormed()}…` : text;
+  return truncate(text, MAX_TEXT);
 }
 
 /** Names the user and the conversation. This phrase goes before the tool's input, because the input may be truncated. */

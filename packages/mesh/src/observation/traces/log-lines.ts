@@ -1,5 +1,5 @@
 import { types } from "node:util";
-import { stackOf, toJson, withoutSecrets } from "@plexus/core";
+import { stackOf, toJson, truncate, withoutSecrets } from "@plexus/core";
 import type { Logger } from "../../base/log.ts";
 import type { Batch } from "./batches.ts";
 
@@ -88,8 +88,7 @@ function entryOf(level: LogLine["level"], bound: object, [first, second]: unknow
 }
 
 function clip(text: string, most: number): string {
-  const clean = withoutSecrets(text.slice(0, 4 * most));
-  return clean.length > most ? `${clean.slice(0, most)}…` : clean;
+  return truncate(withoutSecrets(text.slice(0, 4 * most)), most);
 }
 
 /** Returns the log lines of a task or thread, oldest first. Lines are stored in the same batches as spans, and span readers skip them. */

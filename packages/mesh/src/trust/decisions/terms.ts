@@ -1,6 +1,7 @@
 import {
   MeshError,
   canonicalJson,
+  isObject,
   quote,
   ruleOf,
   toMs,
@@ -54,10 +55,7 @@ const LONGEST = "21d"; // stays below the longest delay that a timer supports
 /** Checks the options, before anything is stored. Throws `INVALID_CONTRACT`, `INVALID_INPUT`. */
 export function termsOf(runtime: Runtime, question: unknown, options: DecideOptions): Terms {
   const voters = options?.voters;
-  ensure(
-    typeof voters === "object" && voters !== null && !Array.isArray(voters),
-    "name the voters, as in { voters: { ada: …, bob: … } }",
-  );
+  ensure(isObject(voters), "name the voters, as in { voters: { ada: …, bob: … } }");
   assertKnownKeys("decide()", options, OPTIONS);
   const { rule = "majority", tie = "undecided", floor = 1, schema, judge } = options;
   const topic = token("Topic", options.topic ?? DEFAULT_TOPIC);

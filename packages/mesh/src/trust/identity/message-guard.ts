@@ -12,10 +12,10 @@ import {
   refusedBytes,
   replyScope,
   scopedReply,
+  subjectMatches,
   type Channel,
   type Sealer,
 } from "@plexus/core";
-import { subjectMatches } from "../../transport/connection/forbidden-subjects.ts";
 import { nowUs } from "../../base/clock.ts";
 import {
   headersOf,

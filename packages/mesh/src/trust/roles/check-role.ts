@@ -1,5 +1,4 @@
-import { demandRole, lineOf, raceSignal, MeshError, type Role } from "@plexus/core";
-import { subjectMatches } from "../../transport/connection/forbidden-subjects.ts";
+import { demandRole, lineOf, raceSignal, MeshError, subjectMatches, type Role } from "@plexus/core";
 import type { Mesh } from "../../mesh.ts";
 import { sessionOf } from "../../session-of.ts";
 import { inDomain } from "../../transport/connection/permissions.ts";
