@@ -1,6 +1,6 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { randomInt } from "node:crypto";
-import { MeshError, isTransient, sleep, type ConversationEntry } from "@plexus/core";
+import { MeshError, isTransient, retrying, sleep, type ConversationEntry } from "@plexus/core";
 import type { Source } from "../client/source.ts";
 import { readHostState } from "../files/fold.ts";
 import type { EffectLog } from "../host/effects.ts";
@@ -159,14 +159,12 @@ export class RemoteLog implements EffectLog {
       ...this.#progress.values(),
     ];
     this.#progress.clear();
-    for (;;) {
-      try {
-        return await source.sendCommand("relay", { ...part, entries, draft, progress }, { signal });
-      } catch (error) {
-        if (!isUnreachable(error) || signal.aborted) throw error;
-        await sleep(RETRY_MS, signal);
-      }
-    }
+    const input = { ...part, entries, draft, progress };
+    return retrying(() => source.sendCommand("relay", input, { signal }), {
+      when: (error) => isUnreachable(error) && !signal.aborted,
+      pause: RETRY_MS,
+      signal,
+    });
   }
 
   #takeIn(state: ConversationState, { current, deletedAt, ending, steering }: Relayed): void {

@@ -1,4 +1,4 @@
-import { MeshError, backoffMs, sleep, type Topic } from "@plexus/core";
+import { MeshError, backoffMs, retrying, sleep, type Topic } from "@plexus/core";
 import type {
   EventContext,
   Mesh,
@@ -66,16 +66,14 @@ export async function onTopic<T extends Topic>(
     const message = await toMessage(value, { id });
     if (message === undefined) return;
     // Retry here: throwing would use up the event's deliveries, so a long outage or a burst would lose the event.
-    for (let attempt = 1; ; attempt++) {
-      try {
-        return await deliver(mesh, target, { source, id }, message, signal);
-      } catch (error) {
-        if (signal.aborted || !isTransientError(error)) throw error;
-        const about = { err: error, assistant: target, topic: topic.name, event: id };
+    return retrying(() => deliver(mesh, target, { source, id }, message, signal), {
+      when: (error) => !signal.aborted && isTransientError(error),
+      pause: (attempt) => sleep(backoffMs(PAUSES, attempt, Math.random), signal),
+      onRetry(err, attempt) {
+        const about = { err, assistant: target, topic: topic.name, event: id };
         if (attempt === 1) mesh.log.warn(about, `an event waits for assistant ${target}`);
-      }
-      await sleep(backoffMs(PAUSES, attempt, Math.random), signal);
-    }
+      },
+    });
   }
 
   if (topic.durable) return mesh.subscribe(topic, handle, { ...rest, name });

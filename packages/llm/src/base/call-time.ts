@@ -1,9 +1,9 @@
 import {
   isTransient,
   keepWaiting,
+  retrying,
   runningHandler,
   silence,
-  sleep,
   toMs,
   type Duration,
 } from "@plexus/core";
@@ -159,15 +159,12 @@ export class CallTime {
   ): Promise<T> {
     const resume = this.pause();
     try {
-      for (;;) {
-        try {
-          return await ask();
-        } catch (error) {
-          if (!this.durable || signal.aborted || !isBrokerTransient(error)) throw error;
-          onOutage(error);
-          await sleep(RETRY_MS, signal);
-        }
-      }
+      return await retrying(ask, {
+        when: (error) => this.durable && !signal.aborted && isBrokerTransient(error),
+        onRetry: onOutage,
+        pause: RETRY_MS,
+        signal,
+      });
     } finally {
       resume();
     }

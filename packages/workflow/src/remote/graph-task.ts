@@ -1,5 +1,12 @@
 import { inspect } from "node:util";
-import { MeshError, getOrInsert, isMeshError, runningHandler, sleep, truncate } from "@plexus/core";
+import {
+  MeshError,
+  getOrInsert,
+  isMeshError,
+  retrying,
+  runningHandler,
+  truncate,
+} from "@plexus/core";
 import type { CompiledGraph } from "../graph/compiled-graph.ts";
 import type { StateSnapshot } from "../runner/history.ts";
 import type { GraphMesh } from "./graph-port.ts";
@@ -105,14 +112,12 @@ export function graphTask<Input, Output>(
     const { signal } = context;
     const wasReported = reportedBefore(context);
     await runningHandler.followsRun(remote.name);
-    for (;;) {
-      try {
-        return await follow(input, context, wasReported);
-      } catch (error) {
-        if (!isUnreachable(error)) throw error;
-        await sleep(PAUSE_MS, signal); // the signal fires at the deadline of the task or call
-      }
-    }
+    // The signal fires at the deadline of the task or call.
+    return retrying(() => follow(input, context, wasReported), {
+      when: isUnreachable,
+      pause: PAUSE_MS,
+      signal,
+    });
   };
   runningHandler.followers.add(handler);
   return handler;

@@ -1,4 +1,4 @@
-import { backoffMs } from "@plexus/core";
+import { backoffMs, retrying } from "@plexus/core";
 import type { Cell } from "../../base/histogram.ts";
 import type { StateStore } from "../../transport/stores/state-store.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
@@ -49,15 +49,11 @@ export class StateBarrier {
 
   /** Writes the marker for strong reads, with retries. That is safe: a marker that seemed lost but was stored does no harm. */
   async #retryUntilDecided(): Promise<number> {
-    for (let attempt = 1; ; attempt++) {
-      try {
-        const sequence = await this.#store.barrier();
-        this.#written.value++;
-        return sequence;
-      } catch (error) {
-        if (!isTransientWriteError(error) || this.#closed || this.#runtime.link.closed) throw error;
-        await untilAdmitted(this.#runtime, backoffMs(BACKOFF, attempt));
-      }
-    }
+    const sequence = await retrying(() => this.#store.barrier(), {
+      when: (error) => isTransientWriteError(error) && !this.#closed && !this.#runtime.link.closed,
+      pause: (attempt) => untilAdmitted(this.#runtime, backoffMs(BACKOFF, attempt)),
+    });
+    this.#written.value++;
+    return sequence;
   }
 }

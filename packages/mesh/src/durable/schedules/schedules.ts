@@ -8,6 +8,7 @@ import {
   isMeshError,
   isToken,
   quote,
+  retrying,
   sleep,
   zoneMisreading,
 } from "@plexus/core";
@@ -323,12 +324,9 @@ function redefined(
 
 /** Retries a read-modify-write, with a random back-off, while it conflicts with other processes. */
 async function persistently<T>(attempt: () => Promise<T>): Promise<T> {
-  for (let tries = 1; ; tries++) {
-    try {
-      return await attempt();
-    } catch (error) {
-      if (!isMeshError(error, "CONFLICT") || tries === MAX_TRIES) throw error;
-      await sleep(Math.random() * PAUSE_MS * tries);
-    }
-  }
+  return retrying(attempt, {
+    when: (error) => isMeshError(error, "CONFLICT"),
+    attempts: MAX_TRIES,
+    pause: (tries) => sleep(Math.random() * PAUSE_MS * tries),
+  });
 }

@@ -2,7 +2,7 @@ import {
   BoundedSet,
   DEFAULT_TENANT,
   PRIORITIES,
-  sleep,
+  retrying,
   type Priority,
   type ResolvedDurability,
 } from "@plexus/core";
@@ -271,15 +271,12 @@ export class Lanes implements Pulling {
 
   /** Creates the shared task queues of every capability, one per priority. */
   async open(): Promise<void> {
-    for (let tries = 1; ; tries++) {
-      try {
-        return await this.#makeAll();
-      } catch (error) {
-        // In a cluster, a stream that another process is just creating is not known to every broker yet.
-        if (!isNoStream(error) || tries === MAX_OPEN_TRIES) throw error;
-        await sleep(OPEN_PAUSE_MS);
-      }
-    }
+    // In a cluster, not every broker knows yet of a stream that another process is just creating.
+    await retrying(() => this.#makeAll(), {
+      when: isNoStream,
+      attempts: MAX_OPEN_TRIES,
+      pause: OPEN_PAUSE_MS,
+    });
   }
 
   async #makeAll(): Promise<void> {

@@ -1,4 +1,4 @@
-import { getOrInsert, isMeshError, sleep, settledWithin } from "@plexus/core";
+import { getOrInsert, isMeshError, retrying, sleep, settledWithin } from "@plexus/core";
 import type { FailureDetector } from "./failure-detector.ts";
 import { nowMs } from "../../base/clock.ts";
 import type { Directory, InstanceInfo, Peer } from "../directory.ts";
@@ -167,16 +167,11 @@ export class Registry {
 
   /** Writes a new record with retries: in a cluster, a broker may not yet know a bucket that another process has just created. */
   async #enter(key: string, value: Uint8Array): Promise<number> {
-    const giveUpAt = nowMs() + START_TIMEOUT_MS;
-    for (;;) {
-      try {
-        return await this.#store.put(key, value, USUAL_TTL_S);
-      } catch (error) {
-        const later = isMeshError(error, "NOT_CONNECTED") && nowMs() < giveUpAt;
-        if (!later || this.#closed) throw error;
-      }
-      await sleep(START_PAUSE_MS);
-    }
+    return retrying(() => this.#store.put(key, value, USUAL_TTL_S), {
+      when: (error) => isMeshError(error, "NOT_CONNECTED") && !this.#closed,
+      forMs: START_TIMEOUT_MS,
+      pause: START_PAUSE_MS,
+    });
   }
 
   /** Deletes an instance's record at once. */

@@ -1,5 +1,4 @@
-import { backoffMs, isMeshError, sleep } from "@plexus/core";
-import { nowMs } from "../../base/clock.ts";
+import { isMeshError, retrying } from "@plexus/core";
 import { isUndecided, unknownOutcome } from "./error.ts";
 import type { Outgoing } from "./ordered-write.ts";
 
@@ -38,14 +37,10 @@ export function withExpectation(
  * `CONFLICT` from this function therefore means that the other write is stored. Rejects with `TIMEOUT` if the cluster does not decide.
  */
 export async function untilDecided<T>(write: () => Promise<T>): Promise<T> {
-  const untilMs = nowMs() + CONFIRM_MS;
-  for (let attempt = 1; ; attempt++) {
-    try {
-      return await write();
-    } catch (error) {
-      if (!isUndecided(error) || nowMs() >= untilMs) throw asDecided(error);
-    }
-    await sleep(backoffMs(BACKOFF, attempt));
+  try {
+    return await retrying(write, { when: isUndecided, forMs: CONFIRM_MS, pause: BACKOFF });
+  } catch (error) {
+    throw asDecided(error);
   }
 }
 

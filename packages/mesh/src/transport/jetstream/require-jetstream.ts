@@ -1,7 +1,5 @@
-import { setTimeout as sleep } from "node:timers/promises";
 import { RequestError } from "@nats-io/transport-node";
-import { MeshError } from "@plexus/core";
-import { nowMs } from "../../base/clock.ts";
+import { MeshError, retrying } from "@plexus/core";
 import type { Link } from "../connection/link.ts";
 
 const PATIENCE_MS = 1_000; // servers that have just started may not know each other yet
@@ -14,16 +12,10 @@ const PAUSE_MS = 100;
 export async function assertJetStream(link: Link): Promise<void> {
   const { connection, domain } = link;
   if (connection.info?.jetstream && domain === undefined) return;
-  const giveUpAt = nowMs() + PATIENCE_MS;
-  for (;;) {
-    try {
-      await connection.request(`${link.api}.INFO`, "", { timeout: PATIENCE_MS });
-      return;
-    } catch (cause) {
-      if (nowMs() >= giveUpAt) throw absent(cause, domain);
-    }
-    await sleep(PAUSE_MS);
-  }
+  const ask = () => connection.request(`${link.api}.INFO`, "", { timeout: PATIENCE_MS });
+  await retrying(ask, { forMs: PATIENCE_MS, pause: PAUSE_MS }).catch((cause: unknown) => {
+    throw absent(cause, domain);
+  });
 }
 
 function absent(cause: unknown, domain: string | undefined): MeshError {

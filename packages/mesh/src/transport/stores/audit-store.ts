@@ -8,7 +8,7 @@ import {
   type Consumer,
   type JsMsg,
 } from "@nats-io/jetstream";
-import { MeshError, sleep } from "@plexus/core";
+import { MeshError, retrying, sleep } from "@plexus/core";
 import type { Link } from "../connection/link.ts";
 import { CURSOR, CursorStore } from "./cursor-store.ts";
 
@@ -133,15 +133,11 @@ export class AuditStore extends CursorStore {
 
 /** Fetches a consumer's first message with retries. In a cluster, a new consumer may be confirmed before this server can reach it. */
 async function firstOf(consumer: Consumer): Promise<JsMsg | null> {
-  for (let looks = 1; ; looks++) {
-    try {
-      return await consumer.next({ expires: FETCH_MS });
-    } catch (error) {
-      const unheard = error instanceof Error && "code" in error && error.code === NO_RESPONDERS;
-      if (!unheard || looks >= MAX_LOOKS) throw error;
-      await sleep(LOOK_MS);
-    }
-  }
+  return retrying(() => consumer.next({ expires: FETCH_MS }), {
+    when: (error) => error instanceof Error && "code" in error && error.code === NO_RESPONDERS,
+    attempts: MAX_LOOKS,
+    pause: LOOK_MS,
+  });
 }
 
 /** Parses the stored summary of pruned audit records. Invalid JSON is returned as text, which no verification accepts. */

@@ -7,7 +7,7 @@ import {
   type StreamConfig,
   type StreamInfo,
 } from "@nats-io/jetstream";
-import { MeshError, isMeshError, sleep } from "@plexus/core";
+import { MeshError, isMeshError, retrying, sleep } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { streamCount } from "./account.ts";
 import {
@@ -305,16 +305,11 @@ export class Streams {
   /** Runs a request and retries transient failures. Every request made here must be idempotent. */
   async #ask<T>(ask: (manager: JetStreamManager) => Promise<T>): Promise<T> {
     const manager = await this.#managing();
-    const giveUpMs = nowMs() + this.#patienceMs;
-    for (;;) {
-      try {
-        return await ask(manager);
-      } catch (cause) {
-        const hopeless = !this.#link.connected || nowMs() > giveUpMs;
-        if (hopeless || !mayBeTransient(cause)) throw cause;
-        await sleep(PAUSE_MS);
-      }
-    }
+    return retrying(() => ask(manager), {
+      when: (error) => this.#link.connected && mayBeTransient(error),
+      forMs: this.#patienceMs,
+      pause: PAUSE_MS,
+    });
   }
 
   #unlessRefused<T>(about: string, request: Promise<T>): Promise<T> {

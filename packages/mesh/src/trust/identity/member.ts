@@ -2,7 +2,7 @@ import {
   MeshError,
   Sealer,
   isMeshError,
-  sleep,
+  retrying,
   type KeyDirectory,
   type Principal,
   type Rejection,
@@ -45,14 +45,11 @@ export class Member implements Trust {
 
   /** Reads the newest key directory. With an outdated one, the process might send in plaintext what is now confidential. */
   async join(patienceMs: number): Promise<void> {
-    for (const giveUpMs = nowMs() + patienceMs; ; await sleep(PAUSE_MS)) {
-      try {
-        await this.#keyrings.read();
-        break;
-      } catch (error) {
-        if (isMeshError(error, "UNAUTHORIZED") || nowMs() >= giveUpMs) throw error;
-      }
-    }
+    await retrying(() => this.#keyrings.read(), {
+      when: (error) => !isMeshError(error, "UNAUTHORIZED"),
+      forMs: patienceMs,
+      pause: PAUSE_MS,
+    });
     const { verifier, certificate } = this.#sealer.identity;
     const lapse = verifier.lapse(certificate, Date.now());
     if (lapse) throw this.#ended(lapse);
