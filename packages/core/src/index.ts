@@ -203,6 +203,7 @@ export type {
 export { nextAttempt, waitReasonOf } from "./resilience/next-attempt.ts";
 export type { NextAttempt, Refusals, WaitReason } from "./resilience/next-attempt.ts";
 export type { Pushback } from "./resilience/pushback.ts";
+export { BatchQueue } from "./resilience/batch-queue.ts";
 export { retrying } from "./resilience/retrying.ts";
 export type { AttemptOutcome, Backoff } from "./resilience/retry.ts";
 export { resetMs, retryAfterMs } from "./resilience/retry-after.ts";

@@ -1,5 +1,5 @@
 import { hash } from "node:crypto";
-import { MeshError, backoffMs, isMeshError, sleep } from "@plexus/core";
+import { BatchQueue, MeshError, backoffMs, getOrInsert, isMeshError, sleep } from "@plexus/core";
 import type { Bucket } from "@plexus/mesh";
 import { decrypt, encrypt } from "../base/cipher.ts";
 import type { Facade } from "../facade/facade.ts";
@@ -21,7 +21,7 @@ export class WebhookStore {
   readonly #key: Buffer;
   /** A key prefix derived from the secret, so that a gateway with another secret overwrites nothing. */
   readonly #prefix: string;
-  readonly #waiting = new Map<string, Waiting[]>();
+  readonly #queues = new Map<string, BatchQueue<Waiting>>();
 
   static async open({ mesh, secrets }: Facade, name: string): Promise<WebhookStore> {
     return new WebhookStore(mesh.bucket(name, BUCKET), await secrets.key(`webhooks ${name}`));
@@ -57,24 +57,20 @@ export class WebhookStore {
   /** Updates a caller's webhooks. `change` runs again after a write conflict. Queued changes are batched into one write. */
   update(owner: string, change: Change): Promise<void> {
     const mine = { ...Promise.withResolvers<void>(), change };
-    const waiting = this.#waiting.get(owner);
-    if (waiting) waiting.push(mine);
-    else void this.#writeAll(owner, [mine]);
+    const write = (waiting: Waiting[]) => this.#writeAll(owner, waiting);
+    const onIdle = () => this.#queues.delete(owner);
+    getOrInsert(this.#queues, owner, () => new BatchQueue(write, { onIdle })).add(mine);
     return mine.promise;
   }
 
   async #writeAll(owner: string, waiting: Waiting[]): Promise<void> {
-    this.#waiting.set(owner, waiting);
-    while (waiting.length > 0) {
-      const batch = new Set(waiting.splice(0));
-      try {
-        await this.#write(owner, batch);
-        for (const one of batch) one.resolve();
-      } catch (error) {
-        for (const one of batch) one.reject(error);
-      }
+    const batch = new Set(waiting.splice(0));
+    try {
+      await this.#write(owner, batch);
+      for (const one of batch) one.resolve();
+    } catch (error) {
+      for (const one of batch) one.reject(error);
     }
-    this.#waiting.delete(owner);
   }
 
   async #write(owner: string, batch: Set<Waiting>): Promise<void> {

@@ -1,8 +1,4 @@
-/** The queue of one key, and the loop that processes it. */
-interface Lane<T> {
-  readonly queue: (T | Gate)[];
-  running: Promise<void>;
-}
+import { BatchQueue, getOrInsert } from "@plexus/core";
 
 /** A barrier in a key's write queue: `reached` resolves when all earlier writes are done, and later writes wait for `opened`. */
 class Gate {
@@ -15,7 +11,7 @@ class Gate {
  * several keys enters all their queues at once, so it cannot deadlock.
  */
 export class KeyedQueue<T> {
-  readonly #lanes = new Map<string, Lane<T>>();
+  readonly #lanes = new Map<string, BatchQueue<T | Gate>>();
   readonly #work: (items: T[]) => Promise<void>;
   readonly #most: (waiting: readonly T[]) => number;
 
@@ -32,7 +28,7 @@ export class KeyedQueue<T> {
   async settled(): Promise<void> {
     while (this.#lanes.size > 0) {
       // Loop, because more work may be queued during the wait.
-      await Promise.all([...this.#lanes.values()].map((lane) => lane.running));
+      await Promise.all([...this.#lanes.values()].map((lane) => lane.settled()));
     }
   }
 
@@ -52,29 +48,21 @@ export class KeyedQueue<T> {
   }
 
   add(key: string, item: T | Gate): void {
-    let lane = this.#lanes.get(key);
-    if (lane === undefined) {
-      const queue = [item];
-      lane = { queue, running: this.#run(key, queue) };
-      this.#lanes.set(key, lane);
-    } else lane.queue.push(item);
+    const onIdle = () => this.#lanes.delete(key);
+    const open = () =>
+      new BatchQueue<T | Gate>((queue) => this.#next(queue), { defer: true, onIdle });
+    getOrInsert(this.#lanes, key, open).add(item);
   }
 
-  async #run(key: string, queue: (T | Gate)[]): Promise<void> {
-    await Promise.resolve(); // yield, so that all work queued in the same tick forms one batch
-    // Await each batch before starting the next, to keep the order.
-    while (queue.length > 0) {
-      const first = queue[0]!;
-      if (first instanceof Gate) {
-        queue.shift();
-        first.reached.resolve();
-        await first.opened.promise;
-        continue;
-      }
-      const gate = queue.findIndex((item) => item instanceof Gate);
-      const waiting = (gate < 0 ? queue : queue.slice(0, gate)) as T[];
-      await this.#work(queue.splice(0, this.#most(waiting)) as T[]);
+  #next(queue: (T | Gate)[]): Promise<void> {
+    const first = queue[0]!;
+    if (first instanceof Gate) {
+      queue.shift();
+      first.reached.resolve();
+      return first.opened.promise;
     }
-    this.#lanes.delete(key);
+    const gate = queue.findIndex((item) => item instanceof Gate);
+    const waiting = (gate < 0 ? queue : queue.slice(0, gate)) as T[];
+    return this.#work(queue.splice(0, this.#most(waiting)) as T[]);
   }
 }

@@ -1,4 +1,5 @@
 import {
+  BatchQueue,
   MeshError,
   Semaphore,
   backoffMs,
@@ -67,9 +68,11 @@ export class JournalWriter {
   readonly #history: StreamHistory;
   readonly #conflicts: JournalConflict;
   readonly #lanes: KeyedQueue<Entry>;
-  readonly #sets: AppendSet[] = [];
-  #storing = 0;
-  readonly #room = new BatchCapacity();
+  readonly #sets = new BatchQueue<AppendSet>((waiting) => this.#storeSets(waiting), {
+    concurrency: MAX_SETS,
+    defer: true,
+  });
+  readonly #capacity = new BatchCapacity();
   readonly #batches = new Semaphore(MAX_BATCHES);
   #queuedBytes = 0;
 
@@ -113,8 +116,7 @@ export class JournalWriter {
     const stored = this.#lanes.alone(tokens, async () => {
       const { promise, resolve, reject } = Promise.withResolvers<number>();
       const parts = appends.map((append) => ({ append, causes }));
-      this.#sets.push({ parts, deadlineMs, signal, resolve, reject });
-      if (this.#storing < MAX_SETS) void this.#storeSets();
+      this.#sets.add({ parts, deadlineMs, signal, resolve, reject });
       const first = await promise;
       return appends.map((append, i) => this.#stored(append, first + i));
     });
@@ -144,16 +146,9 @@ export class JournalWriter {
     };
   }
 
-  async #storeSets(): Promise<void> {
-    this.#storing++;
-    await Promise.resolve(); // yield, so that calls made in the same tick form one batch
-    // The `appendAll` calls that arrive during a write form the next batch.
-    while (this.#sets.length > 0) {
-      const sets = this.#sets.splice(0, fitting(this.#sets, this.#most));
-      if (sets.length === 1) await this.#storeSet(sets[0]!);
-      else await this.#storeTogether(sets);
-    }
-    this.#storing--;
+  #storeSets(waiting: AppendSet[]): Promise<void> {
+    const sets = waiting.splice(0, fitting(waiting, this.#most));
+    return sets.length === 1 ? this.#storeSet(sets[0]!) : this.#storeTogether(sets);
   }
 
   async #storeTogether(sets: readonly AppendSet[]): Promise<void> {
@@ -276,7 +271,9 @@ export class JournalWriter {
     await this.#batches.acquire();
     try {
       return (
-        (await this.#room.admit(runtime.link, messages, () => js.publishBatch(newId(), messages))) -
+        (await this.#capacity.admit(runtime.link, messages, () =>
+          js.publishBatch(newId(), messages),
+        )) -
         messages.length +
         1
       );

@@ -1,4 +1,4 @@
-import { MeshError, backoffMs, isMeshError, sleep, type Priority } from "@plexus/core";
+import { BatchQueue, MeshError, backoffMs, isMeshError, sleep, type Priority } from "@plexus/core";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { parkedLane, priorityOf } from "../../transport/stores/task-lane.ts";
 import { taskId } from "../tasks/negative-ack.ts";
@@ -37,9 +37,7 @@ export class KeyRecord {
   readonly #services: TaskServices;
   readonly #subject: string;
   readonly #follow: (consequences: Consequences) => void;
-  readonly #idle: () => void;
-  readonly #pending: Pending[] = [];
-  #writing = false;
+  readonly #queue: BatchQueue<Pending>;
 
   constructor(
     services: TaskServices,
@@ -52,7 +50,7 @@ export class KeyRecord {
     this.rule = rule;
     this.#subject = services.runtime.subjects.flow(address.agent, address.capability, address.key);
     this.#follow = hooks.follow;
-    this.#idle = hooks.idle;
+    this.#queue = new BatchQueue((waiting) => this.#work(waiting), { onIdle: hooks.idle });
   }
 
   /** Decides whether a task may start. Rejects with `LIMIT_EXCEEDED` if the queue has no room for the record. */
@@ -67,30 +65,24 @@ export class KeyRecord {
 
   #ask(request: Request): Promise<Verdict | undefined> {
     const pending = { ...request, ...Promise.withResolvers<Verdict | undefined>() };
-    this.#pending.push(pending);
-    if (!this.#writing) void this.#work();
+    this.#queue.add(pending);
     return pending.promise;
   }
 
-  async #work(): Promise<void> {
-    this.#writing = true;
-    while (this.#pending.length > 0) {
-      const batch: Pending[] = [];
-      try {
-        const verdicts = await this.#services.retryUntilDecided(() => this.#settle(batch));
-        for (const one of batch) one.resolve(verdicts.get(one));
-      } catch (error) {
-        for (const one of [...batch, ...this.#pending.splice(0)]) one.reject(error);
-      }
+  async #work(waiting: Pending[]): Promise<void> {
+    const batch: Pending[] = [];
+    try {
+      const verdicts = await this.#services.retryUntilDecided(() => this.#settle(batch, waiting));
+      for (const one of batch) one.resolve(verdicts.get(one));
+    } catch (error) {
+      for (const one of [...batch, ...waiting.splice(0)]) one.reject(error);
     }
-    this.#writing = false;
-    this.#idle();
   }
 
-  async #settle(batch: Pending[]): Promise<Map<Pending, Verdict>> {
+  async #settle(batch: Pending[], waiting: Pending[]): Promise<Map<Pending, Verdict>> {
     for (let attempt = 1; ; attempt++) {
       const { stored, places: slots } = await readRecord(this.#services, this.address, this.rule);
-      batch.push(...this.#pending.splice(0, MAX_BATCH - batch.length));
+      batch.push(...waiting.splice(0, MAX_BATCH - batch.length));
       const before = JSON.stringify(slots.state);
       const { verdicts, called } = await this.#decide(slots, batch);
       const after = JSON.stringify(slots.state);

@@ -1,5 +1,13 @@
 import { performance } from "node:perf_hooks";
-import { ChurnSet, MeshError, backoffMs, overloaded, toMeshError, type Topic } from "@plexus/core";
+import {
+  BatchQueue,
+  ChurnSet,
+  MeshError,
+  backoffMs,
+  overloaded,
+  toMeshError,
+  type Topic,
+} from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { headerBytes, type Outgoing } from "../../transport/jetstream/jetstream.ts";
 import { newId } from "../../runtime/runtime.ts";
@@ -48,11 +56,12 @@ export class TopicWriter {
   readonly topic: Topic;
   readonly reusedIds: ReusedIds;
   readonly #numbers = new Map<string, number>();
-  #queue: Entry[] = [];
+  readonly #queue = new BatchQueue<Entry>((waiting) => this.#persist(this.#nextBatch(waiting)), {
+    defer: true,
+  });
   #bytes = 0;
   /** All events that are neither stored nor failed, in publication order. */
   readonly #unsettled = new ChurnSet<Entry>();
-  #writing: Promise<void> | undefined;
   #sweeping: NodeJS.Timeout | undefined;
   /** Until this time, large batches are atomic, so that their events share one flush. */
   #atomicUntilMs = 0;
@@ -97,43 +106,32 @@ export class TopicWriter {
       const headers = { ...given, "Nats-Msg-Id": id };
       const state = { settled: false, failure: undefined, writing: false, doubtful: false };
       const entry: Entry = { id, subject, data, headers, deadlineMs, resolve, reject, ...state };
-      this.#queue.push(entry);
+      this.#queue.add(entry);
       this.#unsettled.add(entry);
       this.#bytes += data.length;
       this.#sweeping ??= setInterval(() => this.#sweep(), SWEEP_MS).unref();
-      this.#writing ??= this.#write();
     });
   }
 
   /** Resolves when no event is waiting to be stored. */
-  async settled(): Promise<void> {
-    // Each run of #write() empties the queue, but a new run may have started since.
-    while (this.#writing) await this.#writing;
+  settled(): Promise<void> {
+    return this.#queue.settled();
   }
 
   close(): void {
     for (const entry of this.#unsettled) this.#settle(entry, closedError());
   }
 
-  async #write(): Promise<void> {
-    await Promise.resolve(); // yield, so that events published in the same tick form one batch
-    while (this.#queue.length > 0) {
-      // Await each batch before starting the next, to keep the order.
-      await this.#persist(this.#nextBatch());
-    }
-    this.#writing = undefined;
-  }
-
-  #nextBatch(): Entry[] {
+  #nextBatch(waiting: Entry[]): Entry[] {
     const most = Math.min(MAX_BATCH, this.#services.js.mostInBatch);
     let bytes = 0;
     let count = 0;
-    for (const { data } of this.#queue) {
+    for (const { data } of waiting) {
       bytes += data.length;
       if (count > 0 && (count >= most || bytes > MAX_BATCH_BYTES)) break;
       count++;
     }
-    return this.#queue.splice(0, count);
+    return waiting.splice(0, count);
   }
 
   /** Returns when each of these events is stored, refused, or out of time. */
