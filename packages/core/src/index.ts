@@ -371,7 +371,7 @@ export {
 export { ruleOf, type KeyDirectory } from "./trust/directory.ts";
 export { Identity } from "./trust/identity.ts";
 export { Rejection, type RejectionReason } from "./trust/rejection.ts";
-export { ReplayWindow } from "./trust/replay.ts";
+export { ReplayWindow } from "./trust/duplicates.ts";
 export { FIRST_STORED, firstStoredAt, firstStoredHeader, mayVouch } from "./trust/restored.ts";
 export { scopeOf, type ScopeAccess } from "./trust/scope.ts";
 export { SEAL_BYTES, type Contents } from "./trust/seal.ts";

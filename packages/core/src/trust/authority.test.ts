@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { TrustAuthority, type TrustSettings } from "./authority.ts";
 import { Identity } from "./identity.ts";
 import { Rejection } from "./rejection.ts";
-import { ReplayWindow } from "./replay.ts";
+import { ReplayWindow } from "./duplicates.ts";
 import { SEAL_BYTES } from "./seal.ts";
 import { Sealer } from "./sealer.ts";
 

@@ -7,7 +7,7 @@ import { allowedUntil } from "./directory.ts";
 import type { Identity } from "./identity.ts";
 import { label } from "./keys.ts";
 import { Rejection } from "./rejection.ts";
-import { ReplayCache, type ReplayWindow } from "./replay.ts";
+import { DuplicateCache, type ReplayWindow } from "./duplicates.ts";
 import { SESSION_BYTES, Seal, writeSeal, type Contents } from "./seal.ts";
 
 /** How a message arrived: live through a subscription, or stored in a stream. */
@@ -28,7 +28,7 @@ export class Sealer {
   #channels: Channels;
   #session = randomBytes(SESSION_BYTES);
   #sequence = 0;
-  readonly #replayCache = new ReplayCache();
+  readonly #duplicates = new DuplicateCache();
   readonly #now: () => number;
 
   constructor(identity: Identity, now = Date.now) {
@@ -115,7 +115,7 @@ export class Sealer {
       );
     }
     if (kind === "task" || kind === "command") return true;
-    return this.#replayCache.admit(session + seal.sequence, arrival.sequence);
+    return this.#duplicates.admit(session + seal.sequence, arrival.sequence);
   }
 
   /** Checks a message's time and its signer's rights. A stored message is checked at the later of its sealing and storing times. */

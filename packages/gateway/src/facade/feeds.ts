@@ -60,7 +60,7 @@ export class Feeds {
     return leave;
   }
 
-  /** Like {@link follow}, starting after a position. Replays stored events on its own subscription, then joins the shared one. */
+  /** Like {@link follow}, starting after a position. Reads stored events on its own subscription, then joins the shared one. */
   async resume(
     topic: Topic,
     where: Where,
@@ -76,7 +76,7 @@ export class Feeds {
       passed = numberAt(event.position!);
       return phase === "live" && passed > position ? listener(event) : undefined;
     });
-    // When a gateway dies, all its readers reconnect at once. Most have missed nothing, and need no consumer for a replay.
+    // When a gateway dies, all its readers reconnect at once. Most have missed nothing, and need no consumer to catch up.
     const newest = await this.#mesh.topics.last(topic, { where }).catch(() => undefined);
     if (newest?.sequence === seen && passed <= seen) {
       phase = "live";
@@ -85,9 +85,9 @@ export class Feeds {
     const join = (): void => {
       if (phase !== "near" || busy || position < passed) return;
       phase = "live";
-      end(replay);
+      end(reader);
     };
-    const replay = this.#mesh.subscribe(
+    const reader = this.#mesh.subscribe(
       topic,
       async (value, context) => {
         if (phase === "live" || phase === "ended") return;
@@ -101,7 +101,7 @@ export class Feeds {
       },
       { where, from: { sequence: seen + 1 }, drainTimeout: 1 },
     );
-    const { caughtUp } = await replay.catch((error: unknown) => {
+    const { caughtUp } = await reader.catch((error: unknown) => {
       leave();
       throw error;
     });
@@ -113,7 +113,7 @@ export class Feeds {
     return () => {
       phase = "ended";
       leave();
-      end(replay);
+      end(reader);
     };
   }
 

@@ -45,11 +45,11 @@ export async function newestRecords(
       found.set(record.id, record);
       if (found.size > 2 * limit) for (const { id } of sorted().slice(limit)) found.delete(id);
     };
-    await using replay = await mesh.subscribe(TaskRecords, take, {
+    await using reader = await mesh.subscribe(TaskRecords, take, {
       where: { owner },
       from: time > 0 ? { time } : "all",
     });
-    await replay.caughtUp;
+    await reader.caughtUp;
     if (found.size >= limit) break;
   }
   return sorted().slice(0, limit);

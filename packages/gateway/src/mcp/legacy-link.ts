@@ -26,12 +26,12 @@ export class LegacyLink implements Transport {
 
   async start(): Promise<void> {}
 
-  /** Replays the session's `initialize` and log level, which the client sent to earlier servers. */
+  /** Resends the session's `initialize` and log level, which the client sent to earlier servers. */
   async restore({ opening, level }: Session): Promise<void> {
-    const replay = (method: string, params: Json) =>
+    const resend = (method: string, params: Json) =>
       this.ask({ jsonrpc: "2.0", id: this.#prefix + method, method, params });
-    await replay("initialize", JSON.parse(opening) as Json);
-    if (level !== undefined) await replay("logging/setLevel", { level });
+    await resend("initialize", JSON.parse(opening) as Json);
+    if (level !== undefined) await resend("logging/setLevel", { level });
   }
 
   /** Passes a request to the server, one at a time. Resolves with undefined if the link closes first. */

@@ -38,7 +38,7 @@ interface Shared {
   readonly inTurn: InTurn;
 }
 
-type Replays = Map<Bucket, (shared: Shared) => void>;
+type Updates = Map<Bucket, (shared: Shared) => void>;
 
 /**
  * Shares the health of deployments across a fleet: open breakers, cool-downs, and which process makes the trial call. Without the broker,
@@ -51,7 +51,7 @@ export class Health {
   readonly #cooling: Bucket;
   readonly #shared = new Map<string, Shared>();
   /** The latest updates for deployments that this process has not used yet. */
-  readonly #unused = new Map<string, Replays>();
+  readonly #unused = new Map<string, Updates>();
   readonly #stops: (() => void)[] = [];
 
   constructor(fleet: Fleet, log: Log, member: string) {
@@ -85,7 +85,7 @@ export class Health {
         log.warn({ err: error }, "a breaker's state could not be shared"),
       );
     });
-    for (const replay of this.#unused.get(deployment.sharedKey)?.values() ?? []) replay(shared);
+    for (const apply of this.#unused.get(deployment.sharedKey)?.values() ?? []) apply(shared);
     this.#unused.delete(deployment.sharedKey);
   }
 
@@ -104,7 +104,7 @@ export class Health {
           const shared = this.#shared.get(entry.key);
           if (shared !== undefined) return hear(shared, entry, 0);
           const heardMs = performance.now();
-          const latest: Replays = this.#unused.get(entry.key) ?? new Map();
+          const latest: Updates = this.#unused.get(entry.key) ?? new Map();
           latest.set(bucket, (added) => hear(added, entry, performance.now() - heardMs));
           this.#unused.set(entry.key, latest);
         }),

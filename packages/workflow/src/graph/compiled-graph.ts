@@ -252,7 +252,7 @@ export class CompiledGraph<Input = unknown, Output = unknown> {
     options: { readonly mode: M | readonly M[]; readonly upTo?: number },
   ): AsyncIterable<StreamItem<M>> {
     const { mode, upTo } = options;
-    return this.#history.replay(thread, typeof mode === "string" ? [mode] : mode, upTo);
+    return this.#history.streamItems(thread, typeof mode === "string" ? [mode] : mode, upTo);
   }
 
   /** The graph as a Mermaid flowchart. */

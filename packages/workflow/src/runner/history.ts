@@ -76,7 +76,7 @@ export function diffStates(
     .filter((one) => !isDeepStrictEqual(one.before, one.after));
 }
 
-/** Reads, replays and forks recorded threads. */
+/** Reads and forks recorded threads. */
 export class History {
   readonly #plan: Plan;
   readonly #checkpointer: Checkpointer | undefined;
@@ -123,7 +123,7 @@ export class History {
     throw new MeshError("CONFLICT", `There is a thread ${thread} already.`);
   }
 
-  async *replay<M extends StreamMode>(
+  async *streamItems<M extends StreamMode>(
     thread: string,
     modes: readonly M[],
     upTo = Infinity,

@@ -24,7 +24,7 @@ export function recordRoutes({ mesh }: Backend) {
       const { from, to, ...place } = sequencesOf(info, page);
       const rows: { sequence: number; subject: string; at: number; value: unknown }[] = [];
       const enough = Promise.withResolvers<void>();
-      await using replay = await mesh.subscribe(
+      await using reader = await mesh.subscribe(
         await mesh.topics.get(name),
         (value, { sequence, subject, storedAt: at }) => {
           if (sequence <= to) rows.unshift({ sequence, subject, at, value: bounded(value) });
@@ -32,7 +32,7 @@ export function recordRoutes({ mesh }: Backend) {
         },
         { from: { sequence: from } },
       );
-      await raceSignal(Promise.race([enough.promise, replay.caughtUp]), signal);
+      await raceSignal(Promise.race([enough.promise, reader.caughtUp]), signal);
       return { events: { ...place, rows } };
     }),
 

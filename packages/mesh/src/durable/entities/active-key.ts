@@ -240,13 +240,13 @@ export class ActiveKey {
     if (found && (await this.#isRecorded(found, last))) this.#restore(found);
     const source = this.log.source(this.token);
     const trail = await readTrail(source, last, this.version, ({ data }) => readCommand(data));
-    await this.#replayAll(trail);
+    await this.#foldAll(trail);
     while (this.version < last.sequence) {
       this.log.assertOwned();
       const from = this.version + 1;
       // Read the batches one after another, because each starts where the previous one ended.
       const records = await source.ask(() => js.batch(source.stream, source.subject, from, BATCH));
-      await this.#replayAll(
+      await this.#foldAll(
         records.map(({ sequence, data }) => ({ sequence, record: readCommand(data) })),
       );
       if (records.length === 0) await sleep(LAG_MS);
@@ -264,10 +264,10 @@ export class ActiveKey {
     await this.append(found.record, state, undefined);
   }
 
-  async #replayAll(records: readonly { sequence: number; record: CommandRecord }[]): Promise<void> {
+  async #foldAll(records: readonly { sequence: number; record: CommandRecord }[]): Promise<void> {
     for (const { sequence, record } of records) {
       const clear = this.#clear(record);
-      this.#replay(sequence, clear instanceof Promise ? await clear : clear);
+      this.#fold(sequence, clear instanceof Promise ? await clear : clear);
     }
   }
 
@@ -280,7 +280,7 @@ export class ActiveKey {
     );
   }
 
-  #replay(sequence: number, record: CommandRecord): void {
+  #fold(sequence: number, record: CommandRecord): void {
     this.state = foldRecorded(this.#contract, this.state, record.events);
     this.version = sequence;
     this.#records++;

@@ -16,7 +16,7 @@ import { TopicStatus, type TopicInfo } from "../../transport/stores/topic-status
 import { TopicStore } from "../../transport/stores/topic-store.ts";
 import { NamedControl } from "./named-control.ts";
 import type { NamedSubscriptions, NamedMember, TopicServices } from "./services.ts";
-import { Replay } from "./replay.ts";
+import { TopicReader } from "./reader.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import {
   isNamed,
@@ -87,15 +87,15 @@ export class Topics {
     }
     this.#declare(contract);
     if (!isNamed(options)) {
-      const replay: Replay = new Replay(
+      const reader: TopicReader = new TopicReader(
         this.#services,
         contract,
         handler as StoredEventHandler<Topic>,
         options,
-        () => onEnd(replay),
+        () => onEnd(reader),
       );
-      await replay.open();
-      return replay;
+      await reader.open();
+      return reader;
     }
     const subscriber = this.#subscriptions.member(
       this.#services,

@@ -13,7 +13,7 @@ import {
   type BackupOptions,
   type BackupSummary,
 } from "./progress.ts";
-import { Replay } from "./replay.ts";
+import { RollForward } from "./roll-forward.ts";
 import { putSnapshot } from "./snapshot.ts";
 import { AT_ONCE, BackupConnection, type BrokerAccess } from "./backup-connection.ts";
 import { timestampSigner } from "./timestamp-signer.ts";
@@ -89,7 +89,7 @@ export async function restoreMesh(
     for (const { config } of streams) await target.settled(config.name);
     const signTimestamp =
       options.admin && timestampSigner(options.admin, manifest.began, connection.link.maxPayload);
-    await new Replay(connection, path, manifest, signTimestamp).all(restored, meter.count);
+    await new RollForward(connection, path, manifest, signTimestamp).all(restored, meter.count);
     if (options.endSessions) await endSessions(connection);
     await target.open();
   } catch (cause) {

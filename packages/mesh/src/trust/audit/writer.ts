@@ -16,7 +16,7 @@ import type { AuditServices } from "./services.ts";
 const GATHER_MS = 100;
 const GATHERED = 500; // with this many entries waiting, write without gathering more
 /** The write queue length at which each kind of audit entry is dropped, so that calls and refusals cannot crowd out other entries. */
-const ROOM = { call: 10_000, refusal: 15_000, other: 25_000 };
+const CAPACITY = { call: 10_000, refusal: 15_000, other: 25_000 };
 const MAX_BATCH_BYTES = 256 * 1024;
 const HEAD_BYTES = 2_048; // the size of an empty batch, including its proof
 const REFUSED_PAUSE_MS = 2_000;
@@ -47,9 +47,9 @@ export class AuditWriter {
     this.#chain = new AuditChain(this.#subject, { host: hostname(), pid: process.pid });
   }
 
-  add(event: AuditEvent, kind: keyof typeof ROOM): void {
+  add(event: AuditEvent, kind: keyof typeof CAPACITY): void {
     if (this.#closed.signal.aborted) return;
-    if (this.#waiting.length >= ROOM[kind]) return this.#lose();
+    if (this.#waiting.length >= CAPACITY[kind]) return this.#lose();
     this.#waiting.push(timedEvent(event, Date.now()));
     this.#taken++;
     if (this.#writing) return;
@@ -99,8 +99,8 @@ export class AuditWriter {
 
   #next(): TimedEvent[] {
     const { link, client } = this.#services.runtime;
-    let room = Math.min(MAX_BATCH_BYTES, link.maxPayload) - HEAD_BYTES;
-    const over = this.#waiting.findIndex((event) => (room -= AuditChain.bytesOf(event)) < 0);
+    let freeBytes = Math.min(MAX_BATCH_BYTES, link.maxPayload) - HEAD_BYTES;
+    const over = this.#waiting.findIndex((event) => (freeBytes -= AuditChain.bytesOf(event)) < 0);
     const events = this.#waiting.splice(0, over < 0 ? Infinity : over);
     if (over === 0) {
       this.#waiting.shift(); // this entry exceeds the broker's message size

@@ -8,12 +8,12 @@ import { MESSAGE_ID, rememberIds, resetConsumers, trimLog } from "./restored-log
 import { AT_ONCE, type BackupConnection } from "./backup-connection.ts";
 import type { TimestampSigner } from "./timestamp-signer.ts";
 
-/** The broker headers that a replay drops: write conditions and details of the old stream. Headers on how to store a message stay. */
+/** The broker headers that a restore drops: write conditions and details of the old stream. Headers on how to store a message stay. */
 const SPENT = /^Nats-(?!(?:Schedule|Schedule-Target|TTL|Rollup|Msg-Id)$)/i;
 const STORE_FAILED = 10_077; // also returned for a second message on a subject that allows only one
 
 /** Brings the restored streams from their snapshots to the backup's instant. */
-export class Replay {
+export class RollForward {
   readonly #connection: BackupConnection;
   readonly #path: string;
   readonly #manifest: Manifest;
@@ -65,7 +65,7 @@ export class Replay {
    */
   async #tails(stream: Restored, kind: Kind, onRead: (bytes: number) => void): Promise<void> {
     const { config, reach = 0 } = stream;
-    const held = new Map<string, number>(); // each subject's last sequence in the snapshot, which may already hold replayed messages
+    const held = new Map<string, number>(); // each subject's last sequence in the snapshot, which may already contain messages of the tail
     let { last } = stream;
     if (kind === "tasks") await this.#skip(stream, reach - last);
     for (const tail of stream.tails) {

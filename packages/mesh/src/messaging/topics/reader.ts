@@ -23,7 +23,7 @@ const WINDOW = 512; // the most events that are requested or waiting for the han
  * Reads a durable topic in order from a given point, and continues with new events. It acknowledges nothing: it keeps its position only in
  * memory, and restarts from there if a delivery is missing.
  */
-export class Replay implements Subscription {
+export class TopicReader implements Subscription {
   readonly #caughtUp = Promise.withResolvers<void>();
   readonly caughtUp = this.#caughtUp.promise;
   readonly #runtime: Runtime;
@@ -150,7 +150,7 @@ export class Replay implements Subscription {
     if (event) this.#start(event);
   }
 
-  /** Logs a handler's failure and continues, because a replay has no redelivery. */
+  /** Logs a handler's failure and continues, because a reader has no redelivery. */
   #failed(event: StoredEvent, error: unknown): void {
     const topic = this.#topic.name;
     const { metrics, log } = this.#runtime;

@@ -37,7 +37,7 @@ export class ReplayWindow {
 }
 
 /** Replay protection for streams. Remembers the sequence of recently read messages: the same message at a later one is a copy. */
-export class ReplayCache {
+export class DuplicateCache {
   #recent = new Map<string, number>();
   #older = new Map<string, number>();
 
