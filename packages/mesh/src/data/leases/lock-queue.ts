@@ -1,7 +1,7 @@
 import { getOrInsert, onAbort } from "@plexus/core";
 import type { Entry, StoredBucket } from "../state/bucket.ts";
 import { nowMs } from "../../base/clock.ts";
-import { LockTickets, type SeenTicket } from "./lock-tickets.ts";
+import { LockWaiters, type SeenWaiter } from "./lock-waiters.ts";
 import type { Logger } from "../../base/log.ts";
 
 /** A caller that waits for a lock. */
@@ -14,28 +14,28 @@ export interface LockWaiter {
 }
 
 /** A waiter's entry in the bucket of lock queues. */
-export interface Ticket extends LockWaiter {
+export interface StoredWaiter extends LockWaiter {
   readonly lock: string;
   /** The waiter's rank in the lock's queue: the revision of its entry's first write. Absent in that write, where it is not yet known. */
   readonly place?: number;
 }
 
-const TICKET_S = 6; // the ttl in seconds of a waiter's entry in a lock's queue, after which a dead waiter drops out
+const ENTRY_TTL_S = 6; // the ttl in seconds of a waiter's entry in a lock's queue, after which a dead waiter drops out
 const SILENT_MS = 7_000; // a waiter that has not renewed its entry in the lock's queue for this long is ignored
 const RENEW_MS = 3_000;
 const TICK_MS = 500;
 const LINGER_MS = 10_000; // how long the watch stays open after the last local waiter has left
 
 /**
- * This process's view of the lock queues. All local waiters share one watch on the tickets, and a change affects only the waiters for the
+ * This process's view of the lock queues. All local waiters share one watch on the entries, and a change affects only the waiters for the
  * same lock.
  */
 export class LockQueues {
   readonly bucket: StoredBucket;
   readonly log: Logger;
-  readonly #lines = new Map<string, LockTickets>();
+  readonly #lines = new Map<string, LockWaiters>();
   /** The entries that other processes have in the locks' wait queues, by bucket key. */
-  readonly #seen = new Map<string, SeenTicket>();
+  readonly #seen = new Map<string, SeenWaiter>();
   /** This process's entries in the locks' wait queues, by bucket key, least recently renewed first. */
   readonly #own = new Map<string, LockPlace>();
   #watch: Promise<() => void> | undefined;
@@ -51,8 +51,8 @@ export class LockQueues {
   }
 
   /** Creates a waiter for a lock's queue. The caller must still call `join()` on it. */
-  place(key: string, ticket: Ticket): LockPlace {
-    return new LockPlace(this, key, ticket);
+  place(key: string, waiter: StoredWaiter): LockPlace {
+    return new LockPlace(this, key, waiter);
   }
 
   /** Starts watching the locks' wait queues if needed, and resolves when the waiters of other processes are known. */
@@ -99,19 +99,19 @@ export class LockQueues {
     this.#advance(lock);
   }
 
-  #line(lock: string): LockTickets {
-    return getOrInsert(this.#lines, lock, () => new LockTickets());
+  #line(lock: string): LockWaiters {
+    return getOrInsert(this.#lines, lock, () => new LockWaiters());
   }
 
   #handleEntry({ key, value, revision }: Entry): void {
-    const ticket = value as Ticket | undefined;
+    const waiter = value as StoredWaiter | undefined;
     const own = this.#own.get(key);
     if (own !== undefined) {
-      if (ticket !== undefined && own.position === 0) this.#enter(own, ticket.place ?? revision);
+      if (waiter !== undefined && own.position === 0) this.#enter(own, waiter.place ?? revision);
       return;
     }
     const known = this.#seen.get(key);
-    if (ticket === undefined) {
+    if (waiter === undefined) {
       if (known === undefined) return;
       this.#seen.delete(key);
       this.#lines.get(known.lock)?.remove(key, known.place);
@@ -119,7 +119,7 @@ export class LockQueues {
     } else if (known !== undefined) {
       known.seenMs = nowMs();
     } else {
-      const { lock, place = revision } = ticket;
+      const { lock, place = revision } = waiter;
       const seen = { key, lock, place, seenMs: nowMs() };
       this.#seen.set(key, seen);
       this.#line(lock).add(seen);
@@ -178,7 +178,7 @@ export class LockQueues {
 export class LockPlace {
   readonly key: string;
   readonly #queues: LockQueues;
-  readonly #ticket: Ticket;
+  readonly #waiter: StoredWaiter;
   readonly #turn = Promise.withResolvers<void>();
   /** The waiter's rank in the lock's queue: the revision of its entry's first write, or 0 before that is known. */
   position = 0;
@@ -187,14 +187,14 @@ export class LockPlace {
   #writing = false;
   #left = false;
 
-  constructor(queues: LockQueues, key: string, ticket: Ticket) {
+  constructor(queues: LockQueues, key: string, waiter: StoredWaiter) {
     this.#queues = queues;
     this.key = key;
-    this.#ticket = ticket;
+    this.#waiter = waiter;
   }
 
   get lock(): string {
-    return this.#ticket.lock;
+    return this.#waiter.lock;
   }
 
   /** Joins the end of the queue. */
@@ -202,7 +202,7 @@ export class LockPlace {
     await this.#queues.watch();
     if (this.#left) return;
     this.#queues.expect(this);
-    await this.#write(this.#ticket);
+    await this.#write(this.#waiter);
   }
 
   /** Resolves when this waiter is the first in the lock's queue, or when `signal` fires. */
@@ -219,7 +219,7 @@ export class LockPlace {
 
   renew(): void {
     if (this.#writing || this.position === 0) return;
-    this.#write({ ...this.#ticket, place: this.position }).catch((error: unknown) =>
+    this.#write({ ...this.#waiter, place: this.position }).catch((error: unknown) =>
       this.#queues.log.debug({ err: error, lock: this.lock }, "a place was not renewed"),
     );
   }
@@ -231,11 +231,11 @@ export class LockPlace {
     if (this.renewedMs > 0) await this.#remove();
   }
 
-  async #write(ticket: Ticket): Promise<void> {
+  async #write(waiter: StoredWaiter): Promise<void> {
     this.renewedMs = nowMs();
     this.#writing = true;
     try {
-      await this.#queues.bucket.put(this.key, ticket, { ttl: `${TICKET_S}s` });
+      await this.#queues.bucket.put(this.key, waiter, { ttl: `${ENTRY_TTL_S}s` });
     } finally {
       this.#writing = false;
       if (this.#left) void this.#remove(); // this write may have recreated the waiter's queue entry after `leave()` removed it
@@ -253,12 +253,12 @@ export class LockPlace {
 /** The callers that wait for each lock, in their order. */
 export async function lockWaiters(bucket: StoredBucket): Promise<Map<string, LockWaiter[]>> {
   const entries = await bucket.entries();
-  const tickets = entries
-    .map(({ value, revision }) => ({ ticket: value as Ticket, revision }))
-    .toSorted((a, b) => (a.ticket.place ?? a.revision) - (b.ticket.place ?? b.revision));
+  const sorted = entries
+    .map(({ value, revision }) => ({ waiter: value as StoredWaiter, revision }))
+    .toSorted((a, b) => (a.waiter.place ?? a.revision) - (b.waiter.place ?? b.revision));
   const waiters = new Map<string, LockWaiter[]>();
-  for (const { ticket } of tickets) {
-    const { lock, client, intent, since } = ticket;
+  for (const { waiter } of sorted) {
+    const { lock, client, intent, since } = waiter;
     getOrInsert(waiters, lock, () => []).push({ client, intent, since });
   }
   return waiters;

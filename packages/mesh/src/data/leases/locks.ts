@@ -52,7 +52,7 @@ export class Locks {
   readonly #ended: AbortSignal;
 
   /**
-   * @param queue the bucket that stores the waiters' tickets
+   * @param queue the bucket that stores the waiters' entries
    * @param ended fires when the connection is closed
    */
   constructor(runtime: Runtime, leases: Leases, queue: StoredBucket, ended: AbortSignal) {

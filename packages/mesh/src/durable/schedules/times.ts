@@ -39,11 +39,11 @@ export function secondOrMore(option: string, duration: Duration): number {
   return ms;
 }
 
-/** Returns the first firing time later than `after`, or undefined if there is none. @param anchor the origin of fixed intervals */
-export function timeAfter(when: Timing, after: number, anchor = after): number | undefined {
+/** Returns the first firing time later than `after`, or undefined if there is none. @param origin the start of fixed intervals */
+export function timeAfter(when: Timing, after: number, origin = after): number | undefined {
   if ("at" in when) return when.at > after ? when.at : undefined;
   if ("cron" in when) return cronOf(when.cron, when.timeZone).nextRun(new Date(after))?.getTime();
-  return anchor + (Math.floor((after - anchor) / when.everyMs) + 1) * when.everyMs;
+  return origin + (Math.floor((after - origin) / when.everyMs) + 1) * when.everyMs;
 }
 
 /** Returns up to `count` firing times, starting with `first`. */

@@ -1,5 +1,5 @@
-/** One waiter's entry (a "ticket") in a lock's queue, as this process has last seen it. */
-export interface SeenTicket {
+/** One waiter's entry in a lock's queue, as this process has last seen it. */
+export interface SeenWaiter {
   readonly key: string;
   readonly lock: string;
   /** The waiter's rank in the lock's queue. Later waiters have higher numbers. */
@@ -11,28 +11,28 @@ export interface SeenTicket {
 }
 
 /** The waiters for one lock, in queue order. */
-export class LockTickets {
-  readonly #tickets: SeenTicket[] = [];
+export class LockWaiters {
+  readonly #waiters: SeenWaiter[] = [];
 
-  get first(): SeenTicket | undefined {
-    return this.#tickets[0];
+  get first(): SeenWaiter | undefined {
+    return this.#waiters[0];
   }
 
-  add(ticket: SeenTicket): void {
-    this.#tickets.splice(this.#indexOf(ticket.place), 0, ticket);
+  add(waiter: SeenWaiter): void {
+    this.#waiters.splice(this.#indexOf(waiter.place), 0, waiter);
   }
 
   remove(key: string, place: number): void {
     const index = this.#indexOf(place);
-    if (this.#tickets[index]?.key === key) this.#tickets.splice(index, 1);
+    if (this.#waiters[index]?.key === key) this.#waiters.splice(index, 1);
   }
 
   /** Finds by binary search the index at which the waiter with the queue rank `place` is, or would be inserted. */
   #indexOf(place: number): number {
     let low = 0;
-    for (let high = this.#tickets.length; low < high;) {
+    for (let high = this.#waiters.length; low < high;) {
       const middle = (low + high) >> 1;
-      if (this.#tickets[middle]!.place < place) low = middle + 1;
+      if (this.#waiters[middle]!.place < place) low = middle + 1;
       else high = middle;
     }
     return low;
