@@ -1,8 +1,8 @@
-import { assistant, conversation, listConversations } from "@plexus/assistant";
+import { conversation, listConversations } from "@plexus/assistant";
 import { expect, it } from "vitest";
 import { until, useAssistants } from "../support/assistants.ts";
 import { start, type Build } from "./processes.ts";
-import { FOURTH_RELEASE, THIRD_RELEASE, hasRelease } from "./released-build.ts";
+import { FIFTH_RELEASE, hasRelease } from "./released-build.ts";
 
 const rig = useAssistants();
 const prompt = () => rig.provider.calls.at(-1)!.messages.map(({ text }) => text);
@@ -58,7 +58,7 @@ it("an import, a fork and an edit are whole and count once when their hosts are 
 }, 180_000);
 
 it.runIf(hasRelease)(
-  "edits, forks and imports are refused beside a host of the last release, which continues their branches",
+  "a host of 0.5.0 continues branches, and takes edits, forks and imports",
   async () => {
     const mesh = await rig.meshes.join();
     const chat = conversation(mesh, "support", "c");
@@ -66,41 +66,18 @@ it.runIf(hasRelease)(
     await chat.import(turns(3));
     const { text } = await chat.send("edited", { replaces: "imported-2" }).result;
     const copy = await chat.fork();
-    await using _ = await host(THIRD_RELEASE, "tools-host");
+    await using _ = await host(FIFTH_RELEASE, "tools-host");
     await expect.poll(() => mesh.agents.list("assistant-support")).toHaveLength(2);
     await current.kill("SIGTERM");
     await current.exited;
-    for (const attempt of [
-      () => chat.send("x", { replaces: "imported-0" }).result,
-      () => chat.regenerate({ replaces: "imported-0" }).result,
-      () => chat.fork(),
-      () => conversation(mesh, "support", "new").import(turns(1)),
-    ])
-      await expect(attempt()).rejects.toThrow("needs all hosts of assistant support");
     for (const one of [chat, copy]) {
       await one.send("next").result;
       expect(prompt()).toEqual(["q0", "a0", "edited", text, "next"]);
     }
-  },
-  300_000,
-);
-
-it.runIf(hasRelease)(
-  "an import withholds the results of a hand-off whose host has version 0.4.0",
-  async () => {
-    await using _ = await host(FOURTH_RELEASE, "tools-host");
-    const { mesh } = await rig.host(assistant("desk", { handoffs: [{ assistant: "support" }] }));
-    await mesh.agents.waitFor("assistant-support");
-    const part = { type: "tool-free", toolCallId: "c", state: "output-available", output: "AA" };
-    const messages = [
-      { id: "u", role: "user", parts: [{ type: "text", text: "Twice" }] },
-      { id: "a", role: "assistant", parts: [part] },
-    ];
-    const chat = conversation(mesh, "desk", "c");
-    await chat.import(messages);
-    expect(await chat.export()).toEqual(messages);
-    await chat.send("next").result;
-    expect(prompt().join()).toContain("withheld");
+    const imported = conversation(mesh, "support", "new");
+    await imported.import(turns(2));
+    await (await imported.fork()).send("x", { replaces: "imported-2" }).result;
+    expect(prompt()).toEqual(["q0", "a0", "x"]);
   },
   300_000,
 );

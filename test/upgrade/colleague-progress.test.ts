@@ -4,7 +4,7 @@ import { expect, it } from "vitest";
 import { z } from "zod";
 import { until, useAssistants } from "../support/assistants.ts";
 import { start, type Build } from "./processes.ts";
-import { THIRD_RELEASE, hasRelease } from "./released-build.ts";
+import { FIFTH_RELEASE, hasRelease } from "./released-build.ts";
 
 const rig = useAssistants();
 const calling = (name: string, input: unknown) =>
@@ -52,7 +52,7 @@ it.runIf(hasRelease)(
   "a colleague on a host of the last release has progress too",
   async () => {
     await using hosts = new AsyncDisposableStack();
-    hosts.use(await host(THIRD_RELEASE, "tools-host"));
+    hosts.use(await host(FIFTH_RELEASE, "tools-host"));
     hosts.use(await host("current", "lead-host"));
     // The colleague's second reply stalls, so its text stays the newest progress.
     rig.provider.next(ask, calling("free", { text: "a", times: 1 }), {

@@ -2,7 +2,7 @@ import { conversation } from "@plexus/assistant";
 import { expect, it } from "vitest";
 import { until, useAssistants } from "../support/assistants.ts";
 import { start, type Build } from "./processes.ts";
-import { THIRD_RELEASE, hasRelease } from "./released-build.ts";
+import { FIFTH_RELEASE, hasRelease } from "./released-build.ts";
 
 const rig = useAssistants();
 const context = { plan: "pro" };
@@ -32,28 +32,13 @@ it("a turn keeps its context, model and tools, and stores a data part once, when
 }, 90_000);
 
 it.runIf(hasRelease)(
-  "a context is refused while a host of the last release is a member, and that host continues a conversation that has one",
+  "a host of 0.5.0 gets the context of a message",
   async () => {
-    const mesh = await rig.meshes.join();
-    const chatOf = (id: string) => conversation(mesh, "support", id);
-    await using current = await host("current", "context-host", "finish");
+    await using _ = await host(FIFTH_RELEASE, "context-host", "finish");
     rig.provider.next(report);
-    await chatOf("c").send("Report.", { context }).result;
-    await using _ = await host(THIRD_RELEASE, "tools-host");
-    const outcomeOf = (id: string) =>
-      chatOf(id)
-        .send("Hi", { context })
-        .result.then(String, ({ message }: Error) => message);
-    const refused = expect.stringMatching(/^A message with a context needs all hosts/) as string;
-    const ids = ["a", "b", "d", "e", "f", "g", "h", "i"];
-    await expect.poll(() => Promise.all(ids.map(outcomeOf))).toEqual(ids.map(() => refused));
-    await Promise.all(ids.map((id) => chatOf(id).send("Hi", { pageContext: { a: 1 } }).result));
-    await current.kill("SIGTERM");
-    await current.exited;
-    expect(await outcomeOf("c")).toEqual(refused);
-    await chatOf("c").send("And now?").result;
-    const sent = JSON.stringify(rig.provider.calls.at(-1)!.body);
-    expect([sent.includes("SHORT"), sent.includes("finish")]).toEqual([true, false]);
+    const chat = conversation(await rig.meshes.join(), "support", "c");
+    const events = await Array.fromAsync(chat.send("Report.", { context }));
+    expect(events).toContainEqual(expect.objectContaining({ output: "finish for pro" }));
   },
   300_000,
 );

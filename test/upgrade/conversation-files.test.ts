@@ -93,9 +93,10 @@ describe.skipIf(!hasRelease)("the files of a conversation", { timeout: 120_000 }
 
   test("leave the snapshot of a released host with the next message, and stay readable", async () => {
     const { mesh, chat, snapshot } = await open();
-    const file = photo(1_500_000);
+    // A larger message would be announced first, which a host of 0.3.0 refuses.
+    const files = ["a", "b"].map((name) => photo(700_000, `${name}.jpg`));
     await onRelease(async () => {
-      await chat.send("Look.", { attachments: [file] }).result;
+      for (const file of files) await chat.send("Look.", { attachments: [file] }).result;
       await chat.send("camera").result;
     });
     expect((await snapshot()).length).toBeGreaterThan(1_500_000);
@@ -108,8 +109,8 @@ describe.skipIf(!hasRelease)("the files of a conversation", { timeout: 120_000 }
       await chat.send(text).result;
       await host.drain();
 
-      expect(carries(lastCall(), file)).toBe(true);
-      expect(JSON.stringify(lastCall().body).match(/data:image\/jpeg/g)).toHaveLength(2);
+      expect(files.every((file) => carries(lastCall(), file))).toBe(true);
+      expect(JSON.stringify(lastCall().body).match(/data:image\/jpeg/g)).toHaveLength(3);
       expect((await snapshot()).length).toBeLessThan(10_000);
     }
   });

@@ -13,7 +13,7 @@ const Shop = agent("shop", {
 
 // Only the first three releases gave effects an age.
 test.skipIf(!hasRelease).each(RELEASES.slice(0, 3))(
-  "a dead letter of %s keeps its effects beyond its result, also when that release connects again",
+  "a dead letter of %s keeps its effects beyond its result",
   async (release) => {
     const fail = async () => {
       await using old = start(meshes, release, "shop", "1h");
@@ -27,7 +27,6 @@ test.skipIf(!hasRelease).each(RELEASES.slice(0, 3))(
     const mesh = await meshes.join();
     const order = await mesh.host(Shop, { order: () => "" });
     await order.drain();
-    await fail();
     expect((await info("effects")).config.max_age).toBe(0);
 
     await mesh.prune({ results: "1s" });

@@ -2,14 +2,14 @@ import { remoteGraph } from "@plexus/workflow";
 import { expect, test } from "vitest";
 import { upTo, useMeshes } from "../support/mesh.ts";
 import { outcome, start, type Build } from "./processes.ts";
-import { SECOND_RELEASE, hasRelease } from "./released-build.ts";
+import { FIFTH_RELEASE, hasRelease } from "./released-build.ts";
 
 const meshes = useMeshes();
 const RUNS = 12;
 const patient = { timeout: 60_000 };
 
 test.skipIf(!hasRelease)(
-  "running steps move between today's hosts and on to one of the second release, and are paid once",
+  "running steps move between today's hosts and on to one of 0.5.0, and are paid once",
   async () => {
     const paid: string[] = [];
     const host = async (build: Build, name: string) => {
@@ -31,15 +31,14 @@ test.skipIf(!hasRelease)(
     process.kill(first.pid, "SIGTERM");
     for (const { output } of await before) expect(output).toMatchObject({ by: "first" });
 
-    // Longer than the 10 s that hosts of that release give a step.
-    const rolledBack = begin("rolled-back", 15_000);
+    const rolledBack = begin("rolled-back", 8_000);
     await expect.poll(() => paid.length, patient).toBe(2 * RUNS);
-    await using _ = await host(SECOND_RELEASE, "old");
+    await using _ = await host(FIFTH_RELEASE, "old");
     process.kill(second.pid, "SIGTERM");
     for (const { output } of await rolledBack) expect(output).toMatchObject({ by: "second" });
     expect(paid).toHaveLength(2 * RUNS);
 
-    const states = await outcome(start(meshes, SECOND_RELEASE, "slow-host", "list"), "states");
+    const states = await outcome(start(meshes, FIFTH_RELEASE, "slow-host", "list"), "states");
     expect(states.split(",")).toEqual(upTo(2 * RUNS).map(() => "completed"));
   },
   180_000,

@@ -1,16 +1,17 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
 import { upTo, useMeshes } from "../support/mesh.ts";
 import { untilQuiet } from "../support/quiet-leases.ts";
 import { start } from "./processes.ts";
-import { hostAccount, hostWalker } from "./programs/agents.ts";
+import { hostAccount, hostDesk } from "./programs/agents.ts";
 import { Account } from "./programs/contracts.ts";
-import { FOURTH_RELEASE, hasRelease } from "./released-build.ts";
+import { FIFTH_RELEASE, hasRelease } from "./released-build.ts";
 
 const meshes = useMeshes();
 const patient = { timeout: 60_000, interval: 250 };
 
 test.skipIf(!hasRelease).each(["the entity", "another agent"])(
-  "a host of 0.4.0 that joins a quiet mesh gets only the partitions that are released to it (anchor: %s)",
+  "a host of 0.5.0 that joins a quiet mesh gets only the partitions that are released to it (anchor: %s)",
   async (anchor) => {
     const [mesh, nats] = [await meshes.join(), await meshes.nats()];
     const holders = new Map<string, string | undefined>();
@@ -25,15 +26,16 @@ test.skipIf(!hasRelease).each(["the entity", "another agent"])(
       },
     });
     const move = () => Promise.all(upTo(20).map((n) => mesh.get(Account, `key-${n}`).move(1)));
-    if (anchor === "another agent") await hostWalker(mesh, "new");
+    if (anchor === "another agent") await hostDesk(mesh, "new");
     await hostAccount(mesh);
     await move();
     await untilQuiet(nats, meshes.name);
 
-    await using old = start(meshes, FOURTH_RELEASE, "owner", "old");
+    await using old = start(meshes, FIFTH_RELEASE, "owner", "old");
     await old.waitForLine("ready", patient.timeout);
-    // Five rounds of its renewals take longer than it waits before a takeover.
-    await expect.poll(() => oldWrites, patient).toBeGreaterThan(5 * 32);
+    await expect.poll(() => oldWrites, patient).toBeGreaterThanOrEqual(32);
+    await untilQuiet(nats, meshes.name);
+    await sleep(7_000); // longer than either host waits before a takeover
     await move();
     expect(seized).toEqual([]);
     expect([...holders.values()].filter((one) => one?.startsWith(mesh.client))).toHaveLength(32);

@@ -6,7 +6,7 @@ import { useMeshes } from "../support/mesh.ts";
 import { useModels } from "../support/models.ts";
 import { sized } from "../support/size.ts";
 import { start, type Build } from "./processes.ts";
-import { THIRD_RELEASE, hasRelease } from "./released-build.ts";
+import { THIRD_RELEASE, FIFTH_RELEASE, hasRelease } from "./released-build.ts";
 
 const meshes = useMeshes();
 const models = useModels();
@@ -17,7 +17,7 @@ const linesOf = (job: string, ...names: string[]) => names.map((name) => `${job}
 
 test
   .skipIf(!hasRelease)
-  .each(sized<[Build, Build][]>([UPGRADE], [UPGRADE, ["current", THIRD_RELEASE]]))(
+  .each(sized<[Build, Build][]>([UPGRADE], [UPGRADE, ["current", FIFTH_RELEASE]]))(
   "agents of other frameworks that wait for approval or for their model under %s go on under %s, and repeat no tool",
   async (from, to) => {
     const server = await models.server();

@@ -5,7 +5,7 @@ import { testKey, useGateways } from "../support/gateway.ts";
 import { jsonOf } from "../support/http.ts";
 import { start, startHost } from "./processes.ts";
 import { review } from "./programs/review.ts";
-import { SECOND_RELEASE, hasRelease } from "./released-build.ts";
+import { SECOND_RELEASE, FIFTH_RELEASE, hasRelease } from "./released-build.ts";
 
 const meshes = useGateways();
 const patient = { timeout: 30_000 };
@@ -13,7 +13,7 @@ const patient = { timeout: 30_000 };
 test.skipIf(!hasRelease)(
   "questions of the last release are answered once, before and after its host is killed",
   async () => {
-    await using old = await startHost(meshes, "released", "old");
+    await using old = await startHost(meshes, FIFTH_RELEASE, "old");
     const people = await Promise.all(["ada", "bob"].map((name) => meshes.join({ name })));
     const mesh = await meshes.join();
     const runs = remoteGraph(mesh, review);

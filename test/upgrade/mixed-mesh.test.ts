@@ -7,7 +7,7 @@ import { outcome, start, startHost } from "./processes.ts";
 import { Account, Fills, Flags } from "./programs/contracts.ts";
 import { hostEverything } from "./programs/everything.ts";
 import { useEverything } from "./programs/uses.ts";
-import { SECOND_RELEASE, hasRelease } from "./released-build.ts";
+import { FIFTH_RELEASE, hasRelease } from "./released-build.ts";
 
 const meshes = useMeshes();
 
@@ -20,17 +20,9 @@ const everything = {
   runs: ["completed"],
 };
 
-test.skipIf(!hasRelease).each([
-  [SECOND_RELEASE, "without"],
-  [SECOND_RELEASE, "with"],
-  // The test below, and most files beside this one, have processes of the first release in the mesh.
-  ...sized([], [
-    ["released", "without"],
-    ["released", "with"],
-  ] as const),
-] as const)(
-  "processes of the %s build and of today, %s identities, share a mesh in every way",
-  async (release, identities) => {
+test.skipIf(!hasRelease).each(["without", "with"])(
+  "processes of 0.5.0 and of today, %s identities, share a mesh in every way",
+  async (identities) => {
     const roles = { admin: { "*": "serve" } } as const;
     const authority = TrustAuthority.create(meshes.name, {
       protection: "none",
@@ -40,14 +32,16 @@ test.skipIf(!hasRelease).each([
     if (identities === "with") vi.stubEnv("PLEXUS_IDENTITY", authority.issue("new", "admin"));
     onTestFinished(() => void vi.unstubAllEnvs());
     await using hosts = new AsyncDisposableStack();
-    hosts.use(await startHost(meshes, release, "old"));
+    hosts.use(await startHost(meshes, FIFTH_RELEASE, "old"));
     await hostEverything(await meshes.join({ name: "new" }), "new");
     const mesh = await meshes.join();
     const fills: string[] = [];
     await mesh.subscribe(Fills, ({ account }) => void fills.push(account), { from: "all" });
     const { moves, threads } = sized({ moves: 40, threads: 8 }, { moves: 100, threads: 16 });
     const bob = await meshes.join({ name: "bob" });
-    const ann = hosts.use(start(meshes, release, "use", "ann", String(moves), String(threads)));
+    const ann = hosts.use(
+      start(meshes, FIFTH_RELEASE, "use", "ann", String(moves), String(threads)),
+    );
     const seen = await Promise.all([
       outcome(ann, "seen").then((text): unknown => JSON.parse(text)),
       ann.waitForLine("ready", 60_000).then(() => useEverything(bob, "bob", { moves, threads })),
@@ -72,7 +66,7 @@ test.skipIf(!hasRelease)(
   async () => {
     await using hosts = new AsyncDisposableStack();
     for (const name of ["old", "older"])
-      await hosts.use(start(meshes, "released", "owner", name)).waitForLine("ready", 60_000);
+      await hosts.use(start(meshes, FIFTH_RELEASE, "owner", name)).waitForLine("ready", 60_000);
     const mesh = await meshes.join();
     const hosted = await mesh.host(Account, {
       move: () => {

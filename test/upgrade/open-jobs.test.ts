@@ -12,8 +12,7 @@ import {
   wakings,
 } from "../support/jobs.ts";
 import { start, type Build } from "./processes.ts";
-import { FOURTH_RELEASE, hasRelease } from "./released-build.ts";
-import { isMeshError } from "@plexus/core";
+import { FOURTH_RELEASE, FIFTH_RELEASE, hasRelease } from "./released-build.ts";
 
 const rig = useAssistants();
 
@@ -33,20 +32,12 @@ const OPEN = [
 
 it.runIf(hasRelease).each<[string, Build, Build[]]>([
   ["0.4.0 continue on today's host", FOURTH_RELEASE, ["current"]],
-  [
-    "0.4.0 continue on today's host beside one of 0.4.0",
-    FOURTH_RELEASE,
-    ["current", FOURTH_RELEASE],
-  ],
-  ["today's host continue on 0.4.0", "current", [FOURTH_RELEASE]],
+  ["0.5.0 continue on today's host beside one of 0.5.0", FIFTH_RELEASE, ["current", FIFTH_RELEASE]],
+  ["today's host continue on 0.5.0", "current", [FIFTH_RELEASE]],
 ])(
   "the open jobs and reminders of %s",
   async (_, earlier, later) => {
     rig.provider.always(obedient);
-    // A job on 0.4.0 may relay an answer before its command has ended. That command then fails, although the answer counts.
-    const unlessOvertaken = (error: unknown) => {
-      if (!later.includes(FOURTH_RELEASE) || !isMeshError(error, "CONFLICT")) throw error;
-    };
     const mesh = await rig.meshes.join();
     await using hosts = new AsyncDisposableStack();
     const first = hosts.use(await host(earlier, "hang"));
@@ -67,7 +58,7 @@ it.runIf(hasRelease).each<[string, Build, Build[]]>([
     await Promise.all(
       [...open, { chat: reminded, result: "Rest" }].map(async ({ chat, result }) => {
         const question = (await atRest(chat)).find((one) => one.type === "question");
-        if (question) await chat.answer(question.id, true).accepted.catch(unlessOvertaken);
+        if (question) await chat.answer(question.id, true).accepted;
         await expect.poll(async () => (await chat.jobs())[0]?.status, PATIENT).toBe("completed");
         expect(await lastText(chat)).toContain(result);
         expect(await wakings(chat)).toEqual([["job-1"]]);
@@ -76,7 +67,6 @@ it.runIf(hasRelease).each<[string, Build, Build[]]>([
     const dug = open[0]!.chat;
     await dug.send("Any newz?", { replaces: "typo", id: "typo" }).result;
     expect(JSON.stringify(await dug.export())).toContain('"result":"gold"');
-    if (later.includes(FOURTH_RELEASE)) return;
     for (const { chat, result } of open) {
       await chat.send("Any news?", { replaces: "typo" }).result;
       expect(JSON.stringify(rig.provider.calls.at(-1)!.messages)).toContain(result);

@@ -5,7 +5,7 @@ import { z } from "zod";
 import { useMeshes } from "../support/mesh.ts";
 import { start } from "./processes.ts";
 import { hostBilling } from "./programs/billing.ts";
-import { SECOND_RELEASE, hasRelease } from "./released-build.ts";
+import { SECOND_RELEASE, FIFTH_RELEASE, hasRelease } from "./released-build.ts";
 
 const meshes = useMeshes();
 const Till = agent("till", {
@@ -15,7 +15,7 @@ const Till = agent("till", {
 test.skipIf(!hasRelease).each([
   ["released", "current"],
   [SECOND_RELEASE, "current"],
-  ["current", SECOND_RELEASE],
+  ["current", FIFTH_RELEASE],
 ] as const)(
   "a run and a task in the middle of parallel effects go from the %s build to the %s one, and repeat none",
   async (from, to) => {

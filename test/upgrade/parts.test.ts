@@ -4,7 +4,7 @@ import { useAssistants } from "../support/assistants.ts";
 import { claude, found, says, searches, thinking } from "../support/claude-search.ts";
 import { comparable, pageOf, type Part } from "../support/ui-parts.ts";
 import { start, type Build } from "./processes.ts";
-import { THIRD_RELEASE, hasRelease } from "./released-build.ts";
+import { FIFTH_RELEASE, hasRelease } from "./released-build.ts";
 
 const rig = useAssistants();
 const outline = (parts: Part[]) => parts.map((one) => one["text"] ?? one["type"]);
@@ -44,31 +44,18 @@ it.runIf(hasRelease)(
     rig.provider.next(claude("end_turn", thinking("Hm."), searches, found, says("It rains.")));
     const page = pageOf(mesh, "support");
     const parts = comparable(await page.send().done);
-    await using _ = await host(THIRD_RELEASE, "tools-host");
+    await using _ = await host(FIFTH_RELEASE, "tools-host");
     await current.kill("SIGTERM");
     await current.exited;
     rig.provider.next({ kind: "reply", text: "Still." });
     expect(outline(await page.send("And now?").done)).toEqual(["step-start", "Still."]);
     const sent = JSON.stringify(rig.provider.calls.at(-1)!.body);
     expect([sent.includes("It rains."), sent.includes("srvtoolu")]).toEqual([true, false]);
-    // That host announces no `show`, so customers get no reasoning while it is a member.
+    // That host's assistant does not show reasoning.
     const shown = parts.filter(({ type }) => type !== "reasoning");
     expect(comparable((await page.messages())[1]!.parts)).toEqual(shown);
     const { events } = await conversation(mesh, "support", "c", { user: "ada" }).history();
     expect(JSON.stringify(events)).toContain("Hm.");
-  },
-  300_000,
-);
-
-it.runIf(hasRelease)(
-  "a reader of the last release gets only the text of frames that have other parts",
-  async () => {
-    await using _ = await host("current", "search-host");
-    const blocks = [thinking("Hm."), says("It "), searches, found, says("rains.")];
-    rig.provider.next({ ...claude("end_turn", ...blocks), pauseMs: 40 });
-    await using reader = start(rig.meshes, THIRD_RELEASE, "text-reader");
-    await reader.waitForLine("It rains. message,turn-start,text,reply,turn-end", 60_000);
-    expect(rig.provider.calls).toHaveLength(1);
   },
   300_000,
 );

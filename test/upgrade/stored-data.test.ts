@@ -4,8 +4,7 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import { useMeshes } from "../support/mesh.ts";
 import { sized } from "../support/size.ts";
 import { outcome, start, startHost } from "./processes.ts";
-import { Account } from "./programs/contracts.ts";
-import { SECOND_RELEASE, hasRelease } from "./released-build.ts";
+import { RELEASES, hasRelease } from "./released-build.ts";
 
 const meshes = useMeshes();
 
@@ -36,18 +35,9 @@ async function protect(): Promise<void> {
   vi.stubEnv("PLEXUS_IDENTITY", identity);
 }
 
-test.skipIf(!hasRelease)("the last release does not host an entity that is isolated", async () => {
-  const mesh = await meshes.join({ isolated: true });
-  await (await mesh.host(Account, { move: () => 0, read: () => 0 })).drain();
-  await using old = start(meshes, "released", "owner", "old");
-  expect((await old.exited).code).toBe(1);
-  expect(old.stderr()).toMatch(/account has \d+ isolated partitions/);
-});
-
 test.skipIf(!hasRelease).each([
-  ["released", "shared"],
+  ...RELEASES.map((release) => [release, "shared"] as const),
   ["released", "confidential"],
-  [SECOND_RELEASE, "shared"],
   ...sized([], [["released", "isolated"]] as const), // a confidential mesh is isolated too
 ] as const)(
   "what the %s build has stored is there after an upgrade, and can be worked on with: %s",

@@ -2,7 +2,7 @@ import { conversation, listAllConversations } from "@plexus/assistant";
 import { expect, it } from "vitest";
 import { useAssistants } from "../support/assistants.ts";
 import { start, type Build } from "./processes.ts";
-import { THIRD_RELEASE, hasRelease } from "./released-build.ts";
+import { FIFTH_RELEASE, hasRelease } from "./released-build.ts";
 
 const rig = useAssistants();
 const titlings = () => rig.provider.calls.filter(({ model }) => model === "cheap").length;
@@ -36,7 +36,7 @@ it("metadata and feedback outlast a killed host, and its title is not asked for 
 }, 90_000);
 
 it.runIf(hasRelease)(
-  "a host of the last release continues and deletes conversations with details, takes no new ones, and its conversations are listed",
+  "a host of 0.5.0 continues, renames and deletes conversations with details",
   async () => {
     const mesh = await rig.meshes.join();
     const chatOf = (id: string) => conversation(mesh, "support", id);
@@ -49,17 +49,11 @@ it.runIf(hasRelease)(
       // The long message makes the host store a snapshot with the details.
       await chatOf(id).send("x".repeat(140_000)).result;
     }
-    await using _ = await host(THIRD_RELEASE, "tools-host");
+    await using _ = await host(FIFTH_RELEASE, "tools-host");
     await current.kill("SIGTERM");
     await current.exited;
-    const refused = {
-      code: "NO_CAPABILITY",
-      message: expect.stringMatching(/needs all hosts/) as string,
-    };
-    const { turn } = await chatOf("kept").send("More").result;
-    await expect(chatOf("kept").rename("Other")).rejects.toMatchObject(refused);
-    await expect(chatOf("kept").setMetadata({})).rejects.toMatchObject(refused);
-    await expect(chatOf("kept").feedback({ turn, rating: "up" })).rejects.toMatchObject(refused);
+    await chatOf("kept").send("More").result;
+    await chatOf("kept").rename("Other");
     await chatOf("deleted").delete();
     await chatOf("deleted").send("Anew").result;
     const { conversations } = await listAllConversations(mesh, "support");
@@ -67,7 +61,7 @@ it.runIf(hasRelease)(
       conversations.map(({ title, metadata, feedback }) => [title, metadata, feedback.down]),
     ).toEqual([
       ["Anew", undefined, 0],
-      ["Mine", { order: 7 }, 1],
+      ["Other", { order: 7 }, 1],
     ]);
   },
   300_000,

@@ -3,9 +3,9 @@ import { join } from "node:path";
 import { agent } from "@plexus/core";
 import type { TaskHandle } from "@plexus/mesh";
 import { spawnNode } from "@plexus/testing";
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { z } from "zod";
-import { useMeshes } from "../../support/mesh.ts";
+import { silent, useMeshes } from "../../support/mesh.ts";
 
 /* The host that is written from the page of the wire format, in a mesh of ordinary processes. */
 
@@ -89,4 +89,23 @@ test("the small host is found, answers calls, works on tasks, and loses none whe
   await mesh.host(Words, { count: () => 0, spell: ({ word }) => (taken.push(word), "taken over") });
   expect(await orphan.result()).toBe("taken over");
   expect(taken).toEqual(["last"]);
+});
+
+test("the small host is not taken for an older release, and gets no large value", async () => {
+  const log = { ...silent, warn: vi.fn<() => void>(), child: () => log };
+  const mesh = await meshes.join({ log });
+  const env = { PLEXUS_SERVERS: meshes.broker.url, PLEXUS_MESH: meshes.name };
+  await using _ = spawnNode(HOST, { env });
+  await mesh.agents.waitFor(Words);
+  expect(log.warn).not.toHaveBeenCalled();
+
+  const word = "x".repeat(2_000_000);
+  const words = mesh.get(Words, { placement: "roundRobin" });
+  await expect(words.count(word)).rejects.toThrow(code("MESSAGE_TOO_LARGE"));
+  const task = await mesh.submit(Words, "spell", { word });
+  expect((await task.status()).waitsFor?.message).toContain("none of its hosts can read");
+
+  await mesh.host(Words, { count: () => -1, spell: () => "by Plexus" });
+  expect([await words.count(word), await words.count(word)]).toEqual([-1, -1]);
+  expect(await task.result()).toBe("by Plexus");
 });

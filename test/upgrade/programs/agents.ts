@@ -1,7 +1,7 @@
 // Runs on both releases and on today's build. `by` is what a host calls itself in its answers.
 import { MeshError } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
-import { Account, Desk, Walkers } from "./contracts.ts";
+import { Account, Desk } from "./contracts.ts";
 
 export async function hostDesk(mesh: Mesh, by: string): Promise<void> {
   await mesh.host(Desk, {
@@ -30,18 +30,5 @@ export async function hostAccount(mesh: Mesh): Promise<void> {
       return context.state.cents;
     },
     read: (_, context) => context.state.cents,
-  });
-}
-
-/** Hosts one of two agents that send each other on, by calls and by tasks. */
-export async function hostWalker(mesh: Mesh, by: "old" | "new"): Promise<void> {
-  const next = Walkers[by === "old" ? "new" : "old"];
-  await mesh.host(Walkers[by], {
-    walk: async (more) => [by, ...(more > 0 ? await mesh.get(next).walk(more - 1) : [])],
-    march: async (more) => {
-      if (more === 0) return [by];
-      const task = await mesh.submit(next, "march", more - 1);
-      return [by, ...(await task.result())];
-    },
   });
 }

@@ -22,14 +22,6 @@ export const Archive = agent("archive", {
   capabilities: { keep: { input: z.string(), output: z.string(), durable: true } },
 });
 
-const walk = { input: z.number(), output: z.array(z.string()) };
-
-/** Two agents that send each other on, so many times. */
-export const Walkers = {
-  old: agent("old-walker", { capabilities: { walk, march: { ...walk, durable: true } } }),
-  new: agent("new-walker", { capabilities: { walk, march: { ...walk, durable: true } } }),
-};
-
 export const Fills = topic("fills.{account}", {
   schema: z.object({ account: z.string(), n: z.number() }),
   durable: { partitions: 2 },
@@ -48,10 +40,3 @@ export const Account = entity("account", {
 
 export const Ledger = journal("ledger", { events: { booked: z.object({ n: z.number() }) } });
 export const Flags = state("flags", { schema: z.object({ share: z.number(), since: z.date() }) });
-
-export const Texts = agent("texts", {
-  capabilities: {
-    make: { input: z.number(), output: z.string() },
-    measure: { input: z.string(), output: z.string() },
-  },
-});

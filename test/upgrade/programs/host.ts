@@ -1,6 +1,5 @@
-// Hosts everything until it is told to end. Arguments: what it calls itself; "archive" or "walker" for that agent too.
+// Hosts everything until it is told to end. Arguments: what it calls itself; "archive" for that agent too.
 import { connect, shutdownSignal } from "@plexus/mesh";
-import { hostWalker } from "./agents.ts";
 import { Archive } from "./contracts.ts";
 import { hostEverything } from "./everything.ts";
 
@@ -10,6 +9,5 @@ await hostEverything(mesh, by);
 if (process.argv.includes("archive")) {
   await mesh.host(Archive, { keep: (text) => `kept ${text}` });
 }
-if (process.argv.includes("walker")) await hostWalker(mesh, "old");
 console.log("ready");
 await shutdownSignal();

@@ -1,4 +1,4 @@
-// `host` hosts an agent. `submit` runs a task for each of many tenants until one is refused, and then one for each call.
+// `host` hosts an agent. `submit` runs a task for each of many tenants until one is refused.
 import { agent, isMeshError } from "@plexus/core";
 import { connect } from "@plexus/mesh";
 import { z } from "zod";
@@ -15,6 +15,5 @@ else {
   } catch (error) {
     if (!isMeshError(error, "LIMIT_EXCEEDED")) throw error;
   }
-  await mesh.host(agent("farmer", { capabilities: { grind: job } }), { grind });
 }
 console.log("ready");

@@ -6,7 +6,7 @@ import { admissionEffect, recordOf } from "../log/transcript.ts";
 import { isResult, mapFiles, mapHolders, type Holder } from "./holders.ts";
 import { missingNote, noteFile, standIn, withReferences, type OnReference } from "./references.ts";
 
-/* Hosts of earlier releases read these snapshots too. docs/internals/conversation.md explains the form. */
+/* docs/internals/conversation.md explains the stored form. */
 
 /** A file in a snapshot. `unchecked` is set if its message still awaited the `before` checks, and names that check's effect. */
 type Marked = Attachment & { readonly unchecked?: string };
@@ -14,7 +14,7 @@ type Marked = Attachment & { readonly unchecked?: string };
 const count = z.number().nonnegative();
 const tokens = z.object({ likely: count, most: count });
 const stored = z.object({ at: count, digest: z.string(), bytes: count, tokens });
-/** Earlier hosts keep only the `output` of a result, so its references travel inside that field. */
+/** A snapshot stores the references of a result inside its `output`. */
 const wrappedOutput = z.object({
   result: z.unknown(),
   storedFiles: z.array(z.looseObject({ mediaType: z.string() })).refine((files) => {

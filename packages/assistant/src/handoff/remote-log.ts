@@ -25,7 +25,7 @@ interface RemoteDraft {
   text: string;
   sent: number;
   readonly fragments: string[];
-  /** How many chunks of the reply's non-text parts the owner has received. `Infinity` for an earlier release, which accepts none. */
+  /** How many chunks of the reply's non-text parts the owner has received. */
   sentFragments: number;
 }
 
@@ -127,7 +127,7 @@ export class RemoteLog implements EffectLog {
     clearTimeout(this.#gathering);
     this.#next = this.#gathering = undefined;
     const [entries, draft] = [this.#unsent.splice(0), this.#draft];
-    const sent = Math.min(draft?.sentFragments ?? 0, draft?.fragments.length ?? 0);
+    const sent = draft?.sentFragments ?? 0;
     const more = draft && batchOf(draft.fragments, sent);
     // If some non-text parts do not fit this command, hold the text back, so that text and parts arrive in order.
     const isPartial = more && more.offset + more.list.length < draft.fragments.length;
@@ -144,7 +144,7 @@ export class RemoteLog implements EffectLog {
     if (!response.current) throw new MeshError("FENCED", "The turn has ended, or has moved.");
     if (draft === undefined) return;
     draft.sent = response.drafted;
-    draft.sentFragments = response.fragments ?? Infinity;
+    draft.sentFragments = response.fragments;
     // Send again if the owner lacks some of the unfinished reply. A new owner needs the reply from its beginning.
     if (isPartial || draft.sent < rest!.offset || draft.sentFragments < sent) this.flush();
   }

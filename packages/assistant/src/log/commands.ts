@@ -69,8 +69,8 @@ export interface Relayed {
   readonly steering: readonly MessageEntry[];
   /** The length of the draft text that the owner has received. */
   readonly drafted: number;
-  /** How many chunks of the unfinished reply's non-text parts the owner has. An owner of an earlier release omits this field. */
-  readonly fragments?: number;
+  /** How many chunks of the unfinished reply's non-text parts the owner has. */
+  readonly fragments: number;
 }
 
 /** The answer to one question: a value or an error if the question has an `outputSchema`, or else a decision. */

@@ -29,7 +29,7 @@ export interface TextFrame {
   readonly draft: number;
   readonly offset: number;
   readonly text: string;
-  /** The reply's streamed non-text parts, such as reasoning. Clients of earlier releases ignore them. */
+  /** The reply's streamed non-text parts, such as reasoning. */
   readonly more?: Fragments;
 }
 

@@ -76,7 +76,7 @@ export const JOB_INPUTS = {
     jobs: z.array(z.string()).optional(),
     /** When to return results: once `all` jobs have ended, once `any` has, or `now`. Until then the command returns null. */
     until: z.enum(["all", "any", "now"]),
-    /** If true, the model keeps waiting for the jobs even when another input is queued. Version 0.4.0 reads this name. */
+    /** If true, the model keeps waiting for the jobs even when another input is queued. */
     patient: z.boolean().optional(),
   }),
   listJobs: z.null(),

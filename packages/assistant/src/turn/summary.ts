@@ -40,7 +40,6 @@ export function summarizer(setting: TurnSetting): Summarise {
         effects.signal.throwIfAborted();
         const fields = { err, assistant: assistant.name, conversation: thread };
         mesh.log.warn(fields, `a summary for assistant ${assistant.name} has failed`);
-        // Hosts of earlier releases read the empty text as an answer that is no summary.
         return { ...noteOf(""), failed: failureOf(err) };
       }
     });

@@ -82,7 +82,7 @@ async function halt(mesh: Mesh, subject: string, options: HaltOptions): Promise<
   }
   for (const { instance, host, pid } of deaf) {
     note(
-      `${instance} (${oneLine(host)}, pid ${pid}) is of an older version and continues. Stop it: \`plexus agents drain ${instance}\``,
+      `${instance} (${oneLine(host)}, pid ${pid}) does not obey halts, and continues. Stop its process.`,
     );
   }
   print(`End the halt with: plexus resume ${targetOf(halted)}`);

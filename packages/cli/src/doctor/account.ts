@@ -165,8 +165,7 @@ function consumerCheck(
       detail: filling
         .map(({ store, count, limit }) => `${store} has ${count} of ${limit}`)
         .join("; "),
-      remedy:
-        "Upgrade hosts of 0.4.0 or older, which keep a consumer for each tenant. Otherwise raise max_consumers of the stream or the account.",
+      remedy: "Raise max_consumers of the stream or the account.",
     };
   }
   const stated = use.flatMap(({ consumers }) => (consumers ? (consumers.limit ?? most) : []));

@@ -12,7 +12,7 @@ export async function runChecks(mesh: Mesh): Promise<Check[]> {
   const { describeStuck, hostedGraphs, remoteGraph } = await import("@plexus/workflow");
   const ofGraph = async (graph: string): Promise<Check[]> => {
     const found = await remoteGraph(mesh, graph).checkRuns({ within: WITHIN_MS });
-    if (found.length === 0) return [unknown(graph, "Its hosts have an older release.")];
+    if (found.length === 0) return [unknown(graph, "No host has answered.")];
     return found.map((one): Check => {
       const stuck = describeStuck(one);
       if (stuck !== undefined) {

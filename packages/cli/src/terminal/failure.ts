@@ -24,7 +24,7 @@ const OF_GRAPHS: Partial<Record<ErrorCode, string>> = {
   NO_RUN: "`plexus workflow ls` shows what there is.",
   TIMEOUT: "Wait longer with --timeout.",
   MESSAGE_TOO_LARGE:
-    "A value may have 128 MiB, or one message if a host has an earlier release. To read more, name the graph's file in place of its name.",
+    "A value may have 128 MiB. To read more, name the graph's file in place of its name.",
   GRAPH_CHANGED: "A migration says how a recorded state becomes one of the changed graph.",
   UNAUTHORIZED: REMEDIES.UNAUTHORIZED!,
   INCOMPATIBLE_BROKER: REMEDIES.INCOMPATIBLE_BROKER!,

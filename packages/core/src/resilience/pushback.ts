@@ -9,9 +9,6 @@ export interface Pushback {
 }
 
 const CODES: ReadonlySet<ErrorCode> = new Set(["RATE_LIMITED", "BREAKER_OPEN"]);
-/** The overload messages of earlier releases' hosts. They have no `retryAfterMs`, so only the text tells them from a handler's error. */
-const EARLIER_REFUSAL =
-  /(Instance \S+ has \d+ requests running and \d+ waiting|(this one|it) has not run|\d+ commands wait for .+|conflicts are open\. Decide some of them)\.$/;
 /** How long work without a deadline is retried, in ms from the first of consecutive refusals: one day. */
 export const MAX_PUSHBACK_MS = 86_400_000;
 
@@ -43,14 +40,13 @@ export function detailsOf({ details }: MeshError): Record<string, unknown> {
   return Object(details) as Record<string, unknown>;
 }
 
-function ownPushback({ code, message, retryable, details }: MeshError): Pushback | undefined {
+function ownPushback({ code, retryable, details }: MeshError): Pushback | undefined {
   if (!retryable) return undefined;
   const told = (details as { retryAfterMs?: unknown } | null | undefined)?.retryAfterMs;
   const afterMs =
     typeof told === "number" && told >= 0 && told < Infinity ? Math.ceil(told) : undefined;
   // A refusal by the broker has the broker's error number as its `details`.
-  const isMeshFull =
-    code === "OVERLOADED" && (typeof details === "number" || EARLIER_REFUSAL.test(message));
+  const isMeshFull = code === "OVERLOADED" && typeof details === "number";
   return afterMs !== undefined || isMeshFull || CODES.has(code) ? { afterMs } : undefined;
 }
 

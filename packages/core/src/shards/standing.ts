@@ -17,7 +17,7 @@ const NEXT_TO_NOTHING = 0.001; // the ring weight of an owner that should get no
  * Limits the partitions of an owner that fails commands which other members do not fail: first to none, then to a few as a trial, and then
  * back to its full share. Pure: the caller passes the time, in ms.
  *
- * Each owner judges itself, and tells the others through its weight. All members, including those of older versions, therefore see the same
+ * Each owner judges itself, and tells the others through its weight. All members therefore see the same
  * weights and agree on the assignment. If the others fail too, each keeps its share, because moving it would gain nothing.
  */
 export class Standing {

@@ -13,9 +13,9 @@ export interface Lineage {
   /** The targets of the latest messages in the chain: agents with their capabilities, or topics. "" is an unknown name. */
   readonly trail: readonly string[];
   readonly limits?: Limits | undefined;
-  /** The tenant on whose behalf the request was made. Earlier releases ignore this field, and do not pass it on. */
+  /** The tenant on whose behalf the request was made. */
   readonly tenant?: string | undefined;
-  /** How many handlers of the chain have waited for a model or appended to a journal. Earlier releases do not pass this on either. */
+  /** How many handlers of the chain have waited for a model or appended to a journal. */
   readonly rounds?: number | undefined;
 }
 

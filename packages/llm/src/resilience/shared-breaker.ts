@@ -1,4 +1,4 @@
-/** The key of the request that alone has opened the breaker. Processes of earlier releases ignore it, and refuse all requests. */
+/** The key of the request that alone has opened the breaker. */
 interface Cause {
   readonly only?: string | undefined;
 }

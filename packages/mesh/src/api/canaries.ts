@@ -107,7 +107,7 @@ export class MeshCanaries {
     const instances = all.filter(({ info }) => info.version === canary.version).length;
     const ignored =
       all.some(({ info }) => info.collects && !followsShare(info)) &&
-      `The share of ${canary.agent} has no effect: entities ignore it, and so do assistants and graphs while a host of Plexus 0.4 or earlier serves them.`;
+      `The share of ${canary.agent} has no effect: entities ignore it.`;
     return { ...canary, instances, others: all.length - instances, ...(ignored && { ignored }) };
   }
 }

@@ -70,7 +70,7 @@ export class MeshQueues {
       if (!obeysPauses && (pause.agent ?? agent) === agent)
         log.warn(
           { agent, instance },
-          `${instance} is of an older version and goes on taking tasks: halt or drain it`,
+          `${instance} does not obey pauses, and goes on taking tasks: stop its process`,
         );
     }
     const doubt = await this.#doubt(pause);

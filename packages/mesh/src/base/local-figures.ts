@@ -7,7 +7,7 @@ import { SLOTS, SLOT_MS, type FigurePeriod } from "./tally.ts";
 /** The current load of an instance: calls, tasks and commands together. */
 export type Busy = readonly [running: number, queued: number];
 
-/** The payload of a `describe` request for statistics. Older versions ignore the payload and send their usual description. */
+/** The payload of a `describe` request for statistics. A host without Plexus sends its usual description. */
 export interface FiguresQuestion {
   readonly figures: FigurePeriod;
   /** The instances to report on. All must belong to the connection that receives the request. */
@@ -23,7 +23,7 @@ export interface FiguresAnswer {
   readonly memoryBytes: number;
   /** One entry per requested instance, in the same order. Null for an instance that has left. */
   readonly figures: readonly (readonly [Busy, ActivityReport] | null)[];
-  /** Event counts of the whole connection. Absent in the answers of older versions. */
+  /** Event counts of the whole connection. Absent for a host without Plexus. */
   readonly events?: { readonly seconds: number; readonly topics: readonly TopicCount[] };
 }
 

@@ -1,4 +1,4 @@
-import { MeshError, Workspaces, mapConcurrently } from "@plexus/core";
+import { mapConcurrently } from "@plexus/core";
 import { ignoring, unlessConflict } from "../base/expected-errors.ts";
 import type { StoredMessage } from "../transport/jetstream/stored-message.ts";
 import { DELETING, originalOf, spareOf } from "../transport/stores/blob-store.ts";
@@ -25,7 +25,6 @@ export async function pruneContents(pass: Pass, ageMs: number, tally: Tally): Pr
   const stream = `${mesh}-blobs`;
   const aged = await pass.aged(stream, ageMs);
   if (aged === undefined) return;
-  assertHostsClaim(pass);
   const stored = [...(await pass.subjects(stream, `${mesh}.blob.*.*`)).keys()];
   const named = await NamedContents.read(pass, aged);
   const eraser = new ContentEraser(pass, stream, named, tally);
@@ -100,21 +99,18 @@ class ContentEraser {
   async #settle(contents: readonly Content[]): Promise<void> {
     await mapConcurrently(contents, CONCURRENCY, (content) => this.#remove(content));
     await this.#named.catchUp();
-    const unseen = !allHostsClaim(this.#pass); // an older host may be about to commit any of these contents unannounced
     await mapConcurrently(contents, CONCURRENCY, async (content) => {
-      if (unseen || this.#named.has(content.hash)) {
+      if (this.#named.has(content.hash)) {
         for (const { subject, data } of content.parts) await this.#store(subject, data);
       } else this.#count(content);
       await this.#dropSpares(content);
     });
-    assertHostsClaim(this.#pass);
   }
 
   /** Deletes without a spare copy, in a full store. A mark in the stream's metadata makes owners refuse to commit the content. */
   async #eraseWithoutRoom(content: Content): Promise<void> {
     await this.#mark(content.hash);
     await this.#named.catchUp();
-    assertHostsClaim(this.#pass);
     if (!this.#named.has(content.hash)) {
       await this.#remove(content);
       await this.#dropSpares(content);
@@ -153,18 +149,6 @@ class ContentEraser {
     this.#tally.deleted++;
     this.#tally.bytes += sizeOf(content);
   }
-}
-
-/** Whether all workspace hosts announce the file contents that they are about to commit. Only such releases set `collects`. */
-function allHostsClaim({ session }: Pass): boolean {
-  return session.directory.instancesOf(Workspaces.name).every(({ info }) => info.collects);
-}
-
-function assertHostsClaim(pass: Pass): void {
-  if (allHostsClaim(pass)) return;
-  const text =
-    "A host of workspaces is of a release that cannot protect its commits from a prune. Upgrade it first.";
-  throw new MeshError("NO_CAPABILITY", text);
 }
 
 function hashIn(subject: string): string {

@@ -19,7 +19,7 @@ export type Sides = readonly [others: readonly Peer[], canary: readonly Peer[]];
 export const isShare = (value: unknown): value is number =>
   typeof value === "number" && value >= 0 && value <= 1;
 
-/** False for an owner of partitions that ignores a canary's share: that of an entity, or of an earlier release. */
+/** False for the host of an entity, which ignores a canary's share. */
 export function followsShare({ features }: InstanceInfo): boolean {
   return features?.includes("canary-share") === true;
 }

@@ -39,7 +39,7 @@ export interface InstanceInfo {
   readonly http?: string;
   /** The stored forms and requests that the instance understands. Instances before version 0.5.0 announce none. */
   readonly features?: readonly HostFeature[];
-  /** Set if the instance obeys `plexus halt`. Instances of earlier versions do not. */
+  /** Set if the instance obeys `plexus halt`. A host without Plexus does not. */
   readonly obeysHalts?: true;
   /** Set if the instance obeys `plexus queue pause`. */
   readonly obeysPauses?: true;

@@ -14,15 +14,15 @@ interface Large {
 class Broadcast extends ItemListener {
   readonly #mesh: Pick<GraphMesh, "publish">;
   readonly #watch: string;
-  readonly #large: Large | undefined;
+  readonly #large: Large;
   /** True while the streaming caller has stopped polling. No stream items are published then. */
   muted = false;
   #seq = 0;
   #sending: Promise<void> | undefined;
 
-  constructor(mesh: Pick<GraphMesh, "publish">, { watch, modes, fetches }: Watcher, large: Large) {
+  constructor(mesh: Pick<GraphMesh, "publish">, { watch, modes }: Watcher, large: Large) {
     super(modes);
-    this.#large = fetches && large;
+    this.#large = large;
     this.#mesh = mesh;
     this.#watch = watch;
   }
@@ -35,8 +35,8 @@ class Broadcast extends ItemListener {
   add(item: StreamItem): void {
     if (this.muted) return;
     const seq = this.#seq++;
-    const bytes = this.#large && encodedIfLarger(item, this.#large.bytes);
-    const fetched = bytes && this.#large?.kept.keep(this.#watch, seq, bytes);
+    const bytes = encodedIfLarger(item, this.#large.bytes);
+    const fetched = bytes && this.#large.kept.keep(this.#watch, seq, bytes);
     const sent = this.#mesh
       .publish(GraphStreams, { watch: this.#watch, seq, item: bytes ? null : item })
       .catch(() => undefined);

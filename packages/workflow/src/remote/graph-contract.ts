@@ -13,7 +13,7 @@ export interface Watcher {
   /** The id under which the caller's stream items are published. */
   readonly watch: string;
   readonly modes: readonly StreamMode[];
-  /** Set if the caller fetches large items with the `item` command. Callers of earlier releases do not receive large items. */
+  /** Tells a host of 0.5.0 that the caller fetches large items with the `item` command. */
   readonly fetches?: true;
 }
 
@@ -93,7 +93,7 @@ export interface GraphDescription {
   readonly input?: unknown;
   /** The JSON Schema of channel updates, which are the input of a graph that declares none. */
   readonly updates?: unknown;
-  /** The result of checking the unfinished runs. Set if the caller asked for it, unless the host runs an older release. */
+  /** The result of checking the unfinished runs. Set if the caller asked for it. */
   readonly check?: RunsCheck;
   /** @internal Whether this version takes the work that the caller has named. */
   readonly takes?: boolean;

@@ -1,4 +1,4 @@
-import { MeshError, isMeshError, type StoredThread } from "@plexus/core";
+import { isMeshError, type StoredThread } from "@plexus/core";
 import { outputOf } from "../runner/input-output.ts";
 import type { CompiledGraph } from "../graph/compiled-graph.ts";
 import { replacedError } from "../runner/run-commands.ts";
@@ -39,12 +39,10 @@ export async function* readCheckpoints(
     // Ask the owner for the page that follows the last checkpoint yielded.
     const asked = { limit: Math.min(left, PAGE), before: behind, values };
     const page = (await tell(asked)) as StateSnapshot[];
-    const older = page.filter(({ checkpoint }) => checkpoint < behind);
-    if (older.length === 0 && page.length > 0) throw knowsNoPages(thread, behind);
-    if (older.length === 0) return;
-    yield* older;
-    left -= older.length;
-    behind = older.at(-1)!.checkpoint;
+    if (page.length === 0) return;
+    yield* page;
+    left -= page.length;
+    behind = page.at(-1)!.checkpoint;
   }
 }
 
@@ -63,9 +61,4 @@ export function restOf(
   if (status !== "waiting") return { output: outputOf(known, state.values), interrupts: [] };
   const output = publicValues(known, state.values, copiedValue);
   return { output, interrupts: interruptsOf(state) };
-}
-
-function knowsNoPages(thread: string, behind: number): MeshError {
-  const text = `The host of thread ${thread} runs an older release, which reads nothing older than checkpoint ${behind}. Read it with the graph itself instead of its name.`;
-  return new MeshError("NO_CAPABILITY", text);
 }

@@ -180,7 +180,7 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
     await this.#owners.tell(thread, "update", { update, ...(strays && { strays }) });
   }
 
-  /** Like `applyTimeouts` of a local graph. Rejects with `NO_CAPABILITY` if the thread's owner runs Plexus 0.4.0 or earlier. */
+  /** Like `applyTimeouts` of a local graph. */
   async applyTimeouts(thread: string): Promise<number> {
     return (await this.#owners.tell(thread, "applyTimeouts", null)) as number;
   }
@@ -220,7 +220,7 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
 
   /**
    * Asks each hosted version of the graph which waiting runs it cannot continue. Each version reads runs for at most `within` (default 5 s,
-   * at most 20 s), and changes nothing. Hosts of older releases do not support the check, and are omitted.
+   * at most 20 s), and changes nothing.
    */
   async checkRuns({ within = "5s" }: { readonly within?: Duration } = {}): Promise<RunsCheck[]> {
     const checkMs = Math.min(MAX_CHECK_MS, Math.max(1, toMs(within)));

@@ -13,10 +13,6 @@ function command(message: string): Promise<unknown> {
   return client.command("t", "stop", null);
 }
 
-test("a command is repeated if a host of an earlier release gave its thread back meanwhile", async () => {
-  expect(await command("The run is not recorded any more.")).toBe(true);
-});
-
 test("a command that was canceled is not repeated", async () => {
   await expect(command("The caller gave up.")).rejects.toMatchObject({ code: "CANCELED" });
 });

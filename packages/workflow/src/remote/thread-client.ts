@@ -263,10 +263,8 @@ export class ThreadClient {
   }
 }
 
-/** Earlier releases reply `CANCELED` if they release the thread during a command. Only the message tells that from a cancellation. */
+/** Resending is safe, because commands have ids and no owner runs the same command twice. */
 function mayResend(error: unknown): boolean {
-  if (isMeshError(error, "CANCELED")) return error.message === "The run is not recorded any more.";
-  // Resending is safe, because commands have ids and no owner runs the same command twice.
   return isTransient(error, "AGENT_LOST");
 }
 

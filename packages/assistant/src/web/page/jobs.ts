@@ -46,7 +46,7 @@ export class Jobs {
     try {
       this.#known = new Map((await server.jobs()).map((job) => [job.id, job]));
     } catch (error) {
-      // Retry the load only after a transient error. A server of an earlier release has no route for jobs.
+      // Retry the load only after a transient error.
       this.#mustLoad ||= !isFinal(error);
       throw error;
     }

@@ -71,12 +71,6 @@ test(
     await expect.poll(() => owned(other), patient).toBe(12);
     await expect.poll(() => names(other), patient).toEqual(["meter-2"]);
     expect(names(await meshes.join())).toEqual(["meter-2"]);
-    // Earlier releases go by the record alone.
-    const { streams } = await jetstreamManager(nats);
-    const query = { last_by_subj: `$KV.${meshes.name}-registry.meter-1.*` };
-    const record = async () =>
-      (await streams.getMessage(`KV_${meshes.name}-registry`, query))?.string();
-    await expect.poll(record, patient).toBe("");
 
     await proxy.heal();
     await expect.poll(() => owned(other), patient).toBe(6);

@@ -1,7 +1,6 @@
 import { Semaphore, getOrInsert, type ShardConfig, type ShardInput } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import type { Heartbeat } from "../../runtime/membership/heartbeats.ts";
-import { readsHeartbeats } from "../../runtime/membership/record.ts";
 import type { Registry } from "../../runtime/membership/registry.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import type { LeaseStore } from "../../transport/stores/lease-store.ts";
@@ -31,7 +30,6 @@ const FEWEST_LEASES = 3; // a heartbeat costs two writes, so fewer leases are re
 const MAX_WRITES = 256; // a disk that takes 2 ms for each write finishes so many within half of their timeout
 const PROBE_MS = 500;
 const ANSWER_MS = 2_000; // a probe without an answer after so long has reached its owner
-const RETURN_MS = 15_000; // a host that is missing from the registry during an election or a reconnection is back by then
 const NOTHING = new Uint8Array(0);
 
 /**
@@ -46,8 +44,6 @@ export class HostRenewal {
   /** The holders, beginning with the one whose turn it is to write a lease. */
   readonly #holders = new Set<LeaseHolder>();
   readonly #absences = new Map<string, Absence>();
-  /** For each entity, until when a host of an earlier release may still be watching its leases. */
-  readonly #earlierUntilMs = new Map<string, number>();
   #beatMs = -Infinity;
   /** Since when the watch has missed no write. Infinity until the last heartbeat has come back. */
   #completeSinceMs = -Infinity;
@@ -65,10 +61,6 @@ export class HostRenewal {
       this.#cleanup = [
         onTick(this.#runtime, () => this.#tick()),
         this.#registry.heartbeats.watch((heartbeat) => this.#hear(heartbeat)),
-        this.#runtime.directory.watch(({ instance }) => {
-          if (readsHeartbeats(instance)) return;
-          this.#earlierUntilMs.set(instance.agent, nowMs() + RETURN_MS);
-        }),
       ];
     }
     return () => {
@@ -95,7 +87,7 @@ export class HostRenewal {
       const canProve = nowMs() - this.#completeSinceMs > ttlMs + marginMs;
       return (canProve || sinceMs >= renewMs) && holder.unheard(ttlMs + marginMs).size > 0;
     };
-    const extended = holders.filter((one) => one.extensible() > 0 && this.#isUnderstood(one));
+    const extended = holders.filter((one) => one.extensible() > 0);
     const isDue =
       extended.some(({ config }) => sinceMs >= config.renewMs) &&
       extended.reduce((sum, one) => sum + one.extensible(), 0) >= FEWEST_LEASES;
@@ -103,12 +95,6 @@ export class HostRenewal {
     if (!this.#registry.beat(extended.map(({ config }) => config.self.id))) return;
     this.#beatMs = nowMs();
     this.#completeSinceMs = Infinity;
-  }
-
-  /** False while the entity has a host of an earlier release, which takes over any lease that is not written for a ttl. */
-  #isUnderstood({ entity }: LeaseHolder): boolean {
-    const untilMs = this.#earlierUntilMs.get(entity) ?? -Infinity;
-    return nowMs() >= untilMs && this.#registry.allReadHeartbeats(entity);
   }
 
   #hear({ instances, own }: Heartbeat): void {
@@ -120,7 +106,7 @@ export class HostRenewal {
         holder.input({ type: "heartbeat", owner });
         if (!own || owner !== holder.config.self.id) continue;
         // The watch has delivered each host that registered before the heartbeat. A later one waits a whole ttl before a takeover.
-        if (own.completeSinceMs > own.sentMs || !this.#isUnderstood(holder)) continue;
+        if (own.completeSinceMs > own.sentMs) continue;
         writer ??= holder;
         holder.input({ type: "extended", sentAt: own.sentMs, writeOne: writer === holder });
       }

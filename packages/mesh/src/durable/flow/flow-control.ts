@@ -127,7 +127,7 @@ export class FlowControl {
     return this.#keys.settled();
   }
 
-  /** Whether all hosts support flow control. Earlier releases apply `tenantConcurrency` only per queue, and never wake held-back tasks. */
+  /** Whether all hosts support flow control. A host without Plexus never wakes held-back tasks. */
   #allObey({ capability }: FlowRun["address"]): boolean {
     const { services, agent } = this.#owner;
     const hosts = services.runtime.directory.candidates(agent, capability);

@@ -11,7 +11,7 @@ interface Circumstances {
   readonly now: number;
   /** True if a process is firing the schedules of this agent. */
   readonly attended: boolean;
-  /** The live instances of the mesh. `obeysPauses` also marks the releases that can fire schedules. */
+  /** The live instances of the mesh. A host without Plexus lacks `obeysPauses`. */
   readonly live: readonly Pick<InstanceInfo, "agent" | "instance" | "obeysPauses" | "obstacles">[];
   readonly secured: boolean;
 }
@@ -79,7 +79,7 @@ function whyUnattended(
   const refusal = allStopped(hosts, "schedules");
   if (refusal) return `No process fires it. ${refusal.message}`;
   if (!hosts.some(({ obeysPauses }) => obeysPauses))
-    return `No process fires it: the hosts of ${what} are of an older version. Update them, or run \`plexus schedule serve\`.`;
+    return `No process fires it: the hosts of ${what} cannot fire schedules. Run \`plexus schedule serve\`.`;
   const advice = secured
     ? `give their role \`schedules: [${name}]\` and restart them`
     : "read their logs, and set it again";

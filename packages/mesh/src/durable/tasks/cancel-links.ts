@@ -74,29 +74,20 @@ export function linkToRun({ runtime }: TaskServices, task: string): (() => void)
   return () => run.untie(child);
 }
 
-/** Marks a task so that it is not canceled with its parent. */
+/** Exempts a task from its parent's cancellation, until a sweep finds the task ended. */
 export async function detach(services: TaskServices, task: string, untilMs: number): Promise<void> {
-  await Promise.all(
-    markers(services, task).map(([, subject]) => storeOnce(services, subject, untilMs)),
-  );
+  await storeOnce(services, sparedSubject(services.runtime.subjects.root, task), untilMs);
 }
 
-export async function isDetached(services: TaskServices, task: string): Promise<boolean> {
-  const found = markers(services, task).map(([stream, subject]) =>
-    services.js.last(stream, subject),
-  );
-  return (await Promise.all(found)).some((marker) => marker !== undefined);
-}
-
-/**
- * Returns the streams and subjects of the markers that exempt a task from its parent's cancellation. Both are under the barrier prefix,
- * where all submitters may write. The first stays until a sweep finds the task ended. The second expires, and is for releases up to 0.4.0.
- */
-function markers({ runtime: { subjects }, store }: TaskServices, task: string) {
-  return [
-    [store.tasks, sparedSubject(subjects.root, task)],
-    [store.results, subjects.done(`barrier.spared-${task}`)],
-  ] as const;
+export async function isDetached(
+  { js, runtime: { subjects }, store }: TaskServices,
+  task: string,
+): Promise<boolean> {
+  const markers = await Promise.all([
+    js.last(store.tasks, sparedSubject(subjects.root, task)),
+    js.last(store.results, subjects.done(`barrier.spared-${task}`)), // stored by releases up to 0.4.0
+  ]);
+  return markers.some((marker) => marker !== undefined);
 }
 
 async function storeOnce(services: TaskServices, subject: string, untilMs = Infinity) {

@@ -21,7 +21,7 @@ import type { Cancellation } from "./cancellation.ts";
 import { readBlob } from "../../data/blobs/blob.ts";
 import { isReference } from "../../data/blobs/reference.ts";
 import { isLargeLane, addressOf } from "../../transport/stores/task-lane.ts";
-import { resultOwner, tooOldForLarge } from "./large-values.ts";
+import { resultOwner, noHostForLarge } from "./large-values.ts";
 import { childLink, linkToRun } from "./cancel-links.ts";
 import type { StalledHosts } from "./stalled.ts";
 import type { TaskServices } from "./services.ts";
@@ -111,12 +111,14 @@ export class Handle implements TaskHandle {
     const { queued } = found;
     if (isDueLater(queued)) return queuedStatus(queued, undefined);
     const { agent, capability, priority } = addressOf(queued.subject);
-    const tooOld = isLargeLane(priority) ? tooOldForLarge(runtime, agent, capability) : undefined;
+    const unreadable = isLargeLane(priority)
+      ? noHostForLarge(runtime, agent, capability)
+      : undefined;
     const [run, stalled] = await Promise.all([
       this.#find(),
       this.#owner.stalled
         .reason(agent, capability)
-        .then((why) => why ?? tooOld ?? this.#owner.stalled.unfetched(id, queued.subject)),
+        .then((why) => why ?? unreadable ?? this.#owner.stalled.unfetched(id, queued.subject)),
     ]);
     const result = run === undefined ? await store.result(id) : undefined;
     if (result) return endedStatus(result); // the task ended while the hosts were being asked

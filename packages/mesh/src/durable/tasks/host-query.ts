@@ -29,7 +29,7 @@ export interface RunReport {
   readonly note: string | undefined;
   /** The reason why the broker refuses to record the task's outcome, or the question that a listener's handler has asked. */
   readonly waitsFor?: Pick<WireError, "code" | "message">;
-  /** The data by which duplicate executions of the task decide which one continues. Absent in the reports of earlier releases. */
+  /** The data by which duplicate executions of the task decide which one continues. Absent for a host without Plexus. */
   readonly standing?: ExecutionRank;
   /** True while the handler is waiting for a model. */
   readonly receiving?: true;
@@ -80,7 +80,7 @@ export function queryHosts(
   });
 }
 
-/** Selects the running tasks that wait for a person. Earlier releases take it for the id of a task that they do not have. */
+/** Selects the running tasks that wait for a person. */
 export const ASKING = "asking";
 
 /** Asks all task hosts for their running tasks. Returns the reports by task id. */

@@ -9,11 +9,11 @@ import { envelopeBytes, readEnvelope } from "../../runtime/stored-envelope.ts";
 
 const WRAPPED = "plexus/large-result";
 
-/** Wraps the reference to a large result in an error, so that earlier releases, which cannot fetch it, tell the user to upgrade. */
+/** Wraps the reference to a large result in an error, for readers that cannot fetch it. */
 export function wrapResult(fields: EnvelopeFields): EnvelopeFields {
   const error: WireError = {
     code: "MESSAGE_TOO_LARGE",
-    message: `Task ${fields.id} has completed, but its result is larger than a message. Upgrade this process to read it.`,
+    message: `Task ${fields.id} has completed, but its result is larger than a message. This process cannot read it.`,
     retryable: false,
     details: fields.payload,
   };

@@ -51,15 +51,15 @@ export function taskWithInput(
   throw new MeshError("MESSAGE_TOO_LARGE", text);
 }
 
-/** Returns an error if all live hosts are too old to take a task with a large value. Undefined if one can, or if no host runs. */
-export function tooOldForLarge(
+/** Returns an error if hosts run, and none of them reads large values. */
+export function noHostForLarge(
   { directory }: Runtime,
   agent: string,
   capability: string,
 ): MeshError | undefined {
   const hosts = directory.candidates(agent, capability);
   if (hosts.length === 0 || hosts.some(({ info }) => info.takesParts)) return undefined;
-  const text = `A task of ${agent}.${capability} has a large value, and all its hosts are of an earlier release. It waits for an upgraded one.`;
+  const text = `A task of ${agent}.${capability} has a large value, which none of its hosts can read. It waits for one that can.`;
   return new MeshError("NO_AGENT", text);
 }
 

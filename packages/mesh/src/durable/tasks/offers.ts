@@ -86,7 +86,7 @@ export class Offers {
     if (described?.durable !== true) return undefined;
     let [ended, ok, ms] = [0, 0, 0];
     for (const { taskResults } of reports) {
-      const own = taskResults?.[capability]; // absent in earlier releases
+      const own = taskResults?.[capability]; // a host without Plexus reports none
       if (own === undefined) continue;
       ended += own.ended;
       ok += own.ok;

@@ -49,7 +49,7 @@ import { Handle, type HandleOwner } from "./handle.ts";
 import { outsideSchema } from "../../base/schema-issues.ts";
 import { assertSameIsolation } from "../../runtime/isolation.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
-import { dropInputUnless, taskWithInput, tooOldForLarge } from "./large-values.ts";
+import { dropInputUnless, taskWithInput, noHostForLarge } from "./large-values.ts";
 import { aboutToken, dueAt, startOf, type SubmitOptions } from "./submit-options.ts";
 
 /** The capability and input of a submission that lets Plexus choose the agent. */
@@ -279,7 +279,7 @@ export class TaskSubmitter implements HandleOwner {
     if (options.cancelWithParent) await parent?.addCancelLink(childLink(services, id)); // link again: the parent may be canceled by now
     if (options.cancelWithParent) linkToRun(services, id);
     if (!isOffered) await this.#unhosted.warn(contract.name, name);
-    const waits = blob && tooOldForLarge(runtime, contract.name, name);
+    const waits = blob && noHostForLarge(runtime, contract.name, name);
     if (waits) runtime.log.warn({ task: id }, waits.message);
     return submitted();
   }

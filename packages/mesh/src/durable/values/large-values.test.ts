@@ -127,7 +127,6 @@ describe("a value that is larger than a message", () => {
     const task = await first.submit(Scanner, "scan", page(7));
     await recorded.opened;
     await hosted.drain();
-    expect((await servicesOf(second).store.queued(task.id))?.subject).toContain(".normal+large.");
     await second.host(Scanner, handlers);
     expect(await task.result()).toHaveLength(7);
     expect([seen.paid, new Set(seen.texts).size]).toEqual([1, 1]);

@@ -315,7 +315,7 @@ export abstract class Exchange implements Pending {
     } catch (error) {
       this.#leave();
       this.#lastError = error as MeshError;
-      // An instance of an earlier release cannot accept a large request, but another instance may.
+      // A host without Plexus may not accept a large request, but another instance may.
       if (!peer.info.takesParts && route.choice.remains(this.#tried!, this.request.key))
         this.#attempt();
       else this.#finish(this.#lastError);

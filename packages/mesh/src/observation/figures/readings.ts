@@ -12,7 +12,7 @@ import { ask } from "../../runtime/control-request.ts";
 import type { InstanceInfo } from "../../runtime/directory.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 
-/** One instance's answer to a request for figures. An instance of an older version reports only how busy it is. */
+/** One instance's answer to a request for figures. A host without Plexus reports only how busy it is. */
 export interface Reading {
   readonly info: InstanceInfo;
   readonly busy?: Busy;

@@ -11,7 +11,7 @@ const UNLIMITED = TAKES_PARTS;
 /** In a heartbeat's `seq` field, means that the heartbeat extends the request's default deadline. */
 const RENEWS = 1;
 
-/** Encodes in a request's `load` field the most ms to which its deadline may be extended. Earlier releases send 0 and ignore it. */
+/** Encodes in a request's `load` field the most ms to which its deadline may be extended. */
 export function leewayField(limitMs: number, now: number): number {
   return limitMs === Infinity ? UNLIMITED : Math.max(UNLIMITED + 1, Math.ceil(limitMs - now));
 }
@@ -26,7 +26,7 @@ export function renewedMs(deadlineMs: number, limitMs: number, now: number): num
   return Math.max(deadlineMs, Math.min(limitMs, now + silence.ms));
 }
 
-/** The deadline renewal for a request, or undefined if the caller expects no heartbeats (an earlier release or another language). */
+/** The deadline renewal for a request, or undefined if the caller expects no heartbeats. */
 export function renewalOf(
   runtime: Runtime,
   request: Requester,

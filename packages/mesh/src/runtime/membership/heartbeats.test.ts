@@ -8,7 +8,6 @@ function reader() {
   const heartbeats = new Heartbeats({
     isOwn: () => true,
     apply: ({ type, key }) => void applied.push(`${type} ${key}`),
-    orphaned: ({ key }) => void applied.push(`orphaned ${key}`),
   });
   heartbeats.watch((heartbeat) => void heard.push(heartbeat));
   const put = (revision: number, key: string, marks: RecordMarks) =>
@@ -27,7 +26,7 @@ test("a dependent record counts only while its anchor is there", () => {
   expect(applied.splice(0)).toEqual(["put shop.p-1", "put till.p-2"]);
   heartbeats.handle({ type: "died", key: "shop.p-1", revision: 3 });
   heartbeats.tick(Infinity);
-  expect(applied).toEqual(["died shop.p-1", "expired till.p-2", "orphaned till.p-2"]);
+  expect(applied).toEqual(["died shop.p-1", "expired till.p-2"]);
 });
 
 test("a heartbeat extends the leases only of instances that it lists and that name it", () => {

@@ -19,8 +19,6 @@ interface HeartbeatPorts {
   isOwn(key: string): boolean;
   /** Applies a change to the directory. */
   apply(change: RegistryChange): void;
-  /** Called for a dependent record that is still in the bucket, although its anchor is gone. */
-  orphaned(record: Put): void;
 }
 
 interface Anchor {
@@ -135,7 +133,6 @@ export class Heartbeats {
     for (const record of dependents.values()) {
       this.#anchorOf.delete(record.key);
       this.#ports.apply({ type: "expired", key: record.key, revision: record.revision });
-      this.#ports.orphaned(record);
     }
   }
 }

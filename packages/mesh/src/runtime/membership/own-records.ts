@@ -17,8 +17,6 @@ interface OwnRecord {
   readonly key: string;
   /** The ttl in seconds, if the record is renewed by itself. */
   ttlS(): number;
-  /** Whether all instances of the record's agent read heartbeats. */
-  mayDepend(): boolean;
   value: Uint8Array;
   revision: number;
 }
@@ -34,7 +32,7 @@ interface Registration extends OwnRecord {
 
 /**
  * Keeps this process's records in the registry. One of them is the anchor, whose renewal is the heartbeat of the process. The others
- * depend on it (`heartbeats.ts`), and are written seldom and with a long ttl, which keeps them visible to earlier releases.
+ * depend on it (`heartbeats.ts`), and are written seldom and with a long ttl.
  */
 export class OwnRecords {
   /** The revision of the last renewal that the broker has confirmed. */
@@ -80,11 +78,6 @@ export class OwnRecords {
     if (own === undefined) return;
     own.value = value ?? own.value;
     own.dueAt = 0;
-  }
-
-  /** Ends the dependence of an agent's records, because an instance has joined that does not read heartbeats. */
-  detach(agent: string): void {
-    for (const key of this.keysOf(agent)) if (this.#records.get(key)!.anchor) this.rewrite(key);
   }
 
   /** Stops renewing a record at once, and then deletes it. */
@@ -160,7 +153,7 @@ export class OwnRecords {
     if (ttlS !== USUAL_TTL_S) {
       return { ttlS, afterMs: ((ttlS * 1_000) / RENEWALS) * (0.5 + Math.random()) };
     }
-    if (!this.#anchor?.isAnnounced || !own.mayDepend()) return usual;
+    if (!this.#anchor?.isAnnounced) return usual;
     const afterMs = DEPENDENT_MS * (own.anchor ? 1 : Math.random());
     return { ttlS: LONGEST_TTL_S, afterMs, anchor: this.#anchor.key };
   }

@@ -33,10 +33,6 @@ export function serialOf(instance: string): string {
   return instance.slice(instance.lastIndexOf("-") + 1);
 }
 
-export function readsHeartbeats({ features }: InstanceInfo): boolean {
-  return features?.includes("heartbeats") ?? false;
-}
-
 /** Parses a registry record. Returns undefined if it is invalid, so that bad names never reach a subject or a metric label. */
 export function parseInfo({
   key,

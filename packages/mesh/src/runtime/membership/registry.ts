@@ -1,4 +1,4 @@
-import { getOrInsert, isMeshError, retrying, sleep, settledWithin } from "@plexus/core";
+import { isMeshError, retrying, sleep, settledWithin } from "@plexus/core";
 import type { FailureDetector } from "./failure-detector.ts";
 import { nowMs } from "../../base/clock.ts";
 import type { Directory, InstanceInfo, Peer } from "../directory.ts";
@@ -8,9 +8,10 @@ import { LEADER_REMEDY } from "../../transport/jetstream/error.ts";
 import type { RegistryChange, RegistryStore } from "../../transport/stores/registry-store.ts";
 import { USUAL_TTL_S, type NeighbourWatch } from "./neighbour-watch.ts";
 import type { Lifelines } from "./lifelines.ts";
-import { parseInfo, readsHeartbeats, registryKey } from "./record.ts";
+import { parseInfo, registryKey } from "./record.ts";
 import { singleFlight } from "../../base/single-flight.ts";
 import { Heartbeats } from "./heartbeats.ts";
+import { warnOfOlderRelease } from "./older-release.ts";
 import { OwnRecords } from "./own-records.ts";
 
 const TICK_MS = 250;
@@ -41,8 +42,6 @@ export class Registry {
   readonly #halting: HaltStore;
   readonly #log: Logger;
   readonly #own: OwnRecords;
-  /** The instances that do not read heartbeats, by agent. */
-  readonly #earlier = new Map<string, Set<string>>();
   /** Instances known before the watch restarted and not seen since, each with the time by which its record must have expired. */
   readonly #unconfirmed = new Map<string, number>();
   #seen = new WeakMap<Peer, Seen>();
@@ -82,24 +81,13 @@ export class Registry {
     this.heartbeats = new Heartbeats({
       isOwn: (key) => this.#own.has(key),
       apply: (change) => this.#apply(change),
-      orphaned: ({ key, revision }) => this.#expireOrphan(key, revision),
     });
     directory.watch(({ type, instance: info }) => {
-      const { agent, instance } = info;
       const key = registryKey(info);
       if (type === "changed" && this.#own.has(key))
         this.#own.rewrite(key, lifelines.recordOf(info));
-      if (type === "left" || readsHeartbeats(info)) this.#earlier.get(agent)?.delete(instance);
-      else {
-        getOrInsert(this.#earlier, agent, () => new Set<string>()).add(instance);
-        this.#own.detach(agent);
-      }
     });
-  }
-
-  /** Whether all live instances of an agent read heartbeats. */
-  allReadHeartbeats(agent: string): boolean {
-    return !this.#earlier.get(agent)?.size;
+    warnOfOlderRelease(directory, log);
   }
 
   /** See {@link OwnRecords.beat}. */
@@ -160,8 +148,7 @@ export class Registry {
     await this.ensureExists();
     const revision = await this.#enter(key, value);
     const ttlS = (): number => (answersPings ? this.#neighbours.ttlS(info) : USUAL_TTL_S);
-    const mayDepend = (): boolean => this.allReadHeartbeats(info.agent);
-    this.#own.add({ key, ttlS, mayDepend, value, revision });
+    this.#own.add({ key, ttlS, value, revision });
     this.#directory.put(info);
   }
 
@@ -200,14 +187,6 @@ export class Registry {
 
   #mayRemove(agent: string): boolean {
     return !this.#store.limited || this.#own.keysOf(agent).length > 0;
-  }
-
-  /** Marks a record as expired whose anchor is gone, because processes of earlier releases would list it for its whole ttl. */
-  #expireOrphan(key: string, revision: number): void {
-    if (this.#own.size === 0 || this.#own.has(key) || !this.#mayRemove(key.split(".")[0]!)) return;
-    this.#store.remove(key, revision, "expired").catch((err: unknown) => {
-      this.#log.debug({ err, key }, "registry record left to expire");
-    });
   }
 
   /** Tells all processes that the process of an instance is certainly gone. Without this write, they wait for its leases to run out. */

@@ -25,7 +25,7 @@ import { KeyValueStream } from "./key-value-stream.ts";
 import { Leaderless } from "./leaderless-stream.ts";
 import type { StoreContext } from "./store-context.ts";
 
-/** A record's part in the heartbeat of its process. It is stored in headers, which earlier releases ignore. */
+/** A record's part in the heartbeat of its process. It is stored in headers. */
 export interface RecordMarks {
   /** The key of the record whose renewals count for this one too. */
   readonly anchor?: string;
@@ -48,10 +48,9 @@ export type RegistryChange =
     };
 
 const MARKER_TTL_MS = 60_000; // how long a deletion stays visible to watchers that were away
-const DIED = "Plexus-Died"; // earlier releases ignore this header, and see an ordinary removal
+const DIED = "Plexus-Died";
 const ANCHOR = "Plexus-Anchor";
 const HEARTBEAT = "Plexus-Heartbeat";
-const REMOVALS = { died: { [DIED]: "1" }, expired: { "KV-Operation": "PURGE" } };
 const API_TIMEOUT_MS = 5_000;
 const NS_PER_MS = 1_000_000;
 const BINDING_MS = 1_000; // time allowed between a consumer's creation and its process subscribing
@@ -171,8 +170,8 @@ export class RegistryStore {
   }
 
   /** Removes a record if it still has this revision, or unconditionally if no revision is given. */
-  async remove(key: string, revision?: number, why?: "died" | "expired"): Promise<void> {
-    const headers = { "Nats-Rollup": "sub", ...(why && REMOVALS[why]) };
+  async remove(key: string, revision?: number, why?: "died"): Promise<void> {
+    const headers = { "Nats-Rollup": "sub", ...(why && { [DIED]: "1" }) };
     const options = { revision, ttlMs: MARKER_TTL_MS, timeoutMs: API_TIMEOUT_MS, headers };
     await outageAsNotConnected(this.#values.write(key, undefined, options));
   }

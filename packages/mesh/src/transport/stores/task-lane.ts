@@ -53,7 +53,7 @@ export function unpooled(subject: string): string {
 /** A header that makes a host look for a task's recorded result and effects even before its first execution. */
 export const RECHECK = "Plexus-Recheck";
 
-/** The priority token in a task's subject. Tasks with large values have their own lanes, which earlier releases do not pull from. */
+/** The priority token in a task's subject. Tasks with large values have their own lanes, which a host without Plexus may skip. */
 export type LanePriority = Priority | `${Priority}${typeof LARGE}`;
 
 /** Returns the priority token of the separate queue for tasks with large values. */
@@ -115,7 +115,7 @@ export interface TaskLane {
   readonly tenant: string;
 }
 
-/** The name of a task queue's consumer. Earlier releases ignore those of pools and of large-value queues. */
+/** The name of a task queue's consumer. A host without Plexus ignores those of pools and of large-value queues. */
 export function laneName({ agent, capability, priority, tenant }: TaskLane): string {
   const marked = isLargeLane(priority) ? capability + LARGE : capability;
   if (isPool(tenant)) return [agent, marked, tenant + priorityOf(priority)].join(SEPARATOR);
