@@ -68,7 +68,7 @@ const LEAST_OF_TASKS_MS = 1_000;
 
 /** Throws `INVALID_INPUT` for an invalid {@link Retention}. Ages must have a unit, because a mistake would delete too much. */
 export function checkRetention(policy: Retention): void {
-  if (!isObject(policy as unknown)) throw invalid('it is an object, such as { threads: "30d" }');
+  if (!isObject(policy)) throw invalid('it is an object, such as { threads: "30d" }');
   const kinds = Object.keys(FORMS);
   for (const [kind, given] of Object.entries(policy)) {
     if (!kinds.includes(kind)) {
@@ -89,7 +89,7 @@ export function checkRetention(policy: Retention): void {
     }
   }
   for (const kind of ["results", "deadLetters"] as const) {
-    if (toMs(policy[kind] ?? LEAST_OF_TASKS_MS) < LEAST_OF_TASKS_MS)
+    if (toMs((policy as Retention)[kind] ?? LEAST_OF_TASKS_MS) < LEAST_OF_TASKS_MS)
       throw invalid(`${kind} is at least "1s"`);
   }
 }
