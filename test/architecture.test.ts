@@ -252,6 +252,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
       ...MESH_BASE,
     ],
     "durable/listeners": [
+      "durable/search",
       "durable/dead-letters",
       "durable/flow",
       "messaging/calls",

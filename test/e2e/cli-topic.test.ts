@@ -109,6 +109,8 @@ it("an operator finds a listener's event, is told of its backlog, and skips it a
   const [found] = JSON.parse((await other("task", "ls", "--search", "tick-1", "--json")).stdout);
   expect((await other("task", "show", found.id)).stdout).toContain("event tick-1, key odd");
   expect((await other("task", "ls", "--search", "odd")).stdout).toContain("event tick-1");
+  const search = (...flags: string[]) => other("task", "ls", "--search", "tick-3", ...flags);
+  expect((await search()).stdout).toMatch(/tick-3 +4 +books\.add +waiting .* paused/);
   expect((await run("skip", ...which, "--key", "odd", "--key", "even", "--yes")).code).toBe(2);
   expect((await other("task", "cancel", "--all")).stderr).toContain("plexus topic skip");
   expect((await other("doctor")).stdout).toMatch(/books\.add has 6 open events/);
@@ -119,6 +121,8 @@ it("an operator finds a listener's event, is told of its backlog, and skips it a
   });
   expect(await json("skip", ...which, "--all", "--yes")).toMatchObject({ events: 6 });
   expect(await json("lag")).toMatchObject([{ pending: 0, ackPending: 0 }]);
+  const { stdout, stderr } = await search("--json");
+  expect([JSON.parse(stdout), stderr]).toEqual([[], expect.stringMatching(/tick-3 .* skipped/)]);
 });
 
 describe("plexus topic replay", () => {

@@ -4,6 +4,7 @@ import { agentsPage } from "./pages/agents.ts";
 import { attentionPage } from "./pages/attention.ts";
 import { conversationsPages } from "./pages/conversations.ts";
 import { dataPage } from "./pages/data.ts";
+import { eventsPages } from "./pages/events.ts";
 import { inboxPages } from "./pages/inbox.ts";
 import { jobsPage } from "./pages/jobs.ts";
 import { runsPages } from "./pages/runs.ts";
@@ -39,6 +40,9 @@ describe.skipIf(noBrowser)("the console", () => {
   });
   describe("Runs and Tasks", () => {
     runsPages(open);
+  });
+  describe("the events of a listener", () => {
+    eventsPages(open);
   });
   describe("the page Schedules", () => {
     schedulesPage(open);

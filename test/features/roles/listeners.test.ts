@@ -1,7 +1,7 @@
 import { MeshError, agent, role, topic } from "@plexus/core";
 import { expect, test } from "vitest";
 import { z } from "zod";
-import { silent } from "../../support/mesh.ts";
+import { gate, silent } from "../../support/mesh.ts";
 import { startSecured } from "../../support/secured.ts";
 import { sized } from "../../support/size.ts";
 
@@ -92,4 +92,30 @@ test("a role that may not discard dead letters can skip and rewind, and no event
   await expect.poll(() => states("e-1")).toEqual(["canceled", "completed"]);
   await expect.poll(() => states("e-0")).toEqual(["completed"]);
   expect(seen.slice(2)).toEqual(["b0 by web"]);
+});
+
+test("a search shows a waiting event only to roles that may read the listener, and its id only with the topic", async () => {
+  const Ledger = agent("ledger", { capabilities: { book: { on: Tickets } } });
+  const roles = [
+    role("ledger", { hosts: [Ledger], publishes: [Tickets] }),
+    role("operator", { reads: [Ledger], subscribes: [Tickets] }),
+    role("viewer", { reads: [Ledger] }),
+    role("stranger", { subscribes: [Tickets] }),
+  ];
+  await using site = await startSecured(roles, { log: silent, protection: "none" });
+  const join = (name: string) => site.join(name, name);
+  const [host, operator, release] = [await join("ledger"), await join("operator"), gate()];
+  await host.host(Ledger, { book: () => release.opened });
+  for (const n of [1, 2]) await host.publish(Tickets, { customer: "acme", n }, { id: `e-${n}` });
+  const reason = "Another event of its key has not ended.";
+  await expect
+    .poll(() => operator.tasks.search({ text: "e-2" }))
+    .toMatchObject({ events: [{ id: "e-2", reason }] });
+  expect(await (await join("viewer")).tasks.search({ text: "acme" })).toMatchObject({
+    events: [{ sequence: 2, id: undefined, reason }],
+    incomplete: [expect.stringContaining("needs it in subscribes")],
+  });
+  const refused = (await join("stranger")).tasks.search({ text: "acme" });
+  await expect(refused).rejects.toMatchObject({ code: "UNAUTHORIZED" });
+  release.open();
 });

@@ -1,5 +1,5 @@
 import { defined, withRootCause, type TaskState } from "@plexus/core";
-import type { Mesh, TaskStatus } from "@plexus/mesh";
+import type { FoundTasks, Mesh, TaskStatus } from "@plexus/mesh";
 import type { Command } from "commander";
 import { countArgument, meshCommand } from "../arguments/mesh-options.ts";
 import {
@@ -21,8 +21,11 @@ interface TaskListOptions extends FilterOptions {
   readonly limit?: number;
 }
 
+type Events = NonNullable<FoundTasks["events"]>;
+
 const MAX_REMARK = 8_192;
 const HEADER = ["TASK", "AGENT", "CAPABILITY", "STATE", "ATTEMPT", "WHEN", "INSTANCE", "NOTE"];
+const EVENT_HEADER = ["EVENT", "SEQUENCE", "LISTENER", "OUTCOME", "STORED", "NOTE"];
 const STATES: Record<TaskState, Parameters<typeof paint>[0]> = {
   submitted: "yellow",
   working: "cyan",
@@ -45,12 +48,20 @@ export function taskListCommand(): Command {
     )
     .addHelpText("after", "\nThe last to change come last. With --json: one array.")
     .inspectAction(async (mesh, options: TaskListOptions, signal: AbortSignal) => {
-      const tasks = await find(mesh, options, signal);
-      if (options.json) printJson(tasks);
-      else if (tasks.length === 0)
+      const { tasks, events = [] } = await find(mesh, options, signal);
+      if (options.json) {
+        // Scripts take each item of the array for a task, so events go to standard error.
+        for (const row of eventRows(events)) tell(`Event ${row.join("  ")}`);
+        return printJson(tasks);
+      }
+      if (tasks.length > 0)
+        printTable(HEADER, rows(tasks), { spare: ["INSTANCE", "ATTEMPT"], cut: ["NOTE"] });
+      else if (events.length === 0)
         print(`No ${options.search ? "such " : ""}tasks in mesh ${mesh.mesh}.`);
-      else printTable(HEADER, rows(tasks), { spare: ["INSTANCE", "ATTEMPT"], cut: ["NOTE"] });
-      if (options.json) return;
+      if (events.length > 0) {
+        print(`${tasks.length > 0 ? "\n" : ""}Events without a task:`);
+        printTable(EVENT_HEADER, eventRows(events), { spare: ["STORED"], cut: ["NOTE"] });
+      }
       for (const { state: now, waitsFor } of tasks) {
         if (now === "input_required") print(`\n${question(waitsFor!)}`);
       }
@@ -62,16 +73,18 @@ async function find(
   mesh: Mesh,
   options: TaskListOptions,
   signal: AbortSignal,
-): Promise<TaskStatus[]> {
+): Promise<{ tasks: TaskStatus[]; events?: Events }> {
   const { agent, capability, state, search, limit } = options;
   const how = { signal, onPartial: notePartial, ...(limit === undefined ? {} : { limit }) };
   if (search === undefined && state !== "dead") {
-    return mesh.tasks.list({ ...how, ...defined({ agent, capability, state }) });
+    return { tasks: await mesh.tasks.list({ ...how, ...defined({ agent, capability, state }) }) };
   }
-  const { tasks, total, truncated } = await mesh.tasks.search({ ...how, ...filterOf(options) });
+  const found = await mesh.tasks.search({ ...how, ...filterOf(options) });
+  const { tasks, total, truncated, events = [], incomplete = [] } = found;
   if (total > tasks.length) tell(`${total - tasks.length} more: use --limit.`);
   if (truncated) tell("There are too many tasks: the oldest were not searched.");
-  return tasks.toReversed();
+  for (const reason of incomplete) tell(reason);
+  return { tasks: tasks.toReversed(), events: events.toReversed() };
 }
 
 /** The state of a task in its colour. */
@@ -115,6 +128,17 @@ function rows(tasks: readonly TaskStatus[]): string[][] {
     timing(task),
     task.instance ?? "-",
     task.state === "input_required" ? "see below" : oneLine(withEvent(task)),
+  ]);
+}
+
+function eventRows(events: Events): string[][] {
+  return events.map((event) => [
+    oneLine(event.id ?? "-"),
+    String(event.sequence),
+    `${event.agent}.${event.capability}`,
+    event.outcome,
+    event.storedAt === undefined ? "-" : `${age(event.storedAt)} ago`,
+    event.reason,
   ]);
 }
 

@@ -15,6 +15,7 @@ import {
   type Output,
 } from "../ui/index.ts";
 import { Bulk } from "./bulk.tsx";
+import { Events } from "./events.tsx";
 import { StateTabs } from "./state-tabs.tsx";
 import { usePreviews } from "./use-previews.ts";
 
@@ -76,6 +77,13 @@ export function Tasks() {
             {found.truncated && (
               <p class="notice warn">There are too many tasks: the oldest are left out.</p>
             )}
+            {!found.reading &&
+              found.incomplete?.map((reason) => (
+                <p key={reason} class="notice warn">
+                  {reason}
+                </p>
+              ))}
+            {found.events && found.page === 1 && <Events events={found.events} />}
             <Table
               label="Tasks"
               rows={found}
@@ -93,6 +101,9 @@ export function Tasks() {
                   title: "Capability",
                   cell: (task) => `${task.agent}.${task.capability} ${task.about ?? ""}`.trim(),
                 },
+                ...(found.rows.some(({ handles }) => handles)
+                  ? [{ title: "Event", cell: eventOf }]
+                  : []),
                 { title: "State", cell: (task) => <TaskState task={task} /> },
                 {
                   title: "Note",
@@ -107,6 +118,7 @@ export function Tasks() {
               ]}
               empty={
                 !found.reading &&
+                !found.events &&
                 (flags ? (
                   <Empty title="No task matches">
                     Write a key in full, or four characters from either end of an id.{" "}
@@ -147,4 +159,8 @@ function remark({ error, waitsFor, progress, note = "", dueAt }: Row) {
       </>
     );
   return progress === undefined ? "" : `${Math.round(progress * 100)} % ${note}`;
+}
+
+function eventOf({ handles }: Row) {
+  return <span class="mono clip">{handles?.ids?.join(", ") ?? handles?.id ?? "–"}</span>;
 }

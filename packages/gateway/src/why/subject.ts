@@ -87,6 +87,7 @@ async function searchTasks(mesh: Mesh, text: string, briefly: boolean): Promise<
     text,
     limit: 10_000,
     within: briefly ? 200 : undefined,
+    onlyTasks: true,
   });
   return tasks
     .filter((task) => hasTaskKey(task, text) || isPart(text, task.id))

@@ -15,6 +15,7 @@ import { countSkip, skipOf, tasksToSkip } from "../durable/listeners/skip.ts";
 import { lagOf, stuckOf, unstarted, type StoredSubscription } from "../durable/listeners/status.ts";
 import {
   allTakeTurns,
+  listenerAt,
   listeningHosts,
   positionSubject,
 } from "../durable/listeners/subscription.ts";
@@ -31,7 +32,6 @@ import type {
 import { newId } from "../runtime/runtime.ts";
 import type { Session } from "../session.ts";
 import { noneWithoutStream } from "../transport/jetstream/error.ts";
-import { addressOf } from "../transport/stores/task-lane.ts";
 import type { TopicLag } from "../transport/stores/topic-status.ts";
 import { MeshQueues } from "./queues.ts";
 
@@ -45,18 +45,21 @@ export class ListenerControl implements SubscriptionControl {
     this.#session = session;
   }
 
-  /** Leaves out the agents whose tasks this user may not read. */
+  /** Lists listeners, without those of agents whose tasks this user may not read. */
+  async list(topic: string, agent = "*", capability = "*") {
+    const listing = this.#session.tasks.inAllStreams(async (one) => {
+      const all = positionSubject(one, agent, capability, topic);
+      return (await noneWithoutStream(one.js.subjects(one.store.tasks, all))) ?? [];
+    });
+    return ((await listing.catch(ignoring("UNAUTHORIZED"))) ?? []).map(listenerAt);
+  }
+
   async lag(topic: string): Promise<TopicLag[]> {
-    const { tasks, topics } = this.#session;
+    const { topics } = this.#session;
     const read = async (): Promise<TopicLag[]> => {
-      const listing = tasks.inAllStreams(async (one) => {
-        const all = positionSubject(one, "*", "*", topic);
-        return (await noneWithoutStream(one.js.subjects(one.store.tasks, all))) ?? [];
-      });
       const rows: TopicLag[] = [];
-      for (const subject of (await listing.catch(ignoring("UNAUTHORIZED"))) ?? []) {
-        const { agent, capability } = addressOf(subject);
-        const reading = this.#read(topic, `${agent}.${capability}`);
+      for (const { agent, capability } of await this.list(topic)) {
+        const reading = this.read(topic, `${agent}.${capability}`);
         const found = await reading.catch(ignoring("UNAUTHORIZED", "NO_SUBSCRIPTION"));
         if (found) rows.push(await lagOf(found, (await topics.find(topic)).durable!.partitions));
       }
@@ -66,7 +69,7 @@ export class ListenerControl implements SubscriptionControl {
   }
 
   async stuck(topic: string, name: string, limit: number): Promise<StuckKey[]> {
-    return stuckOf(await this.#read(topic, name), limit);
+    return stuckOf(await this.read(topic, name), limit);
   }
 
   async pause(_topic: string, name: string): Promise<void> {
@@ -82,7 +85,7 @@ export class ListenerControl implements SubscriptionControl {
    * and first out of order.
    */
   async rewind(topic: string, name: string, to: From): Promise<void> {
-    const stored = await this.#read(topic, name);
+    const stored = await this.read(topic, name);
     const { agent, capability, tasks, topics, position } = stored;
     const { stream, subject } = position.progress;
     const before = await sequenceBefore(topics, stream, to);
@@ -112,7 +115,7 @@ export class ListenerControl implements SubscriptionControl {
     which: SkipSelection,
     dryRun: boolean,
   ): Promise<SkipCount> {
-    const stored = await this.#read(topic, name);
+    const stored = await this.read(topic, name);
     const { agent, capability, tasks } = stored;
     if (!allTakeTurns(listeningHosts(tasks.runtime, agent, capability, topic))) {
       const text = `A host of ${name} is of an earlier release, which cannot skip events. Upgrade or stop it first.`;
@@ -123,14 +126,14 @@ export class ListenerControl implements SubscriptionControl {
     if (dryRun) return count;
     await this.#append(stored, ["skip", skip]);
     // Read the position again, because the dispatcher may have made tasks until the request was stored.
-    const covered = await tasksToSkip(await this.#read(topic, name), skip);
+    const covered = await tasksToSkip(await this.read(topic, name), skip);
     await mapConcurrently(covered, CANCELS_AT_ONCE, ({ task }) => this.#cancel(agent, task.id));
     return count;
   }
 
   /** Gives the open events back to the subscription that this one has replaced, or else cancels their tasks. Dead letters stay. */
   async remove(topic: string, name: string): Promise<void> {
-    const stored = await this.#read(topic, name);
+    const stored = await this.read(topic, name);
     const { agent, capability, tasks, position, log } = stored;
     const [host] = listeningHosts(tasks.runtime, agent, capability, topic);
     if (host) {
@@ -142,7 +145,7 @@ export class ListenerControl implements SubscriptionControl {
     const other =
       otherName === name
         ? undefined
-        : await this.#read(topic, otherName).catch(ignoring("NO_SUBSCRIPTION"));
+        : await this.read(topic, otherName).catch(ignoring("NO_SUBSCRIPTION"));
     if (other === undefined) await this.#handBack(stored);
     const queued = await queuedTasks(tasks, agent, capability);
     const shared = new Set(Array.from(other?.position.keys.values() ?? [], ({ task }) => task?.id));
@@ -192,7 +195,7 @@ export class ListenerControl implements SubscriptionControl {
     await topics.retryUntilDecided(() => log.append(change));
     if (renamedFrom === name) return;
     const copy = async (): Promise<void> => {
-      const former = (await this.#read(topic, renamedFrom)).log;
+      const former = (await this.read(topic, renamedFrom)).log;
       // A conflict means that a dispatcher has written since. It has then copied the change, or is that of a rollback.
       if (former.copyOf === name) await former.commit([change, ["copy", name]]);
     };
@@ -205,7 +208,7 @@ export class ListenerControl implements SubscriptionControl {
     await this.#session.tasks.open(id, agent).cancel().catch(ignoring("NO_TASK"));
   }
 
-  async #read(topic: string, name: string): Promise<StoredSubscription> {
+  async read(topic: string, name: string): Promise<StoredSubscription> {
     const [agent = "", capability = ""] = name.split(".");
     const tasks = this.#session.tasks.services(agent);
     const log = new PositionLog(tasks, positionSubject(tasks, agent, capability, topic));

@@ -23,10 +23,12 @@ import {
   type TaskOrigin,
 } from "../durable/search/task-causes.ts";
 import type { OpenWork } from "../base/metrics.ts";
+import { EventSearch } from "./event-search.ts";
 
 /** Finds and manages the durable tasks of a mesh, from any submitter. Use `mesh.submit()` to submit a task. */
 export class MeshTasks {
   readonly #session: Session;
+  #events: EventSearch | undefined;
 
   constructor(session: Session) {
     this.#session = session;
@@ -42,9 +44,16 @@ export class MeshTasks {
     return this.#session.explained(this.#session.tasks.list(options));
   }
 
-  /** Finds tasks and dead letters by id, key, error text and state. Reads all stored tasks, and caches them for two minutes. */
+  /**
+   * Finds tasks and dead letters by id, key, error text and state, and the events of listeners by
+   * id or key. Reads all stored tasks and the newest events, and caches them for two minutes.
+   */
   async search(query: TaskQuery = {}): Promise<FoundTasks> {
-    return this.#session.explained(this.#session.tasks.search(query));
+    const { text, state, onlyTasks } = query;
+    if (text === undefined || state !== undefined || onlyTasks)
+      return this.#session.explained(this.#session.tasks.search(query));
+    this.#events ??= new EventSearch(this.#session);
+    return this.#session.explained(this.#events.search(query, text));
   }
 
   /** Lists the tasks that match a filter and allow the action, oldest first. Use it to count the tasks before {@link bulk}. */

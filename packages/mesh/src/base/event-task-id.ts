@@ -1,9 +1,15 @@
 import { hash } from "node:crypto";
-import { hexToUlid } from "@plexus/core";
+import { escapeKey, hexToUlid } from "@plexus/core";
 
 // The id of an event's task has a mark, so that a backup can recognize the task by its subject even if the message is encrypted.
 const MARK = "EVENT0";
 const MARK_AT = 10;
+export const HEADER_ID = /^[!-~]{1,255}$/;
+
+/** An event's id in the form in which a header of the broker can store it. */
+export function storedEventId(id: string): string {
+  return HEADER_ID.test(id) ? id : escapeKey(id);
+}
 
 /** Derives the id of an event's task from a text that identifies the subscription and the event. */
 export function eventTaskId(identity: string): string {

@@ -1,4 +1,4 @@
-import { Fifo, getOrInsert, onAbort, subjectMatches, type MeshError } from "@plexus/core";
+import { Fifo, getOrInsert, onAbort, type MeshError } from "@plexus/core";
 import { newId } from "../../runtime/runtime.ts";
 import { StreamCursor } from "../../runtime/stream-cursor.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
@@ -9,7 +9,7 @@ import { EventReader, FETCHES_AT_ONCE } from "./event-reader.ts";
 import { EventTasks, type Group } from "./event-tasks.ts";
 import { Groups } from "./groups.ts";
 import type { PositionLog } from "./position-log.ts";
-import { MAX_ADDED, deletedUnread, type Change, type Position } from "./position.ts";
+import { MAX_ADDED, deletedUnread, isSelected, type Change, type Position } from "./position.ts";
 import { Retries } from "./retries.ts";
 import type { ListenerSubscription } from "./subscription.ts";
 import { TaskEnds } from "./task-ends.ts";
@@ -141,14 +141,14 @@ export class Dispatcher {
 
   /** Lists the delivered events under their keys, as far as the limits allow. */
   async #read(): Promise<void> {
-    const { handled = [], filters = [], read: before, filtered } = this.#position.progress;
+    const { read: before, filtered } = this.#position.progress;
     const added = new Map<number, number[]>();
+    const skipped = new Map<number, number[]>();
     let [read, readAt] = [before, 0];
     let state;
-    let skipped = 0;
     for (let room = Math.min(MAX_ADDED, this.#room()); room > 0 && this.#unread.size > 0; room--) {
       const event = this.#unread.shift()!;
-      const { sequence, subject } = event;
+      const { sequence } = event;
       this.#cursor.release(event);
       if (sequence <= read) continue;
       if (sequence > read + 1) {
@@ -156,17 +156,19 @@ export class Dispatcher {
         this.#expire(deletedUnread({ read, filtered }, state, sequence));
       }
       [read, readAt] = [sequence, event.storedAt];
-      if (handled.some(([filter, upTo]) => sequence <= upTo && subjectMatches(filter, subject)))
-        continue;
-      if (filters.length > 0 && !filters.some((one) => subjectMatches(one, subject))) continue;
+      if (!isSelected(this.#position.progress, event)) continue;
       const key = this.#reader.keyOf(event);
-      if (this.#position.isSkipped(key, sequence)) skipped++;
+      if (this.#position.isSkipped(key, sequence))
+        getOrInsert(skipped, key, () => []).push(sequence);
       else {
         getOrInsert(added, key, () => []).push(sequence);
         this.#reader.remember(event);
       }
     }
-    if (skipped > 0) this.#apply(this.#position.countSkipped(skipped));
+    for (const [key, sequences] of skipped) {
+      for (const change of this.#position.recordDropped(key, sequences, "skipped"))
+        this.#apply(change);
+    }
     for (const [key, sequences] of added) this.#apply(["add", key, sequences]);
     if (read > before) this.#apply(["progress", { read, readAt }]);
   }
@@ -214,7 +216,7 @@ export class Dispatcher {
           continue;
         }
         const { dropped, group } = await this.#groups.choose(key, events, oldest, now);
-        for (const change of this.#position.drop(key, dropped)) this.#apply(change);
+        for (const change of this.#position.drop(key, dropped, "debounced")) this.#apply(change);
         if (group === undefined) {
           this.#woken.resolve(); // the next step looks at the other keys, and sets the timer for this one
           continue;

@@ -179,7 +179,8 @@ export class Listener {
   /** Reads the stored position, and creates it or adapts it to this host's contract. */
   async #position(log: PositionLog, signal?: AbortSignal): Promise<Position> {
     const stored = await readOrInherit(this.#subscription, log, signal);
-    const origin = await originOf(this.#subscription, stored?.progress);
+    const hasKeyFunction = this.#subscription.on.topic.key !== undefined;
+    const origin = { ...(await originOf(this.#subscription, stored?.progress)), hasKeyFunction };
     if (stored?.progress.stream !== origin.stream) {
       const progress = await firstProgress(this.#subscription, origin, async () => {
         signal?.throwIfAborted();
@@ -189,7 +190,9 @@ export class Listener {
       return new Position(progress);
     }
     const { subject, filters = [] } = stored.progress;
-    if (subject !== origin.subject || filters.join(" ") !== origin.filters?.join(" ")) {
+    const selectsOthers =
+      subject !== origin.subject || filters.join(" ") !== origin.filters?.join(" ");
+    if (selectsOthers || hasKeyFunction !== stored.progress.hasKeyFunction) {
       const change: Change = ["progress", origin];
       await log.commit([change]);
       stored.apply(change);

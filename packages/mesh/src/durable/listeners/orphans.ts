@@ -1,11 +1,10 @@
 import { isMeshError, type Agent } from "@plexus/core";
 import { ignoring } from "../../base/expected-errors.ts";
 import type { TopicServices } from "../../messaging/topics/services.ts";
-import { addressOf } from "../../transport/stores/task-lane.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { PositionLog } from "./position-log.ts";
 import { lagOf } from "./status.ts";
-import { listeningHosts, positionSubject } from "./subscription.ts";
+import { listenerAt, listeningHosts, positionSubject } from "./subscription.ts";
 
 const FIRST_LOOK_MS = 2_000;
 const LOOK_AGAIN_MS = 30_000; // the former hosts of a rolling deploy end later, and events pile up only then
@@ -28,8 +27,7 @@ export function watchOrphans(
       tasks.store.tasks,
       positionSubject(tasks, agent, "*", "*"),
     )) {
-      const { capability } = addressOf(subject);
-      const topic = subject.slice(subject.lastIndexOf(".") + 1).replaceAll("+", ".");
+      const { capability, topic } = listenerAt(subject);
       const name = `${agent}.${capability}`;
       if (warned.has(subject) || contract.capabilities[capability]?.on?.topic.name === topic)
         continue;

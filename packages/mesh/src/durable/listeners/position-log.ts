@@ -10,6 +10,8 @@ const HEADER_BYTES = 512; // an upper bound for the subject and headers of an en
 const SLACK_BYTES = 128 * 1024; // a log may exceed twice the size of its snapshot by this much
 const KEY_BYTES = 90; // the sizes of a key and of an event in a snapshot
 const EVENT_BYTES = 5;
+const DROPPED_BYTES = 256 * 1024; // the most that a snapshot keeps of dropped events
+const DROPPED_SHARE = 1 / 128; // the same limit, as a share of a sized queue
 const QUEUE_SHARE = 1 / 16; // the share of a sized queue that a snapshot may take, and the slack too
 
 /**
@@ -106,8 +108,13 @@ export class PositionLog {
   async compact(position: Position): Promise<void> {
     const { store } = this.#services;
     const slack = Math.min(SLACK_BYTES, store.capacity * QUEUE_SHARE);
-    if (this.#bytes < 2 * snapshotBytes(position) + slack) return;
+    const dropped = Math.min(position.dropped.bytes, this.#maxDroppedBytes);
+    if (this.#bytes < 2 * (snapshotBytes(position) + dropped) + slack) return;
     await this.replace(position);
+  }
+
+  get #maxDroppedBytes(): number {
+    return Math.min(DROPPED_BYTES, this.#services.store.capacity * DROPPED_SHARE);
   }
 
   /** Stores a snapshot, and deletes the entries before it. */
@@ -116,6 +123,7 @@ export class PositionLog {
     const logs = this.#copy ? [this, this.#copy.log] : [this];
     const replaced = logs.map((log) => [log.#subject, log.#revision] as const);
     this.#bytes = 0;
+    position.dropped.trim(this.#maxDroppedBytes);
     await this.commit([...position.snapshot()]);
     for (const [subject, upTo] of replaced)
       if (upTo > 0) await js.purge(store.tasks, subject, upTo);

@@ -51,6 +51,7 @@ class World {
       const read = position.progress.read + 1;
       const key = this.topic[read - 1]!;
       if (!position.isSkipped(key, read)) this.apply(["add", key, [read]]);
+      else this.apply(...position.recordDropped(key, [read], "skipped"));
       this.apply(["progress", { read }]);
     }
     for (const key of Array.from(position.ready)) this.#start(key, most);
@@ -160,6 +161,11 @@ class World {
     assert.deepEqual(
       lost.filter((one) => !this.ends.has(one) && !this.#isSkipped(one)),
       [],
+    );
+    const dropped = this.position.dropped.records.flatMap(([, , sequences]) => sequences);
+    assert.sameMembers(
+      dropped,
+      lost.filter((one) => !this.ends.has(one)),
     );
   }
 

@@ -1,4 +1,6 @@
 import { hash as digest } from "node:crypto";
+import { subjectMatches } from "@plexus/core";
+import { DroppedEvents, type DropCause, type Dropped } from "./dropped-events.ts";
 
 /** The settings of a subscription that its position records, so that a process without the contract can operate it. */
 export interface Origin {
@@ -9,6 +11,8 @@ export interface Origin {
   readonly filtered: boolean;
   /** The filters of all hosts, which `subject` covers. Empty or absent if the hosts agree. */
   readonly filters?: readonly string[];
+  /** True if only a process with the contract can compute keys. Release 0.5.0 does not say. */
+  readonly hasKeyFunction?: boolean;
 }
 
 /** An operator's request to skip the waiting events up to a sequence, of one key or of all. */
@@ -65,7 +69,7 @@ export interface OpenKey {
 
 /**
  * One stored change of a position. A key is a hash, because the log is not encrypted. Release 0.5.0 reads the same log, passes over
- * `skip` and `copy`, and keeps the fields that it does not know. So only `add`, `task`, `end` and `rewind` may change a key's events.
+ * `skip`, `dropped` and `copy`, and keeps the fields that it does not know. So only `add`, `task`, `end` and `rewind` may change a key's events.
  */
 export type Change =
   | readonly ["begin", Progress]
@@ -75,6 +79,7 @@ export type Change =
   | readonly ["end", key: number, events: number]
   | readonly ["rewind", read: number, epoch: string, cause?: "lost"]
   | readonly ["skip", Skip]
+  | Dropped
   /** Ends an entry that the listener of this name has copied into the log of the listener that it replaces. */
   | readonly ["copy", name: string];
 
@@ -83,6 +88,16 @@ const MAX_REWOUND = 32;
 /** Hashes an event's key. Two keys with the same hash merely wait for each other. */
 export function hashKey(key: string): number {
   return digest("sha256", key, "buffer").readUIntBE(0, 6);
+}
+
+/** True if a host selects an event of `subject`, and no replaced subscription has handled it. */
+export function isSelected(
+  { handled = [], filters = [] }: Progress,
+  { subject, sequence }: { readonly subject: string; readonly sequence: number },
+): boolean {
+  if (handled.some(([filter, upTo]) => sequence <= upTo && subjectMatches(filter, subject)))
+    return false;
+  return filters.length === 0 || filters.some((one) => subjectMatches(one, subject));
 }
 
 /** The events of a key's task. */
@@ -113,6 +128,7 @@ export class Position {
   readonly keys = new Map<number, OpenKey>();
   /** The keys that may start a retry or their oldest events, in the order in which they became ready. */
   readonly ready = new Set<number>();
+  readonly dropped = new DroppedEvents();
   /** The number of open events of all keys. */
   open = 0;
   /** The number of tasks that have their key's turn. */
@@ -159,6 +175,8 @@ export class Position {
       case "skip":
         this.progress = { ...this.progress, skips: [...(this.progress.skips ?? []), change[1]] };
         return;
+      case "dropped":
+        return this.dropped.add(change);
       case "copy":
     }
   }
@@ -192,16 +210,20 @@ export class Position {
   }
 
   /** The changes that skip a key's first `count` waiting events. Its task, if it has one, goes on. */
-  drop(key: number, count: number): Change[] {
+  drop(key: number, count: number, cause: DropCause): Change[] {
     if (count === 0) return [];
     const open = this.keys.get(key)!;
     const changes: Change[] = [["end", key, count]];
     if (open.task) changes.push(["task", key, { ...open.task, span: spanOf(open) }]);
-    return [...changes, this.countSkipped(count)];
+    const first = open.task ? 1 : 0;
+    return [...changes, ...this.recordDropped(key, open.events.slice(first, first + count), cause)];
   }
 
-  countSkipped(count: number): Change {
-    return ["progress", { skipped: (this.progress.skipped ?? 0) + count }];
+  /** The changes that count and remember events that end without a task. */
+  *recordDropped(key: number, sequences: number[], cause: DropCause): Generator<Change> {
+    for (let at = 0; at < sequences.length; at += MAX_ADDED)
+      yield ["dropped", key, sequences.slice(at, at + MAX_ADDED), cause];
+    yield ["progress", { skipped: (this.progress.skipped ?? 0) + sequences.length }];
   }
 
   /** True if an operator has asked to skip this event. */
@@ -216,7 +238,7 @@ export class Position {
     if (skips.length === 0) return;
     for (const [key, { events, task }] of this.keys) {
       const waiting = events.slice(task ? 1 : 0);
-      yield* this.drop(key, waiting.filter((one) => this.isSkipped(key, one)).length);
+      yield* this.drop(key, waiting.filter((one) => this.isSkipped(key, one)).length, "skipped");
     }
     const left = skips.filter(({ upTo }) => upTo > read);
     if (left.length < skips.length) yield ["progress", { skips: left }];
@@ -231,6 +253,7 @@ export class Position {
   /** The shortest log that folds to this position. */
   *snapshot(): Generator<Change> {
     yield ["begin", this.progress];
+    yield* this.dropped.records;
     for (const [key, { events, task }] of this.keys) {
       for (let at = 0; at < events.length; at += MAX_ADDED)
         yield ["add", key, events.slice(at, at + MAX_ADDED)];
@@ -253,6 +276,7 @@ export class Position {
       skips: skips.map((skip) => Object.assign({}, skip, { upTo: Math.min(skip.upTo, to) })),
       rewound: former.map(([one, before]) => [one, Math.min(before, after)]),
     };
+    this.dropped.rewind(to);
     for (const hash of this.keys.keys()) {
       this.#change(hash, (key) => {
         key.events = key.events.filter((sequence, at) => sequence <= to || (at === 0 && key.task));

@@ -10,6 +10,7 @@ import {
 import type { TopicServices } from "../../messaging/topics/services.ts";
 import type { InstanceInfo, Peer } from "../../runtime/directory.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
+import { addressOf } from "../../transport/stores/task-lane.ts";
 import type { TaskServices } from "../tasks/services.ts";
 
 /** The subscription of one listening capability, as its host knows it. */
@@ -71,6 +72,13 @@ export function allTakeTurns(hosts: readonly Peer[]): boolean {
 export function listenerNamed(name = ""): { agent: string; capability: string } | undefined {
   const [agent = "", capability] = name.split(".");
   return capability === undefined ? undefined : { agent, capability };
+}
+
+/** The listener whose position has this subject. */
+export function listenerAt(subject: string): Record<"agent" | "capability" | "topic", string> {
+  const { agent, capability } = addressOf(subject);
+  const topic = subject.slice(subject.lastIndexOf(".") + 1).replaceAll("+", ".");
+  return { agent, capability, topic };
 }
 
 /** The subject of a subscription's position. The agent and the capability may be wildcards. */

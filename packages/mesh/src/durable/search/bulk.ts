@@ -40,7 +40,7 @@ export async function eligible(
   assertBulkAction(action);
   // Searching only dead letters is cheaper, but a text filter also needs the results, which hold more of an error's text.
   const state = filter.state ?? (action === "cancel" || filter.text ? undefined : "dead");
-  const found = await tasks.search({ ...filter, state, limit: Infinity });
+  const found = await tasks.search({ ...filter, state, limit: Infinity, onlyTasks: true });
   const all = found.tasks
     .filter((task) => (action === "cancel" ? task.endedAt === undefined : task.dead))
     .toReversed();

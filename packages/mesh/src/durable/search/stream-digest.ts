@@ -11,7 +11,9 @@ interface Entry {
 type Extent = Readonly<Record<"first_seq" | "last_seq" | "messages", number>>;
 
 /** The approximate limit of entries that are cached per stream. */
-const MOST = 250_000;
+export const MOST_ENTRIES = 250_000;
+/** A cache is dropped after this long without a search. */
+export const KEEP_MS = 120_000;
 const BATCH = 500;
 /** If more messages than this are new, rebuilding the cache shows the newest ones sooner than catching up would. */
 const MAX_BEHIND = 50_000;
@@ -26,6 +28,7 @@ export class StreamDigest<T extends Entry> {
   readonly #js: JetStream;
   readonly #stream: string;
   readonly #digest: (message: StoredMessage) => T | undefined;
+  readonly #page: (from: number, count: number) => Promise<StoredMessage[]>;
   /** The stream's creation time and rollback count. If either changes, the cache is stale. */
   #created: string | undefined;
   /** The lowest stream sequence that has been read into the cache, which fills from the newest message backwards. */
@@ -33,10 +36,17 @@ export class StreamDigest<T extends Entry> {
   #span = BATCH;
   #full = false;
 
-  constructor(js: JetStream, stream: string, digest: (message: StoredMessage) => T | undefined) {
+  constructor(
+    js: JetStream,
+    stream: string,
+    digest: (message: StoredMessage) => T | undefined,
+    // The default has no subject filter, because the broker would scan all subjects for each batch.
+    page = (from: number, count: number) => js.page(stream, ">", from, count),
+  ) {
     this.#js = js;
     this.#stream = stream;
     this.#digest = digest;
+    this.#page = page;
   }
 
   /** True if the stream has older messages that are still to be read into the cache. */
@@ -98,8 +108,7 @@ export class StreamDigest<T extends Entry> {
     let count = 0;
     for (let from = start; from < end;) {
       const most = Math.min(BATCH, end - from);
-      // Use no subject filter, because the broker would scan all subjects for each batch.
-      const batch = await this.#js.page(this.#stream, ">", from, most);
+      const batch = await this.#page(from, most);
       for (const message of batch) {
         const entry = message.sequence < end ? this.#digest(message) : undefined;
         if (entry === undefined) continue;
@@ -108,7 +117,7 @@ export class StreamDigest<T extends Entry> {
         this.entries.set(entry.id, entry);
         this.version++;
       }
-      if (this.entries.size > MOST * 1.1) this.#makeRoom();
+      if (this.entries.size > MOST_ENTRIES * 1.1) this.#makeRoom();
       from = (batch.at(-1)?.sequence ?? end) + 1;
     }
     return count;
@@ -116,7 +125,7 @@ export class StreamDigest<T extends Entry> {
 
   #makeRoom(): void {
     const sequences = Float64Array.from(this.entries.values(), ({ sequence }) => sequence);
-    this.#low = sequences.toSorted().at(-MOST)!;
+    this.#low = sequences.toSorted().at(-MOST_ENTRIES)!;
     this.#full = true;
     this.drop(({ sequence }) => sequence < this.#low);
   }

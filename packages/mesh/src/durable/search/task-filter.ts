@@ -1,4 +1,5 @@
 import { MeshError, getOrInsert, token, type TaskState } from "@plexus/core";
+import { storedEventId } from "../../base/event-task-id.ts";
 import { keyedId } from "../tasks/keyed-task.ts";
 import type { FoundTask } from "./task-digest.ts";
 
@@ -38,6 +39,7 @@ function textMatcher(text: string): (task: FoundTask) => boolean {
   // Refuse empty text, so that an unset variable in a script cannot select every task.
   if (lower === "") throw new MeshError("INVALID_INPUT", "The text to search for is empty.");
   const upper = lower.toUpperCase();
+  const eventId = storedEventId(text);
   const mayBeId = PART_OF_ID.test(upper);
   // Keys are not stored, so derive the task id from the text and compare ids.
   const keyed = new Map<string, Map<string, string[]>>();
@@ -50,8 +52,8 @@ function textMatcher(text: string): (task: FoundTask) => boolean {
   };
   return (task) => {
     const { id, handles } = task;
-    if (handles && [handles.id, handles.key].includes(text)) return true;
-    if (handles?.ids?.includes(text)) return true;
+    if (handles?.id === eventId || handles?.key === text) return true;
+    if (handles?.ids?.includes(eventId)) return true;
     if (mayBeId && (id.startsWith(upper) || id.endsWith(upper))) return true;
     const why = task.error ?? task.waitsFor;
     if (why && `${why.code}: ${why.message}`.toLowerCase().includes(lower)) return true;

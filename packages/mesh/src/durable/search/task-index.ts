@@ -8,6 +8,7 @@ import { checkListOptions, type ListOptions } from "../tasks/list-options.ts";
 import type { HostReport } from "../tasks/host-query.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { clearStatus, workedOn } from "../tasks/status.ts";
+import { KEEP_MS } from "./stream-digest.ts";
 import { TaskDigest, type FoundTask } from "./task-digest.ts";
 import { matcherOf, type TaskFilter } from "./task-filter.ts";
 
@@ -19,7 +20,11 @@ export interface TaskQuery extends TaskFilter, Pick<ListOptions, "signal" | "onP
   readonly offset?: number | undefined;
   /** Returns after about this long with the newest tasks read so far. The next search continues reading. Default: read all tasks. */
   readonly within?: Duration | undefined;
+  /** @internal True to read no topics. */
+  readonly onlyTasks?: boolean;
 }
+
+export type FoundEvent = NonNullable<FoundTasks["events"]>[number];
 
 /** The result of a task search. */
 export interface FoundTasks {
@@ -35,15 +40,30 @@ export interface FoundTasks {
   readonly reading: boolean;
   /** True if only the newest 250,000 messages of a stream were searched. */
   readonly truncated: boolean;
+  /**
+   * The events of listeners that have `text` as their id or key and have no task, newest first.
+   * `limit` applies to them, and `offset` does not. A search with a `state` finds none.
+   */
+  readonly events?: readonly {
+    readonly topic: string;
+    readonly agent: string;
+    readonly capability: string;
+    readonly sequence: number;
+    /** Undefined, like `storedAt`, if the search has not read the event in its topic. */
+    readonly id: string | undefined;
+    readonly storedAt: number | undefined;
+    readonly outcome: "waiting" | "skipped" | "debounced" | "expired" | "unknown";
+    /** A sentence that explains the outcome. */
+    readonly reason: string;
+  }[];
+  /** One sentence for each reason why `events` may lack a match. */
+  readonly incomplete?: readonly string[];
 }
 
 type Everywhere = <T>(
   options: ListOptions,
   read: (services: TaskServices) => Promise<T[]>,
 ) => Promise<T[]>;
-
-/** The cache of a set of streams is dropped after this long without a search. */
-const KEEP_MS = 120_000;
 
 const FILTERS = 4;
 
@@ -180,9 +200,7 @@ export class TaskIndex {
     const asked = state === "dead" ? undefined : digest.askHosts();
     const streams = streamsFor(digest, query);
     while (streams.some((one) => one.reading)) {
-      if (signal?.aborted) {
-        throw new MeshError("CANCELED", "No longer searching tasks.", { cause: signal.reason });
-      }
+      if (signal?.aborted) throw canceledSearch(signal);
       await inTurn(() => Promise.all(streams.map((one) => one.readOlder())));
       place.expiry.refresh();
       if (nowMs() >= untilMs) break;
@@ -207,6 +225,10 @@ export class TaskIndex {
     place.expiry.refresh();
     return place;
   }
+}
+
+export function canceledSearch({ reason }: AbortSignal): MeshError {
+  return new MeshError("CANCELED", "No longer searching tasks.", { cause: reason });
 }
 
 function streamsFor(digest: TaskDigest, { state }: TaskFilter): TaskDigest["streams"] {

@@ -14,6 +14,7 @@ import {
 } from "@plexus/core";
 import { refusal, unheard } from "../../runtime/chains/chain-rules.ts";
 import { nowMs, nowUs } from "../../base/clock.ts";
+import { HEADER_ID } from "../../base/event-task-id.ts";
 import { eventFields, eventPayload, type PublishOptions } from "./publisher.ts";
 import { currentScope } from "../../runtime/handler-context.ts";
 import type { Cell } from "../../base/histogram.ts";
@@ -28,7 +29,6 @@ import { jsonMessage } from "./json-event.ts";
 import type { TopicServices } from "./services.ts";
 import type { TopicWriter } from "./writer.ts";
 
-const HEADER_ID = /^[!-~]{1,255}$/;
 const MAX_KEY = 1_024;
 const DEFAULT_TIMEOUT_MS = 30_000;
 /** Room for the lineage, the trace and the parent, which an emitted event gets only when it is published. */

@@ -1,0 +1,54 @@
+import { MeshError, agent, sleep, topic } from "@plexus/core";
+import { afterAll, beforeAll, expect, it } from "vitest";
+import { z } from "zod";
+import { gate } from "../../../support/mesh.ts";
+import type { OpenConsole, TestConsole } from "../support.ts";
+
+const schema = z.object({ account: z.string(), n: z.number() });
+const Entries = topic("entries.{account}", { schema, durable: true });
+const Ledger = agent("ledger", { capabilities: { book: { on: Entries } } });
+
+export function eventsPages(openConsole: OpenConsole): void {
+  let t: TestConsole;
+  beforeAll(async () => void (t = await openConsole()));
+  afterAll(() => t.close());
+
+  it("finds a key's events, and retries its dead letters in order", async () => {
+    const { mesh, page } = t;
+    const [steps, release] = [[] as number[], gate()];
+    const row = (hasText: RegExp) => page.getByRole("row").filter({ hasText });
+    await mesh.host(Ledger, {
+      async book({ n }) {
+        if (n < 4 && steps.length === 0) throw new MeshError("INVALID_INPUT", "A bug.");
+        steps.push(n);
+        await (n === 4 ? release.opened : sleep(20));
+        steps.push(n);
+      },
+    });
+    for (const n of [1, 2, 3, 4, 5, 6])
+      await mesh.publish(Entries, { account: "acme", n }, { id: `entry-${n}` });
+    await expect.poll(() => steps).toEqual([4]);
+    await mesh.topics.skip(Entries, "ledger.book", { sequence: 5 });
+    await t.visit("/tasks");
+    await page.getByPlaceholder("Id, key or error text").fill("acme");
+    await row(/entry-5.*skipped/).waitFor();
+    await row(/entry-6.*waiting/).waitFor();
+    await t.check("events-found");
+
+    await row(/entry-2/)
+      .getByRole("link")
+      .click();
+    await page.getByText("acme", { exact: true }).first().waitFor();
+    await t.check("events-dead-letter");
+    await page.getByRole("button", { name: "Retry", exact: true }).click();
+    await page.getByText("no other event of its key").first().waitFor();
+    await t.check("events-retried");
+    await t.visit("/tasks?q=acme");
+    await page.getByRole("button", { name: "Retry all" }).click();
+    await page.getByRole("dialog").getByText("2 dead letters").waitFor();
+    await page.getByRole("dialog").getByRole("button", { name: "Retry all" }).click();
+    await expect.poll(() => mesh.topics.lag(Entries)).toMatchObject([{ ackPending: 4 }]);
+    release.open();
+    await expect.poll(() => steps).toEqual([4, 4, 1, 1, 2, 2, 3, 3, 6, 6]);
+  });
+}
