@@ -209,3 +209,28 @@ test("an old task that has got its turn is not held back as a possible copy", ()
   expect(mayBeCopy(stored(retried), 0)).toBe(true);
   expect(mayBeCopy(stored({ ...retried, [TURN]: "1" }), 0)).toBe(false);
 });
+
+test("a retry that fails again during a drain does not pass an older retry", async () => {
+  const [mesh, one, began, release] = [await meshes.join(), handler(), gate(), gate()];
+  const retryAll = async () => mesh.tasks.bulk("retry", await letters(mesh, 2));
+  let runs = 0;
+  const first = await mesh.host(triage(), {
+    async sort() {
+      if (++runs < 4) throw refusal;
+      began.open();
+      await release.opened;
+      throw refusal;
+    },
+  });
+  await publish(mesh, 1, 2);
+  await retryAll();
+  await began.opened;
+  const drained = first.drain();
+  await sleep(100); // the dispatcher ends before the handler does
+  release.open();
+  await drained;
+  await retryAll();
+  one.isBroken = false;
+  await mesh.host(triage(), { sort: one.sort });
+  await expect.poll(() => one.steps).toEqual(oneByOne(1, 2));
+});

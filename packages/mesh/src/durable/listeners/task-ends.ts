@@ -39,6 +39,8 @@ export class TaskEnds {
   readonly #watched = new Map<string, number>();
   /** The tasks that have their key's turn, and that a host may have set aside. */
   readonly #due = new Set<string>();
+  /** The retries that have their turn, and may have failed and been retried again since. */
+  readonly #mayHaveFailed = new Set<string>();
   #ends: [key: number, next: Pick<OpenTask, "id" | "successor"> | undefined][] = [];
   #found: Retry[] = [];
   /** The number of tasks that waited at the broker for a later attempt during the last sweep. */
@@ -62,7 +64,10 @@ export class TaskEnds {
       received: (envelope) => this.#notified(unwrapResult(envelope)),
       refused: (id) => this.#checkSoon(id),
     });
-    for (const [key, { task }] of position.keys) if (task) this.watch(key, task);
+    for (const [key, { task }] of position.keys) {
+      if (task) this.watch(key, task);
+      if (task?.retry && hasTurn(task)) this.#mayHaveFailed.add(task.id);
+    }
   }
 
   /** The number of tasks that need no host for now. */
@@ -91,10 +96,12 @@ export class TaskEnds {
         yield* this.#list(retry);
     }
     for (const retry of found.filter(({ task }) => this.#mayGiveWay(task.id))) {
-      const key = this.#watched.get(retry.task.id)!;
+      const entry = this.#watched.get(retry.task.id)!;
+      const key = this.#taskOf(retry.task.id)?.retry?.key ?? entry;
+      this.#mayHaveFailed.delete(retry.task.id);
       if (position.startRetry(key) === undefined) this.#due.add(retry.task.id);
       else {
-        yield ["end", key, 1];
+        yield ["end", entry, 1];
         yield* this.#list({ ...retry, key });
       }
     }
@@ -178,8 +185,10 @@ export class TaskEnds {
     }
     if (!this.#watched.has(id)) return;
     if (kind === KINDS.response) this.#replace(id, undefined);
-    else if (kind === KINDS.error) this.#checkSoon(id);
-    else if (name === "retried") {
+    else if (kind === KINDS.error) {
+      if (this.#taskOf(id)?.retry?.waits === false) this.#mayHaveFailed.add(id);
+      this.#checkSoon(id);
+    } else if (name === "retried") {
       const { error } = envelope.value as { error: { code: string } };
       if (error.code === "INPUT_REQUIRED") this.parked.add(id);
       else this.parked.delete(id);
@@ -196,10 +205,11 @@ export class TaskEnds {
     else if (!this.#mayGiveWay(id)) this.#due.add(id);
   }
 
-  /** True for a key's own task that, if it is set aside, must wait until a sweep has looked for retries of older events. */
+  /** True if a task that is set aside must wait until a sweep has looked for older retries. */
   #mayGiveWay(id: string): boolean {
     const task = this.#taskOf(id);
-    return task !== undefined && !task.retry && !this.#holds(id);
+    if (task === undefined || this.#holds(id)) return false;
+    return !task.retry || this.#mayHaveFailed.has(id);
   }
 
   #taskOf(id: string): OpenTask | undefined {
@@ -262,6 +272,7 @@ export class TaskEnds {
     const key = this.#watched.get(id);
     if (key === undefined) return;
     this.#watched.delete(id);
+    this.#mayHaveFailed.delete(id);
     this.parked.delete(id);
     if (next) this.watch(key, next);
     this.#ends.push([key, next]);
