@@ -14,7 +14,7 @@ import { Retries } from "./retries.ts";
 import type { ListenerSubscription } from "./subscription.ts";
 import { TaskEnds } from "./task-ends.ts";
 
-/** The limits at which a dispatcher stops reading, and leaves further events in the topic. Parked and postponed keys are not active. */
+/** The limits at which a dispatcher stops reading, and leaves further events in the topic. Parked, postponed and quiet keys are not active. */
 const MOST = { activeKeys: 10_000, keys: 100_000, events: 1_000_000 };
 const MAX_BATCH = 256;
 const MAX_BATCH_BYTES = 2 * 1024 * 1024;
@@ -187,7 +187,8 @@ export class Dispatcher {
       const text = `${name} has ${open} open events of ${keys.size} keys, and reads further events only as these end`;
       topics.runtime.log.warn({ subscription: name }, text);
     }
-    return Math.min(room, MOST.activeKeys - keys.size + this.#ends.inactive);
+    const inactive = this.#ends.inactive + (this.#groups.quiet?.size ?? 0);
+    return Math.min(room, MOST.activeKeys - keys.size + inactive);
   }
 
   /** Builds a batch of tasks for the keys that have none. */

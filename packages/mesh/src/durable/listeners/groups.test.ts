@@ -163,3 +163,13 @@ test("tenants take turns", async () => {
   expect(warning.mock.calls).toEqual([[expect.stringContaining("a tenant is"), "PlexusWarning"]]);
   await expect.poll(() => order).toContain(undefined);
 });
+
+test("10,000 keys in their quiet time stop no other key", async () => {
+  const [mesh, started] = [await meshes.join(), Promise.withResolvers<number[]>()];
+  const Numbers = topic("numbers", { schema: z.number(), durable: true, key: String });
+  const on = { topic: Numbers, gather: { quiet: "1h", events: 2 } } as const;
+  await mesh.host(agent("sums", { capabilities: { add: { on } } }), { add: started.resolve });
+  await Promise.all(upTo(10_000).map((n) => mesh.publish(Numbers, n)));
+  for (const n of [-1, -1]) await mesh.publish(Numbers, n);
+  expect(await started.promise).toEqual([-1, -1]);
+});

@@ -22,6 +22,11 @@ export class QuietKeys {
     return this.#rule.events;
   }
 
+  /** The number of keys that rest. */
+  get size(): number {
+    return this.#dueAt.size;
+  }
+
   needsQuiet(waiting: number): boolean {
     return this.#rule.quietMs > 0 && waiting < this.#rule.events;
   }
@@ -35,8 +40,10 @@ export class QuietKeys {
     return true;
   }
 
+  /** A full group ends its key's rest. */
   isResting(key: number, waiting: number): boolean {
-    return this.#dueAt.has(key) && this.needsQuiet(waiting);
+    if (!this.needsQuiet(waiting)) this.#dueAt.delete(key);
+    return this.#dueAt.has(key);
   }
 
   /** Ends the rest of the keys that are due. A key that has had a newer event then rests again. */
