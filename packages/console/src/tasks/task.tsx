@@ -59,7 +59,8 @@ export function Task({ id }: { id: string }) {
                     Instance: task.instance && (
                       <a href={href(["agents", task.agent])}>{task.instance}</a>
                     ),
-                    From: task.client || undefined,
+                    // The result of an event's task names the dispatcher, and not the publisher.
+                    From: task.handles && task.endedAt ? undefined : task.client || undefined,
                   }}
                 />
                 <div class="row">
@@ -190,7 +191,8 @@ function TaskInput({ task: { id, input, dead, about, endedAt } }: Of) {
 function Outcome({
   task: { state, result, unreadable, error, waitsFor, history, stack, causes },
 }: Of) {
-  const why = state === "input_required" ? undefined : (error ?? waitsFor ?? history.at(-1));
+  const onlyWaits = state === "input_required" || (!error && history.length === 0);
+  const why = onlyWaits ? undefined : (error ?? waitsFor ?? history.at(-1));
   return why ? (
     <Card title={error ? "Error" : "Last error"}>
       <Failure error={why} />

@@ -162,5 +162,11 @@ function remark({ error, waitsFor, progress, note = "", dueAt }: Row) {
 }
 
 function eventOf({ handles }: Row) {
-  return <span class="mono clip">{handles?.ids?.join(", ") ?? handles?.id ?? "–"}</span>;
+  const others = (handles?.ids?.length ?? 1) - 1;
+  return (
+    <span class="mono clip">
+      {handles?.id ?? "–"}
+      {others > 0 && ` +${others}`}
+    </span>
+  );
 }

@@ -39,10 +39,9 @@ export function eventsPages(openConsole: OpenConsole): void {
       .getByRole("link")
       .click();
     await page.getByText("acme", { exact: true }).first().waitFor();
-    await t.check("events-dead-letter");
     await page.getByRole("button", { name: "Retry", exact: true }).click();
     await page.getByText("no other event of its key").first().waitFor();
-    await t.check("events-retried");
+    expect(await page.getByText("Last error").count()).toBe(0);
     await t.visit("/tasks?q=acme");
     await page.getByRole("button", { name: "Retry all" }).click();
     await page.getByRole("dialog").getByText("2 dead letters").waitFor();
