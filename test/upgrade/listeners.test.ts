@@ -69,6 +69,8 @@ describe.skipIf(!hasRelease)("a listener of 0.5.0", { timeout: 120_000 }, () => 
     await publish(mesh, [23]);
     await using _ = await releasedHost(handled);
     await expect.poll(() => handled.toSorted((a, b) => a - b), patient).toEqual(upTo(24));
+    const { events } = await mesh.tasks.search({ text: "a" });
+    expect(events).toContainEqual(expect.objectContaining({ sequence: 22, outcome: "skipped" }));
   });
 
   test("whose where differs from today's host's lets in no event that neither selects", async () => {

@@ -1,9 +1,11 @@
 import { toMs } from "@plexus/core";
 import { nowMs } from "../base/clock.ts";
+import { storedEventId } from "../base/event-task-id.ts";
 import { ignoring } from "../base/expected-errors.ts";
 import { findEvents } from "../durable/listeners/find-events.ts";
 import { TopicDigests } from "../durable/listeners/topic-digests.ts";
 import { withinLimits } from "../durable/search/capability-limits.ts";
+import type { FoundTask } from "../durable/search/task-digest.ts";
 import { matcherOf } from "../durable/search/task-filter.ts";
 import {
   canceledSearch,
@@ -36,8 +38,8 @@ export class EventSearch {
     const found = await tasks.search(query);
     const isPaged = found.total > found.tasks.length && events.some(isUnknown);
     const all = isPaged ? await tasks.search({ ...query, offset: 0, limit: Infinity }) : found;
-    const mayHaveTask = ({ agent, capability }: FoundEvent) =>
-      all.reading || all.tasks.some((one) => one.agent === agent && one.capability === capability);
+    const mayHaveTask = (event: FoundEvent) =>
+      all.reading || all.tasks.some((task) => isTaskOf(task, event));
     const left = events.filter((one) => !isUnknown(one) || !mayHaveTask(one));
     if (left.length > limit) incomplete.push(`Only the newest ${limit} events are listed.`);
     left.sort((a, b) => (b.storedAt ?? 0) - (a.storedAt ?? 0));
@@ -58,6 +60,7 @@ export class EventSearch {
     const topics = new Set(listeners.map(({ topic }) => topic));
     const { digests, incomplete, reading } = await this.#digests.read(topics, untilMs, signal);
     const events: FoundEvent[] = [];
+    const keyGaps: string[] = [];
     for (const listener of listeners) {
       if (signal?.aborted) throw canceledSearch(signal);
       const name = `${listener.agent}.${listener.capability}`;
@@ -65,11 +68,16 @@ export class EventSearch {
       if (stored === undefined || stored.log.copyOf !== undefined) continue;
       const found = findEvents(stored, digests.get(listener.topic), text, limit);
       events.push(...found.events);
-      if (found.lacksKeys)
-        incomplete.push(`${name} has unread events whose keys only a host can compute.`);
+      keyGaps.push(...found.keyGaps);
     }
+    if (!events.some(({ id }) => id === storedEventId(text))) incomplete.push(...keyGaps);
     return { events, incomplete, reading };
   }
+}
+
+function isTaskOf({ agent, capability, handles }: FoundTask, event: FoundEvent): boolean {
+  if (agent !== event.agent || capability !== event.capability || !handles) return false;
+  return (handles.ids ?? [handles.id]).some((id) => id === event.id);
 }
 
 function isUnknown({ outcome }: FoundEvent): boolean {

@@ -42,6 +42,7 @@ test("an event is found while it waits, after a skip, and after a rewind", async
   await expect.poll(found(mesh, "é 2")).toEqual(["skipped"]);
   await mesh.topics.rewind(Tickets, SORT, "all");
   await expect.poll(found(mesh, "é 2")).toEqual(["completed"]);
+  expect(await found(mesh, "k-1")()).toContainEqual(expect.stringContaining("remembers 0 of 1"));
 });
 
 test("without a host, the events that a listener selects are found in the topic", async () => {

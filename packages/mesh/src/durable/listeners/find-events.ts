@@ -15,7 +15,7 @@ const OUTCOMES = {
   skipped: ["skipped", "An operator has skipped it."],
   debounced: ["debounced", "A later event has replaced it."],
   expired: ["expired", "The topic has deleted it before its turn."],
-  passed: ["unknown", "Its outcome is no longer kept, or the listener began after it."],
+  passed: ["unknown", "No record of it is kept, or the listener began after it."],
 } as const;
 
 type Cause = keyof typeof OUTCOMES;
@@ -23,6 +23,7 @@ type Cause = keyof typeof OUTCOMES;
 /**
  * Finds a listener's newest events with an id or a key. The position knows nothing of an event
  * once it has a task, so that event is `unknown` here, and is found only by its id.
+ * `keyGaps` says why a search by key may miss events.
  * @param digest undefined if the topic cannot be read, which leaves the keys in the position
  */
 export function findEvents(
@@ -30,7 +31,7 @@ export function findEvents(
   digest: TopicDigest | undefined,
   text: string,
   limit: number,
-): { events: FoundEvent[]; lacksKeys: boolean } {
+): { events: FoundEvent[]; keyGaps: string[] } {
   const { agent, capability, topic, position } = subscription;
   const { progress } = position;
   const [id, hash] = [storedEventId(text), hashKey(text)];
@@ -64,7 +65,15 @@ export function findEvents(
     const { eventId, storedAt } = event ?? {};
     return { topic, agent, capability, sequence, id: eventId, storedAt, outcome, reason };
   });
-  return { events, lacksKeys: lacksKeys && withId.size === 0 };
+  return { events, keyGaps: [...keyGaps(subscription, lacksKeys)] };
+}
+
+function* keyGaps({ agent, capability, position }: StoredSubscription, lacksKeys: boolean) {
+  const name = `${agent}.${capability}`;
+  const { skipped = 0 } = position.progress;
+  const kept = position.dropped.records.reduce((sum, [, , { length }]) => sum + length, 0);
+  if (lacksKeys) yield `${name} has unread events whose keys only a host can compute.`;
+  if (kept < skipped) yield `${name} remembers ${kept} of ${skipped} skipped or debounced events.`;
 }
 
 /** Yields the events without a task that a position knows. */

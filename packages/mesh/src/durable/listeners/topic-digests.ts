@@ -43,8 +43,9 @@ export class TopicDigests {
         (error: unknown) => leaveOut(name, error),
       );
     }
-    const size = () => digests.values().reduce((sum, { entries }) => sum + entries.size, 0);
-    const hasMore = () => size() < MOST_ENTRIES && digests.values().some((one) => one.reading);
+    const all = () => [...digests.values()];
+    const size = () => all().reduce((sum, { entries }) => sum + entries.size, 0);
+    const hasMore = () => size() < MOST_ENTRIES && all().some((one) => one.reading);
     this.#expiry.refresh();
     while (hasMore()) {
       for (const [name, digest] of digests)
