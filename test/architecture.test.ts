@@ -145,7 +145,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     conversations: ["contracts", "media", "json", "base"],
     http: ["json", "base"],
     pbft: ["wire"],
-    loop: ["media", "json", "base"],
+    loop: ["resilience", "media", "json", "base"],
     media: ["json", "base"],
     guessing: [
       "guessing/pools",
@@ -337,7 +337,14 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     "data/leases": ["data/state", ...MESH_BASE],
     replication: [".", "transport/connection", "base"],
     "trust/tokens": ["base", "data/state"],
-    "durable/questions": [".", "durable/threads", "data/partitions", "data/state", ...MESH_BASE],
+    "durable/questions": [
+      "durable/tasks",
+      ".",
+      "durable/threads",
+      "data/partitions",
+      "data/state",
+      ...MESH_BASE,
+    ],
     "data/state": MESH_BASE,
     "data/blobs": MESH_BASE,
     "runtime/membership": ["runtime/halts", ...MESH_BASE],
@@ -346,7 +353,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     "observation/traces": MESH_BASE,
     "trust/identity": ["durable/tasks", ...MESH_BASE],
     "trust/audit": ["trust/identity", ...MESH_BASE],
-    "runtime/attempts": ["runtime"],
+    "runtime/attempts": ["runtime", "runtime/suspects"],
     "runtime/chains": ["runtime", "base"],
     "runtime/parts": ["runtime", "base"],
     runtime: [

@@ -52,7 +52,12 @@ async function askFor(mesh: Mesh, name: string, call: string, { piece, form }: I
   return answered(mesh, name, piece);
 }
 
-const named = (name: string) => ({ name, agent: `assistant-${name}`, recordsSteps: true });
+const named = (name: string) => ({
+  name,
+  agent: `assistant-${name}`,
+  recordsSteps: true,
+  cancel: (mesh: Mesh, piece: string) => conversation(mesh, name, piece).stop(),
+});
 
 export const topicTurn: Kind = {
   title: "turns that a topic starts",
@@ -141,6 +146,7 @@ export const job: Kind = {
     unreadable: FAILURE_IS_RESULT,
     attempts: FAILURE_IS_RESULT,
     guilty: FAILURE_IS_RESULT,
+    person: "Another host starts the tool again, within the first `timeout`. Ask with `approve`.",
   },
   rights: { hosts: [miner()] },
   // An old host takes jobs, but owns no conversation: its model would not be offered the new input.

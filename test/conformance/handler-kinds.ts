@@ -15,10 +15,12 @@ export const OWN_REQUEST = "Each firing or delivery begins a request of its own.
 export const RARELY = { every: "365d" } as const;
 
 const retryOf = ({ hasty }: HostOptions) => (hasty ? { retry: { attempts: 2 } } : {});
+const timeoutOf = ({ timeout }: HostOptions = {}) => (timeout ? { timeout } : {});
+const cancelTask = (mesh: Mesh, _piece: string, id?: string) => mesh.tasks.get(id!).cancel();
 
 export function worker(name: string, options: HostOptions = {}) {
   const run = { input: inputSchema(options.old), output: z.unknown(), durable: retryOf(options) };
-  return agent(name, { capabilities: { run } });
+  return agent(name, { capabilities: { run: { ...run, ...timeoutOf(options) } } });
 }
 
 export function pieces(name: string, { old }: HostOptions = {}) {
@@ -44,6 +46,7 @@ export const task: Kind = {
   title: "tasks",
   name: "porter",
   agent: "porter",
+  cancel: cancelTask,
   column: ALL_APPLY,
   recordsSteps: true,
   rights: { hosts: [worker("porter")] },
@@ -57,13 +60,14 @@ export const task: Kind = {
 
 function sorter(options: HostOptions = {}) {
   const run = { on: pieces("sorter", options), durable: retryOf(options) };
-  return agent("sorter", { capabilities: { run } });
+  return agent("sorter", { capabilities: { run: { ...run, ...timeoutOf(options) } } });
 }
 
 export const listener: Kind = {
   title: "listeners",
   name: "sorter",
   agent: "sorter",
+  cancel: cancelTask,
   column: ALL_APPLY,
   recordsSteps: true,
   rights: { hosts: [sorter()] },
@@ -163,6 +167,7 @@ export const schedule: Kind = {
   title: "schedules",
   name: "ringer",
   agent: "ringer",
+  cancel: cancelTask,
   column: { ...ALL_APPLY, allowance: OWN_REQUEST },
   recordsSteps: true,
   rights: { hosts: [worker("ringer")], schedules: [worker("ringer")] },
@@ -187,7 +192,7 @@ function weaver(host?: Host) {
         await host!.work(input, context);
         return { done: true };
       },
-      host?.options.retriesNodes ? retryOf(host.options) : {},
+      host?.options.retriesNodes ? retryOf(host.options) : timeoutOf(host?.options),
     )
     .addEdge(START, "work")
     .addEdge("work", END)
@@ -202,6 +207,10 @@ export const run: Kind = {
   recordsSteps: true,
   rights: { hosts: [weaver()], schedules: [weaver()] },
   host: async (host) => [await hostGraph(host.mesh, weaver(host))],
+  async cancel(mesh, piece) {
+    const { history } = await mesh.schedules.get(piece);
+    await remoteGraph(mesh, weaver()).cancel(history.at(-1)!.id!);
+  },
   async start(mesh, input) {
     await mesh.schedules.set(input.piece, {
       at: new Date(Date.now() + 500),
@@ -219,6 +228,10 @@ export const framework: Kind = {
   title: "hosted frameworks",
   name: "guest",
   agent: "guest",
+  async cancel(mesh) {
+    const open = (await mesh.tasks.list()).filter((one) => one.agent === "guest");
+    for (const { id } of open) await mesh.tasks.get(id).cancel();
+  },
   column: ALL_APPLY,
   recordsSteps: true,
   rights: { hosts: [worker("guest"), { graph: "guest" }], runs: [{ graph: "guest" }] },

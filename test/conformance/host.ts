@@ -15,6 +15,8 @@ export interface HostOptions {
   readonly retriesNodes?: boolean;
   /** Without it, a durable model call waits out a rate limit by itself for many minutes. */
   readonly callTimeout?: Duration;
+  /** The timeout of a capability or a node. */
+  readonly timeout?: Duration;
   readonly toolTimeout?: Duration;
   readonly budgets?: BudgetOptions;
   /** Uses another part of the mesh. The work calls it outside any tool that a model runs. */
@@ -96,12 +98,19 @@ export class Host {
     return (await this.llm.generate("work", { prompt, maxTokens: TOKENS }, { signal })).text;
   }
 
-  /** The tool. The provider decides whether it fails, hangs, ends the process or starts more work. */
+  /** The tool. The provider decides whether it fails, hangs, ends the process, asks or starts more work. */
   async act(piece: string, signal?: AbortSignal): Promise<string> {
     const order = await this.post("tool", piece, signal);
     if (order === "die") process.kill(process.pid, "SIGKILL");
     if (order === "spread") await this.mesh.get(Errands).spend(piece);
+    if (order === "ask") await this.#askPerson(piece, signal);
+    if (order === "ask-and-go") void this.#askPerson(piece);
     return `Acted on ${piece}.`;
+  }
+
+  async #askPerson(piece: string, signal?: AbortSignal): Promise<void> {
+    await this.mesh.questions.ask(piece, { key: piece, from: piece });
+    await this.post("tool", `${piece}-approved`, signal);
   }
 
   async post(route: string, piece: string, signal: AbortSignal | null = null): Promise<string> {

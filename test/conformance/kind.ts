@@ -20,6 +20,9 @@ export type RuleName =
   | "guilty"
   | "deploy"
   | "halt"
+  | "person"
+  | "approved"
+  | "ended"
   | "hang"
   | "allowance";
 
@@ -51,6 +54,8 @@ export interface Kind {
   host(host: Host): Promise<AsyncDisposable[]>;
   /** Resolves once the mesh has accepted the piece. Nobody waits for its result. */
   start(mesh: Mesh, input: Input): Promise<IsDone>;
+  /** Absent if the kind cannot be canceled. `task` is the task that its question names. */
+  cancel?(mesh: Mesh, piece: string, task: string | undefined): Promise<unknown>;
 }
 
 /** The column of a kind without exceptions. */
@@ -70,6 +75,9 @@ export const ALL_APPLY: Kind["column"] = {
   guilty: true,
   deploy: true,
   halt: true,
+  person: true,
+  approved: true,
+  ended: true,
   hang: true,
   allowance: true,
 };

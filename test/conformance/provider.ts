@@ -19,7 +19,7 @@ export interface Received {
 }
 
 /** An HTTP status, `hold` to decide later, or an order that the tool passes to its host. */
-export type Treatment = number | "hold" | "die" | "spread";
+export type Treatment = number | "hold" | "die" | "spread" | "ask" | "ask-and-go";
 
 interface Body {
   readonly piece?: string;

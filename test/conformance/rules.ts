@@ -7,6 +7,7 @@ import type { Cell } from "./cell.ts";
 import { Errands, Host } from "./host.ts";
 import type { RuleName } from "./kind.ts";
 import { outlastsAbsence, outlastsFullStore } from "./shortages.ts";
+import { closesQuestions, keepsApproval, outlastsPerson } from "./people.ts";
 
 /** A row of the table in docs/guarantees.md, with the check that every kind of work must pass. */
 interface Rule {
@@ -225,6 +226,22 @@ export const RULES: Readonly<Record<RuleName, Rule>> = {
       await mesh.resume(cell.kind.agent);
       await cell.allDone();
     },
+  },
+  person: {
+    when: "It waits for a person.",
+    work: "pauses its `timeout`, and becomes no suspect if its hosts die meanwhile",
+    check: outlastsPerson,
+  },
+  approved: {
+    when: "A person approves while its host is away.",
+    work: "acts on the approval once it has a host",
+    long: true,
+    check: keepsApproval,
+  },
+  ended: {
+    when: "It ends or is canceled.",
+    work: "withdraws the questions of its `ask` calls, and a late answer is told why",
+    check: closesQuestions,
   },
   hang: {
     when: "It hangs.",

@@ -66,7 +66,7 @@ function roleOf(name: string, kinds: readonly string[]) {
   const rights: Record<string, unknown[]> = { calls: [Errands, Neighbor], publishes: [Archive] };
   for (const [right, list] of kinds.flatMap((kind) => Object.entries(KINDS[kind]!.rights)))
     (rights[right] ??= []).push(...(list as unknown[]));
-  return role(name, { ...(rights as RoleSpec), models: true });
+  return role(name, { ...(rights as RoleSpec), models: true, operates: ["questions"] });
 }
 
 /** A logger that keeps what a default log shows. */

@@ -197,6 +197,7 @@ export type {
   AttemptFailure,
   AttemptObserver,
   WorkOutcome,
+  RunningAttempt,
   WorkFacts,
   WorkStorage,
 } from "./resilience/attempt-outcome.ts";
@@ -310,6 +311,8 @@ export {
   silence,
   type Waiter,
 } from "./base/silence.ts";
+export { WorkEnd, currentStep, type WorkExecution } from "./resilience/work-end.ts";
+export { WorkTimeout, enclosingTimeouts } from "./resilience/work-timeout.ts";
 export {
   runningHandler,
   type ModelBudgets,

@@ -53,9 +53,13 @@ export abstract class Features {
 
   get tasks(): TaskRouter {
     const runtime = this.requireOpen();
-    return (this.#tasks ??= new TaskRouter(runtime, this.#taskOptions, (contract, key) =>
-      this.entities.client(contract, key),
-    ));
+    return (this.#tasks ??= new TaskRouter(runtime, this.#taskOptions, {
+      owner: (contract, key) => this.entities.client(contract, key),
+      withdraw: async (question, task) => {
+        const { cancelDependent } = await import("./durable/questions/dependents.ts");
+        return cancelDependent(this.buckets, question, task);
+      },
+    }));
   }
 
   get topics(): Topics {

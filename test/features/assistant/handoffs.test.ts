@@ -238,23 +238,31 @@ describe("a hand-off", () => {
     expect((await chat.send("Hello").result).text).toBe("desk: Hello");
   });
 
-  it("ends when nobody serves the other assistant any more, but an approved call waits for it", async () => {
+  it("ends when nobody serves the other assistant any more, but an approved call waits for it, also after a stop", async () => {
     const { desk, billing, done } = team();
     const [{ mesh }, leaving] = await Promise.all([rig.host(desk), rig.host(billing)]);
     const [left, owed] = [conversation(mesh, desk, "left"), conversation(mesh, desk, "owed")];
     await left.send("transfer_to_billing").result;
     const [question] = (await owed.send("transfer_to_billing refund").result).questions;
+    const stopped = conversation(mesh, desk, "stopped");
+    const { questions } = await stopped.send("transfer_to_billing refund").result;
     await leaving.drain();
 
+    const cutShort = stopped.answer(questions[0]!.id, true);
+    await cutShort.accepted;
+    await expect.poll(() => stopped.stop()).toBe(true);
     const approved = owed.answer(question!.id, true);
     await approved.accepted;
     const events = await Array.fromAsync(left.send("Hello?"));
     expect(typed(events, "handoff")).toMatchObject([{ from: "billing", to: "desk" }]);
     expect(shown(events)).toEqual(["desk: Hello?"]);
+    expect(await cutShort.result).toMatchObject({ status: "stopped" });
 
     await rig.host(billing);
     expect(await approved.result).toMatchObject({ status: "completed", speaker: "billing" });
-    expect(done).toEqual(["refund owed"]);
+    await expect
+      .poll(() => done.toSorted(), { timeout: 60_000 })
+      .toEqual(["refund owed", "refund stopped"]);
   }, 150_000);
 
   it("needs the rights of the two assistants to each other, and none of their callers", async () => {

@@ -5,6 +5,7 @@ import {
   runningHandler,
   type ConversationEntry,
   type Permit,
+  WorkEnd,
 } from "@plexus/core";
 import { offerResult, type Takeover } from "@plexus/workflow";
 import { PAUSE, isEnding, pauseEffect } from "../log/deferred.ts";
@@ -22,6 +23,7 @@ export interface EffectLog extends Pick<OwnedLog, "state" | "add" | "stored"> {
 
 /** Runs the effects of one turn in this process. Each effect is recorded as an entry, and starts only after earlier entries are stored. */
 export class Effects implements TurnEffects {
+  readonly workEnd = new WorkEnd();
   /** The names of the effects that this execution has begun. */
   readonly begun = new Set<string>();
   readonly #log: EffectLog;

@@ -78,6 +78,8 @@ export async function execute(
   const outcome = await effects.under(admit(turn.lost), () =>
     runTurn({ ...context, remarks: new Map() }),
   );
+  if (isEnding(turn) || context.state.turn !== turn) effects.workEnd.announce("was canceled");
+  else if (!("error" in outcome)) effects.workEnd.announce("has ended");
   // The other calls of a step go on if one of them could not begin.
   if ("error" in outcome) await effects.settled();
   return outcome;
@@ -295,6 +297,7 @@ export class Session {
     if (this.#closed || log.state.turn !== turn) return;
     const bySpeaker = turn.attempt === undefined ? [] : possiblyBegun(turn);
     this.#effects?.addAttached();
+    this.#effects?.workEnd.announce("has ended");
     const hasBegun = (effect: string) =>
       bySpeaker.includes(effect) || this.#effects?.begun.has(effect) === true;
     for (const entry of closeOpenCalls(log.state, turn, outcome, hasBegun)) log.add(entry);

@@ -6,6 +6,8 @@ import {
   type MeshError,
   type MessageContext,
   type NextAttempt,
+  WorkEnd,
+  onAbort,
 } from "@plexus/core";
 import { withOutageWaits, type Tool } from "@plexus/llm";
 import { keyedId } from "@plexus/mesh";
@@ -142,9 +144,12 @@ async function run(
     return mesh.tasks.openWork.waiting("job", assistant.name, next);
   };
   const step = { graph: ASSISTANT_PREFIX + home, thread, run: turn, step: job.id };
+  const workEnd = new WorkEnd();
+  onAbort(link.ended, () => workEnd.announce("was canceled"));
   const running = withOutageWaits({ signal, endsAt: Date.now() + leftMs, onWait }, () =>
-    asStep(step, () => runCall(scope, bound, call, key, limits), true),
+    asStep(step, () => runCall(scope, bound, call, key, limits), true, { signal, workEnd }),
   );
   const result = await raceSignal(running, AbortSignal.any([link.leaving, link.deleted]));
+  workEnd.announce("has ended");
   return outcomeOfCall(job.name, result, assistant.show?.exceptions);
 }

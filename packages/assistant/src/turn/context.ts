@@ -8,6 +8,7 @@ import type {
   ThreadKeeper,
   ToolResultEntry,
   TurnEndEntry,
+  WorkExecution,
 } from "@plexus/core";
 import type { DraftWriter } from "../log/draft-pieces.ts";
 import type { Progress } from "../log/frames.ts";
@@ -16,7 +17,7 @@ import type { ConversationState } from "../log/state.ts";
 import type { Note } from "../log/notes.ts";
 
 /** Executes and records the effects of a turn. */
-export interface TurnEffects {
+export interface TurnEffects extends WorkExecution {
   /** Stores that the open calls are still being prepared. Until the next reply, each call then stores its own start. */
   holdCalls(): Promise<void>;
   /** Runs a tool within the effect `name`, as soon as the log shows that it may have begun. */

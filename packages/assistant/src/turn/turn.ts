@@ -46,7 +46,7 @@ export async function runTurn(served: Served, context: TurnContext): Promise<Tur
   const step = { graph: ASSISTANT_PREFIX + home, thread, run: turn.id, step: "turn" };
   const work = () =>
     runningHandler.forTenant(setting.conversation.tenant, () =>
-      asStep(step, () => runPhases(setting), isUnattended(turn)),
+      asStep(step, () => runPhases(setting), isUnattended(turn), setting.effects),
     );
   const outcome = await runningHandler.within(
     budgets,

@@ -4,6 +4,7 @@ import { toTimerMs, type Duration } from "../base/duration.ts";
 import { MeshError, quote } from "../base/errors.ts";
 import { awaitedBy, silence } from "../base/silence.ts";
 import { tracedTool } from "../base/traced-tool.ts";
+import { WorkTimeout } from "../resilience/work-timeout.ts";
 import type { GuardedTool } from "./approval.ts";
 import { errorText, outputJson } from "./tool-errors.ts";
 import type { PromptTool } from "./tool-search.ts";
@@ -132,11 +133,11 @@ export async function callTool(
     const text = `The tool has not answered within its timeout of ${waitMs} ms. It may have taken effect all the same.`;
     late.abort(new DOMException(limits.timeoutText ?? text, "TimeoutError"));
   };
-  let timer = waitMs === undefined ? undefined : setTimeout(expire, waitMs);
-  const waiter = { renew: (): void => void timer?.refresh() };
+  const limit = waitMs === undefined ? undefined : new WorkTimeout(waitMs, expire);
+  const waiter = { renew: (): void => limit?.restart(waitMs!) };
   const signal = limits.signal ? AbortSignal.any([limits.signal, late.signal]) : late.signal;
   // A stopped tool that ignores its signal must not keep a drained process alive until the timeout.
-  const ignoreStop = onAbort(signal, () => void timer?.unref());
+  const ignoreStop = onAbort(signal, () => void limit?.timer?.unref());
   try {
     signal.throwIfAborted();
     const checked = tool.check(call.input);
@@ -147,7 +148,7 @@ export async function callTool(
     const run = async (): Promise<unknown> => tool.run(checked.value, context);
     const work = silentMs === undefined ? run : () => awaitedBy(waiter, run);
     const ends = limits.awaitsStopped ? late.signal : signal;
-    const output = await tracedTool(call, () => raceSignal(work(), ends));
+    const output = await tracedTool(call, () => raceSignal(limit?.around(work) ?? work(), ends));
     if (isLazy(output)) return failedCall(call, LAZY);
     return { id, name, output: outputJson(output ?? null) };
   } catch (error) {
@@ -156,8 +157,7 @@ export async function callTool(
     return failedCall(call, errorText(error));
   } finally {
     ignoreStop();
-    clearTimeout(timer);
-    timer = undefined; // so that work which the tool left running cannot restart the timer
+    limit?.clear();
   }
 }
 

@@ -1,5 +1,7 @@
 import { withRootCause } from "../base/error-cause.ts";
 import type { MeshError } from "../base/errors.ts";
+import type { WorkEnd } from "./work-end.ts";
+import type { Permit } from "./deaths.ts";
 import { nextAttempt, type FailedExecution, type NextAttempt } from "./next-attempt.ts";
 import type { Backoff } from "./retry.ts";
 
@@ -13,6 +15,12 @@ export interface AttemptFailure {
 }
 
 export type WorkOutcome = { readonly value: unknown } | AttemptFailure;
+
+/** What the sequence of an attempt gives to the scope of its handler. */
+export interface RunningAttempt {
+  readonly permit: Permit | undefined;
+  readonly workEnd: WorkEnd;
+}
 
 /** Names a piece of work in the log. */
 interface LoggedWork {
@@ -67,12 +75,17 @@ export function concludeAttempt<End>(
   observer: AttemptObserver | undefined,
   work: WorkStorage<End>,
   outcome: WorkOutcome,
+  end?: WorkEnd,
 ): End {
-  if (!("error" in outcome)) return work.complete(outcome);
+  if (!("error" in outcome)) {
+    end?.announce("has ended");
+    return work.complete(outcome);
+  }
   const { error } = outcome;
   const facts = work.facts(error);
   const next = decideAttempt(facts, outcome);
   if (next) return work.postpone(error, next, observer && countPause(observer, facts, error, next));
+  end?.announce(error.code === "CANCELED" ? "was canceled" : "has ended");
   if (work.isResult?.(error)) return work.complete(outcome);
   if (observer) logAttempt(observer.log, facts, error);
   return work.giveUp(error);

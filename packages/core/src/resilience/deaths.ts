@@ -15,10 +15,13 @@ export interface StoredWork {
 
 /** The permission to execute stored work in this process. */
 export interface Permit {
+  readonly work: StoredWork;
   /** Set while the work must wait. Resolves when the work may begin, or when the permit has ended. */
   readonly pending: Promise<void> | undefined;
   /** Runs the user's code, so that its waits for other work are noticed. */
   run<T>(code: () => T): T;
+  /** Keeps the death of this process from counting against the work, until it is disposed. */
+  excuseDeaths(): AsyncDisposable;
   /** Call it when the work has ended, or is no longer to be executed here. */
   end(): void;
 }

@@ -7,6 +7,7 @@ import {
   type Duration,
 } from "@plexus/core";
 import type { GraphMesh } from "@plexus/workflow/questions";
+import type { Dependent } from "../durable/questions/notes.ts";
 import type { QuestionInbox } from "../durable/questions/inbox.ts";
 import type {
   AnswerOptions,
@@ -18,7 +19,8 @@ import type {
   QuestionRule,
 } from "../durable/questions/question.ts";
 import { currentScope } from "../runtime/handler-context.ts";
-import { awaitingAnswer } from "../messaging/calls/listener-context.ts";
+import { runningWork } from "../runtime/attempts/person-waits.ts";
+import { newId } from "../runtime/runtime.ts";
 import type { Session } from "../session.ts";
 
 type Abortable = Pick<AskOptions, "signal">;
@@ -44,21 +46,42 @@ export class MeshQuestions {
     options: AskOptions<A> = {},
   ): Promise<QuestionAnswer<A>> {
     options.signal?.throwIfAborted();
-    const { id } = await this.post(question, { ...options, signal: undefined });
+    const work = runningWork();
+    work?.execution.signal.throwIfAborted();
+    const task = work?.scope?.executesTask ? work.scope : undefined;
+    const dependent = work && { work: work.id, agent: task?.agent, nonce: newId() };
+    const isFoundAgain = options.key !== undefined || work?.scope?.once !== undefined;
+    const { id } = await this.#post(question, { ...options, signal: undefined }, dependent);
+    await task?.addCancelLink(`question-${id}`);
+    const abandon = (how: string) => this.#inbox!.asking.abandon(id, dependent!, how);
+    let isIgnored = false;
+    const unlisten = work?.execution.workEnd.listen((how) => {
+      isIgnored = how === "has ended" && !work.execution.signal.aborted;
+      void abandon(how);
+    });
     try {
-      return await this.wait(id, options);
+      const answer = await this.wait(id, options);
+      unlisten?.();
+      return answer;
     } catch (error) {
-      const scope = currentScope();
-      const isAskedAgain = options.key !== undefined || (scope?.once && scope.canceled);
-      if (!isAskedAgain && options.signal?.aborted) await this.withdraw(id).catch(() => undefined);
+      // The work has ended without awaiting this call, so a rejection could end the process.
+      if (isIgnored) return new Promise(() => {});
+      if (work?.execution.signal.aborted) {
+        if (!isFoundAgain) await abandon("was canceled or interrupted");
+      } else if (options.key === undefined && options.signal?.aborted)
+        await this.withdraw(id).catch(() => undefined);
       throw error;
     }
   }
 
   /** Posts a question without waiting for the answer. Resolves when the broker has stored the question. */
   post(question: unknown, options: AskOptions = {}): Promise<Question> {
+    return this.#post(question, options);
+  }
+
+  #post(question: unknown, options: AskOptions, dependent?: Dependent): Promise<Question> {
     const post = (keyed: AskOptions) =>
-      this.#use(options, ({ asking }) => asking.post(question, keyed));
+      this.#use(options, ({ asking }) => asking.post(question, keyed, dependent));
     const once = currentScope()?.once;
     if (once === undefined || options.key !== undefined) return post(options);
     // The content is part of the target, so that an answer never counts for a question with other words.
@@ -73,12 +96,9 @@ export class MeshQuestions {
     id: string,
     options: Pick<AskOptions<A>, "schema" | "signal"> = {},
   ): Promise<QuestionAnswer<A>> {
-    const wait = (signal = options.signal) =>
-      this.#use(options, ({ asking }) => asking.wait(id, { ...options, signal }));
-    const scope = currentScope();
-    if (scope?.once === undefined) return wait();
-    const signal = AbortSignal.any([scope.signal, options.signal ?? scope.signal]);
-    return awaitingAnswer(scope, id, wait(signal));
+    const signals = [options.signal, runningWork()?.execution.signal];
+    const signal = AbortSignal.any(signals.filter((one) => one !== undefined));
+    return this.#use(options, ({ asking }) => asking.wait(id, { ...options, signal }));
   }
 
   /** Returns an `onApproval` callback for tool loops outside workflows. Denies the tool call after `expires` (default: one day). */

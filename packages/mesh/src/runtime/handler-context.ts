@@ -16,6 +16,7 @@ import {
   type EffectKey,
   type EffectOptions,
   type Effects,
+  type RunningAttempt,
 } from "@plexus/core";
 import { nowMs, nowUs } from "../base/clock.ts";
 import type { Context, TaskContext } from "../base/context.ts";
@@ -70,6 +71,10 @@ export class Scope implements Omit<TaskContext, "emit"> {
   declare unattended?: boolean; // true if no caller waits, so that an outage postpones the work
   /** Set in the task of a listener, whose events, tasks and commands take effect once. */
   declare once?: Once | undefined;
+  /** Set in the handler of a task, a stored event or a stored command. */
+  declare work?: RunningAttempt | undefined;
+  /** Set in a task with a `timeout`. Pauses it until the result is disposed. */
+  declare pauseTimeout?: () => Disposable;
   #canceled: MeshError | undefined;
   #controller: AbortController | undefined;
   #listeners: Set<(reason: MeshError) => void> | undefined;
@@ -193,7 +198,7 @@ export class Scope implements Omit<TaskContext, "emit"> {
   }
 
   /** Links a run or child to the handler's task, so that both are canceled together. Resolves once stored, and never rejects. */
-  addCancelLink(_link: `run-${string}` | `child-${string}`): Promise<void> {
+  addCancelLink(_link: `${"run" | "child" | "question"}-${string}`): Promise<void> {
     return Promise.resolve();
   }
 

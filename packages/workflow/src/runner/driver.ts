@@ -207,7 +207,7 @@ export class Driver {
           this.#timers.set(effect.task, effect.until);
           break;
         case "abort":
-          this.#executing.abort(effect.task, this.#abortReason());
+          this.#executing.cancel(effect.task, this.#abortReason());
           break;
         case "rest":
           this.#atRest();
@@ -264,6 +264,8 @@ export class Driver {
 
   #ended(id: string, execution: Execution, event: RunEvent): void {
     if (!this.#executing.end(id, execution.context)) return;
+    if (event.type === "done" || (event.type === "failed" && event.retryAt === undefined))
+      execution.context.workEnd.announce("has ended");
     if (event.type === "failed") execution.report(event);
     if (event.type === "failed" && event.refusedSince !== undefined && this.#executing.size === 0) {
       this.#permit?.end(); // a suspect must not keep other work out while it waits

@@ -7,6 +7,7 @@ import {
   startReplayed,
   waitReasonOf,
   type NextAttempt,
+  WorkTimeout,
 } from "@plexus/core";
 import { parseOrThrow } from "../model/parse.ts";
 import { checkInput, outputOf, route, startView } from "./input-output.ts";
@@ -211,20 +212,22 @@ export class Execution {
   /** Calls `work` under the node's timeout for one attempt. */
   #bounded(node: Pick<NodePlan, "name" | "timeoutMs" | "retry">, work: () => unknown): unknown {
     const { timeoutMs } = node;
-    const given = startReplayed(() => this.context.races.watch(work));
-    const returned = isThenable(given)
-      ? this.#withEffects(Promise.resolve(given), node.retry)
-      : given;
-    if (timeoutMs === Infinity || !(returned instanceof Promise)) return returned;
-    let timer: NodeJS.Timeout | undefined;
-    const late = new Promise<never>((_, reject) => {
-      timer = setTimeout(() => {
-        const error = new MeshError("TIMEOUT", `it has not ended within ${timeoutMs} ms`);
-        this.context.abort(error);
-        reject(error);
-      }, timeoutMs);
+    const start = (): unknown => {
+      const given = startReplayed(() => this.context.races.watch(work));
+      return isThenable(given) ? this.#withEffects(Promise.resolve(given), node.retry) : given;
+    };
+    if (timeoutMs === Infinity) return start();
+    const late = Promise.withResolvers<never>();
+    const timeout = new WorkTimeout(timeoutMs, () => {
+      const error = new MeshError("TIMEOUT", `it has not ended within ${timeoutMs} ms`);
+      this.context.abort(error);
+      late.reject(error);
     });
-    return Promise.race([returned, late]).finally(() => clearTimeout(timer));
+    timeout.pause(); // a node that ends synchronously must leave no timer
+    const returned = timeout.around(start);
+    if (!(returned instanceof Promise)) return returned;
+    timeout.resume();
+    return Promise.race([returned, late.promise]).finally(() => timeout.clear());
   }
 
   /** Delays a failure or suspension until the node's running effects have ended, because the next attempt would repeat them. */

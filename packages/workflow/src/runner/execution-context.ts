@@ -11,6 +11,7 @@ import {
   type GuessedEffect,
   type NewEffect,
   type EffectOptions,
+  WorkEnd,
 } from "@plexus/core";
 import type { z } from "zod";
 import type { NodeContext, NodeLog, QuestionOptions, WaitOptions } from "../model/context.ts";
@@ -61,6 +62,7 @@ export interface ExecutionServices {
 /** The context of one attempt. */
 export class ExecutionContext implements NodeContext {
   readonly node: string;
+  readonly workEnd = new WorkEnd();
   readonly #id: string;
   readonly #task: Task;
   readonly #around: ExecutionServices;

@@ -30,6 +30,12 @@ export class Executions {
     return this.#running.get(task) === execution && this.#running.delete(task);
   }
 
+  /** Aborts an attempt that the run no longer needs. */
+  cancel(task: string, reason: MeshError): void {
+    this.#running.get(task)?.workEnd.announce("was canceled");
+    this.abort(task, reason);
+  }
+
   abort(task: string, reason: MeshError): void {
     const execution = this.#running.get(task);
     this.#running.delete(task);

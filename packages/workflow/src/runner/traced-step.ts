@@ -1,5 +1,6 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import {
+  currentStep,
   fromWireError,
   renewalMs,
   runningHandler,
@@ -7,6 +8,7 @@ import {
   tracing,
   type OpenSpan,
   type RunningStep,
+  type WorkExecution,
 } from "@plexus/core";
 import type { RunEvent } from "../model/event.ts";
 import type { Plan } from "../model/plan.ts";
@@ -26,7 +28,7 @@ interface Attempt {
   readonly client: string | undefined;
   readonly children: RunChildren;
   readonly execution: {
-    readonly context: { readonly signal: AbortSignal };
+    readonly context: WorkExecution;
     readonly unattended: boolean;
     run(): Outcome;
   };
@@ -37,6 +39,8 @@ interface RunningNode {
   readonly step: RunningStep;
   /** The node's attempt. Absent in an assistant's turn, which has no graph. */
   readonly attempt?: Attempt;
+  /** The execution of a turn or job. */
+  readonly execution?: WorkExecution | undefined;
   readonly handler: object | undefined;
   /** The step of the outermost node, which differs from `step` if this graph was invoked inside a node of another graph. */
   readonly outermost: RunningStep;
@@ -61,6 +65,11 @@ runningHandler.inUnattendedStep = () => {
   return node && node.handler === runningHandler.identity()
     ? (node.attempt?.execution ?? node).unattended === true
     : undefined;
+};
+currentStep.execution = () => {
+  const node = nodes.getStore();
+  if (node === undefined || node.handler !== runningHandler.identity()) return undefined;
+  return node.attempt?.execution.context ?? node.execution;
 };
 runningHandler.run = () => {
   const node = nodes.getStore();
@@ -132,11 +141,14 @@ export function isReceiving(graph: string, thread: string): boolean {
 }
 
 /** Runs durable work as a step of a thread that has no graph. Its model calls wait as long as a node's, and are logged with the step. */
-export function asStep<T>(step: RunningStep, work: () => T, unattended = false): T {
-  return nodes.run(
-    { step, handler: runningHandler.identity(), outermost: step, discreet: true, unattended },
-    work,
-  );
+export function asStep<T>(
+  step: RunningStep,
+  work: () => T,
+  unattended = false,
+  execution?: WorkExecution,
+): T {
+  const handler = runningHandler.identity();
+  return nodes.run({ step, handler, outermost: step, discreet: true, unattended, execution }, work);
 }
 
 /** Executes an attempt under the trace and tenant that its run started with, even after a wait or in another process. */

@@ -8,6 +8,7 @@ import {
   type Permit,
   type StoredWork,
   type WorkFacts,
+  type RunningAttempt,
 } from "@plexus/core";
 import { isStopped } from "../../runtime/chains/chain-rules.ts";
 import { Scope, type Context, type Handled } from "../../runtime/handler-context.ts";
@@ -98,10 +99,11 @@ export class EventAttempts implements AttemptedWork<boolean> {
     };
   }
 
-  async run(): Promise<WorkOutcome | "left"> {
+  async run(attempt: RunningAttempt): Promise<WorkOutcome | "left"> {
     const { runtime, journal, owner, handler, stopping, letter, count } = this.follower;
     const { metrics, log, halts } = runtime;
     const scope = (this.scope = new Scope(this.#handled, Infinity, log));
+    scope.work = attempt;
     scope.unattended = true;
     scope.durable = true; // its model calls wait for a slot and for a slow answer
     const ended = metrics.work.running("follower", owner);

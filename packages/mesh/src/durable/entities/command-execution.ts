@@ -10,6 +10,7 @@ import {
   validate,
   type WorkOutcome,
   type RecordedEvent,
+  type RunningAttempt,
 } from "@plexus/core";
 import { isRefusal } from "../../runtime/retry-until-decided.ts";
 import type { ActiveKey, KeyContext } from "./active-key.ts";
@@ -116,7 +117,7 @@ class CommandRun {
   }
 
   /** Rejects only if the handler was stopped by a loss of ownership or by a halt. */
-  async handle(): Promise<WorkOutcome> {
+  async handle(attempt?: RunningAttempt): Promise<WorkOutcome> {
     const { context, active } = this;
     const { command, envelope, renewal, key, name } = this.#arrived;
     const execution = this.#execution;
@@ -126,6 +127,7 @@ class CommandRun {
     const scope = new CommandScope(active, id, envelope, execution.deadlineMs, context.log);
     scope.agent = context.entity;
     if (durable) scope.durable = scope.unattended = true;
+    scope.work = attempt;
     scope.renewable(renewal);
     const slow = (): void => {
       if (context.slow.has(execution)) return;

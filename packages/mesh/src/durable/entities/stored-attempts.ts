@@ -8,6 +8,7 @@ import {
   type Permit,
   type StoredWork,
   type WorkFacts,
+  type RunningAttempt,
 } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import type { Outcome } from "../../data/partitions/record.ts";
@@ -41,7 +42,7 @@ interface Run {
   readonly context: KeyContext & { readonly letters: CommandLetters };
   readonly active: ActiveKey;
   readonly began: boolean;
-  handle(): Promise<WorkOutcome>;
+  handle(attempt: RunningAttempt): Promise<WorkOutcome>;
   record(outcome: WorkOutcome): Outcome | Promise<Outcome>;
 }
 
@@ -75,13 +76,13 @@ export class StoredAttempts implements AttemptedWork<Outcome | undefined> {
     return this.#admission;
   }
 
-  async run(): Promise<WorkOutcome | "left"> {
+  async run(attempt: RunningAttempt): Promise<WorkOutcome | "left"> {
     const { host, entity, partition, stopping } = this.#run.context;
     const { runtime } = host.services;
     const { key, name, postponed } = this.#command;
     const startedMs = nowMs();
     const ended = runtime.metrics.work.running("command", entity);
-    const outcome = await this.#run.handle().finally(ended);
+    const outcome = await this.#run.handle(attempt).finally(ended);
     if (!("error" in outcome)) return outcome;
     const { error } = outcome;
     // A failure uses up no attempt while the partition is about to leave a failing owner.

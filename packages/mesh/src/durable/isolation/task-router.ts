@@ -79,8 +79,8 @@ export class TaskRouter {
     discard: (id) => this.#decide(id, (letters) => letters.discard(id)),
   };
 
-  constructor(runtime: Runtime, options: TaskOptions, owner: Reach["owner"]) {
-    this.#cancellation = new Cancellation({ services: (agent) => this.services(agent), owner });
+  constructor(runtime: Runtime, options: TaskOptions, reach: Omit<Reach, "services">) {
+    this.#cancellation = new Cancellation({ services: (agent) => this.services(agent), ...reach });
     this.#runtime = runtime;
     this.#options = options;
     this.#offers = new Offers(runtime);

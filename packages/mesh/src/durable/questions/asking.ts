@@ -19,10 +19,12 @@ import { z } from "zod";
 import { problemOf } from "../../base/json-schema-problem.ts";
 import { aboutWhom } from "../../base/key.ts";
 import { currentScope, currentTenant } from "../../runtime/handler-context.ts";
+import { awaitPerson } from "../../runtime/attempts/person-waits.ts";
 import type { Session } from "../../session.ts";
 import { checkName, checkPeople, checkSize, invalid } from "./checks.ts";
+import { removeDependent, withDependent } from "./dependents.ts";
 import type { Expiry } from "./expiry.ts";
-import type { Note } from "./notes.ts";
+import type { Dependent, Note } from "./notes.ts";
 import type { AskOptions, Question, QuestionAnswer } from "./question.ts";
 import type { QuestionReader } from "./reader.ts";
 import { digest } from "./known-threads.ts";
@@ -30,6 +32,7 @@ import { closedOf, expiryOf, tenantOf, viewOf, type Sources } from "./view.ts";
 
 /** The polling interval while waiting for an answer. A cluster can lose a change notification, and a rule may have been added. */
 const REREAD_MS = 5_000;
+const REOPENED = { closed: undefined, abandoned: undefined, claim: undefined, problem: undefined };
 
 /** Posts a program's questions, and waits for their answers. */
 export class Asking {
@@ -43,7 +46,7 @@ export class Asking {
     this.#expiry = expiry;
   }
 
-  async post(question: unknown, options: AskOptions): Promise<Question> {
+  async post(question: unknown, options: AskOptions, dependent?: Dependent): Promise<Question> {
     const { key = randomUUID(), to = [], from = this.#session.name, expires, otherwise } = options;
     if ((question ?? "") === "") throw invalid("A question is a text, or data. This one is empty.");
     if (typeof key !== "string" || key === "") throw invalid(`key is a text, not ${quote(key)}.`);
@@ -78,6 +81,7 @@ export class Asking {
       about:
         options.about === undefined ? currentScope()?.about : escapeKey(aboutWhom(options.about)),
       to: checkPeople(to),
+      dependents: dependent && [dependent],
       expiry: expires === undefined ? undefined : { at: askedAt + toMs(expires), otherwise },
     };
     const { notes } = this.#reader;
@@ -86,7 +90,9 @@ export class Asking {
         const { asked } = note;
         if (asked === undefined) return fresh;
         if (areStrangers(note.tenant, tenant)) return undefined;
-        if (isSameInput(fingerprint(asked.value), fingerprint(value))) return undefined;
+        if (note.abandoned) return { ...fresh, ...REOPENED };
+        if (isSameInput(fingerprint(asked.value), fingerprint(value)))
+          return withDependent(note, dependent);
         throw new MeshError(
           "CONFLICT",
           `The key ${quote(key)} was used for another question. Ask that again, or use a new key.`,
@@ -99,6 +105,18 @@ export class Asking {
     let note = await put(isApart ? own : plain);
     if (areStrangers(note.tenant, tenant)) note = await put(own);
     return viewOf(await this.#reader.ofProgram(note));
+  }
+
+  /** Withdraws a question whose work has ended, unless other work needs it. Never rejects. */
+  async abandon(id: string, { nonce }: Dependent, how: string): Promise<void> {
+    try {
+      await removeDependent(this.#reader.notes, id, (one) => one.nonce === nonce, how);
+    } catch (err) {
+      this.#session.log.warn(
+        { err, question: id },
+        "a question stays open after its work has ended",
+      );
+    }
   }
 
   async #needsOwnId(plain: string, own: string, tenant: string): Promise<boolean> {
@@ -115,13 +133,20 @@ export class Asking {
   /** Waits for a question's answer, and keeps waiting through broker outages. */
   async wait<A>(id: string, { schema, signal: given }: AskOptions<A>): Promise<QuestionAnswer<A>> {
     const signal = AbortSignal.any([this.#session.ended, ...(given ? [given] : [])]);
+    // A replay finds its answer at once, and must not count as a wait.
+    const known = await raceSignal(this.#settled(id), signal).catch(unlessOutage);
+    const answer = known && isClosed(known) && (await this.#take(known, schema));
+    return answer || awaitPerson(id, () => this.#watch(id, schema, signal));
+  }
+
+  async #watch<A>(id: string, schema: AskOptions<A>["schema"], signal: AbortSignal) {
     let news = Promise.withResolvers<void>();
     let unwatch: (() => void) | undefined;
     try {
       for (; ; news = Promise.withResolvers()) {
         let pauseMs = REREAD_MS;
         const settled = await raceSignal(this.#settled(id), signal).catch(unlessOutage);
-        if (settled && (settled.run ?? settled.note!).closed) {
+        if (settled && isClosed(settled)) {
           const answer = await this.#take(settled, schema);
           if (answer) return answer;
         } else if (settled) {
@@ -176,6 +201,10 @@ export class Asking {
       .catch(unlessOutage);
     return undefined;
   }
+}
+
+function isClosed({ run, note }: Sources): boolean {
+  return (run ?? note!).closed !== undefined;
 }
 
 function unlessOutage(error: unknown): undefined {

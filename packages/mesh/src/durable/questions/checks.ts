@@ -41,7 +41,7 @@ export function obstacle({ claim, to }: Question, person: string): string | unde
 
 /** Throws `CONFLICT` unless the question is open and, if `person` is given, that person may answer it. */
 export function assertOpen(question: Question, person?: string): void {
-  const { id, state, by } = question;
+  const { id, state, by, problem } = question;
   const hindrance = person && obstacle(question, person);
   const why = {
     open: hindrance && `${hindrance}. To take it over, claim it with force`,
@@ -51,5 +51,6 @@ export function assertOpen(question: Question, person?: string): void {
   }[state];
   if (!why) return;
   const details = { id, state, by };
-  throw new MeshError("CONFLICT", `Question ${id} ${why}.`, { retryable: false, details });
+  const reason = state === "withdrawn" && problem ? ` ${problem}` : "";
+  throw new MeshError("CONFLICT", `Question ${id} ${why}.${reason}`, { retryable: false, details });
 }

@@ -1,13 +1,18 @@
-import { BoundedMap, isMeshError, toMs } from "@plexus/core";
+import { BoundedMap, isMeshError, toMs, isTransient } from "@plexus/core";
 import type { Session } from "../../session.ts";
 import type { Asker } from "./askers.ts";
 import { close } from "./closing.ts";
+import { removeDependent } from "./dependents.ts";
+import type { Note } from "./notes.ts";
+import { finalState, readResult } from "../tasks/message.ts";
 import type { QuestionReader } from "./reader.ts";
 import { markOf, type Thread } from "./known-threads.ts";
 import { closedOf, expiryOf, ruleFor, type Sources } from "./view.ts";
 import { isFinal } from "../threads/record.ts";
 
 const MAX_REFUSED = 10_000;
+/** How often a sweep looks for tasks that have ended without closing their questions. */
+const TASK_CHECK_MS = 60_000;
 
 /** Expires overdue questions. Any number of processes may do this concurrently. */
 export class Expiry {
@@ -17,6 +22,7 @@ export class Expiry {
   readonly #oldest = new WeakMap<Thread, number>();
   /** For each question whose schema refused its expiry answer, the time of that expiry, so that it is not retried. */
   readonly #refused = new BoundedMap<string, number>(MAX_REFUSED);
+  #tasksCheckedAt = 0;
 
   constructor(session: Session, reader: QuestionReader) {
     this.#session = session;
@@ -44,6 +50,26 @@ export class Expiry {
     }
   }
 
+  /**
+   * Withdraws a question if its tasks have ended. The process that has ended a task may have died
+   * since, lack the right to the inbox, or not know what an earlier execution has asked.
+   */
+  async checkTasks(note: Note): Promise<Note> {
+    const reader = this.#reader;
+    for (const { work, agent, nonce } of note.dependents ?? []) {
+      if (note.closed || agent === undefined || !reader.mayRead(`agent:${agent}`)) break;
+      const { store } = this.#session.tasks.of(agent).services;
+      const result = await store.result(work).catch((error: unknown) => {
+        if (isTransient(error)) throw error;
+      });
+      if (!result) break;
+      const isCanceled = finalState(readResult(result)) === "canceled";
+      const how = isCanceled ? "was canceled" : "has ended";
+      note = await removeDependent(reader.notes, note.id, (one) => one.nonce === nonce, how);
+    }
+    return note;
+  }
+
   /** Expires all overdue questions, and resolves with their number. If one graph fails, handles the others before throwing. */
   async sweep(signal: AbortSignal | undefined): Promise<number> {
     const { notes, runs } = this.#reader;
@@ -51,6 +77,10 @@ export class Expiry {
     const { rules, all } = notes;
     let expired = 0;
     for (const note of all) if (note.asked && (await this.apply({ note, rules }))) expired++;
+    if (Date.now() - this.#tasksCheckedAt >= TASK_CHECK_MS) {
+      this.#tasksCheckedAt = Date.now();
+      for (const note of all) await this.checkTasks(note);
+    }
     const overdue = all.filter(
       ({ asked, closed, expiry }) => !asked && !closed && expiry && expiry.at <= Date.now(),
     );

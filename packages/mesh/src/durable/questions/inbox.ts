@@ -158,7 +158,8 @@ export class QuestionInbox {
 
   /** Reads a question and applies a due expiry first, so that a late answer is refused even if no sweep has run yet. */
   async #current(id: string, signal: AbortSignal | undefined): Promise<Sources> {
-    const sources = await this.#find(id, signal);
+    const found = await this.#find(id, signal);
+    const sources = { ...found, note: found.note && (await this.expiry.checkTasks(found.note)) };
     signal?.throwIfAborted();
     return (await this.expiry.apply(sources)) ? this.reader.find(id) : sources;
   }

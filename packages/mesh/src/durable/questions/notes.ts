@@ -11,6 +11,16 @@ import { unlessConflict } from "../../base/expected-errors.ts";
 import type { StoredBucket } from "../../data/state/bucket.ts";
 import type { Question, QuestionRule } from "./question.ts";
 
+/** Stored work that has asked a question with `ask`. The question closes with its last dependent. */
+export interface Dependent {
+  /** The same in every execution of the work. For a task, it is the task's id. */
+  readonly work: string;
+  /** Set only for a task. */
+  readonly agent?: string | undefined;
+  /** Differs for each `ask`, so that the end of a dead letter cannot close its retry's question. */
+  readonly nonce: string;
+}
+
 /** The inbox's own record of a question. A workflow's question and answer are stored in its thread, and are not copied here. */
 export interface Note {
   readonly id: string;
@@ -30,6 +40,10 @@ export interface Note {
   readonly reminders?: number;
   readonly expiry?: { readonly at: number; readonly otherwise?: unknown } | undefined;
   readonly problem?: string | undefined;
+  /** The work that needs the answer. Absent if the question outlives whatever has asked it. */
+  readonly dependents?: readonly Dependent[] | undefined;
+  /** Why the question has closed with its last dependent. Asking it again reopens it. */
+  readonly abandoned?: string | undefined;
   readonly closed?: ThreadQuestion["closed"];
 }
 

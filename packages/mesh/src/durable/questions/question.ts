@@ -26,7 +26,7 @@ export interface Question {
   /** The number of reminders so far, from people and from rules. */
   readonly reminders: number;
   readonly expiresAt?: number;
-  /** The reason why the last answer was refused. */
+  /** The reason why the last answer was refused, or why the question has closed with its work. */
   readonly problem?: string;
   /** The reason why the matching rule cannot expire this question. */
   readonly ruleProblem?: string;

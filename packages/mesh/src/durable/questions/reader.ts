@@ -48,14 +48,14 @@ export class QuestionReader {
 
   /** False if this process's role may read only the questions of its graphs, and not the inbox's own bucket. */
   get hasNotes(): boolean {
-    return this.#mayRead(`bucket:${QUESTION_BUCKET}`);
+    return this.mayRead(`bucket:${QUESTION_BUCKET}`);
   }
 
   /** The names of the assistants whose questions this process may read. */
   async assistants(): Promise<string[]> {
     return (await this.askers.all())
       .filter(
-        ({ kind, contract }) => kind === "assistant" && this.#mayRead(`agent:${contract.name}`),
+        ({ kind, contract }) => kind === "assistant" && this.mayRead(`agent:${contract.name}`),
       )
       .map(({ name }) => name);
   }
@@ -167,7 +167,7 @@ export class QuestionReader {
   /** Returns one graph's or assistant's threads. If they cannot be read, returns none and adds the reason to `unread`. */
   async threadsOf(asker: Asker, unread: Set<string>, scope: ThreadScope): Promise<Thread[]> {
     const { kind, name, contract } = asker;
-    if (this.#mayRead(`agent:${contract.name}`))
+    if (this.mayRead(`agent:${contract.name}`))
       return this.runs.threads(asker, scope).catch(passOver(unread, name));
     const entry = kind === "graph" ? name : `{ assistant: "${name}" }`;
     unread.add(`The questions of ${name} need runs: [${entry}] in this role.`);
@@ -194,7 +194,7 @@ export class QuestionReader {
       );
   }
 
-  #mayRead(scope: string): boolean {
+  mayRead(scope: string): boolean {
     const { trust } = this.#session;
     return (
       !trust || allowedUntil(trust.directory, trust.principal.role, scope, "read") > Date.now()

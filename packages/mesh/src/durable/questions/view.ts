@@ -97,7 +97,13 @@ export function viewOf(sources: Sources): Question {
     delegatedBy: note?.delegatedBy,
     reminders: (note?.reminders ?? 0) + due,
     ...(closed
-      ? { answer: toJson(closed.answer), by: closed.by, via: closed.via, closedAt: closed.at }
+      ? {
+          answer: toJson(closed.answer),
+          by: closed.by,
+          via: closed.via,
+          closedAt: closed.at,
+          problem: note?.abandoned,
+        }
       : {
           claim: note?.claim && note.claim.until > now ? note.claim : undefined,
           expiresAt: earlier(run?.until, expiryOf(sources)?.at),

@@ -10,6 +10,7 @@ import {
   type StoredWork,
   type Topic,
   type WorkFacts,
+  type RunningAttempt,
 } from "@plexus/core";
 import { lacksField, warnOfDropped } from "../../base/dropped-fields.ts";
 import { eventSubject, readStored } from "../../messaging/topics/read-stored.ts";
@@ -103,9 +104,10 @@ export class EventAttempt implements AttemptedWork {
     };
   }
 
-  run(): ReturnType<AttemptedWork["run"]> {
+  run(attempt: RunningAttempt): ReturnType<AttemptedWork["run"]> {
     const { runtime, handler, topic, name, running } = this.member;
     this.member.countReceived();
+    this.scope.work = attempt;
     const traced = runtime.spans?.around(handler, this.scope, "event", topic);
     const ending = runHandler(this.scope, traced ?? handler, this.value);
     if (!(ending instanceof Promise)) return this.#handled(ending);

@@ -10,8 +10,8 @@ import { keyedId } from "./keyed-task.ts";
 import { NOTE } from "./negative-ack.ts";
 import type { TaskServices } from "./services.ts";
 
-/** Names the graph of a task's workflow run, or the id of a child task, followed by the child's agent if that agent is isolated. */
-export type CancelLink = `run-${string}` | `child-${string}`;
+/** Names a task's question, the graph of its workflow run, or the id of a child task, followed by the child's agent if that agent is isolated. */
+export type CancelLink = `run-${string}` | `child-${string}` | `question-${string}`;
 
 const NOTHING = new Uint8Array(0);
 const CHILD = /^child-(?<id>[0-9A-Z]{26})(?:-(?<owner>.+))?$/;
@@ -23,7 +23,8 @@ export function childLink({ runtime }: TaskServices, id: string): CancelLink {
 
 export function parseCancelLink(
   link: CancelLink,
-): { graph: string } | { id: string; owner?: string } {
+): { graph: string } | { question: string } | { id: string; owner?: string } {
+  if (link.startsWith("question-")) return { question: link.slice("question-".length) };
   const child = CHILD.exec(link)?.groups as { id: string; owner?: string } | undefined;
   return child ?? { graph: link.slice("run-".length) };
 }
@@ -45,7 +46,7 @@ export async function cancelLinksOf(
   return subjects
     .filter((subject) => subject.startsWith(runtime.subjects.effect(task, NOTE)))
     .map((subject) => subject.slice(length))
-    .filter((name): name is CancelLink => name.startsWith("run-") || CHILD.test(name));
+    .filter((name): name is CancelLink => /^(run|question)-/.test(name) || CHILD.test(name));
 }
 
 /** Returns a queued task's parents: the task or call whose handler submitted it, and the workflow run whose node did. */

@@ -33,6 +33,8 @@ export interface Reach {
   /** Returns the task streams of an isolated agent, or the shared streams if `owner` is undefined. */
   services(owner: string | undefined): TaskServices;
   owner(contract: Entity, key: string): unknown;
+  /** Withdraws the question of a canceled task, unless other work needs it. */
+  withdraw(question: string, task: string): Promise<unknown>;
 }
 
 /** Why a task ended early. A task that missed its deadline keeps its children, because its dead letter may be retried. */
@@ -140,8 +142,10 @@ export class Cancellation {
         const { taskThread } = await import("@plexus/workflow/questions");
         const message = { reason: reasonOf(id, why) };
         await this.#cancelRun(services.runtime, link.graph, taskThread(id), message);
-      } else if (why === "canceled")
-        await this.#cancel(this.#reach.services(link.owner), link.id, seen, id);
+      } else if (why === "canceled") {
+        if ("question" in link) await this.#reach.withdraw(link.question, id);
+        else await this.#cancel(this.#reach.services(link.owner), link.id, seen, id);
+      }
     };
     await mapConcurrently([...links], AT_ONCE, (link) => cut(parseCancelLink(link)).catch(failed));
     return failures;

@@ -11,8 +11,12 @@ export const NOTE = "@back-";
 /** How a returned delivery's execution ended: the attempt failed, stopped cleanly, or was cut off by a drain timeout or a halt. */
 export type Mark = "failed" | "stopped" | "drain_timeout" | "halted";
 
-/** The stages of a delivery in the quarantine. The death of its host counts only between `admitted` and `excused`. */
-export type Stage = "held" | "admitted" | "excused";
+/**
+ * A delivery begins in stage 0, and the death of its host counts only in even stages. Version 0.5.0
+ * knows the markers of the stages 1 to 3 by these names.
+ */
+const NAMED_STAGES = ["held-", "admitted-", "excused-"];
+const stageMarker = (stage: number): string => NAMED_STAGES[stage - 1] ?? `stage${stage}-`;
 
 /** A summary of a queued task's earlier deliveries, computed from the markers that hosts store when they return a task. */
 export interface Past {
@@ -53,9 +57,9 @@ export function discount(services: TaskServices, delivered: Delivery): Promise<u
 export function noteStage(
   services: TaskServices,
   delivered: Delivery,
-  stage: Stage,
+  stage: number,
 ): Promise<unknown> {
-  return note(services, delivered, `${stage}-`);
+  return note(services, delivered, stageMarker(stage));
 }
 
 /** Asks the broker to redeliver a failed task's message when the next attempt is due. Stores a marker that counts the failed attempt. */
@@ -80,14 +84,16 @@ export async function pastOf(services: TaskServices, delivered: Delivery): Promi
   const notes = new Set(await services.retryUntilDecided(() => js.subjects(store.effects, all)));
   let { lost, failed, cause } = NO_PAST;
   for (let delivery = 1; delivery < delivered.deliveries; delivery++) {
-    const has = (kind: `${Mark | Stage}-` | ""): boolean =>
+    const has = (kind: string): boolean =>
       notes.has(noteSubject(services, delivered, kind, delivery));
     if (has("failed-")) failed++;
     if (has("failed-") || has("stopped-")) cause = undefined;
     else if (has("drain_timeout-")) cause = "drain_timeout";
     else if (has("halted-")) cause = "halted";
     else if (!has("")) {
-      if (!has("excused-") && (!has("held-") || has("admitted-"))) lost++;
+      let stage = NAMED_STAGES.findLastIndex(has) + 1;
+      while (has(stageMarker(stage + 1))) stage++;
+      if (stage % 2 === 0) lost++;
       cause = "host_lost";
     }
   }

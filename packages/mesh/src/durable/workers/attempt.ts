@@ -1,6 +1,6 @@
 import {
-  MAX_TIMER_MS,
   MeshError,
+  WorkTimeout,
   runningHandler,
   toMeshError,
   type WorkOutcome,
@@ -32,22 +32,22 @@ export class Attempt {
   readonly #execution: Execution;
   readonly #sentAt: number;
   readonly #forgettable: boolean;
-  /** True if the capability's timeout expires before the task's deadline. */
-  readonly #timesOut: boolean;
 
   constructor(owner: EndingOwner, execution: Execution, served: Served, envelope: Envelope) {
     const { services, agent } = owner;
-    const finalMs = deadlineOf(envelope);
-    const ownMs = served.capability.timeout === undefined ? Infinity : nowMs() + served.timeoutMs;
-    const deadlineMs = Math.min(finalMs, ownMs);
-    this.scope = new TaskScope(services, execution, envelope, deadlineMs, services.runtime.log);
+    this.scope = new TaskScope(
+      services,
+      execution,
+      envelope,
+      deadlineOf(envelope),
+      services.runtime.log,
+    );
     this.scope.agent = agent;
     this.#owner = owner;
     this.#served = served;
     this.#execution = execution;
     this.#sentAt = envelope.sentAt;
     this.#forgettable = execution.key !== undefined;
-    this.#timesOut = ownMs < finalMs;
   }
 
   /** Runs the handler and publishes what it has emitted. If an earlier execution's handler has succeeded, only publishes. */
@@ -83,11 +83,7 @@ export class Attempt {
     const { scope } = this;
     const served = this.#served;
     const { services, agent } = this.#owner;
-    let timer: NodeJS.Timeout | undefined;
-    if (scope.deadlineMs < Infinity) {
-      const leftMs = Math.min(scope.deadlineMs - nowMs(), MAX_TIMER_MS);
-      timer = setTimeout(() => scope.cancel(this.#late()), leftMs);
-    }
+    const timers = this.#startTimers();
     const handler: Served["handler"] = served.capability.on
       ? (...given) => scope.withFollowUps(served, () => served.handler(...given))
       : served.handler;
@@ -108,12 +104,31 @@ export class Attempt {
       const error = "value" in outcome && invalidOutput(served, outcome.value);
       return error ? { error } : outcome;
     } finally {
-      clearTimeout(timer);
+      for (const timer of timers) timer.clear();
     }
   }
 
-  #late(): MeshError {
-    const retryable = this.#timesOut;
+  /** The capability's timeout pauses while the handler waits for a person. The deadline does not. */
+  #startTimers(): WorkTimeout[] {
+    const { scope } = this;
+    const finalMs = scope.deadlineMs;
+    const expire = (retryable: boolean) => () => scope.cancel(this.#late(retryable));
+    const timers = finalMs < Infinity ? [new WorkTimeout(finalMs - nowMs(), expire(false))] : [];
+    if (this.#served.capability.timeout === undefined) return timers;
+    const timeout = new WorkTimeout(this.#served.timeoutMs, expire(true));
+    const moveDeadline = (): void => {
+      scope.deadlineMs = scope.limitMs = Math.min(finalMs, nowMs() + timeout.leftMs);
+    };
+    moveDeadline();
+    scope.pauseTimeout = () => {
+      timeout.pause();
+      moveDeadline();
+      return { [Symbol.dispose]: () => (timeout.resume(), moveDeadline()) };
+    };
+    return [...timers, timeout];
+  }
+
+  #late(retryable: boolean): MeshError {
     // If the handler only waits for work that continues elsewhere, postpone the task so that it does not use up an attempt.
     const putOff = retryable && onlyFollows(this.#served) && { details: { retryAfterMs: 0 } };
     const text = `${this.#served.name} did not end in time.`;

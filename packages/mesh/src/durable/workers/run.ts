@@ -9,6 +9,7 @@ import {
   type ResolvedDurability,
   type StoredWork,
   type WorkFacts,
+  type RunningAttempt,
 } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
@@ -26,7 +27,7 @@ import { isLate } from "./stop-check.ts";
 import { NO_ROOM, type TaskRoom } from "./task-room.ts";
 import { Slot, type Slots } from "./slot.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
-import { awaitedQuestion } from "../../messaging/calls/listener-context.ts";
+import { awaitedQuestion } from "../../runtime/attempts/person-waits.ts";
 import { QUARANTINED } from "../../runtime/suspects/quarantine.ts";
 import { addressOf, type TaskAddress } from "../../transport/stores/task-lane.ts";
 import { runAttempt, type AttemptedWork } from "../../runtime/attempts/sequence.ts";
@@ -151,7 +152,7 @@ export class TaskRun implements AttemptedWork, Execution, GatedRun, HeldRun {
     return true;
   }
 
-  /** The id of the question whose answer a listener's handler is waiting for. */
+  /** The id of the question whose answer the handler is waiting for. */
   get question(): string | undefined {
     return this.#scope && awaitedQuestion(this.#scope);
   }
@@ -197,7 +198,7 @@ export class TaskRun implements AttemptedWork, Execution, GatedRun, HeldRun {
     return this.ownership.deathCount(this.durability.deliveries);
   }
 
-  async run(): Promise<WorkOutcome> {
+  async run(running: RunningAttempt): Promise<WorkOutcome> {
     const { owner, ownership, delivered, envelope } = this;
     this.#began = true;
     this.ending.started(envelope, this.durability.retry);
@@ -208,6 +209,7 @@ export class TaskRun implements AttemptedWork, Execution, GatedRun, HeldRun {
     ownership.begin();
     const attempt = new Attempt(owner, this, this.served, envelope);
     this.#scope = attempt.scope;
+    this.#scope.work = running;
     const outcome = await attempt.run(this.input);
     this.input = undefined; // a delayed acknowledgement must not keep it in memory
     const error = "error" in outcome ? outcome.error : undefined;

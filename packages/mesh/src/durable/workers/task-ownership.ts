@@ -23,7 +23,6 @@ import {
   noteStage,
   pastOf,
   type Mark,
-  type Stage,
 } from "../tasks/negative-ack.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import type { ExecutionRank } from "../tasks/host-query.ts";
@@ -68,7 +67,7 @@ export class TaskOwnership {
   /** True if another execution may have recorded effects or the result. */
   contested: boolean;
   past = NO_PAST;
-  #stage: Stage | undefined;
+  #stage = 0;
   readonly #owner: OwningWorker;
   readonly #run: HeldRun;
   readonly #claim: Claim;
@@ -171,10 +170,8 @@ export class TaskOwnership {
   }
 
   #countDeath(counts: boolean): Promise<unknown> | undefined {
-    const uncounted = this.#stage === "admitted" ? "excused" : "held";
-    const stage = counts ? "admitted" : uncounted;
-    if (stage === this.#stage) return undefined;
-    return noteStage(this.#owner.services, this.#run.delivered, (this.#stage = stage));
+    if (counts === (this.#stage % 2 === 0)) return undefined;
+    return noteStage(this.#owner.services, this.#run.delivered, ++this.#stage);
   }
 
   /** Call when the handler starts. Counts a repeated execution in the metrics. */

@@ -1,6 +1,4 @@
-import { getOrInsert } from "@plexus/core";
-import type { Scope, TaskContext } from "../../runtime/handler-context.ts";
-import { idleUntil } from "../../runtime/suspects/quarantine.ts";
+import type { TaskContext } from "../../runtime/handler-context.ts";
 
 /** The event that a listening capability handles. With `gather`, it is the oldest of the group. */
 export interface HandledEvent {
@@ -20,17 +18,4 @@ export interface HandledEvent {
 export interface ListenerContext extends TaskContext {
   /** Undefined if the capability was called, or its task was submitted, without an event. */
   readonly event?: HandledEvent | undefined;
-}
-
-const openQuestions = new WeakMap<Scope, Set<string>>();
-
-/** Awaits a person's answer in a listener's handler. The handler releases its slot meanwhile, so that other keys can run. */
-export function awaitingAnswer<T>(scope: Scope, question: string, answer: Promise<T>): Promise<T> {
-  const open = getOrInsert(openQuestions, scope, () => new Set<string>()).add(question);
-  return idleUntil(scope.waiting(answer.finally(() => open.delete(question))));
-}
-
-/** The id of a question whose answer a listener's handler is waiting for. */
-export function awaitedQuestion(scope: Scope): string | undefined {
-  return openQuestions.get(scope)?.values().next().value;
 }

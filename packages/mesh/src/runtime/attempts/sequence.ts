@@ -1,12 +1,14 @@
 import {
   MAX_DEATHS,
   MeshError,
+  WorkEnd,
   concludeAttempt,
   type AttemptFailure,
   type WorkOutcome,
   type Permit,
   type StoredWork,
   type WorkStorage,
+  type RunningAttempt,
 } from "@plexus/core";
 import type { Runtime } from "../runtime.ts";
 
@@ -24,8 +26,8 @@ export interface AttemptedWork<End = void> extends WorkStorage<End | Promise<End
   permit: Permit | undefined;
   /** Undefined if deaths of processes do not count against the work. */
   deathCount(): StoredWork | undefined;
-  /** Calls the handler. */
-  run(): WorkOutcome | "left" | Promise<WorkOutcome | "left">;
+  /** Calls the handler, with `attempt` as the `work` of its scope. */
+  run(attempt: RunningAttempt): WorkOutcome | "left" | Promise<WorkOutcome | "left">;
 }
 
 /** The gates of one kind of work, in their order. */
@@ -45,12 +47,13 @@ export async function runAttempt<End, Work>(
   work: Work & AttemptedWork<End>,
   { claim, prepare }: Gates<Work>,
 ): Promise<End | undefined> {
+  const workEnd = new WorkEnd();
   for (const step of [...claim, admit, ...prepare, run]) {
     if (work.released) break;
-    const pending = step(work, runtime);
+    const pending = step(work, runtime, workEnd);
     const result = pending instanceof Promise ? await pending : pending;
     if (result === "left" || work.released) break;
-    if (result) return concludeAttempt(runtime, work, result);
+    if (result) return concludeAttempt(runtime, work, result, workEnd);
   }
   return undefined;
 }
@@ -68,6 +71,12 @@ function admit(work: AttemptedWork<unknown>, runtime: Runtime): GateResult | Pro
   return work.permit.pending;
 }
 
-function run(work: AttemptedWork<unknown>): ReturnType<AttemptedWork["run"]> {
-  return work.permit ? work.permit.run(() => work.run()) : work.run();
+function run(
+  work: AttemptedWork<unknown>,
+  _: Runtime,
+  workEnd: WorkEnd,
+): ReturnType<AttemptedWork["run"]> {
+  const { permit } = work;
+  const start = () => work.run({ permit, workEnd });
+  return permit ? permit.run(start) : start();
 }

@@ -27,6 +27,11 @@ export function idleUntil<T>(outcome: Promise<T>): Promise<T> {
   return outcome;
 }
 
+/** The permit of the running work, if that work has lost a host before. */
+export function currentPermit(): Permit | undefined {
+  return current?.getStore();
+}
+
 /** One piece of work in a {@link Quarantine}. */
 class Entry implements Permit {
   readonly work: StoredWork;
@@ -34,6 +39,7 @@ class Entry implements Permit {
   state: "queued" | "running" | "ended" = "queued";
   readonly #changed: (entry: Entry, busier: number) => void;
   #waits = 0;
+  #excuses = 0;
   #counts = true;
   #stored: Promise<unknown> | undefined;
   #resolve: (() => void) | undefined;
@@ -61,6 +67,16 @@ class Entry implements Permit {
     const resume = (): void => this.#set(this.state, this.#waits - 1);
     this.#set(this.state, this.#waits + 1);
     outcome.then(resume, resume);
+  }
+
+  excuseDeaths(): AsyncDisposable {
+    this.#excuses++;
+    void this.countDeath(false);
+    return {
+      [Symbol.asyncDispose]: async () => {
+        if (--this.#excuses === 0) await this.countDeath(true);
+      },
+    };
   }
 
   hold(): void {

@@ -1,0 +1,31 @@
+/** Completes the sentence "The work …". */
+type How = "has ended" | "was canceled";
+
+/** Announces that work has ended for good. An abort signal cannot: it also fires in a handover. */
+export class WorkEnd {
+  /** Undefined until the work has ended. */
+  how: How | undefined;
+  #listeners: Set<(how: How) => void> | undefined;
+
+  announce(how: How): void {
+    if (this.how) return;
+    this.how = how;
+    this.#listeners?.forEach((listener) => listener(how));
+  }
+
+  /** Calls `listener` once the work has ended. Returns a function that removes it. */
+  listen(listener: (how: How) => void): () => void {
+    if (this.how) listener(this.how);
+    else (this.#listeners ??= new Set()).add(listener);
+    return () => void this.#listeners?.delete(listener);
+  }
+}
+
+/** One execution of a task, event, command, node, turn or job. */
+export interface WorkExecution {
+  readonly signal: AbortSignal;
+  readonly workEnd: WorkEnd;
+}
+
+/** Lets the mesh find the running node, turn or job. The graph runner implements this. */
+export const currentStep = { execution: (): WorkExecution | undefined => undefined };

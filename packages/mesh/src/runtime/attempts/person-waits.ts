@@ -1,0 +1,61 @@
+import {
+  enclosingTimeouts,
+  fingerprint,
+  getOrInsert,
+  currentStep,
+  tracing,
+  type WorkExecution,
+} from "@plexus/core";
+import { currentScope, type Scope } from "../handler-context.ts";
+import { currentPermit, idleUntil } from "../suspects/quarantine.ts";
+
+/** The stored work that the running code belongs to. */
+interface RunningWork {
+  /** The same in every execution. */
+  readonly id: string;
+  readonly execution: WorkExecution;
+  /** The handler's scope. A node, a turn and a job have none of their own. */
+  readonly scope?: Scope;
+}
+
+const openQuestions = new WeakMap<Scope, Set<string>>();
+
+/** Returns undefined outside of stored work, and in code that has outlived its work. */
+export function runningWork(): RunningWork | undefined {
+  const scope = currentScope();
+  if (scope?.work?.permit && !hasOutlived(scope.work)) {
+    const { permit, workEnd } = scope.work;
+    const id = scope.executesTask ? scope.id : fingerprint(permit.work.describe());
+    return { id, execution: { signal: scope.signal, workEnd }, scope };
+  }
+  const execution = currentStep.execution();
+  if (execution === undefined || hasOutlived(execution)) return undefined;
+  return { id: fingerprint(tracing.step()), execution };
+}
+
+function hasOutlived({ workEnd }: Pick<WorkExecution, "workEnd">): boolean {
+  return workEnd.how === "has ended";
+}
+
+/**
+ * Awaits a person's answer. Meanwhile the timeouts around the running code are paused, and the
+ * death of this process does not count against the work. A listener also gives up its slot.
+ */
+export async function awaitPerson<T>(question: string, answer: () => Promise<T>): Promise<T> {
+  const scope = runningWork()?.scope;
+  await using paused = new AsyncDisposableStack();
+  for (const timeout of enclosingTimeouts()) {
+    timeout.pause();
+    paused.defer(() => timeout.resume());
+  }
+  paused.use(scope?.pauseTimeout?.());
+  paused.use((scope?.work?.permit ?? currentPermit())?.excuseDeaths());
+  const open = scope && getOrInsert(openQuestions, scope, () => new Set<string>()).add(question);
+  const answered = answer().finally(() => open?.delete(question));
+  return await idleUntil(scope?.once ? scope.waiting(answered) : answered);
+}
+
+/** The id of a question whose answer a handler is waiting for. */
+export function awaitedQuestion(scope: Scope): string | undefined {
+  return openQuestions.get(scope)?.values().next().value;
+}

@@ -1,0 +1,89 @@
+// The checks of work that asks a person.
+import assert from "node:assert/strict";
+import { setTimeout as sleep } from "node:timers/promises";
+import type { Question } from "@plexus/mesh";
+import type { Cell } from "./cell.ts";
+
+const TIMEOUT_MS = 10_000; // a busy machine needs seconds for the steps around the question
+
+export async function outlastsPerson(cell: Cell): Promise<void> {
+  await outlastsTimeout(cell);
+  await outlastsDeaths(cell);
+}
+
+async function outlastsTimeout(cell: Cell): Promise<void> {
+  const host = await cell.host("timed", { timeout: TIMEOUT_MS, toolTimeout: TIMEOUT_MS });
+  const question = await startAsking(cell, "slow", "ask");
+  await sleep(TIMEOUT_MS + 500);
+  await approve(cell, question);
+  await cell.allDone();
+  assertPaid(cell, question);
+  assert.equal(cell.provider.of(question.text, "tool").length, 1, "it has timed out");
+  await host.drain();
+}
+
+/** Two deaths that counted would make the work a suspect on the third host. */
+async function outlastsDeaths(cell: Cell): Promise<void> {
+  const { row, key, provider } = cell;
+  let host = await row.process("a", key, provider.url);
+  const question = await startAsking(cell, "orphan", "ask");
+  for (const name of ["b", "c"]) {
+    await sleep(2_000); // the host stores that the work waits
+    host = await row.process(name, key, provider.url, host);
+    const hasAsked = () => provider.of(question.text, "tool").some((one) => one.host === name);
+    await cell.until(`ask again on host ${name}`, hasAsked);
+  }
+  await approve(cell, question);
+  await cell.allDone();
+  const suspected = new RegExp(`${cell.kind.name}.* is suspected`);
+  assert(!suspected.test(host.stderr()), "the deaths of its hosts have counted");
+}
+
+export async function keepsApproval(cell: Cell): Promise<void> {
+  const { row, key, provider } = cell;
+  const host = await row.process("a", key, provider.url);
+  const question = await startAsking(cell, "1", "ask");
+  await row.together(cell, () => host.kill());
+  await approve(cell, question);
+  await cell.host("b");
+  await cell.allDone();
+  assertPaid(cell, question);
+}
+
+export async function closesQuestions(cell: Cell): Promise<void> {
+  await cell.host("a");
+  const ignored = await startAsking(cell, "ended", "ask-and-go");
+  cell.release();
+  await cell.allDone();
+  await assertWithdrawn(cell, ignored, /has ended/);
+  if (cell.kind.cancel === undefined) return;
+  const awaited = await startAsking(cell, "canceled", "ask");
+  await cell.kind.cancel(cell.row.site.mesh, awaited.text, awaited.task);
+  await assertWithdrawn(cell, awaited, /was canceled/);
+}
+
+/** Resolves with the open question, whose text is the piece. */
+async function startAsking(cell: Cell, label: string, order: "ask" | "ask-and-go") {
+  cell.provider.treat = ({ step }) => {
+    if (step === "tool") return order;
+    return step === "second" && order === "ask-and-go" ? "hold" : undefined;
+  };
+  const from = await cell.start(label);
+  const { questions } = cell.row.site.mesh;
+  return cell.until("ask", async () => (await questions.list({ from })).questions[0]);
+}
+
+function approve(cell: Cell, { id }: Question): Promise<Question> {
+  return cell.row.site.mesh.questions.answer(id, true);
+}
+
+function assertPaid({ provider }: Cell, { text }: Question): void {
+  const payments = provider.of(`${text}-approved`).length;
+  assert.equal(payments, 1, `it acted ${payments} times on the approval`);
+}
+
+async function assertWithdrawn(cell: Cell, question: Question, reason: RegExp): Promise<void> {
+  const read = () => cell.row.site.mesh.questions.get(question.id);
+  await cell.until(`withdraw ${question.text}`, async () => (await read()).state === "withdrawn");
+  await assert.rejects(approve(cell, question), { code: "CONFLICT", message: reason });
+}

@@ -1,0 +1,106 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import { MeshError, agent, role } from "@plexus/core";
+import type { Mesh } from "@plexus/mesh";
+import { expect, test } from "vitest";
+import { z } from "zod";
+import { useMeshes } from "../../support/mesh.ts";
+import { startSecured } from "../../support/secured.ts";
+import { nextQuestion } from "./support.ts";
+
+const meshes = useMeshes();
+const durable = { retry: { attempts: 1 } };
+const refund = { input: z.void(), output: z.unknown(), durable };
+const Clerk = agent("clerk", { capabilities: { refund } });
+const CANCELED = /was withdrawn. The work that asked it was canceled/;
+
+const ask = async (mesh: Mesh) => (await mesh.questions.ask("Refund?", { key: "k" })).answer;
+const host = (mesh: Mesh) => mesh.host(Clerk, { refund: () => ask(mesh) }, { drainTimeout: 1 });
+const stateOf = async (mesh: Mesh, id: string) => (await mesh.questions.get(id)).state;
+
+async function waitingTask(mesh: Mesh) {
+  const task = await mesh.submit(Clerk, "refund", undefined);
+  await expect.poll(() => task.status()).toMatchObject({ waitsFor: { code: "INPUT_REQUIRED" } });
+  return task;
+}
+
+test("a shared question closes when its last task is canceled, also without a host", async () => {
+  const mesh = await meshes.join();
+  const hosted = await host(mesh);
+  const [first, second] = [await waitingTask(mesh), await waitingTask(mesh)];
+  const { id } = await nextQuestion(mesh);
+  await hosted.drain();
+  await first.cancel();
+  expect(await stateOf(mesh, id)).toBe("open");
+  await second.cancel();
+  expect(await stateOf(mesh, id)).toBe("withdrawn");
+  await expect(mesh.questions.answer(id, true)).rejects.toThrow(CANCELED);
+});
+
+test("a question that was also posted outlives its task", async () => {
+  const mesh = await meshes.join();
+  await host(mesh);
+  const task = await waitingTask(mesh);
+  const { id } = await mesh.questions.post("Refund?", { key: "k" });
+  await task.cancel();
+  expect(await mesh.questions.answer(id, true)).toMatchObject({ state: "answered" });
+});
+
+test("a dead letter's question closes, and its retry asks again", async () => {
+  const mesh = await meshes.join();
+  let other = Promise.withResolvers<never>();
+  await mesh.host(Clerk, { refund: () => Promise.race([ask(mesh), other.promise]) });
+  const task = await waitingTask(mesh);
+  const { id } = await nextQuestion(mesh);
+  other.reject(new MeshError("AGENT_FAILED", "Synthetic.", { retryable: false }));
+  await expect(task.result()).rejects.toThrow("Synthetic.");
+  await expect.poll(() => stateOf(mesh, id)).toBe("withdrawn");
+  other = Promise.withResolvers();
+  const retried = await mesh.tasks.deadLetters.retry(task.id);
+  await mesh.questions.answer((await nextQuestion(mesh)).id, "yes");
+  expect(await retried.result()).toBe("yes");
+});
+
+test("a timeout continues after the answer, and a deadline does not pause", async () => {
+  const mesh = await meshes.join();
+  const Timed = agent("timed", { capabilities: { refund: { ...refund, timeout: "2s" } } });
+  const left: unknown[] = [];
+  await mesh.host(Timed, {
+    async refund(_, context) {
+      await mesh.questions.ask("Refund?");
+      left.push(context.timeLeftMs);
+      await sleep(60_000, undefined, { signal: context.signal });
+    },
+  });
+  const hanging = await mesh.submit(Timed, "refund", undefined);
+  const { id } = await nextQuestion(mesh);
+  const late = await mesh.submit(Timed, "refund", undefined, { deadline: "3s" });
+  await expect(late.result()).rejects.toThrow("did not end in time");
+  await expect.poll(() => mesh.questions.list()).toMatchObject({ questions: [{ id }] });
+  await mesh.questions.answer(id, true);
+  await expect(hanging.result()).rejects.toThrow("did not end in time");
+  expect(left).toEqual([expect.toSatisfy((ms: number) => ms > 0 && ms < 2_000)]);
+});
+
+test("a late answer is refused although the canceler has no right to the inbox", async () => {
+  await using secured = await startSecured([
+    role("host", { hosts: [Clerk], operates: ["questions"] }),
+    role("shop", { submits: [Clerk] }),
+    role("staff", { operates: ["questions"] }),
+  ]);
+  const join = (name: string) => secured.join(name, name);
+  const [worker, shop, staff] = [await join("host"), await join("shop"), await join("staff")];
+  const hosted = await host(worker);
+  const task = await waitingTask(shop);
+  const { id } = await nextQuestion(staff);
+  await hosted.drain();
+  await task.cancel();
+  await expect(secured.admin.questions.answer(id, true)).rejects.toThrow(CANCELED);
+
+  await host(worker);
+  await (await waitingTask(shop)).cancel();
+  await expect.poll(() => stateOf(staff, id)).toBe("withdrawn");
+
+  const wanted = await waitingTask(shop);
+  await staff.questions.answer(id, "yes");
+  expect(await wanted.result()).toBe("yes");
+});
