@@ -310,16 +310,11 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
       "runtime/chains",
       ...MESH_BASE,
     ],
-    "durable/dead-letters": [
-      "durable/workers",
-      "durable/tasks",
-      "data/blobs",
-      "messaging/calls",
-      ...MESH_BASE,
-    ],
+    "durable/dead-letters": ["durable/tasks", "data/blobs", "messaging/calls", ...MESH_BASE],
     "durable/flow": ["durable/tasks", ...MESH_BASE],
     "durable/tenants": ["durable/tasks", ...MESH_BASE],
     "durable/workers": [
+      "durable/dead-letters",
       "runtime/halts",
       "runtime/parts",
       "durable/tenants",

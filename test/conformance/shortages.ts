@@ -8,6 +8,7 @@ import type { Site } from "./site.ts";
 
 export async function outlastsAbsence(cell: Cell): Promise<void> {
   await waits(cell, "host", /NO_AGENT/, (mesh) => mesh.get(Neighbor).ping());
+  assert.match(cell.lines.join(), /NO_AGENT/, "its host did not log the wait");
   await cell.row.together(cell, () => cell.row.site.mesh.host(Neighbor, { ping() {} }));
   await cell.allDone();
 }

@@ -110,7 +110,8 @@ export function countPause(
   const { waitsFor, refusals } = next;
   const { kind, owner, isQueued, waitedFor = waitsFor } = facts;
   const beginsWait = refusals?.postponed === 1 || waitedFor !== waitsFor;
-  if (waitsFor === undefined || (beginsWait && !isQueued)) logAttempt(log, facts, error, next);
+  const isLogged = !isQueued || waitsFor === "host"; // the name of the agent may be misspelled
+  if (waitsFor === undefined || (beginsWait && isLogged)) logAttempt(log, facts, error, next);
   // The length of a queue already shows its ordinary pauses.
   const isOrdinary = waitsFor === undefined || waitsFor === "answer" || waitsFor === "capacity";
   return isQueued && isOrdinary ? undefined : metrics.work.waiting(kind, owner, next);

@@ -4,18 +4,9 @@ import { unlessConflict } from "../../base/expected-errors.ts";
 import { envelopeBytes } from "../../runtime/stored-envelope.ts";
 import type { TaskLane } from "../../transport/stores/task-lane.ts";
 import { taskWithInput } from "../tasks/large-values.ts";
-import {
-  HISTORY,
-  MESSAGE,
-  ORIGIN,
-  REASON,
-  formatHistory,
-  resultFields,
-  type Encodable,
-  type FailedAttempt,
-} from "../tasks/message.ts";
+import { resultFields, type Encodable, type FailedAttempt } from "../tasks/message.ts";
 import type { TaskServices } from "../tasks/services.ts";
-import { stackHeader } from "../workers/failure.ts";
+import { storeLetter } from "./failure.ts";
 import { RetryConsumer, type RetryTaker } from "./retry-consumer.ts";
 
 /** The task that stands for failed work in the dead letters. */
@@ -68,20 +59,10 @@ export class LetterQueue {
     const services = this.#services;
     const { subjects } = services.runtime;
     const { agent, capability, priority, tenant } = this.#lane;
-    const headers = {
-      ...more,
-      [REASON]: error.code,
-      [MESSAGE]: history.at(-1)!.message,
-      ...stackHeader(
-        { owner: { services, agent }, delivered: { data: bytes }, key: undefined },
-        error,
-      ),
-      [HISTORY]: formatHistory(history),
-      [ORIGIN]: subjects.task(agent, capability, priority, tenant, id),
-    };
+    const origin = subjects.task(agent, capability, priority, tenant, id);
+    const run = { owner: { services }, delivered: { data: bytes }, key: undefined };
     await blob?.keep();
-    const options = { headers, expect: { sequence: 0 } };
-    await unlessConflict(services.js.publish(subjects.dead(agent, capability, id), bytes, options));
+    await unlessConflict(storeLetter(run, origin, error, history, more));
   }
 
   /** Counts a final failure in the metric that the alert watches. */

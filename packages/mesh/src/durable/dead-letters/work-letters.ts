@@ -14,7 +14,7 @@ import type { FailedWork, Failure, WorkOwner } from "../../base/failed-work.ts";
 import { isRefusal, logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
 import { ContinuousPull } from "../../transport/jetstream/continuous-pull.ts";
-import type { Delivery } from "../../transport/jetstream/delivery.ts";
+import { ACK, type Delivery } from "../../transport/jetstream/delivery.ts";
 import { isNoStream } from "../../transport/jetstream/error.ts";
 import type { ConsumerAddress } from "../../transport/jetstream/pull-requests.ts";
 import { keyedId } from "../tasks/keyed-task.ts";
@@ -22,7 +22,6 @@ import { contentOf, inputOwner } from "../tasks/large-values.ts";
 import { ABOUT, headersOf, type Encodable, type FailedAttempt } from "../tasks/message.ts";
 import { taskId } from "../tasks/negative-ack.ts";
 import type { TaskServices } from "../tasks/services.ts";
-import { ACK } from "../workers/delayed-ack.ts";
 import { LetterQueue } from "./letter-queue.ts";
 import type { RetryConsumer } from "./retry-consumer.ts";
 

@@ -1,7 +1,5 @@
-import type { Delivery } from "../../transport/jetstream/delivery.ts";
+import { ACK, type Delivery } from "../../transport/jetstream/delivery.ts";
 import type { Link } from "../../transport/connection/link.ts";
-
-export const ACK = Buffer.from("+ACK");
 
 const HOLD_MS = 20;
 

@@ -24,9 +24,6 @@ import {
   FLOW,
   HISTORY,
   INPUT,
-  MESSAGE,
-  ORIGIN,
-  REASON,
   RECHECK,
   KEPT_HEADERS,
   RETRY,
@@ -61,7 +58,7 @@ import { OWN_LANE, requeueSubject } from "../tasks/placement.ts";
 import { submittedPolicy } from "../tasks/retry.ts";
 import type { Work } from "../../base/activity.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
-import { stackHeader, wordsOf } from "./failure.ts";
+import { stackHeader, storeLetter, wordsOf } from "../dead-letters/failure.ts";
 import type { TaskOwnership } from "./task-ownership.ts";
 import { unlessConflict } from "../../base/expected-errors.ts";
 
@@ -245,21 +242,13 @@ export class TaskOutcome {
   /** Ends a task that has failed for good: stores the dead letter, then records the failure as the result. */
   async giveUp(error: MeshError): Promise<void> {
     const { services, agent } = this.#run.owner;
-    const { runtime, js } = services;
-    const { capability, id } = this.#run.address;
-    const headers = {
-      [REASON]: error.code,
-      [MESSAGE]: wordsOf(this.#run, error),
-      ...stackHeader(this.#run, error),
-      [HISTORY]: formatHistory(this.#historyWith(error)),
-      [ORIGIN]: unpooled(this.#run.delivered.subject),
-      ...headersOf(this.#run.delivered, ...KEPT_HEADERS),
-    };
-    const subject = runtime.subjects.dead(agent, capability, id);
-    const { data } = this.#run.delivered;
-    const write = () => js.publish(subject, data, { headers, expect: { sequence: 0 } });
-    await unlessConflict(this.#run.record(services.store.dead, write)); // a conflict means that the dead letter is already stored
-    runtime.metrics.deadLetters.with({ agent, capability, reason: error.code }).value++;
+    const { delivered, address } = this.#run;
+    const { capability } = address;
+    const history = this.#historyWith(error);
+    const kept = headersOf(delivered, ...KEPT_HEADERS);
+    const write = () => storeLetter(this.#run, unpooled(delivered.subject), error, history, kept);
+    await unlessConflict(this.#run.record(services.store.dead, write));
+    services.runtime.metrics.deadLetters.with({ agent, capability, reason: error.code }).value++;
     await this.record({ error });
   }
 

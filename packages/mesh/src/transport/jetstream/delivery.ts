@@ -1,5 +1,7 @@
 import type { Headers, RawMessage } from "../connection/link.ts";
 
+export const ACK = Buffer.from("+ACK");
+
 const BEFORE = "$JS.ACK.".length;
 const DOT = 46;
 const ZERO = 48;

@@ -1,12 +1,21 @@
 import { stackOf, withRootCause, type MeshError } from "@plexus/core";
 import { encryptText } from "../../runtime/encrypted-task.ts";
-import { STACK } from "../tasks/message.ts";
+import { addressOf } from "../../transport/stores/task-lane.ts";
+import {
+  HISTORY,
+  MESSAGE,
+  ORIGIN,
+  REASON,
+  STACK,
+  formatHistory,
+  type FailedAttempt,
+} from "../tasks/message.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
 import type { TaskServices } from "../tasks/services.ts";
 
 /** The execution that has failed. */
 interface FailedRun {
-  readonly owner: { readonly services: TaskServices; readonly agent: string };
+  readonly owner: { readonly services: TaskServices };
   readonly delivered: { readonly data: Uint8Array };
   /** The encryption key of the person whom the task is about. */
   readonly key: PersonalKey | undefined;
@@ -33,4 +42,29 @@ export function stackHeader(run: FailedRun, error: MeshError): Record<string, st
     if (Buffer.byteLength(header) <= room) return { [STACK]: header };
   }
   return {};
+}
+
+/**
+ * Stores the dead letter of any kind of work. Rejects with `CONFLICT` if it is stored already.
+ * @param origin the subject on which a retry queues the work
+ */
+export function storeLetter(
+  run: FailedRun,
+  origin: string,
+  error: MeshError,
+  history: readonly FailedAttempt[],
+  kept: Record<string, string>,
+): Promise<unknown> {
+  const { js, runtime } = run.owner.services;
+  const { agent, capability, id } = addressOf(origin);
+  const headers = {
+    [REASON]: error.code,
+    [MESSAGE]: history.at(-1)!.message,
+    ...stackHeader(run, error),
+    [HISTORY]: formatHistory(history),
+    [ORIGIN]: origin,
+    ...kept,
+  };
+  const subject = runtime.subjects.dead(agent, capability, id);
+  return js.publish(subject, run.delivered.data, { headers, expect: { sequence: 0 } });
 }
