@@ -204,3 +204,26 @@ test("a successor that was hosted without replaces is told how to get the backlo
   await host();
   await expect.poll(() => seen).toEqual([0, 1]);
 });
+
+test("a listener that is deployed again after its rollback repeats no event", async () => {
+  const [mesh, seen] = [await meshes.join(), [] as number[]];
+  await (await mesh.subscribe(Tickets, String, { name: "old" })).unsubscribe();
+  for (const [n, customer] of "abab".split("").entries()) await publish(mesh, [n], customer);
+  const deploy = (failing?: string) =>
+    mesh.host(triage("sort", { replaces: "old" }), {
+      sort({ customer, n }: Ticket) {
+        const later = { retryable: true, details: { retryAfterMs: 60_000 } };
+        if (customer === failing) throw new MeshError("RATE_LIMITED", "Later.", later);
+        seen.push(n);
+      },
+    });
+  const first = await deploy("a");
+  await expect.poll(() => seen).toEqual([1, 3]);
+  await first.drain();
+  await mesh.topics.remove(Tickets, "triage.sort");
+  await deploy();
+  await publish(mesh, [4], "b");
+  await expect.poll(() => seen.toSorted((a, b) => a - b)).toEqual(upTo(5));
+  await mesh.topics.rewind(Tickets, "triage.sort", "all");
+  await expect.poll(() => seen.slice(5).toSorted((a, b) => a - b)).toEqual(upTo(5));
+});

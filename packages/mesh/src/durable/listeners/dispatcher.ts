@@ -1,4 +1,5 @@
 import { Fifo, getOrInsert, onAbort, type MeshError } from "@plexus/core";
+import { HandledRanges } from "../../messaging/topics/handled-ranges.ts";
 import { newId } from "../../runtime/runtime.ts";
 import { StreamCursor } from "../../runtime/stream-cursor.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
@@ -34,6 +35,7 @@ export class Dispatcher {
   readonly #cursor: StreamCursor;
   readonly #reader: EventReader;
   readonly #groups: Groups;
+  readonly #handled: HandledRanges | undefined;
   /** The cursor's deliveries that the position does not list yet. */
   readonly #unread = new Fifo<Delivery>();
   #changes: Change[] = [];
@@ -47,7 +49,8 @@ export class Dispatcher {
 
   constructor(subscription: ListenerSubscription, log: PositionLog, position: Position) {
     const { topics, on } = subscription;
-    const { stream, subject, read } = position.progress;
+    const { stream, subject, read, epoch, handledLater } = position.progress;
+    if (handledLater?.epoch === epoch) this.#handled = HandledRanges.decode(handledLater.ranges);
     this.#subscription = subscription;
     this.#log = log;
     this.#position = position;
@@ -156,7 +159,7 @@ export class Dispatcher {
         this.#expire(deletedUnread({ read, filtered }, state, sequence));
       }
       [read, readAt] = [sequence, event.storedAt];
-      if (!isSelected(this.#position.progress, event)) continue;
+      if (!isSelected(this.#position.progress, event) || this.#handled?.has(sequence)) continue;
       const key = this.#reader.keyOf(event);
       if (this.#position.isSkipped(key, sequence))
         getOrInsert(skipped, key, () => []).push(sequence);

@@ -1,5 +1,6 @@
 import { MeshError, sleep, type From } from "@plexus/core";
 import { isComplete, subscriptionsIn } from "../../messaging/topics/consumers.ts";
+import { HANDLED } from "../../messaging/topics/handled-ranges.ts";
 import type { ConsumerInfo } from "../../transport/jetstream/broker-api.ts";
 import type { TopicServices } from "../../messaging/topics/services.ts";
 import { newId } from "../../runtime/runtime.ts";
@@ -64,7 +65,7 @@ function covering(filters: readonly string[]): string {
 export async function replacedConsumers({
   topics,
   on,
-}: ListenerSubscription): Promise<ConsumerAddress[]> {
+}: ListenerSubscription): Promise<(ConsumerAddress & { ranges: string | undefined })[]> {
   if (on.replaces === undefined || listenerNamed(on.replaces)) return [];
   const { stream } = topics.store.source(on.topic);
   const all = await new Streams(topics.runtime.link).consumers(stream);
@@ -80,6 +81,7 @@ export async function replacedConsumers({
     stream,
     consumer: name,
     filter: config.filter_subject!,
+    ranges: config.metadata?.[HANDLED],
   }));
 }
 
@@ -113,7 +115,9 @@ export async function firstProgress(
   await Promise.allSettled(stopping);
   const handled = await Promise.all(stopping);
   const sequence = Math.min(...handled.map(([, upTo]) => upTo)) + 1;
-  return { ...(await startingAt({ sequence })), replaces, handled };
+  const progress = { ...(await startingAt({ sequence })), replaces, handled };
+  const { ranges } = consumers[0]!;
+  return ranges ? { ...progress, handledLater: { epoch: progress.epoch, ranges } } : progress;
 }
 
 /**

@@ -42,6 +42,8 @@ export interface Progress extends Origin {
   readonly replaces?: string;
   /** For each partition of the replaced subscription, its subject filter and the last sequence that it had handled. */
   readonly handled?: readonly (readonly [filter: string, sequence: number])[];
+  /** The later events that were handled before a rollback. A rewind to a new epoch voids them. */
+  readonly handledLater?: { readonly epoch: string; readonly ranges: string };
 }
 
 /** The sequences of the first and the last event of a task, and the number of its events. */
