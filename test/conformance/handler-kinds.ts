@@ -114,12 +114,12 @@ export const command: Kind = {
   name: "teller",
   agent: "teller",
   column: ALL_APPLY,
-  recordsSteps: false,
+  recordsSteps: true,
   rights: { hosts: [teller()] },
   host: async ({ mesh, options, work }) => [
     await mesh.host(teller(options), {
       async run(input, context) {
-        await work(input, { signal: context.signal });
+        await work(input, context);
         context.emit("done", null);
       },
     }),
@@ -140,7 +140,7 @@ export const follower: Kind = {
   name: "diary",
   agent: "diary",
   column: ALL_APPLY,
-  recordsSteps: false,
+  recordsSteps: true,
   rights: {
     follows: [{ source: diary(), name: "diary" }],
     writes: [Receipts],
@@ -149,8 +149,8 @@ export const follower: Kind = {
   host: async ({ mesh, options, work }) => [
     await mesh.host(companion("diary"), { ping() {} }),
     await mesh.journal(diary(options)).follow(
-      async ({ data }, { signal }) => {
-        await work(data, { signal });
+      async ({ data }, context) => {
+        await work(data, context);
         await mesh.journal(Receipts).append(data.piece, { type: "done", data: null });
       },
       { name: "diary", inheritBudget: true },

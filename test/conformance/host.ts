@@ -26,7 +26,7 @@ export interface HostOptions {
 /** The part of a handler's context that the work uses. */
 interface WorkContext {
   readonly signal: AbortSignal;
-  effect?(name: string, run: () => Promise<string>): Promise<string>;
+  effect?(key: [string], run: () => Promise<string>): Promise<string>;
 }
 
 /** Hosted by the suite: `begin` starts a piece within a request, and `spend` is the work that a piece starts. */
@@ -83,7 +83,8 @@ export class Host {
   /** The handler of every kind that has no tool loop. */
   readonly work = async ({ piece }: Input, context: WorkContext): Promise<void> => {
     const { signal } = context;
-    const step = (name: string, run: () => Promise<string>) => context.effect?.(name, run) ?? run();
+    const step = (name: string, run: () => Promise<string>) =>
+      context.effect?.([name], run) ?? run();
     await step("first", () => this.ask(`Do ${piece}.`, signal));
     await this.need();
     const report = await step("tool", () => this.act(piece, signal));

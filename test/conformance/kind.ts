@@ -9,6 +9,7 @@ export type RuleName =
   | "rate-limit"
   | "absent"
   | "full"
+  | "recorded"
   | "election"
   | "budget"
   | "renewal"
@@ -64,6 +65,7 @@ export const ALL_APPLY: Kind["column"] = {
   "rate-limit": true,
   absent: true,
   full: true,
+  recorded: true,
   election: true,
   budget: true,
   renewal: true,

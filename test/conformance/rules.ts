@@ -42,6 +42,25 @@ export const RULES: Readonly<Record<RuleName, Rule>> = {
     check: outlastsAbsence,
   },
   full: { when: "The store is full.", work: WAITS, check: outlastsFullStore },
+  recorded: {
+    when: "It is postponed after a recorded step.",
+    work: "does not pay for that step again",
+    async check(cell) {
+      const { provider } = cell;
+      const host = await cell.host("a", { hasty: true, toolTimeout: "10m" });
+      const { piece } = await cell.startHeld("1", "tool");
+      // A submitted task uses attempts until the breaker opens, so other calls open it first.
+      provider.treat = ({ step }) => (step === "tool" ? "hold" : 500);
+      const ask = () => host.ask("Are you there?", new AbortController().signal);
+      await Promise.allSettled(Array.from({ length: 8 }, ask));
+      provider.treat = ({ step }) => (step === "tool" ? undefined : 500);
+      await cell.saysItWaits(/BREAKER_OPEN|MODEL_FAILED/);
+      cell.release();
+      await cell.allDone();
+      const paid = provider.of(piece).filter(({ end }) => end === 200);
+      assert.equal(paid.map(({ step }) => step).join(), "first,tool,second");
+    },
+  },
   election: {
     when: "The brokers elect a leader.",
     work: "waits, and repeats no model call",

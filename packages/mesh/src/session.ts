@@ -21,7 +21,7 @@ import { Health } from "./runtime/health.ts";
 import { Hosting, type HostingContext } from "./hosting/hosting.ts";
 import { Inbox } from "./runtime/inbox.ts";
 import { Leases } from "./data/leases/leases.ts";
-import { type Logger } from "./base/log.ts";
+import type { Logger } from "./base/log.ts";
 import { LocalFigures } from "./base/local-figures.ts";
 import { Quarantine } from "./runtime/suspects/quarantine.ts";
 import { Saturation } from "./base/saturation.ts";
@@ -190,6 +190,7 @@ export class Session extends Features implements HostingContext {
       offers: undefined!,
       liveness: undefined!,
       personalKeys: undefined!,
+      workEffects: (work) => this.named.workEffects(work),
       failedWork: (owner) => this.named.failedWork(owner),
       emitted: new EmittedEventPublisher((topic) => {
         assertProtection(this, topic);

@@ -24,6 +24,7 @@ import type { Logger } from "../base/log.ts";
 import { UNDECIDED, isSampled, traceIdOf } from "../base/traceparent.ts";
 import type { Once } from "./sends/follow-up.ts";
 import { idleUntil } from "./suspects/quarantine.ts";
+import type { ScopeEffects } from "./sends/work-effects.ts";
 
 export type { Context, TaskContext };
 
@@ -75,6 +76,8 @@ export class Scope implements Omit<TaskContext, "emit"> {
   declare work?: RunningAttempt | undefined;
   /** Set in a task with a `timeout`. Pauses it until the result is disposed. */
   declare pauseTimeout?: () => Disposable;
+  /** Set if the handler records its effects although it executes no task. */
+  declare recorded?: ScopeEffects;
   #canceled: MeshError | undefined;
   #controller: AbortController | undefined;
   #listeners: Set<(reason: MeshError) => void> | undefined;
@@ -162,24 +165,30 @@ export class Scope implements Omit<TaskContext, "emit"> {
     run: (key: string) => T | Promise<T>,
     options?: EffectOptions,
   ): Promise<T> {
+    if (this.recorded) return this.recorded.effect(key, run, options);
     this.#effects ??= directEffects({ owner: this.#log, warn: (text) => this.log.warn({}, text) });
-    const carryOut = (one: NewEffect) => one.run(`${this.id}:${one.id}`).then(asInTask);
+    const carryOut = (one: NewEffect) => one.run(`${this.workId}:${one.id}`).then(asInTask);
     return this.#effects.effect(key, run, carryOut, options);
+  }
+
+  /** Begins the idempotency keys of effects that are not recorded. */
+  protected get workId(): string {
+    return this.id;
   }
 
   /** The error with which the handler has broken the rule of keys. The execution fails with it even if the handler catches it. */
   get broken(): MeshError | undefined {
-    return this.#effects?.broken;
+    return (this.recorded ?? this.#effects)?.broken;
   }
 
   /** Called when the handler has returned. Returns a promise if its outcome has to wait. */
   returned(): Promise<unknown> | undefined {
-    return undefined;
+    return void this.recorded?.returned();
   }
 
   /** Like {@link returned}, for a handler that has thrown. */
-  threw(_error: unknown): Promise<unknown> | undefined {
-    return undefined;
+  threw(error: unknown): Promise<unknown> | undefined {
+    return void this.recorded?.threw(error);
   }
 
   /** Returns the function that sends an event or append with this id, if the handler's task has to record it or keep its order. */

@@ -14,14 +14,14 @@ import {
   type Appended,
 } from "./append.ts";
 import { appendOnce } from "./append-once.ts";
-import { currentScope, type Context } from "../../runtime/handler-context.ts";
+import { currentScope, type Context, type TaskContext } from "../../runtime/handler-context.ts";
 import { journalSource, type EventSource } from "./event-source.ts";
 import { compactJournal, type CompactOptions, type Compacted } from "./compact.ts";
 import { validateKey } from "../../base/key.ts";
 import type { JournalSubscription, Position } from "./follower.ts";
 import type { DeathCount, FollowHandler } from "./event-attempts.ts";
 import { Follower } from "./follower.ts";
-import { type JournalEvent, type NewEvent } from "./record.ts";
+import type { JournalEvent, NewEvent } from "./record.ts";
 import type { JournalContext } from "./context.ts";
 import { KeyAccess } from "./key-access.ts";
 import { MAX_BATCH, JournalWriter } from "./writer.ts";
@@ -83,10 +83,11 @@ export interface JournalClient<J extends Journal = Journal> {
   read(options?: ReadOptions): AsyncIterable<JournalEvent<J>>;
   /**
    * Calls `handler` with each stored event from `from` on, one at a time, and then with new events as they arrive. A reconnection neither
-   * skips nor repeats events. If the handler fails, it is retried with the same event until it succeeds.
+   * skips nor repeats events. If the handler fails, it is retried with the same event until it succeeds,
+   * and `context.effect` returns the results of its earlier attempts.
    */
   follow(
-    handler: (event: JournalEvent<J>, context: Context) => unknown,
+    handler: (event: JournalEvent<J>, context: Context & Pick<TaskContext, "effect">) => unknown,
     options?: FollowOptions,
   ): Promise<JournalSubscription>;
   /**

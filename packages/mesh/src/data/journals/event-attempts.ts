@@ -11,15 +11,24 @@ import {
   type RunningAttempt,
 } from "@plexus/core";
 import { isStopped } from "../../runtime/chains/chain-rules.ts";
-import { Scope, type Context, type Handled } from "../../runtime/handler-context.ts";
+import {
+  Scope,
+  type Context,
+  type Handled,
+  type TaskContext,
+} from "../../runtime/handler-context.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import type { FollowerLetter } from "./follower-letter.ts";
-import type { JournalEvent } from "./record.ts";
+import { personalKeyOf, type JournalEvent, type StoredRecord } from "./record.ts";
 import { runAttempt, type AttemptedWork, type Gates } from "../../runtime/attempts/sequence.ts";
 import { runHandler } from "../../runtime/attempts/run-handler.ts";
+import type { WorkEffects } from "../../runtime/sends/work-effects.ts";
 
 /** A handler with its types erased. */
-export type FollowHandler = (event: JournalEvent, context: Context) => unknown;
+export type FollowHandler = (
+  event: JournalEvent,
+  context: Context & Pick<TaskContext, "effect">,
+) => unknown;
 
 /** The stored number of processes that have died over a named follower's next event. */
 export interface DeathCount extends Pick<StoredWork, "countDeath"> {
@@ -53,6 +62,8 @@ export class EventAttempts implements AttemptedWork<boolean> {
   permit: Permit | undefined;
   /** The scope of the running handler. */
   scope: Scope | undefined;
+  readonly effects: WorkEffects;
+  readonly #record: StoredRecord;
   readonly #event: JournalEvent;
   #handled: Handled;
   #attempt = 1;
@@ -60,10 +71,25 @@ export class EventAttempts implements AttemptedWork<boolean> {
   /** Aborts when an operator retries the dead letter. */
   #retried: AbortController | undefined;
 
-  constructor(follower: EventFollower, event: JournalEvent, handled: Handled) {
+  constructor(
+    follower: EventFollower,
+    event: JournalEvent,
+    record: StoredRecord,
+    handled: Handled,
+  ) {
     this.follower = follower;
     this.#event = event;
+    this.#record = record;
     this.#handled = handled;
+    this.effects = follower.runtime.workEffects({
+      kind: "follower",
+      owner: follower.owner,
+      key: `${event.id} ${event.sequence} ${event.at}`, // an append's id may be used again
+      name: "event",
+      partition: 0,
+      isStored: follower.letter !== undefined,
+      hasEnded: () => follower.stopping.aborted && this.scope?.signal.aborted !== false,
+    });
   }
 
   /** A handler that ends during a drain still completes its event. */
@@ -106,6 +132,11 @@ export class EventAttempts implements AttemptedWork<boolean> {
     scope.work = attempt;
     scope.unattended = true;
     scope.durable = true; // its model calls wait for a slot and for a slow answer
+    scope.recorded = this.effects.begin(scope, {
+      attempt: this.#attempt,
+      lastFailed: this.#attempt - 1,
+      personalKey: () => personalKeyOf(runtime.personalKeys, this.#record),
+    });
     const ended = metrics.work.running("follower", owner);
     const unwatch = halts.watch(() => {
       const halted = letter && halts.stopProcess();
@@ -138,6 +169,7 @@ export class EventAttempts implements AttemptedWork<boolean> {
 
   complete(): boolean {
     this.follower.letter?.drop();
+    this.effects.unpin();
     return true;
   }
 

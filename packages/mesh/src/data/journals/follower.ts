@@ -156,7 +156,10 @@ export class Follower implements JournalSubscription {
   }
 
   async #stop(): Promise<void> {
-    await Promise.all([this.drain(), this.#cursor.end(), this.#working]);
+    await Promise.all([this.drain(), this.#cursor.end()]);
+    // A canceled handler whose effect waits for the broker ends only when the connection closes.
+    if (this.#services.runtime.link.connected || !this.#current?.effects.isUsed)
+      await this.#working;
     this.#follower.letter?.close();
     this.#ended.resolve();
     this.#caughtUp.reject(new MeshError("CANCELED", "The subscription has ended."));
@@ -228,7 +231,7 @@ export class Follower implements JournalSubscription {
       if (sequence === at && event.index <= behind) continue;
       const { id, by: sender } = event;
       const facts = { id, sender, trace: envelope.trace, lineage, depth: 0 };
-      this.#current = new EventAttempts(this.#follower, event, facts);
+      this.#current = new EventAttempts(this.#follower, event, record, facts);
       if (this.#isRetried) this.#current.retryNow();
       if (!(await this.#current.untilHandled())) return;
       this.#isRetried = false;

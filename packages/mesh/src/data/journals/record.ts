@@ -146,6 +146,16 @@ export function clearEventsOf(
   });
 }
 
+/** Fetches the key of a record that {@link clearEventsOf} has read, if it is encrypted. */
+export function personalKeyOf(
+  keys: PersonalKeys,
+  record: StoredRecord,
+): Promise<PersonalKey> | undefined {
+  const first = ciphertextOf(readRecord(record.data).events[0]);
+  const label = first && labelOf(first);
+  return label && keys.getOrThrow(label.bucket, label.token);
+}
+
 /** Encrypts each event of an append's payload separately, type included, because an archive has one line per event. */
 export function encryptEvents(key: PersonalKey, payload: Uint8Array): Uint8Array {
   const packed = decodePayload(payload) as unknown[];

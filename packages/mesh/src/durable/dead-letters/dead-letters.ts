@@ -211,7 +211,7 @@ export class StoredLetters {
     const untilMs = nowMs() + ACKNOWLEDGED_MS;
     // Poll until the task leaves the queue, turns out to have no result, or the time is up.
     for (let queued; (queued = await store.queued(id));) {
-      if (queued.data.length === 0) await js.purge(store.tasks, queued.subject); // the mark of an event that was open
+      if (queued.data.length === 0) await js.purge(store.tasks, queued.subject); // the pin of work that was open
       else if (nowMs() > untilMs || !(await store.result(id))) return true;
       await sleep(LOOK_AGAIN_MS);
     }

@@ -205,6 +205,11 @@ export class WorkLetters<Ref> implements FailedWork<Ref> {
   }
 
   #idOf(key: string, name: string): string {
-    return keyedId(this.#agent, this.#owner.kind, JSON.stringify([key, name]));
+    return workId(this.#agent, this.#owner.kind, key, name);
   }
+}
+
+/** The task id of the dead letter and the effects of work that is not a task. */
+export function workId(agent: string, kind: string, key: string, name: string): string {
+  return keyedId(agent, kind, JSON.stringify([key, name]));
 }

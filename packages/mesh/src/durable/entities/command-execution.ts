@@ -117,17 +117,26 @@ class CommandRun {
   }
 
   /** Rejects only if the handler was stopped by a loss of ownership or by a halt. */
-  async handle(attempt?: RunningAttempt): Promise<WorkOutcome> {
+  async handle(work?: RunningAttempt, attempt = 1): Promise<WorkOutcome> {
     const { context, active } = this;
     const { command, envelope, renewal, key, name } = this.#arrived;
     const execution = this.#execution;
-    const durable = isDurable(this.#arrived);
+    const durable = isDurable(this.#arrived) ? this.#arrived : undefined;
     const id = durable ? sendersId(command.id) : command.id;
     const startedMs = nowMs();
     const scope = new CommandScope(active, id, envelope, execution.deadlineMs, context.log);
     scope.agent = context.entity;
-    if (durable) scope.durable = scope.unattended = true;
-    scope.work = attempt;
+    if (durable) {
+      const personalKey = () =>
+        active.encrypts ? active.log.personalKey("ensure", active.token) : undefined;
+      scope.durable = scope.unattended = true;
+      scope.recorded = durable.effects.begin(scope, {
+        attempt,
+        lastFailed: attempt - 1,
+        personalKey,
+      });
+    }
+    scope.work = work;
     scope.renewable(renewal);
     const slow = (): void => {
       if (context.slow.has(execution)) return;

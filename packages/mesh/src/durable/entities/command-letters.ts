@@ -5,6 +5,7 @@ import {
   onAbort,
   partitionOf,
   withoutWords,
+  type Envelope,
   type ErrorCode,
   type MeshError,
 } from "@plexus/core";
@@ -19,7 +20,6 @@ import {
 } from "../../data/partitions/command.ts";
 import type { PartitionContext } from "../../data/partitions/hosted-partition.ts";
 import { unlessForgotten } from "../../runtime/personal-keys.ts";
-import { newId } from "../../runtime/runtime.ts";
 import { envelopeBytes, lastingLineage, readEnvelope } from "../../runtime/stored-envelope.ts";
 import type { OpenCommand } from "./postponed-commands.ts";
 
@@ -37,6 +37,14 @@ const REJECTIONS = new Set<ErrorCode>([
 /** The id that the sender gave to a command, also if the command is the retry of a dead letter. */
 export function sendersId(id: string): string {
   return id.replace(RETRY_SUFFIX, "");
+}
+
+/**
+ * Identifies a stored command's dead letter and effects. A retry keeps the id of the envelope. The
+ * command's own id would not do, because it starts a new command once its key has forgotten it.
+ */
+export function workKey({ recipient, id }: Envelope): string {
+  return `${id} ${recipient}`;
 }
 
 /** True if a handler has thrown this error to say no. That is the command's answer, which an operator must not retry. */
@@ -62,7 +70,7 @@ export class CommandLetters {
   }
 
   async store(
-    { key, name, command, data }: OpenCommand,
+    { key, name, command, data, envelope }: OpenCommand,
     cause: MeshError,
     attempts: number,
   ): Promise<void> {
@@ -72,7 +80,7 @@ export class CommandLetters {
     const error = forgettable ? withoutWords(cause) : cause;
     const ref = forgettable ? await this.#encode(data, command.id) : data;
     await this.#letters.store({
-      key: JSON.stringify([key, id]),
+      key: workKey(envelope),
       name,
       about,
       ref,
@@ -119,7 +127,7 @@ export class CommandLetters {
       payload: commandPayload(command),
     };
     return Buffer.from(
-      envelopeBytes({ ...fields, kind: KINDS.task_delegation, id: newId(), sentAt: nowUs() }),
+      envelopeBytes({ ...fields, kind: KINDS.task_delegation, id: envelope.id, sentAt: nowUs() }),
     );
   }
 }

@@ -1,11 +1,21 @@
-import { MeshError, type Entity, type Envelope, type RecordedEvent } from "@plexus/core";
+import { AsyncLocalStorage } from "node:async_hooks";
+import { hash } from "node:crypto";
+import {
+  MeshError,
+  type EffectKey,
+  type EffectOptions,
+  type Entity,
+  type Envelope,
+  type RecordedEvent,
+} from "@plexus/core";
 import type { z } from "zod";
 import type { ActiveKey } from "./active-key.ts";
-import { Scope, type Context } from "../../runtime/handler-context.ts";
+import { Scope, type Context, type TaskContext } from "../../runtime/handler-context.ts";
 import type { Logger } from "../../base/log.ts";
 
-/** The context of a command's handler, with the key's state and the `emit` function. */
-export interface EntityContext<E extends Entity = Entity> extends Context {
+/** The context of a command's handler, with the key's state and the `emit` function. Only a durable command records its effects. */
+export interface EntityContext<E extends Entity = Entity>
+  extends Context, Pick<TaskContext, "effect"> {
   /** The command's id, which stays the same however often the command is sent. */
   readonly id: string;
   readonly key: string;
@@ -19,6 +29,8 @@ export interface EntityContext<E extends Entity = Entity> extends Context {
    */
   emit<K extends keyof E["events"] & string>(event: K, data: z.input<E["events"][K]>): void;
 }
+
+const inEffectOf = new AsyncLocalStorage<CommandScope>();
 
 /** The scope of one execution of a command. */
 export class CommandScope extends Scope implements EntityContext {
@@ -38,8 +50,25 @@ export class CommandScope extends Scope implements EntityContext {
     this.state = active.state;
   }
 
+  /** A command's id is unique only within its key. */
+  protected override get workId(): string {
+    return hash("sha256", JSON.stringify([this.agent, this.key, this.id]), "hex").slice(0, 32);
+  }
+
+  override effect<T>(
+    key: EffectKey | string,
+    run: (key: string) => T | Promise<T>,
+    options?: EffectOptions,
+  ): Promise<T> {
+    return super.effect(key, (id) => inEffectOf.run(this, run, id), options);
+  }
+
   emit(name: string, data: unknown): void {
     if (this.canceled) throw this.canceled;
+    if (inEffectOf.getStore() === this) {
+      const text = `emit(${name}) was called inside an effect, which a later execution skips. Return the value from there, and emit it afterwards.`;
+      throw new MeshError("INVALID_CONTRACT", text);
+    }
     if (this.ended) {
       throw new MeshError("CONFLICT", `emit(${name}) after the handler of ${this.key} has ended.`, {
         retryable: false,

@@ -23,7 +23,7 @@ import { isEncrypted } from "../../base/personal-key.ts";
 import { isRefusal } from "../../runtime/retry-until-decided.ts";
 import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import { PostponedCommands, type OpenCommand, type Postponement } from "./postponed-commands.ts";
-import { sendersId } from "./command-letters.ts";
+import { sendersId, workKey } from "./command-letters.ts";
 import type { ActiveKey } from "./active-key.ts";
 import { ifReadable } from "../../base/expected-errors.ts";
 import { Postponed, type Admission } from "./stored-attempts.ts";
@@ -329,7 +329,18 @@ export class DurableCommands {
     try {
       const envelope = readEnvelope(data);
       const { name, recipient: key = "" } = envelope;
-      return { command: readSentCommand(envelope), envelope, key, name, sequence, previous, data };
+      const command = readSentCommand(envelope);
+      const { entity, partition, host } = this.#context;
+      const effects = this.#services.runtime.workEffects({
+        kind: "command",
+        owner: entity,
+        key: workKey(envelope),
+        name,
+        partition,
+        isStored: true,
+        hasEnded: () => host.closed.aborted,
+      });
+      return { command, envelope, key, name, sequence, previous, data, effects };
     } catch (error) {
       this.#services.runtime.metrics.badMessages.with({ code: "BAD_MESSAGE" }).value++;
       this.#context.log.warn({ err: error, sequence }, "unreadable durable command passed over");

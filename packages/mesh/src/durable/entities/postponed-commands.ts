@@ -7,6 +7,7 @@ import {
   type WaitReason,
 } from "@plexus/core";
 import type { Arrived } from "../../data/partitions/command.ts";
+import type { WorkEffects } from "../../runtime/sends/work-effects.ts";
 
 /** The next execution of a durable command that has to wait, and the error that says why. */
 export interface Postponement extends NextAttempt {
@@ -21,6 +22,7 @@ export interface OpenCommand extends Arrived {
   readonly previous: number;
   /** The command as it is stored. */
   readonly data: Uint8Array;
+  readonly effects: WorkEffects;
   postponed?: Postponement;
 }
 
@@ -85,7 +87,9 @@ export class PostponedCommands {
 
   /** Forgets a command that has ended, and makes the next command of its key due. */
   remove(command: OpenCommand): void {
-    if (!this.#all.delete(command)) return;
+    const hasWaited = this.#all.delete(command);
+    command.effects.unpin(this.#all);
+    if (!hasWaited) return;
     this.#bytes -= command.data.length + BYTES_PER_COMMAND;
     this.#byKey.get(command.key)!.shift();
     const next = this.firstOf(command.key);

@@ -42,7 +42,7 @@ interface Run {
   readonly context: KeyContext & { readonly letters: CommandLetters };
   readonly active: ActiveKey;
   readonly began: boolean;
-  handle(attempt: RunningAttempt): Promise<WorkOutcome>;
+  handle(work: RunningAttempt, attempt: number): Promise<WorkOutcome>;
   record(outcome: WorkOutcome): Outcome | Promise<Outcome>;
 }
 
@@ -82,7 +82,7 @@ export class StoredAttempts implements AttemptedWork<Outcome | undefined> {
     const { key, name, postponed } = this.#command;
     const startedMs = nowMs();
     const ended = runtime.metrics.work.running("command", entity);
-    const outcome = await this.#run.handle(attempt).finally(ended);
+    const outcome = await this.#run.handle(attempt, this.#attempt).finally(ended);
     if (!("error" in outcome)) return outcome;
     const { error } = outcome;
     // A failure uses up no attempt while the partition is about to leave a failing owner.

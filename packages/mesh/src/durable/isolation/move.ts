@@ -7,6 +7,7 @@ import type { StoredMessage } from "../../transport/jetstream/stored-message.ts"
 import type { StoredObject } from "../../transport/stores/object-bucket.ts";
 import {
   AWAITS_TURN,
+  PINNED,
   isLargeLane,
   laneName,
   parkedAt,
@@ -163,7 +164,7 @@ export class Move {
       unpooled(subject).split(".");
     if (id === undefined || agent !== runtime.subjects.owner) return subject;
     const tenant = lane.startsWith(OWN_LANE) ? DEFAULT_TENANT : lane;
-    const isInLane = priority !== "retry" && priority !== AWAITS_TURN;
+    const isInLane = !["retry", AWAITS_TURN, PINNED].includes(priority);
     if (isInLane && (tenant !== DEFAULT_TENANT || isLargeLane(priority))) {
       await this.#ask(() =>
         store.requestLane({ agent, capability, priority: priority as LanePriority, tenant }),

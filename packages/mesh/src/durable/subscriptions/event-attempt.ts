@@ -55,7 +55,7 @@ type Result = ReturnType<Gate<EventAttempt>>;
 
 const GATES: Gates<EventAttempt> = {
   claim: [loadHistory, readDeadLetter],
-  prepare: [countDelivery, parse, loadEffects, obeyHalt],
+  prepare: [countDelivery, parse, obeyHalt],
 };
 
 /** One attempt at an event of a named subscription. */
@@ -202,10 +202,6 @@ function parse(attempt: EventAttempt): Result {
     const mayFitOthers = read && topic.subject === undefined && partition !== RETRIES;
     return failure(error, !mayFitOthers);
   }
-}
-
-function loadEffects({ event, scope }: EventAttempt): Result {
-  return event.hasEffects ? scope.load() : undefined;
 }
 
 function obeyHalt({ event, member }: EventAttempt): Result {

@@ -26,7 +26,7 @@ export class EventLetters {
     this.#topics = topics;
     this.#records = records;
     this.#topic = topic;
-    this.#queue = new LetterQueue(records.services, records.agent, records.subscription);
+    this.#queue = new LetterQueue(records.services, records.agent, records.capability);
   }
 
   /** Returns the consumer of the retries, which delivers them one at a time. */
@@ -40,7 +40,7 @@ export class EventLetters {
     if (!(await this.#records.open())) return undefined;
     const id = await event.id();
     const task = this.#taskOf(event, id);
-    await event.write(() => this.#queue.store(id, task, error, event.history));
+    await event.effects.write(() => this.#queue.store(id, task, error, event.history));
     this.#queue.count(error);
     return id;
   }
@@ -80,12 +80,12 @@ export class EventLetters {
   /** Records how a retry has ended, which settles the handle that `deadLetters.retry()` returned. */
   async conclude(retry: OpenEvent, outcome: Encodable): Promise<void> {
     const id = await retry.id();
-    await retry.write(() => this.#queue.conclude(id, outcome, retry.attempt));
+    await retry.effects.write(() => this.#queue.conclude(id, outcome, retry.attempt));
   }
 
   #taskOf({ delivery, partition }: OpenEvent, id: string): LetterTask {
     if (partition === RETRIES) return { bytes: delivery.data };
-    const { subscription } = this.#records;
+    const { capability: subscription } = this.#records;
     const { subject, sequence, storedAt, data } = delivery;
     // Keep the id, and each header that decoding reads.
     const headers: Record<string, string> = {};

@@ -1,4 +1,4 @@
-import { isMeshError, token, topicAgent } from "@plexus/core";
+import { isMeshError } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { ifReadable, ignoring, unlessConflict } from "../../base/expected-errors.ts";
 import type { StuckKey } from "../../messaging/topics/subscription-control.ts";
@@ -9,6 +9,7 @@ import { keyedId } from "../tasks/keyed-task.ts";
 import { formatHistory, parseHistory, type FailedAttempt } from "../tasks/message.ts";
 import { NOTE, taskId } from "../tasks/negative-ack.ts";
 import type { TaskServices } from "../tasks/services.ts";
+import { PINNED } from "../../transport/stores/task-lane.ts";
 
 /** The record of an open event that the members of a subscription share. */
 export interface EventNote {
@@ -19,40 +20,45 @@ export interface EventNote {
   readonly history: readonly FailedAttempt[];
 }
 
+/** The names under which records are stored, and the owner's name in the log. */
+export type RecordOwner = Readonly<Record<"agent" | "capability" | "title", string>>;
+
 const NOTHING = new Uint8Array(0);
 const EVENT_NOTE = `${NOTE}event-`;
-const UNMARK_MS = 1_000; // one purge removes all marks that a partition has finished with in this time
+const UNPIN_MS = 1_000; // one purge removes all pins that a partition has finished with in this time
 const ASK_AGAIN_MS = 60_000; // how long a refusal of the streams is remembered
 
 /**
- * The records of one named subscription, which are kept in the task streams under a task id for each event. An open event that has records
- * also has a mark: an empty message in the task queue that no consumer delivers. Sweeps, also those of earlier releases, take the mark for
- * a queued task and keep the records.
+ * The records of one named subscription, entity or follower. They are kept in the task streams,
+ * under a task id for each event or command. Open work that has records also has a pin: an empty
+ * message in the task queue that no consumer delivers. Sweeps take it for a queued task.
  */
 export class EventRecords {
   readonly agent: string;
-  readonly subscription: string;
+  readonly capability: string;
   readonly services: TaskServices;
   readonly #sweep: () => void;
-  readonly #topic: string;
-  /** For each partition, the sequence up to which its marks are no longer needed. */
+  readonly #title: string;
+  /** The sequence of the pin that this process has stored last. */
+  lastPin = 0;
+  /** For each partition, the sequence up to which its pins are no longer needed. */
   readonly #finished = new Map<number, number>();
-  #unmarking: NodeJS.Timeout | undefined;
+  #unpinning: NodeJS.Timeout | undefined;
   #opened: Promise<boolean> | undefined;
   #refusedUntilMs = -Infinity;
 
   /** @param sweep makes this process delete the records that are no longer needed, from then on */
-  constructor(services: TaskServices, topic: string, subscription: string, sweep: () => void) {
-    this.agent = topicAgent(topic);
-    this.subscription = token("Subscription", subscription);
+  constructor(services: TaskServices, owner: RecordOwner, sweep: () => void) {
+    this.agent = owner.agent;
+    this.capability = owner.capability;
     this.#sweep = sweep;
     this.services = services;
-    this.#topic = topic;
+    this.#title = owner.title;
   }
 
   /** The task id of an event. The time is needed because a broker that has lost the end of its stream reuses sequences. */
   idOf(epoch: string, { sequence, storedAt }: { sequence: number; storedAt: number }): string {
-    return keyedId(this.agent, this.subscription, `${epoch} ${sequence} ${storedAt}`);
+    return keyedId(this.agent, this.capability, `${epoch} ${sequence} ${storedAt}`);
   }
 
   /** True if the broker has refused this process the records when it last asked. */
@@ -69,11 +75,11 @@ export class EventRecords {
   async #open(): Promise<boolean> {
     const { store, runtime } = this.services;
     const { link, subjects, log } = runtime;
-    const { agent, subscription } = this;
+    const { agent, capability } = this;
     const written = [
-      this.#mark(0, "none"),
+      this.#pinSubject(0, "none"),
       subjects.effect("none", "none"),
-      subjects.dead(agent, subscription, "none"),
+      subjects.dead(agent, capability, "none"),
     ];
     try {
       await assertCanPublish(link, written);
@@ -89,8 +95,8 @@ export class EventRecords {
         err.code === "UNAUTHORIZED"
           ? "An admin allows it with plexus auth push, in a mesh with isolated streams."
           : err.message;
-      const text = `Subscription ${subscription} cannot record effects or dead letters: a repeated event repeats its effects, and an event that is given up is only logged. ${remedy}`;
-      log.warn({ err, topic: this.#topic, subscription }, text);
+      const text = `${this.#title} cannot record effects or dead letters: work that is delivered again repeats its effects, and work that is given up is only logged. ${remedy}`;
+      log.warn({ err, agent }, text);
       return false;
     }
   }
@@ -115,35 +121,39 @@ export class EventRecords {
     return this.services.retryUntilDecided(write, { unneeded, refused: () => undefined });
   }
 
-  /** Keeps an event's records from being swept. Resolves with the sequence for {@link unmark}. */
-  mark(partition: number, id: string): Promise<number> {
-    return this.services.js.publish(this.#mark(partition, id), NOTHING);
+  /** Keeps an event's records from being swept. Resolves with the sequence for {@link unpin}. */
+  async pin(partition: number, id: string): Promise<number> {
+    this.lastPin = await this.services.js.publish(this.#pinSubject(partition, id), NOTHING);
+    return this.lastPin;
   }
 
-  /** Soon removes a finished event's mark, and all earlier ones of its partition, which lost members may have left behind. */
-  unmark(partition: number, sequence: number): void {
+  /** Soon removes a finished event's pin, and all earlier ones of its partition, which lost members may have left behind. */
+  unpin(partition: number, sequence: number): void {
+    if (sequence === 0) return;
     this.#finished.set(partition, sequence);
-    this.#unmarking ??= setTimeout(() => void this.flush(), UNMARK_MS).unref();
+    this.#unpinning ??= setTimeout(() => void this.flush(), UNPIN_MS).unref();
   }
 
-  /** Removes the marks of finished events now. Never rejects, because the partition's next purge removes what this one leaves. */
+  /** Removes the pins of finished events now. Never rejects, because the partition's next purge removes what this one leaves. */
   async flush(): Promise<void> {
     const { js, store } = this.services;
     const finished = [...this.#finished];
     this.#finished.clear();
-    clearTimeout(this.#unmarking);
-    this.#unmarking = undefined;
+    clearTimeout(this.#unpinning);
+    this.#unpinning = undefined;
     await Promise.allSettled(
-      finished.map(([partition, upTo]) => js.purge(store.tasks, this.#mark(partition, "*"), upTo)),
+      finished.map(([partition, upTo]) =>
+        js.purge(store.tasks, this.#pinSubject(partition, "*"), upTo),
+      ),
     );
   }
 
   /** Releases the records of a removed subscription's open events to the sweep. */
   async remove(): Promise<void> {
     const { js, store, runtime } = this.services;
-    const marks = runtime.subjects.task(this.agent, this.subscription, "open", "*", "*");
+    const pins = runtime.subjects.task(this.agent, this.capability, PINNED, "*", "*");
     await this.look(
-      () => js.purge(store.tasks, marks),
+      () => js.purge(store.tasks, pins),
       () => !runtime.link.connected,
     );
   }
@@ -174,8 +184,8 @@ export class EventRecords {
   ): Promise<Pick<StuckKey, "state" | "reason"> | undefined> {
     const { js, store, runtime } = this.services;
     const find = async () => {
-      const mark = await js.last(store.tasks, this.#mark(partition, "*"));
-      return mark && (await this.read(taskId(mark))).note;
+      const pin = await js.last(store.tasks, this.#pinSubject(partition, "*"));
+      return pin && (await this.read(taskId(pin))).note;
     };
     const note = await this.look(find, () => !runtime.link.connected);
     const last = note?.sequence === sequence ? note.history.at(-1) : undefined;
@@ -199,8 +209,8 @@ export class EventRecords {
     return this.services.runtime.subjects.effect(id, EVENT_NOTE + number);
   }
 
-  #mark(partition: number, id: string): string {
+  #pinSubject(partition: number, id: string): string {
     const { subjects } = this.services.runtime;
-    return subjects.task(this.agent, this.subscription, "open", `p${partition}`, id);
+    return subjects.task(this.agent, this.capability, PINNED, `p${partition}`, id);
   }
 }

@@ -181,7 +181,7 @@ export class NamedSubscriber implements Subscription, LaneOwner {
 
   #conclude(event: OpenEvent, answer: Uint8Array | undefined): void {
     if (event.ended) return;
-    if (answer === ACK) event.unmark();
+    if (answer === ACK) event.effects.unpin();
     this.#lanes.at(event.partition)!.done(event, answer);
     this.#leave(event, "ended");
     if (this.#ended && this.#idle) this.#onIdle?.();

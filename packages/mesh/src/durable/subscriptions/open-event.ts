@@ -4,6 +4,7 @@ import type { Delivery } from "../../transport/jetstream/delivery.ts";
 import type { FailedAttempt } from "../tasks/message.ts";
 import { taskId } from "../tasks/negative-ack.ts";
 import type { EventRecords } from "./event-records.ts";
+import { PinnedEffects } from "./pinned-effects.ts";
 
 /** The partition number of the lane that delivers retried dead letters, which is the last of a member's lanes. */
 export const RETRIES = -1;
@@ -29,8 +30,9 @@ export class OpenEvent implements Waiting {
   /** The deliveries that members returned without a failure. */
   returned = 0;
   history: readonly FailedAttempt[] = [];
-  /** True if an execution may have recorded effects. */
-  hasEffects = false;
+  readonly effects: PinnedEffects;
+  readonly isStored = true;
+  readonly isUncounted = false;
   /** Set while the event has a slot. */
   permit: Permit | undefined;
   /** False if the stored note says that this delivery does not count. */
@@ -41,7 +43,6 @@ export class OpenEvent implements Waiting {
   readonly #begin: (event: OpenEvent) => void;
   #epoch: Promise<string> | undefined;
   #loaded: Promise<void> | undefined;
-  #mark: Promise<number> | undefined;
 
   constructor(
     delivery: Delivery,
@@ -52,6 +53,7 @@ export class OpenEvent implements Waiting {
     this.delivery = delivery;
     this.partition = source.partition;
     this.records = records;
+    this.effects = new PinnedEffects(records, this);
     this.#source = source;
     this.#begin = begin;
   }
@@ -72,7 +74,7 @@ export class OpenEvent implements Waiting {
 
   /** True if the handler may have run for this event before. */
   get repeated(): boolean {
-    return this.#mayHaveRecords || this.hasEffects;
+    return this.#mayHaveRecords || this.effects.isUsed;
   }
 
   get #mayHaveRecords(): boolean {
@@ -104,27 +106,11 @@ export class OpenEvent implements Waiting {
     if (!this.#mayHaveRecords) return;
     const read = async () => this.records.read(await this.id());
     const { note, hasEffects = false } = (await this.records.look(read, () => this.ended)) ?? {};
-    this.hasEffects ||= hasEffects;
-    if (note || hasEffects) this.mark(); // removing this mark also removes that of the earlier delivery
+    this.effects.isUsed ||= hasEffects;
+    if (note || hasEffects) this.effects.pin(); // removing this pin also removes that of the earlier delivery
     if (note?.sequence !== this.delivery.sequence || this.delivery.deliveries === 1) return;
     this.returned = note.returned;
     this.history = note.history;
-  }
-
-  /** Keeps the event's records until {@link unmark}. Nothing waits for the write, because a sweep deletes only old records. */
-  mark(): void {
-    if (this.partition === RETRIES || this.#mark) return; // a retry is a queued task, which needs no mark
-    this.#mark = this.write(async () => this.records.mark(this.partition, await this.id()));
-    this.#mark.catch(() => undefined);
-  }
-
-  unmark(): void {
-    this.#mark?.then((at) => this.records.unmark(this.partition, at)).catch(() => undefined);
-  }
-
-  /** Retries a write for as long as this member has the event. */
-  write<T>(write: () => Promise<T>): Promise<T> {
-    return this.records.write(write, () => this.ended);
   }
 
   /** Stores whether the death of this member would use up a delivery. */
@@ -141,7 +127,7 @@ export class OpenEvent implements Waiting {
     const store = async (): Promise<void> => {
       const [id] = await Promise.all([this.id(), this.load()]);
       if (!(await records.open())) return;
-      this.mark();
+      this.effects.pin();
       const { delivery, returned, history } = this;
       await records.note(id, {
         sequence: delivery.sequence,

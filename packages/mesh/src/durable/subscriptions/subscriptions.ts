@@ -1,4 +1,4 @@
-import { failedWorkAgent, getOrInsert, topicAgent } from "@plexus/core";
+import { failedWorkAgent, getOrInsert, token, topicAgent } from "@plexus/core";
 import type { FailedWork, WorkOwner } from "../../base/failed-work.ts";
 import type { NamedSubscriptions } from "../../messaging/topics/services.ts";
 import { ownerOf, runtimeOf } from "../../runtime/isolation.ts";
@@ -7,12 +7,14 @@ import { JetStream } from "../../transport/jetstream/jetstream.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { Sweeper } from "../values/sweeper.ts";
 import { taskServices, type TaskOptions } from "../workers/tasks.ts";
-import { EventRecords } from "./event-records.ts";
+import { EventRecords, type RecordOwner } from "./event-records.ts";
 import { NamedSubscriber } from "./named-subscriber.ts";
-import { WorkLetters } from "../dead-letters/work-letters.ts";
+import { WorkLetters, workId } from "../dead-letters/work-letters.ts";
+import { PinnedEffects } from "./pinned-effects.ts";
+import type { EffectOwner, WorkEffects } from "../../runtime/sends/work-effects.ts";
 
 /**
- * Creates one connection's members of named subscriptions, and the dead letters of its other work. It has its own clients for the task
+ * Creates one connection's members of named subscriptions, and the effects and dead letters of its other work. It has its own clients for the task
  * streams, because those of `Tasks` subscribe to control subjects that these roles may not hear.
  */
 export class Subscriptions implements NamedSubscriptions {
@@ -20,6 +22,7 @@ export class Subscriptions implements NamedSubscriptions {
   readonly #options: TaskOptions;
   readonly #services = new Map<string | undefined, TaskServices>();
   readonly #sweepers = new Map<TaskServices, Sweeper>();
+  readonly #workRecords = new Map<string, EventRecords>();
   #js: JetStream | undefined;
 
   constructor(runtime: Runtime, options: TaskOptions) {
@@ -33,9 +36,36 @@ export class Subscriptions implements NamedSubscriptions {
   }
 
   records(topic: string, subscription: string): EventRecords {
-    const services = this.#servicesOf(topicAgent(topic));
+    const capability = token("Subscription", subscription);
+    return this.#recordsOf({
+      agent: topicAgent(topic),
+      capability,
+      title: `Subscription ${subscription}`,
+    });
+  }
+
+  workEffects(work: EffectOwner): WorkEffects {
+    const { kind, owner, key, name, partition, isStored } = work;
+    const title = `A ${kind} of ${owner}`;
+    const records = getOrInsert(this.#workRecords, title, () =>
+      this.#recordsOf({ agent: failedWorkAgent(kind, owner), capability: kind, title }),
+    );
+    return new PinnedEffects(records, {
+      partition,
+      isStored,
+      isUncounted: true,
+      repeated: true,
+      id: async () => workId(records.agent, kind, key, name),
+      get ended() {
+        return work.hasEnded();
+      },
+    });
+  }
+
+  #recordsOf(owner: RecordOwner): EventRecords {
+    const services = this.#servicesOf(owner.agent);
     const sweep = () => void getOrInsert(this.#sweepers, services, () => new Sweeper(services));
-    return new EventRecords(services, topic, subscription, sweep);
+    return new EventRecords(services, owner, sweep);
   }
 
   failedWork<Ref>(owner: WorkOwner<Ref>): FailedWork<Ref> {
@@ -60,6 +90,7 @@ export class Subscriptions implements NamedSubscriptions {
   }
 
   close(): void {
+    for (const records of this.#workRecords.values()) void records.flush();
     for (const one of [...this.#sweepers.values(), ...this.#services.values()]) one.close();
   }
 }

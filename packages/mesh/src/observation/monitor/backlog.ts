@@ -2,7 +2,7 @@ import { STORES_LETTERS, isFailedWorkAgent, isToken } from "@plexus/core";
 import { getMessage } from "../../transport/jetstream/broker-api.ts";
 import { nowMs } from "../../base/clock.ts";
 import { noneWithoutStream } from "../../transport/jetstream/error.ts";
-import { LANE_PRIORITIES, isPool, addressOf } from "../../transport/stores/task-lane.ts";
+import { LANE_PRIORITIES, PINNED, addressOf, isPool } from "../../transport/stores/task-lane.ts";
 import { ASKING, runningTasks, type HostReport } from "../../durable/tasks/host-query.ts";
 import type { TaskServices } from "../../durable/tasks/services.ts";
 
@@ -61,7 +61,8 @@ export class Backlogs {
         store.tasks,
         runtime.subjects.task("*", "*", "*", "*", "*"),
       );
-      const agents = new Set(subjects.map((subject) => addressOf(subject).agent));
+      const tasks = subjects.map(addressOf).filter(({ priority }) => priority !== PINNED);
+      const agents = new Set(tasks.map(({ agent }) => agent));
       this.#found = { agents: [...agents].filter(isToken), atMs: nowMs() };
     }
     return new Set([...this.#found.agents, ...(await store.lanes()).map(({ agent }) => agent)]);

@@ -1,5 +1,6 @@
 import { isMeshError, startReplayed, toMeshError, type WorkOutcome } from "@plexus/core";
 import { isThenable, runInScope, type Scope } from "../handler-context.ts";
+import { orCanceled } from "../deadline.ts";
 
 type Ending = WorkOutcome | Promise<WorkOutcome>;
 
@@ -13,17 +14,22 @@ export function runHandler<Input, S extends Scope>(
   input: Input,
   wait = (handling: PromiseLike<unknown>): Promise<unknown> => Promise.resolve(handling),
 ): Ending {
-  try {
-    const call = () => runInScope(scope, handler, input, scope);
-    const result = scope.durable ? startReplayed(call) : call();
-    if (!isThenable(result)) return returned(scope, result);
-    return wait(result).then(
-      (value) => returned(scope, value),
-      (thrown: unknown) => threw(scope, thrown),
-    );
-  } catch (thrown) {
-    return threw(scope, thrown);
-  }
+  const start = (): Ending => {
+    try {
+      if (scope.canceled) throw scope.canceled;
+      const call = () => runInScope(scope, handler, input, scope);
+      const result = scope.durable ? startReplayed(call) : call();
+      if (!isThenable(result)) return returned(scope, result);
+      return wait(result).then(
+        (value) => returned(scope, value),
+        (thrown: unknown) => threw(scope, thrown),
+      );
+    } catch (thrown) {
+      return threw(scope, thrown);
+    }
+  };
+  const loading = scope.recorded?.load();
+  return loading ? orCanceled(scope, loading).then(start, start) : start();
 }
 
 function returned(scope: Scope, value: unknown): Ending {

@@ -91,6 +91,9 @@ export interface TaskAddress {
   readonly id: string;
 }
 
+/** Stands for the priority in the subject of a pin, which keeps the records of work that is no task. */
+export const PINNED = "open";
+
 /** Parses the subject of a queued task, in shared or isolated streams. Missing tokens are empty, and a pool is left out. */
 export function addressOf(subject: string): TaskAddress {
   const tokens = sharedForm(unpooled(subject)).split(".");

@@ -42,7 +42,9 @@ export function permit(allow: AllowedSubjects, grant: Grant): void {
   const records = subscriptionRecords(grant);
   if (records) keepRecords(allow, records.name, "tasks", "effects");
   const letters = failedWorkRecords(grant);
-  if (letters) keepRecords(allow, letters.name, "dead");
+  const hasEffects = grant.kind === (grant.right === "follows" ? "journal" : "entity");
+  if (letters && hasEffects) keepRecords(allow, letters.name, "dead", "tasks", "effects");
+  else if (letters) keepRecords(allow, letters.name, "dead");
   const { right, kind, name, forgettable, only } = grant;
   const onlyAsks = right === "calls" || right === "drains" || (only && right !== "submits");
   if (!forgettable || onlyAsks) return;

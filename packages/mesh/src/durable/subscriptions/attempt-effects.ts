@@ -1,0 +1,113 @@
+import {
+  asInTask,
+  type EffectKey,
+  type EffectOptions,
+  type EffectRecord,
+  type EffectReplay,
+  type Effects,
+  type MeshError,
+  type NewEffect,
+} from "@plexus/core";
+import type { EffectAttempt, EffectScope, ScopeEffects } from "../../runtime/sends/work-effects.ts";
+import { EffectGate } from "../workers/effect-gate.ts";
+import type { EffectRecords } from "../workers/effect-records.ts";
+import { recordedEffects, stopBranches } from "../workers/recorded-effects.ts";
+
+/** What the attempts at one piece of work share. */
+interface Store {
+  readonly records: object;
+  readonly work: { readonly isUncounted: boolean; id(): Promise<string> };
+  readonly isUsed: boolean;
+  readonly unstored: EffectRecord[];
+  open(attempt: EffectAttempt): Promise<EffectRecords | undefined>;
+}
+
+/** Runs and records the effects of one attempt at work that is not a task, as a task does. */
+export class AttemptEffects implements ScopeEffects {
+  readonly gate = new EffectGate();
+  readonly #store: Store;
+  readonly #scope: EffectScope;
+  readonly #attempt: EffectAttempt;
+  #opening: Promise<EffectRecords | undefined> | undefined;
+  #loaded: readonly EffectRecord[] | undefined;
+  #effects: Effects<EffectReplay> | undefined;
+
+  constructor(store: Store, scope: EffectScope, attempt: EffectAttempt) {
+    this.#store = store;
+    this.#scope = scope;
+    this.#attempt = attempt;
+    if (!store.isUsed && !store.work.isUncounted) this.#loaded = [];
+  }
+
+  get broken(): MeshError | undefined {
+    return this.#effects?.broken;
+  }
+
+  /** If the read fails, the first effect reads again and gets the error. */
+  load(): Promise<void> | undefined {
+    if (!this.#store.isUsed) return undefined;
+    return this.#read().then((records) => void (this.#loaded = records), nothing);
+  }
+
+  returned(): void {
+    this.#effects?.startedStringForm?.returned();
+  }
+
+  threw(error: unknown): void {
+    if (!this.#attempt.isLast) {
+      if (this.#effects) stopBranches(this.#effects);
+      this.gate.yieldToRetry();
+    }
+    void this.#effects?.startedStringForm?.threw(error);
+  }
+
+  effect<T>(
+    key: EffectKey | string,
+    run: (key: string) => T | Promise<T>,
+    options?: EffectOptions,
+  ): Promise<T> {
+    this.#effects ??= recordedEffects({
+      lastFailed: this.#attempt.lastFailed,
+      earlier: () => this.#loaded ?? this.#read(),
+      owner: this.#store.records,
+      warn: (text) => this.#scope.log.warn({}, text),
+      write: async (id, value) => {
+        const records = await this.#open();
+        return records ? records.write(id, value) : this.#remember(id, value);
+      },
+    });
+    const carryOut = (one: NewEffect) => this.gate.pass(nothing, () => this.#carryOut(one));
+    return this.#effects.effect(key, run, carryOut, options);
+  }
+
+  async #carryOut(effect: NewEffect): Promise<unknown> {
+    const records = await this.#open();
+    if (this.#scope.canceled) throw this.#scope.canceled;
+    // The `await` keeps the handler in the async stack traces that the string form reads.
+    if (records) return await records.carryOut(effect);
+    await effect.prepare?.();
+    const value = await effect.run(`${await this.#store.work.id()}:${effect.id}`);
+    this.#remember(effect.id, value, effect.finished?.());
+    return asInTask(value);
+  }
+
+  #remember(name: string, value: unknown, origin?: EffectRecord["origin"]): void {
+    const { unstored } = this.#store;
+    if (unstored.some((record) => record.name === name)) return; // the first result counts
+    const copy = asInTask(value);
+    unstored.push({ name, origin, value: () => asInTask(copy) });
+  }
+
+  async #read(): Promise<readonly EffectRecord[]> {
+    const stored = await (await this.#open())?.earlier();
+    return [...this.#store.unstored, ...(stored ?? [])];
+  }
+
+  #open(): Promise<EffectRecords | undefined> {
+    return (this.#opening ??= this.#store.open(this.#attempt));
+  }
+}
+
+function nothing(): undefined {
+  return undefined;
+}

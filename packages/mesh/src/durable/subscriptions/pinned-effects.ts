@@ -1,0 +1,93 @@
+import { isMeshError, type EffectRecord } from "@plexus/core";
+import type { EffectAttempt, EffectScope, WorkEffects } from "../../runtime/sends/work-effects.ts";
+import { EffectRecords } from "../workers/effect-records.ts";
+import { AttemptEffects } from "./attempt-effects.ts";
+import type { EventRecords } from "./event-records.ts";
+
+/** A subscription's event, a stored command or a follower's event. */
+interface OpenWork {
+  /** Negative for a retried dead letter, which is a queued task and needs no pin. */
+  readonly partition: number;
+  readonly isStored: boolean;
+  /** True if nothing counts the work's deliveries, so that any attempt may be a repeat. */
+  readonly isUncounted: boolean;
+  /** True if the handler may have run for this work before. */
+  readonly repeated: boolean;
+  /** The task id under which the records are kept. */
+  id(): Promise<string>;
+  readonly ended: boolean;
+}
+
+/** Keeps the effects of work that is not a task in the task streams. Work without effects costs no request. */
+export class PinnedEffects implements WorkEffects {
+  isUsed = false;
+  pinnedAt: number | undefined;
+  readonly records: EventRecords;
+  readonly work: OpenWork;
+  /** The results that the broker does not keep. They serve the later attempts in this process. */
+  readonly unstored: EffectRecord[] = [];
+  #pinning: Promise<number> | undefined;
+
+  constructor(records: EventRecords, work: OpenWork) {
+    this.records = records;
+    this.work = work;
+  }
+
+  begin(scope: EffectScope, attempt: EffectAttempt): AttemptEffects {
+    return new AttemptEffects(this, scope, attempt);
+  }
+
+  /** Opens the records for one attempt. Resolves with undefined if none can be kept. */
+  async open(attempt: EffectAttempt): Promise<EffectRecords | undefined> {
+    const { records, work } = this;
+    const { repeated } = work;
+    this.isUsed = true;
+    const [id, canRecord] = await Promise.all([work.id(), work.isStored && records.open()]);
+    if (!canRecord) return undefined;
+    let key;
+    try {
+      key = await attempt.personalKey?.();
+    } catch (error) {
+      // A follower skips no event that it has read, so an error would stop it for ever.
+      if (isMeshError(error, "FORGOTTEN")) return undefined;
+      throw error;
+    }
+    this.pin();
+    const { client } = records.services.runtime;
+    const recording = {
+      ...attempt,
+      instance: client,
+      submittedAt: 0, // no other work has this id, so no record is left over from any
+      repeated,
+      owner: records,
+      key,
+      record: <T>(_stream: string, write: () => Promise<T>) => this.write(write),
+    };
+    return new EffectRecords(records.services, recording, { id, sender: client });
+  }
+
+  /** Keeps the records until {@link unpin}. Nothing waits, because a sweep deletes only old ones. */
+  pin(): void {
+    const { records, work } = this;
+    if (work.partition < 0 || this.#pinning) return;
+    this.#pinning = this.write(async () => records.pin(work.partition, await work.id()));
+    this.#pinning.then((at) => (this.pinnedAt = at)).catch(() => undefined);
+  }
+
+  unpin(waiting?: Iterable<{ readonly effects: WorkEffects }>): void {
+    if (this.#pinning === undefined) return;
+    const { records, work } = this;
+    // Work that has overtaken this one had to leave its later pins.
+    const latest = waiting ? records.lastPin : 0;
+    let needed = Infinity;
+    for (const { effects } of waiting ?? []) needed = Math.min(needed, effects.pinnedAt ?? needed);
+    this.#pinning
+      .then((at) => records.unpin(work.partition, Math.min(Math.max(at, latest), needed - 1)))
+      .catch(() => undefined);
+  }
+
+  /** Retries a write for as long as this process has the work. */
+  write<T>(write: () => Promise<T>): Promise<T> {
+    return this.records.write(write, () => this.work.ended);
+  }
+}

@@ -1,0 +1,53 @@
+import type { MeshError } from "@plexus/core";
+import type { Context, TaskContext } from "../../base/context.ts";
+import type { PersonalKey } from "../../base/personal-key.ts";
+
+/** A stored command or a follower's event. @internal */
+export interface EffectOwner {
+  readonly kind: "command" | "follower";
+  readonly owner: string;
+  /** A dead letter with the same `key` and `name` keeps the effects for its retry. */
+  readonly key: string;
+  readonly name: string;
+  readonly partition: number;
+  /** False for work that ends with its process, whose effects are kept only in memory. */
+  readonly isStored: boolean;
+  /** True once a write for this work need not be retried. */
+  hasEnded(): boolean;
+}
+
+/** The attempt whose effects are recorded. @internal */
+export interface EffectAttempt {
+  readonly attempt: number;
+  /** The last attempt that ended with an error, or 0. */
+  readonly lastFailed: number;
+  /** True if no retry follows, so that the branches of a failed handler may go on. */
+  readonly isLast?: boolean;
+  /** Fetches the encryption key of the person whom the work is about, if it is about one. */
+  personalKey?(): Promise<PersonalKey> | undefined;
+}
+
+/** The parts of a scope that its effects use. @internal */
+export interface EffectScope extends Pick<Context, "log"> {
+  readonly canceled: MeshError | undefined;
+}
+
+/** The effects of one attempt. @internal */
+export interface ScopeEffects extends Pick<TaskContext, "effect"> {
+  readonly broken: MeshError | undefined;
+  /** Reads the effects of earlier attempts, if there are known to be some. Never rejects. */
+  load(): Promise<void> | undefined;
+  returned(): void;
+  threw(error: unknown): void;
+}
+
+/** The effects of one piece of work that is not a task, across its attempts. @internal */
+export interface WorkEffects {
+  /** True if an attempt may have recorded effects. */
+  readonly isUsed: boolean;
+  /** The sequence of the pin that keeps the records from being swept. */
+  readonly pinnedAt: number | undefined;
+  begin(scope: EffectScope, attempt: EffectAttempt): ScopeEffects;
+  /** Call it when the work has ended. @param waiting the other open work of its partition */
+  unpin(waiting?: Iterable<{ readonly effects: WorkEffects }>): void;
+}
