@@ -11,9 +11,8 @@ export async function describedBy(
   mesh: Mesh,
   agent: string,
   capability: string,
-  timeout = ANSWER_MS,
 ): Promise<CapabilityDescription | undefined> {
-  return (await reportOn(mesh, agent, capability, timeout))?.description.capabilities[capability];
+  return (await reportOn(mesh, agent, capability, ANSWER_MS))?.description.capabilities[capability];
 }
 
 function reportOn(

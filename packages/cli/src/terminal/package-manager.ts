@@ -5,10 +5,8 @@ export const EXEC = { npm: "npx", pnpm: "pnpm exec", yarn: "yarn run", bun: "bun
 export type ManagerName = keyof typeof EXEC;
 
 /** The package manager that has started this process, as it tells in its user agent: `pnpm/10.4.1 npm/? node/v24.1.0`. */
-export function callingManager(
-  env: NodeJS.ProcessEnv = process.env,
-): { name: ManagerName; version: string } | undefined {
+export function callingManager(): { name: ManagerName; version: string } | undefined {
   const [, name, version] =
-    /^(npm|pnpm|yarn|bun)\/(\d[\w.+-]*)/.exec(env["npm_config_user_agent"] ?? "") ?? [];
+    /^(npm|pnpm|yarn|bun)\/(\d[\w.+-]*)/.exec(process.env["npm_config_user_agent"] ?? "") ?? [];
   return version === undefined ? undefined : { name: name as ManagerName, version };
 }
