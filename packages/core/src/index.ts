@@ -117,7 +117,7 @@ export { notSchema } from "./contracts/schema.ts";
 export { mapParts, unknownFields, type FieldPath } from "./contracts/schema-fields.ts";
 export { JSON_FORM, toJsonSchema } from "./json/json-schema.ts";
 export { LongInteger, fromJson } from "./json/from-json.ts";
-export { demandExactJson, parseAnswer, parseJson } from "./json/parse-json.ts";
+export { demandExactJson, parseAnswer, parseJson, tryParseJson } from "./json/parse-json.ts";
 export { MAX_TEXT_BYTES, longerThanLimit, splitLines } from "./wire/lines.ts";
 export { parseJsonBody } from "./http/json-body.ts";
 export { Quotas } from "./http/quotas.ts";

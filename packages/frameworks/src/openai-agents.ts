@@ -10,7 +10,7 @@ import {
   type RunConfig,
 } from "@openai/agents";
 import type { Mesh } from "@plexus/mesh";
-import { MeshError } from "@plexus/core";
+import { MeshError, tryParseJson } from "@plexus/core";
 import { isAgentsOwn, markFinal } from "./final-errors.ts";
 import { hostDriven, promptOf, wrongAgent, type Driver } from "./host.ts";
 import type { HostAgentOptions, HostedAgent } from "./host.ts";
@@ -186,11 +186,7 @@ function ownCopy(context: unknown): unknown {
 }
 
 function inputOf(text: string | undefined): unknown {
-  try {
-    return text && JSON.parse(text);
-  } catch {
-    return text;
-  }
+  return text && tryParseJson(text, text);
 }
 
 /**

@@ -1,4 +1,4 @@
-import { MeshError } from "@plexus/core";
+import { MeshError, tryParseJson } from "@plexus/core";
 import { z } from "zod";
 
 export const MAX_TITLE_LENGTH = 200;
@@ -71,9 +71,5 @@ export function metadataInput(metadata: ConversationMetadata): { json: string } 
 }
 
 function isJsonObject(json: string): boolean {
-  try {
-    return json.startsWith("{") && Boolean(JSON.parse(json));
-  } catch {
-    return false;
-  }
+  return json.startsWith("{") && tryParseJson(json) !== undefined;
 }

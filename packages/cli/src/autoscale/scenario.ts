@@ -1,4 +1,4 @@
-import { toMs, type Duration } from "@plexus/core";
+import { toMs, tryParseJson, type Duration } from "@plexus/core";
 import type { Scenario } from "@plexus/ops";
 import { z } from "zod";
 import { assertFile, linesOf } from "../arguments/read-text.ts";
@@ -43,7 +43,7 @@ export async function recordedLoad(path: string, name: string): Promise<Given> {
   let beginMs: number | undefined;
   let [ended, workMs, slots, placed] = [0, 0, 0, 0];
   for await (const text of linesOf(path)) {
-    const line = parsed(text);
+    const line = Line.safeParse(tryParseJson(text)).data; // the last line may be cut off
     if (line?.name !== name) continue;
     const load = line.loads[0]!;
     beginMs ??= Date.parse(line.time);
@@ -65,12 +65,4 @@ export async function recordedLoad(path: string, name: string): Promise<Given> {
     ...(ended > 0 && { taskMs: workMs / ended }),
     ...(slots > 0 && { slots }),
   };
-}
-
-function parsed(text: string): z.output<typeof Line> | undefined {
-  try {
-    return Line.safeParse(JSON.parse(text)).data;
-  } catch {
-    return undefined; // the last line may be cut off
-  }
 }

@@ -1,3 +1,4 @@
+import { tryParseJson } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import type { Command } from "commander";
 import { meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
@@ -25,7 +26,7 @@ export function decideReportCommand(): Command {
       async (mesh, id: string, text: string, options: WeightOptions, signal: AbortSignal) => {
         const { topic, scores } = await mesh.decisions.get(id, { topic: options.topic, signal });
         const known = scores.some(({ answer }) => answer === text);
-        await mesh.decisions.report(id, known ? text : jsonOrText(text), {
+        await mesh.decisions.report(id, known ? text : tryParseJson(text, text), {
           topic,
           allWrong: options.allWrong,
           signal,
@@ -82,12 +83,4 @@ async function showHistory(mesh: Mesh, topic: string, { json }: WeightOptions): 
     ]),
     { cut: ["ANSWER"], wrap: ["WEIGHTS"] },
   );
-}
-
-function jsonOrText(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return text;
-  }
 }

@@ -17,6 +17,15 @@ function exactly(_key: string, value: unknown, context?: { readonly source?: str
     : value;
 }
 
+/** Like `JSON.parse`, but returns `fallback` if the text is not JSON. */
+export function tryParseJson(text: string, fallback?: unknown): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return fallback;
+  }
+}
+
 /** Parses an answer that a person typed as JSON, or else returns the text. An integer that JavaScript would round stays a string. */
 export function parseAnswer(text: string): unknown {
   if (isDeeperJson(text)) throw tooDeep("The JSON");

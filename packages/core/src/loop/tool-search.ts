@@ -1,3 +1,4 @@
+import { tryParseJson } from "../json/parse-json.ts";
 import { truncateMiddle } from "../base/truncate.ts";
 import { withCalls, withResults } from "./changed.ts";
 import { type PromptMessage } from "./message.ts";
@@ -115,7 +116,8 @@ export class ToolSearch {
     return {
       ...call,
       name,
-      input: takesObject && typeof input === "string" ? parsed(input) : input,
+      // Models often write an object of unknown shape as a JSON string.
+      input: takesObject && typeof input === "string" ? tryParseJson(input, input) : input,
     };
   }
 
@@ -184,15 +186,6 @@ function callerNamed(name: string): PromptTool {
     check: () => ({ problem: "name must be the name of a tool" }),
     run: () => undefined,
   };
-}
-
-/** Parses an input given as a JSON string, which is how models often write an object of unknown shape. */
-function parsed(input: string): unknown {
-  try {
-    return JSON.parse(input);
-  } catch {
-    return input;
-  }
 }
 
 /** Rewrites calls and results of the tools in `names` (a JSON array) as calls and results of the dispatcher tool `name`. */

@@ -1,4 +1,4 @@
-import type { ResponseHeaders } from "@plexus/core";
+import { tryParseJson, type ResponseHeaders } from "@plexus/core";
 
 /** The details of a failure, collected from anywhere in a provider's response body. */
 export interface ErrorBody {
@@ -135,7 +135,7 @@ class Found {
   #text(text: string, depth: number): void {
     const trimmed = text.trim();
     if (/^[[{]/.test(trimmed) && trimmed.length <= MAX_PARSED) {
-      const parsed = parse(trimmed);
+      const parsed = tryParseJson(trimmed);
       if (parsed !== undefined) return this.visit(parsed, depth + 1);
     }
     if (trimmed !== "" && !this.messages.includes(trimmed)) this.messages.push(trimmed);
@@ -169,12 +169,4 @@ function pageText(html: string): string {
   const title = /<title[^>]*>([^<]*)/i.exec(start)?.[1] ?? "";
   const text = title.trim() === "" ? start.replace(/<[^>]*>/g, " ") : title;
   return text.replace(/\s+/g, " ").trim();
-}
-
-export function parse(text: string): unknown {
-  try {
-    return JSON.parse(text) as unknown;
-  } catch {
-    return undefined;
-  }
 }

@@ -1,4 +1,4 @@
-import { resetMs, retryAfterMs, truncate, type ResponseHeaders } from "@plexus/core";
+import { resetMs, retryAfterMs, truncate, tryParseJson, type ResponseHeaders } from "@plexus/core";
 import {
   APICallError,
   EmptyResponseBodyError,
@@ -13,7 +13,7 @@ import {
   UnsupportedFunctionalityError,
 } from "@ai-sdk/provider";
 import { OVERLOADED, waitInMessage } from "./families/answer-texts.ts";
-import { holdsError, parse, readErrorBody, type ErrorBody } from "../base/error-body.ts";
+import { holdsError, readErrorBody, type ErrorBody } from "../base/error-body.ts";
 import { mapValues } from "../base/fields.ts";
 import { Failure } from "../base/failure.ts";
 import type { ProviderFamily } from "./families/family.ts";
@@ -136,7 +136,8 @@ function ofCall(error: APICallError, context: FailureContext): Failure {
   }
   const cause = presentable(error, context.redact);
   if (status === undefined) return broken(error, cause, context);
-  const body = responseBody === undefined ? undefined : (parse(responseBody) ?? responseBody);
+  const body =
+    responseBody === undefined ? undefined : (tryParseJson(responseBody) ?? responseBody);
   if (status < 400) {
     if (holdsError(body))
       return failureOfErrorObject(body, context, { headers: headers ?? {}, cause });

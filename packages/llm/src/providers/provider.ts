@@ -1,4 +1,5 @@
 import { AsyncLocalStorage } from "node:async_hooks";
+import { tryParseJson } from "@plexus/core";
 import {
   APICallError,
   type LanguageModelV4CallOptions,
@@ -8,7 +9,7 @@ import {
 import type { DeploymentSpec } from "./families/deployment-spec.ts";
 import { embedOnce } from "./embedding.ts";
 import { echoes } from "../base/echo.ts";
-import { parse, readErrorBody } from "../base/error-body.ts";
+import { readErrorBody } from "../base/error-body.ts";
 import { Shortcut } from "./events/shortcut.ts";
 import { exactRequests, warnedOf } from "./exact-settings.ts";
 import { Failure } from "../base/failure.ts";
@@ -125,7 +126,7 @@ export function providerModel(spec: DeploymentSpec): Model {
         const failure = toFailure(error, context);
         const body = APICallError.isInstance(error) ? error.responseBody : undefined;
         if (changes === MAX_CHANGES || typeof body !== "string") throw failure;
-        const told = readErrorBody(parse(body) ?? body);
+        const told = readErrorBody(tryParseJson(body) ?? body);
         const words = told.messages.join("\n");
         const other = apis.after(tried, failure, words);
         if (other !== undefined) {

@@ -1,5 +1,6 @@
+import { tryParseJson } from "@plexus/core";
 import { listenerOf, type Listener } from "../base/silence-watch.ts";
-import { holdsError, parse } from "../base/error-body.ts";
+import { holdsError } from "../base/error-body.ts";
 import { CallArguments } from "./events/call-arguments.ts";
 import { eventBody } from "./events/event-body.ts";
 import { eventText } from "./events/event-parser.ts";
@@ -27,7 +28,7 @@ export const streamFetch: typeof fetch = async (input, init) => {
     return new Response(events, { status, headers });
   }
   const text = await response.text();
-  const body = isPage ? text : parse(text);
+  const body = isPage ? text : tryParseJson(text);
   const event = isPage || holdsError(body) ? eventText({ data: JSON.stringify(body) }) : text;
   return new Response(event, { status, headers });
 };

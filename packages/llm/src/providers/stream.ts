@@ -1,4 +1,4 @@
-import type { ResponseHeaders } from "@plexus/core";
+import { tryParseJson, type ResponseHeaders } from "@plexus/core";
 import {
   InvalidResponseDataError,
   TypeValidationError,
@@ -13,7 +13,7 @@ import {
 } from "@ai-sdk/provider";
 import { ResponseExtras } from "./response-extras.ts";
 import { hasEndMarker } from "./events/event-body.ts";
-import { holdsError, parse } from "../base/error-body.ts";
+import { holdsError } from "../base/error-body.ts";
 import { fieldsOf } from "../base/fields.ts";
 import { Failure } from "../base/failure.ts";
 import type { ModelPart, ModelReply, SectionLabel } from "../base/model.ts";
@@ -154,7 +154,9 @@ function lacksFinishReason(error: unknown): boolean {
 }
 
 function isCutCall(part: LanguageModelV4Content): boolean {
-  return part.type === "tool-call" && part.input.trim() !== "" && parse(part.input) === undefined;
+  return (
+    part.type === "tool-call" && part.input.trim() !== "" && tryParseJson(part.input) === undefined
+  );
 }
 
 /** Classifies an error in a stream, which is either the SDK's `Error` or an object that the provider sent. */

@@ -1,4 +1,4 @@
-import { toJson, type Decider } from "@plexus/core";
+import { toJson, tryParseJson, type Decider } from "@plexus/core";
 import { decideOnce, type NodeTerms } from "../remote/decide-node.ts";
 import type { Agents, PatternGraph, PatternOptions } from "./agent.ts";
 import type { AgentAnswer } from "./answers.ts";
@@ -53,9 +53,5 @@ function replyOf(
   if (failed) throw new Error(text);
   const trimmed = text.trim();
   if (choices ? choices.includes(trimmed) : schema?.safeParse(trimmed).success) return trimmed;
-  try {
-    return JSON.parse(trimmed);
-  } catch {
-    return trimmed;
-  }
+  return tryParseJson(trimmed, trimmed);
 }

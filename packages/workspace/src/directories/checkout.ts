@@ -10,7 +10,7 @@ import {
   writeFile,
 } from "node:fs/promises";
 import { dirname, join, relative, sep } from "node:path";
-import { CHECKOUT_FOLDER, MeshError, mapConcurrently } from "@plexus/core";
+import { CHECKOUT_FOLDER, MeshError, mapConcurrently, tryParseJson } from "@plexus/core";
 import { z } from "zod";
 import { nameOf } from "../base/content-name.ts";
 import type { WorkspaceTree } from "../base/files.ts";
@@ -115,7 +115,7 @@ export async function readRecord(
   } catch {
     return undefined;
   }
-  const parsed = Recorded.safeParse(parse(text));
+  const parsed = Recorded.safeParse(tryParseJson(text));
   if (parsed.success) return parsed.data;
   throw new MeshError("INVALID_INPUT", `${file} cannot be read. Remove it to begin anew.`);
 }
@@ -214,12 +214,4 @@ function dirtyError(directory: string, paths: string[]): MeshError {
     retryable: false,
     details: { paths: paths.toSorted() },
   });
-}
-
-function parse(text: string): unknown {
-  try {
-    return JSON.parse(text) as unknown;
-  } catch {
-    return undefined;
-  }
 }

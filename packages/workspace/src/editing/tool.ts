@@ -1,4 +1,4 @@
-import { toJsonSchema, type Duration } from "@plexus/core";
+import { toJsonSchema, tryParseJson, type Duration } from "@plexus/core";
 import { z } from "zod";
 
 /** A tool in the form that `llm.run` and `modelAgent` accept. */
@@ -59,9 +59,5 @@ export function repairToolInput(shape: z.ZodRawShape, input: unknown): unknown {
 
 function meant(field: z.core.$ZodType, value: unknown): unknown {
   if (typeof value !== "string" || z.safeParse(field, value).success) return value;
-  try {
-    return JSON.parse(value);
-  } catch {
-    return value;
-  }
+  return tryParseJson(value, value);
 }

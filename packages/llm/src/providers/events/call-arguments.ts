@@ -1,4 +1,4 @@
-import { parse } from "../../base/error-body.ts";
+import { tryParseJson } from "@plexus/core";
 import { fieldsOf, objectsIn, type Fields } from "../../base/fields.ts";
 
 /** Only JSON that matches one of these patterns is parsed. The library already accepts a streamed chat call without `arguments`. */
@@ -24,7 +24,7 @@ export class CallArguments {
   }
 
   #mended(json: string): string {
-    const body = fieldsOf(parse(json));
+    const body = fieldsOf(tryParseJson(json));
     const { type, output_index: index, delta, arguments: all } = body;
     if (type === "response.function_call_arguments.delta" && typeof delta === "string")
       this.#streamed.set(index, (this.#streamed.get(index) ?? "") + delta);

@@ -1,6 +1,5 @@
-import { isObject } from "@plexus/core";
+import { isObject, tryParseJson } from "@plexus/core";
 import type { EventSourceMessage } from "eventsource-parser";
-import { parse } from "../../base/error-body.ts";
 import type { Fields } from "../../base/fields.ts";
 
 /** An event that only adds a piece to a model's text or thought. */
@@ -69,7 +68,7 @@ function eventOf({ event, body, holder, field, piece }: Delta): EventSourceMessa
 }
 
 function deltaOf({ event, data }: EventSourceMessage): Delta | undefined {
-  const body = parse(data);
+  const body = tryParseJson(data);
   if (!isObject(body)) return undefined;
   const [holder, field] = placeOf(body) ?? [{}, ""];
   const piece = holder[field];
@@ -92,7 +91,7 @@ function pieceIn({ event, data }: EventSourceMessage, run: Delta): string | unde
   if (run.around === undefined || event !== run.event) return undefined;
   const [before, after] = run.around;
   if (!data.endsWith(after) || !data.startsWith(before)) return undefined;
-  const piece = parse(data.slice(before.length, -after.length));
+  const piece = tryParseJson(data.slice(before.length, -after.length));
   return typeof piece === "string" ? piece : undefined;
 }
 

@@ -1,5 +1,6 @@
+import { tryParseJson } from "@plexus/core";
 import { createParser, type EventSourceMessage } from "eventsource-parser";
-import { holdsError, parse } from "../../base/error-body.ts";
+import { holdsError } from "../../base/error-body.ts";
 
 /** The largest event that a provider's library accepts, in characters. The last event of the Responses API repeats all generated images. */
 const MAX_EVENT = 512 * 1024 * 1024;
@@ -44,7 +45,7 @@ export class EventParser {
   #addBare(line: string): void {
     const isBare = this.#bare === "" ? /^\s*[[{]/.test(line) : this.#bare.length < MAX_BARE;
     this.#bare = isBare ? `${this.#bare}${line}\n` : "";
-    const body = isBare && /[\]}]$/.test(line.trimEnd()) ? parse(this.#bare) : undefined;
+    const body = isBare && /[\]}]$/.test(line.trimEnd()) ? tryParseJson(this.#bare) : undefined;
     if (body === undefined) return;
     this.#bare = "";
     const error: unknown = [body].flat().find(holdsError);

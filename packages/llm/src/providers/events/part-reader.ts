@@ -5,8 +5,13 @@ import type {
   LanguageModelV4Source,
   LanguageModelV4StreamPart,
 } from "@ai-sdk/provider";
-import { PartList, type PartPiece, type ReplyPart, type SourcePart } from "@plexus/core";
-import { parse } from "../../base/error-body.ts";
+import {
+  PartList,
+  tryParseJson,
+  type PartPiece,
+  type ReplyPart,
+  type SourcePart,
+} from "@plexus/core";
 import type { PartsWanted } from "../../base/model.ts";
 
 const NONE: readonly PartPiece[] = [];
@@ -134,7 +139,7 @@ export class PartReader {
 
 /** Parses a tool's input. Invalid JSON stays a string, so that the tool's schema rejects it and the model sees the error. */
 export function parsedInput(input: string): unknown {
-  return /^\s*(?:null\s*)?$/.test(input) ? {} : (parse(input) ?? input);
+  return /^\s*(?:null\s*)?$/.test(input) ? {} : (tryParseJson(input) ?? input);
 }
 
 function dynamicOf({ dynamic }: { readonly dynamic?: boolean }): { dynamic?: true } {

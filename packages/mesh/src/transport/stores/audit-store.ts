@@ -8,7 +8,7 @@ import {
   type Consumer,
   type JsMsg,
 } from "@nats-io/jetstream";
-import { MeshError, retrying, sleep } from "@plexus/core";
+import { MeshError, retrying, sleep, tryParseJson } from "@plexus/core";
 import type { Link } from "../connection/link.ts";
 import { CURSOR, CursorStore } from "./cursor-store.ts";
 
@@ -142,11 +142,7 @@ async function firstOf(consumer: Consumer): Promise<JsMsg | null> {
 
 /** Parses the stored summary of pruned audit records. Invalid JSON is returned as text, which no verification accepts. */
 function parsed(note: string): unknown {
-  try {
-    return JSON.parse(note);
-  } catch {
-    return note;
-  }
+  return tryParseJson(note, note);
 }
 
 function sequenceOf(note: string | undefined): number {
