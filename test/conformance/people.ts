@@ -13,6 +13,8 @@ export async function outlastsPerson(cell: Cell): Promise<void> {
 
 async function outlastsTimeout(cell: Cell): Promise<void> {
   const host = await cell.host("timed", { timeout: TIMEOUT_MS, toolTimeout: TIMEOUT_MS });
+  // Create the inbox and await the other hosts first, so that neither uses up the timeout.
+  await cell.row.together(cell, () => host.mesh.questions.post("Ready?"));
   const question = await startAsking(cell, "slow", "ask");
   await sleep(TIMEOUT_MS + 500);
   await approve(cell, question);

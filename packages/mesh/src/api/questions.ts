@@ -51,14 +51,14 @@ export class MeshQuestions {
     const task = work?.scope?.executesTask ? work.scope : undefined;
     const dependent = work && { work: work.id, agent: task?.agent, nonce: newId() };
     const isFoundAgain = options.key !== undefined || work?.scope?.once !== undefined;
+    let isIgnored = false;
+    work?.execution.workEnd.listen((how) => {
+      isIgnored = how === "has ended" && !work.execution.signal.aborted;
+    });
     const { id } = await this.#post(question, { ...options, signal: undefined }, dependent);
     await task?.addCancelLink(`question-${id}`);
     const abandon = (how: string) => this.#inbox!.asking.abandon(id, dependent!, how);
-    let isIgnored = false;
-    const unlisten = work?.execution.workEnd.listen((how) => {
-      isIgnored = how === "has ended" && !work.execution.signal.aborted;
-      void abandon(how);
-    });
+    const unlisten = work?.execution.workEnd.listen((how) => void abandon(how));
     try {
       const answer = await this.wait(id, options);
       unlisten?.();
