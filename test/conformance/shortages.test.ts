@@ -1,5 +1,6 @@
 // What the rows "absent" and "full" leave out: other sources, and work that must not wait.
 import { jetstreamManager } from "@nats-io/jetstream";
+import { conversation } from "@plexus/assistant";
 import { agent, entity, journal, toMeshError, topic, waitReasonOf } from "@plexus/core";
 import { END, START, StateGraph, hostGraph, remoteGraph } from "@plexus/workflow";
 import { expect, test } from "vitest";
@@ -36,6 +37,37 @@ test("an event waits for an entity that has no host, and its key shows why", asy
     .toMatchObject([{ key: "ada", state: "postponed", reason: { code: "NO_AGENT" } }]);
   await mesh.host(Till, { ring: (_, context) => context.emit("rung", null) });
   expect(await attempt.promise).toBe(1);
+});
+
+test("a listener whose timeout ends while its command has no host uses up no attempt", async () => {
+  const mesh = await meshes.join();
+  const uses: Record<string, (id: string) => unknown> = {
+    entity: (id) => mesh.get(Till, id).ring(null, { id }),
+    graph: (id) => remoteGraph(mesh, "audit").invoke({}, { id }),
+    assistant: (id) => conversation(mesh, "desk", id).send("Hello", { id }).accepted,
+    answer: (id) => Array.fromAsync(conversation(mesh, "desk", id).send("Hello", { id })),
+    async hung(id) {
+      await Promise.allSettled([mesh.get(Till, id).ring(null, { id, timeout: 100 })]);
+      await new Promise(() => undefined);
+    },
+  };
+  const Sales = topic("sales", { schema: z.string(), key: (name) => name, durable: true });
+  const durable = { retry: { attempts: 1, first: "30s" } } as const;
+  const book = { on: Sales, timeout: "2s", durable } as const;
+  await mesh.host(agent("clerk", { capabilities: { book } }), {
+    book: async (key) => void (await uses[key]!(key)),
+  });
+  for (const key of Object.keys(uses)) await mesh.publish(Sales, key);
+  const reasons: Record<string, unknown> = {};
+  const seen = async () => {
+    for (const { key, state, reason } of await mesh.topics.stuck(Sales, "clerk.book"))
+      if (state === "postponed") reasons[String(key)] = reason?.code;
+    return reasons;
+  };
+  await expect
+    .poll(seen, SOON)
+    .toEqual({ entity: "NO_AGENT", graph: "NO_AGENT", assistant: "NO_AGENT", answer: "NO_AGENT" });
+  await expect.poll(() => mesh.tasks.deadLetters.list(), SOON).toHaveLength(1);
 });
 
 test("a run that a caller awaits fails after the attempts of its node", async () => {

@@ -17,6 +17,8 @@ export interface Pending {
   readonly id: string;
   /** The reply subject of the NATS message (a batch of envelopes) in which the request was sent. */
   frame: string | undefined;
+  /** The reply subjects of earlier sends that may have arrived. A late "no responders" removes one. */
+  readonly earlierFrames?: Set<string | undefined> | undefined;
   /** The instance that the request was sent to. Undefined while the request waits for a connection. */
   readonly target: string | undefined;
   /** True if the target instance can report whether it still has the request. */
@@ -189,7 +191,10 @@ export class Inbox {
 
   /** Reports the requests that were sent in the NATS message with this reply subject as not delivered. */
   frameDropped(reply: string): void {
-    for (const pending of this.#snapshot()) if (pending.frame === reply) pending.notDelivered();
+    for (const pending of this.#snapshot()) {
+      pending.earlierFrames?.delete(reply);
+      if (pending.frame === reply) pending.notDelivered();
+    }
   }
 
   /** The instances that requests wait for. */

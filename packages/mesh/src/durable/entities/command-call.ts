@@ -55,6 +55,7 @@ const MAX_LOST = 3; // give up once more owners than this have died during one c
 export class EntityCall implements Pending {
   readonly id = newId();
   frame: string | undefined;
+  earlierFrames: Set<string | undefined> | undefined;
   deadlineMs: number;
   readonly #route: EntityRoute;
   readonly #key: string;
@@ -75,8 +76,8 @@ export class EntityCall implements Pending {
   #cleanup: (() => void)[] = [];
   /** The state of this command's delivery. `pausing` means waiting before the next resend, when an answer may still arrive. */
   #phase: "sent" | "pausing" | "unconnected" | "over" = "pausing";
-  /** True if some process may have received the command, because no "no responders" reply came. */
-  #arrived = false;
+  /** True if the connection broke while the command may have been arriving. */
+  #wasCutOff = false;
   #sentMs = -Infinity;
   /** The time since which the partition has had no owner. */
   #unownedMs: number | undefined;
@@ -203,7 +204,7 @@ export class EntityCall implements Pending {
   }
 
   lost(why: Parameters<Pending["lost"]>[0]): void {
-    if (why === "connection") this.#arrived ||= this.#mayBeArriving;
+    if (why === "connection") this.#wasCutOff ||= this.#mayBeArriving;
     if (why === "closing") this.#cancel(new Error("this connection to the mesh is closing"));
     else if (why === "instance" && this.#unbounced) this.ownerDied();
     else this.#pause();
@@ -211,7 +212,6 @@ export class EntityCall implements Pending {
 
   /** Retries after an owner's death, but only a few times, because the command itself may be crashing the owners. */
   ownerDied(): void {
-    this.#arrived = true;
     if (++this.#lost <= this.#maxLost) return this.#pause();
     const text = `${this.#what}: ${this.#lost} owners of its partition vanished before they answered.`;
     this.#fail(new MeshError("AGENT_LOST", text));
@@ -219,10 +219,10 @@ export class EntityCall implements Pending {
 
   timeout(): void {
     if (this.#unbounced) {
-      this.#arrived = true;
+      (this.earlierFrames ??= new Set()).add(this.frame);
       this.#unownedMs = undefined;
     }
-    const { runtime, entity } = this.#route;
+    const { runtime } = this.#route;
     if (nowMs() - this.#startedMs >= SLOW_MS) this.#findReason();
     if (nowMs() < this.#finalDeadlineMs) return this.#send();
     // Only an upload waits without a reply. A silent owner may have queued any other command, which a cancel must still find.
@@ -238,13 +238,20 @@ export class EntityCall implements Pending {
     } else if (this.#arrived || this.#mayBeArriving) {
       const text = `${this.#what} did not answer within ${waited} ms.${runtime.quorum.reason}`;
       this.#fail(new MeshError("TIMEOUT", text));
-    } else {
-      const remedy = runtime.directory.has(entity)
-        ? ` The logs of the processes that host ${entity} say why.`
-        : ` Host ${entity}.${didYouMean(entity, runtime.directory.agents())}`;
-      const text = `${this.#what}: no process served the partition of ${JSON.stringify(this.#key)} for ${waited} ms.${runtime.quorum.reason || remedy}`;
-      this.#fail(new MeshError("NO_AGENT", text));
-    }
+    } else this.#fail(this.#reportAbsence(waited));
+  }
+
+  /** Returns the error for a missing host, and tells a handler that has run out of time. */
+  #reportAbsence(waited: number): MeshError {
+    const { runtime, entity } = this.#route;
+    const remedy = runtime.directory.has(entity)
+      ? ` The logs of the processes that host ${entity} say why.`
+      : ` Host ${entity}.${didYouMean(entity, runtime.directory.agents())}`;
+    const text = `${this.#what}: no process served the partition of ${JSON.stringify(this.#key)} for ${waited} ms.${runtime.quorum.reason || remedy}`;
+    const error = new MeshError("NO_AGENT", text);
+    const scope = this.#scope;
+    if (scope && (scope.canceled || nowMs() >= scope.deadlineMs)) scope.absence = error;
+    return error;
   }
 
   /** Logs why a slow command is waiting, once until the reason changes. The command keeps waiting, since a host may be starting. */
@@ -258,6 +265,11 @@ export class EntityCall implements Pending {
       { entity },
       `no process hosts ${entity} in mesh ${subjects.mesh}; commands wait.${meant}`,
     );
+  }
+
+  /** True if some process may have received the command, because no "no responders" reply came. */
+  get #arrived(): boolean {
+    return this.#wasCutOff || this.#lost > 0 || Boolean(this.earlierFrames?.size);
   }
 
   /** True if the command was sent so long ago that a "no responders" reply would have arrived by now. */
@@ -371,6 +383,8 @@ export class EntityCall implements Pending {
   #cancel(reason: unknown): void {
     if (this.#phase === "over") return;
     this.#abandon();
+    if (this.#unownedMs !== undefined && !this.#arrived && !this.#mayBeArriving)
+      this.#reportAbsence(Math.round(nowMs() - this.#startedMs));
     const text = reason instanceof Error ? reason.message : "the caller gave up";
     this.#fail(
       new MeshError("CANCELED", `${this.#what} was canceled: ${text}.`, { cause: reason }),

@@ -334,6 +334,23 @@ describe("draining without a broker", () => {
   });
 });
 
+test("a command without a host fails with NO_AGENT, although the broker says so late", async () => {
+  await using proxy = await startProxy({ target: meshes.broker.url });
+  await using caller = await meshes.join({ servers: proxy.url });
+  const send = (timeout: number) =>
+    caller
+      .get(Account, "ada")
+      .deposit(deposit("a"), { timeout })
+      .catch((error: unknown) => error);
+  await send(100);
+  proxy.hold("toClient");
+  const error = send(3_000);
+  await send(400); // the first command is sent again meanwhile
+  await proxy.heal();
+
+  expect(await error).toMatchObject({ code: "NO_AGENT" });
+});
+
 describe("a command that may have run fails with TIMEOUT, not with the retryable NO_AGENT", () => {
   test("if it reaches its owner just before its deadline", async () => {
     await using proxy = await startProxy({ target: meshes.broker.url });

@@ -101,6 +101,10 @@ export class Attempt {
         return orCanceled(scope, handling);
       });
       const outcome = ending instanceof Promise ? await ending : ending;
+      // A handler whose command has found no host is not at fault for its timeout.
+      const { absence, canceled, broken } = scope;
+      const isTimedOut = canceled?.code === "TIMEOUT" && canceled.retryable;
+      if (absence && isTimedOut && !broken && "error" in outcome) return { error: absence };
       const error = "value" in outcome && invalidOutput(served, outcome.value);
       return error ? { error } : outcome;
     } finally {
