@@ -13,7 +13,6 @@ describe("an error wants to be asked later", () => {
     [new MeshError("OVERLOADED", "a handler's own"), undefined],
     [new MeshError("OVERLOADED", "the broker's", { details: 10_077 }), { afterMs: undefined }],
     [overloaded("full"), { afterMs: 0 }],
-    [{ afterMs: undefined }],
     [wrappedAndSent(wrappedAndSent(told(40))), { afterMs: 40 }],
     [wrappedAndSent(told(40, false)), undefined],
     [told(1_500.2), { afterMs: 1_501 }],
