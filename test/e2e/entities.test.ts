@@ -209,7 +209,10 @@ test("a durable command that kills every owner is given up after ten at most, wi
     }
   };
   const [error, balance, one, other] = await Promise.all([failure, answered, live(), live()]);
-  expect(error).toMatchObject({ code: "AGENT_LOST", message: expect.stringMatching(/^10 processes/) });
+  expect(error).toMatchObject({
+    code: "AGENT_LOST",
+    message: expect.stringMatching(/^10 processes/),
+  });
   expect(balance).toBe(1);
   // An owner that loses the partition in the moment before it begins cannot take back that it was about to.
   expect(one + other).toBeLessThanOrEqual(10);

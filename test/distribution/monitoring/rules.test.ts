@@ -49,6 +49,10 @@ const queries = dashboards
 const promtool = async (...args: string[]): Promise<string> =>
   (await promisify(execFile)(await prometheusProgram("promtool"), args, { cwd })).stdout;
 
+const failing = (code: "RATE_LIMITED" | "INPUT_REQUIRED") => () => {
+  throw new MeshError(code, "Later.", { retryable: true, details: { retryAfterMs: 600_000 } });
+};
+
 describe.skipIf(!hasPrometheus)("promtool", { timeout: 300_000 }, () => {
   test("takes the configuration, and sees each alert fire", async () => {
     expect(await promtool("check", "config", "prometheus.yml")).toContain(
@@ -65,13 +69,10 @@ describe.skipIf(!hasPrometheus)("promtool", { timeout: 300_000 }, () => {
   test("pages for stalled listeners, on the figures of a real monitor", async () => {
     const mesh = await meshes.join();
     const News = topic("news", { schema: z.number(), durable: true });
-    const failing = (code: "RATE_LIMITED" | "INPUT_REQUIRED") => () => {
-      throw new MeshError(code, "Later.", { retryable: true, details: { retryAfterMs: 600_000 } });
-    };
-    const host = (name: string, read: () => unknown) =>
+    const host = (name: string, handler: () => unknown) =>
       mesh.host(
         agent(name, { capabilities: { read: { on: News } } }),
-        { read },
+        { read: handler },
         { drainTimeout: 1 },
       );
     for (const name of ["gone", "paused"]) await (await host(name, String)).drain();
