@@ -72,7 +72,9 @@ test("a listener whose timeout ends while its command has no host uses up no att
 
 test("a run that a caller awaits fails after the attempts of its node", async () => {
   const mesh = await meshes.join();
-  const ask = async () => void (await mesh.get(Neighbor).ping());
+  const ask = async () => {
+    await mesh.get(Neighbor).ping();
+  };
   const graph = new StateGraph({}, { name: "asker" })
     .addNode("ask", ask, { retry })
     .addEdge(START, "ask")
