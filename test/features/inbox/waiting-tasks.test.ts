@@ -1,9 +1,12 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { MeshError, agent, role } from "@plexus/core";
+import { assistant } from "@plexus/assistant";
+import { testChat } from "@plexus/assistant/testing";
+import { MeshError, agent, role, topic } from "@plexus/core";
+import { tool } from "@plexus/llm";
 import type { Mesh } from "@plexus/mesh";
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { z } from "zod";
-import { useMeshes } from "../../support/mesh.ts";
+import { silent, useMeshes } from "../../support/mesh.ts";
 import { startSecured } from "../../support/secured.ts";
 import { nextQuestion } from "./support.ts";
 
@@ -58,6 +61,55 @@ test("a dead letter's question closes, and its retry asks again", async () => {
   const retried = await mesh.tasks.deadLetters.retry(task.id);
   await mesh.questions.answer((await nextQuestion(mesh)).id, "yes");
   expect(await retried.result()).toBe("yes");
+});
+
+test("the retry of a listener's dead letter reopens its question without a key", async () => {
+  const mesh = await meshes.join();
+  const Claims = topic("claims", { schema: z.number(), durable: true });
+  let other = Promise.withResolvers<never>();
+  await mesh.host(agent("desk", { capabilities: { check: { on: Claims, durable } } }), {
+    check: async () => void (await Promise.race([mesh.questions.ask("Refund?"), other.promise])),
+  });
+  await mesh.publish(Claims, 1);
+  const { id, task } = await nextQuestion(mesh);
+  other.reject(new MeshError("AGENT_FAILED", "Synthetic.", { retryable: false }));
+  await expect(mesh.tasks.get(task!).result()).rejects.toThrow("Synthetic.");
+  await expect.poll(() => stateOf(mesh, id)).toBe("withdrawn");
+  other = Promise.withResolvers();
+  const retried = await mesh.tasks.deadLetters.retry(task!);
+  await expect.poll(() => stateOf(mesh, id)).toBe("open");
+  await mesh.questions.answer(id, true);
+  await retried.result();
+});
+
+test("a withdrawn question does not reopen with other words", async () => {
+  const mesh = await meshes.join();
+  await host(mesh);
+  await (await waitingTask(mesh)).cancel();
+  const other = mesh.questions.post("Refund twice?", { key: "k" });
+  await expect(other).rejects.toMatchObject({ code: "CONFLICT" });
+});
+
+test("work that ends before its ask logs the cure", async () => {
+  const warn = vi.fn<typeof silent.warn>();
+  const log = { ...silent, warn, child: () => log };
+  const mesh = await meshes.join({ log });
+  await mesh.host(Clerk, { refund: () => void ask(mesh) });
+  await mesh.submit(Clerk, "refund", undefined);
+  await expect.poll(() => warn.mock.calls.map(([, text]) => text).join()).toMatch(/post.*wait/);
+});
+
+test("a wait for a posted question outlives its turn", async () => {
+  const mesh = await meshes.join();
+  const { id } = await mesh.questions.post("Refund?");
+  let outcome: Promise<unknown> | undefined;
+  const run = () => void (outcome = mesh.questions.wait(id).catch((error: unknown) => error));
+  const tools = [tool("refer", { description: "Asks the staff.", input: z.object({}), run })];
+  const script = [{ toolCalls: [{ name: "refer", input: {} }] }, "Asked."];
+  await using chat = await testChat(assistant("shop", { tools }), { mesh, script });
+  await chat.send("Refund me.");
+  await mesh.questions.answer(id, "yes");
+  expect(await outcome).toMatchObject({ answer: "yes" });
 });
 
 test("a timeout continues after the answer, and a deadline does not pause", async () => {

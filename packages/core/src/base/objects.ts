@@ -30,3 +30,8 @@ export function getOrInsert<K, V>(
   if (value === undefined) map.set(key, (value = create()));
   return value;
 }
+
+/** True for a promise or anything else with a `then` method. */
+export function isThenable(value: unknown): value is PromiseLike<unknown> {
+  return typeof (value as { then?: unknown } | null | undefined)?.then === "function";
+}

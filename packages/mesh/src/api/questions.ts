@@ -1,6 +1,7 @@
 import {
   approvalSchema,
   fingerprint,
+  onAbort,
   raceSignal,
   type ApprovalAnswer,
   type ApprovalRequest,
@@ -24,6 +25,10 @@ import { newId } from "../runtime/runtime.ts";
 import type { Session } from "../session.ts";
 
 type Abortable = Pick<AskOptions, "signal">;
+
+const NOT_AWAITED =
+  "work has ended before its questions.ask(), which now never settles. Await it, or use " +
+  "questions.post() and questions.wait() for a question that must outlive its work";
 
 /**
  * The inbox of workflow interrupts, tool approvals and questions from programs. Methods reject with `NO_QUESTION` for an unknown id.
@@ -65,7 +70,10 @@ export class MeshQuestions {
       return answer;
     } catch (error) {
       // The work has ended without awaiting this call, so a rejection could end the process.
-      if (isIgnored) return new Promise(() => {});
+      if (isIgnored) {
+        this.#session.log.warn({ question: id }, NOT_AWAITED);
+        return new Promise(() => {});
+      }
       if (work?.execution.signal.aborted) {
         if (!isFoundAgain) await abandon("was canceled or interrupted");
       } else if (options.key === undefined && options.signal?.aborted)
@@ -96,9 +104,15 @@ export class MeshQuestions {
     id: string,
     options: Pick<AskOptions<A>, "schema" | "signal"> = {},
   ): Promise<QuestionAnswer<A>> {
-    const signals = [options.signal, runningWork()?.execution.signal];
-    const signal = AbortSignal.any(signals.filter((one) => one !== undefined));
-    return this.#use(options, ({ asking }) => asking.wait(id, { ...options, signal }));
+    const execution = runningWork()?.execution;
+    const interrupted = new AbortController();
+    // A turn aborts its signal after its end too, and a wait may outlive that end.
+    const unlisten = onAbort(execution?.signal, () => {
+      if (execution!.workEnd.how !== "has ended") interrupted.abort(execution!.signal.reason);
+    });
+    const signal = AbortSignal.any([interrupted.signal, options.signal ?? interrupted.signal]);
+    const answer = this.#use(options, ({ asking }) => asking.wait(id, { ...options, signal }));
+    return answer.finally(unlisten);
   }
 
   /** Returns an `onApproval` callback for tool loops outside workflows. Denies the tool call after `expires` (default: one day). */

@@ -396,14 +396,3 @@ export function runInScope<A extends unknown[], R>(
 export function resumeInScope<R>(scope: Scope, run: () => R): R {
   return scopes.run(scope, run);
 }
-
-/** True for a promise or any other object with a `then` method. */
-export function isThenable(value: unknown): value is PromiseLike<unknown> {
-  return (
-    value instanceof Promise ||
-    (typeof value === "object" &&
-      value !== null &&
-      "then" in value &&
-      typeof value.then === "function")
-  );
-}

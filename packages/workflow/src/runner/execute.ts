@@ -6,6 +6,7 @@ import {
   stackOf,
   startReplayed,
   waitReasonOf,
+  isThenable,
   type NextAttempt,
   WorkTimeout,
 } from "@plexus/core";
@@ -378,8 +379,4 @@ async function orNothing<T>(ask: () => Promise<T>): Promise<T | undefined> {
   } catch {
     return undefined;
   }
-}
-
-function isThenable(value: unknown): value is PromiseLike<unknown> {
-  return typeof (value as { then?: unknown } | null | undefined)?.then === "function";
 }

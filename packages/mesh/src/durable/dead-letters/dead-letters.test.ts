@@ -69,6 +69,19 @@ async function streams() {
   };
 }
 
+test("a retry has its own result although the submitter has not read the failure", async () => {
+  const mesh = await meshes.join();
+  let isMended = false;
+  await mesh.host(
+    Desk,
+    handlers(({ n }) => (isMended ? n : failing())),
+  );
+  const task = await mesh.submit(Desk, "run", { n: 1 });
+  await expect.poll(() => task.status()).toMatchObject({ state: "failed" });
+  isMended = true;
+  expect(await (await mesh.deadLetters.retry(task.id)).result()).toBe(1);
+});
+
 test("a retried task keeps the retry policy that it was submitted with", async () => {
   const [host, client] = [await meshes.join(), await meshes.join()];
   let executions = 0;

@@ -90,9 +90,8 @@ export class Asking {
         const { asked } = note;
         if (asked === undefined) return fresh;
         if (areStrangers(note.tenant, tenant)) return undefined;
-        if (note.abandoned) return { ...fresh, ...REOPENED };
         if (isSameInput(fingerprint(asked.value), fingerprint(value)))
-          return withDependent(note, dependent);
+          return note.abandoned ? { ...fresh, ...REOPENED } : withDependent(note, dependent);
         throw new MeshError(
           "CONFLICT",
           `The key ${quote(key)} was used for another question. Ask that again, or use a new key.`,

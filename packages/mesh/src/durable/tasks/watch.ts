@@ -135,7 +135,8 @@ export class TaskWatch {
       return () => {};
     }
     const early = fresh && this.#early.has(id);
-    const result = this.#early.get(id);
+    // A later handle reads the store, because a retry may have replaced the buffered failure.
+    const result = early && this.#early.get(id);
     this.#early.delete(id);
     if (result) {
       queueMicrotask(() => {

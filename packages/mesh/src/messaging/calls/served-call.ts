@@ -6,13 +6,14 @@ import {
   overloaded,
   toMeshError,
   validate,
+  isThenable,
   type Capability,
   type Envelope,
   type Room,
 } from "@plexus/core";
 import type { WaitingCall } from "./caller-queue.ts";
 import { nowMs, nowUs } from "../../base/clock.ts";
-import { Scope, isThenable, runInScope, type Context } from "../../runtime/handler-context.ts";
+import { Scope, runInScope, type Context } from "../../runtime/handler-context.ts";
 import { controlFields } from "../../runtime/control-message.ts";
 import { lacksField, warnOfDropped } from "../../base/dropped-fields.ts";
 import { explain } from "../../base/schema-issues.ts";
@@ -254,10 +255,7 @@ export class ServedCall implements WaitingCall {
       return;
     }
     const result = runInScope(scope, this.#traced(scope, handler), parsed.data, scope);
-    if (!isThenable(result)) {
-      this.#returned(scope, result);
-      return;
-    }
+    if (!isThenable(result)) return this.#returned(scope, result);
     this.#track();
     result.then(
       (value) => this.#returned(scope, value),

@@ -6,9 +6,10 @@ import {
   settledWithin,
   toMeshError,
   toTimerMs,
+  isThenable,
   type Topic,
 } from "@plexus/core";
-import { isThenable, runInScope } from "../../runtime/handler-context.ts";
+import { runInScope } from "../../runtime/handler-context.ts";
 import { eventValue, type Subscription } from "./subscriber.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
 import { noteBadMessage, type Runtime } from "../../runtime/runtime.ts";

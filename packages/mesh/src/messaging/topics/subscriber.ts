@@ -11,6 +11,7 @@ import {
   toTimerMs,
   token,
   topicPattern,
+  isThenable,
   type Duration,
   type Envelope,
   type Topic,
@@ -19,7 +20,7 @@ import {
 } from "@plexus/core";
 import type { z } from "zod";
 import { nowUs } from "../../base/clock.ts";
-import { Scope, isThenable, runInScope, type Context } from "../../runtime/handler-context.ts";
+import { Scope, runInScope, type Context } from "../../runtime/handler-context.ts";
 import { explain } from "../../base/schema-issues.ts";
 import type { Cell, HistogramCell } from "../../base/histogram.ts";
 import { askWithheld } from "../../transport/connection/forbidden-subjects.ts";

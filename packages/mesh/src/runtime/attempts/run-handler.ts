@@ -1,5 +1,11 @@
-import { isMeshError, startReplayed, toMeshError, type WorkOutcome } from "@plexus/core";
-import { isThenable, runInScope, type Scope } from "../handler-context.ts";
+import {
+  isMeshError,
+  startReplayed,
+  toMeshError,
+  isThenable,
+  type WorkOutcome,
+} from "@plexus/core";
+import { runInScope, type Scope } from "../handler-context.ts";
 import { orCanceled } from "../deadline.ts";
 
 type Ending = WorkOutcome | Promise<WorkOutcome>;
