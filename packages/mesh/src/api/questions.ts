@@ -1,4 +1,5 @@
 import {
+  allowUnhandled,
   approvalSchema,
   fingerprint,
   onAbort,
@@ -112,7 +113,11 @@ export class MeshQuestions {
     });
     const signal = AbortSignal.any([interrupted.signal, options.signal ?? interrupted.signal]);
     const answer = this.#use(options, ({ asking }) => asking.wait(id, { ...options, signal }));
-    return answer.finally(unlisten);
+    return answer.finally(unlisten).catch((error: unknown) => {
+      // The interrupted work may not have awaited this call yet.
+      if (interrupted.signal.aborted && error instanceof Error) allowUnhandled(error);
+      throw error;
+    });
   }
 
   /** Returns an `onApproval` callback for tool loops outside workflows. Denies the tool call after `expires` (default: one day). */
