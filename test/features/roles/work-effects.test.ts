@@ -96,7 +96,7 @@ test("records are encrypted, and pinned only for as long as their work is open",
     expect(record!.string()).not.toContain("receipt");
   }
   shop.refusals.delete("event");
-  await expect.poll(pins, SOON).toBe(2); // the postponed command's pin, and the one after it
+  await expect.poll(pins, SOON).toBe(1); // only the postponed command's pin
   shop.refusals.clear();
   await expect.poll(pins, SOON).toBe(0);
 });

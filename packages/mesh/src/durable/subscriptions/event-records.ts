@@ -39,8 +39,6 @@ export class EventRecords {
   readonly services: TaskServices;
   readonly #sweep: () => void;
   readonly #title: string;
-  /** The sequence of the pin that this process has stored last. */
-  lastPin = 0;
   /** For each partition, the sequence up to which its pins are no longer needed. */
   readonly #finished = new Map<number, number>();
   #unpinning: NodeJS.Timeout | undefined;
@@ -122,16 +120,20 @@ export class EventRecords {
   }
 
   /** Keeps an event's records from being swept. Resolves with the sequence for {@link unpin}. */
-  async pin(partition: number, id: string): Promise<number> {
-    this.lastPin = await this.services.js.publish(this.#pinSubject(partition, id), NOTHING);
-    return this.lastPin;
+  pin(partition: number, id: string): Promise<number> {
+    return this.services.js.publish(this.#pinSubject(partition, id), NOTHING);
   }
 
   /** Soon removes a finished event's pin, and all earlier ones of its partition, which lost members may have left behind. */
   unpin(partition: number, sequence: number): void {
-    if (sequence === 0) return;
     this.#finished.set(partition, sequence);
     this.#unpinning ??= setTimeout(() => void this.flush(), UNPIN_MS).unref();
+  }
+
+  /** Removes the pin of one piece of work, and leaves the earlier ones of its partition. */
+  async unpinOnly(partition: number, id: string, sequence: number): Promise<void> {
+    const { js, store } = this.services;
+    await js.purge(store.tasks, this.#pinSubject(partition, id), sequence);
   }
 
   /** Removes the pins of finished events now. Never rejects, because the partition's next purge removes what this one leaves. */

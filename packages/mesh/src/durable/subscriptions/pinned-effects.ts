@@ -21,7 +21,6 @@ interface OpenWork {
 /** Keeps the effects of work that is not a task in the task streams. Work without effects costs no request. */
 export class PinnedEffects implements WorkEffects {
   isUsed = false;
-  pinnedAt: number | undefined;
   readonly records: EventRecords;
   readonly work: OpenWork;
   /** The results that the broker does not keep. They serve the later attempts in this process. */
@@ -71,19 +70,18 @@ export class PinnedEffects implements WorkEffects {
     const { records, work } = this;
     if (work.partition < 0 || this.#pinning) return;
     this.#pinning = this.write(async () => records.pin(work.partition, await work.id()));
-    this.#pinning.then((at) => (this.pinnedAt = at)).catch(() => undefined);
+    this.#pinning.catch(() => undefined);
   }
 
-  unpin(waiting?: Iterable<{ readonly effects: WorkEffects }>): void {
+  unpin(waiting: Iterable<{ readonly effects: WorkEffects }> = []): void {
     if (this.#pinning === undefined) return;
     const { records, work } = this;
-    // Work that has overtaken this one had to leave its later pins.
-    const latest = waiting ? records.lastPin : 0;
-    let needed = Infinity;
-    for (const { effects } of waiting ?? []) needed = Math.min(needed, effects.pinnedAt ?? needed);
-    this.#pinning
-      .then((at) => records.unpin(work.partition, Math.min(Math.max(at, latest), needed - 1)))
-      .catch(() => undefined);
+    const othersNeedPins = [...waiting].some(({ effects }) => effects.isUsed);
+    const remove = async (sequence: number): Promise<void> => {
+      if (othersNeedPins) await records.unpinOnly(work.partition, await work.id(), sequence);
+      else records.unpin(work.partition, sequence);
+    };
+    this.#pinning.then(remove).catch(() => undefined);
   }
 
   /** Retries a write for as long as this process has the work. */

@@ -45,8 +45,6 @@ export interface ScopeEffects extends Pick<TaskContext, "effect"> {
 export interface WorkEffects {
   /** True if an attempt may have recorded effects. */
   readonly isUsed: boolean;
-  /** The sequence of the pin that keeps the records from being swept. */
-  readonly pinnedAt: number | undefined;
   begin(scope: EffectScope, attempt: EffectAttempt): ScopeEffects;
   /** Call it when the work has ended. @param waiting the other open work of its partition */
   unpin(waiting?: Iterable<{ readonly effects: WorkEffects }>): void;
