@@ -80,6 +80,29 @@ test(
   },
 );
 
+test("a follower of a confidential journal stores effects only in a confidential stream", async () => {
+  const Secrets = journal("secrets", { events: { noted: z.string() }, protection: "confidential" });
+  const reader = role("reader", { follows: [{ source: Secrets, name: "in-role" }] });
+  await using site = await startSecured([reader], { log: silent });
+  const secrets = site.admin.journal(Secrets);
+  await secrets.append("ada", { type: "noted", data: "event" });
+  const paymentsAcrossRestart = async (name: string) => {
+    const shop = new Shop();
+    shop.refusals.set("event", LATER);
+    for (let start = 0; start < 2; start++) {
+      const follower = await secrets.follow(({ data }, context) => shop.work(data, context), {
+        name,
+      });
+      await vi.waitUntil(() => shop.refused.has("event"), SOON);
+      await follower.stop();
+      shop.refused.clear();
+    }
+    return shop.paid.length;
+  };
+  expect(await paymentsAcrossRestart("in-role")).toBe(1);
+  expect(await paymentsAcrossRestart("in-no-role")).toBe(2);
+});
+
 test("records are encrypted, and pinned only for as long as their work is open", async () => {
   const shop = new Shop();
   const mesh = await shop.host(await meshes.join());

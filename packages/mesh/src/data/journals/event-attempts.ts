@@ -84,6 +84,7 @@ export class EventAttempts implements AttemptedWork<boolean> {
     this.effects = follower.runtime.workEffects({
       kind: "follower",
       owner: follower.owner,
+      source: `journal:${follower.journal}`,
       key: `${event.id} ${event.sequence} ${event.at}`, // an append's id may be used again
       name: "event",
       partition: 0,

@@ -334,6 +334,7 @@ export class DurableCommands {
       const effects = this.#services.runtime.workEffects({
         kind: "command",
         owner: entity,
+        source: `agent:${entity}`,
         key: workKey(envelope),
         name,
         partition,

@@ -1,4 +1,4 @@
-import { isMeshError } from "@plexus/core";
+import { isMeshError, ruleOf } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { ifReadable, ignoring, unlessConflict } from "../../base/expected-errors.ts";
 import type { StuckKey } from "../../messaging/topics/subscription-control.ts";
@@ -44,6 +44,7 @@ export class EventRecords {
   #unpinning: NodeJS.Timeout | undefined;
   #opened: Promise<boolean> | undefined;
   #refusedUntilMs = -Infinity;
+  #hasWarned = false;
 
   /** @param sweep makes this process delete the records that are no longer needed, from then on */
   constructor(services: TaskServices, owner: RecordOwner, sweep: () => void) {
@@ -97,6 +98,20 @@ export class EventRecords {
       log.warn({ err, agent }, text);
       return false;
     }
+  }
+
+  /** False, after one warning, if this scope is confidential and the records would not be. */
+  keepsSecretsOf(source: string): boolean {
+    const { store, runtime } = this.services;
+    const { trust, log } = runtime;
+    const isSecret = (scope: string) =>
+      trust && ruleOf(trust.directory, scope).protection === "confidential";
+    const own = store.isolated ? `agent:${this.agent}` : "mesh"; // the scope of shared streams
+    if (!isSecret(source) || isSecret(own)) return true;
+    const text = `${this.#title} keeps its effects only in memory, because their stream is not confidential. Name it in a role, in a mesh with isolated streams.`;
+    if (!this.#hasWarned) log.warn({ agent: this.agent }, text);
+    this.#hasWarned = true;
+    return false;
   }
 
   /** Reads without creating the streams. Resolves with undefined if they do not exist, or if this process may not read them. */

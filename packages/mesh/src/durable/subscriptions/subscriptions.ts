@@ -45,14 +45,16 @@ export class Subscriptions implements NamedSubscriptions {
   }
 
   workEffects(work: EffectOwner): WorkEffects {
-    const { kind, owner, key, name, partition, isStored } = work;
+    const { kind, owner, source, key, name, partition } = work;
     const title = `A ${kind} of ${owner}`;
     const records = getOrInsert(this.#workRecords, title, () =>
       this.#recordsOf({ agent: failedWorkAgent(kind, owner), capability: kind, title }),
     );
     return new PinnedEffects(records, {
       partition,
-      isStored,
+      get isStored() {
+        return work.isStored && records.keepsSecretsOf(source);
+      },
       isUncounted: true,
       repeated: true,
       id: async () => workId(records.agent, kind, key, name),

@@ -6,6 +6,8 @@ import type { PersonalKey } from "../../base/personal-key.ts";
 export interface EffectOwner {
   readonly kind: "command" | "follower";
   readonly owner: string;
+  /** The scope of the entity or journal in the key directory. */
+  readonly source: string;
   /** A dead letter with the same `key` and `name` keeps the effects for its retry. */
   readonly key: string;
   readonly name: string;
