@@ -51,8 +51,8 @@ export const RULES: Readonly<Record<RuleName, Rule>> = {
       const { piece } = await cell.startHeld("1", "tool");
       // A submitted task uses attempts until the breaker opens, so other calls open it first.
       provider.treat = ({ step }) => (step === "tool" ? "hold" : 500);
-      const ask = () => host.ask("Are you there?", new AbortController().signal);
-      await Promise.allSettled(Array.from({ length: 8 }, ask));
+      const prompts = Array.from({ length: 8 }, (_, n) => `Question ${n}`); // repeats do not count
+      await Promise.allSettled(prompts.map((one) => host.ask(one, new AbortController().signal)));
       provider.treat = ({ step }) => (step === "tool" ? undefined : 500);
       await cell.saysItWaits(/BREAKER_OPEN|MODEL_FAILED/);
       cell.release();
