@@ -155,7 +155,8 @@ test.for(["inside an effect", "twice"])(
       },
     });
     const till = mesh.get(Till, "ada");
-    await expect(till.ring("")).rejects.toThrow(mistake);
+    // A direct command skips no effect, so it may emit inside one.
+    await expect(till.ring("")).rejects.toThrow("twice");
     await expect((await till.ring.send("")).result()).rejects.toThrow(mistake);
   },
 );

@@ -65,7 +65,7 @@ export class CommandScope extends Scope implements EntityContext {
 
   emit(name: string, data: unknown): void {
     if (this.canceled) throw this.canceled;
-    if (inEffectOf.getStore() === this) {
+    if (this.recorded && inEffectOf.getStore() === this) {
       const text = `emit(${name}) was called inside an effect, which a later execution skips. Return the value from there, and emit it afterwards.`;
       throw new MeshError("INVALID_CONTRACT", text);
     }
