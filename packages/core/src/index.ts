@@ -193,6 +193,8 @@ export {
   decideAttempt,
   logAttempt,
 } from "./resilience/attempt-outcome.ts";
+export { executeAttempt, runAttempt } from "./resilience/attempt-sequence.ts";
+export type { AttemptedWork, Gate, GateResult, Gates } from "./resilience/attempt-sequence.ts";
 export type {
   AttemptFailure,
   AttemptObserver,

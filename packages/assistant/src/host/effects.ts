@@ -40,7 +40,7 @@ export class Effects implements TurnEffects {
   /** True from `holdCalls` until the next reply. */
   #holdsCalls = false;
   #resumable = 0;
-  #permit: Permit | undefined;
+  permit: Permit | undefined;
 
   /** @param takeover set after a takeover: gives access to effects of this turn that the previous process began and did not record */
   constructor(log: EffectLog, thread: string, turn: RunningTurn, takeover?: Takeover) {
@@ -106,15 +106,10 @@ export class Effects implements TurnEffects {
     });
   }
 
-  /** Runs the turn once the quarantine permits it. A turn that may start no more effects does not wait. */
-  async under<T>(permit: Permit | undefined, turn: () => Promise<T>): Promise<T> {
-    this.#permit = permit;
-    try {
-      if (permit?.pending && !this.isOver) await permit.pending;
-      return await (permit?.run(turn) ?? turn());
-    } finally {
-      permit?.end();
-    }
+  /** Keeps the quarantine's permit. A turn that may start no more effects does not wait for it. */
+  admitted(permit: Permit | undefined): Permit | undefined {
+    if (permit?.pending && this.isOver) permit.end();
+    return (this.permit = permit);
   }
 
   attach(name: string, note: Note<unknown>): void {
@@ -142,7 +137,7 @@ export class Effects implements TurnEffects {
   /** Lets running effects continue, and starts no new ones. */
   refuse(reason: Error): void {
     this.#refusal ??= reason;
-    if (this.#permit?.pending) this.#permit.end();
+    if (this.permit?.pending) this.permit.end();
     this.#endWaits();
   }
 

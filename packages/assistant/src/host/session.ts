@@ -1,12 +1,13 @@
 import { randomUUID } from "node:crypto";
 import {
-  MAX_DEATHS,
   MeshError,
   concludeAttempt,
   decideAttempt,
+  executeAttempt,
   isMeshError,
   onAbort,
   toMeshError,
+  type AttemptFailure,
   type ConversationEntry,
   type HandoffEntry,
   type NextSpeaker,
@@ -63,26 +64,32 @@ type FailedOutcome = Extract<TurnOutcome, { error: MeshError }>;
 /** Asks for the permission to execute a turn whose current step has lost this many processes. */
 export type Admit = (deaths: number) => Permit | undefined;
 
-/** Executes a turn, unless too many processes have been lost while executing it. */
+/** Executes an attempt at a turn. The conversation's owner, maybe another process, concludes it. */
 export async function execute(
   runTurn: RunTurn,
   context: Omit<TurnContext, "remarks"> & { readonly effects: Effects },
   admit: Admit,
 ): Promise<TurnOutcome> {
   const { turn, effects } = context;
-  if (turn.lost >= MAX_DEATHS) {
-    const text = `${MAX_DEATHS} processes have ended, one after the other, while they executed this turn.`;
-    return { error: new MeshError("AGENT_LOST", text, { retryable: false }) };
-  }
   effects.stopIfDue();
-  const outcome = await effects.under(admit(turn.lost), () =>
-    runTurn({ ...context, remarks: new Map() }),
-  );
+  const attempt = {
+    deathCount: () => ({ deaths: turn.lost }),
+    run: () => runTurn({ ...context, remarks: new Map() }),
+  };
+  const quarantine = { admit: () => effects.admitted(admit(turn.lost)) };
+  const executing = executeAttempt(quarantine, attempt, { claim: [], prepare: [] }, turnOutcomeOf);
+  const outcome = (await executing.finally(() => effects.permit?.end()))!;
   if (isEnding(turn) || context.state.turn !== turn) effects.workEnd.announce("was canceled");
   else if (!("error" in outcome)) effects.workEnd.announce("has ended");
   // The other calls of a step go on if one of them could not begin.
   if ("error" in outcome) await effects.settled();
   return outcome;
+}
+
+/** Only the error reaches the conversation's owner, so it must say that a failure is final. */
+function turnOutcomeOf(outcome: TurnOutcome | AttemptFailure): TurnOutcome {
+  if (!("final" in outcome)) return outcome;
+  return { error: new MeshError(outcome.error.code, outcome.error.message, { retryable: false }) };
 }
 
 /** A conversation that this process owns. The session runs turns one at a time, and releases the thread when nothing is left to do. */

@@ -9,6 +9,9 @@ import {
   type StoredWork,
   type WorkFacts,
   type RunningAttempt,
+  runAttempt,
+  type AttemptedWork,
+  type Gates,
 } from "@plexus/core";
 import { isStopped } from "../../runtime/chains/chain-rules.ts";
 import {
@@ -20,7 +23,6 @@ import {
 import type { Runtime } from "../../runtime/runtime.ts";
 import type { FollowerLetter } from "./follower-letter.ts";
 import { personalKeyOf, type JournalEvent, type StoredRecord } from "./record.ts";
-import { runAttempt, type AttemptedWork, type Gates } from "../../runtime/attempts/sequence.ts";
 import { runHandler } from "../../runtime/attempts/run-handler.ts";
 import type { WorkEffects } from "../../runtime/sends/work-effects.ts";
 

@@ -9,10 +9,11 @@ import {
   type StoredWork,
   type WorkFacts,
   type RunningAttempt,
+  runAttempt,
+  type AttemptedWork,
 } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import type { Outcome } from "../../data/partitions/record.ts";
-import { runAttempt, type AttemptedWork } from "../../runtime/attempts/sequence.ts";
 import { giveWayToAbleOwner } from "./able-owner.ts";
 import type { ActiveKey, KeyContext } from "./active-key.ts";
 import { isRejection, type CommandLetters } from "./command-letters.ts";

@@ -11,6 +11,10 @@ import {
   type Topic,
   type WorkFacts,
   type RunningAttempt,
+  runAttempt,
+  type AttemptedWork,
+  type Gate,
+  type Gates,
 } from "@plexus/core";
 import { lacksField, warnOfDropped } from "../../base/dropped-fields.ts";
 import { eventSubject, readStored } from "../../messaging/topics/read-stored.ts";
@@ -22,12 +26,6 @@ import type { EventLetters } from "./event-letters.ts";
 import { EventScope, type ReadEvent } from "./event-scope.ts";
 import { ACK } from "./lane.ts";
 import { RETRIES, type OpenEvent } from "./open-event.ts";
-import {
-  runAttempt,
-  type AttemptedWork,
-  type Gate,
-  type Gates,
-} from "../../runtime/attempts/sequence.ts";
 import { runHandler } from "../../runtime/attempts/run-handler.ts";
 
 /** The ways in which an event gives up its slot. */

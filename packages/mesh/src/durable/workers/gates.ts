@@ -7,13 +7,15 @@ import {
   type AttemptFailure,
   type Envelope,
   type ResolvedDurability,
+  type Gate,
+  type GateResult,
+  type Gates,
 } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { isEncrypted, labelOf, type PersonalKey } from "../../base/personal-key.ts";
 import { readBlob } from "../../data/blobs/blob.ts";
 import { isReference } from "../../data/blobs/reference.ts";
 import type { Served } from "../../messaging/calls/served-call.ts";
-import type { Gate, GateResult, Gates } from "../../runtime/attempts/sequence.ts";
 import { forgotten } from "../../runtime/personal-keys.ts";
 import { readEnvelope, submitterOf } from "../../runtime/stored-envelope.ts";
 import type { FlowControl } from "../flow/flow-control.ts";

@@ -10,6 +10,8 @@ import {
   type StoredWork,
   type WorkFacts,
   type RunningAttempt,
+  runAttempt,
+  type AttemptedWork,
 } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
@@ -30,7 +32,6 @@ import type { PersonalKey } from "../../base/personal-key.ts";
 import { awaitedQuestion } from "../../runtime/attempts/person-waits.ts";
 import { QUARANTINED } from "../../runtime/suspects/quarantine.ts";
 import { addressOf, type TaskAddress } from "../../transport/stores/task-lane.ts";
-import { runAttempt, type AttemptedWork } from "../../runtime/attempts/sequence.ts";
 import { TASK_GATES, type GatedRun, type GateOwner } from "./gates.ts";
 
 /** The parts of the worker that a `TaskRun` uses. */

@@ -1,0 +1,98 @@
+import { MeshError } from "../base/errors.ts";
+import {
+  concludeAttempt,
+  type AttemptFailure,
+  type AttemptObserver,
+  type RunningAttempt,
+  type WorkOutcome,
+  type WorkStorage,
+} from "./attempt-outcome.ts";
+import { MAX_DEATHS, type Permit, type StoredWork } from "./deaths.ts";
+import { WorkEnd } from "./work-end.ts";
+
+/** A gate lets the work pass (nothing), has disposed of it (`left`), or fails the attempt. */
+export type GateResult = void | "left" | AttemptFailure;
+
+/** One check before the handler. It returns a promise only if it has to wait. */
+export type Gate<Work> = (work: Work) => GateResult | Promise<GateResult>;
+
+/** The gates of one kind of work, in their order. */
+export interface Gates<Work> {
+  /** Find out whether this process has the work. They read no input, which may end a process. */
+  readonly claim: readonly Gate<Work>[];
+  /** Follow the admission, and get the input and the recorded effects. */
+  readonly prepare: readonly Gate<Work>[];
+}
+
+type RunResult<Outcome> = Outcome | AttemptFailure | "left";
+type Deaths = Pick<StoredWork, "deaths" | "limit">;
+
+interface Quarantine<Count> {
+  admit(count: Count): Permit | undefined;
+}
+
+/** One attempt at a task, an event, a stored command or a turn, up to its outcome. */
+interface ExecutedWork<Outcome, Count> {
+  /** True once this process no longer has the work. The attempt then ends, and stores nothing. */
+  readonly released?: boolean;
+  /** The quarantine's permit. The sequence asks for it, and the kind of work ends it. */
+  permit?: Permit | undefined;
+  /** Undefined if deaths of processes do not count against the work. */
+  deathCount(): Count | undefined;
+  /** Calls the handler, with `attempt` as the `work` of its scope. */
+  run(attempt: RunningAttempt): RunResult<Outcome> | Promise<RunResult<Outcome>>;
+}
+
+/** An attempt whose outcome is stored by the process that executes it. */
+export interface AttemptedWork<End = void>
+  extends ExecutedWork<WorkOutcome, StoredWork>, WorkStorage<End | Promise<End>> {}
+
+/** Executes an attempt, and then completes the work, postpones it or gives it up. */
+export function runAttempt<End, Work>(
+  runtime: AttemptObserver & { readonly quarantine: Quarantine<StoredWork> },
+  work: Work & AttemptedWork<End>,
+  gates: Gates<Work>,
+): Promise<End | undefined> {
+  return executeAttempt(runtime.quarantine, work, gates, (outcome: WorkOutcome, workEnd) =>
+    concludeAttempt(runtime, work, outcome, workEnd),
+  );
+}
+
+/**
+ * The sequence of an attempt: claim, admit, prepare, run and conclude. It stays synchronous until
+ * a step has to wait. Resolves with undefined if the work has left.
+ */
+export async function executeAttempt<Work, Outcome extends object, Count extends Deaths, End>(
+  quarantine: Quarantine<Count>,
+  work: Work & ExecutedWork<Outcome, Count>,
+  { claim, prepare }: Gates<Work>,
+  conclude: (outcome: Outcome | AttemptFailure, workEnd: WorkEnd) => End | Promise<End>,
+): Promise<End | undefined> {
+  const workEnd = new WorkEnd();
+  const start = () => work.run({ permit: work.permit, workEnd });
+  const run = () => (work.permit ? work.permit.run(start) : start());
+  for (const step of [...claim, () => admit(quarantine, work), ...prepare, run]) {
+    if (work.released) break;
+    const pending = step(work);
+    const result = pending instanceof Promise ? await pending : pending;
+    if (result === "left" || work.released) break;
+    if (result) return conclude(result, workEnd);
+  }
+  return undefined;
+}
+
+/** Fails work that has ended too many processes, and makes a suspect wait for its turn. */
+function admit<Count extends Deaths>(
+  quarantine: Quarantine<Count>,
+  work: ExecutedWork<unknown, Count>,
+): GateResult | Promise<void> {
+  const count = work.deathCount();
+  if (count === undefined) return undefined;
+  const { deaths, limit = MAX_DEATHS } = count;
+  if (deaths >= limit) {
+    const text = `${deaths} processes have ended or fallen silent, one after the other, while they executed it.`;
+    return { error: new MeshError("AGENT_LOST", text), final: true };
+  }
+  work.permit ??= quarantine.admit(count);
+  return work.permit?.pending;
+}
