@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { jetstreamManager } from "@nats-io/jetstream";
 import { MeshError, agent, role, topic, type Topic } from "@plexus/core";
+import { startProxy } from "@plexus/testing";
 import { END, START, StateGraph } from "@plexus/workflow";
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
@@ -215,9 +216,11 @@ test("an unconfirmed event is found in the topic after its dedupe window", async
 });
 
 test("a search that takes longer than the dedupe window is not repeated for each event", async () => {
-  const [mesh, nats] = await Promise.all([meshes.join(), meshes.nats()]);
+  await using proxy = await startProxy({ target: meshes.broker.url });
+  await using mesh = await meshes.join({ servers: proxy.url });
+  const nats = await meshes.nats();
   const { streams } = await jetstreamManager(nats);
-  const [name, subject, others] = [meshes.name, `busy.${meshes.name}`, 8_000];
+  const [name, subject, others] = [meshes.name, `busy.${meshes.name}`, 150];
   await streams.add({ name, subjects: [subject], duplicate_window: 1e9 });
   for (const n of upTo(others)) nats.publish(subject, `${n}`);
   const Busy = topic("busy", { schema: z.number(), subject, stream: name });
@@ -230,8 +233,12 @@ test("a search that takes longer than the dedupe window is not repeated for each
   const task = await mesh.submit(Clerk, "work", null);
   await expect.poll(() => task.status(), { timeout: 20_000 }).toMatchObject(WAITS_FOR_STORE);
   await sleep(600);
+  proxy.delay(2); // a search takes one round trip for each message, and so more than 600 ms
+  const reads = nats.subscribe(`$JS.API.STREAM.MSG.GET.${name}`, { callback() {} });
   await unblock();
-  await task.result({ timeout: 20_000 });
+  await task.result();
+  // On a slow machine, the window passes again between two events.
+  expect(reads.getReceived() / others).toSatisfy((searches) => searches > 0.9 && searches < 25);
   expect((await streams.info(name)).state.messages).toBe(others + 50);
 });
 
