@@ -61,7 +61,7 @@ test("a listener whose timeout ends while its command has no host uses up no att
   const reasons: Record<string, unknown> = {};
   const seen = async () => {
     for (const { key, state, reason } of await mesh.topics.stuck(Sales, "clerk.book"))
-      if (state === "postponed") reasons[String(key)] = reason?.code;
+      if (state === "postponed") reasons[key] = reason?.code;
     return reasons;
   };
   await expect

@@ -184,12 +184,14 @@ export class Scope implements Omit<TaskContext, "emit"> {
 
   /** Called when the handler has returned. Returns a promise if its outcome has to wait. */
   returned(): Promise<unknown> | undefined {
-    return void this.recorded?.returned();
+    this.recorded?.returned();
+    return undefined;
   }
 
   /** Like {@link returned}, for a handler that has thrown. */
   threw(error: unknown): Promise<unknown> | undefined {
-    return void this.recorded?.threw(error);
+    this.recorded?.threw(error);
+    return undefined;
   }
 
   /** Returns the function that sends an event or append with this id, if the handler's task has to record it or keep its order. */
