@@ -47,7 +47,8 @@ export const RULES: Readonly<Record<RuleName, Rule>> = {
     work: "does not pay for that step again",
     async check(cell) {
       const { provider } = cell;
-      const host = await cell.host("a", { hasty: true, toolTimeout: "10m" });
+      // A hasty breaker would let the only piece make every trial, and then blame its request.
+      const host = await cell.host("a", { toolTimeout: "10m" });
       const { piece } = await cell.startHeld("1", "tool");
       // A submitted task uses attempts until the breaker opens, so other calls open it first.
       provider.treat = ({ step }) => (step === "tool" ? "hold" : 500);
