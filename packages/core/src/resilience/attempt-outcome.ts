@@ -16,7 +16,7 @@ export interface AttemptFailure {
 
 export type WorkOutcome = { readonly value: unknown } | AttemptFailure;
 
-/** What the sequence of an attempt gives to the scope of its handler. */
+/** The permit and the end of an attempt, as the scope of its handler gets them. */
 export interface RunningAttempt {
   readonly permit: Permit | undefined;
   readonly workEnd: WorkEnd;

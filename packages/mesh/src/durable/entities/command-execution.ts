@@ -96,7 +96,7 @@ export async function executeOnce(
 class CommandRun {
   readonly context: ExecutionContext;
   readonly active: ActiveKey;
-  /** What the next owner gets if the partition has moved by the time the command ends. */
+  /** The next owner gets this if the partition has moved by the time the command ends. */
   handover: Parameters<SlowCommand["handOver"]>[0] = "left";
   /** False if this host's contract has refused the command. */
   began = false;

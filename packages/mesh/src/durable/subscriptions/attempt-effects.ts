@@ -13,7 +13,7 @@ import { EffectGate } from "../workers/effect-gate.ts";
 import type { EffectRecords } from "../workers/effect-records.ts";
 import { recordedEffects, stopBranches } from "../workers/recorded-effects.ts";
 
-/** What the attempts at one piece of work share. */
+/** The records that all attempts at one piece of work share. */
 interface Store {
   readonly records: object;
   readonly work: { readonly isUncounted: boolean; id(): Promise<string> };

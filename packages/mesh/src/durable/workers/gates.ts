@@ -68,7 +68,7 @@ export interface GatedRun extends EndingRun {
 
 type Result = ReturnType<Gate<GatedRun>>;
 
-/** What a task passes before its handler. If a gate throws, the broker delivers the task again. */
+/** The checks before the handler of a task. If one throws, the broker delivers the task again. */
 export const TASK_GATES: Gates<GatedRun> = {
   claim: [orGiveUp(readTask), takeOwnership, findCapability, keepKeyOrder, orGiveUp(openPayload)],
   prepare: [
