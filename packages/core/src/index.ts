@@ -76,7 +76,7 @@ export type {
   RetryPolicy,
   TaskState,
 } from "./contracts/task.ts";
-export { decodePayload, decodeRecorded, encodePayload, lasting } from "./wire/codec.ts";
+export { decodeCopy, decodePayload, decodeRecorded, encodePayload, lasting } from "./wire/codec.ts";
 export { asArriving, asRecorded, encodeChecked } from "./wire/recorded.ts";
 export { LiveSteps, type LiveContext } from "./loop/live-context.ts";
 export { approvalIn, approvalSchema, refusalOf, approvalDecisionOn } from "./loop/approval.ts";

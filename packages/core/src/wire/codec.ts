@@ -118,9 +118,15 @@ export function decodePayload(bytes: Uint8Array, from = 0, to = bytes.length): u
   return decodeAs(bytes, from, to, plainView);
 }
 
+/** Like {@link decodePayload}, but a change to the value's binary parts leaves `bytes` as it is. */
+export function decodeCopy(bytes: Uint8Array): unknown {
+  return decodeAs(bytes, 0, bytes.length, copiedView);
+}
+
 type View = (buffer: ArrayBuffer, offset: number, length: number) => Uint8Array;
 
 const plainView: View = (buffer, offset, length) => new Uint8Array(buffer, offset, length);
+const copiedView: View = (buffer, offset, length) => plainView(buffer, offset, length).slice();
 const bufferView: View = (buffer, offset, length) => Buffer.from(buffer, offset, length);
 
 function decodeAs(bytes: Uint8Array, from: number, to: number, view: View): unknown {

@@ -1,7 +1,7 @@
 import type { Arrived } from "../../data/partitions/command.ts";
 import {
   MeshError,
-  decodePayload,
+  decodeCopy,
   isMeshError,
   isSameInput,
   quote,
@@ -178,7 +178,7 @@ class CommandRun {
       if (scope.deadlineMs <= nowMs()) {
         throw new MeshError("DEADLINE_EXCEEDED", `${name}: the deadline passed before its turn.`);
       }
-      const given = command.input && decodePayload(command.input);
+      const given = command.input && decodeCopy(command.input);
       const parsed = validate(spec.input, given);
       if (!parsed.success) throw outsideSchema(`${contract.name}.${name}`, parsed.error);
       if (lacksField(given, parsed.data)) {

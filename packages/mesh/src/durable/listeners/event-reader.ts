@@ -1,9 +1,8 @@
 import {
   ByteCache,
   MeshError,
-  bytesInMemory,
   copyFrame,
-  decodePayload,
+  decodeCopy,
   toMeshError,
   unescapeKey,
   validate,
@@ -25,6 +24,7 @@ export interface ReadEvent {
   readonly message: Omit<Kept, "header">;
   readonly id: string;
   readonly envelope: Envelope | undefined;
+  /** Each access decodes a new copy, because a key function or a transform may change its own. */
   readonly value: unknown;
   /** Undefined if the key is not known. */
   readonly key: string | undefined;
@@ -35,7 +35,7 @@ export interface ReadEvent {
 export const MAX_TEXT = 255; // limits the texts in a task's headers
 export const FETCHES_AT_ONCE = 32;
 const CACHE_BYTES = 32 * 1024 * 1024;
-const EVENT_BYTES = 768; // the memory that a decoded event takes besides its data and its value
+const EVENT_BYTES = 1_280; // the memory that a decoded event takes besides its data
 const MAX_CACHED_BYTES = 4_096; // a larger event is read from the topic again when its turn comes
 
 /** True for the key of an event that does not parse. Such an event has a key of its own, so it neither waits nor holds anything up. */
@@ -63,11 +63,7 @@ export class EventReader {
     const { sequence, data } = event.message;
     if (data.length > MAX_CACHED_BYTES) return;
     const copies = this.#subscription.on.topic.subject === undefined ? 1 : 2; // JSON is encoded anew
-    this.#cache.set(
-      sequence,
-      event,
-      EVENT_BYTES + copies * data.length + bytesInMemory(event.value),
-    );
+    this.#cache.set(sequence, event, EVENT_BYTES + copies * data.length);
   }
 
   forget(sequence: number): void {
@@ -123,7 +119,7 @@ export class EventReader {
     const stored = isKept ? this.decode(found) : undefined;
     const { id, payload } = readEnvelope(task.data);
     const input = await contentOf(tasks, contract.name, inputOwner(id), payload).then(
-      (bytes) => ifReadable(() => decodePayload(bytes)),
+      (bytes) => ifReadable(() => decodeCopy(bytes)),
       () => undefined, // the host reports an input that it cannot read
     );
     const value: unknown = on.gather && !this.accepts(input) ? [input].flat()[0] : input;
@@ -145,21 +141,30 @@ export class EventReader {
     const { subject, sequence, storedAt } = received;
     const data = copyFrame(received.data);
     const stored = { subject, sequence, storedAt, data, header: received.header.bind(received) };
-    let envelope, value, key, problem;
+    let envelope: Envelope | undefined;
+    let key, problem;
     try {
       const read = readStored(topic, stored);
-      value = read.value;
+      const value = decodeCopy(read.payload);
       envelope = read;
       key = keyOfEvent(topic, stored, value, envelope);
     } catch (error) {
       key = this.#keyInSubject(stored);
       const text = `Event ${sequence} of ${topic.name} cannot be read: ${toMeshError(error).message}`;
       // The schema explains an invalid value better than the key function's exception does.
-      if (!envelope || this.accepts(value))
+      if (!envelope || this.accepts(decodeCopy(envelope.payload)))
         problem = text.replaceAll(/\s+/g, " ").slice(0, MAX_TEXT);
     }
-    const id = idOf(stored, envelope);
-    return { message: { subject, sequence, storedAt, data }, id, envelope, value, key, problem };
+    return {
+      message: { subject, sequence, storedAt, data },
+      id: idOf(stored, envelope),
+      envelope,
+      key,
+      problem,
+      get value() {
+        return envelope && decodeCopy(envelope.payload);
+      },
+    };
   }
 
   accepts(value: unknown): boolean {

@@ -95,7 +95,7 @@ export class EventTasks {
     };
     const described = JSON.stringify(event);
     const input = isGathered
-      ? encodePayload(value)
+      ? encodePayload(events.map((one) => one.value)) // the schema may have changed `value`
       : (envelope?.payload ?? encodePayload(message.data));
     const idBytes = isGathered ? 2 * Buffer.byteLength(described) : 0; // encryption enlarges a header
     const { bytes, blob } = taskWithInput(

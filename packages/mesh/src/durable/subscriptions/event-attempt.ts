@@ -1,4 +1,5 @@
 import {
+  decodeCopy,
   concludeAttempt,
   toMeshError,
   type AttemptFailure,
@@ -186,7 +187,7 @@ function parse(attempt: EventAttempt): Result {
       subject: eventSubject(topic, message.subject),
       partition,
     };
-    attempt.value = eventValue(topic, read.envelope);
+    attempt.value = eventValue(topic, decodeCopy(read.envelope.payload));
     const given = read.envelope.value;
     if (lacksField(given, attempt.value)) {
       const parsing = { owner: topic.name, name, schema: topic.schema, given, once: true };

@@ -1,6 +1,6 @@
 import {
   MeshError,
-  decodePayload,
+  decodeCopy,
   isMeshError,
   validate,
   type Entity,
@@ -93,7 +93,7 @@ function parseCommand(
   if (spec === undefined || handler === undefined) {
     throw new MeshError("NO_CAPABILITY", `${contract.name} has no command ${name}.`);
   }
-  const parsed = validate(spec.input, command.input && decodePayload(command.input));
+  const parsed = validate(spec.input, command.input && decodeCopy(command.input));
   if (!parsed.success) throw outsideSchema(`${contract.name}.${name}`, parsed.error);
   return { handler, input: parsed.data };
 }

@@ -1,6 +1,7 @@
 import {
   KINDS,
   MeshError,
+  decodeCopy,
   decodePayload,
   keyBucket,
   toMeshError,
@@ -150,7 +151,7 @@ function checkDeadline({ envelope }: GatedRun): Result {
 
 function decodeInput(run: GatedRun): Result {
   if (isReference(run.payload)) return fetchInput(run);
-  run.input = decodePayload(run.payload);
+  run.input = decodeCopy(run.payload); // a retry or a dead letter stores these bytes again
   return undefined;
 }
 

@@ -128,7 +128,7 @@ export class TopicReader implements Subscription {
       return;
     }
     try {
-      const value = eventValue(this.#topic, event.envelope);
+      const value = eventValue(this.#topic, event.envelope.value);
       this.#received++;
       this.#runtime.figures.topics.received(this.#topic.name);
       const traced = this.#runtime.spans?.around(this.#handler, event, "event", this.#topic);

@@ -71,8 +71,8 @@ export interface Subscription extends AsyncDisposable {
 const DEFAULT_QUEUE = 65_536;
 
 /** The value of an event that has arrived. Throws `INVALID_INPUT`. */
-export function eventValue(topic: Topic, envelope: Envelope): unknown {
-  const parsed = validate(topic.schema, envelope.value);
+export function eventValue(topic: Topic, input: unknown): unknown {
+  const parsed = validate(topic.schema, input);
   if (parsed.success) return parsed.data;
   throw new MeshError("INVALID_INPUT", `Topic ${topic.name}: ${explain(parsed.error)}`);
 }
@@ -224,7 +224,7 @@ export class Subscriber implements Subscription {
     }
     let value: unknown;
     try {
-      value = eventValue(this.#topic, delivery.envelope);
+      value = eventValue(this.#topic, delivery.envelope.value);
     } catch (error) {
       noteBadMessage(this.#runtime, error, delivery.subject);
       this.#gate.release();

@@ -143,7 +143,7 @@ export class Topics {
     if (found === undefined) return undefined;
     const envelope = readStored(contract, found);
     return {
-      value: eventValue(contract, envelope),
+      value: eventValue(contract, envelope.value),
       eventId: found.header("Nats-Msg-Id") ?? envelope.id,
       sequence: found.sequence,
       storedAt: found.storedAt,
