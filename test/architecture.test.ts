@@ -164,10 +164,11 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     shards: ["placement", "base"],
     placement: ["base"],
     wire: ["base"],
-    resilience: ["base"],
+    resilience: ["base", "outages"],
     json: ["base"],
     audit: ["trust", "contracts", "base"],
-    base: [],
+    base: ["outages"],
+    outages: [],
   },
   mesh: {
     replay: [

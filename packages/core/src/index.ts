@@ -72,7 +72,6 @@ export type {
   Durability,
   Priority,
   ResolvedDurability,
-  ResolvedRetry,
   RetryPolicy,
   TaskState,
 } from "./contracts/task.ts";
@@ -215,14 +214,18 @@ export type {
   WorkFacts,
   WorkStorage,
 } from "./resilience/attempt-outcome.ts";
-export { WAIT_DETAILS, nextAttempt, waitReasonOf } from "./resilience/next-attempt.ts";
-export type { NextAttempt, Refusals, WaitReason } from "./resilience/next-attempt.ts";
+export { declareOutage, outageOf } from "./outages/outage.ts";
+export { postponement } from "./resilience/postponement.ts";
+export type { ResolvedRetry } from "./resilience/retry.ts";
+export { WAIT_DETAILS, waitReasonOf, type WaitReason } from "./resilience/wait-reason.ts";
+export { nextAttempt } from "./resilience/next-attempt.ts";
+export type { NextAttempt, Refusals } from "./resilience/next-attempt.ts";
 export type { Pushback } from "./resilience/pushback.ts";
 export { BatchQueue } from "./resilience/batch-queue.ts";
 export { retrying } from "./resilience/retrying.ts";
 export type { AttemptOutcome, Backoff } from "./resilience/retry.ts";
-export { resetMs, retryAfterMs } from "./resilience/retry-after.ts";
-export type { ResponseHeaders } from "./resilience/retry-after.ts";
+export { resetMs, retryAfterMs } from "./outages/retry-after.ts";
+export type { ResponseHeaders } from "./outages/retry-after.ts";
 export { CIRCUIT, Circuit } from "./resilience/circuit.ts";
 export type { CircuitRules } from "./resilience/circuit.ts";
 export { conductOf } from "./resilience/fault.ts";

@@ -42,6 +42,7 @@ export function factsOf(
     history: postponed ? [{ code: postponed.code, ...postponed.refusals }] : [],
     // A job would miss its deadline before a budget renews, so its parent gets the error.
     awaited: caller?.jobDepth !== undefined,
+    hasPatientCaller: true,
     policy: RETRY,
   };
 }

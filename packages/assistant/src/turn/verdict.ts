@@ -1,4 +1,12 @@
-import { MeshError, WAIT_DETAILS, runningHandler, toMeshError, withTimeout } from "@plexus/core";
+import {
+  MeshError,
+  WAIT_DETAILS,
+  declareOutage,
+  outageOf,
+  runningHandler,
+  toMeshError,
+  withTimeout,
+} from "@plexus/core";
 import { z } from "zod";
 import type { AssistantCheck } from "../options.ts";
 import { functionBounds, type TurnSetting } from "./setting.ts";
@@ -82,8 +90,11 @@ function failureOf(thrown: MeshError, text: string): MeshError {
   if (!runningHandler.inUnattendedStep()) return new MeshError("AGENT_FAILED", text);
   const { code, retryable, details } = thrown;
   const kept = Object.entries(details ?? {}).filter(([field]) => WAIT_DETAILS.has(field));
-  return new MeshError(code, text, {
+  const failure = new MeshError(code, text, {
     retryable: retryable || code === "AGENT_FAILED",
     details: typeof details === "number" ? details : Object.fromEntries(kept),
   });
+  const outage = outageOf(thrown);
+  if (outage) declareOutage(failure, outage);
+  return failure;
 }

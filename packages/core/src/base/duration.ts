@@ -3,7 +3,7 @@ import { MeshError, quote } from "./errors.ts";
 /** A length of time: a number of milliseconds, or a string such as `"250ms"`, `"5s"`, `"1.5m"`, `"2h"`, `"1d"`. */
 export type Duration = number | `${number}${"ms" | "s" | "m" | "h" | "d"}`;
 
-export const UNIT_MS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;
+const UNIT_MS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;
 /** The longest delay that a timer supports, in ms. A timer with a longer delay fires at once. */
 export const MAX_TIMER_MS = 2 ** 31 - 1;
 /** Caps durations, so that deadlines in microseconds and TTLs in nanoseconds stay numbers that other programs can read. */

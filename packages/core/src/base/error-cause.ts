@@ -1,4 +1,5 @@
 import { types } from "node:util";
+import { describeResponse, outageOf, type Outage } from "../outages/outage.ts";
 import { truncate } from "./truncate.ts";
 import { withoutSecrets } from "./secrets.ts";
 
@@ -12,6 +13,8 @@ export interface WireCause {
    * The `details.retryAfterMs` of a retryable Plexus error, kept so that a temporary refusal is still recognized when a handler wraps it.
    */
   readonly retryAfterMs?: number;
+  /** The outage that this cause or a deeper one states. Only the first cause has it. @internal */
+  readonly outage?: Outage;
   readonly cause?: WireCause;
   /** The members of an AggregateError. */
   readonly errors?: readonly WireCause[];
@@ -83,7 +86,7 @@ export function causeLines(error: {
 }
 
 /**
- * Formats an error's message as one line, and appends the root cause if that adds information: "fetch failed" alone helps nobody.
+ * Formats an error's message as one line, and appends the root cause and the outage if they add information: "fetch failed" alone helps nobody.
  * @param error a MeshError, or the result of its `toJSON`
  * @param most the maximum length in characters; a long message is cut to make room for the cause
  */
@@ -91,6 +94,14 @@ export function withRootCause(
   error: { readonly message: string; readonly cause?: unknown },
   most = 300,
 ): string {
+  const line = rootCauseLine(error, most);
+  const evidence = outageOf(error)?.text;
+  if (evidence === undefined || line.includes(evidence)) return line;
+  const suffix = ` (${flat(evidence).slice(0, most / 2)})`;
+  return line.slice(0, most - suffix.length) + suffix;
+}
+
+function rootCauseLine(error: { readonly message: string }, most: number): string {
   const message = flat(withoutSecrets(error.message.slice(0, 4 * most)));
   let root: WireCause | undefined;
   for (let link = describeCause(error); link; link = link.cause ?? link.errors?.[0])
@@ -133,6 +144,7 @@ function describe(cause: unknown, budget: Budget, depth: number): WireCause | un
   const message = property(cause, "message");
   const code = property(cause, "code");
   const told = typeof message === "string" ? message : isError(cause) ? "" : keysOf(cause);
+  const outage = depth === 1 && outageOf(cause);
   const link = {
     ...(typeof name === "string" && name !== "" ? { name: take(budget, name, MAX_NAME) } : {}),
     message: take(budget, told, MAX_TEXT),
@@ -140,6 +152,7 @@ function describe(cause: unknown, budget: Budget, depth: number): WireCause | un
       ? { code: take(budget, String(code), MAX_NAME) }
       : {}),
     ...(name === "MeshError" && waitOf(cause)),
+    ...(outage && { outage }),
   };
   const next = describe(property(cause, "cause"), budget, depth + 1);
   const errors = describeAll(property(cause, "errors"), budget, depth + 1);
@@ -168,13 +181,14 @@ function describeAll(errors: unknown, budget: Budget, depth: number): WireCause[
 }
 
 function revive(
-  { name = "Error", cause, errors, ...link }: WireCause,
+  { name = "Error", cause, errors, outage, ...link }: WireCause,
   make: Parameters<typeof reviveCause>[1],
 ): Error {
   const { message } = link;
   const error = make({ name, ...link });
   // Replace the stack trace, which would show where the error was rebuilt instead of where it was thrown.
   define(error, "stack", message === "" ? name : `${name}: ${message}`);
+  if (outage !== undefined) define(error, "outage", outage);
   if (cause !== undefined) define(error, "cause", revive(cause, make));
   if (errors !== undefined) {
     define(
@@ -214,6 +228,7 @@ export function property(from: object, name: string): unknown {
 /** Describes a non-error object by its keys alone, because its values may be secret or unbounded. */
 function keysOf(value: object): string {
   try {
+    if (value instanceof Response) return describeResponse(value.status, value.url);
     if (Array.isArray(value)) return `a list of ${value.length}`;
     const keys = Object.keys(value);
     const more = keys.length > MAX_KEYS ? ", …" : "";

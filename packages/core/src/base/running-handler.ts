@@ -44,6 +44,10 @@ export const runningHandler = {
   inUnattendedHandler: (): boolean => false,
   /** The same for the running node or turn. Undefined outside of one. The graph runner implements this. */
   inUnattendedStep: (): boolean | undefined => undefined,
+  /** True if the running node or turn waits out an outage. Undefined outside of one. */
+  inPatientStep: (): boolean | undefined => undefined,
+  /** True if no caller waits for the running work, or for the work that has submitted it. */
+  isPatient: (): boolean => runningHandler.inPatientStep() ?? runningHandler.inUnattendedHandler(),
   /** True inside a node of a graph. The graph runner implements this. */
   inNode: (): boolean => false,
   /** The run of the current node, unless the node has since called another handler. The graph runner implements this. */

@@ -1,6 +1,6 @@
 import { MAX_DEATHS } from "../resilience/deaths.ts";
 import { toMs, type Duration } from "../base/duration.ts";
-import type { Backoff } from "../resilience/retry.ts";
+import type { ResolvedRetry } from "../resilience/retry.ts";
 import { asserterFor } from "./declaration.ts";
 import { resolveFlow, type Flow, type ResolvedFlow } from "./flow.ts";
 
@@ -21,7 +21,7 @@ export type Priority = keyof typeof PRIORITIES;
 
 /** How failed attempts are retried. Every error is retried, except a `MeshError` that is not `retryable`. */
 export interface RetryPolicy {
-  /** The total number of attempts, including the first. Default 5. */
+  /** The total number of attempts, including the first. Default 5. If you state it, also state `wait`, or a service's outage can use them up. */
   readonly attempts?: number;
   /** The upper bound of the random delay before the second attempt. Default 200 ms. */
   readonly first?: Duration;
@@ -29,6 +29,11 @@ export interface RetryPolicy {
   readonly max?: Duration;
   /** The factor by which the delay's upper bound grows with each attempt. Default 2. */
   readonly factor?: number;
+  /**
+   * How long the work may wait for a service, a rate limit, an absent agent or a full store. With
+   * 0, such a failure uses an attempt. Default: until the deadline, or else one day.
+   */
+  readonly wait?: Duration;
 }
 
 /** How a durable capability's tasks are executed. */
@@ -42,12 +47,6 @@ export interface Durability {
   readonly flow?: Flow;
   /** How often a task whose instance keeps dying is delivered before it is given up. Default 10. */
   readonly deliveries?: number;
-}
-
-/** A retry policy with its defaults filled in. */
-export interface ResolvedRetry {
-  readonly attempts: number;
-  readonly backoff: Backoff;
 }
 
 /** A {@link Durability} with its defaults filled in. */
@@ -72,7 +71,12 @@ export function resolveRetry(policy: RetryPolicy = {}): ResolvedRetry {
   const backoff = { firstMs: toMs(first), maxMs: toMs(max), factor };
   assert(Number.isInteger(attempts) && attempts >= 1, "retry.attempts must be 1 or more");
   assert(factor >= 1 && Number.isFinite(factor), "retry.factor must be 1 or more");
-  return { attempts, backoff };
+  return {
+    attempts,
+    backoff,
+    ...(policy.wait !== undefined && { waitMs: toMs(policy.wait) }),
+    ...(policy.attempts !== undefined && { statesAttempts: true }),
+  };
 }
 
 /** Fills in the defaults. Throws `INVALID_CONTRACT` if an option is out of range. */

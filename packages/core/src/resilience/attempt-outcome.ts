@@ -3,7 +3,7 @@ import type { MeshError } from "../base/errors.ts";
 import type { WorkEnd } from "./work-end.ts";
 import type { Permit } from "./deaths.ts";
 import { nextAttempt, type FailedExecution, type NextAttempt } from "./next-attempt.ts";
-import type { Backoff } from "./retry.ts";
+import type { ResolvedRetry } from "./retry.ts";
 
 /** The error with which an attempt has ended. */
 export interface AttemptFailure {
@@ -37,7 +37,7 @@ export interface WorkFacts extends LoggedWork, Omit<FailedExecution, "error" | "
   /** This and `owner` are the labels of the work's metrics. */
   readonly kind: string;
   readonly owner: string;
-  readonly policy: { readonly attempts: number; readonly backoff: Backoff };
+  readonly policy: ResolvedRetry;
   /** The time until the work's deadline, if it has one. */
   readonly leftMs?: number;
   /** The reason of the wait before this attempt. A wait for another reason is logged again. */

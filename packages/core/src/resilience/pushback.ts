@@ -40,6 +40,19 @@ export function detailsOf({ details }: MeshError): Record<string, unknown> {
   return Object(details) as Record<string, unknown>;
 }
 
+/** The `details.wait` of an error from a step that has its own `wait`. */
+export interface StatedWait {
+  readonly ms: number;
+  readonly subject: string;
+  readonly reason: string;
+}
+
+export function statedWaitOf(error: MeshError): StatedWait | undefined {
+  const wait = detailsOf(decisiveError(error))["wait"] as Partial<StatedWait> | undefined;
+  const isWhole = typeof wait?.ms === "number" && wait.subject && wait.reason;
+  return isWhole ? (wait as StatedWait) : undefined;
+}
+
 function ownPushback({ code, retryable, details }: MeshError): Pushback | undefined {
   if (!retryable) return undefined;
   const told = (details as { retryAfterMs?: unknown } | null | undefined)?.retryAfterMs;

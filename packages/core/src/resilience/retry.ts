@@ -8,6 +8,16 @@ export interface Backoff {
   readonly factor: number;
 }
 
+/** A retry policy with its defaults filled in. */
+export interface ResolvedRetry {
+  readonly attempts: number;
+  readonly backoff: Backoff;
+  /** Present if the policy states `wait`. */
+  readonly waitMs?: number;
+  /** True if the policy states `attempts`. Without `wait`, an outage may then use up all of them. */
+  readonly statesAttempts?: boolean;
+}
+
 export const DEFAULT_BACKOFF: Backoff = { firstMs: 20, maxMs: 2_000, factor: 2 };
 
 /**

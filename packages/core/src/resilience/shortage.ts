@@ -1,5 +1,6 @@
 import { MeshError } from "../base/errors.ts";
-import { decisiveError, detailsOf } from "./pushback.ts";
+import { outageOf } from "../outages/outage.ts";
+import { decisiveError, detailsOf, statedWaitOf } from "./pushback.ts";
 
 /** JetStream's error number for a full stream. Plexus's own checks of capacity use it too. */
 export const STREAM_FULL = 10_077;
@@ -20,10 +21,11 @@ export function shortageOf(error: MeshError): "host" | "store" | undefined {
   return details === STREAM_FULL || STORAGE_FULL.has(details) ? "store" : undefined;
 }
 
-/** Returns a failed task's error for its caller, who must not wait for the same shortage again. */
+/** Returns a failed task's error for its caller, who must not wait for the same cause again. */
 export function asResultOf(task: string, error: MeshError): MeshError {
-  if (!shortageOf(error)) return error;
-  const { code, message, retryable, cause } = error;
+  const { code, message, retryable, cause, details } = error;
+  const hasWaited = details === undefined ? outageOf(error) : statedWaitOf(error);
+  if (!hasWaited && !shortageOf(error)) return error;
   return new MeshError(code, message, { retryable, cause, details: { task } });
 }
 

@@ -25,7 +25,7 @@ export type BreakerState = "closed" | "open" | "half-open";
 const WINDOW_ATTEMPTS = 4; // a window shorter than a call forgets failures before they can add up
 const MIN_WINDOW_MS = 10_000;
 const MAX_EVIDENCE_MS = 120_000; // an older answer does not show that the deployment works
-const MINIMUM_CALLS = 5;
+export const MINIMUM_CALLS = 5;
 const BUCKETS = 10;
 
 /**

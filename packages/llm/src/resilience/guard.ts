@@ -1,5 +1,6 @@
-import { MeshError, didYouMean, toTimerMs, type Duration } from "@plexus/core";
-import { Breaker, type BreakerState } from "./breaker.ts";
+import { MeshError, declareOutage, didYouMean, toTimerMs, type Duration } from "@plexus/core";
+import { Breaker, MINIMUM_CALLS, type BreakerState } from "./breaker.ts";
+import { FailureStreak } from "./failure-streak.ts";
 import { checkNumber } from "../base/check-number.ts";
 import { invalid } from "../base/invalid.ts";
 
@@ -37,7 +38,8 @@ const OPTIONS: readonly string[] = [
 const MIN_WINDOW_MS = 100;
 
 /**
- * Puts a function behind a circuit breaker: while most of its calls fail, it is not called.
+ * Puts a function behind a circuit breaker: while most of its calls fail, it is not called. Its
+ * failures count as an outage, so an event waits for the function and does not become a dead letter.
  *
  * @example
  * ```ts
@@ -77,6 +79,7 @@ export function breaker<A extends unknown[], R>(
     isNeutral: (error) => error instanceof UncountedError,
   });
   let openedMs = 0;
+  const streak = new FailureStreak(minimumCalls ?? MINIMUM_CALLS, windowMs);
   own.onChange((state) => {
     if (state === "open") openedMs = performance.now();
   });
@@ -86,8 +89,10 @@ export function breaker<A extends unknown[], R>(
       const text = `${name} is not called: its breaker is ${own.state}, as too many calls have failed.`;
       throw new MeshError("BREAKER_OPEN", text, { details: { retryAfterMs } });
     }
+    const isTrial = own.state === "half-open";
+    const startedMs = performance.now();
     try {
-      return await own.run(async () => {
+      const result = await own.run(async () => {
         try {
           return await run(...args);
         } catch (error) {
@@ -96,8 +101,18 @@ export function breaker<A extends unknown[], R>(
             : new UncountedError(error);
         }
       });
+      streak.answered(performance.now());
+      return result;
     } catch (error) {
-      throw error instanceof UncountedError ? error.error : error;
+      if (error instanceof UncountedError) {
+        streak.answered(performance.now());
+        throw error.error;
+      }
+      const isLone = streak.isEmpty && own.state === "closed";
+      if (streak.failed(startedMs, performance.now()) && own.state === "closed") own.open();
+      const kind = isLone ? "lone-failure" : "down";
+      declareOutage(error, { text: `${name} is failing`, kind: isTrial ? "trial" : kind });
+      throw error;
     }
   };
   return Object.defineProperties(guarded, {

@@ -31,11 +31,18 @@ export function backOff(
   tasks: StepTasks,
   task: Task,
   retryAt: number,
-  { refusedSince, renewsAt, hostsLost }: Pick<Task, "refusedSince" | "renewsAt" | "hostsLost">,
+  {
+    refusedSince,
+    renewsAt,
+    hostsLost,
+    subject,
+  }: Pick<Task, "subject" | "refusedSince" | "renewsAt" | "hostsLost">,
 ): void {
   task.attempt++;
   if (hostsLost === undefined) delete task.hostsLost;
   else task.hostsLost = hostsLost;
+  if (subject === undefined) delete task.subject;
+  else task.subject = subject;
   if (renewsAt === undefined) delete task.renewsAt;
   else task.renewsAt = renewsAt;
   if (refusedSince === undefined) delete task.refusedSince;

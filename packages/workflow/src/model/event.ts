@@ -64,6 +64,8 @@ export type RunEvent = (
       readonly renewsAt?: number;
       /** How often a host has vanished during a command of the node. */
       readonly hostsLost?: number;
+      /** The tool whose own `wait` bounds the refusals. */
+      readonly subject?: string;
       /** The fallback result, if the node tolerates the failure. */
       readonly instead?: TaskResult;
     }

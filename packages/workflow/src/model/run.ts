@@ -108,6 +108,8 @@ export interface Task {
   renewsAt?: number;
   /** How many of those refusals came from a host that vanished during a command. */
   hostsLost?: number;
+  /** The tool whose own `wait` bounds those refusals. */
+  subject?: string;
   /** The answers that the task has accepted, one for each completed wait. */
   answers: unknown[];
   /** The wait that each answer belongs to, by the answer's index. */

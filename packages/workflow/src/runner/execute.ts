@@ -349,6 +349,7 @@ export class Execution {
       ...(next?.refusals && { refusedSince: next.refusals.since }),
       ...(next?.refusals?.renewsAt !== undefined && { renewsAt: next.refusals.renewsAt }),
       ...(next?.refusals?.hostsLost !== undefined && { hostsLost: next.refusals.hostsLost }),
+      ...(next?.refusals?.subject !== undefined && { subject: next.refusals.subject }),
     };
   }
 
@@ -363,7 +364,13 @@ export class Execution {
     const { task } = this.#located;
     const { attempt, before = 0, refusedSince: since = now, renewsAt, hostsLost = 0 } = task;
     const history = [
-      { postponed: attempt - 1, since, hostsLost, ...(renewsAt !== undefined && { renewsAt }) },
+      {
+        postponed: attempt - 1,
+        since,
+        hostsLost,
+        ...(renewsAt !== undefined && { renewsAt }),
+        ...(task.subject !== undefined && { subject: task.subject }),
+      },
     ];
     const awaited = this.#awaitedBy !== "nobody";
     const urgent = !this.unattended;

@@ -60,6 +60,7 @@ tracing.attempt = () => {
   return { ...node.step, attempt: node.attempt?.task.attempt ?? 1, discreet: node.discreet };
 };
 runningHandler.inNode = () => nodes.getStore() !== undefined;
+runningHandler.inPatientStep = () => runningHandler.inUnattendedStep();
 runningHandler.inUnattendedStep = () => {
   const node = nodes.getStore();
   return node && node.handler === runningHandler.identity()

@@ -21,6 +21,8 @@ import type { OpenCommand, Postponement } from "./postponed-commands.ts";
 
 const RETRY = resolveRetry();
 const OTHER_HOST_MS = 2_000;
+/** A longer pause comes from a service's `Retry-After`, and must not hold up the partition. */
+const MAX_HELD_MS = 2_000;
 const LEAVING_PAUSE_MS = 250;
 
 /** Ends the execution of a durable command that has to wait, so that it holds neither its key nor its partition meanwhile. */
@@ -127,7 +129,8 @@ export class StoredAttempts implements AttemptedWork<Outcome | undefined> {
   }
 
   async postpone(cause: MeshError, next: NextAttempt, endWait?: () => void): Promise<undefined> {
-    if (next.refusals) throw new Postponed({ ...next, cause, endWait });
+    if (next.refusals || next.delayMs > MAX_HELD_MS)
+      throw new Postponed({ ...next, cause, endWait });
     this.#attempt = next.attempt;
     await sleep(next.delayMs, this.#run.context.stopping).finally(endWait);
   }

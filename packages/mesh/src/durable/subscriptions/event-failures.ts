@@ -1,8 +1,8 @@
 import {
   MeshError,
-  toMs,
+  resolveRetry,
   withRootCause,
-  type Backoff,
+  type ResolvedRetry,
   type Refusals,
   type Topic,
   type WorkFacts,
@@ -22,7 +22,7 @@ export class EventFailures {
   readonly #letters: EventLetters;
   readonly #topic: Topic;
   readonly #subscription: string;
-  readonly #backoff: Backoff;
+  readonly #policy: ResolvedRetry;
   #givenUp = 0;
 
   constructor(
@@ -31,7 +31,11 @@ export class EventFailures {
     topic: Topic,
     options: NamedSubscribeOptions,
   ) {
-    const { name, maxDeliveries = 10, retry: { first = "100ms", max = "10s" } = {} } = options;
+    const {
+      name,
+      maxDeliveries = 10,
+      retry: { first = "100ms", max = "10s", wait } = {},
+    } = options;
     if (!Number.isInteger(maxDeliveries) || maxDeliveries < 1) {
       throw new MeshError(
         "INVALID_CONTRACT",
@@ -43,7 +47,11 @@ export class EventFailures {
     this.#topic = topic;
     this.#subscription = name;
     this.maxDeliveries = maxDeliveries;
-    this.#backoff = { firstMs: toMs(first), maxMs: toMs(max), factor: 2 };
+    this.#policy = {
+      ...resolveRetry({ first, max, ...(wait !== undefined && { wait }) }),
+      attempts: maxDeliveries,
+      statesAttempts: options.maxDeliveries !== undefined,
+    };
   }
 
   /** The number of events that this member has given up. */
@@ -61,7 +69,7 @@ export class EventFailures {
       attempt,
       history,
       answerable: true,
-      policy: { attempts: this.maxDeliveries, backoff: this.#backoff },
+      policy: this.#policy,
     };
   }
 

@@ -32,6 +32,7 @@ export const UNREADABLE = "Plexus-Unreadable"; // why the task's event cannot be
 export const TURN = "Plexus-Turn"; // present if a dispatcher has given the task its key's turn; a dead letter does not keep it
 export const DEBOUNCED = "debounced"; // the value of that header if the dispatcher has also applied the flow's debounce
 export const UNATTENDED = "Plexus-Unattended"; // present if a schedule has submitted the task
+export const BY_PARENT = "parent"; // the value of that header if other unattended work has
 export const DUE = "Plexus-Due"; // when a task in a pool became due, in ms since the epoch
 export const COPY_OF = "Plexus-Copy-Of"; // the sequence of the message that a task in a pool was copied from
 export const ON_BEHALF_OF = "Plexus-On-Behalf-Of"; // the agents whose hosts may have the task canceled, and its labels, with commas between
@@ -75,7 +76,12 @@ export function dueSince(task: Pick<StoredMessage, "header" | "storedAt">): numb
 
 /** True if an event or a schedule has started the task, so that no caller waits for its result. */
 export function isUnattended(task: Pick<StoredMessage, "header">): boolean {
-  return Boolean(task.header(EVENT)) || Boolean(task.header(UNATTENDED));
+  return Boolean(task.header(EVENT) || task.header(UNATTENDED)) && !hasPatientCaller(task);
+}
+
+/** True if work for which no caller waits has submitted the task. That work may wait for it. */
+export function hasPatientCaller(task: Pick<StoredMessage, "header">): boolean {
+  return task.header(UNATTENDED) === BY_PARENT;
 }
 
 /** The event that a queued task or a dead letter handles, if any. */

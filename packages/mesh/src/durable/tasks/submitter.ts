@@ -33,6 +33,7 @@ import {
   RETRY,
   START,
   UNATTENDED,
+  BY_PARENT,
   finalState,
   readResult,
 } from "./message.ts";
@@ -227,6 +228,7 @@ export class TaskSubmitter implements HandleOwner {
       headers[RETRY] = JSON.stringify(options.retry);
     }
     if (options.unattended) headers[UNATTENDED] = "1";
+    else if (runningHandler.isPatient()) headers[UNATTENDED] = BY_PARENT;
     if (options.onBehalfOf?.length) headers[ON_BEHALF_OF] = options.onBehalfOf.join();
     if (print !== undefined) headers[INPUT] = print;
     const start = key === undefined ? undefined : startOf(options);
@@ -239,7 +241,7 @@ export class TaskSubmitter implements HandleOwner {
       again = true;
       // The first write of an unkeyed task cannot be a duplicate. Other writes are conditional, and make the host check for a result.
       if (!repeated) {
-        const isPlain = due === undefined && options.retry === undefined;
+        const isPlain = due === undefined && !headers[RETRY] && !headers[UNATTENDED];
         return store.enqueue(
           isPlain ? { subject, data: bytes } : { subject, data: bytes, headers },
         );

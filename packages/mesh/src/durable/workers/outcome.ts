@@ -27,7 +27,6 @@ import {
   QUEUED,
   RECHECK,
   KEPT_HEADERS,
-  RETRY,
   DUE,
   deadlineOf,
   dueSince,
@@ -36,6 +35,7 @@ import {
   resultFields,
   taskFields,
   headersOf,
+  hasPatientCaller,
   isUnattended,
   type Encodable,
   type FailedAttempt,
@@ -56,7 +56,7 @@ import { dropInput, resultOwner } from "../tasks/large-values.ts";
 import { supersede } from "../tasks/requeue.ts";
 import { isPassedOn } from "./schema-matcher.ts";
 import { OWN_LANE, requeueSubject } from "../tasks/placement.ts";
-import { submittedPolicy } from "../tasks/retry.ts";
+import { policyOf } from "../tasks/retry.ts";
 import type { Work } from "../../base/activity.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
 import { stackHeader, storeLetter, wordsOf } from "../dead-letters/failure.ts";
@@ -149,8 +149,9 @@ export class TaskOutcome {
       attempt,
       history: this.history(),
       awaited: !isUnattended(delivered),
+      hasPatientCaller: hasPatientCaller(delivered),
       answerable: true,
-      policy: submittedPolicy(delivered.headers?.get(RETRY)) ?? this.#policy,
+      policy: policyOf(delivered, this.#policy),
       leftMs: this.#task ? deadlineOf(this.#task) - nowMs() : 0,
     };
   }

@@ -5,6 +5,7 @@ import {
   outermostCall,
   warnOnce,
   type Envelope,
+  type ResolvedDurability,
   type MeshError,
   type EffectOptions,
 } from "@plexus/core";
@@ -19,6 +20,7 @@ import { EffectRecords, type Recording } from "./effect-records.ts";
 import type { HandledEvent } from "../../messaging/calls/listener-context.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
 import { eventOf, isUnattended } from "../tasks/message.ts";
+import { waitsOutOutages } from "../tasks/retry.ts";
 import { FollowUps } from "./follow-ups.ts";
 import type { Slot } from "./slot.ts";
 import type { TaskServices } from "../tasks/services.ts";
@@ -28,6 +30,7 @@ import { orCanceled } from "../../runtime/deadline.ts";
 /** The parts of an execution that a `TaskScope` uses. */
 export interface Execution extends Required<Recording> {
   readonly address: { readonly tenant: string; readonly capability: string };
+  readonly durability: ResolvedDurability;
   readonly delivered: Delivery;
   readonly slot: Slot;
   readonly owner: { readonly chains: { labelsOf(task: string): string[] } };
@@ -61,7 +64,8 @@ export class TaskScope extends EmittingScope {
   ) {
     super(envelope, deadlineMs, log, services.runtime.emitted);
     this.durable = true;
-    this.unattended = isUnattended(execution.delivered);
+    const { delivered, durability } = execution;
+    this.unattended = isUnattended(delivered) || waitsOutOutages(delivered, durability.retry);
     this.#services = services;
     this.#execution = execution;
     this.#tenant = tenantOfTask(envelope, execution.address.tenant);

@@ -49,8 +49,11 @@ export interface NamedSubscribeOptions<Parameter extends string = string> extend
   readonly maxDeliveries?: number;
   /** How long the broker waits for a sign of life before it gives an event to another member. Default 5 s. */
   readonly ackWait?: Duration;
-  /** The first and the longest pause before an event is delivered again. Defaults 100 ms and 10 s. */
-  readonly retry?: { readonly first?: Duration; readonly max?: Duration };
+  /**
+   * The first and the longest pause before an event is delivered again, and how long it may wait
+   * in an outage. Defaults 100 ms, 10 s and one day. If you state `maxDeliveries`, also state `wait`.
+   */
+  readonly retry?: { readonly first?: Duration; readonly max?: Duration; readonly wait?: Duration };
 }
 
 /** Options of a replay: a subscription that reads the stored events, and then new ones. */

@@ -1,5 +1,3 @@
-import { UNIT_MS } from "../base/duration.ts";
-
 /** Response headers, their names in lower case. */
 export type ResponseHeaders = Readonly<Record<string, string>>;
 
@@ -7,6 +5,7 @@ export type ResponseHeaders = Readonly<Record<string, string>>;
 const MAX_WAIT_MS = 3_600_000;
 /** Go's duration format, as in OpenAI's and Groq's headers (`6m0s`, `2m59.56s`, `12ms`), and Google's `34.07s`. */
 const DURATION = /^(?:\d+(?:\.\d+)?(?:ms|s|m|h|d))+$/;
+const UNIT_MS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 const DATE_NAMES = /^[A-Za-z]{3,9}, \d|^\d{4}-\d\d-\d\dT/;
 const EPOCH_S = 1e9; // about 30 years in seconds: a larger number is a Unix time, not a delay
 const EPOCH_MS = 1e12;
