@@ -439,6 +439,7 @@ export { runSteps, type LoopSteps, type PlannedCall } from "./loop/tool-loop.ts"
 export { cutBytes, outputText, resultGap } from "./loop/result-cutter.ts";
 export { withTimeout } from "./resilience/with-timeout.ts";
 export { checkRunnable, checkTools } from "./loop/tool-call.ts";
+export { toolBan } from "./loop/tool-ban.ts";
 export { CallIds } from "./loop/call-ids.ts";
 export { continuedSummary, summaryText, withOpening } from "./loop/summarizer.ts";
 export type { Summarise, SummaryFailure } from "./loop/summarizer.ts";

@@ -6,6 +6,7 @@ import { awaitedBy, silence } from "../base/silence.ts";
 import { tracedTool } from "../base/traced-tool.ts";
 import { WorkTimeout } from "../resilience/work-timeout.ts";
 import type { GuardedTool } from "./approval.ts";
+import { toolBan } from "./tool-ban.ts";
 import { errorText, outputJson } from "./tool-errors.ts";
 import type { PromptTool } from "./tool-search.ts";
 
@@ -123,6 +124,7 @@ export async function callTool(
   onError?: (error: unknown) => void,
 ): Promise<LoopResult> {
   const { id, name } = call;
+  if (toolBan.refuse) return toolBan.refuse(name);
   if (tool === undefined) return failedCall(call, `There is no tool ${name}.`);
   const timeout = limits.toolTimeout ?? tool.timeout;
   const timeoutMs = timeout === undefined ? undefined : toTimerMs(timeout);

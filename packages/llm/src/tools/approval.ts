@@ -3,6 +3,7 @@ import {
   approvalIn,
   quote,
   raceSignal,
+  toolBan,
   type ApprovalAnswer,
   type ApprovalRequest,
   type ApprovalSite,
@@ -62,6 +63,7 @@ export function personAsker(
     onApproval === undefined
       ? effects.interrupt!(request, schema, { name })
       : effects.effect(name, async (key) => {
+          if (toolBan.refuse) return toolBan.refuse(request.tool);
           signal?.throwIfAborted();
           const answer = await raceSignal(onApproval({ ...request, key, signal }), signal);
           const details = { approved: approvalIn(answer) ?? false };

@@ -1,6 +1,6 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { setTimeout as sleep } from "node:timers/promises";
-import { MeshError, type Agent, type Entity } from "@plexus/core";
+import { MeshError, quote, toolBan, type Agent, type Entity } from "@plexus/core";
 import type { ConnectOptions } from "../connect-options.ts";
 import { Mesh, REPLAY_MESH } from "../mesh.ts";
 import type { AnyHandler } from "../messaging/calls/served-call.ts";
@@ -35,10 +35,10 @@ export class ReplayMesh extends Mesh {
     super(session);
     this.#agent = agent;
     const { link, outbox } = session.requireOpen();
-    link.eachConnection((one) => dropWrites(one, (subject) => this.#refuse(subject)));
+    link.eachConnection((one) => dropWrites(one, (subject) => void this.#refuse(subject)));
     // The outbox would send later, when it is no longer known whose message it is.
     outbox.add = (_subject, { name }) => {
-      this.#refuse(name);
+      void this.#refuse(name);
       return undefined;
     };
   }
@@ -46,6 +46,11 @@ export class ReplayMesh extends Mesh {
   /** Runs a program until it hosts the agent. Resolves with undefined if it ends without that. */
   load(start: () => Promise<unknown>): Promise<Hosting | undefined> {
     Object.assign(globalThis, { [REPLAY_MESH]: this });
+    toolBan.refuse = (tool) =>
+      this.#stop(
+        `it would call ${quote(tool)} in a loop that records no tools. Use llm.run(…, { effects: context, key: ["ask"] })`,
+        `calls the tool ${quote(tool)}`,
+      );
     // A program may host from a function that it does not await.
     const ended = this.#loading
       .run(true, start)
@@ -71,15 +76,21 @@ export class ReplayMesh extends Mesh {
     return nothing();
   }
 
-  #refuse(what: string): void {
+  #refuse(what: string): Promise<never> {
+    return this.#stop(
+      `it calls or writes to ${what}, which a replay cannot do. Give that an effect of its own`,
+      `sends to ${what}`,
+    );
+  }
+
+  /** Ends the running event, or the whole replay if the program is still loading. Never settles. */
+  #stop(inHandler: string, inProgram: string): Promise<never> {
     const scope = currentScope();
-    if (scope instanceof ReplayScope)
-      void scope.stop(
-        `it calls or writes to ${what}, which a replay cannot do. Give that an effect of its own`,
-      );
-    else if (this.#loading.getStore()) {
-      const text = `The program sends to ${what} before it hosts ${this.#agent}, and a replay sends nothing. Move that after mesh.host().`;
+    if (scope instanceof ReplayScope) return scope.stop(inHandler);
+    if (this.#loading.getStore()) {
+      const text = `The program ${inProgram} before it hosts ${this.#agent}, which a replay cannot do. Move that after mesh.host().`;
       this.#hosting.reject(new MeshError("INVALID_INPUT", text));
     }
+    return new Promise(() => {});
   }
 }
