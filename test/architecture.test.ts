@@ -320,6 +320,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
       ...MESH_BASE,
     ],
     "durable/subscriptions": [
+      "durable/ownership",
       "durable/dead-letters",
       "durable/values",
       "durable/workers",
@@ -331,7 +332,9 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     "durable/dead-letters": ["durable/tasks", "data/blobs", "messaging/calls", ...MESH_BASE],
     "durable/flow": ["durable/tasks", ...MESH_BASE],
     "durable/tenants": ["durable/tasks", ...MESH_BASE],
+    "durable/ownership": ["durable/tenants", "durable/tasks", ...MESH_BASE],
     "durable/workers": [
+      "durable/ownership",
       "durable/dead-letters",
       "runtime/halts",
       "runtime/parts",

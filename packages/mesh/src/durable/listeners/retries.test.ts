@@ -5,7 +5,7 @@ import { gate, inTurn, upTo, useMeshes } from "../../../../../test/support/mesh.
 import type { Mesh } from "../../mesh.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
 import { EVENT, RECHECK, TURN } from "../tasks/message.ts";
-import { mayBeCopy } from "../workers/copies.ts";
+import { mayBeCopy } from "../ownership/copies.ts";
 
 const meshes = useMeshes();
 

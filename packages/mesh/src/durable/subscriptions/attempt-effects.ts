@@ -9,7 +9,7 @@ import {
   type NewEffect,
 } from "@plexus/core";
 import type { EffectAttempt, EffectScope, ScopeEffects } from "../../runtime/sends/work-effects.ts";
-import { EffectGate } from "../workers/effect-gate.ts";
+import { EffectGate } from "../ownership/effect-gate.ts";
 import type { EffectRecords } from "../workers/effect-records.ts";
 import { recordedEffects, stopBranches } from "../workers/recorded-effects.ts";
 

@@ -23,7 +23,7 @@ import { effectOwner } from "../tasks/large-values.ts";
 import { NOTE } from "../tasks/negative-ack.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import type { TaskRoom } from "./task-room.ts";
-import type { TaskOwnership } from "./task-ownership.ts";
+import type { TaskOwnership } from "../ownership/task-ownership.ts";
 
 /** The parts of a task's execution that `EffectRecords` uses. */
 export interface Recording {

@@ -22,13 +22,13 @@ import { readEnvelope, submitterOf } from "../../runtime/stored-envelope.ts";
 import type { FlowControl } from "../flow/flow-control.ts";
 import { inputOwner } from "../tasks/large-values.ts";
 import { UNREADABLE, deadlineOf } from "../tasks/message.ts";
-import { mayBeCopy } from "./copies.ts";
+import { mayBeCopy } from "../ownership/copies.ts";
 import { EffectRecords } from "./effect-records.ts";
 import type { EndingOwner, EndingRun, TaskOutcome } from "./outcome.ts";
 import type { RequestedCancels } from "./requested-cancels.ts";
 import { readTaskInput, type Reading, type SchemaMatcher } from "./schema-matcher.ts";
 import type { Slot } from "./slot.ts";
-import type { TaskOwnership } from "./task-ownership.ts";
+import type { TaskOwnership } from "../ownership/task-ownership.ts";
 import { TaskRoom } from "./task-room.ts";
 import { awaitTurn, mustAwaitTurn } from "./turn.ts";
 

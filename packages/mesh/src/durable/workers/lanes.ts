@@ -26,7 +26,7 @@ import type { InstanceInfo } from "../../runtime/directory.ts";
 import type { Pulling } from "./pull-breaker.ts";
 import { OWN_LANE } from "../tasks/placement.ts";
 import type { TaskServices } from "../tasks/services.ts";
-import type { HeldRun } from "./task-ownership.ts";
+import type { HeldRun } from "../ownership/task-ownership.ts";
 import { MovedTasks } from "../tenants/moved-tasks.ts";
 import { MAX_CONTESTED, RETIRING_MS, makeRoom, type Retiring } from "../tenants/retirement.ts";
 

@@ -60,7 +60,7 @@ import { policyOf } from "../tasks/retry.ts";
 import type { Work } from "../../base/activity.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
 import { stackHeader, storeLetter, wordsOf } from "../dead-letters/failure.ts";
-import type { TaskOwnership } from "./task-ownership.ts";
+import type { TaskOwnership } from "../ownership/task-ownership.ts";
 import { unlessConflict } from "../../base/expected-errors.ts";
 
 /** The parts of the worker that `TaskOutcome` uses. */

@@ -1,5 +1,5 @@
 import { EffectReplay, Effects, asRecorded, type EffectStore } from "@plexus/core";
-import { attemptFailed } from "./effect-gate.ts";
+import { attemptFailed } from "../ownership/effect-gate.ts";
 
 /** Creates the effects of one execution of a task, or of a named subscription's handler. */
 export function recordedEffects(store: EffectStore): Effects<EffectReplay> {

@@ -19,7 +19,7 @@ import type { Served } from "../../messaging/calls/served-call.ts";
 import { Attempt, onlyFollows } from "./attempt.ts";
 import type { EffectRecords } from "./effect-records.ts";
 import type { RunReport } from "../tasks/host-query.ts";
-import { TaskOwnership, type OwningWorker, type HeldRun } from "./task-ownership.ts";
+import { TaskOwnership, type OwningWorker, type HeldRun } from "../ownership/task-ownership.ts";
 import { TaskOutcome } from "./outcome.ts";
 import { UNRECORDED, dueSince, resultFields, type TaskNotification } from "../tasks/message.ts";
 import type { Execution, TaskScope } from "./scope.ts";

@@ -7,7 +7,6 @@ import {
   settledWithin,
   type Agent,
 } from "@plexus/core";
-import { nowMs } from "../../base/clock.ts";
 import { watchForBroker, type DrainLimits } from "../../base/drain-limits.ts";
 import { Throttle } from "../../base/throttle.ts";
 import { NAK_LATER, giveBack, taskId } from "../tasks/negative-ack.ts";
@@ -23,7 +22,7 @@ import { laneName } from "../../transport/stores/task-lane.ts";
 import type { Served } from "../../messaging/calls/served-call.ts";
 import { FlowControl } from "../flow/flow-control.ts";
 import { Tenants } from "../tenants/tenants.ts";
-import { WorkerPeers } from "./worker-peers.ts";
+import { WorkerPeers } from "../ownership/worker-peers.ts";
 import { Lanes } from "./lanes.ts";
 import { TaskRun, type RunOwner } from "./run.ts";
 import type { TaskServices } from "../tasks/services.ts";
@@ -32,6 +31,7 @@ import type { Cancellation } from "../tasks/cancellation.ts";
 import { OWN_LANE } from "../tasks/placement.ts";
 import { RequestedCancels } from "./requested-cancels.ts";
 import { SchemaMatcher } from "./schema-matcher.ts";
+import { StartAnnouncer } from "./start-announcer.ts";
 import { DeadlockDetector } from "./deadlock-detector.ts";
 import { WaitingTasks } from "./waiting-tasks.ts";
 import type { Activity, Work } from "../../base/activity.ts";
@@ -54,7 +54,6 @@ export interface TaskHost {
 }
 
 const UNUSED = "none"; // no task has this id
-const ANNOUNCE_MS = 10; // only tasks that run longer than this send a `started` notification
 const onRefresh = ticker(10_000); // discovers the task queues whose announcement was missed
 const OFFERS_PER_HOST = 30; // bounds the offers of a task that does not fit, because every host may hold a waiting parent
 const MAX_POLL_MS = 30_000;
@@ -94,8 +93,7 @@ export class TaskWorker implements RunOwner {
     () => void this.refresh().catch(() => undefined),
     () => this.services.runtime.directory.countOf(this.agent),
   );
-  readonly #unannounced: TaskRun[] = [];
-  #announcing: NodeJS.Timeout | undefined;
+  readonly #announcer = new StartAnnouncer();
   #idle: (() => void) | undefined;
 
   constructor(services: TaskServices, host: TaskHost, cancellation: Cancellation) {
@@ -325,7 +323,7 @@ export class TaskWorker implements RunOwner {
     this.#stopRefreshing?.();
     this.#membershipChanged.cancel();
     this.#unwatch?.();
-    clearTimeout(this.#announcing);
+    this.#announcer.close();
   }
 
   /** Recreates the task queues' consumers after one has disappeared, because a process deleted it or the broker lost it. */
@@ -376,19 +374,7 @@ export class TaskWorker implements RunOwner {
     this.#host.held?.taken(delivered.ack);
     this.slots.enter(run.slot);
     this.#turns.start(() => void run.start());
-    this.#announceLater(run);
-  }
-
-  #announceLater(task: TaskRun): void {
-    this.#unannounced.push(task);
-    this.#announcing ??= setTimeout(() => {
-      this.#announcing = undefined;
-      const before = nowMs() - ANNOUNCE_MS;
-      for (const run of this.#unannounced.splice(0)) {
-        if (run.released) continue;
-        if (run.startedMs > before || !run.announce()) this.#announceLater(run);
-      }
-    }, ANNOUNCE_MS);
+    this.#announcer.add(run);
   }
 
   /** Resolves when no task is running, or after `timeoutMs`. */
