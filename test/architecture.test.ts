@@ -767,3 +767,12 @@ it("tests start long-lived processes only through test/support/processes.ts or s
     "test/support/processes.ts",
   ]);
 });
+
+// A handler that let such an error escape would cancel its own task.
+it("libraries that handlers call create CANCELED only through canceledError()", () => {
+  const sources = "packages/{mesh,llm,workflow,workspace,assistant,frameworks}/src/**/*.ts";
+  const files = globSync(sources, { cwd: REPOSITORY, exclude: ["**/*.test.ts"] }).filter((file) =>
+    /new MeshError\(\s*"CANCELED"/.test(readFileSync(join(REPOSITORY, file), "utf8")),
+  );
+  expect(files).toEqual([]);
+});

@@ -39,9 +39,12 @@ export type { State, StateSpec } from "./contracts/state.ts";
 export {
   ERROR_CODES,
   MeshError,
+  canceledError,
   fromWireError,
   ignoring,
   isMeshError,
+  isOfOperation,
+  ofOperation,
   overloaded,
   quote,
   toMeshError,
@@ -204,6 +207,7 @@ export {
   decideAttempt,
   logAttempt,
 } from "./resilience/attempt-outcome.ts";
+export { asOwnFailure, isInterruption } from "./resilience/passed-on.ts";
 export { executeAttempt, runAttempt } from "./resilience/attempt-sequence.ts";
 export type { AttemptedWork, Gate, GateResult, Gates } from "./resilience/attempt-sequence.ts";
 export type {

@@ -1,4 +1,4 @@
-import { isMeshError, mayRetry, waitReasonOf } from "@plexus/core";
+import { asOwnFailure, isMeshError, mayRetry, waitReasonOf } from "@plexus/core";
 
 const final = new WeakSet<object>();
 const transient = new WeakSet<object>();
@@ -51,5 +51,5 @@ export function markFinal<T>(error: T): T {
 /** The default retry condition of a hosted agent: the same as for any node, except that errors marked as final are not retried. */
 export function mayRetryAgent(error: unknown): boolean {
   if (isMeshError(error) && waitReasonOf(error) === "store") return true;
-  return !final.has(error as object) && mayRetry(error);
+  return !final.has(error as object) && mayRetry(asOwnFailure(error));
 }

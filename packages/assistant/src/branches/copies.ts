@@ -1,6 +1,7 @@
 import { hash, randomUUID } from "node:crypto";
 import {
   MeshError,
+  canceledError,
   canonicalJson,
   conversationAt,
   conversationThread,
@@ -124,7 +125,7 @@ async function write(log: OwnedLog, copy: Copy, origin: Origin): Promise<void> {
   const { state } = log;
   if (state.title !== undefined || state.lastTurn || state.origin || state.edits) throw taken();
   const step = (add: () => void, isLast: boolean) => {
-    if (!state.copying) throw new MeshError("CANCELED", "The conversation was deleted.");
+    if (!state.copying) throw canceledError("The conversation was deleted.");
     log.batch(add, isLast);
     return log.stored();
   };

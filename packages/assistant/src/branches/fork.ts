@@ -1,5 +1,6 @@
 import {
   MeshError,
+  canceledError,
   referenceOf,
   type Attachment,
   type ConversationEntry,
@@ -81,7 +82,7 @@ export async function forkOf(source: StoredLog, before: string | undefined) {
     }
     const now = await source.store.read(source.thread);
     if (readState(now).deletedAt !== deletedAt || (!now.snapshot && now.records.length === 0))
-      throw new MeshError("CANCELED", "The conversation was deleted while it was forked.");
+      throw canceledError("The conversation was deleted while it was forked.");
     yield () => {
       const closed = log.state.questions.map((question) => ({
         ...withdrawn(question, COPIED),

@@ -1,5 +1,5 @@
 import {
-  MeshError,
+  canceledError,
   fromWireError,
   onAbort,
   positionOf,
@@ -80,7 +80,7 @@ export class TurnStream<Output = unknown> implements AsyncIterable<ConversationE
   async #readToEnd(): Promise<TurnResult> {
     if (this.#end === undefined) for await (const _ of this.outline());
     const end = this.#end;
-    if (end === undefined) throw new MeshError("CANCELED", "The conversation was deleted.");
+    if (end === undefined) throw canceledError("The conversation was deleted.");
     if (end.error) throw fromWireError(end.error);
     return end;
   }
@@ -110,7 +110,7 @@ export class TurnStream<Output = unknown> implements AsyncIterable<ConversationE
       if (event.type === "turn-end" && isOwn) this.#end = event;
       if (event.type === "withdrawal" && event.inputs.includes(this.id)) {
         yield event;
-        throw new MeshError("CANCELED", "The message was withdrawn.");
+        throw canceledError("The message was withdrawn.");
       }
       // Skip the remaining events of an earlier turn, which do not answer this message.
       if (isOwn || event.type === "deleted" || ("id" in event && event.id === this.id)) yield event;

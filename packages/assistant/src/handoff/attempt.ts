@@ -1,6 +1,6 @@
 import {
-  MeshError,
   bytesInMemory,
+  canceledError,
   memoryBudget,
   onAbort,
   raceSignal,
@@ -56,7 +56,7 @@ export class HandoffAttempt {
     await using held = own;
     // Abort the attempt on exit, which also cancels the grace period timer that `leave` may have started.
     using _ = {
-      [Symbol.dispose]: () => this.#drop(new MeshError("CANCELED", "The turn has ended.")),
+      [Symbol.dispose]: () => this.#drop(canceledError("The turn has ended.")),
     };
     const { signal } = held.thread;
     onAbort(signal, () => this.#drop(toMeshError(signal.reason)));
@@ -117,7 +117,7 @@ export class HandoffAttempt {
       signal: this.#dropped.signal,
       onRelayed: (current) => {
         if (current) this.#effects?.stopIfDue();
-        else this.#drop(new MeshError("CANCELED", "The turn is gone."));
+        else this.#drop(canceledError("The turn is gone."));
       },
     });
     await log.open({ type: "attempt", number: attempt, lost, colleagues });

@@ -1,6 +1,7 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import {
   MeshError,
+  canceledError,
   handoffLockThread,
   settledWithin,
   type Checkpointer,
@@ -41,7 +42,7 @@ export class HandoffRunner {
     const isMeant = attempt.request?.turn === request.turn && attempt.request.part === request.part;
     attempt.flush();
     if (isMeant && request.pause) {
-      attempt.pause(new MeshError("CANCELED", "The conversation moves to another process."));
+      attempt.pause(canceledError("The conversation moves to another process."));
     }
     await settledWithin(open.ended, POLL_MS);
     if (!isMeant) return { is: "paused" };

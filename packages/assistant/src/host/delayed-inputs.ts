@@ -1,4 +1,4 @@
-import { MeshError, type DelayedCommand, type ThreadCall } from "@plexus/core";
+import { canceledError, type DelayedCommand, type ThreadCall } from "@plexus/core";
 import { INPUTS, parse, type InputOf } from "../log/command-inputs.ts";
 import { STOPPABLE, type CommandInput } from "../log/commands.ts";
 import type { Input } from "../log/running-turn.ts";
@@ -88,5 +88,5 @@ export function markDeleted(log: OwnedLog, refused: readonly DelayedCommand[]): 
 /** Throws `CANCELED` if a deletion has overtaken the command. */
 export function assertNotDeleted({ state }: OwnedLog, call: ThreadCall): void {
   call.delayed?.assertWanted(call);
-  if (state.receipts.has(deletionId(call.ticket))) throw new MeshError("CANCELED", DELETED);
+  if (state.receipts.has(deletionId(call.ticket))) throw canceledError(DELETED);
 }

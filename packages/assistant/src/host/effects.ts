@@ -1,5 +1,5 @@
 import {
-  MeshError,
+  canceledError,
   onAbort,
   raceSignal,
   runningHandler,
@@ -155,7 +155,7 @@ export class Effects implements TurnEffects {
 
   /** Aborts a turn that was stopped or replaced, but only after every tool call that a person has decided on has its result. */
   stopIfDue(): void {
-    if (isEnding(this.#turn)) this.abort(new MeshError("CANCELED", "The turn was stopped."));
+    if (isEnding(this.#turn)) this.abort(canceledError("The turn was stopped."));
   }
 
   /** Handles the loss of the thread to another process. Running effects continue as long as the new owner can use their results. */

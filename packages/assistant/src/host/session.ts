@@ -1,6 +1,7 @@
 import { randomUUID } from "node:crypto";
 import {
   MeshError,
+  canceledError,
   concludeAttempt,
   decideAttempt,
   executeAttempt,
@@ -131,7 +132,7 @@ export class Session {
   /** Acts on newly appended entries: ends the running turn, begins the next turn, or releases the thread. */
   proceed(): void {
     const { turn } = this.log.state;
-    if (turn === undefined) this.#effects?.abandon(new MeshError("CANCELED", "The turn is gone."));
+    if (turn === undefined) this.#effects?.abandon(canceledError("The turn is gone."));
     else this.#effects?.stopIfDue();
     if (this.#working || this.#closed) return;
     this.#working = true;
@@ -225,8 +226,7 @@ export class Session {
     if (this.#leaving) return this.#pause(turn);
     this.#inherited = undefined;
     if (turn.postponed?.until !== undefined) {
-      if (this.#mustYield(turn))
-        return this.#yield(turn, new MeshError("CANCELED", "A person goes first."));
+      if (this.#mustYield(turn)) return this.#yield(turn, canceledError("A person goes first."));
       const { until: _, ...awake } = turn.postponed;
       log.add(POSTPONED.of(awake));
     }
@@ -244,7 +244,7 @@ export class Session {
     const context = { ...place, state, turn, effects, beginDraft, progress };
     const outcome = await execute(this.#parts.runTurn, context, this.#admit);
     const cutBy: unknown = "error" in outcome && !isEnding(turn) && effects.signal.reason;
-    effects.abort(new MeshError("CANCELED", "The turn has ended."));
+    effects.abort(canceledError("The turn has ended."));
     await effects.settled();
     if (this.#closed || log.state.turn !== turn) return;
     if (this.#leaving && "error" in outcome && !isEnding(turn)) return this.#pause(turn, effects);

@@ -1,5 +1,5 @@
 import { AsyncLocalStorage } from "node:async_hooks";
-import { MeshError, isMeshError, sleep, type Job } from "@plexus/core";
+import { MeshError, canceledError, isMeshError, sleep, type Job } from "@plexus/core";
 import type { ConversationEvent } from "../client/events.ts";
 import type { Source } from "../client/source.ts";
 import type { CommandInput, CommandOutput, ConversationCommands } from "../log/commands.ts";
@@ -53,7 +53,7 @@ export async function persistently<T>(
   }
 }
 
-const canceled = () => new MeshError("CANCELED", "The job was canceled.");
+const canceled = () => canceledError("The job was canceled.");
 const pauseAt = (ageMs: number) => Math.min(Math.max(ageMs / 10, UPDATE_MS.least), UPDATE_MS.most);
 
 /** The connection of one running job to the conversation that has started it. */
@@ -171,7 +171,7 @@ export class JobLink implements Disposable {
 
   [Symbol.dispose](): void {
     this.#isDisposed = true;
-    this.giveUp(new MeshError("CANCELED", "The job's task has ended."));
+    this.giveUp(canceledError("The job's task has ended."));
     clearTimeout(this.#timer);
   }
 

@@ -1,4 +1,10 @@
-import { ASSISTANT_PREFIX, MAX_TIMER_MS, MeshError, assistantOf, isMeshError } from "@plexus/core";
+import {
+  ASSISTANT_PREFIX,
+  MAX_TIMER_MS,
+  assistantOf,
+  canceledError,
+  isMeshError,
+} from "@plexus/core";
 import { agentTool, type Tool } from "@plexus/llm";
 import { haltsOf, type Halt, type TaskHandle } from "@plexus/mesh";
 import { effectOf } from "../log/job-words.ts";
@@ -39,7 +45,7 @@ export function taskTool(
     // The connection has failed, and not the task. The job is tried again.
     if (isMeshError(error, "NOT_CONNECTED")) link.giveUp(error);
     if (!isMeshError(error, "CANCELED")) throw error;
-    throw new MeshError("CANCELED", error.message + effectOf(link.record!.job));
+    throw canceledError(error.message + effectOf(link.record!.job));
   }
 
   return { ...agentTool(mesh.agents, contract, capability), run };

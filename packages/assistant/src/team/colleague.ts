@@ -2,6 +2,7 @@ import { createHash } from "node:crypto";
 import {
   ASSISTANT_PREFIX,
   MeshError,
+  canceledError,
   conversationAt,
   conversationThread,
   type Job,
@@ -110,7 +111,7 @@ export class Colleague {
   #resultOf({ status, text, questions }: TurnResult, home: string): unknown {
     if (status !== "completed") {
       const problem = `${this.name} was stopped before it had answered. What it has done until then stays done.`;
-      throw new MeshError("CANCELED", problem);
+      throw canceledError(problem);
     }
     if (questions.length === 0) return text;
     const outlook = mayReport(this.#mesh, this.name, home)

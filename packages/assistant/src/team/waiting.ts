@@ -1,4 +1,4 @@
-import { MeshError, keepWaiting, settledWithin } from "@plexus/core";
+import { canceledError, keepWaiting, settledWithin } from "@plexus/core";
 import { isEnding } from "../log/deferred.ts";
 import type { TurnContext } from "../turn/context.ts";
 
@@ -18,7 +18,7 @@ export async function awaitRemote<T>({ effects }: TurnContext, wait: () => Promi
 }
 
 /** Aborts a turn whose caller has stopped or deleted it while it had no host. */
-export const CALLED_OFF = new MeshError("CANCELED", "The work was called off.");
+export const CALLED_OFF = canceledError("The work was called off.");
 
 /** True if the turn was stopped, replaced or deleted. One that moves to another process still wants its results. */
 export function isCanceled({ state, turn, effects }: TurnContext): boolean {

@@ -1,4 +1,5 @@
 import {
+  isInterruption,
   resolveRetry,
   waitReasonOf,
   type AttemptFailure,
@@ -24,7 +25,7 @@ export function mayPostpone(turn: RunningTurn, error: MeshError): boolean {
 
 export function failureOf(turn: RunningTurn, error: MeshError): AttemptFailure {
   const isException = error.code === "AGENT_FAILED" && error.cause !== undefined;
-  const accident = isException && userTextOf(error.toJSON()) === undefined;
+  const accident = isException ? userTextOf(error.toJSON()) === undefined : isInterruption(error);
   return { error, accident, final: !mayPostpone(turn, error) };
 }
 

@@ -1,4 +1,4 @@
-import { MeshError, onAbort, raceSignal } from "@plexus/core";
+import { MeshError, canceledError, onAbort, raceSignal } from "@plexus/core";
 
 /** Time in ms that a request may continue after a shutdown signal: two thirds of the 30 s that most platforms wait after SIGTERM. */
 const SHUTDOWN_MS = 20_000;
@@ -10,7 +10,7 @@ const LOGIN_MS = 5_000;
 
 /** The abort reason of a request that the server has ended early. The client may retry or resume the request. */
 export const EXPIRED = new MeshError("NOT_CONNECTED", "The request has lasted too long.");
-const ENDED = new MeshError("CANCELED", "The client has gone.");
+const ENDED = canceledError("The client has gone.");
 
 /** Ends a request when its client leaves, its time is over, its login has ended, or the server shuts down. */
 export class RequestLifetime {

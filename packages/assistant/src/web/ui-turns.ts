@@ -1,4 +1,4 @@
-import { MeshError, isMeshError } from "@plexus/core";
+import { canceledError, isMeshError } from "@plexus/core";
 import type { Conversation } from "../client/conversation.ts";
 import type { ConversationEvent } from "../client/events.ts";
 import { UiChunks, type ShownResponse, type UiChunk } from "./ui-chunks.ts";
@@ -110,7 +110,7 @@ async function* chunksOf(events: Events, shown?: readonly ShownResponse[]): UiSt
   const chunks = new UiChunks(shown);
   let hasBegun = shown !== undefined;
   for await (const event of events) {
-    if (event.type === "deleted") throw new MeshError("CANCELED", "The conversation was deleted.");
+    if (event.type === "deleted") throw canceledError("The conversation was deleted.");
     if (!hasBegun && "turn" in event) {
       hasBegun = true;
       yield { type: "start", messageId: event.turn };

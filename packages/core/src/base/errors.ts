@@ -167,6 +167,27 @@ export class MeshError extends Error {
   }
 }
 
+const operationErrors = /* @__PURE__ */ new WeakSet<MeshError>();
+
+/**
+ * Marks an error as the failure of one operation, such as a call. A handler that lets it escape has
+ * not decided anything by it, whereas an error that the handler creates can cancel or refuse work.
+ */
+export function ofOperation(error: MeshError): MeshError {
+  operationErrors.add(error);
+  return error;
+}
+
+/** True for an error that {@link ofOperation} has marked, as it does all that cross the broker. */
+export function isOfOperation(error: unknown): error is MeshError {
+  return isMeshError(error) && operationErrors.has(error);
+}
+
+/** Creates the `CANCELED` error of an operation. See {@link ofOperation}. */
+export function canceledError(message: string, options?: MeshErrorOptions): MeshError {
+  return ofOperation(new MeshError("CANCELED", message, options));
+}
+
 /**
  * Creates the `OVERLOADED` error with which Plexus itself refuses work. Its `retryAfterMs` propagates through calls, so the refusal does
  * not count as an attempt of a task or node. The delay is 0, because only the back-off can find out when there is capacity again.
@@ -233,10 +254,10 @@ export function fromWireError(wire: unknown): MeshError {
   };
   const text = truncate(typeof message === "string" ? message : "no message", MAX_MESSAGE);
   if (typeof code === "string" && Object.hasOwn(ERROR_CODES, code)) {
-    return new MeshError(code as ErrorCode, text, options);
+    return ofOperation(new MeshError(code as ErrorCode, text, options));
   }
   const name = typeof code === "string" ? truncate(code, MAX_QUOTED) : "no code";
-  return new MeshError("AGENT_FAILED", `${name}: ${text}`, options);
+  return ofOperation(new MeshError("AGENT_FAILED", `${name}: ${text}`, options));
 }
 
 /** Rebuilds one error in a chain of causes. */
@@ -244,7 +265,7 @@ function rebuild(link: WireCause & { readonly name: string }): Error {
   const { name, message, code, retryAfterMs } = link;
   if (name === "MeshError" && code !== undefined && Object.hasOwn(ERROR_CODES, code)) {
     const wait = retryAfterMs === undefined ? {} : { retryable: true, details: { retryAfterMs } };
-    return new MeshError(code as ErrorCode, message, wait);
+    return ofOperation(new MeshError(code as ErrorCode, message, wait));
   }
   const error = new Error(message);
   Object.defineProperty(error, "name", { value: name, writable: true, configurable: true });

@@ -2,7 +2,7 @@ import { lookup } from "node:dns";
 import { request as plainRequest, type IncomingHttpHeaders, type IncomingMessage } from "node:http";
 import { request as tlsRequest } from "node:https";
 import { isIP, type LookupFunction } from "node:net";
-import { MeshError, isMeshError, quote } from "@plexus/core";
+import { MeshError, isMeshError, ofOperation, quote } from "@plexus/core";
 import { isLoopback, isPublicAddress } from "./addresses.ts";
 import type { Settings } from "./settings.ts";
 
@@ -75,7 +75,9 @@ export class Outgoing {
     } catch (cause) {
       if (isMeshError(cause)) throw cause;
       const code = late.aborted ? "TIMEOUT" : signal.aborted ? "CANCELED" : "AGENT_LOST";
-      throw new MeshError(code, `${url.origin} has not answered.`, { cause, retryable: true });
+      throw ofOperation(
+        new MeshError(code, `${url.origin} has not answered.`, { cause, retryable: true }),
+      );
     }
   }
 }

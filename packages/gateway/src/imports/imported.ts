@@ -2,6 +2,7 @@ import {
   MeshError,
   agent,
   backoffMs,
+  canceledError,
   describeAgent,
   isMeshError,
   onAbort,
@@ -57,7 +58,7 @@ export class Imported {
       this.#closing = true;
       this.#leave();
       await Promise.all(this.#draining);
-      this.#stop.abort(new MeshError("CANCELED", "The gateway is closing."));
+      this.#stop.abort(canceledError("The gateway is closing."));
       await running;
     });
   }

@@ -1,4 +1,4 @@
-import { MeshError, type ErrorCode } from "@plexus/core";
+import { MeshError, ofOperation, type ErrorCode } from "@plexus/core";
 
 /** How a call of a model can fail. The table in docs/guides/circuit-breakers.md says what each means for breaker, retry, fallback and charge. */
 export type FailureKind =
@@ -172,11 +172,13 @@ export class Failure extends Error {
     const rest = [...this.finding(model), ...others].slice(0, MAX_OTHERS);
     const list = rest.map((other) => `${other.model}: ${other.message}`).join(" ");
     const message = `Model ${model}: ${this.message}${list === "" ? "" : ` Others: ${list}`}`;
-    return new MeshError(code, message, {
-      cause: this.cause ?? this,
-      details: rest.length === 0 ? details : { ...details, others: rest },
-      retryable,
-    });
+    return ofOperation(
+      new MeshError(code, message, {
+        cause: this.cause ?? this,
+        details: rest.length === 0 ? details : { ...details, others: rest },
+        retryable,
+      }),
+    );
   }
 }
 

@@ -1,4 +1,4 @@
-import { MeshError, type ErrorCode } from "@plexus/core";
+import { MeshError, ofOperation, type ErrorCode } from "@plexus/core";
 
 interface ParseError {
   readonly issues: readonly { path: readonly PropertyKey[]; message: string }[];
@@ -6,7 +6,7 @@ interface ParseError {
 
 /** Converts a failed schema parse to a `MeshError`, with the issues as its details. */
 export function outsideSchema(what: string, error: ParseError, code: ErrorCode = "INVALID_INPUT") {
-  return new MeshError(code, `${what}: ${explain(error)}`, { details: error.issues });
+  return ofOperation(new MeshError(code, `${what}: ${explain(error)}`, { details: error.issues }));
 }
 
 /** Formats the first five issues of a failed parse on one line. */

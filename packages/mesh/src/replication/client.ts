@@ -1,6 +1,7 @@
 import { randomUUID } from "node:crypto";
 import {
   MeshError,
+  canceledError,
   decodePayload,
   fromWireError,
   onAbort,
@@ -45,7 +46,7 @@ export class ClientSession implements MachineClient {
         },
         () => {
           for (const call of client.#calls)
-            call.reject(new MeshError("CANCELED", `The mesh was closed. ${UNKNOWN}`));
+            call.reject(canceledError(`The mesh was closed. ${UNKNOWN}`));
           void client.close();
         },
       );
@@ -68,9 +69,7 @@ export class ClientSession implements MachineClient {
     const call = { command: this.#admit(command), ...Promise.withResolvers<unknown>() };
     const timer = setTimeout(() => call.reject(this.#timedOut()), toTimerMs(timeout));
     const stop = onAbort(signal, () =>
-      call.reject(
-        new MeshError("CANCELED", `The caller gave up. ${UNKNOWN}`, { cause: signal!.reason }),
-      ),
+      call.reject(canceledError(`The caller gave up. ${UNKNOWN}`, { cause: signal!.reason })),
     );
     this.#calls.add(call);
     this.#soon();

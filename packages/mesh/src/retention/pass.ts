@@ -1,4 +1,4 @@
-import { MeshError, isMeshError } from "@plexus/core";
+import { MeshError, canceledError, isMeshError } from "@plexus/core";
 import { nowMs } from "../base/clock.ts";
 import { retryUntilDecided, unlessReconnected } from "../runtime/retry-until-decided.ts";
 import { newId, type Runtime } from "../runtime/runtime.ts";
@@ -61,7 +61,7 @@ export class Pass implements Disposable {
   throwIfCanceled(): void {
     if (!this.signal.aborted) return;
     const text = "Deleting was interrupted. Repeat it.";
-    throw new MeshError("CANCELED", text, { cause: this.signal.reason });
+    throw canceledError(text, { cause: this.signal.reason });
   }
 
   /** Retries a request until the broker answers. Ignores the abort signal, so that a multi-step deletion is not cut off halfway. */

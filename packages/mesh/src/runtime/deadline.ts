@@ -1,4 +1,12 @@
-import { MAX_TIMER_MS, MeshError, onAbort, raceSignal, toMs, type Duration } from "@plexus/core";
+import {
+  MAX_TIMER_MS,
+  MeshError,
+  canceledError,
+  onAbort,
+  raceSignal,
+  toMs,
+  type Duration,
+} from "@plexus/core";
 import { nowMs } from "../base/clock.ts";
 import type { Quorum } from "../transport/jetstream/quorum.ts";
 import type { Scope } from "./handler-context.ts";
@@ -38,7 +46,7 @@ export class Deadline implements Disposable {
     );
     this.#ignoreCaller = onAbort(signal, () => {
       const text = `${what}: the caller gave up.`;
-      this.#ended.abort(new MeshError("CANCELED", text, { cause: signal?.reason }));
+      this.#ended.abort(canceledError(text, { cause: signal?.reason }));
     });
   }
 

@@ -115,7 +115,7 @@ export class Halts {
 
   /** True for a `HALTED` error whose halt is still in force. */
   explain(error: MeshError): boolean {
-    if (error.code !== "HALTED") return false;
+    if (!isOfHalt(error)) return false;
     const { agent, capability, at } = error.details as Partial<Halt>;
     return this.#list.some(
       (one) => one.agent === agent && one.capability === capability && one.at === at,
@@ -169,4 +169,9 @@ function haltedError(what: string, halt: Halt, retryable = true): MeshError {
 
 function nameOf(agent: string, capability: string | undefined): string {
   return capability === undefined ? agent : `${agent}.${capability}`;
+}
+
+/** True if a halt has caused the error. Any handler can throw the code `HALTED` too. */
+export function isOfHalt({ code, details }: MeshError): boolean {
+  return code === "HALTED" && (details as Partial<Halt> | undefined)?.at !== undefined;
 }

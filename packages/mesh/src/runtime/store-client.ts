@@ -1,4 +1,4 @@
-import { MeshError } from "@plexus/core";
+import { MeshError, canceledError } from "@plexus/core";
 import { nowMs } from "../base/clock.ts";
 import type { JetStream } from "../transport/jetstream/jetstream.ts";
 import {
@@ -77,7 +77,7 @@ export class StoreClient<Store> {
     await this.#options.reopen?.();
     const attempt = async (): Promise<T> => {
       if (!this.#closed && !unneeded()) return begin();
-      throw new MeshError("CANCELED", "The subscription has ended.");
+      throw canceledError("The subscription has ended.");
     };
     return this.retryUntilDecided(attempt, { unneeded, untilMs: Infinity });
   }

@@ -1,4 +1,4 @@
-import { MeshError, isMeshError, toMeshError, type WireError } from "@plexus/core";
+import { canceledError, isMeshError, toMeshError, type WireError } from "@plexus/core";
 import { StepTasks } from "./step-tasks.ts";
 import { pausesAt } from "../model/breakpoint.ts";
 import type { Effect, RunEvent } from "../model/event.ts";
@@ -268,7 +268,7 @@ export class Machine {
     run.canceled = true;
     if (rollback) run.rollsBack = true;
     if (keep) takeUndo(run);
-    this.#fail(new MeshError("CANCELED", reason).toJSON());
+    this.#fail(canceledError(reason).toJSON());
     return true;
   }
 

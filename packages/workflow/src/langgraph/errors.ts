@@ -1,4 +1,4 @@
-import { MeshError, isMeshError, type ErrorCode } from "@plexus/core";
+import { MeshError, isMeshError, isOfOperation, ofOperation, type ErrorCode } from "@plexus/core";
 
 /** LangGraph's errors by name, since an error may come from another copy of the package. */
 const CODES: Readonly<Record<string, ErrorCode>> = {
@@ -29,7 +29,8 @@ export function toCoded(
     const { code, retryable } = error;
     const theirs = typeof error.details === "object" ? error.details : { told: error.details };
     const whole = { ...details, ...(error.details === undefined ? {} : theirs) };
-    return new MeshError(code, message, { cause: error, retryable, details: whole });
+    const coded = new MeshError(code, message, { cause: error, retryable, details: whole });
+    return isOfOperation(error) ? ofOperation(coded) : coded;
   }
   // LangGraph's own errors end with a link to their explanation.
   const text = own.langgraph === undefined ? message : message.split("\n\n", 1)[0]!;

@@ -1,4 +1,11 @@
-import { MeshError, isMeshError, oneAtATime, type Journal, type TaskState } from "@plexus/core";
+import {
+  MeshError,
+  canceledError,
+  isMeshError,
+  oneAtATime,
+  type Journal,
+  type TaskState,
+} from "@plexus/core";
 import { digest, keys, type Append, type JournalPort, type Run } from "./journal.ts";
 import type { Address } from "./stored-thread.ts";
 
@@ -145,7 +152,7 @@ export class ThreadLease {
 
   /** Releases the thread, after any write in flight has finished. */
   async release(): Promise<void> {
-    this.fail(new MeshError("CANCELED", `The run on thread ${this.thread} has ended.`));
+    this.fail(canceledError(`The run on thread ${this.thread} has ended.`));
     await this.#inTurn(() => this.#lease.release());
   }
 }

@@ -3,6 +3,7 @@ import {
   MAX_VALUE_BYTES,
   MeshError,
   approvalIn,
+  canceledError,
   encodePayload,
   ignoring,
   isMeshError,
@@ -153,7 +154,7 @@ export class GraphOwner implements ThreadKeeper {
         const { thread, id, audit } = call;
         const waiting = run === undefined ? undefined : this.#pending.get(keyOf(thread, run));
         if (waiting?.run === "") {
-          waiting.abandon.abort(new MeshError("CANCELED", "The caller gave up."));
+          waiting.abandon.abort(canceledError("The caller gave up."));
           return refuseRun(call, run).then(() => true);
         }
         return this.#delayed
@@ -260,7 +261,7 @@ export class GraphOwner implements ThreadKeeper {
     if (await isAbandoned(this.#mesh, task)) {
       const canceled = await this.#graph.cancel(thread, text);
       if (canceled || (await this.#graph.getState(thread)).status === "canceled")
-        throw new MeshError("CANCELED", text);
+        throw canceledError(text);
     }
     return this.#follow(call, waits, (runOptions) =>
       begin(runOptions).finally(() => wakeTask(this.#mesh, thread)),
@@ -369,13 +370,13 @@ export class GraphOwner implements ThreadKeeper {
     for (const { names, ticket, refusal } of delayed?.of(thread) ?? []) {
       const pending = this.#pending.get(keyOf(thread, names[0] ?? ""));
       if (refusal && pending?.run === "" && pending.ticket === ticket)
-        pending.abandon.abort(new MeshError("CANCELED", refusal.text));
+        pending.abandon.abort(canceledError(refusal.text));
     }
   }
 
   /** Abandons a call that is still queued after `FORGET_MS`, unless the caller repeats it. */
   #forget(pending: Pending): void {
-    const reason = new MeshError("CANCELED", "The caller has not asked again.");
+    const reason = canceledError("The caller has not asked again.");
     pending.forget = setTimeout(() => {
       if (pending.run === "") pending.abandon.abort(reason);
     }, FORGET_MS);

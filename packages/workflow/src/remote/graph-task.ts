@@ -88,8 +88,9 @@ export function graphTask<Input, Output>(
     const run = await running.catch(async (error: unknown) => {
       if (!isMeshError(error) || isUnreachable(error)) throw error;
       const { status, checkpoint = 0 } = (await look()) ?? {};
-      if (status !== "failed") throw error;
-      await wasReported(checkpoint);
+      if (status === "failed") await wasReported(checkpoint);
+      else if (error.code !== "CANCELED") throw error;
+      // The run is the task's own work, so a new error lets its cancellation cancel the task.
       const { code, message, details, cause } = error; // not retryable: the nodes have used up their own retries
       throw new MeshError(code, message, { details, cause, retryable: false });
     });

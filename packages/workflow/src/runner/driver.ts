@@ -1,5 +1,6 @@
 import {
   MeshError,
+  canceledError,
   executeAttempt,
   onAbort,
   toMeshError,
@@ -226,7 +227,7 @@ export class Driver {
   }
 
   #abortReason(): MeshError {
-    return new MeshError("CANCELED", this.run.error?.message ?? "The run has ended.");
+    return canceledError(this.run.error?.message ?? "The run has ended.");
   }
 
   /** Passes a node through the shared sequence of an attempt. Parallel nodes share one permit. */

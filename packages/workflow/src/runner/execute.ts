@@ -1,5 +1,6 @@
 import {
   MeshError,
+  asOwnFailure,
   mayRetry,
   nextAttempt,
   resolveRetry,
@@ -329,7 +330,7 @@ export class Execution {
 
   #failed(error: unknown, policy: NodePlan["retry"]): Failed {
     const { task } = this.#located;
-    const described = nodeError(task.node, error);
+    const described = nodeError(task.node, asOwnFailure(error));
     const now = this.#host.now();
     let next: NextAttempt | undefined;
     try {
@@ -357,7 +358,7 @@ export class Execution {
     if (policy && policy.when !== mayRetry) return policy.when(thrown);
     if (this.unattended && waitReasonOf(error) !== undefined) return true;
     // A halted agent has not run the request, so any node can wait for it.
-    return policy ? mayRetry(thrown) : error.code === "HALTED";
+    return policy ? mayRetry(asOwnFailure(thrown)) : error.code === "HALTED";
   }
 
   #next(error: MeshError, policy: NodePlan["retry"], now: number): NextAttempt | undefined {

@@ -1,4 +1,4 @@
-import { MeshError, fromWireError, isMeshError } from "@plexus/core";
+import { MeshError, fromWireError, isMeshError, ofOperation } from "@plexus/core";
 import { originalError } from "./node-error.ts";
 import type { RunState } from "../model/run.ts";
 
@@ -26,5 +26,5 @@ export function failure(thread: string, { error, run, step, uncompensated }: Run
     },
   });
   failures.add(reported);
-  return reported;
+  return ofOperation(reported);
 }

@@ -1,4 +1,4 @@
-import { MeshError, onAbort, raceSignal, type StoredThread } from "@plexus/core";
+import { MeshError, canceledError, onAbort, raceSignal, type StoredThread } from "@plexus/core";
 import { OpenThreads } from "../threads/open-threads.ts";
 import type { CompileOptions, InvokeOptions } from "./graph-options.ts";
 import { deadlineOf, untimedWaits } from "./added-timeouts.ts";
@@ -220,7 +220,7 @@ export class Sessions {
       if (stuck && !isUndone && begun !== "leave") throw stuck.error;
       if (begun === "record" || (stuck && !isUndone)) {
         await log?.stored();
-        driver.stop(new MeshError("CANCELED", "Nothing is to be executed."));
+        driver.stop(canceledError("Nothing is to be executed."));
         return driver.run;
       }
       if (begun instanceof Promise) await Promise.race([begun, driver.rest()]);

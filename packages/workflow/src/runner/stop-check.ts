@@ -1,4 +1,4 @@
-import { MeshError } from "@plexus/core";
+import { canceledError } from "@plexus/core";
 import type { RunEvent } from "../model/event.ts";
 
 /** Resolves to the reason why a run must stop, or to undefined if the run may continue. */
@@ -14,6 +14,6 @@ export function cancelingOn(
     const reason = await check();
     if (reason === undefined) return;
     if (run.active) run.take({ type: "cancel", reason });
-    throw new MeshError("CANCELED", reason);
+    throw canceledError(reason);
   };
 }

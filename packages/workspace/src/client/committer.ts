@@ -2,6 +2,7 @@ import {
   BoundedSet,
   MAX_PATHS,
   MeshError,
+  canceledError,
   conflictAt,
   defined,
   onAbort,
@@ -176,9 +177,7 @@ export class WorkspaceCommitter implements DecisionSite {
     });
     const stop = onAbort(signal, () => {
       const text = `Conflict ${id} is still open, but no process waits for it here any more.`;
-      found.reject(
-        new MeshError("CANCELED", text, { cause: signal?.reason, details: { conflict: id } }),
-      );
+      found.reject(canceledError(text, { cause: signal?.reason, details: { conflict: id } }));
     });
     follower.ended.then(
       () => found.reject(new MeshError("NOT_CONNECTED", "This connection to the mesh is closed.")),

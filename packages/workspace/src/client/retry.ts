@@ -2,6 +2,7 @@ import {
   MAX_TIMER_MS,
   MeshError,
   backoffMs,
+  canceledError,
   isMeshError,
   onAbort,
   raceSignal,
@@ -97,7 +98,7 @@ async function begin(
   const timer = setTimeout(() => over.abort(late), ms);
   const stop = onAbort(signal, () => {
     const text = "A transaction: the caller gave up.";
-    over.abort(new MeshError("CANCELED", text, { cause: signal?.reason }));
+    over.abort(canceledError(text, { cause: signal?.reason }));
   });
   try {
     return await raceSignal(reader.stat([]), over.signal);
@@ -109,7 +110,7 @@ async function begin(
 
 function abortError({ reason }: AbortSignal): MeshError {
   if (isMeshError(reason)) return reason;
-  return new MeshError("CANCELED", "The transaction was given up.", { cause: reason });
+  return canceledError("The transaction was given up.", { cause: reason });
 }
 
 /** Wraps the conflict of a transaction's own commit, after which the transaction may be retried. */

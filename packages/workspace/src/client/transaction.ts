@@ -2,6 +2,7 @@ import { applyPatch } from "diff";
 import {
   MAX_PATHS,
   MeshError,
+  canceledError,
   normalizePath,
   type Read,
   type Side,
@@ -208,7 +209,7 @@ export class TransactionRun implements WorkspaceTransaction {
     return { writes, reads };
   }
 
-  close(reason: unknown = new MeshError("CANCELED", "The transaction has ended.")): void {
+  close(reason: unknown = canceledError("The transaction has ended.")): void {
     this.#follower?.close();
     this.#ending.abort(reason);
   }

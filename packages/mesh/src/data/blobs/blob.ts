@@ -1,4 +1,11 @@
-import { MeshError, demandValueSize, isMeshError, lasting, sleep } from "@plexus/core";
+import {
+  MeshError,
+  canceledError,
+  demandValueSize,
+  isMeshError,
+  lasting,
+  sleep,
+} from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import type { RequestOptions, StoreClient } from "../../runtime/store-client.ts";
 import type { ObjectBucket, StoredObject } from "../../transport/stores/object-bucket.ts";
@@ -141,7 +148,7 @@ async function download(
   const [decrypt, hasher] = [reference.cipher(), reference.hasher()];
   let at = 0;
   for await (const chunk of objects.read(object)) {
-    if (unneeded?.()) throw new MeshError("CANCELED", "The large value is not needed any more.");
+    if (unneeded?.()) throw canceledError("The large value is not needed any more.");
     if (at + chunk.length > content.length) return undefined;
     const clear = decrypt(chunk);
     hasher.update(clear);

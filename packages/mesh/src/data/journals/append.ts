@@ -2,6 +2,7 @@ import {
   MeshError,
   encodeChecked,
   escapeKey,
+  ofOperation,
   packEvent,
   toMs,
   unpackEvent,
@@ -92,7 +93,7 @@ export function prepareAppend(
   validateKey(key);
   const list = Array.isArray(events) ? events : [events];
   const ensure = (condition: boolean, text: string): void => {
-    if (!condition) throw new MeshError("INVALID_INPUT", `Journal ${name}: ${text}.`);
+    if (!condition) throw ofOperation(new MeshError("INVALID_INPUT", `Journal ${name}: ${text}.`));
   };
   ensure(list.length > 0, "an append has at least one event");
   ensure(typeof given === "string" && given !== "", "an id is a non-empty string");

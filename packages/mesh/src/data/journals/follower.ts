@@ -1,5 +1,5 @@
 import {
-  MeshError,
+  canceledError,
   packLineage,
   readLineage,
   settledWithin,
@@ -7,6 +7,7 @@ import {
   type Duration,
   type Heritage,
   type Journal,
+  type MeshError,
 } from "@plexus/core";
 import { drainLimits, type DrainLimits } from "../../base/drain-limits.ts";
 import {
@@ -162,7 +163,7 @@ export class Follower implements JournalSubscription {
       await this.#working;
     this.#follower.letter?.close();
     this.#ended.resolve();
-    this.#caughtUp.reject(new MeshError("CANCELED", "The subscription has ended."));
+    this.#caughtUp.reject(canceledError("The subscription has ended."));
   }
 
   /** Begins no further event. Resolves when the running handler has ended, or has been canceled at the drain's limit. */
@@ -178,7 +179,7 @@ export class Follower implements JournalSubscription {
     if (!working || (await settledWithin(working, workMs))) return;
     for (let ms = workMs; ms < effectsMs && this.#current?.scope?.receiving; ms += POLL_MS)
       if (await settledWithin(working, POLL_MS)) return;
-    this.#current?.scope?.cancel(new MeshError("CANCELED", "The subscription has ended."));
+    this.#current?.scope?.cancel(canceledError("The subscription has ended."));
   }
 
   #enqueue(next: Delivery | number): void {

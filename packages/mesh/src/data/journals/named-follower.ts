@@ -1,4 +1,4 @@
-import { MeshError, isMeshError, onAbort } from "@plexus/core";
+import { canceledError, isMeshError, onAbort } from "@plexus/core";
 import { isRefusal } from "../../runtime/retry-until-decided.ts";
 import { outlivesToken, type Election, type Leadership } from "../leases/election.ts";
 import type { Follower, JournalSubscription, Position } from "./follower.ts";
@@ -91,7 +91,7 @@ export class NamedFollower implements JournalSubscription {
     await this.#follower?.drain();
     await this.#election?.resign();
     this.#ended.resolve();
-    this.#caughtUp.reject(new MeshError("CANCELED", "The subscription has ended."));
+    this.#caughtUp.reject(canceledError("The subscription has ended."));
   }
 
   /** Stores the initial position, unless a position exists or another process stores one first. */

@@ -1,4 +1,4 @@
-import { MeshError } from "@plexus/core";
+import { MeshError, canceledError } from "@plexus/core";
 import type { JetStream } from "../../transport/jetstream/jetstream.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import type { CursorSource } from "../../runtime/stream-cursor.ts";
@@ -42,7 +42,7 @@ export async function* readRecords(
   const { stream, subject } = source;
   const ask = <T>(request: () => Promise<T>): Promise<T> => {
     if (signal?.aborted) {
-      throw new MeshError("CANCELED", `No longer reading ${stream}.`, { cause: signal.reason });
+      throw canceledError(`No longer reading ${stream}.`, { cause: signal.reason });
     }
     return services.retryUntilDecided(request, { unneeded: () => signal?.aborted ?? false });
   };

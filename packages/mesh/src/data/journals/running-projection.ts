@@ -1,4 +1,4 @@
-import { MeshError, onAbort, toTimerMs } from "@plexus/core";
+import { MeshError, canceledError, onAbort, toTimerMs } from "@plexus/core";
 import type { DeadlineOptions } from "../../runtime/deadline.ts";
 import type { JournalContext } from "./context.ts";
 import type { ProjectionProgress } from "./projection.ts";
@@ -51,7 +51,7 @@ export abstract class RunningProjection {
   }
 
   stop(): Promise<void> {
-    return (this.#stopped ??= this.#end(new MeshError("CANCELED", "The projection has ended.")));
+    return (this.#stopped ??= this.#end(canceledError("The projection has ended.")));
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -116,9 +116,7 @@ export abstract class RunningProjection {
     };
     const timer = timeoutMs === undefined ? undefined : setTimeout(late, timeoutMs);
     const ignore = onAbort(signal, () =>
-      reject(
-        new MeshError("CANCELED", `No longer waiting for ${name}.`, { cause: signal?.reason }),
-      ),
+      reject(canceledError(`No longer waiting for ${name}.`, { cause: signal?.reason })),
     );
     try {
       await promise;

@@ -3,8 +3,10 @@ import {
   MeshError,
   Semaphore,
   backoffMs,
+  canceledError,
   isMeshError,
   keyBucket,
+  ofOperation,
   overloaded,
   toMeshError,
   type Journal,
@@ -229,7 +231,7 @@ export class JournalWriter {
       try {
         if (signal?.aborted && !doubtful) {
           const text = `Journal ${this.#journal.name}: the append was canceled, and not stored.`;
-          throw new MeshError("CANCELED", text, { cause: signal.reason });
+          throw canceledError(text, { cause: signal.reason });
         }
         if (this.#services.closed) throw closedError();
         if (!runtime.link.connected) throw new MeshError("NOT_CONNECTED", "there is no broker.");
@@ -352,7 +354,8 @@ function fitting(sets: readonly AppendSet[], most: number): number {
 
 function outOfTime(journal: string, cause: MeshError, doubtful: boolean): MeshError {
   const what = `Journal ${journal}: not confirmed in time`;
-  if (!doubtful) return new MeshError(cause.code, `${what}: ${cause.message}`, { cause });
+  if (!doubtful)
+    return ofOperation(new MeshError(cause.code, `${what}: ${cause.message}`, { cause }));
   const text = `${what}, it may or may not be stored. Append it again with the same id.`;
   return new MeshError("TIMEOUT", text, { cause, details: { broker: true } });
 }

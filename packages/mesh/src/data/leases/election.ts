@@ -1,4 +1,4 @@
-import { MeshError, onAbort, sleep, type Duration, isMeshError } from "@plexus/core";
+import { MeshError, canceledError, onAbort, sleep, type Duration, isMeshError } from "@plexus/core";
 import type { HeldLease } from "./lease.ts";
 import { parseTtl } from "./expiry.ts";
 import type { Leader } from "./record.ts";
@@ -111,7 +111,7 @@ export class ElectionCandidate implements Election {
   }
 
   resign(): Promise<void> {
-    this.#resigning.abort(new MeshError("CANCELED", `Resigned from election ${this.name}.`));
+    this.#resigning.abort(canceledError(`Resigned from election ${this.name}.`));
     return this.#done;
   }
 

@@ -1,4 +1,4 @@
-import { MeshError, isMeshError, sleep, type Duration } from "@plexus/core";
+import { MeshError, canceledError, isMeshError, sleep, type Duration } from "@plexus/core";
 import { isRefusal } from "../../runtime/retry-until-decided.ts";
 import { nowMs } from "../../base/clock.ts";
 import { decodeRecord, encodeRecord, type LeaseRecord } from "./record.ts";
@@ -101,7 +101,7 @@ export class HeldLease implements Lease {
 
   /** Stops renewing the lease and lets it expire. Returns false if the lease had already ended. */
   abandon(): boolean {
-    return this.#end("released", new MeshError("CANCELED", `Lease ${this.name} was released.`));
+    return this.#end("released", canceledError(`Lease ${this.name} was released.`));
   }
 
   /**

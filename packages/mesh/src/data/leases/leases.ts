@@ -1,4 +1,4 @@
-import { MAX_TIMER_MS, MeshError, escapeKey, onAbort, toMs } from "@plexus/core";
+import { MAX_TIMER_MS, MeshError, canceledError, escapeKey, onAbort, toMs } from "@plexus/core";
 import { ElectionCandidate, type ElectOptions, type Election } from "./election.ts";
 import { fastCounter, fastGauge, type Cell } from "../../base/histogram.ts";
 import {
@@ -191,7 +191,7 @@ export class Leases implements LeaseContext {
   async close(): Promise<void> {
     this.#closed = true;
     await Promise.all([...this.#elections].map((election) => election.resign()));
-    const closing = new MeshError("CANCELED", "The connection to the mesh is closing.");
+    const closing = canceledError("The connection to the mesh is closing.");
     for (const { ended } of this.#waiting) ended.abort(closing);
     await Promise.all([...this.#waiting].map(({ settled }) => settled));
     await Promise.all([...this.#held].map((lease) => lease.release()));
@@ -231,5 +231,5 @@ function closed(): MeshError {
 }
 
 function noLongerWaiting(name: string, cause: unknown): MeshError {
-  return new MeshError("CANCELED", `No longer waiting for lease ${name}.`, { cause });
+  return canceledError(`No longer waiting for lease ${name}.`, { cause });
 }

@@ -1,5 +1,6 @@
 import {
   MeshError,
+  canceledError,
   isMeshError,
   keyBucket,
   onAbort,
@@ -151,7 +152,7 @@ export abstract class HostedPartition implements LogOwner {
 
   /** Called when the caller of this request has given up. */
   cancel(request: string): void {
-    const reason = new MeshError("CANCELED", "The caller gave up or its time ran out.");
+    const reason = canceledError("The caller gave up or its time ran out.");
     this.underway.leave(request, reason);
   }
 

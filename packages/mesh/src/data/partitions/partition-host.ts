@@ -4,6 +4,7 @@ import {
   KINDS,
   MeshError,
   TAKES_PARTS,
+  canceledError,
   conductOf,
   describeEntity,
   fromWireError,
@@ -297,7 +298,7 @@ export class HostedEntity implements PartitionContext {
     }
     this.#driver.close();
     for (const { partition } of this.#partitions.owned) this.#partitions.drop(partition);
-    this.#closed.abort(new MeshError("CANCELED", `Instance ${this.instance} has drained.`));
+    this.#closed.abort(canceledError(`Instance ${this.instance} has drained.`));
     await left;
     await settledWithin(this.#runtime.offers.ended(this.instance), workMs);
     this.#runtime.outbox.flushTurn();

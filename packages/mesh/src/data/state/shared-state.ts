@@ -2,6 +2,7 @@ import {
   MeshError,
   decodePayload,
   encodeChecked,
+  ofOperation,
   onAbort,
   toMs,
   type Duration,
@@ -263,7 +264,7 @@ export class StateAccess implements SharedState<z.ZodType> {
     const check = (given: unknown): void => {
       const parsed = schema.safeParse(given);
       if (parsed.success) return;
-      throw new MeshError("INVALID_INPUT", `State ${name}: ${parsed.error.message}`);
+      throw ofOperation(new MeshError("INVALID_INPUT", `State ${name}: ${parsed.error.message}`));
     };
     // Store the unparsed value: readers parse it, and parsing twice would apply the schema's transforms twice.
     const sent = decodePayload(encodeChecked(value, check).slice());

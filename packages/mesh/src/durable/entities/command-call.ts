@@ -1,6 +1,7 @@
 import { partitionTarget } from "../../data/partitions/command.ts";
 import {
   KINDS,
+  canceledError,
   enclosingWaiter,
   silence,
   toMs,
@@ -351,9 +352,7 @@ export class EntityCall implements Pending {
     this.#abandon();
     if (this.#delivery.isHostless) this.#reportAbsence();
     const text = reason instanceof Error ? reason.message : "the caller gave up";
-    this.#fail(
-      new MeshError("CANCELED", `${this.#what} was canceled: ${text}.`, { cause: reason }),
-    );
+    this.#fail(canceledError(`${this.#what} was canceled: ${text}.`, { cause: reason }));
   }
 
   #succeed(value: unknown): void {

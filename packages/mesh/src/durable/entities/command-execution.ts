@@ -2,6 +2,7 @@ import type { Arrived } from "../../data/partitions/command.ts";
 import {
   MeshError,
   decodeCopy,
+  isInterruption,
   isMeshError,
   isSameInput,
   quote,
@@ -161,7 +162,7 @@ class CommandRun {
       context.host.failedAt({ key, partition: context.partition }, name, error, startedMs);
     }
     // A plain error is no accident, because handlers throw one to refuse a command.
-    return { error: outcome.error };
+    return { error: outcome.error, accident: isInterruption(outcome.error) };
   }
 
   #call(scope: CommandScope): WorkOutcome | Promise<WorkOutcome> {

@@ -1,6 +1,7 @@
 import {
   KINDS,
   escapeKey,
+  isOfOperation,
   keyBucket,
   onAbort,
   partitionOf,
@@ -48,9 +49,10 @@ export function workKey({ recipient, id }: Envelope): string {
 }
 
 /** True if a handler has thrown this error to say no. That is the command's answer, which an operator must not retry. */
-export function isRejection({ code, retryable, cause, details }: MeshError): boolean {
+export function isRejection(error: MeshError): boolean {
+  const { code, retryable, cause, details } = error;
   const { model, group } = Object(details) as Record<string, unknown>;
-  const isPassedOn = (cause ?? model ?? group) !== undefined;
+  const isPassedOn = isOfOperation(error) || (cause ?? model ?? group) !== undefined;
   return REJECTIONS.has(code) && !retryable && !isPassedOn;
 }
 

@@ -1,9 +1,10 @@
 import {
-  MeshError,
+  canceledError,
   isMeshError,
   settledWithin,
   type Envelope,
   type NextAttempt,
+  type MeshError,
 } from "@plexus/core";
 import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import { brokerTime } from "../../transport/jetstream/broker-time.ts";
@@ -204,5 +205,5 @@ export class FlowControl {
 function dropped(id: string, { reason, by }: Extract<Verdict, { is: "dropped" }>): MeshError {
   const other = by === undefined ? "another task" : `task ${by}`;
   const text = `Task ${id} gives way to ${other} of the same key, by the ${reason} of its flow.`;
-  return new MeshError("CANCELED", text, { details: { flow: reason, ...(by && { task: by }) } });
+  return canceledError(text, { details: { flow: reason, ...(by && { task: by }) } });
 }

@@ -1,4 +1,12 @@
-import { MAX_TIMER_MS, MeshError, needing, raceSignal, toMeshError, toTimerMs } from "@plexus/core";
+import {
+  MAX_TIMER_MS,
+  MeshError,
+  canceledError,
+  needing,
+  raceSignal,
+  toMeshError,
+  toTimerMs,
+} from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { TaskEvents, type TaskEvent } from "../tasks/events.ts";
 import { defaultWaitMs, type Handle, type TaskHandle, type WaitOptions } from "../tasks/handle.ts";
@@ -71,8 +79,7 @@ export class UnresolvedTask implements TaskHandle {
       if (waitMs === MAX_TIMER_MS) return [handle, options];
       return [handle, { ...options, timeout: Math.max(1, Math.ceil(untilMs - nowMs())) }];
     } catch (cause) {
-      if (signal?.aborted)
-        throw new MeshError("CANCELED", `No longer waiting for task ${this.id}.`, { cause });
+      if (signal?.aborted) throw canceledError(`No longer waiting for task ${this.id}.`, { cause });
       if (!late.aborted) throw cause;
       const text = `Task ${this.id} was not found within ${waitMs} ms. The task continues unless it has ended.`;
       throw new MeshError("TIMEOUT", text, { cause });

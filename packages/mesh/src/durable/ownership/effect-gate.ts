@@ -1,5 +1,5 @@
 import { AsyncLocalStorage } from "node:async_hooks";
-import { MeshError, allowUnhandled } from "@plexus/core";
+import { allowUnhandled, canceledError, type MeshError } from "@plexus/core";
 
 /** Inside a running task effect, holds the `EffectGate` that admitted it, so that nested effects are recognized. */
 const within = new AsyncLocalStorage<EffectGate>();
@@ -8,7 +8,7 @@ const FAILED = "The attempt has failed, so it starts no more effects.";
 
 /** The error for a branch that calls an effect after its handler has thrown. */
 export function attemptFailed(): MeshError {
-  const error = new MeshError("CANCELED", FAILED);
+  const error = canceledError(FAILED);
   allowUnhandled(error);
   return error;
 }
@@ -63,7 +63,7 @@ export class EffectGate {
 
   /** Stops the branches that outlive a failed attempt, such as a pool's workers, because the retry runs their effects too. */
   yieldToRetry(): void {
-    this.refuse(new MeshError("CANCELED", FAILED));
+    this.refuse(canceledError(FAILED));
   }
 
   /** Rejects all waiting and future effects, because the execution has released its task. */

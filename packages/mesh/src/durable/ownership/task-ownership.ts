@@ -1,9 +1,10 @@
 import {
-  MeshError,
+  canceledError,
   type NextAttempt,
   type Permit,
   type RepeatCause,
   type StoredWork,
+  type MeshError,
 } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
@@ -292,7 +293,7 @@ export class TaskOwnership {
         this.#run.ended();
       }
       const text = `Task ${this.#run.address.id} has ended, or another instance has taken it over.`;
-      this.#stop(new MeshError("CANCELED", text));
+      this.#stop(canceledError(text));
     };
     gate.close(leave);
     leave();

@@ -2,6 +2,7 @@ import { randomUUID } from "node:crypto";
 import {
   DEFAULT_TENANT,
   MeshError,
+  canceledError,
   escapeKey,
   fingerprint,
   fromJson,
@@ -181,8 +182,7 @@ export class Asking {
     const { id, schema: described } = viewOf(sources);
     const { state, answer, by, at } = closedOf(sources)!;
     const details = { question: id };
-    if (state === "withdrawn")
-      throw new MeshError("CANCELED", `Question ${id} was withdrawn.`, { details });
+    if (state === "withdrawn") throw canceledError(`Question ${id} was withdrawn.`, { details });
     const expired = state === "expired";
     const parsed = await (schema ?? z.unknown()).safeParseAsync(fromJson(described, answer));
     if (parsed.success && answer !== undefined)

@@ -1,4 +1,12 @@
-import { MeshError, getOrInsert, oneAtATime, toMs, type Duration, type InTurn } from "@plexus/core";
+import {
+  MeshError,
+  canceledError,
+  getOrInsert,
+  oneAtATime,
+  toMs,
+  type Duration,
+  type InTurn,
+} from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { isHidden } from "../../runtime/encrypted-task.ts";
 import type { PersonalKeys } from "../../runtime/personal-keys.ts";
@@ -228,7 +236,7 @@ export class TaskIndex {
 }
 
 export function canceledSearch({ reason }: AbortSignal): MeshError {
-  return new MeshError("CANCELED", "No longer searching tasks.", { cause: reason });
+  return canceledError("No longer searching tasks.", { cause: reason });
 }
 
 function streamsFor(digest: TaskDigest, { state }: TaskFilter): TaskDigest["streams"] {

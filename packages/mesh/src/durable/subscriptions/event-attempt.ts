@@ -28,6 +28,7 @@ import { EventScope, type ReadEvent } from "./event-scope.ts";
 import { ACK } from "./lane.ts";
 import { RETRIES, type OpenEvent } from "./open-event.ts";
 import { runHandler } from "../../runtime/attempts/run-handler.ts";
+import { isOfHalt } from "../../runtime/halts.ts";
 
 /** The ways in which an event gives up its slot. */
 export interface Outcomes {
@@ -125,7 +126,7 @@ export class EventAttempt implements AttemptedWork {
     if (!("error" in outcome)) return outcome;
     const { error } = outcome;
     if (this.scope.canceled) this.member.outcomes.handBack(this.event);
-    else if (error.code === "HALTED") this.member.awaitResume(this.event, error);
+    else if (isOfHalt(error)) this.member.awaitResume(this.event, error);
     else return failure(error, error === this.scope.broken);
     return "left";
   }

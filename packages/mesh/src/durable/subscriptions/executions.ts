@@ -1,4 +1,4 @@
-import { ChurnSet, MeshError, type Topic } from "@plexus/core";
+import { ChurnSet, canceledError, type Topic, type MeshError } from "@plexus/core";
 import type { Cell } from "../../base/histogram.ts";
 import type { TopicServices } from "../../messaging/topics/services.ts";
 import type {
@@ -103,5 +103,5 @@ export class Executions implements Member {
 }
 
 function subscriptionEnded(): MeshError {
-  return new MeshError("CANCELED", "The subscription has ended.");
+  return canceledError("The subscription has ended.");
 }

@@ -3,6 +3,7 @@ import {
   KINDS,
   MeshError,
   backoffMs,
+  canceledError,
   isMeshError,
   mapConcurrently,
   type Entity,
@@ -185,7 +186,7 @@ export async function recordCanceled(
   const task = readEnvelope(queued.data);
   const sender = submitterOf(task);
   const about = { id, client: sender ?? "unknown", name: `${agent}.${capability}` };
-  const canceled = new MeshError("CANCELED", why);
+  const canceled = canceledError(why);
   const fields = resultFields(about, runtime.client, { error: canceled }, task.seq);
   const bytes = Uint8Array.from(envelopeBytes(fields));
   const headers = headersOf(queued, INPUT, START, EVENT);

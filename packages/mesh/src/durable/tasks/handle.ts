@@ -3,6 +3,7 @@ import {
   MAX_TIMER_MS,
   MeshError,
   asResultOf,
+  canceledError,
   decodePayload,
   fromWireError,
   rejectAtCaller,
@@ -138,7 +139,7 @@ export class Handle implements TaskHandle {
         ended: (result) => {
           try {
             if (result.kind === KINDS.error)
-              resolve(rejectAtCaller(asResultOf(this.id, fromWireError(result.value))));
+              resolve(rejectAtCaller(resultError(this.id, fromWireError(result.value))));
             else if (isReference(result.payload)) resolve(this.#fetch(result, options));
             else resolve(this.#parse(result.value));
           } catch (error) {
@@ -215,7 +216,7 @@ export class Handle implements TaskHandle {
     };
     const abort = (): void =>
       give(
-        new MeshError("CANCELED", `No longer waiting for task ${this.id}.`, {
+        canceledError(`No longer waiting for task ${this.id}.`, {
           cause: signal?.reason ?? parent?.canceled,
         }),
       );
@@ -243,4 +244,10 @@ export class Handle implements TaskHandle {
     else signal?.addEventListener("abort", abort, { once: true });
     return end;
   }
+}
+
+/** Tells a canceled task from a canceled wait for it, after which a handler is retried. */
+function resultError(id: string, error: MeshError): MeshError {
+  const { code, message, cause, details = { canceledTask: id } } = error;
+  return code === "CANCELED" ? canceledError(message, { cause, details }) : asResultOf(id, error);
 }

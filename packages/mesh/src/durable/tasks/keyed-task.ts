@@ -1,5 +1,5 @@
 import { hash } from "node:crypto";
-import { MeshError, hexToUlid, isSameInput, quote } from "@plexus/core";
+import { MeshError, hexToUlid, isSameInput, ofOperation, quote } from "@plexus/core";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { INPUT, START, finalState, readResult } from "./message.ts";
 import type { TaskServices } from "./services.ts";
@@ -68,5 +68,7 @@ export function assertSameInput(
   if (isSameInput(found.header(INPUT), input)) return;
   const { id, name, key } = task;
   const text = `Key ${quote(key)} of ${name} has task ${id}, which has another input. Use another key for this input, or pass \`anyInput: true\` to accept that task.`;
-  throw new MeshError("CONFLICT", text, { retryable: false, details: { key, task: id } });
+  throw ofOperation(
+    new MeshError("CONFLICT", text, { retryable: false, details: { key, task: id } }),
+  );
 }

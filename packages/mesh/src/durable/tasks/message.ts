@@ -1,6 +1,6 @@
 import {
   KINDS,
-  MeshError,
+  canceledError,
   encodePayload,
   fromWireError,
   type Envelope,
@@ -8,6 +8,7 @@ import {
   type ErrorCode,
   type Kind,
   type TaskState,
+  type MeshError,
 } from "@plexus/core";
 import { ifReadable } from "../../base/expected-errors.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
@@ -191,7 +192,7 @@ export function readResult({ subject, data }: StoredMessage): Envelope {
   });
   if (sound) return sound;
   const task = { id, client: "unknown", name: `${agent}.` };
-  const error = new MeshError("CANCELED", "Canceled.");
+  const error = canceledError("Canceled.");
   return readEnvelope(Uint8Array.from(envelopeBytes(resultFields(task, "unknown", { error }, 1))));
 }
 

@@ -2,9 +2,11 @@ import {
   ChurnMap,
   KINDS,
   MeshError,
+  canceledError,
   dropOldest,
   fromWireError,
   getOrInsert,
+  ofOperation,
   type Envelope,
   isMeshError,
 } from "@plexus/core";
@@ -285,7 +287,11 @@ export class TaskWatch {
         this.#giveUp(
           id,
           watched,
-          new MeshError(why.code, `Task ${id} is queued. ${why.message}`, { details: why.details }),
+          ofOperation(
+            new MeshError(why.code, `Task ${id} is queued. ${why.message}`, {
+              details: why.details,
+            }),
+          ),
         );
         return;
       }
@@ -313,7 +319,7 @@ export class TaskWatch {
 }
 
 function closing(): MeshError {
-  return new MeshError("CANCELED", "This connection to the mesh is closed; the task goes on.");
+  return canceledError("This connection to the mesh is closed; the task goes on.");
 }
 
 function overdue(id: string): MeshError {

@@ -1,7 +1,7 @@
 import {
   BoundedMap,
   KINDS,
-  MeshError,
+  canceledError,
   decodePayload,
   encodePayload,
   isAssistantContract,
@@ -11,6 +11,7 @@ import {
   type DelayedCommands,
   type Envelope,
   type ThreadKeeper,
+  type MeshError,
 } from "@plexus/core";
 import { singleFlight } from "../../base/single-flight.ts";
 import type { HostedPartition } from "../../data/partitions/hosted-partition.ts";
@@ -151,7 +152,7 @@ export class StoredDelayedCommands implements DelayedCommands {
 
   refusalOf(call: Call): MeshError | undefined {
     const refusal = this.#all.size > 0 ? this.#all.get(keyOf(call))?.refusal : undefined;
-    return refusal && new MeshError("CANCELED", refusal.text);
+    return refusal && canceledError(refusal.text);
   }
 
   assertWanted(call: Call): void {

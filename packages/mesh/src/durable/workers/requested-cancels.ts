@@ -1,4 +1,4 @@
-import { BoundedMap, MeshError, getOrInsert, isMeshError } from "@plexus/core";
+import { BoundedMap, canceledError, getOrInsert, isMeshError, type MeshError } from "@plexus/core";
 import { z } from "zod";
 import {
   ALL_TASKS,
@@ -123,6 +123,6 @@ export class RequestedCancels {
     if (!isRequested) return;
     await this.#worker.cancellation.cancel(this.#worker.services, run.id);
     // The control message about the cancellation could arrive after the handler has begun.
-    run.cancel(new MeshError("CANCELED", `Task ${run.id} was canceled.`));
+    run.cancel(canceledError(`Task ${run.id} was canceled.`));
   }
 }

@@ -25,7 +25,7 @@ import { UNRECORDED, dueSince, resultFields, type TaskNotification } from "../ta
 import type { Execution, TaskScope } from "./scope.ts";
 import type { CancelLink } from "../tasks/cancel-links.ts";
 import { LinkedWork, type LinkedWorkOwner } from "./linked-work.ts";
-import { isLate } from "./stop-check.ts";
+import { isLate, ownError } from "../tasks/own-error.ts";
 import { NO_ROOM, type TaskRoom } from "./task-room.ts";
 import { Slot, type Slots } from "./slot.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
@@ -219,7 +219,7 @@ export class TaskRun implements AttemptedWork, Execution, GatedRun, HeldRun {
     owner.executed(this, error);
     const confirming = ownership.conclude(error !== undefined && this.canceled === undefined);
     if (confirming) await confirming;
-    return outcome;
+    return error ? { ...outcome, error: await ownError(this, error) } : outcome;
   }
 
   facts(): WorkFacts {
@@ -228,7 +228,8 @@ export class TaskRun implements AttemptedWork, Execution, GatedRun, HeldRun {
 
   isResult(error: MeshError): boolean {
     if (!this.#began) return error === this.canceled || error.code === "FORGOTTEN";
-    return error.code === "CANCELED" || (error.code === "FORGOTTEN" && this.key !== undefined);
+    if (error.code === "FORGOTTEN") return this.canceled !== undefined;
+    return error.code === "CANCELED"; // `ownError` has replaced that of an operation
   }
 
   complete(outcome: WorkOutcome): Promise<void> {

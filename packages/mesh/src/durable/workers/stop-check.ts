@@ -4,6 +4,7 @@ import { reasonOf } from "../tasks/cancellation.ts";
 import { deadlineOf } from "../tasks/message.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { clearStatus, endedStatus } from "../tasks/status.ts";
+import { isLate } from "../tasks/own-error.ts";
 
 /** Resolves with the reason why a task's work must stop, or undefined if it may continue. Never rejects. */
 export type StopCheck = () => Promise<string | undefined>;
@@ -37,11 +38,4 @@ export function stopCheck(id: string, seek: () => Promise<TaskServices | undefin
       return undefined;
     }
   };
-}
-
-/** True if a task failed because its own deadline passed. An error with details comes from a workflow run instead. */
-export function isLate(error: { code: string; retryable?: boolean; details?: unknown }): boolean {
-  const { code, retryable, details } = error;
-  if (details !== undefined) return false;
-  return code === "DEADLINE_EXCEEDED" || (code === "TIMEOUT" && !retryable);
 }

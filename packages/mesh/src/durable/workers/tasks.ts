@@ -1,7 +1,7 @@
 import {
   KINDS,
-  MeshError,
   agent as makeContract,
+  canceledError,
   encodePayload,
   type Agent,
   type Capability,
@@ -187,7 +187,7 @@ export class Tasks {
   /** Stops the local executions of a task that has a result. Cancels its workflow run and children only if the task was canceled. */
   #stop(id: string, canceled: boolean): void {
     const why = canceled ? "was canceled" : "has its result from another execution";
-    const reason = new MeshError("CANCELED", `Task ${id} ${why}.`);
+    const reason = canceledError(`Task ${id} ${why}.`);
     for (const worker of this.#workers) {
       const run = worker.runs.get(id);
       if (canceled) run?.linkedWork.end("canceled");

@@ -2,6 +2,7 @@ import {
   ChurnMap,
   DEFAULT_TENANT,
   MeshError,
+  canceledError,
   getOrInsert,
   resolveDurability,
   settledWithin,
@@ -306,7 +307,7 @@ export class TaskWorker implements RunOwner {
     await this.#puller.stop();
     const { workMs, effectsMs } = this.#host.drainLimits;
     const reached = watchForBroker(this.services.runtime.link, workMs);
-    const reason = new MeshError("CANCELED", "The instance is shutting down.");
+    const reason = canceledError("The instance is shutting down.");
     for (const { ownership, permit, room } of this.runs.values())
       if (permit?.pending ?? room?.pending) ownership.handBack(reason, "stopped");
     await this.#settled(workMs);

@@ -1,4 +1,4 @@
-import { KINDS, MeshError, validate, type Capability } from "@plexus/core";
+import { KINDS, MeshError, canceledError, validate, type Capability } from "@plexus/core";
 import { explain } from "../../base/schema-issues.ts";
 import type { Answered, CallOwner } from "./call-owner.ts";
 import type { ChunkSink } from "./stream-writer.ts";
@@ -28,7 +28,7 @@ export function chunkSink(
       if (failure) throw failure;
       return host.runtime.offers.of(call.id)?.then((taken) => {
         if (taken) return;
-        throw new MeshError("CANCELED", `${call.name}: the caller did not take chunk ${seq}.`);
+        throw canceledError(`${call.name}: the caller did not take chunk ${seq}.`);
       });
     },
   };

@@ -1,4 +1,4 @@
-import { MeshError, didYouMean } from "@plexus/core";
+import { MeshError, canceledError, didYouMean } from "@plexus/core";
 import { lackingRight } from "../../transport/connection/permission-probe.ts";
 import { whyGone } from "../../runtime/stopped-hosts.ts";
 import type { Route } from "./route.ts";
@@ -65,9 +65,9 @@ export function noInstance({ agent, name, runtime }: Route): MeshError {
 }
 
 /** The error of a call that its caller has given up. */
-export function canceledError({ agent, name }: Route, reason: unknown): MeshError {
+export function canceledCall({ agent, name }: Route, reason: unknown): MeshError {
   const text = reason instanceof Error ? reason.message : "the caller gave up";
-  return new MeshError("CANCELED", `${agent}.${name} was canceled: ${text}.`, { cause: reason });
+  return canceledError(`${agent}.${name} was canceled: ${text}.`, { cause: reason });
 }
 
 /** The error for a call that timed out while the broker was unreachable. */

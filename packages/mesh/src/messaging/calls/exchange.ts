@@ -6,7 +6,7 @@ import type { Peer } from "../../runtime/directory.ts";
 import type { CallOutcome } from "../../runtime/health.ts";
 import type { Pending } from "../../runtime/inbox.ts";
 import { isRenewal } from "../../runtime/chains/renewal.ts";
-import { LOST_REASONS, canceledError, lostError, noBrokerError } from "./errors.ts";
+import { LOST_REASONS, canceledCall, lostError, noBrokerError } from "./errors.ts";
 import { noInstance, whyUnsent } from "./errors.ts";
 import { whenInstanceReturns } from "./instance-return.ts";
 import { CallRequest } from "./request.ts";
@@ -213,7 +213,7 @@ export abstract class Exchange implements Pending {
     if (this.settled) return;
     if (this.peer) this.sendCancel();
     this.#leave();
-    this.#finish(canceledError(this.route, reason));
+    this.#finish(canceledCall(this.route, reason));
   }
 
   /** Ends the request with an error that the caller's side has detected. */

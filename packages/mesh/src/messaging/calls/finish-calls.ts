@@ -1,4 +1,4 @@
-import { MeshError, overloaded, settledWithin } from "@plexus/core";
+import { canceledError, overloaded, settledWithin, type MeshError } from "@plexus/core";
 import type { DrainLimits } from "../../base/drain-limits.ts";
 import type { InstanceInfo } from "../../runtime/directory.ts";
 import type { CallOwner } from "./call-owner.ts";
@@ -34,6 +34,6 @@ function abandon({ running, runtime, info }: Draining, late: (call: ServedCall) 
   runtime.log.warn({ instance: info.instance, running: calls.length }, "drain timeout: canceling");
   const refusal = shuttingDown();
   for (const call of calls) if (call.waiting) call.abandon(refusal);
-  const reason = new MeshError("CANCELED", "The instance is shutting down.");
+  const reason = canceledError("The instance is shutting down.");
   for (const call of calls) call.abandon(reason);
 }

@@ -4,6 +4,7 @@ import {
   MeshError,
   RPC_QUEUE,
   Semaphore,
+  canceledError,
   describeAgent,
   overloaded,
   readFrame,
@@ -324,7 +325,7 @@ export class HostedAgent implements AsyncDisposable, CallOwner {
       case "cancel": {
         const call = this.running.get(envelope.id);
         if (envelope.seq > 0) call?.late();
-        call?.cancel(new MeshError("CANCELED", "The caller gave up or its time ran out."));
+        call?.cancel(canceledError("The caller gave up or its time ran out."));
         return;
       }
       case "credit":

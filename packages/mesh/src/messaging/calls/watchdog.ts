@@ -1,4 +1,4 @@
-import { MeshError } from "@plexus/core";
+import { canceledError } from "@plexus/core";
 import { ask } from "../../runtime/control-request.ts";
 import { nowMs } from "../../base/clock.ts";
 import type { HostedAgent } from "./hosted-agent.ts";
@@ -72,8 +72,7 @@ export class Watchdog {
   #callerGone(inbox: string): void {
     for (const host of this.#hosts) {
       for (const call of host.running.values()) {
-        if (call.callerInbox === inbox)
-          call.cancel(new MeshError("CANCELED", "The caller has vanished."));
+        if (call.callerInbox === inbox) call.cancel(canceledError("The caller has vanished."));
       }
     }
   }

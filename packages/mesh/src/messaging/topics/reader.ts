@@ -1,13 +1,14 @@
 import {
+  canceledError,
   checkFrom,
   ChurnSet,
-  MeshError,
   Semaphore,
   settledWithin,
   toMeshError,
   toTimerMs,
   isThenable,
   type Topic,
+  type MeshError,
 } from "@plexus/core";
 import { runInScope } from "../../runtime/handler-context.ts";
 import { eventValue, type Subscription } from "./subscriber.ts";
@@ -182,7 +183,7 @@ export class TopicReader implements Subscription {
     this.#goOn();
     await this.#cursor.end();
     if (!(await settledWithin(this.#gate.idle(), this.#drainTimeoutMs))) {
-      const reason = new MeshError("CANCELED", "The subscription has ended.");
+      const reason = canceledError("The subscription has ended.");
       for (const event of this.#running) event.cancel(reason);
     }
     this.#onEnd();

@@ -7,6 +7,7 @@ import {
   MeshError,
   Semaphore,
   brokerSubject,
+  canceledError,
   settledWithin,
   toTimerMs,
   token,
@@ -307,7 +308,7 @@ export class Subscriber implements Subscription {
     this.#ignoreHalts();
     if (!(await settledWithin(this.#gate.idle(), this.#drainTimeoutMs))) {
       this.#lose(this.#gate.clear(), "shutdown");
-      const reason = new MeshError("CANCELED", "The subscription has ended.");
+      const reason = canceledError("The subscription has ended.");
       for (const delivery of this.#running) delivery.cancel(reason);
     }
     this.#onEnd();

@@ -4,6 +4,7 @@ import {
   ChurnSet,
   MeshError,
   backoffMs,
+  ofOperation,
   overloaded,
   toMeshError,
   toTimerMs,
@@ -266,7 +267,9 @@ export class TopicWriter {
         options,
       );
     }
-    return new MeshError(failure.code, `${what}: ${failure.message}`, { cause: failure });
+    return ofOperation(
+      new MeshError(failure.code, `${what}: ${failure.message}`, { cause: failure }),
+    );
   }
 
   #settle(entry: Entry, error?: MeshError): void {

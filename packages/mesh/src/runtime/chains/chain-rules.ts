@@ -4,6 +4,7 @@ import {
   extendTrail,
   isMeshError,
   loopOf,
+  ofOperation,
   packLineage,
   quote,
   readLineage,
@@ -248,7 +249,7 @@ export function isStopped(error: unknown): boolean {
 
 /** A rejected promise. For a stopped chain, which is already logged and counted, the rejection is marked as handled. */
 export function refusal(reason: unknown): Promise<never> {
-  const refused = Promise.reject(toMeshError(reason));
+  const refused = Promise.reject(ofOperation(toMeshError(reason)));
   if (isStopped(reason)) refused.catch(() => undefined);
   return refused;
 }

@@ -1,4 +1,11 @@
-import { MeshError, didYouMean, onAbort, toTimerMs, type Duration } from "@plexus/core";
+import {
+  MeshError,
+  canceledError,
+  didYouMean,
+  onAbort,
+  toTimerMs,
+  type Duration,
+} from "@plexus/core";
 import type { Directory } from "../directory.ts";
 
 /** Options of `mesh.waitFor`. */
@@ -40,7 +47,7 @@ export async function waitForAgent(
     onAbort(ended, () => reject(ended.reason)),
     onAbort(signal, () => {
       const options = { cause: signal?.reason };
-      reject(new MeshError("CANCELED", `No longer waiting for ${agent}.`, options));
+      reject(canceledError(`No longer waiting for ${agent}.`, options));
     }),
   ];
   try {

@@ -1,5 +1,5 @@
 import { PermissionViolationError } from "@nats-io/transport-node";
-import { MeshError, lackOfRight } from "@plexus/core";
+import { MeshError, lackOfRight, ofOperation } from "@plexus/core";
 import {
   rightToKey,
   rightToStream,
@@ -65,7 +65,9 @@ export function unauthorized(denial: Denial, cause?: unknown): MeshError {
   const { operation, subject } = denial;
   const permit = patternOf(denial);
   const text = `This user of the broker may not ${meaningOf(denial)}. Allow it to ${operation} ${operation === "publish" ? "on" : "to"} ${permit}.`;
-  return new MeshError("UNAUTHORIZED", text, { cause, details: { operation, subject, permit } });
+  return ofOperation(
+    new MeshError("UNAUTHORIZED", text, { cause, details: { operation, subject, permit } }),
+  );
 }
 
 /** Like {@link unauthorized}, in terms of a role. `details.add` lists role lines, any one of which would grant the right. */

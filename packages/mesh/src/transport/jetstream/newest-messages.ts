@@ -1,4 +1,4 @@
-import { MeshError } from "@plexus/core";
+import { canceledError } from "@plexus/core";
 import type { JetStream } from "./jetstream.ts";
 import type { StoredMessage } from "./stored-message.ts";
 import { noneWithoutStream } from "./error.ts";
@@ -67,7 +67,7 @@ async function stretch<T>(
   let picked: T[] = [];
   for (let from = start; from < end;) {
     if (signal?.aborted) {
-      throw new MeshError("CANCELED", `No longer reading ${stream}.`, { cause: signal.reason });
+      throw canceledError(`No longer reading ${stream}.`, { cause: signal.reason });
     }
     // Each batch starts where the previous batch ended.
     const batch = singly

@@ -1,6 +1,6 @@
 import { randomUUID } from "node:crypto";
 import {
-  MeshError,
+  canceledError,
   canonicalJson,
   isMeshError,
   onAbort,
@@ -49,7 +49,7 @@ export class Decisions extends BallotBox {
     if (scope?.canceled) stop.abort(scope.canceled);
     const unlisten = onAbort(options.signal, () =>
       stop.abort(
-        new MeshError("CANCELED", "The asker no longer waits for the decision.", {
+        canceledError("The asker no longer waits for the decision.", {
           cause: options.signal?.reason,
         }),
       ),

@@ -1,6 +1,6 @@
 import { setMaxListeners } from "node:events";
 import {
-  MeshError,
+  canceledError,
   isMeshError,
   onAbort,
   quote,
@@ -25,7 +25,7 @@ export interface Asking {
   readonly isOwnFault: (error: unknown) => boolean;
 }
 
-const UNNEEDED = new MeshError("CANCELED", "The decision no longer needs this answer.");
+const UNNEEDED = canceledError("The decision no longer needs this answer.");
 const SILENT: VoterReply = { why: "no answer before the deadline" };
 /** Time allowed, after the deadline, to fetch answers that people gave in time while no asker was running. */
 const FETCH_MS = 5_000;

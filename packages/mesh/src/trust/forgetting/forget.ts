@@ -1,4 +1,4 @@
-import { MeshError, escapeKey, isToken, keyBucket, toMeshError } from "@plexus/core";
+import { MeshError, canceledError, escapeKey, isToken, keyBucket, toMeshError } from "@plexus/core";
 import { ifReadable } from "../../base/expected-errors.ts";
 import { keyIdOf } from "../../base/personal-key.ts";
 import { KeyStore, bytesOf } from "../../transport/stores/key-store.ts";
@@ -71,7 +71,7 @@ export async function forget(
   const ask = <T>(request: () => Promise<T>): Promise<T> => {
     if (!signal?.aborted) return keys.ask(request, { unneeded: () => signal?.aborted === true });
     const text = "Forgetting was interrupted. Repeat it.";
-    throw new MeshError("CANCELED", text, { cause: signal.reason });
+    throw canceledError(text, { cause: signal.reason });
   };
   const search = new Search(runtime, keys.js, ask, id);
   const places = new Map<string, Place>();
