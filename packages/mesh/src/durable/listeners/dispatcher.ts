@@ -25,7 +25,7 @@ import {
 } from "./position.ts";
 import { Retries } from "./retries.ts";
 import type { ListenerSubscription } from "./subscription.ts";
-import { TaskEnds } from "./task-ends.ts";
+import { TaskDriver } from "./task-driver.ts";
 
 /** The limits at which a dispatcher stops reading, and leaves further events in the topic. Parked, postponed and quiet keys are not active. */
 const MOST = { activeKeys: 10_000, keys: 100_000, events: 1_000_000 };
@@ -48,7 +48,7 @@ export class Dispatcher {
   readonly #log: PositionLog;
   readonly #position: Position;
   readonly #tasks: EventTasks;
-  readonly #ends: TaskEnds;
+  readonly #driver: TaskDriver;
   readonly #cursor: StreamCursor;
   readonly #reader: EventReader;
   readonly #groups: Groups;
@@ -77,7 +77,7 @@ export class Dispatcher {
     this.#tasks = new EventTasks(subscription, reader);
     this.#groups = new Groups(subscription, reader);
     const retries = new Retries(subscription, reader);
-    this.#ends = new TaskEnds(subscription, position, retries, () => this.#woken.resolve());
+    this.#driver = new TaskDriver(subscription, position, retries, () => this.#woken.resolve());
     const source = { stream, subject, open: () => topics.store.open(on.topic) };
     const events = {
       take: (delivery: Delivery) => {
@@ -108,16 +108,16 @@ export class Dispatcher {
         this.#apply(["progress", { gapsAfter: this.#recheckUpTo }]);
       await this.#cursor.open(readAt > 0 ? { sequence: read, storedAt: readAt } : undefined);
       for (const change of this.#position.skipping()) this.#apply(change);
-      await this.#ends.sweepIfDue(); // what was retried while no host ran goes before the waiting events
       while (!signal.aborted) {
         this.#woken = Promise.withResolvers();
         if (this.#failure) throw this.#failure;
         const known = this.#changes.length;
         if (this.#isTickDue && (await watch.hasChanged(this.#log))) return;
         if (this.#isTickDue) await this.#tick();
-        for (const change of this.#ends.take()) this.#apply(change);
+        const step = this.#driver.step();
+        for (const change of step.changes) this.#changes.push(change);
         await this.#read();
-        const tasks = await this.#start();
+        const tasks = this.#driver.machine.mayStart ? await this.#start() : [];
         // Drop this step if the topic has lost its end, because the step may have mixed lost and new events of the same sequences.
         const { lostAfter } = this.#reader;
         if (lostAfter !== undefined)
@@ -129,7 +129,7 @@ export class Dispatcher {
           await this.#log.compact(this.#position);
           progressed();
         }
-        await this.#ends.release();
+        await this.#driver.carryOut(step);
         if (isIdle) await this.#woken.promise;
       }
       if (this.#changes.length > 0) await this.#log.commit(this.#changes);
@@ -139,7 +139,7 @@ export class Dispatcher {
       watch.remove(this.#log);
       clearTimeout(this.#quietTimer);
       this.#tasks.close();
-      this.#ends.close();
+      this.#driver.close();
       void this.#cursor.end(); // a cluster does not confirm the deletion during an election
     }
   }
@@ -181,7 +181,7 @@ export class Dispatcher {
     const { topics } = this.#subscription;
     const { stream, subject, read } = this.#position.progress;
     this.#isTickDue = false;
-    void this.#ends.sweepIfDue();
+    this.#driver.tick();
     if (this.#unread.size > 0) return;
     const info = await sharedInfo(topics.js, stream);
     const { state } = info;
@@ -247,7 +247,7 @@ export class Dispatcher {
       const text = `${name} has ${open} open events of ${keys.size} keys, and reads further events only as these end`;
       topics.runtime.log.warn({ subscription: name }, text);
     }
-    const inactive = this.#ends.inactive + (this.#groups.quiet?.size ?? 0);
+    const inactive = this.#driver.machine.inactive + (this.#groups.quiet?.size ?? 0);
     return Math.min(room, MOST.activeKeys - keys.size + inactive);
   }
 
@@ -262,7 +262,7 @@ export class Dispatcher {
     if (due.length === 0) return batch;
     let room = Math.min(MAX_BATCH_BYTES, await store.spareBytes());
     // Keep one task going even if others fill the listeners' half of a sized queue.
-    if (started <= this.#ends.parked.size) room = Math.max(room, 1);
+    if (started <= this.#driver.machine.parked) room = Math.max(room, 1);
     while (due.length > 0 && room > 0) {
       const some = due.splice(0, FETCHES_AT_ONCE);
       const found = await Promise.all(
@@ -319,7 +319,7 @@ export class Dispatcher {
     const built = await this.#tasks.build(group, { key, epoch, recheck });
     const task = { id: built.id, storedAt };
     for (const change of this.#position.start(key, task, group.events.length)) this.#apply(change);
-    this.#ends.watch(key, task);
+    this.#driver.machine.track(key, task);
     for (const { message } of group.events) {
       this.#reader.forget(message.sequence);
       tasks.runtime.figures.topics.received(on.topic.name, contract.name);

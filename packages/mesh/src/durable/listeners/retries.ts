@@ -1,4 +1,4 @@
-import { DEFAULT_TENANT, mapConcurrently, type ResolvedDurability } from "@plexus/core";
+import { DEFAULT_TENANT, type ResolvedDurability } from "@plexus/core";
 import { isEventTask } from "../../base/event-task-id.ts";
 import { unlessConflict } from "../../base/expected-errors.ts";
 import { envelopeBytes, readEnvelope } from "../../runtime/stored-envelope.ts";
@@ -15,18 +15,10 @@ import { EVENT, FLOW, TURN, UNREADABLE, eventOf, lacksTurn, taskFields } from ".
 import { announceQueued, openLane } from "../tasks/open-lane.ts";
 import { moveQueued } from "../tasks/requeue.ts";
 import type { TaskServices } from "../tasks/services.ts";
-import { FETCHES_AT_ONCE, MAX_TEXT, type EventReader } from "./event-reader.ts";
-import { hashKey, type OpenTask } from "./position.ts";
+import { MAX_TEXT, type EventReader } from "./event-reader.ts";
+import { hashKey } from "./position.ts";
 import { durabilityOf, type ListenerSubscription } from "./subscription.ts";
-
-/** A retried dead letter that the position does not list yet. */
-export interface Retry {
-  readonly key: number;
-  readonly sequence: number;
-  readonly task: OpenTask;
-  /** The dead letter that the task replaces, if it has a corrected input. */
-  readonly parent: string | undefined;
-}
+import type { Retry } from "./task-protocol.ts";
 
 const TARGET = "Nats-Schedule-Target";
 
@@ -40,20 +32,18 @@ export class Retries {
     this.#reader = reader;
   }
 
-  /** Returns the retries among some queued tasks. */
-  async find(ids: readonly string[]): Promise<Retry[]> {
-    const found = await mapConcurrently(ids, FETCHES_AT_ONCE, async (id): Promise<Retry[]> => {
-      const queued = await this.#subscription.tasks.store.queued(id);
-      const event = queued && lacksTurn(queued) && eventOf(queued);
-      if (!event) return [];
-      const { sequence, storedAt } = event;
-      const { key, problem } = await this.#reader.retried(queued, event);
-      const parent = readEnvelope(queued.data).parents?.[0];
-      const isAlone = problem !== undefined && this.#subscription.on.afterDeadLetter !== "wait";
-      const hash = key === undefined || isAlone ? -sequence : hashKey(key);
-      return [{ key: hash, sequence, task: { id, storedAt }, parent }];
-    });
-    return found.flat();
+  /** Describes a queued task if it is a retry that has not had its turn. */
+  async read(queued: StoredMessage): Promise<Retry | undefined> {
+    const event = lacksTurn(queued) ? eventOf(queued) : undefined;
+    if (event === undefined) return undefined;
+    const { id, priority } = addressOf(queued.subject);
+    const { sequence, storedAt } = event;
+    const { key, problem } = await this.#reader.retried(queued, event);
+    const parent = readEnvelope(queued.data).parents?.[0];
+    const isAlone = problem !== undefined && this.#subscription.on.afterDeadLetter !== "wait";
+    const hash = key === undefined || isAlone ? -sequence : hashKey(key);
+    const isAside = priority === AWAITS_TURN;
+    return { key: hash, sequence, task: { id, storedAt }, parent, isAside };
   }
 
   /**

@@ -1,11 +1,16 @@
 import { addressOf } from "../../transport/stores/task-lane.ts";
 import type { TaskServices } from "../tasks/services.ts";
 
+/** Lists the subjects of a capability's queued messages. A task that is being moved has two. */
+export function queuedSubjects(tasks: TaskServices, agent: string, capability: string) {
+  const { js, store, runtime } = tasks;
+  return js.subjects(store.tasks, runtime.subjects.task(agent, capability, "*", "*", "*"));
+}
+
 /** Lists a capability's queued tasks: the subject of each, by its id. */
 export async function queuedTasks(tasks: TaskServices, agent: string, capability: string) {
-  const { js, store, runtime } = tasks;
-  const all = runtime.subjects.task(agent, capability, "*", "*", "*");
-  return new Map((await js.subjects(store.tasks, all)).map((one) => [addressOf(one).id, one]));
+  const subjects = await queuedSubjects(tasks, agent, capability);
+  return new Map(subjects.map((one) => [addressOf(one).id, one]));
 }
 
 /** Lists the ids of a capability's dead letters. */

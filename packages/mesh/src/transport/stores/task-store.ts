@@ -289,9 +289,9 @@ export class TaskStore extends LazyStore {
     return this.#room?.spareBytes() ?? Infinity;
   }
 
-  /** Takes a task off the queue. */
-  async dequeue(task: string): Promise<void> {
-    await this.#js.purge(this.tasks, this.#queuedAt(task));
+  /** Takes a task off the queue, or only its messages up to a sequence. */
+  async dequeue(task: string, upTo?: number): Promise<void> {
+    await this.#js.purge(this.tasks, this.#queuedAt(task), upTo);
   }
 
   #queuedAt(task: string): string {
