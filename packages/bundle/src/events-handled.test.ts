@@ -53,6 +53,21 @@ test("fails with a dead letter, also if later events wait behind it", async () =
   });
 });
 
+test.each(["unchanged", "corrected"])("waits for a dead letter that is retried %s", async (how) => {
+  const [mesh, seen] = [await meshes.join(), [] as number[]];
+  let isMended = false;
+  await mesh.host(agent("till", { capabilities: { ring: { on: Early } } }), {
+    ring: (n) => (isMended ? seen.push(n) : Promise.reject(new MeshError("INVALID_INPUT", "shut"))),
+  });
+  await mesh.publish(Early, 7);
+  await expect(eventsHandled(mesh)).rejects.toThrow("shut");
+  isMended = true;
+  const [letter] = await mesh.tasks.deadLetters.list();
+  await mesh.tasks.deadLetters.retry(letter!.id, how === "corrected" ? { input: 7 } : undefined);
+  await eventsHandled(mesh);
+  expect(seen).toEqual([7]);
+});
+
 test("says what is open when its time is up", async () => {
   const mesh = await meshes.join();
   await expect(eventsHandled(mesh, { timeout: 100 })).rejects.toThrow("no listener has started");

@@ -12,7 +12,8 @@ import { PositionLog } from "../durable/listeners/position-log.ts";
 import type { Change } from "../durable/listeners/position.ts";
 import { handOver } from "../durable/listeners/retries.ts";
 import { countSkip, skipOf, tasksToSkip } from "../durable/listeners/skip.ts";
-import { lagOf, stuckOf, unstarted, type StoredSubscription } from "../durable/listeners/status.ts";
+import { lagOf, unstarted, type StoredSubscription } from "../durable/listeners/status.ts";
+import { stuckOf } from "../durable/listeners/stuck.ts";
 import {
   allTakeTurns,
   listenerAt,
@@ -71,7 +72,7 @@ export class ListenerControl implements SubscriptionControl {
   }
 
   async stuck(topic: string, name: string, limit: number): Promise<StuckKey[]> {
-    return stuckOf(await this.read(topic, name), limit);
+    return stuckOf(await this.read(topic, name), () => this.#session.topics.find(topic), limit);
   }
 
   async pause(_topic: string, name: string): Promise<void> {

@@ -83,7 +83,7 @@ function* listed({ dropped, keys, ready }: Position): Generator<[key: number, nu
     yield [key, events.slice(task ? 1 : 0), ready.has(key) ? "ready" : "behind"];
 }
 
-function whyStopped({ tasks, agent, capability, topic }: StoredSubscription): Cause | undefined {
+export function whyStopped({ tasks, agent, capability, topic }: StoredSubscription) {
   if (tasks.runtime.halts.holdsTasks(agent, capability)) return "paused";
   const hosts = listeningHosts(tasks.runtime, agent, capability, topic);
   return hosts.length === 0 ? "noHost" : undefined;

@@ -1,17 +1,13 @@
-import { mapConcurrently } from "@plexus/core";
 import { ignoring } from "../../base/expected-errors.ts";
 import { ifAllowed } from "../../messaging/topics/if-allowed.ts";
 import type { TopicServices } from "../../messaging/topics/services.ts";
-import type { StuckKey } from "../../messaging/topics/subscription-control.ts";
 import { noneWithoutStream } from "../../transport/jetstream/error.ts";
 import { HistoryEvidence } from "../../transport/jetstream/history-evidence.ts";
+import { AWAITS_TURN, addressOf } from "../../transport/stores/task-lane.ts";
 import type { TopicLag } from "../../transport/stores/topic-status.ts";
-import { summarize } from "../dead-letters/dead-letter.ts";
-import { findLetter } from "../dead-letters/dead-letters.ts";
-import { ASKING, runningTasks, type RunReport } from "../tasks/host-query.ts";
-import { HISTORY, eventOf, parseHistory } from "../tasks/message.ts";
+import { ASKING, runningTasks } from "../tasks/host-query.ts";
 import type { TaskServices } from "../tasks/services.ts";
-import { awaitsInput, isDueLater, queuedStatus } from "../tasks/status.ts";
+import { awaitsInput, isDueLater } from "../tasks/status.ts";
 import type { PositionLog } from "./position-log.ts";
 import { deletedUnread, spanOf, type Position } from "./position.ts";
 import { deadTasks, queuedTasks } from "./task-lists.ts";
@@ -27,15 +23,13 @@ export interface StoredSubscription {
   readonly position: Position;
 }
 
-const SLOW_MS = 60_000; // a key counts as stuck once its handler has run for this long
-const READS_AT_ONCE = 16;
 const MAX_ASKED = 100; // the most delayed tasks that are read to see whether they wait for a person
 
 /** Compares a position's keys with the queue. A task may have ended since the position was stored, or while no host dispatched. */
 export async function openKeys({ tasks, agent, capability, position }: StoredSubscription) {
   const queued = await queuedTasks(tasks, agent, capability);
   const dead = await deadTasks(tasks, agent, capability);
-  const keys = [...position.keys.values()].flatMap((open) => {
+  const keys = [...position.keys].flatMap(([hash, open]) => {
     const { events, task } = open;
     const subject = task && queued.get(task.id);
     const isOpen = subject !== undefined || (task?.successor !== undefined && dead.has(task.id));
@@ -44,9 +38,18 @@ export async function openKeys({ tasks, agent, capability, position }: StoredSub
     const isRunnable = subject ? !isDueLater({ subject }) : !isOpen;
     const waiting = events.slice(task ? 1 : 0);
     const [sequence, , inHand] = isOpen ? spanOf(open) : [events[ended]!, 0, 0];
-    return { task: isOpen ? task : undefined, sequence, inHand, waiting, isRunnable };
+    return { hash, task: isOpen ? task : undefined, sequence, inHand, waiting, isRunnable };
   });
-  return { keys: keys.toSorted((a, b) => a.sequence - b.sequence), deadLetters: dead.size };
+  const listed = new Set(keys.map(({ task }) => task?.id));
+  const retries = [...queued].filter(
+    ([id, subject]) => !listed.has(id) && addressOf(subject).priority === AWAITS_TURN,
+  );
+  return {
+    keys: keys.toSorted((a, b) => a.sequence - b.sequence),
+    deadLetters: dead.size,
+    /** The retried dead letters that a host has set aside, and the dispatcher has yet to find. */
+    newRetries: retries.length,
+  };
 }
 
 /** Lists the position's tasks that are queued, and that no host is running. */
@@ -60,7 +63,7 @@ export async function unstarted({ tasks, agent, capability, position }: StoredSu
   });
 }
 
-type KeyStatus = Awaited<ReturnType<typeof openKeys>>["keys"][number];
+export type KeyStatus = Awaited<ReturnType<typeof openKeys>>["keys"][number];
 
 /** Finds the first key whose task does not wait at the broker for a person, as a graph's does. */
 async function firstWithoutQuestion({ store }: TaskServices, keys: readonly KeyStatus[]) {
@@ -79,7 +82,7 @@ export async function lagOf(
   const { agent, capability, topic, topics, position, log } = subscription;
   const { stream, subject, expired, replaces, filtered, skipped } = position.progress;
   const read = position.passed;
-  const { keys, deadLetters } = await openKeys(subscription);
+  const { keys, deadLetters, newRetries } = await openKeys(subscription);
   // The owner of an existing stream may have deleted it, and a restore does not bring it back.
   const info = await noneWithoutStream(topics.js.info(stream));
   const ts = info?.ts ?? new Date().toISOString();
@@ -121,7 +124,7 @@ export async function lagOf(
     ...(log.copyOf !== undefined && { replacedBy: log.copyOf }),
     ...(skipped !== undefined && { skipped }),
     // The keys of unread events are unknown. They count as one, so that an autoscaler starts a host that reads them.
-    runnable: paused ? 0 : runnable || Math.min(1, unread),
+    runnable: paused ? 0 : runnable || Math.min(1, unread + newRetries),
     oldestMs,
     stalledMs: stalled === keys[0] ? oldestMs : await ageMs(stalled),
     expired:
@@ -131,56 +134,10 @@ export async function lagOf(
       deletedUnread({ read, filtered }, state, next?.sequence),
     paused,
     partitions,
-    pending: kept.length + unread,
+    pending: kept.length + unread + newRetries,
     ackPending: keys.reduce((sum, { inHand }) => sum + inHand, 0),
     redelivered: keys.length - due.length,
     givenUp: deadLetters,
     lastActive: log.changedAt,
   };
-}
-
-export async function stuckOf(
-  subscription: StoredSubscription,
-  limit: number,
-): Promise<StuckKey[]> {
-  const { tasks } = subscription;
-  const running = await runningTasks(tasks.runtime);
-  const { keys } = await openKeys(subscription);
-  const now = await tasks.store.clock.now();
-  const stuck = keys.filter(({ task, isRunnable }) => {
-    const run = task && running.get(task.id);
-    return (
-      !isRunnable ||
-      (run && (run.waitsFor || run.attempt > 1 || Date.now() - run.startedAt > SLOW_MS))
-    );
-  });
-  const found = await mapConcurrently(stuck.slice(0, limit), READS_AT_ONCE, async (key) => {
-    const { id, storedAt } = key.task!;
-    const cause = await causeOf(tasks, id, running.get(id));
-    const place = { sequence: key.sequence, ageMs: Math.max(0, now - storedAt) };
-    return cause ? [{ ...cause, ...place, waiting: key.waiting.length, task: id }] : [];
-  });
-  return found.flat();
-}
-
-/** Reads why a task has not ended. Returns undefined if it has ended meanwhile. */
-async function causeOf(
-  tasks: TaskServices,
-  id: string,
-  run: RunReport | undefined,
-): Promise<Pick<StuckKey, "key" | "state" | "reason"> | undefined> {
-  const queued = await tasks.store.queued(id);
-  const message = queued ?? (await findLetter(tasks, id));
-  if (message === undefined) return undefined;
-  const key = eventOf(message)?.key ?? "";
-  if (queued === undefined) {
-    const letter = summarize(message);
-    return { key, state: "dead_letter", reason: { code: letter.reason, message: letter.message } };
-  }
-  const last = parseHistory(queued.header(HISTORY)).at(-1);
-  const { code, message: text = "" } = queuedStatus(queued, run).waitsFor ?? last ?? {};
-  if (code === undefined) return { key, state: "slow" };
-  const reason = { code, message: text };
-  if (code === "INPUT_REQUIRED") return { key, state: "input_required", reason };
-  return { key, state: last && !last.postponed ? "retrying" : "postponed", reason };
 }

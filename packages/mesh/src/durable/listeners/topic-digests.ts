@@ -10,7 +10,7 @@ import { MAX_TEXT } from "./event-reader.ts";
 import { idOf } from "./event-reader.ts";
 
 /** The facts about a stored event that a process without the topic's contract can read. */
-export type EventSummary = ReturnType<typeof summarize>;
+export type EventSummary = ReturnType<typeof summarizeEvent>;
 export type TopicDigest = StreamDigest<EventSummary>;
 
 const REFUSED = "This role needs it in subscribes.";
@@ -71,7 +71,7 @@ export class TopicDigests {
       const next = await js.next(stream, subject, from); // an existing stream may allow no batches
       return next ? [next] : [];
     };
-    const create = () => new StreamDigest(js, stream, (one) => summarize(topic, one), page);
+    const create = () => new StreamDigest(js, stream, (one) => summarizeEvent(topic, one), page);
     return ifAllowed(services, `STREAM.MSG.GET.${stream}`, async () => {
       await js.last(stream, subject); // the broker refuses this if the role may not read events
       const digest = getOrInsert(this.#digests, name, create);
@@ -81,7 +81,7 @@ export class TopicDigests {
   }
 }
 
-function summarize(topic: Topic, message: StoredMessage) {
+export function summarizeEvent(topic: Topic, message: StoredMessage) {
   const { sequence, subject, storedAt } = message;
   const envelope = ifReadable(() => readStored(topic, message));
   const key = envelope && ifReadable(() => keyOfEvent(topic, message, envelope.value, envelope));

@@ -1,0 +1,158 @@
+import { getOrInsert, mapConcurrently, type Topic } from "@plexus/core";
+import { ifAllowed } from "../../messaging/topics/if-allowed.ts";
+import { isExpiryMarker } from "../../messaging/topics/read-stored.ts";
+import type { StuckKey } from "../../messaging/topics/subscription-control.ts";
+import { noneWithoutStream } from "../../transport/jetstream/error.ts";
+import { summarize } from "../dead-letters/dead-letter.ts";
+import { findLetter } from "../dead-letters/dead-letters.ts";
+import { runningTasks, type RunReport } from "../tasks/host-query.ts";
+import { HISTORY, eventOf, parseHistory } from "../tasks/message.ts";
+import type { TaskServices } from "../tasks/services.ts";
+import { queuedStatus } from "../tasks/status.ts";
+import { whyStopped } from "./find-events.ts";
+import { hashKey, isSelected } from "./position.ts";
+import { openKeys, type KeyStatus, type StoredSubscription } from "./status.ts";
+import { summarizeEvent } from "./topic-digests.ts";
+
+const SLOW_MS = 60_000; // a key counts as stuck once its event has run or waited for this long
+const READS_AT_ONCE = 16;
+const MAX_READ = 1_000; // the most keys or unread events to look at, unless the limit is higher
+
+/** Why an event has not started. */
+const STALLS = {
+  noHost: stall("postponed", "NO_AGENT", "The listener has no host."),
+  paused: stall("postponed", "HALTED", "The listener is paused or halted."),
+  untaken: stall("slow", "OVERLOADED", "No host has taken its task. All slots may be in use."),
+  ended: stall("slow", "TIMEOUT", "Its task has ended, but is still in the queue."),
+  noTask: stall("slow", "TIMEOUT", "It waits for a quiet time, or no host can queue its task."),
+};
+
+function stall(state: StuckKey["state"], code: string, message: string) {
+  return { state, reason: { code, message } };
+}
+
+/** Lists the keys that make no progress. Beyond the limit, it omits those that merely wait. */
+export async function stuckOf(
+  subscription: StoredSubscription,
+  findTopic: () => Promise<Topic>,
+  limit: number,
+): Promise<StuckKey[]> {
+  const { tasks, log } = subscription;
+  const running = await runningTasks(tasks.runtime);
+  const { keys } = await openKeys(subscription);
+  const now = await tasks.store.clock.now();
+  const stop = whyStopped(subscription);
+  const isLate = (since: number) => stop === "noHost" || now - since > SLOW_MS;
+  const most = Math.max(limit, MAX_READ);
+  const troubled = keys.filter(
+    ({ task, isRunnable }) => task && (!isRunnable || isTroubled(running.get(task.id))),
+  );
+  const untaken = keys.filter(
+    ({ task, isRunnable }) => task && isRunnable && !running.has(task.id) && isLate(task.storedAt),
+  );
+  const whyUntaken = async (id: string) => {
+    const queued = await tasks.store.queued(id);
+    if (queued === undefined || !isLate(queued.storedAt)) return undefined;
+    const why = stop ?? ((await tasks.store.result(id)) ? "ended" : "untaken");
+    return { key: eventOf(queued)?.key ?? "", ...STALLS[why] };
+  };
+  const found = await explained(troubled, limit, (id) => causeOf(tasks, id, running.get(id)));
+  found.push(...(await explained(untaken.slice(0, most), limit - found.length, whyUntaken)));
+  // A dispatcher that stores its steps gives a free key its next task at once.
+  if (found.length < limit && (stop || isLate(log.changedAt ?? now))) {
+    for (const key of await withoutTask(subscription, findTopic, keys, most))
+      if (isLate(key.storedAt)) found.push({ ...key, ...STALLS[stop ?? "noTask"] });
+  }
+  return found
+    .slice(0, limit)
+    .toSorted((a, b) => a.sequence - b.sequence)
+    .map(({ storedAt, ...key }) => Object.assign(key, { ageMs: Math.max(0, now - storedAt) }));
+}
+
+type Found = Omit<StuckKey, "ageMs"> & { readonly storedAt: number };
+
+function isTroubled(run: RunReport | undefined): boolean {
+  if (run === undefined) return false;
+  return run.waitsFor !== undefined || run.attempt > 1 || Date.now() - run.startedAt > SLOW_MS;
+}
+
+/** Reads the causes of keys that have a task, until it has found `limit` of them. */
+async function explained(
+  keys: readonly KeyStatus[],
+  limit: number,
+  explain: (task: string) => ReturnType<typeof causeOf>,
+): Promise<Found[]> {
+  let count = 0;
+  const found = await mapConcurrently(keys, READS_AT_ONCE, async ({ task, sequence, waiting }) => {
+    const { id, storedAt } = task!;
+    const cause = count < limit ? await explain(id) : undefined;
+    if (cause === undefined) return [];
+    count++;
+    return [{ ...cause, sequence, storedAt, waiting: waiting.length, task: id }];
+  });
+  return found.flat();
+}
+
+/**
+ * Finds the keys that have open events and no task, in the position and among the unread events.
+ * A key is empty if only a host can compute it, or if this role may not read the topic.
+ */
+async function withoutTask(
+  { topics, position, log }: StoredSubscription,
+  findTopic: () => Promise<Topic>,
+  keys: readonly KeyStatus[],
+  most: number,
+): Promise<Omit<Found, "state">[]> {
+  const { stream, subject, hasKeyFunction } = position.progress;
+  let topic: Promise<Topic> | undefined;
+  const read = async (from: number) => {
+    const next = () => noneWithoutStream(topics.js.next(stream, subject, from));
+    const message = await ifAllowed(topics, `STREAM.MSG.GET.${stream}`, next);
+    if (message === undefined) return undefined;
+    const { key = "", isKeyGiven } = summarizeEvent(await (topic ??= findTopic()), message);
+    return { message, key: isKeyGiven || hasKeyFunction === false ? key : "" };
+  };
+  const busy = new Set(keys.flatMap(({ hash, task }) => (task ? (task.retry?.key ?? hash) : [])));
+  const free = keys.filter(({ hash, task }) => !task && !busy.has(hash)).slice(0, most);
+  const listed = await mapConcurrently(free, READS_AT_ONCE, async ({ hash, sequence, waiting }) => {
+    const next = await read(sequence);
+    const event = next?.message.sequence === sequence ? next : undefined;
+    const storedAt = event?.message.storedAt ?? log.changedAt!;
+    const row = { key: event?.key ?? "", sequence, storedAt, waiting: waiting.length - 1 };
+    return [hash, row] as const;
+  });
+  const found = new Map(listed);
+  for (let count = 0, last = position.passed; count < most; count++) {
+    const event = await read(last + 1);
+    if (event === undefined) break;
+    const { key, message } = event;
+    const [{ sequence, storedAt }, hash] = [message, hashKey(key)];
+    last = sequence;
+    if (isExpiryMarker(message) || !isSelected(position.progress, message)) continue;
+    if (busy.has(hash) || position.isSkipped(hash, sequence)) continue;
+    getOrInsert(found, hash, () => ({ key, sequence, storedAt, waiting: -1 })).waiting++;
+  }
+  return [...found.values()];
+}
+
+/** Reads why a task has not ended. Returns undefined if it has ended meanwhile. */
+async function causeOf(
+  tasks: TaskServices,
+  id: string,
+  run: RunReport | undefined,
+): Promise<Pick<StuckKey, "key" | "state" | "reason"> | undefined> {
+  const queued = await tasks.store.queued(id);
+  const message = queued ?? (await findLetter(tasks, id));
+  if (message === undefined) return undefined;
+  const key = eventOf(message)?.key ?? "";
+  if (queued === undefined) {
+    const letter = summarize(message);
+    return { key, state: "dead_letter", reason: { code: letter.reason, message: letter.message } };
+  }
+  const last = parseHistory(queued.header(HISTORY)).at(-1);
+  const { code, message: text = "" } = queuedStatus(queued, run).waitsFor ?? last ?? {};
+  if (code === undefined) return { key, state: "slow" };
+  const reason = { code, message: text };
+  if (code === "INPUT_REQUIRED") return { key, state: "input_required", reason };
+  return { key, state: last && !last.postponed ? "retrying" : "postponed", reason };
+}
