@@ -146,7 +146,9 @@ export class EntityCaller {
           cure: CURE,
           secret: isSecret(this.#entity),
           personal: this.#entity.forgettable,
+          entity: route.entity,
           wasRead: () => wasRead,
+          markAsRead: onRead,
           send: (id, value, changed) =>
             this.#execute(name, key, value, withId(options, id, changed), {
               ...route,
@@ -228,6 +230,7 @@ export class EntityCaller {
     const once = this.#once();
     const { id, print, sequence } = await (once?.({
       name: `send ${this.#entity.name}.${name}`,
+      entity: this.#entity.name,
       target: key,
       value: input,
       id: options.id,

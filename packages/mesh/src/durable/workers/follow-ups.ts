@@ -15,6 +15,7 @@ import {
 } from "@plexus/core";
 import type { EmittingScope } from "../../messaging/calls/emitting-scope.ts";
 import { newId } from "../../runtime/runtime.ts";
+import { EntityReads } from "../../runtime/sends/entity-reads.ts";
 import type { FollowUp } from "../../runtime/sends/follow-up.ts";
 import type { EffectRecords } from "./effect-records.ts";
 
@@ -31,6 +32,7 @@ export class FollowUps {
   readonly #intents = new Map<string, Promise<Intent>>();
   /** The records of earlier executions, and the results of this one, by name. */
   #known: Promise<Map<string, { value(): unknown }>> | undefined;
+  #reads: Promise<EntityReads> | undefined;
   #guesses: FollowUpGuesses | undefined;
   /** Resolves when all calls so far have begun to send, or need not send. */
   #begun: Promise<unknown> | undefined;
@@ -115,11 +117,17 @@ export class FollowUps {
       send: async (intent, isNew, { before, begin }) => {
         const found = isNew ? undefined : await followUp.find?.(id ?? intent.id, intent.at);
         await before;
-        const sending = found
-          ? found.result
-          : followUp.send(id ?? intent.id, copy, print !== intent.value);
-        begin?.();
-        return sending;
+        const send = () => {
+          const sending = found
+            ? found.result
+            : followUp.send(id ?? intent.id, copy, print !== intent.value);
+          begin?.();
+          return sending;
+        };
+        if (followUp.entity === undefined || followUp.personal) return send();
+        const key = fingerprint([followUp.entity, target]);
+        const command = { key, intent: intent.id, input: print, hasId: id !== undefined };
+        return (await (this.#reads ??= this.#loadReads())).answer(command, followUp, send);
       },
       keep: async (record, result) => {
         if (followUp.wasRead?.()) return result;
@@ -129,6 +137,12 @@ export class FollowUps {
       },
       replayed: (intent) => followUp.replayed?.(id ?? intent.id, copy),
     };
+  }
+
+  async #loadReads(): Promise<EntityReads> {
+    const records = this.#records();
+    const store = (prefix: string, entry: unknown) => records.keepFirst(prefix + newId(), entry);
+    return new EntityReads(await records.earlier(), store);
   }
 
   async #load(): Promise<Map<string, { value(): unknown }>> {

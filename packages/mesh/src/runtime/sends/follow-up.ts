@@ -18,8 +18,12 @@ export interface FollowUp<T> {
   send(id: string, value: unknown, changed: boolean): Promise<T>;
   /** For a target that soon forgets ids: looks for a follow-up that may have been sent since a time, in ms since the epoch. */
   find?(id: string, since: number): Promise<{ readonly result: T } | undefined>;
-  /** True if `send` has changed nothing. Its result is then not recorded, so that a later execution asks again. */
+  /** The name of the entity, if this is a command. */
+  readonly entity?: string;
+  /** True if `send` has changed nothing. `EntityReads` decides whether a retry asks again. */
   wasRead?(): boolean;
+  /** Called in place of `send` for a read whose answer was kept. */
+  markAsRead?(): void;
   /** Called in place of `send` if an earlier execution has recorded the result. */
   replayed?(id: string, value: unknown): void;
   /** True if the result may hold personal data, which must not be recorded. A later execution then sends the same id again. */

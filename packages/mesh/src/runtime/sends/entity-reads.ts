@@ -1,0 +1,140 @@
+import { setImmediate as turn } from "node:timers/promises";
+import {
+  FOLLOW_UP,
+  asRecorded,
+  getOrInsert,
+  isMeshError,
+  type EffectRecord,
+  type ErrorCode,
+} from "@plexus/core";
+import type { FollowUp } from "./follow-up.ts";
+
+/** The name prefix of the log's entries among a task's effects. */
+const ENTRY = `${FOLLOW_UP}reads `;
+
+/** These errors leave open whether a command has taken effect, now or in an earlier execution. */
+const UNDECIDED = new Set<ErrorCode>([
+  "AGENT_LOST",
+  "BREAKER_OPEN",
+  "CANCELED",
+  "DEADLINE_EXCEEDED",
+  "FENCED",
+  "HALTED",
+  "NO_AGENT",
+  "NOT_CONNECTED",
+  "OVERLOADED",
+  "TIMEOUT",
+]);
+
+interface Command {
+  /** A hash of the entity and its key. */
+  readonly key: string;
+  /** The id of the command's intent, which is the same in every execution. */
+  readonly intent: string;
+  /** The fingerprint of the input. */
+  readonly input: string;
+  readonly hasId: boolean;
+}
+
+interface Read extends Command {
+  readonly answer: unknown;
+}
+
+type Entry =
+  /** The command may change its key. `reads` are those since the key's previous entry. */
+  | { readonly type: "command"; readonly command: Command; readonly reads: readonly Read[] }
+  /** The command was a read itself, or the entity has refused it. */
+  | { readonly type: "unchanged"; readonly command: Command };
+
+/**
+ * Keeps the answers that a listener has read from an entity's key before it changed that key, so
+ * that a retry does not see its own write. Only the reply tells a write from a read, and the
+ * process may die before it. So the answers are logged before the key's next command is sent, and
+ * a second entry frees them if that command has changed nothing.
+ */
+export class EntityReads {
+  readonly #store: (prefix: string, entry: Entry) => Promise<unknown>;
+  /** The reads of earlier executions that a change has followed, by intent, latest first. */
+  readonly #kept = new Map<string, { read: Read; change: Command }[]>();
+  /** The keys that were read since their last change, with the reads that are not logged yet. */
+  readonly #readKeys = new Map<string, Read[]>();
+
+  /**
+   * @param earlier the task's records, oldest first
+   * @param store records an entry under a new name that begins with `prefix`
+   */
+  constructor(
+    earlier: readonly EffectRecord[],
+    store: (prefix: string, entry: unknown) => Promise<unknown>,
+  ) {
+    this.#store = store;
+    const unchanged = new Set<string>();
+    const nextChanges = new Map<string, Command>();
+    for (const record of earlier.filter(({ name }) => name.startsWith(ENTRY)).toReversed()) {
+      const entry = record.value() as Entry;
+      const { command } = entry;
+      if (entry.type === "unchanged") {
+        unchanged.add(command.intent);
+        continue;
+      }
+      if (!unchanged.has(command.intent)) nextChanges.set(command.key, command);
+      const change = nextChanges.get(command.key);
+      if (change === undefined) continue;
+      for (const read of entry.reads)
+        getOrInsert(this.#kept, read.intent, () => []).push({ read, change });
+    }
+  }
+
+  /** Resolves with the kept answer of a read, or else sends the command. */
+  async answer(
+    command: Command,
+    followUp: Pick<FollowUp<unknown>, "secret" | "wasRead" | "markAsRead">,
+    send: () => unknown,
+  ): Promise<unknown> {
+    const { key } = command;
+    const kept = this.#find(command);
+    if (kept) {
+      getOrInsert(this.#readKeys, key, () => []);
+      followUp.markAsRead?.();
+      await turn(); // the replay of effects expects I/O wherever the first execution had it
+      return kept.answer;
+    }
+    // A confidential answer is not stored for a command that may turn out to be another read.
+    const isLogged = this.#readKeys.has(key) && !followUp.secret;
+    if (isLogged) await this.#log(command);
+    const free = async () => isLogged && this.#store(ENTRY, { type: "unchanged", command });
+    let answer: unknown;
+    try {
+      answer = await send();
+    } catch (error) {
+      const isRefused = isMeshError(error) && !UNDECIDED.has(error.code);
+      await (isRefused ? free() : this.#logLateReads(command));
+      throw error;
+    }
+    if (followUp.wasRead?.()) {
+      getOrInsert(this.#readKeys, key, () => []).push({ ...command, answer: asRecorded(answer) });
+      await free();
+    } else {
+      const logging = this.#logLateReads(command);
+      this.#readKeys.delete(key);
+      await logging;
+    }
+    return answer;
+  }
+
+  /** A read must have the same input, unless its change has no id and is itself only guessed. */
+  #find({ intent, input }: Command): Read | undefined {
+    const candidates = this.#kept.get(intent);
+    return candidates?.find(({ read, change }) => read.input === input || !change.hasId)?.read;
+  }
+
+  /** Logs confidential reads, and those that were answered while the command was on its way. */
+  async #logLateReads(command: Command): Promise<void> {
+    if (this.#readKeys.get(command.key)?.length) await this.#log(command);
+  }
+
+  #log(command: Command): Promise<unknown> {
+    const reads = this.#readKeys.get(command.key)?.splice(0) ?? [];
+    return this.#store(ENTRY, { type: "command", command, reads });
+  }
+}
