@@ -1,9 +1,11 @@
+import { existsSync } from "node:fs";
 import { agent, topic } from "@plexus/core";
 import type { Mesh, TopicInfo, TopicLag } from "@plexus/mesh";
 import { beforeEach, describe, expect, it } from "vitest";
 import { z } from "zod";
 import { inTurn, upTo, useMeshes } from "../support/mesh.ts";
-import { plexus, startShared, type CliResult } from "../support/cli.ts";
+import { PLEXUS, plexus, startShared, type CliResult } from "../support/cli.ts";
+import { startProcess } from "../support/processes.ts";
 
 const Tick = z.object({ symbol: z.string(), n: z.number() });
 const Ticks = topic("ticks.{symbol}", { schema: Tick, durable: { partitions: 2 } });
@@ -135,6 +137,21 @@ it("a rewind counts the handled events that a listener selects, and not its open
   await publish(6, 4);
   await expect.poll(() => mesh.topics.lag(Ticks)).toMatchObject([{ pending: 1, ackPending: 1 }]);
   expect(await json("rewind", ...which, "--sequence", "3")).toMatchObject({ events: 2 });
+});
+
+it.skipIf(!existsSync("/usr/bin/script")).each([
+  ["asks if its output is the terminal", "", "Nothing was changed"],
+  ["asks nothing if its output is a pipe", "| cat", "This repeats 1 event"],
+])("a rewind at a terminal %s", async (_, pipe, shown) => {
+  await mesh.host(agent("books", { capabilities: { add: { on: Ticks } } }), { add() {} });
+  await publish(0, 1);
+  await expect.poll(() => mesh.topics.lag(Ticks)).toMatchObject([{ pending: 0, ackPending: 0 }]);
+  const line = `${PLEXUS.join(" ")} topic rewind '${Ticks.name}' books.add --all ${pipe}`;
+  await using terminal = startProcess(["/usr/bin/script", "-qec", line, "/dev/null"], {
+    env: { ...process.env, ...env() },
+  });
+  terminal.stdin.write("no\n");
+  expect((await terminal.result).stdout).toContain(shown);
 });
 
 describe("plexus topic replay", () => {

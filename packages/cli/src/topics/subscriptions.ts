@@ -122,7 +122,8 @@ async function rewind(
   const to = from ? { time: from.time.getTime() } : sequence ? { sequence } : "all";
   const { events, isExact } = await mesh.topics.countRewind(topic, subscription, to);
   const what = `${isExact ? "" : "at most "}${plural(events, "event")} of ${subscription}`;
-  const asks = !yes && events > 0 && canAsk(options);
+  // A script that was started at a terminal, and logs its output, must not stop here.
+  const asks = !yes && events > 0 && canAsk(options) && process.stdout.isTTY;
   if (asks && !(await confirmAction(`Repeat ${what}, with their effects?`, signal))) return;
   await mesh.topics.rewind(topic, subscription, to);
   if (json) return printJson({ topic, subscription, to, events });
