@@ -155,6 +155,32 @@ test("a strict schema that is refused all the same is sent as a wish", async () 
   expect([answer.object, answer.attempts, server.count]).toEqual([{ name: "Ann" }, 1, 2]);
 });
 
+test.each([
+  "Schemas contains too many optional parameters (31, limit: 24).",
+  "The compiled grammar is too large, which would cause performance issues.",
+  "Schema is too complex for compilation.",
+])("after %j, the schema goes into the prompt, and then to the fallback", async (message) => {
+  const body = { type: "error", error: { type: "invalid_request_error", message } };
+  const refusal = { kind: "status", status: 400, body } as const;
+  const spare = await models.server();
+  spare.always({ kind: "reply", json: { name: "Bob" } });
+  const claude = deployment(server, { provider: "anthropic", model: "claude-haiku-4-5" });
+  const llm = await models.open({
+    groups: {
+      desk: { deployments: [claude], fallback: ["spare"] },
+      spare: { deployments: [deployment(spare, { id: "spare" })] },
+    },
+  });
+  const ask = async (prompt: string) =>
+    (await llm.object("desk", { prompt, schema: Person })).object;
+  server.always(({ schema }) => (schema ? refusal : { kind: "reply", text: '{"name":"Ann"}' }));
+  expect(await ask("Who is it?")).toEqual({ name: "Ann" });
+  expect(JSON.stringify(server.calls[1]!.messages)).toContain("email");
+  server.always(refusal);
+  expect(await ask("And now?")).toEqual({ name: "Bob" });
+  expect(server.calls.map(({ schema }) => Boolean(schema))).toEqual([true, false, true, false]);
+});
+
 test.each(["anthropic", "google", "groq"] as const)(
   "%s gets the plain schema, and null for an optional field is understood",
   async (provider) => {

@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from "node:util";
 import { EFFORTS } from "./effort.ts";
 import type { ErrorBody } from "../base/error-body.ts";
 import type { FailureKind } from "../base/failure.ts";
+import { SCHEMA_TOO_LARGE } from "./families/answer-texts.ts";
 import type { ProviderFamily, RequestRules, Setting } from "./families/family.ts";
 import { cacheRuleOf, refusesCache } from "./history/cache-rules.ts";
 import { historyRulesAfter, historyRulesOf } from "./history/history-rules.ts";
@@ -76,6 +77,8 @@ export function rulesAfter(
   }
   // Include `missing`, because "Model x: temperature is deprecated" is classified as a missing model.
   if (kind !== "request" && kind !== "unsupported" && kind !== "missing") return undefined;
+  if (request.schema !== undefined && rules.json === "schema" && SCHEMA_TOO_LARGE.test(words))
+    return { rules: { ...rules, json: "prompt" }, always: false };
   const refuses = REFUSES.test(words);
   const named = params.length > 0 ? params.join("\n") : words;
   // Claude does not think while it must call a tool, which is also how older ones are asked for an object.

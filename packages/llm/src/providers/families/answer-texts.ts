@@ -1,5 +1,9 @@
 import type { FailureKind } from "../../base/failure.ts";
 
+/** Claude's refusals of a schema that exceeds the limits of its structured outputs. */
+export const SCHEMA_TOO_LARGE =
+  /schemas? contains? too many|compiled grammar is too large|schema is too (?:complex|large)|grammar compilation timed out/i;
+
 /**
  * Patterns that classify a failure by its message when its codes do not, as with most errors of Anthropic, xAI, DeepSeek, Ollama and vLLM.
  * They apply only if the status is ambiguous. The first match wins, so the most reliable patterns come first.
@@ -13,6 +17,7 @@ export const ANSWER_TEXTS: readonly (readonly [FailureKind, RegExp])[] = [
     "auth",
     /(?:incorrect|invalid|missing|no|expired|malformed|wrong) (?:or \w+ )?(?:\w+ )?(?:api[-_ ]?keys?|(?:access|auth\w*|bearer|subscription) (?:key|token)s?|credentials)\b|(?:api[ _-]?|access |auth\w* |subscription )(?:key|token)s? (?:is |was |has |has been )?(?:not|invalid|incorrect|expired|disabled|missing|required|revoked|blocked)|authentication (?:fail|required|error)|(?:not |un)authori[sz]ed|location is not supported|(?:account|organization) .{0,40}(?:disabled|deactivated|suspended)/i,
   ],
+  ["unsupported", SCHEMA_TOO_LARGE],
   ["unsupported", /maximum tokens you requested exceeds the model limit/i], // Bedrock's message about the output limit
   [
     "tooLong",
