@@ -78,7 +78,8 @@ export async function closesQuestions(cell: Cell): Promise<void> {
   const ignored = await startAsking(cell, "ended", "ask-and-go");
   cell.release();
   await cell.allDone();
-  await assertWithdrawn(cell, ignored, /has ended/);
+  await approve(cell, ignored);
+  await cell.until("act on a late answer", () => cell.provider.of(`${ignored.text}-approved`)[0]);
   if (cell.kind.cancel === undefined) return;
   await closesOnCancel(cell, await startAsking(cell, "canceled", "ask"));
   await host.drain();

@@ -259,7 +259,7 @@ export const RULES: Readonly<Record<RuleName, Rule>> = {
     check: keepsApproval,
   },
   ended: {
-    when: "It ends or is canceled.",
+    when: "It fails for good or is canceled.",
     work: "withdraws the questions of its `ask` calls, and a late answer is told why",
     check: closesQuestions,
   },

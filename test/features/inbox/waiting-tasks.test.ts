@@ -99,6 +99,27 @@ test("work that ends before its ask logs the cure", async () => {
   await expect.poll(() => warn.mock.calls.map(([, text]) => text).join()).toMatch(/post.*wait/);
 });
 
+test("a task that succeeds keeps its open question, but not that of a failed attempt", async () => {
+  const mesh = await meshes.join();
+  const retry = { attempts: 2, first: 1, max: 1 };
+  const Hasty = agent("hasty", { capabilities: { refund: { ...refund, durable: { retry } } } });
+  const outcomes: Promise<unknown>[] = [];
+  const ids: string[] = [];
+  await mesh.host(Hasty, {
+    async refund(_, { attempt }) {
+      const from = `attempt-${attempt}`;
+      outcomes.push(mesh.questions.ask("Refund?", { from }).catch((error: unknown) => error));
+      const posted = async () => (await mesh.questions.list({ from })).questions[0]?.id;
+      ids.push(await vi.waitUntil(posted, 15_000));
+      if (attempt === 1) throw new Error("Synthetic.");
+    },
+  });
+  await (await mesh.submit(Hasty, "refund", undefined)).result();
+  await mesh.questions.answer(ids[1]!, "yes");
+  await expect(mesh.questions.answer(ids[0]!, "yes")).rejects.toThrow("was withdrawn");
+  expect(await Promise.all(outcomes)).toMatchObject([{ code: "CANCELED" }, { answer: "yes" }]);
+});
+
 test("a wait for a posted question outlives its turn", async () => {
   const mesh = await meshes.join();
   const { id } = await mesh.questions.post("Refund?");

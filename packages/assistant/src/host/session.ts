@@ -82,7 +82,7 @@ export async function execute(
     executeAttempt(quarantine, attempt, { claim: [], prepare: [] }, turnOutcomeOf);
   const outcome = (await executing().finally(() => effects.permit?.end()))!;
   if (isEnding(turn) || context.state.turn !== turn) effects.workEnd.announce("was canceled");
-  else if (!("error" in outcome)) effects.workEnd.announce("has ended");
+  else if (!("error" in outcome)) effects.workEnd.announce("has succeeded");
   // The other calls of a step go on if one of them could not begin.
   if ("error" in outcome) await effects.settled();
   return outcome;

@@ -150,6 +150,6 @@ async function run(
     asStep(step, () => runCall(scope, bound, call, key, limits), true, { signal, workEnd }),
   );
   const result = await raceSignal(running, AbortSignal.any([link.leaving, link.deleted]));
-  workEnd.announce("has ended");
+  workEnd.announce(result.failed ? "has ended" : "has succeeded");
   return outcomeOfCall(job.name, result, assistant.show?.exceptions);
 }

@@ -78,7 +78,7 @@ export function concludeAttempt<End>(
   end?: WorkEnd,
 ): End {
   if (!("error" in outcome)) {
-    end?.announce("has ended");
+    end?.announce("has succeeded");
     return work.complete(outcome);
   }
   const { error } = outcome;

@@ -1,11 +1,16 @@
-/** Completes the sentence "The work …". */
-type How = "has ended" | "was canceled";
+/** Completes the sentence "The work …". Work that "has ended" has failed for good. */
+type How = "has succeeded" | "has ended" | "was canceled";
 
 /** Announces that work has ended for good. An abort signal cannot: it also fires in a handover. */
 export class WorkEnd {
   /** Undefined until the work has ended. */
   how: How | undefined;
   #listeners: Set<(how: How) => void> | undefined;
+
+  /** True if the work has run to its end. Code that goes on afterwards is independent of it. */
+  get hasFinished(): boolean {
+    return this.how === "has succeeded" || this.how === "has ended";
+  }
 
   announce(how: How): void {
     if (this.how) return;

@@ -28,7 +28,7 @@ import type { Session } from "../session.ts";
 type Abortable = Pick<AskOptions, "signal">;
 
 const NOT_AWAITED =
-  "work has ended before its questions.ask(), which now never settles. Await it, or use " +
+  "work has failed before its questions.ask(), which now never settles. Await it, or use " +
   "questions.post() and questions.wait() for a question that must outlive its work";
 
 /**
@@ -56,7 +56,13 @@ export class MeshQuestions {
     const work = runningWork();
     work?.execution.signal.throwIfAborted();
     const task = work?.scope?.executesTask ? work.scope : undefined;
-    const dependent = work && { work: work.id, run: work.run, agent: task?.agent, nonce: newId() };
+    const dependent = work && {
+      work: work.id,
+      run: work.run,
+      agent: task?.agent,
+      attempt: task?.attempt,
+      nonce: newId(),
+    };
     const isFoundAgain = options.key !== undefined || work?.scope?.once !== undefined;
     let isIgnored = false;
     work?.execution.workEnd.listen((how) => {
@@ -65,18 +71,22 @@ export class MeshQuestions {
     const { id } = await this.#post(question, { ...options, signal: undefined }, dependent);
     await task?.addCancelLink(`question-${id}`);
     const abandon = (how: string) => this.#inbox!.asking.abandon(id, dependent!, how);
-    const unlisten = work?.execution.workEnd.listen((how) => void abandon(how));
+    const unlisten = work?.execution.workEnd.listen((how) => {
+      void (how === "has succeeded" ? this.#inbox!.asking.leaveOpen(id) : abandon(how));
+    });
     try {
       const answer = await this.wait(id, options);
       unlisten?.();
       return answer;
     } catch (error) {
-      // The work has ended without awaiting this call, so a rejection could end the process.
+      // The work has failed without awaiting this call, so a rejection could end the process.
       if (isIgnored) {
         this.#session.log.warn({ question: id }, NOT_AWAITED);
         return new Promise(() => {});
       }
-      if (work?.execution.signal.aborted) {
+      const hasOutlived = work?.execution.workEnd.how === "has succeeded";
+      if (hasOutlived && error instanceof Error) allowUnhandled(error);
+      if (!hasOutlived && work?.execution.signal.aborted) {
         if (!isFoundAgain) await abandon("was canceled or interrupted");
       } else if (options.key === undefined && options.signal?.aborted)
         await this.withdraw(id).catch(() => undefined);
@@ -110,7 +120,7 @@ export class MeshQuestions {
     const interrupted = new AbortController();
     // A turn aborts its signal after its end too, and a wait may outlive that end.
     const unlisten = onAbort(execution?.signal, () => {
-      if (execution!.workEnd.how !== "has ended") interrupted.abort(execution!.signal.reason);
+      if (!execution!.workEnd.hasFinished) interrupted.abort(execution!.signal.reason);
     });
     const signal = AbortSignal.any([interrupted.signal, options.signal ?? interrupted.signal]);
     const answer = this.#use(options, ({ asking }) => asking.wait(id, { ...options, signal }));

@@ -301,7 +301,8 @@ export class Driver {
 
   #ended(id: string, execution: Execution, event: RunEvent): void {
     if (!this.#executing.end(id, execution.context)) return;
-    if (event.type === "done" || (event.type === "failed" && event.retryAt === undefined))
+    if (event.type === "done") execution.context.workEnd.announce("has succeeded");
+    if (event.type === "failed" && event.retryAt === undefined)
       execution.context.workEnd.announce("has ended");
     if (event.type === "failed") execution.report(event);
     if (event.type === "failed" && event.refusedSince !== undefined && this.#executing.size === 0) {

@@ -23,7 +23,7 @@ import { currentScope, currentTenant } from "../../runtime/handler-context.ts";
 import { awaitPerson } from "../../runtime/attempts/person-waits.ts";
 import type { Session } from "../../session.ts";
 import { checkName, checkPeople, checkSize, invalid } from "./checks.ts";
-import { removeDependent, withDependent } from "./dependents.ts";
+import { detach, removeDependent, withDependent } from "./dependents.ts";
 import type { Expiry } from "./expiry.ts";
 import type { Dependent, Note } from "./notes.ts";
 import type { AskOptions, Question, QuestionAnswer } from "./question.ts";
@@ -34,6 +34,9 @@ import { closedOf, expiryOf, tenantOf, viewOf, type Sources } from "./view.ts";
 /** The polling interval while waiting for an answer. A cluster can lose a change notification, and a rule may have been added. */
 const REREAD_MS = 5_000;
 const REOPENED = { closed: undefined, abandoned: undefined, claim: undefined, problem: undefined };
+const LEFT_OPEN =
+  "work has ended before its questions.ask(). The question stays open, but nothing acts on the " +
+  "answer after this process has ended. Await it, or use questions.post() and questions.wait()";
 
 /** Posts a program's questions, and waits for their answers. */
 export class Asking {
@@ -105,6 +108,17 @@ export class Asking {
     let note = await put(isApart ? own : plain);
     if (areStrangers(note.tenant, tenant)) note = await put(own);
     return viewOf(await this.#reader.ofProgram(note));
+  }
+
+  /** Lets a question outlive the work that has succeeded without its answer. Never rejects. */
+  async leaveOpen(id: string): Promise<void> {
+    const { log } = this.#session;
+    try {
+      const { closed } = await detach(this.#reader.notes, id);
+      if (!closed) log.warn({ question: id }, LEFT_OPEN);
+    } catch (err) {
+      log.warn({ err, question: id }, LEFT_OPEN);
+    }
   }
 
   /** Withdraws a question whose work has ended, unless other work needs it. Never rejects. */

@@ -3,11 +3,22 @@ import type { Dependent, Note, Notes } from "./notes.ts";
 /** A question with more dependents stays open, like a posted one, so that its record stays small. */
 const MAX_DEPENDENTS = 100;
 
+/** The questions that this process is detaching, which the end of their turn must not withdraw. */
+const detaching = new Set<string>();
+
 /** The change to a question that is asked again. Without a dependent, it outlives all work. */
 export function withDependent(note: Note, added: Dependent | undefined): Partial<Note> | undefined {
   if (note.closed || !note.dependents) return undefined;
   const others = note.dependents.filter(({ work }) => work !== added?.work);
   return { dependents: added && others.length < MAX_DEPENDENTS ? [...others, added] : undefined };
+}
+
+/** Makes a question outlive all work, like a posted one. */
+export function detach(notes: Notes, id: string): Promise<Note> {
+  detaching.add(id);
+  return notes
+    .update(id, (note) => withDependent(note, undefined))
+    .finally(() => detaching.delete(id));
 }
 
 /** Removes work that has ended from a question, and withdraws the question if none is left. */
@@ -32,5 +43,6 @@ export async function removeFromAll(notes: Notes, id: string, how: string): Prom
   const hasEnded = ({ work, run }: Dependent) => work === id || run === id;
   await notes.refresh();
   for (const note of notes.all)
-    if (note.dependents?.some(hasEnded)) await removeDependent(notes, note.id, hasEnded, how);
+    if (note.dependents?.some(hasEnded) && !detaching.has(note.id))
+      await removeDependent(notes, note.id, hasEnded, how);
 }

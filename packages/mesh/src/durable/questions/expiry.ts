@@ -2,7 +2,7 @@ import { BoundedMap, isMeshError, toMs, isTransient } from "@plexus/core";
 import type { Session } from "../../session.ts";
 import type { Asker } from "./askers.ts";
 import { close } from "./closing.ts";
-import { removeDependent } from "./dependents.ts";
+import { detach, removeDependent } from "./dependents.ts";
 import type { Note } from "./notes.ts";
 import { finalState, readResult } from "../tasks/message.ts";
 import type { QuestionReader } from "./reader.ts";
@@ -53,18 +53,21 @@ export class Expiry {
   /**
    * Withdraws a question if its tasks have ended. The process that has ended a task may have died
    * since, lack the right to the inbox, or not know what an earlier execution has asked.
+   * A question that the successful attempt has asked stays open.
    */
   async checkTasks(note: Note): Promise<Note> {
     const reader = this.#reader;
-    for (const { work, agent, nonce } of note.dependents ?? []) {
+    for (const { work, agent, attempt, nonce } of note.dependents ?? []) {
       if (note.closed || agent === undefined || !reader.mayRead(`agent:${agent}`)) break;
       const { store } = this.#session.tasks.of(agent).services;
       const result = await store.result(work).catch((error: unknown) => {
         if (isTransient(error)) throw error;
       });
       if (!result) break;
-      const isCanceled = finalState(readResult(result)) === "canceled";
-      const how = isCanceled ? "was canceled" : "has ended";
+      const ending = readResult(result);
+      const state = finalState(ending);
+      if (state === "completed" && ending.seq === attempt) return detach(reader.notes, note.id);
+      const how = state === "canceled" ? "was canceled" : "has ended";
       note = await removeDependent(reader.notes, note.id, (one) => one.nonce === nonce, how);
     }
     return note;

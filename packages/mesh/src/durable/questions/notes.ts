@@ -17,6 +17,8 @@ export interface Dependent {
   readonly work: string;
   /** Set only for a task. */
   readonly agent?: string | undefined;
+  /** Set only for a task: the attempt that has asked. */
+  readonly attempt?: number | undefined;
   /** Set only for a node: the fingerprint of the name of its run. */
   readonly run?: string | undefined;
   /** Differs for each `ask`, so that the end of a dead letter cannot close its retry's question. */

@@ -26,19 +26,15 @@ const openQuestions = new WeakMap<Scope, Set<string>>();
 /** Returns undefined outside of stored work, and in code that has outlived its work. */
 export function runningWork(): RunningWork | undefined {
   const scope = currentScope();
-  if (scope?.work?.permit && !hasOutlived(scope.work)) {
+  if (scope?.work?.permit && !scope.work.workEnd.hasFinished) {
     const { permit, workEnd } = scope.work;
     const id = scope.executesTask ? scope.id : fingerprint(permit.work.describe());
     return { id, execution: { signal: scope.signal, workEnd }, scope };
   }
   const execution = currentStep.execution();
-  if (execution === undefined || hasOutlived(execution)) return undefined;
+  if (execution === undefined || execution.workEnd.hasFinished) return undefined;
   const run = runningHandler.run();
   return { id: fingerprint(tracing.step()), run: run && fingerprint(run.name), execution };
-}
-
-function hasOutlived({ workEnd }: Pick<WorkExecution, "workEnd">): boolean {
-  return workEnd.how === "has ended";
 }
 
 /**
