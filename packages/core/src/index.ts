@@ -93,6 +93,7 @@ export type {
 export type { Repeat, RepeatCause } from "./contracts/repeat.ts";
 export { asInTask, directEffects } from "./effects/direct-effects.ts";
 export { outermostCall, startReplayed } from "./effects/handler-start.ts";
+export { encodeEffectResult } from "./effects/effect-result.ts";
 export { FOLLOW_UP, SENT } from "./effects/follow-up-records.ts";
 export type { FollowUpCall, Intent, Turn } from "./effects/follow-up-records.ts";
 export { FollowUpGuesses } from "./guessing/follow-ups/guesses.ts";

@@ -5,6 +5,7 @@ import {
   type NewEffect,
   asRecorded,
   decodePayload,
+  encodeEffectResult,
   encodePayload,
   fingerprint,
   fromWireError,
@@ -106,7 +107,7 @@ export class ReplayScope extends EmittingScope {
       const start = () => effect.run(`replay-${newId()}:${effect.id}`);
       const result = await this.#rerun.run({ name, id: effect.id }, start);
       effect.finished?.();
-      return asRecorded(result);
+      return encodeEffectResult(name, result, asRecorded);
     };
     return this.#effects.effect(key, this.asEffect(run), carryOut, options);
   }

@@ -1,6 +1,7 @@
 import {
   MeshError,
   canceledError,
+  encodeEffectResult,
   executeAttempt,
   onAbort,
   toMeshError,
@@ -338,10 +339,14 @@ export class Driver {
   }
 
   async #note(task: string, record: Noted): Promise<unknown> {
-    const event = { type: "effect", task, ...record } as const;
     const log = this.#log;
+    const encode = (value: unknown) => {
+      const event = { type: "effect", task, ...record, value } as const;
+      return { event, recorded: log === undefined ? event : log.encode(event).event };
+    };
+    const name = record.origin?.name ?? record.name;
     // Encode here, so that an unencodable result fails the node instead of silently repeating the effect later.
-    const recorded = log === undefined ? event : log.encode(event).event;
+    const { event, recorded } = encodeEffectResult(name, record.value, encode);
     this.#recorder.stoppedNodes.noteEffect(recorded);
     this.#queue.add(event);
     if (log === undefined) return record.value;

@@ -1,4 +1,10 @@
-import { decodeRecorded, encodePayload, type RepeatCause, type ThreadHandover } from "@plexus/core";
+import {
+  decodeRecorded,
+  encodeEffectResult,
+  encodePayload,
+  type RepeatCause,
+  type ThreadHandover,
+} from "@plexus/core";
 
 /** Identifies a node's attempt in the report of repeated work. */
 interface Attempt {
@@ -57,5 +63,6 @@ export function offerResult(
 
 /** Encodes an effect's result for the thread's next owner. Throws `UNENCODABLE`. */
 export function encodeOffer(key: string, value: unknown): Uint8Array {
-  return Buffer.from(encodePayload(value === undefined ? [key] : [key, value]));
+  const encode = (result: unknown) => encodePayload(result === undefined ? [key] : [key, result]);
+  return Buffer.from(encodeEffectResult(key, value, encode));
 }

@@ -1,6 +1,7 @@
 import {
   MeshError,
   decodeRecorded,
+  encodeEffectResult,
   encodePayload,
   escapeKey,
   isMeshError,
@@ -148,7 +149,7 @@ export class EffectRecords {
     const value = await effect.run(`${this.#task.id}:${id}`);
     // Fail now if the result cannot be recorded. Otherwise the effect would silently run again later.
     const origin = effect.finished?.();
-    const encoded = encodePayload(value);
+    const encoded = encodeEffectResult(origin?.name ?? id, value, encodePayload);
     if (encoded.length > this.#services.runtime.link.maxPayload)
       return this.#storeLarge(effect, encoded, origin);
     const bytes = this.#encode(id, encoded, origin);
