@@ -7,7 +7,7 @@ import { outcome, start, startHost } from "./processes.ts";
 import { Account, Fills, Flags } from "./programs/contracts.ts";
 import { hostEverything } from "./programs/everything.ts";
 import { useEverything } from "./programs/uses.ts";
-import { FIFTH_RELEASE, hasRelease } from "./released-build.ts";
+import { FIFTH_RELEASE, SIXTH_RELEASE, hasRelease } from "./released-build.ts";
 
 const meshes = useMeshes();
 
@@ -20,9 +20,16 @@ const everything = {
   runs: ["completed"],
 };
 
-test.skipIf(!hasRelease).each(["without", "with"])(
-  "processes of 0.5.0 and of today, %s identities, share a mesh in every way",
-  async (identities) => {
+test
+  .skipIf(!hasRelease)
+  .each([
+    ["0.5.0", "with", FIFTH_RELEASE],
+    ["0.6.0", "with", SIXTH_RELEASE],
+    ["0.6.0", "without", SIXTH_RELEASE],
+    ...sized([], [["0.5.0", "without", FIFTH_RELEASE]] as const),
+  ] as const)(
+  "processes of %s and of today, %s identities, share a mesh in every way",
+  async (_, identities, release) => {
     const roles = { admin: { "*": "serve" } } as const;
     const authority = TrustAuthority.create(meshes.name, {
       protection: "none",
@@ -32,16 +39,14 @@ test.skipIf(!hasRelease).each(["without", "with"])(
     if (identities === "with") vi.stubEnv("PLEXUS_IDENTITY", authority.issue("new", "admin"));
     onTestFinished(() => void vi.unstubAllEnvs());
     await using hosts = new AsyncDisposableStack();
-    hosts.use(await startHost(meshes, FIFTH_RELEASE, "old"));
+    hosts.use(await startHost(meshes, release, "old"));
     await hostEverything(await meshes.join({ name: "new" }), "new");
     const mesh = await meshes.join();
     const fills: string[] = [];
     await mesh.subscribe(Fills, ({ account }) => void fills.push(account), { from: "all" });
     const { moves, threads } = sized({ moves: 40, threads: 8 }, { moves: 100, threads: 16 });
     const bob = await meshes.join({ name: "bob" });
-    const ann = hosts.use(
-      start(meshes, FIFTH_RELEASE, "use", "ann", String(moves), String(threads)),
-    );
+    const ann = hosts.use(start(meshes, release, "use", "ann", String(moves), String(threads)));
     const seen = await Promise.all([
       outcome(ann, "seen").then((text): unknown => JSON.parse(text)),
       ann.waitForLine("ready", 60_000).then(() => useEverything(bob, "bob", { moves, threads })),
@@ -62,11 +67,14 @@ test.skipIf(!hasRelease).each(["without", "with"])(
 );
 
 test.skipIf(!hasRelease)(
-  "an owner that fails hands its partitions to those of the last release, and they keep them",
+  "an owner that fails hands its partitions to those of 0.5.0 and 0.6.0, and they keep them",
   async () => {
     await using hosts = new AsyncDisposableStack();
-    for (const name of ["old", "older"])
-      await hosts.use(start(meshes, FIFTH_RELEASE, "owner", name)).waitForLine("ready", 60_000);
+    for (const [name, release] of [
+      ["old", SIXTH_RELEASE],
+      ["older", FIFTH_RELEASE],
+    ] as const)
+      await hosts.use(start(meshes, release, "owner", name)).waitForLine("ready", 60_000);
     const mesh = await meshes.join();
     const hosted = await mesh.host(Account, {
       move: () => {

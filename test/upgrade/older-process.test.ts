@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { silent, useMeshes } from "../support/mesh.ts";
 import { start, type Build } from "./processes.ts";
 import { hostDesk } from "./programs/agents.ts";
-import { FIFTH_RELEASE, FOURTH_RELEASE, hasRelease } from "./released-build.ts";
+import { FIFTH_RELEASE, FOURTH_RELEASE, SIXTH_RELEASE, hasRelease } from "./released-build.ts";
 
 const meshes = useMeshes();
 
@@ -22,17 +22,18 @@ async function host() {
 }
 
 test.skipIf(!hasRelease)(
-  "a host warns once of processes of 0.4.0, whichever starts first, and not of one of 0.5.0",
+  "a host warns once of processes of 0.4.0, whichever starts first, and not of later ones",
   async () => {
     await using programs = new AsyncDisposableStack();
     programs.use(await owner(FIFTH_RELEASE));
+    programs.use(await owner(SIXTH_RELEASE));
     const early = await host();
     expect(early.warnings).toEqual([]);
 
     programs.use(await owner(FOURTH_RELEASE));
     programs.use(await owner(FOURTH_RELEASE));
     for (const { mesh, warnings } of [early, await host()]) {
-      await mesh.agents.waitFor("account", { instances: 3 });
+      await mesh.agents.waitFor("account", { instances: 4 });
       expect(warnings).toEqual([
         expect.stringMatching(
           /^A host of account .* older than 0.5.0.* upgrade them to 0.5.0 first/,

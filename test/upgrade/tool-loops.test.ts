@@ -6,7 +6,13 @@ import { useModels } from "../support/models.ts";
 import { ask } from "../support/patterns.ts";
 import { start } from "./processes.ts";
 import { Porter, loops, openDesk } from "./programs/loops.ts";
-import { FIRST_RELEASE, RELEASES, FIFTH_RELEASE, hasRelease } from "./released-build.ts";
+import {
+  FIRST_RELEASE,
+  RELEASES,
+  FIFTH_RELEASE,
+  SIXTH_RELEASE,
+  hasRelease,
+} from "./released-build.ts";
 
 const meshes = useMeshes();
 const models = useModels();
@@ -81,7 +87,7 @@ describe.skipIf(!hasRelease).each(RELEASES)("tool loops of %s", (release) => {
       moved("asked-form", "sofa"),
     );
 
-    if (release !== FIFTH_RELEASE) return;
+    if (release !== FIFTH_RELEASE && release !== SIXTH_RELEASE) return;
     // After a rollback, the release continues the thread whose stopped turn was kept.
     await using again = start(meshes, release, "loop-host", server.url);
     await again.waitForLine("ready");
