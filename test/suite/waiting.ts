@@ -28,6 +28,7 @@ export const WAITING = [
   "drained-model-calls",
   "assistant/route-streams",
   "stopped-hosts",
+  "services/outages",
   "e2e/leases",
   "jetstream/quorum",
   "entities/entity",

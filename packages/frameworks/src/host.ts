@@ -87,7 +87,7 @@ export async function hostRecorded<Input = string, Output = string>(
           invoke(given.input as Input, { signal, context }),
         ),
       }),
-      { retry: options.retry ?? { attempts: 3, when: mayRetryAgent } },
+      { retry: options.retry ?? { defaultAttempts: 3, when: mayRetryAgent } },
     )
     .addEdge(START, "agent")
     .addEdge("agent", END)

@@ -34,6 +34,8 @@ export interface RetryPolicy {
    * 0, such a failure uses an attempt. Default: until the deadline, or else one day.
    */
   readonly wait?: Duration;
+  /** @internal The default of `attempts`, for a kind of work whose default is not 5. */
+  readonly defaultAttempts?: number;
 }
 
 /** How a durable capability's tasks are executed. */
@@ -67,7 +69,12 @@ const assert = asserterFor("durable:");
 
 /** Fills in the defaults. Throws `INVALID_CONTRACT` if an option is out of range. */
 export function resolveRetry(policy: RetryPolicy = {}): ResolvedRetry {
-  const { attempts = 5, first = "200ms", max = "30s", factor = 2 } = policy;
+  const {
+    attempts = policy.defaultAttempts ?? 5,
+    first = "200ms",
+    max = "30s",
+    factor = 2,
+  } = policy;
   const backoff = { firstMs: toMs(first), maxMs: toMs(max), factor };
   assert(Number.isInteger(attempts) && attempts >= 1, "retry.attempts must be 1 or more");
   assert(factor >= 1 && Number.isFinite(factor), "retry.factor must be 1 or more");

@@ -1,5 +1,6 @@
 import { withRootCause } from "../base/error-cause.ts";
 import type { MeshError } from "../base/errors.ts";
+import { outageOf } from "../outages/outage.ts";
 import type { WorkEnd } from "./work-end.ts";
 import type { Permit } from "./deaths.ts";
 import { nextAttempt, type FailedExecution, type NextAttempt } from "./next-attempt.ts";
@@ -110,7 +111,8 @@ export function countPause(
   const { waitsFor, refusals } = next;
   const { kind, owner, isQueued, waitedFor = waitsFor } = facts;
   const beginsWait = refusals?.postponed === 1 || waitedFor !== waitsFor;
-  const isLogged = !isQueued || waitsFor === "host"; // the name of the agent may be misspelled
+  // The name of an agent or the address of a service may be misspelled.
+  const isLogged = !isQueued || waitsFor === "host" || outageOf(error) !== undefined;
   if (waitsFor === undefined || (beginsWait && isLogged)) logAttempt(log, facts, error, next);
   // The length of a queue already shows its ordinary pauses.
   const isOrdinary = waitsFor === undefined || waitsFor === "answer" || waitsFor === "capacity";

@@ -64,3 +64,10 @@ test("a misspelled option is refused, with the one that was meant", () => {
     "breaker() has no option minimumCall. Did you mean minimumCalls?",
   );
 });
+
+test("calls that each outlast the window open it", async () => {
+  const hang = () => new Promise((_, reject) => setTimeout(reject, 600, new Error("late")));
+  using pay = breaker(hang, { minimumCalls: 2, window: 500 });
+  await pay().catch(pay).catch(String);
+  expect(pay.state).toBe("open");
+});

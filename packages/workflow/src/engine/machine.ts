@@ -149,6 +149,7 @@ export class Machine {
     if (trace !== undefined) run.trace = { run: id, parent: trace };
     if (budgets !== undefined) run.spending = { run: id, budgets };
     if (event.tenant !== undefined) run.tenant = { run: id, name: event.tenant };
+    if (event.patient) run.patient = id;
     if (print !== undefined) run.input = { run: id, print };
     this.#guard(() => {
       mergeStep(this.plan, run, [{ from: "the input", writes }]);

@@ -40,6 +40,8 @@ export type RunEvent = (
       /** The traceparent of the request that started the run, if that trace is recorded. */
       readonly trace?: string;
       readonly budgets?: ModelBudgets;
+      /** Set if the run's task waits out the outages of other services. */
+      readonly patient?: true;
       /** The tenant on whose behalf the run executes. */
       readonly tenant?: string;
     }

@@ -234,6 +234,8 @@ export interface RunState {
   trace?: { readonly run: string; readonly parent: string };
   /** The model budgets of the request that started the named run. */
   spending?: { readonly run: string; readonly budgets: ModelBudgets };
+  /** The id of the run, if its task waits out the outages of other services. */
+  patient?: string;
   /** The tenant on whose behalf the named run was started. */
   tenant?: { readonly run: string; readonly name: string };
   /** Set while the run is paused at a breakpoint, before the current step has started. */

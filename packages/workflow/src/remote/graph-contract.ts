@@ -40,6 +40,7 @@ export interface GraphCommands {
       readonly input: unknown;
       readonly busy?: BusyPolicy;
       readonly strays?: InvokeOptions["strays"];
+      readonly patient?: InvokeOptions["patient"];
     };
   answer: Waits &
     BreakpointOptions &

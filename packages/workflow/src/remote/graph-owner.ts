@@ -87,8 +87,8 @@ export class GraphOwner implements ThreadKeeper {
     this.#maxBytes = Math.min(MAX_ANSWER_BYTES, maxPartBytes / 2);
     this.#broadcasts = new Broadcasts(mesh, FORGET_MS, this.#maxBytes);
     const handlers: { readonly [K in keyof GraphCommands]: Handler<K> } = {
-      invoke: ({ input, busy, strays, ...waits }, call) => {
-        const options = { ...breakpointsIn(waits), ...(busy && { busy }), strays };
+      invoke: ({ input, busy, strays, patient, ...waits }, call) => {
+        const options = { ...breakpointsIn(waits), ...(busy && { busy }), strays, patient };
         const begin = (runOptions: InvokeOptions) =>
           this.#graph.invoke(input, { ...runOptions, ...options });
         return this.#follow(call, waits, this.#delayed.admitted(call, begin), input).catch(

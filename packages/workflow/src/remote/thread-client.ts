@@ -280,8 +280,9 @@ function isOutageError(error: unknown, wasConnected: boolean | undefined): boole
   return wasConnected === false && isMeshError(error, "NO_AGENT");
 }
 
-function callerOf(thread: string): { caller?: "none" } {
-  return runningHandler.inTask() && taskOf(thread) !== undefined ? { caller: "none" } : {};
+function callerOf(thread: string): { caller?: "none"; patient?: true } {
+  if (!runningHandler.inTask() || taskOf(thread) === undefined) return {};
+  return { caller: "none", ...(runningHandler.isPatient() && { patient: true }) };
 }
 
 function heldLimits(): { heldLimits?: string[] } {

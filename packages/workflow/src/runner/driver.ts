@@ -240,7 +240,8 @@ export class Driver {
       deathCount: () => this.#deathCount(),
       run: ({ workEnd }: RunningAttempt) => {
         const wanted = located!.task.undoes === undefined ? this.#wanted : undefined;
-        const services = this.#services(id, located!, workEnd);
+        const hasPatientTask = this.run.patient === this.run.run;
+        const services = { ...this.#services(id, located!, workEnd), hasPatientTask };
         execution = new Execution(id, located!, this.#host, services, wanted);
         return this.#run(id, located!, execution);
       },

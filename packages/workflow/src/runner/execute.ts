@@ -1,12 +1,8 @@
 import {
   MeshError,
   asOwnFailure,
-  mayRetry,
-  nextAttempt,
-  resolveRetry,
   stackOf,
   startReplayed,
-  waitReasonOf,
   isThenable,
   type NextAttempt,
   WorkTimeout,
@@ -25,6 +21,7 @@ import { withSalvaged } from "../model/salvage.ts";
 import type { Target, TaskResult, Undo } from "../model/run.ts";
 import { initialValues } from "../engine/schedule.ts";
 import { errorOf, nodeError, originalError, recordedError } from "./node-error.ts";
+import { nextOfNode } from "./node-retry.ts";
 import { childOf } from "../model/task.ts";
 import {
   checkWrites,
@@ -53,9 +50,6 @@ const COMPENSATION_RETRY = {
   when: () => true,
 };
 
-/** The retry policy of a node that has none. It only sets the pauses of a node that is postponed. */
-const ONE_ATTEMPT = resolveRetry({ attempts: 1 });
-
 type Outcome = Extract<RunEvent, { task: string }>;
 type Failed = Extract<RunEvent, { type: "failed" }>;
 
@@ -66,6 +60,7 @@ export class Execution {
   readonly #located: Located;
   readonly #host: Host;
   readonly #wanted: (() => Promise<void>) | undefined;
+  readonly #hasPatientTask: boolean;
   #pause: NextAttempt | undefined;
 
   /** @param wanted is awaited before the attempt and before each of its effects, and rejects if the run must stop */
@@ -73,11 +68,12 @@ export class Execution {
     id: string,
     located: Located,
     host: Host,
-    around: ExecutionServices,
+    around: ExecutionServices & { readonly hasPatientTask?: boolean },
     wanted?: () => Promise<void>,
   ) {
     this.#wanted = wanted;
     const stored = () => Promise.resolve(around.stored()).then(wanted);
+    this.#hasPatientTask = around.hasPatientTask === true;
     this.#id = id;
     this.#located = located;
     this.#host = host;
@@ -93,6 +89,11 @@ export class Execution {
   get unattended(): boolean {
     const node = this.#located.plan.nodes.get(this.#located.task.node);
     return this.#awaitedBy !== "caller" && !node?.tolerance && !node?.nested;
+  }
+
+  /** True if no caller waits for the node, nor for the task that its run belongs to. */
+  get isPatient(): boolean {
+    return this.unattended && (this.#awaitedBy === "nobody" || this.#hasPatientTask);
   }
 
   get #awaitedBy(): ReturnType<Oversight["awaitedBy"]> {
@@ -334,7 +335,9 @@ export class Execution {
     const now = this.#host.now();
     let next: NextAttempt | undefined;
     try {
-      if (this.#mayRepeat(error, described, policy)) next = this.#next(described, policy, now);
+      const { unattended, isPatient } = this;
+      const node = { task, policy, unattended, isPatient, awaited: this.#awaitedBy !== "nobody" };
+      next = nextOfNode(node, error, described, { now, random: () => this.#host.random() });
     } catch (worse) {
       return this.#failed(worse, undefined);
     }
@@ -352,34 +355,6 @@ export class Execution {
       ...(next?.refusals?.hostsLost !== undefined && { hostsLost: next.refusals.hostsLost }),
       ...(next?.refusals?.subject !== undefined && { subject: next.refusals.subject }),
     };
-  }
-
-  #mayRepeat(thrown: unknown, error: MeshError, policy: NodePlan["retry"]): boolean {
-    if (policy && policy.when !== mayRetry) return policy.when(thrown);
-    if (this.unattended && waitReasonOf(error) !== undefined) return true;
-    // A halted agent has not run the request, so any node can wait for it.
-    return policy ? mayRetry(asOwnFailure(thrown)) : error.code === "HALTED";
-  }
-
-  #next(error: MeshError, policy: NodePlan["retry"], now: number): NextAttempt | undefined {
-    const { task } = this.#located;
-    const { attempt, before = 0, refusedSince: since = now, renewsAt, hostsLost = 0 } = task;
-    const history = [
-      {
-        postponed: attempt - 1,
-        since,
-        hostsLost,
-        ...(renewsAt !== undefined && { renewsAt }),
-        ...(task.subject !== undefined && { subject: task.subject }),
-      },
-    ];
-    const awaited = this.#awaitedBy !== "nobody";
-    const urgent = !this.unattended;
-    const failed = { error, accident: true, attempt: attempt - before, history, awaited, urgent };
-    return nextAttempt(failed, Infinity, policy ?? ONE_ATTEMPT, {
-      now,
-      random: () => this.#host.random(),
-    });
   }
 }
 

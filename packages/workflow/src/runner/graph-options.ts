@@ -54,6 +54,8 @@ export interface InvokeOptions extends BreakpointOptions {
   readonly question?: string | undefined;
   /** @internal For graph hosts: input fields that the caller's graph version does not know. Other unknown fields are refused. */
   readonly strays?: readonly string[] | undefined;
+  /** @internal For graph hosts: the run's task waits out the outages of other services. */
+  readonly patient?: true | undefined;
   /** @internal For graph hosts: receives all events of the run during this call. Users call `stream` instead. */
   readonly listener?: Listener;
   /** @internal For graph hosts: stops waiting for the thread when the caller has gone. A run that has started continues. */

@@ -123,6 +123,7 @@ export class RunStarter {
         ...(trace && { trace }),
         ...(budgets.length > 0 && { budgets }),
         ...(tenant !== undefined && { tenant }),
+        ...(options.patient && { patient: options.patient }),
         ...(breakpoints && { breakpoints }),
       } as const;
       takeWithListener(driver, options, () => {

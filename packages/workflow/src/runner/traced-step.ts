@@ -30,6 +30,7 @@ interface Attempt {
   readonly execution: {
     readonly context: WorkExecution;
     readonly unattended: boolean;
+    readonly isPatient: boolean;
     run(): Outcome;
   };
 }
@@ -60,7 +61,8 @@ tracing.attempt = () => {
   return { ...node.step, attempt: node.attempt?.task.attempt ?? 1, discreet: node.discreet };
 };
 runningHandler.inNode = () => nodes.getStore() !== undefined;
-runningHandler.inPatientStep = () => runningHandler.inUnattendedStep();
+runningHandler.inPatientStep = () =>
+  runningHandler.inUnattendedStep() && nodes.getStore()?.attempt?.execution.isPatient !== false;
 runningHandler.inUnattendedStep = () => {
   const node = nodes.getStore();
   return node && node.handler === runningHandler.identity()

@@ -15,6 +15,7 @@ import {
   type TaskState,
   validate,
 } from "@plexus/core";
+import { absentAgentOf } from "./retry.ts";
 import { TaskEvents, type TaskEvent, type TaskListener } from "./events.ts";
 import { clearStatus, endedStatus, isDueLater, queuedStatus, type TaskStatus } from "./status.ts";
 import { notifyAwaitedByRun, notifyHeldLimits } from "./awaited-by.ts";
@@ -222,7 +223,10 @@ export class Handle implements TaskHandle {
       );
     const timer = setTimeout(() => {
       const text = `No result of task ${this.id} has come within ${waitMs} ms. The task continues unless it has ended.${quorum.reason}`;
-      give(new MeshError("TIMEOUT", text));
+      end();
+      void absentAgentOf(services, this.id).then((why) =>
+        listener.unknown(new MeshError("TIMEOUT", text + why)),
+      );
     }, waitMs);
     const fresh = this.#fresh;
     this.#fresh = false;

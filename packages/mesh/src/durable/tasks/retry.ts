@@ -1,7 +1,12 @@
-import { resolveRetry, type ResolvedRetry, type RetryPolicy } from "@plexus/core";
+import { raceSignal, resolveRetry, type ResolvedRetry, type RetryPolicy } from "@plexus/core";
 import { ifReadable } from "../../base/expected-errors.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
-import { RETRY, hasPatientCaller } from "./message.ts";
+import { HISTORY, RETRY, hasPatientCaller, parseHistory } from "./message.ts";
+import type { TaskServices } from "./services.ts";
+import { clearStatus, queuedStatus } from "./status.ts";
+
+/** The most that the search for a reason delays a caller's `TIMEOUT`. */
+const REASON_MS = 200;
 
 type Task = Pick<StoredMessage, "header">;
 
@@ -16,4 +21,18 @@ export function policyOf(task: Task, ofContract: ResolvedRetry): ResolvedRetry {
 export function waitsOutOutages(task: Task, ofContract: ResolvedRetry): boolean {
   const { waitMs, statesAttempts } = policyOf(task, ofContract);
   return waitMs === undefined ? !statesAttempts && hasPatientCaller(task) : waitMs > 0;
+}
+
+/** Explains to a caller that its task waits for an absent agent. Empty if that is not known. */
+export async function absentAgentOf({ store, runtime }: TaskServices, id: string): Promise<string> {
+  if (!runtime.link.connected) return "";
+  const explain = async (): Promise<string> => {
+    const queued = await store.queued(id);
+    const last = parseHistory(queued?.header(HISTORY)).at(-1);
+    if (!queued || last?.code !== "NO_AGENT" || !last.postponed) return "";
+    const status = { ...queuedStatus(queued, undefined), waitsFor: last };
+    const { waitsFor } = await clearStatus(runtime.personalKeys, status);
+    return ` It waits for an agent that has no host, and would fail instead with retry: { wait: 0 }. ${waitsFor?.message}`;
+  };
+  return raceSignal(explain(), AbortSignal.timeout(REASON_MS)).catch(() => "");
 }

@@ -1,0 +1,75 @@
+import { expect, test } from "vitest";
+import { MeshError, toMeshError } from "../base/errors.ts";
+import { resolveRetry, type RetryPolicy } from "../contracts/task.ts";
+import { nextAttempt, type FailedExecution, type NextAttempt } from "./next-attempt.ts";
+import { postponement } from "./postponement.ts";
+import { RetryPace } from "./retry-pace.ts";
+
+const HOUR = 3_600_000;
+const refusal = (status: number, headers = {}) =>
+  toMeshError(new Error("no", { cause: new Response(null, { status, headers }) }));
+
+/** Fails one piece of work until it is given up, on a manual clock. */
+function untilGivenUp(
+  errorAt: (now: number) => MeshError,
+  policy: RetryPolicy = {},
+  facts: Partial<FailedExecution> = {},
+) {
+  const [steps, pace] = [[] as NextAttempt[], new RetryPace()];
+  for (let now = 0; ;) {
+    const { attempt = 1, refusals = {} } = steps.at(-1) ?? {};
+    const failed = { error: errorAt(now), accident: true, attempt, history: [refusals], ...facts };
+    const next = nextAttempt(failed, Infinity, resolveRetry(policy), {
+      now,
+      pace,
+      random: () => 0.5,
+    });
+    if (next === undefined) return { steps, hours: Math.round(now / HOUR) };
+    steps.push(next);
+    now += next.delayMs;
+  }
+}
+
+test.each<[RetryPolicy, Partial<FailedExecution>, number]>([
+  [{}, {}, 24],
+  [{ wait: "3d" }, {}, 72],
+  [{ wait: 0 }, {}, 0],
+  [{ attempts: 5 }, {}, 0],
+  [{ attempts: 1, wait: "2h" }, {}, 2],
+  [{}, { awaited: true }, 0],
+  [{}, { awaited: true, hasPatientCaller: true }, 24],
+  [{ wait: "1h" }, { awaited: true }, 1],
+  [{}, { accident: false }, 0],
+])("with %o and %o, work outlasts %i hours of an outage", (policy, facts, hours) => {
+  const error = refusal(503);
+  expect(untilGivenUp(() => error, policy, facts).hours).toBe(hours);
+});
+
+test("a day's outage costs the service a few hundred requests", () => {
+  expect(untilGivenUp(() => refusal(503)).steps.length).toBeLessThan(400);
+});
+
+test("no attempt comes before Retry-After", () => {
+  const { steps } = untilGivenUp(() => refusal(429, { "retry-after": "600" }));
+  expect(Math.min(...steps.map(({ delayMs }) => delayMs))).toBeGreaterThanOrEqual(600_000);
+  expect(steps.at(-1)).toMatchObject({ attempt: 5, waitsFor: "rate-limit" });
+});
+
+test("a status in a message is no outage", () => {
+  expect(untilGivenUp(() => toMeshError(new Error("503 ECONNREFUSED"))).steps).toHaveLength(4);
+});
+
+test("with wait: 0, a rate limit uses attempts, and a halt does not", () => {
+  expect(untilGivenUp(() => new MeshError("RATE_LIMITED", "no"), { wait: 0 }).steps).toHaveLength(
+    4,
+  );
+  const halted = new MeshError("HALTED", "no", { details: { retryAfterMs: 60_000 } });
+  expect(untilGivenUp(() => halted, { wait: 0 }).hours).toBe(24);
+});
+
+test("each step has its own wait, whatever the policy says", () => {
+  const errorAt = (now: number) =>
+    postponement(refusal(503), 2 * HOUR, now < HOUR ? "look" : "pay")!;
+  expect(untilGivenUp(errorAt, { attempts: 1 }).hours).toBe(3);
+  expect(postponement(refusal(500), HOUR, "pay")).toBeUndefined();
+});

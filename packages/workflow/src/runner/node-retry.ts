@@ -1,0 +1,62 @@
+import {
+  asOwnFailure,
+  mayRetry,
+  nextAttempt,
+  outageOf,
+  resolveRetry,
+  waitReasonOf,
+  type MeshError,
+  type NextAttempt,
+} from "@plexus/core";
+import type { NodePlan } from "../model/plan.ts";
+import type { Task } from "../model/run.ts";
+
+/** A node whose attempt has failed. */
+interface FailedNode {
+  readonly task: Task;
+  readonly policy: NodePlan["retry"];
+  /** True if no caller needs a quick error. */
+  readonly unattended: boolean;
+  /** True if a caller or a task waits for the run. */
+  readonly awaited: boolean;
+  /** True if another service's outage may delay whatever waits for the run. */
+  readonly isPatient: boolean;
+}
+
+/** The retry policy of a node that has none. It only sets the pauses of a node that is postponed. */
+const ONE_ATTEMPT = { ...resolveRetry(), attempts: 1 };
+
+/** Returns the node's next attempt, or undefined if it has failed for good. Throws what `when` throws. */
+export function nextOfNode(
+  node: FailedNode,
+  thrown: unknown,
+  error: MeshError,
+  environment: { readonly now: number; readonly random: () => number },
+): NextAttempt | undefined {
+  const { task, policy, unattended, awaited, isPatient } = node;
+  const isRepeated = mayRepeat(node, thrown, error);
+  if (!isRepeated && !mayBeOutlasted(node, error)) return undefined;
+  const { attempt, before = 0, refusedSince: since = environment.now } = task;
+  const failed = {
+    error,
+    accident: isRepeated || mayRetry(thrown),
+    attempt: attempt - before,
+    history: [{ ...task, postponed: attempt - 1, since }],
+    awaited,
+    hasPatientCaller: isPatient,
+    urgent: !unattended,
+  };
+  return nextAttempt(failed, Infinity, policy ?? ONE_ATTEMPT, environment);
+}
+
+function mayRepeat({ policy, unattended }: FailedNode, thrown: unknown, error: MeshError): boolean {
+  if (policy && policy.when !== mayRetry) return policy.when(thrown);
+  if (unattended && waitReasonOf(error) !== undefined) return true;
+  // A halted agent has not run the request, so any node can wait for it.
+  return policy ? mayRetry(asOwnFailure(thrown)) : error.code === "HALTED";
+}
+
+/** True for another service's outage, unless the node's own `when` has refused it. */
+function mayBeOutlasted({ policy, isPatient }: FailedNode, error: MeshError): boolean {
+  return (policy ? policy.when === mayRetry : isPatient) && outageOf(error) !== undefined;
+}

@@ -1,0 +1,158 @@
+import { agent, entity, topic, type RetryPolicy } from "@plexus/core";
+import { breaker } from "@plexus/llm";
+import { END, START, StateGraph, graphTask, hostGraph } from "@plexus/workflow";
+import { expect, test } from "vitest";
+import { z } from "zod";
+import { useMeshes } from "../../support/mesh.ts";
+
+const meshes = useMeshes();
+
+const Parcel = z.object({ id: z.string() });
+const Parcels = topic("parcels.{id}", { schema: Parcel, durable: true });
+const QUICK = { first: 1, max: 1 };
+const shape = { input: Parcel, output: z.unknown() };
+const depot = (retry: RetryPolicy = {}) =>
+  agent("depot", {
+    capabilities: { ship: { on: Parcels, durable: { retry: { ...QUICK, ...retry } } } },
+  });
+const Labels = agent("labels", {
+  capabilities: { print: { ...shape, durable: { retry: QUICK } } },
+});
+const Rates = agent("rates", { capabilities: { quote: shape } });
+
+/** A service that refuses its first requests. */
+function carrier(failures: number, status = 503) {
+  const service = {
+    failures,
+    asked: 0,
+    booked: 0,
+    book: (): null => {
+      if (++service.asked <= service.failures)
+        throw new Error("No pickup.", { cause: new Response(null, { status }) });
+      service.booked++;
+      return null;
+    },
+  };
+  return service;
+}
+
+test("an event waits in its last attempt, and says for what", async () => {
+  const [mesh, service, attempts] = [await meshes.join(), carrier(Infinity), [] as number[]];
+  await mesh.host(depot(), { ship: (_, { attempt }) => (attempts.push(attempt), service.book()) });
+  await mesh.publish(Parcels, { id: "a" });
+  await expect
+    .poll(() => mesh.topics.stuck(Parcels, "depot.ship"))
+    .toMatchObject([
+      { state: "postponed", reason: { message: expect.stringContaining("HTTP 503") } },
+    ]);
+  service.failures = 0;
+  await expect.poll(() => service.booked).toBe(1);
+  expect(attempts.slice(0, 6)).toEqual([1, 2, 3, 4, 5, 5]);
+});
+
+test.each([{ attempts: 2 }, { wait: 0 }, { wait: 300 }])(
+  "with %o, an event is given up",
+  async (retry) => {
+    const mesh = await meshes.join();
+    await mesh.host(depot(retry), { ship: carrier(Infinity).book });
+    await mesh.publish(Parcels, { id: "a" });
+    await expect.poll(() => mesh.tasks.deadLetters.list()).toHaveLength(1);
+  },
+);
+
+test.each(["handler", "graph"])(
+  "a task's %s waits if a listener has submitted it, and not for a caller",
+  async (kind) => {
+    const [mesh, service] = [await meshes.join(), carrier(Infinity)];
+    const graph = new StateGraph(Parcel.shape, { name: "printing" })
+      .addNode("book", () => (service.book(), {}))
+      .addEdge(START, "book")
+      .addEdge("book", END)
+      .compile();
+    await using _ = await hostGraph(mesh, graph);
+    await mesh.host(Labels, { print: kind === "graph" ? graphTask(mesh, graph) : service.book });
+    const awaited = await mesh.submit(Labels, "print", { id: "a" });
+    await expect(awaited.result()).rejects.toMatchObject({ code: "AGENT_FAILED" });
+
+    service.failures = 2 * service.asked + 1;
+    await mesh.host(depot(), {
+      ship: async (parcel, { id: key }) =>
+        void (await mesh.submit(Labels, "print", parcel, { key })),
+    });
+    await mesh.publish(Parcels, { id: "b" });
+    await expect.poll(() => service.booked).toBe(1);
+  },
+);
+
+test("a listener does not wait again for a task that has given up", async () => {
+  const mesh = await meshes.join();
+  await mesh.host(Labels, { print: carrier(Infinity).book });
+  await mesh.host(depot(), {
+    ship: async (parcel, { id: key }) =>
+      (await mesh.submit(Labels, "print", parcel, { key, retry: { attempts: 1 } })).result(),
+  });
+  await mesh.publish(Parcels, { id: "a" });
+  await expect.poll(() => mesh.tasks.deadLetters.list()).toHaveLength(2);
+});
+
+test("a listener waits for the outage of an agent that it calls", async () => {
+  const [mesh, other, service] = [await meshes.join(), await meshes.join(), carrier(6)];
+  await other.host(Rates, { quote: service.book });
+  await mesh.host(depot(), { ship: (parcel) => mesh.get(Rates).quote(parcel) });
+  await mesh.publish(Parcels, { id: "a" });
+  await expect.poll(() => service.booked).toBe(1);
+});
+
+test("a named subscription waits in its last delivery", async () => {
+  const [mesh, service] = [await meshes.join(), carrier(10)];
+  await mesh.subscribe(Parcels, () => void service.book(), { name: "pickups", retry: QUICK });
+  await mesh.publish(Parcels, { id: "a" });
+  await expect.poll(() => service.booked).toBe(1);
+});
+
+test("a stored command waits in its last attempt", async () => {
+  const [mesh, service] = [await meshes.join(), carrier(5)];
+  const Van = entity("van", {
+    state: z.number(),
+    initial: 0,
+    events: { loaded: z.null() },
+    fold: { loaded: (n) => n + 1 },
+    commands: { load: shape },
+  });
+  await mesh.host(Van, { load: service.book });
+  const sent = await mesh.get(Van, "1").load.send({ id: "a" });
+  await sent.result({ timeout: "30s" });
+  expect(service.booked).toBe(1);
+});
+
+test("a lone event outlasts the failures that open a breaker, and its trials", async () => {
+  const [mesh, service] = [await meshes.join(), carrier(8, 500)];
+  using book = breaker(service.book, { reset: 20 });
+  await mesh.host(depot(), { ship: () => book() });
+  await mesh.publish(Parcels, { id: "a" });
+  await expect.poll(() => service.booked).toBe(1);
+});
+
+test("an event that fails behind a breaker while other calls succeed is given up", async () => {
+  const [mesh, service] = [await meshes.join(), carrier(Infinity, 500)];
+  using book = breaker((isSound: boolean) => isSound || service.book());
+  await mesh.host(depot(), { ship: () => book(true).then(() => book(false)) });
+  await mesh.publish(Parcels, { id: "a" });
+  await expect.poll(() => mesh.tasks.deadLetters.list()).toHaveLength(1);
+});
+
+test("a caller's timeout names the absent agent, and wait: 0 fails the task", async () => {
+  const mesh = await meshes.join();
+  await mesh.host(Labels, { print: (parcel) => mesh.get(Rates).quote(parcel) });
+  const waiting = await mesh.submit(Labels, "print", { id: "a" });
+  await expect
+    .poll(() => waiting.result({ timeout: 50 }).catch(String))
+    .toMatch(/within 50 ms.*wait: 0.*rates/);
+  const hasty = await mesh.submit(
+    Labels,
+    "print",
+    { id: "b" },
+    { retry: { attempts: 1, wait: 0 } },
+  );
+  await expect(hasty.result()).rejects.toMatchObject({ code: "NO_AGENT" });
+});
