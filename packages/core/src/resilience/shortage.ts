@@ -1,4 +1,5 @@
-import { MeshError } from "../base/errors.ts";
+import { MeshError, ofOperation } from "../base/errors.ts";
+import { isPlainObject } from "../base/objects.ts";
 import { outageOf } from "../outages/outage.ts";
 import { decisiveError, detailsOf, statedWaitOf } from "./pushback.ts";
 
@@ -24,9 +25,11 @@ export function shortageOf(error: MeshError): "host" | "store" | undefined {
 /** Returns a failed task's error for its caller, who must not wait for the same cause again. */
 export function asResultOf(task: string, error: MeshError): MeshError {
   const { code, message, retryable, cause, details } = error;
-  const hasWaited = details === undefined ? outageOf(error) : statedWaitOf(error);
-  if (!hasWaited && !shortageOf(error)) return error;
-  return new MeshError(code, message, { retryable, cause, details: { task } });
+  const marked = (kept?: object) =>
+    ofOperation(new MeshError(code, message, { retryable, cause, details: { ...kept, task } }));
+  if (statedWaitOf(error) || shortageOf(error)) return marked();
+  const takesMark = details === undefined || isPlainObject(details);
+  return takesMark && outageOf(error) ? marked(details) : error;
 }
 
 /** True for the error of a task or run that has failed for good, which no wait changes. */

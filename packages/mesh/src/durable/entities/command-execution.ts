@@ -3,6 +3,7 @@ import {
   MeshError,
   decodeCopy,
   isInterruption,
+  outageOf,
   isMeshError,
   isSameInput,
   quote,
@@ -162,7 +163,8 @@ class CommandRun {
       context.host.failedAt({ key, partition: context.partition }, name, error, startedMs);
     }
     // A plain error is no accident, because handlers throw one to refuse a command.
-    return { error: outcome.error, accident: isInterruption(outcome.error) };
+    const isOutage = outcome.accident === true && outageOf(outcome.error) !== undefined;
+    return { error: outcome.error, accident: isOutage || isInterruption(outcome.error) };
   }
 
   #call(scope: CommandScope): WorkOutcome | Promise<WorkOutcome> {
