@@ -26,6 +26,7 @@ export {
   parameterPattern,
   partitionSubject,
   topic,
+  topicKey,
   topicPartition,
   topicPattern,
   topicSubject,
@@ -117,6 +118,7 @@ export type { EffectOrigin, EffectRecord } from "./guessing/execution/records.ts
 export { fingerprint, isSameInput } from "./wire/fingerprint.ts";
 export { fromTaggedJson, toTaggedJson } from "./json/tagged-json.ts";
 export { notSchema } from "./contracts/schema.ts";
+export { fillDefaults, passMillisecond, variationOf } from "./contracts/varying-defaults.ts";
 export { mapParts, unknownFields, type FieldPath } from "./contracts/schema-fields.ts";
 export { JSON_FORM, toJsonSchema } from "./json/json-schema.ts";
 export { LongInteger, fitsNumber, fromEventJson, fromJson } from "./json/from-json.ts";

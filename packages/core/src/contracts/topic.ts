@@ -9,6 +9,7 @@ import { assertParts, asserterFor } from "./declaration.ts";
 import { outsideIn, outsideToken, type OutsideTopic } from "./outside-topic.ts";
 import { protectionIn, type Protected } from "./protection.ts";
 import { MeshError } from "../base/errors.ts";
+import { isPlainObject } from "../base/objects.ts";
 import { partitionOf } from "../placement/partition.ts";
 import { isSchema, notSchema } from "./schema.ts";
 import { escapeKey, token } from "../base/token.ts";
@@ -137,6 +138,22 @@ export function topicSubject(contract: Topic, value: unknown): string {
   });
 }
 
+/** Calls a topic's key function on a copy, so that its `sort()` leaves the publisher's value alone. */
+export function topicKey(contract: Topic, value: unknown): string | undefined {
+  return contract.key?.(copyOf(value) as never);
+}
+
+/** Makes a deep copy. Unlike `structuredClone`, it keeps a Buffer a Buffer. */
+function copyOf(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(copyOf);
+  if (value instanceof Uint8Array) return Uint8Array.prototype.slice.call(value);
+  if (value instanceof Date) return new Date(value);
+  if (!isPlainObject(value)) return value;
+  const copy = { ...value };
+  for (const name in copy) copy[name] = copyOf(copy[name]);
+  return copy;
+}
+
 /**
  * Returns the partition of a durable topic's event. `subject` is the result of {@link topicSubject} for the event.
  * @param key overrides the contract's `key`
@@ -149,7 +166,7 @@ export function topicPartition(
 ): number {
   const partitions = contract.durable?.partitions ?? 1;
   if (partitions === 1) return 0;
-  const decides = key ?? (contract.key ? contract.key(value as never) : subject);
+  const decides = key ?? (contract.key ? topicKey(contract, value) : subject);
   if (typeof decides === "string") return partitionOf(decides, partitions);
   throw new MeshError("INVALID_INPUT", `Topic ${contract.name}: an event's key must be a string.`);
 }

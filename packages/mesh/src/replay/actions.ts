@@ -70,8 +70,12 @@ export function jsonIn(encoded: Uint8Array): unknown {
   return toJson(decodePayload(encoded)) ?? null;
 }
 
-function emitAction({ topic, orderKey, payload }: EmittedEvent): Action {
+function emitAction({ topic, orderKey, payload, filled = [] }: EmittedEvent): Action {
   const value = jsonIn(payload);
+  for (const path of filled) {
+    const parent = path.slice(0, -1).reduce((within, key) => Object(within)[String(key)], value);
+    Reflect.deleteProperty(Object(parent), String(path.at(-1)));
+  }
   const parameters = topic.parameters.map((name) => (value as Record<string, string>)[name]);
   return { name: `emit ${topic.name}`, key: orderKey ?? parameters.join("/"), value };
 }

@@ -18,6 +18,10 @@ import { contentOf, inputOwner } from "../tasks/large-values.ts";
 import { UNREADABLE } from "../tasks/message.ts";
 import { hashKey } from "./position.ts";
 import { announcements, type ListenerSubscription } from "./subscription.ts";
+import {
+  warnOfChangedParameter,
+  warnOfVaryingValue,
+} from "../../messaging/topics/value-warnings.ts";
 
 /** A stored message, decoded as far as possible. */
 export interface ReadEvent {
@@ -97,10 +101,14 @@ export class EventReader {
     }
   }
 
-  /** The key under which the position lists a new event. Warns if the schema drops a field of the event. */
-  keyOf({ message, value, key, problem }: ReadEvent): number {
+  /** The key under which the position lists a new event. Warns if the schema alters the event. */
+  keyOf({ message, envelope, value, key, problem }: ReadEvent): number {
     const { contract, capability, on, tasks } = this.#subscription;
     const parsed = problem === undefined ? this.#parse(value) : undefined;
+    if (parsed && envelope) {
+      warnOfChangedParameter(tasks.runtime.log, on.topic, value, parsed.data);
+      warnOfVaryingValue(tasks.runtime.log, on.topic, envelope.payload);
+    }
     if (parsed && lacksField(value, parsed.data) && this.hostsAgree()) {
       const parsing = { owner: contract.name, name: capability, schema: on.topic.schema };
       warnOfDropped(tasks.runtime.log, { ...parsing, given: value, once: true }, parsed.data);

@@ -2,6 +2,7 @@ import {
   DEFAULT_TENANT,
   KINDS,
   encodePayload,
+  fillDefaults,
   ulidToTraceparent,
   type Envelope,
   type ResolvedDurability,
@@ -94,9 +95,11 @@ export class EventTasks {
       ...(isGathered && { ids: events.map((one) => one.id) }),
     };
     const described = JSON.stringify(event);
-    const input = isGathered
-      ? encodePayload(events.map((one) => one.value)) // the schema may have changed `value`
-      : (envelope?.payload ?? encodePayload(message.data));
+    // Another program stores no defaults. Adding them here gives all attempts the same ones.
+    const anew = isGathered
+      ? events.map(({ value: own }) => fillDefaults(on.topic.schema, own)?.value ?? own)
+      : fillDefaults(on.topic.schema, value)?.value;
+    const input = anew ? encodePayload(anew) : (envelope?.payload ?? encodePayload(message.data));
     const idBytes = isGathered ? 2 * Buffer.byteLength(described) : 0; // encryption enlarges a header
     const { bytes, blob } = taskWithInput(
       tasks,

@@ -1,21 +1,21 @@
 import {
-  decodeCopy,
   concludeAttempt,
+  decodeCopy,
+  runAttempt,
   toMeshError,
   type AttemptFailure,
-  type WorkOutcome,
+  type AttemptedWork,
   type ChurnSet,
+  type Gate,
+  type Gates,
   type MeshError,
   type NextAttempt,
   type Permit,
+  type RunningAttempt,
   type StoredWork,
   type Topic,
   type WorkFacts,
-  type RunningAttempt,
-  runAttempt,
-  type AttemptedWork,
-  type Gate,
-  type Gates,
+  type WorkOutcome,
 } from "@plexus/core";
 import { lacksField, warnOfDropped } from "../../base/dropped-fields.ts";
 import { eventSubject, readStored } from "../../messaging/topics/read-stored.ts";
@@ -29,6 +29,10 @@ import { ACK } from "./lane.ts";
 import { RETRIES, type OpenEvent } from "./open-event.ts";
 import { runHandler } from "../../runtime/attempts/run-handler.ts";
 import { isOfHalt } from "../../runtime/halts.ts";
+import {
+  warnOfChangedParameter,
+  warnOfVaryingValue,
+} from "../../messaging/topics/value-warnings.ts";
 
 /** The ways in which an event gives up its slot. */
 export interface Outcomes {
@@ -190,6 +194,8 @@ function parse(attempt: EventAttempt): Result {
     };
     attempt.value = eventValue(topic, decodeCopy(read.envelope.payload));
     const given = read.envelope.value;
+    warnOfChangedParameter(runtime.log, topic, given, attempt.value);
+    warnOfVaryingValue(runtime.log, topic, read.envelope.payload);
     if (lacksField(given, attempt.value)) {
       const parsing = { owner: topic.name, name, schema: topic.schema, given, once: true };
       warnOfDropped(runtime.log, parsing, attempt.value);

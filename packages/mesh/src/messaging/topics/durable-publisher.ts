@@ -3,10 +3,12 @@ import {
   MeshError,
   brokerSubject,
   escapeKey,
+  fillDefaults,
   isMeshError,
   partitionSubject,
   toMeshError,
   toMs,
+  topicKey,
   topicPartition,
   topicSubject,
   type EnvelopeFields,
@@ -55,11 +57,13 @@ export class DurablePublisher {
   publish(value: unknown, options: PublishOptions = {}): Promise<void> {
     try {
       this.#store.assertPartitions(this.#topic);
-      const given = eventFields(this.#runtime, this.#topic, value, options);
+      // A follow-up is recognized by `value`, because each execution makes other defaults.
+      const whole = fillDefaults(this.#topic.schema, value)?.value ?? value;
+      const given = eventFields(this.#runtime, this.#topic, whole, options);
       // Copy the payload, because the topic's key function may use the encoder too.
       const fields = { ...given, payload: new Uint8Array(given.payload) };
       const id = options.id === undefined ? undefined : this.#headerId(options.id);
-      const subject = this.#subject(value, options.key);
+      const subject = this.#subject(value, whole, options.key);
       const once = currentScope()?.followUps(id);
       const published = once
         ? once(this.#followUp(value, subject, fields, id, options))
@@ -71,15 +75,20 @@ export class DurablePublisher {
   }
 
   /** Validates and encodes an event that is published later. Throws `INVALID_INPUT`, `UNENCODABLE` or `MESSAGE_TOO_LARGE`. */
-  prepare(value: unknown, key: string | undefined): Pick<EmittedEvent, "subject" | "payload"> {
+  prepare(
+    value: unknown,
+    key: string | undefined,
+  ): Pick<EmittedEvent, "subject" | "payload" | "filled"> {
     const { name } = this.#topic;
     this.#store.assertPartitions(this.#topic);
-    const payload = new Uint8Array(eventPayload(this.#topic, value));
-    const subject = this.#subject(value, key);
+    const filled = fillDefaults(this.#topic.schema, value);
+    const whole = filled?.value ?? value;
+    const payload = new Uint8Array(eventPayload(this.#topic, whole, this.#runtime.log));
+    const subject = this.#subject(value, whole, key);
     const sender = this.#runtime.client;
     const fields = { kind: KINDS.event, id: newId(), sender, name, sentAt: nowUs(), payload };
     this.#writer.assertSize(this.#message(subject, fields, key), LATER_FIELDS_BYTES);
-    return { subject, payload };
+    return { subject, payload, filled: filled?.fields };
   }
 
   /** Publishes a prepared event in the running handler's chain and trace. This publisher's contract must accept any value. */
@@ -124,7 +133,7 @@ export class DurablePublisher {
     const topic = this.#topic;
     return {
       name: `publish ${topic.name}`,
-      target: `${topicSubject(topic, value)} ${options.key ?? topic.key?.(value as never) ?? ""}`,
+      target: `${topicSubject(topic, value)} ${options.key ?? topicKey(topic, value) ?? ""}`,
       value,
       id,
       secret: isSecret(topic),
@@ -144,10 +153,11 @@ export class DurablePublisher {
     throw new MeshError("INVALID_INPUT", `Topic ${this.#topic.name}: an id is a non-empty string.`);
   }
 
-  #subject(value: unknown, key: string | undefined): string {
+  /** @param whole the value with its stored defaults, from which readers compute the key too */
+  #subject(value: unknown, whole: unknown, key: string | undefined): string {
     const topic = this.#topic;
     const part = topicSubject(topic, value);
-    const partition = topicPartition(topic, value, part, key);
+    const partition = topicPartition(topic, whole, part, key);
     const { mesh } = this.#runtime.subjects;
     return brokerSubject(mesh, topic, partitionSubject(topic, part, partition));
   }

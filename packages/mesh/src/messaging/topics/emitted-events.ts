@@ -1,4 +1,4 @@
-import { MeshError, getOrInsert, quote, type Topic } from "@plexus/core";
+import { MeshError, getOrInsert, quote, topicKey, type Topic } from "@plexus/core";
 import { z } from "zod";
 import type { EmitOptions } from "../../base/context.ts";
 import type { Emitted, EmittedEvent, EmittedEvents } from "../../runtime/sends/emitted-event.ts";
@@ -30,7 +30,7 @@ export class EmittedEventPublisher implements EmittedEvents {
     assertOptions(options);
     const { schema: _schema, key: _key, ...plain } = topic;
     const message = this.#publisher(topic).prepare(value, options.key);
-    const orderKey = options.key ?? topic.key?.(value as never);
+    const orderKey = options.key ?? topicKey(topic, value);
     return { ...options, ...message, orderKey, topic: { ...plain, description: "" } };
   }
 

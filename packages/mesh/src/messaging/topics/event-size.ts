@@ -1,4 +1,11 @@
-import { KINDS, MeshError, topicSubject, ulidToTraceparent, type Topic } from "@plexus/core";
+import {
+  KINDS,
+  MeshError,
+  fillDefaults,
+  topicSubject,
+  ulidToTraceparent,
+  type Topic,
+} from "@plexus/core";
 import { nowUs } from "../../base/clock.ts";
 import { newId } from "../../runtime/runtime.ts";
 import { envelopeBytes } from "../../runtime/stored-envelope.ts";
@@ -25,7 +32,7 @@ export async function assertEventFits(
     sentAt: nowUs(),
     seq: 2 ** 31,
     trace: ulidToTraceparent(id),
-    payload: eventPayload(topic, value),
+    payload: eventPayload(topic, fillDefaults(topic.schema, value)?.value ?? value, runtime.log),
   };
   const { data, headers } = topic.subject
     ? jsonMessage(topic, topicSubject(topic, value), fields)

@@ -1,7 +1,7 @@
 import { setImmediate as turn } from "node:timers/promises";
 import { BoundedMap, KINDS, brokerSubject, settledWithin, withRight, validate } from "@plexus/core";
 import { MeshError, warnOfIgnoredOption } from "@plexus/core";
-import { encodeChecked } from "@plexus/core";
+import { encodeChecked, fillDefaults } from "@plexus/core";
 import { topicSubject } from "@plexus/core";
 import { type Duration } from "@plexus/core";
 import { type EnvelopeFields } from "@plexus/core";
@@ -16,7 +16,9 @@ import { newId } from "../../runtime/runtime.ts";
 import { type Runtime } from "../../runtime/runtime.ts";
 import { outsideSchema } from "../../base/schema-issues.ts";
 import { askForbidden } from "../../transport/connection/forbidden-subjects.ts";
+import type { Logger } from "../../base/log.ts";
 import { jsonMessage } from "./json-event.ts";
+import { warnOfChangedParameter } from "./value-warnings.ts";
 
 /** Options for publishing an event. `id` and `key` apply only to durable topics. */
 export interface PublishOptions {
@@ -77,7 +79,8 @@ export class Publisher {
   publish(value: unknown, options?: PublishOptions): Promise<void> {
     try {
       if (options !== undefined) refuseOptions(this.#topic, options);
-      const fields = eventFields(this.#runtime, this.#topic, value, options);
+      const whole = fillDefaults(this.#topic.schema, value)?.value ?? value;
+      const fields = eventFields(this.#runtime, this.#topic, whole, options);
       const subject = this.#subject(value);
       if (typeof fields.lineage !== "object") return this.#send(subject, fields);
       return unheard(this.#sendCounted(subject, { ...fields, payload: fields.payload.slice() }));
@@ -173,14 +176,15 @@ export class Publisher {
 }
 
 /** Throws `INVALID_INPUT` if the value does not match the topic's schema. */
-function checkEvent(topic: Topic, value: unknown): void {
+function checkEvent(topic: Topic, value: unknown, log: Logger): void {
   const parsed = validate(topic.schema, value);
   if (!parsed.success) throw outsideSchema(`Topic ${topic.name}`, parsed.error);
+  warnOfChangedParameter(log, topic, value, parsed.data);
 }
 
 /** Validates and encodes an event. The result is valid until another payload is encoded. */
-export function eventPayload(topic: Topic, value: unknown): Uint8Array {
-  return encodeChecked(value, (one) => checkEvent(topic, one));
+export function eventPayload(topic: Topic, value: unknown, log: Logger): Uint8Array {
+  return encodeChecked(value, (one) => checkEvent(topic, one, log));
 }
 
 /** The envelope of an event that is published now. Throws `INVALID_INPUT`. Its payload is valid until another one is encoded. */
@@ -205,7 +209,7 @@ export function eventFields(
     sentAt: nowUs(),
     parents: scope ? [scope.id] : undefined,
     lineage: runtime.chains.inherit(cause, topic.name, undefined, 0, options),
-    payload: eventPayload(topic, value),
+    payload: eventPayload(topic, value, runtime.log),
     trace: runtime.spans?.sent("event", id, topic.name) ?? outgoingTrace(scope),
   };
 }

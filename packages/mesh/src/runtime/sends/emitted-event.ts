@@ -1,4 +1,4 @@
-import type { Topic } from "@plexus/core";
+import type { FieldPath, Topic } from "@plexus/core";
 import type { EmitOptions } from "../../base/context.ts";
 
 /** An event that a handler has emitted. It is plain data, so that a process can publish it without running the handler. */
@@ -9,6 +9,8 @@ export interface EmittedEvent extends EmitOptions {
   /** The given key, or that of the topic's function. Only a replay reads it. */
   readonly orderKey?: string | undefined;
   readonly payload: Uint8Array;
+  /** The fields of the payload that varying defaults have filled. A replay does not compare them. */
+  readonly filled?: readonly FieldPath[] | undefined;
 }
 
 /** The events of a handler that has succeeded. */
