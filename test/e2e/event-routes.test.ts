@@ -123,6 +123,28 @@ test("a schema that describes the whole CloudEvent gets it", () => {
   expect(() => readAs(z.object({}), `{${ATTRIBUTES},"data_base64":"e30="}`, true)).toThrow("JSON");
 });
 
+const Routed = z.object({ id: z.string(), type: z.string(), time: z.string().optional() });
+const Counted = z.object({ id: z.string(), count: z.number().default(1) });
+const Wrapped = z.object({ type: z.string(), data: z.unknown().optional() });
+
+test.each<[z.ZodType, object, string]>([
+  // The results are for plain JSON, for a declared CloudEvent on NATS, and for one by POST.
+  [Routed, { id: "a" }, "whole whole data"],
+  [Routed, { id: "a", type: 7 }, "whole whole data"],
+  [Routed, { id: "a", type: "b" }, "whole data data"],
+  [Wrapped, { type: "b", data: 1 }, "whole whole data"],
+  [Counted, { id: "a", count: 2 }, "data data data"],
+  [Counted, { id: "a", count: "bad" }, "data data data"],
+  [z.looseObject({}), [1], "whole whole data"],
+])("CloudEvent %# arrives as released programs expect it", (schema, data, expected) => {
+  const Any = topic("any", { schema, subject: "any" });
+  const routes = [{}, { isCloudEvent: true, subject: "any" }, { isCloudEvent: true }];
+  const read = routes.map((route) =>
+    eventFromJson(Any, { ...JSON.parse(CLOUD_EVENT), data }, route),
+  );
+  expect(read.map((one) => ("source" in Object(one) ? "whole" : "data")).join(" ")).toBe(expected);
+});
+
 test("an integer that the schema's number would round is refused, unless the schema coerces it", () => {
   const text = '{"ns":1782898200123456789}';
   expect(() => readAs(z.object({ ns: z.number() }), text)).toThrow("Declare ns as z.bigint()");

@@ -9,6 +9,27 @@ interface JsonSchema {
   readonly allOf?: readonly JsonSchema[];
 }
 
+/** How some JSON has reached a topic. */
+interface Route {
+  /** True if the content type says that the JSON is a CloudEvent. */
+  readonly isDeclared: boolean;
+  /** Programs of 0.5.0 expect a declared CloudEvent whole from NATS, but its data from a POST. */
+  readonly isOnNats: boolean;
+  /** The fields that the subject supplies. */
+  readonly parameters: readonly string[];
+  /** True if the topic's schema takes this JSON as an event. */
+  readonly accepts: (json: unknown) => boolean;
+}
+
+/** The optional attributes of CloudEvents 1.0, and those of its extension for tracing. */
+const OPTIONAL = new Set([
+  "subject",
+  "time",
+  "datacontenttype",
+  "dataschema",
+  "traceparent",
+  "tracestate",
+]);
 const text = z.string().min(1);
 const CloudEvent = z.object({
   specversion: z.literal("1.0"),
@@ -40,21 +61,36 @@ export function isCloudEvent(json: unknown): boolean {
 /**
  * Returns the data of a CloudEvent, unless the schema describes the whole CloudEvent. Returns other
  * JSON unchanged. Throws `INVALID_INPUT`.
- * @param isDeclared true if the content type says that the JSON is a CloudEvent
  */
-export function unwrapCloudEvent(schema: JsonSchema, json: unknown, isDeclared: boolean): unknown {
+export function unwrapCloudEvent(schema: JsonSchema, json: unknown, route: Route): unknown {
+  const { isDeclared, isOnNats, parameters, accepts } = route;
   if (!isDeclared && !isCloudEvent(json)) return json;
   const objects = objectsIn(schema);
   const fields = objects.flatMap(({ properties = {} }) => Object.keys(properties));
   if (fields.includes("specversion")) return json;
   const data = has(json, "data") ? json.data : undefined;
-  const onlyOutside = objects
-    .flatMap(({ required = [] }) => required)
-    .filter((field) => has(json, field) && !has(data, field));
-  if (isDeclared) return onlyOutside.includes("data") ? json : parseCloudEvent(json).data;
-  // The sender has called it plain JSON, so it stays whole for any schema that may want it so.
-  if (fields.includes("data") && !has(data, "data")) return json;
-  return fields.length === 0 || onlyOutside.length > 0 ? json : data;
+  const outer = objects.flatMap(({ required = [] }) => required).filter((one) => has(json, one));
+  const onlyOuter = outer.filter((field) => !has(data, field));
+  const namesData = fields.includes("data");
+  const namesOnlyAttributes = fields.every(
+    (field) => has(json, field) || OPTIONAL.has(field) || parameters.includes(field),
+  );
+  if (onlyOuter.includes("data")) return json;
+
+  if (isDeclared) {
+    if (!isOnNats) return parseCloudEvent(json).data;
+    if (namesData && outer.length > 0 && accepts(json)) return json;
+  } else {
+    // The sender has called it plain JSON, so it stays whole for any schema that may want it so.
+    if (fields.length === 0 || onlyOuter.length > 0) return json;
+    if (namesData) return !has(data, "data") || accepts(json) ? json : data;
+    if (namesOnlyAttributes && outer.length > 0 && accepts(json)) return json;
+  }
+
+  // A schema of the data alone must refuse bad data, and not replace it by its defaults.
+  const mayBeWhole = namesData || namesOnlyAttributes || onlyOuter.length > 0;
+  const takesData = () => CloudEvent.safeParse(json).success && accepts(data);
+  return mayBeWhole && !takesData() && accepts(json) ? json : parseCloudEvent(json).data;
 }
 
 function objectsIn(schema: JsonSchema): JsonSchema[] {

@@ -7,6 +7,7 @@ import {
   fromEventJson,
   isCloudEventType,
   isDeeperJson,
+  isPlainObject,
   outsideToken,
   packLineage,
   parseLongJson,
@@ -24,6 +25,7 @@ import {
   type Heritage,
   type Topic,
 } from "@plexus/core";
+import { ifReadable } from "../../base/expected-errors.ts";
 import { outsideSchema } from "../../base/schema-issues.ts";
 import { fromOutside } from "../../base/traceparent.ts";
 import { envelopeBytes, readEnvelope } from "../../runtime/stored-envelope.ts";
@@ -104,12 +106,24 @@ export function jsonEnvelope(
  * bigints and bytes. `json` comes from `parseLongJson`. Throws `INVALID_INPUT`.
  */
 export function eventFromJson(topic: Topic, json: unknown, route: Route = {}): unknown {
-  const schema = schemaOf(topic);
-  const data = unwrapCloudEvent(schema, json, route.isCloudEvent === true);
+  const isOnNats = route.subject !== undefined;
+  const data = unwrapCloudEvent(schemaOf(topic), json, {
+    isDeclared: route.isCloudEvent === true,
+    isOnNats,
+    parameters: isOnNats ? topic.parameters : [],
+    accepts(part) {
+      const copy = isPlainObject(part) ? { ...part } : part; // it gets the subject's parameters
+      return ifReadable(() => validate(topic.schema, inputOf(topic, copy, route)).success) === true;
+    },
+  });
+  return inputOf(topic, data, route);
+}
+
+function inputOf(topic: Topic, data: unknown, route: Route): unknown {
   if (typeof data === "object" && data !== null)
     takeParameters(topic, route, data as Record<string, unknown>);
   const tooLong = new Set<unknown>();
-  const value = fromEventJson(schema, data, (digits) => tooLong.add(digits));
+  const value = fromEventJson(schemaOf(topic), data, (digits) => tooLong.add(digits));
   if (tooLong.size === 0) return value;
   // The schema would call these digits a string, unless it coerces them.
   const { error } = topic.schema.safeParse(value, { reportInput: true });
