@@ -405,6 +405,15 @@ groups:
           action: "Read the subscribers' logs: they fail or are too slow. `plexus dlq ls` shows the events that a named subscription gave up."
           runbook: docs/guides/topics.md
 
+      - alert: PlexusWebhooksRefused
+        expr: |
+          sum by (mesh, sender, outcome) ((plexus_gateway_deliveries_total{outcome=~"refused|unread|failed"} unless last_over_time(plexus_gateway_deliveries_total[1h] offset 15m)) or increase(plexus_gateway_deliveries_total{outcome=~"refused|unread|failed"}[15m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "The gateway has not accepted webhooks of {{ $labels.sender }}: {{ $labels.outcome }}."
+          action: "Read the reason in the gateway's log. Mend the secret, the size limit or the schema, then redeliver at the sender."
+          runbook: docs/gateway/running.md#refused-deliveries
+
       - alert: PlexusQuestionWaits
         expr: |
           max by (mesh) (plexus_question_oldest_age_seconds) > 4 * 3600

@@ -71,6 +71,7 @@ export { onTopic, type OnTopicOptions } from "./triggers/topic.ts";
 export type { UnverifiedWebhook, WebhookVerifier } from "./triggers/own-verifier.ts";
 export { onWebhook, type OnWebhookOptions, type WebhookDelivery } from "./triggers/webhook.ts";
 export { parseBody } from "./triggers/body.ts";
+export { runVerifier } from "./triggers/own-verifier.ts";
 export { Verifier } from "./triggers/signatures.ts";
 export { SLACK_ANSWER_MS, challengeIn, isCertificateCheck } from "./triggers/slack.ts";
 export { testFileOf, type TestFile } from "./evals/test-file.ts";

@@ -26,6 +26,7 @@ export {
   parameterPattern,
   partitionSubject,
   topic,
+  NO_PARAMETER,
   topicKey,
   topicPartition,
   topicPattern,

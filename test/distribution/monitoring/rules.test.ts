@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { assistant } from "@plexus/assistant";
 import { MeshError, agent, topic } from "@plexus/core";
+import { startGateway } from "@plexus/gateway";
 import { openModels, tool } from "@plexus/llm";
 import { frontOf, monitorMesh } from "@plexus/mesh";
 import { planOf, startAutoscaler } from "@plexus/ops";
@@ -23,7 +24,13 @@ const all = (text: string, pattern: RegExp): string[] =>
 const meshes = useMeshes();
 
 const OF_TARGET = ["job", "instance", "mesh"]; // Prometheus adds these labels
-const TESTS = ["rules.test.yml", "expiry.test.yml", "assistants.test.yml", "processes.test.yml"];
+const TESTS = [
+  "rules.test.yml",
+  "expiry.test.yml",
+  "assistants.test.yml",
+  "processes.test.yml",
+  "webhooks.test.yml",
+];
 const rules = [
   ...read("rules.yml").matchAll(
     /- (record|alert): (\S+)\n +expr: \|\n((?: {10}.*\n)+)((?: {8}.*\n)*)/g,
@@ -147,6 +154,10 @@ test("each metric and label of rules and dashboards is one that a process has", 
   await chat.send("Hi");
   const driver = { read: async () => ({ count: 0 }), set: async () => 0 };
   await using stack = new AsyncDisposableStack();
+  const events = { "*": topic("hooks", { schema: z.unknown(), durable: true }) };
+  stack.use(
+    await startGateway(mesh, { port: 0, senders: { shop: { verify: () => false, events } } }),
+  );
   stack.use(
     startAutoscaler({ mesh, driver, plan: () => planOf({ agents: {} }), show: () => undefined }),
   );

@@ -11,13 +11,19 @@ export interface UnverifiedWebhook {
   readonly signal: AbortSignal;
 }
 
-/** Checks the sender of a webhook. `true` admits the request, `{ id }` admits it and names its event, and `false` refuses it. */
+/**
+ * Checks the sender of a webhook. `true` admits the request, `{ id }` admits it and names its
+ * event, and `false` refuses it. A gateway's sender chooses the topic by the `kind` beside the id.
+ */
 export type WebhookVerifier = (
   request: UnverifiedWebhook,
-) => boolean | { readonly id: string } | Promise<boolean | { readonly id: string }>;
+) =>
+  | boolean
+  | { readonly id: string; readonly kind?: string }
+  | Promise<boolean | { readonly id: string; readonly kind?: string }>;
 
 type Verdict =
-  | { readonly outcome: "admitted"; readonly id?: string }
+  | { readonly outcome: "admitted"; readonly id?: string; readonly kind?: string }
   | { readonly outcome: "refused" | "late" }
   | { readonly outcome: "threw"; readonly error: unknown };
 
@@ -35,10 +41,12 @@ export async function runVerifier(
   if (typeof result === "boolean") return { outcome: result ? "admitted" : "refused" };
   // Further fields are refused, because `{ id, valid: false }` must not admit a request.
   const isPlain = Object.getPrototypeOf(Object(result)) === Object.prototype;
-  const { id, ...further } = Object(result) as Record<string, unknown>;
-  if (isPlain && typeof id === "string" && id !== "" && Object.keys(further).length === 0)
-    return { outcome: "admitted", id };
+  const { id, kind, ...further } = Object(result) as Record<string, unknown>;
+  if (isPlain && typeof id === "string" && id !== "" && Object.keys(further).length === 0) {
+    if (kind === undefined) return { outcome: "admitted", id };
+    if (typeof kind === "string") return { outcome: "admitted", id, kind };
+  }
   // The result is not quoted: it may hold the expected signature.
-  const problem = `verify() returns true, false or { id } with a text and no other field. It has returned another value, of type ${typeof result}.`;
+  const problem = `verify() returns true, false or { id } with a text, and no other field than the text kind. It has returned another value, of type ${typeof result}.`;
   throw new MeshError("INVALID_OUTPUT", problem);
 }

@@ -38,6 +38,8 @@ export interface Topic<Schema extends z.ZodType = z.ZodType, Parameter extends s
   readonly key?: (value: never) => string;
   /** @internal Subscribers detect lost and duplicate events themselves, so a publisher keeps no sequence number per subject. */
   readonly unnumbered?: true;
+  /** @internal An event without a usable parameter is published under {@link NO_PARAMETER}. */
+  readonly mayLackParameters?: true;
 }
 
 /** The options of `topic()`. */
@@ -50,6 +52,8 @@ export interface TopicSpec<Schema extends z.ZodType> extends Protected, OutsideT
   readonly key?: (value: z.input<Schema>) => string;
 }
 
+/** The token of a subject for a parameter that the event lacks. No escaped value looks like it. */
+export const NO_PARAMETER = "=none";
 const PARAMETER = /^\{([A-Za-z_$][\w$]*)\}$/;
 
 /**
@@ -131,6 +135,7 @@ export function topicSubject(contract: Topic, value: unknown): string {
   return fill(contract, (parameter) => {
     const field: unknown = (value as Record<string, unknown> | null)?.[parameter];
     if (typeof field === "string" || typeof field === "number") return tokenOf(contract, field);
+    if (contract.mayLackParameters) return NO_PARAMETER;
     throw new MeshError(
       "INVALID_INPUT",
       `Topic ${contract.name}: the value's ${parameter} must be a string or number.`,

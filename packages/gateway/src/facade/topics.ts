@@ -40,6 +40,11 @@ export interface PostedEvent {
   readonly origin?: readonly [source: string, id: string];
 }
 
+/** Converts a posted event to the input of a topic's schema. Throws `INVALID_INPUT`. */
+export function inputOf(topic: Topic, { json, cloudEvent }: PostedEvent): unknown {
+  return eventFromJson(topic, cloudEvent ?? json, { isCloudEvent: Boolean(cloudEvent) });
+}
+
 /** The name by which outside callers know a topic. */
 export function publicName({ name }: Topic): string {
   return name
@@ -132,8 +137,12 @@ export class CallerTopics {
     return this.publishOn(topic, event);
   }
 
-  /** Like {@link publish}, but checks no right: the operator has chosen the topic for this caller. */
-  async publishOn(topic: Topic, { json, cloudEvent, key, origin }: PostedEvent): Promise<boolean> {
+  /**
+   * Like {@link publish}, but checks no right: the operator has chosen the topic for this caller.
+   * @param value the event's JSON, if it is converted already
+   */
+  async publishOn(topic: Topic, event: PostedEvent, value?: unknown): Promise<boolean> {
+    const { key, origin } = event;
     const authorizer = this.#authorizer;
     const { mesh } = authorizer.shared;
     const name = publicName(topic);
@@ -147,11 +156,7 @@ export class CallerTopics {
     const { tenant, budget } = authorizer.identity;
     await endingWith(authorizer.begin("publish", name), () =>
       runningHandler.forTenant(tenant, () =>
-        mesh.publish(
-          topic,
-          eventFromJson(topic, cloudEvent ?? json, { isCloudEvent: Boolean(cloudEvent) }),
-          defined({ id, budget }),
-        ),
+        mesh.publish(topic, value ?? inputOf(topic, event), defined({ id, budget })),
       ),
     );
     return topic.durable !== undefined;

@@ -1,9 +1,12 @@
+import { hash } from "node:crypto";
 import {
   SLACK_ANSWER_MS,
   Verifier,
   challengeIn,
   isCertificateCheck,
   parseBody,
+  runVerifier,
+  type WebhookVerifier,
 } from "@plexus/assistant";
 import {
   MeshError,
@@ -15,20 +18,19 @@ import {
   type Topic,
 } from "@plexus/core";
 import { frontOf } from "@plexus/mesh";
-import { Refusal, statusOf } from "../base/errors.ts";
+import { Refusal } from "../base/errors.ts";
 import type { Caller } from "../facade/caller.ts";
 import type { PostedEvent } from "../facade/topics.ts";
 import { postedEvent } from "../http/posted-event.ts";
 import type { Edge, Exchange, Receiver } from "../server/edge.ts";
 import { bodyOf, sendJson } from "../server/exchange.ts";
+import { DeliveryLog } from "./delivery-log.ts";
+import { asInvalid } from "./invalid-event.ts";
 import { kindOf, topicFor } from "./kinds.ts";
 import { withLongDedupe, type SenderOptions } from "./options.ts";
 
 const TOLERANCE_MS = 300_000; // how far a signed time may be from now, as in the senders' libraries
 const ANSWER_MS = 8_000; // GitHub waits 10 s
-const LOG_EVERY_MS = 60_000;
-
-type Failure = "refused" | "unread" | "failed";
 
 /** An authenticated request. */
 interface Delivery {
@@ -46,12 +48,13 @@ export class SenderEndpoint implements Receiver {
   readonly #name: string;
   readonly #options: SenderOptions;
   readonly #verifier: Verifier | undefined;
-  readonly #quietUntil = { refused: 0, unread: 0 };
+  readonly #log: DeliveryLog;
 
   constructor(edge: Edge, name: string, options: SenderOptions) {
     this.#edge = edge;
     this.#name = name;
     this.#options = options;
+    this.#log = new DeliveryLog(edge.mesh, name);
     const { signature, secret } = options;
     try {
       this.#verifier = signature && new Verifier(signature, secret, TOLERANCE_MS);
@@ -61,28 +64,36 @@ export class SenderEndpoint implements Receiver {
   }
 
   get isSigned(): boolean {
-    return this.#verifier !== undefined;
+    return this.#options.caller === undefined;
   }
 
   unread(error: unknown): void {
-    this.#report("unread", error);
+    this.#log.notAccepted("unread", error);
   }
 
   async receive(c: Exchange): Promise<Response> {
     try {
-      const delivery = await (this.#verifier ? this.#signed(c, this.#verifier) : this.#keyed(c));
+      const delivery = await this.#authenticate(c);
       if (delivery instanceof Response) return delivery;
       const topic = topicFor(this.#options.events, delivery.kind);
-      if (topic) await this.#inTime(this.#publish(topic, delivery));
-      this.#count(topic ? "accepted" : "ignored");
+      if (topic) await this.#store(topic, delivery);
+      else this.#log.ignored(delivery.kind, Object.keys(this.#options.events));
       // Slack requires 200 for a command, and shows the response's body to the user.
       if (this.#options.signature === "slack") return c.text("");
-      return sendJson(c, topic ? 202 : 200, { stored: topic !== undefined, kind: delivery.kind });
+      // Some other senders take only 200 for success.
+      const status = topic && !this.#options.verify ? 202 : 200;
+      return sendJson(c, status, { stored: topic !== undefined, kind: delivery.kind });
     } catch (err) {
       const isRefused = err instanceof Refusal && err.code === "UNAUTHORIZED";
-      this.#report(isRefused ? "refused" : "failed", err);
+      this.#log.notAccepted(isRefused ? "refused" : "failed", err);
       throw err;
     }
+  }
+
+  #authenticate(c: Exchange): Promise<Delivery | Response> {
+    const { verify } = this.#options;
+    if (verify) return this.#verified(c, verify);
+    return this.#verifier ? this.#signed(c, this.#verifier) : this.#keyed(c);
   }
 
   /** Verifies and reads a request. Resolves with the answer if Slack only tests the URL. */
@@ -95,21 +106,40 @@ export class SenderEndpoint implements Receiver {
       if (signature === "slack" && isCertificateCheck(raw)) return c.text("");
       throw new Refusal(401, "UNAUTHORIZED", objection);
     }
-    const body = await parseBody(raw, headers, parseLongJson).catch(() => {
-      throw new MeshError("INVALID_INPUT", "The body is neither JSON nor a form.");
-    });
-    if (isDeeper(body)) throw new Refusal(400, "INVALID_INPUT", tooDeep("The body").message);
+    const body = await readBody(raw, headers);
     const challenge = signature === "slack" ? challengeIn(body) : undefined;
     if (challenge !== undefined) return c.text(challenge);
-    const cloudEvent = isCloudEventType(c.req.header("content-type")) ? body : undefined;
     let key = verifier.idOf(headers, raw, body);
     // Two events of GitHub can have equal bodies, as when a team removes a member for the second
     // time. Only this unsigned header tells them apart, and a redelivery keeps it.
     if (signature === "github") key += headers.get("x-github-delivery") ?? "";
+    return this.#delivery(c, body, key, kindOf(signature!, body, headers));
+  }
+
+  /** Reads a request that the user's own function admits. */
+  async #verified(c: Exchange, verify: WebhookVerifier): Promise<Delivery> {
+    const { headers, url } = c.req.raw;
+    const raw = bodyOf(c);
+    const signal = AbortSignal.timeout(ANSWER_MS);
+    const verdict = await runVerifier(verify, { raw, headers, url, signal });
+    if (verdict.outcome === "late")
+      throw new Refusal(503, "TIMEOUT", "The request was not verified in time. Deliver it again.");
+    if (verdict.outcome !== "admitted") {
+      const refusal = new Refusal(401, "UNAUTHORIZED", "The request could not be verified.");
+      if (verdict.outcome === "threw") refusal.cause = verdict.error; // only the log shows it
+      throw refusal;
+    }
+    const body = await readBody(raw, headers);
+    const { id = hash("sha256", raw), kind = kindOf("standard", body, headers) } = verdict;
+    return this.#delivery(c, body, id, kind);
+  }
+
+  #delivery(c: Exchange, body: unknown, key: string, kind: string): Delivery {
+    const cloudEvent = isCloudEventType(c.req.header("content-type")) ? body : undefined;
     const principal = `sender:${this.#name}`;
     return {
       caller: this.#edge.callerFor({ principal, agents: [], topics: [], states: [] }),
-      kind: kindOf(signature!, body, headers),
+      kind,
       event: { json: body, cloudEvent, key },
     };
   }
@@ -124,10 +154,17 @@ export class SenderEndpoint implements Receiver {
     return { caller, kind, event };
   }
 
-  async #publish(topic: Topic, { caller, event }: Delivery): Promise<void> {
+  async #store(topic: Topic, delivery: Delivery): Promise<void> {
+    const invalid = this.#options.keepInvalid ? asInvalid(topic, delivery.event) : undefined;
+    await this.#inTime(this.#publish(invalid?.topic ?? topic, delivery, invalid?.value));
+    if (invalid) this.#log.invalid(delivery.kind, topic.name, invalid.reason);
+    else this.#log.accepted();
+  }
+
+  async #publish(topic: Topic, { caller, event }: Delivery, value: unknown): Promise<void> {
     // The broker may have lost the stream, which a listener then creates with the default `dedupe`.
     await frontOf(this.#edge.mesh).applyDedupe(withLongDedupe(topic));
-    await caller.topics.publishOn(topic, event);
+    await caller.topics.publishOn(topic, event, value);
   }
 
   /** Rejects before the sender gives up. The write continues, because GitHub does not retry. */
@@ -136,24 +173,12 @@ export class SenderEndpoint implements Receiver {
     if (await settledWithin(write, limitMs)) return write;
     throw new Refusal(503, "TIMEOUT", "The event is not stored yet. Deliver it again.");
   }
+}
 
-  #report(outcome: Failure, err: unknown): void {
-    this.#count(outcome);
-    // Anyone can cause the other outcomes, so they must not flood the log.
-    if (outcome !== "failed") {
-      if (performance.now() < this.#quietUntil[outcome]) return;
-      this.#quietUntil[outcome] = performance.now() + LOG_EVERY_MS;
-    }
-    const about = { err, sender: this.#name, status: statusOf(err) };
-    this.#edge.mesh.log.warn(about, `a delivery of sender ${this.#name} was not accepted`);
-  }
-
-  #count(outcome: "accepted" | "ignored" | Failure): void {
-    const deliveries = this.#edge.mesh.meter.counter(
-      "plexus_gateway_deliveries_total",
-      "Webhooks that senders have posted to the gateway",
-      ["sender", "outcome"],
-    );
-    deliveries.with({ sender: this.#name, outcome }).value++;
-  }
+async function readBody(raw: Buffer, headers: Headers): Promise<unknown> {
+  const body = await parseBody(raw, headers, parseLongJson).catch(() => {
+    throw new MeshError("INVALID_INPUT", "The body is neither JSON nor a form.");
+  });
+  if (isDeeper(body)) throw new Refusal(400, "INVALID_INPUT", tooDeep("The body").message);
+  return body;
 }

@@ -1,3 +1,4 @@
+import type { WebhookVerifier } from "@plexus/assistant";
 import { statedLimits, type Topic } from "@plexus/core";
 import { z } from "zod";
 import { contract, name, type Settings } from "../base/settings.ts";
@@ -17,10 +18,16 @@ const sender = z.strictObject({
   signature: z.enum(["standard", "github", "stripe", "slack"]).optional(),
   /** The signing secret, or a list during a rotation. */
   secret: secret.or(z.array(secret).readonly()).optional(),
+  /** Your own check, in place of `signature` and `secret`. It may return `{ id, kind }`. */
+  verify: z
+    .custom<WebhookVerifier>((one) => typeof one === "function", "expected a function")
+    .optional(),
   /** For a sender that does not sign: the name of its entry in `callers.keys`. */
   caller: name.optional(),
   /** The durable topic for each kind of event, such as `"issues.opened"`, `"issues"` or `"*"`. */
   events: z.record(z.string(), contract<Topic>("topic")),
+  /** Stores an authentic body that misses its topic's schema, instead of answering 400. */
+  keepInvalid: z.boolean().optional(),
 });
 export type SenderOptions = z.output<typeof sender>;
 
@@ -51,9 +58,10 @@ export function sendersProblem(senders: Senders, callers: Settings["callers"]): 
 }
 
 function credentialProblem(one: SenderOptions, callers: Settings["callers"]): string | undefined {
-  const either = "give either signature and secret, or caller";
-  if (one.caller === undefined) return one.signature ? undefined : either;
-  if (one.signature || "secret" in one) return either;
+  const either = "give either signature and secret, or caller, or verify";
+  if ([one.signature, one.caller, one.verify].filter(Boolean).length !== 1) return either;
+  if (!one.signature && "secret" in one) return either;
+  if (one.caller === undefined) return undefined;
   if (callers?.keys.some((key) => key.name === one.caller)) return undefined;
   return "caller must be the name of an entry in callers.keys";
 }

@@ -1,6 +1,6 @@
 import { createHmac } from "node:crypto";
 import { inspect } from "node:util";
-import { sleep, topic, type Topic } from "@plexus/core";
+import { agent, sleep, topic, type Topic } from "@plexus/core";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { testKey, useGateways } from "../../../../test/support/gateway.ts";
@@ -225,6 +225,8 @@ test.each<[NonNullable<GatewayOptions["senders"]>[string], string]>([
   [{ events: github.events }, "either signature and secret, or caller"],
   [{ ...github, caller: "ci" }, "either signature and secret, or caller"],
   [{ events: github.events, caller: "ci" }, "an entry in callers.keys"],
+  [{ ...github, verify: () => true }, "or verify"],
+  [{ events: github.events, secret, verify: () => true }, "or verify"],
   [{ ...github, events: {} }, "names no topic"],
   [{ ...github, events: { "issues.*": Main } }, "cannot have a wildcard"],
   [{ ...github, events: { a: topic("a", { schema }) } }, "must be durable"],
@@ -254,4 +256,57 @@ test("a signed delivery is read like any other event", async () => {
   const headers = { "content-type": "application/cloudevents+json" };
   await deliver(gateway, "github", whole, { headers });
   expect(await stored(Timed)).toEqual([1, 2, 3].map(() => ({ ns: 1782898200123456789n })));
+});
+
+test("verify admits a delivery and names its id and kind, and each dropped kind is logged once", async () => {
+  const { log, lines } = recordingLog();
+  const verify = ({ headers }: { headers: Headers }) => JSON.parse(headers.get("verdict")!) as true;
+  const senders = { shop: { verify, events: { "cart/paid": Main, note: Other } } };
+  const { post } = await meshes.gateway({ callers: {}, senders }, { log });
+  const verdicts = {
+    '{"id":"a","kind":"cart/paid"}': 200,
+    '{"kind":"cart/paid","id":"a"}': 200,
+    '{"id":"b","kind":"cart/left"}': 200,
+    true: 200,
+    throws: 401,
+    false: 401,
+    '{"id":"c","kind":"cart/paid","valid":false}': 502,
+    '{"kind":"forged"}': 502,
+  };
+  for (const [n, [verdict, status]] of Object.entries(verdicts).entries()) {
+    const send = () => post("/senders/shop", { n, type: "note" }, { verdict });
+    expect([(await send()).status, (await send()).status]).toEqual([status, status]);
+  }
+  expect([await stored(Main), await stored(Other)]).toEqual([[{ n: 0 }], [{ n: 3 }]]);
+  expect(lines.filter((line) => line.includes("cart/left"))).toHaveLength(1);
+  expect(lines.join()).toContain("SyntaxError");
+});
+
+test.each([
+  { durable: { partitions: 2 }, key: ({ repo }: { repo: string }) => repo.trim() },
+  { durable: true as const, subject: "forge.stars.{repo}" },
+])("keepInvalid makes dead letters that a mended schema handles, with %o", async (place) => {
+  const Star = z.object({ repo: z.string(), at: z.date(), by: z.string() });
+  const Stars = topic("stars.{repo}", { schema: Star, ...place });
+  const Mended = topic("stars.{repo}", { schema: Star.partial({ by: true }), ...place });
+  const sender = { ...github, events: { issues: Stars }, keepInvalid: true };
+  const gateway = await meshes.gateway({ senders: { github: sender } });
+  const [mesh, seen] = [await meshes.join(), [] as unknown[]];
+  const host = (on: Topic) =>
+    mesh.host(agent("fan", { capabilities: { count: { on } } }), {
+      count: (one) => void seen.push(one),
+    });
+  const first = await host(Stars);
+  const star = { repo: "a", at: new Date(0) };
+  const broken = [{ at: star.at, by: "b" }, { repo: null }, { ...star, at: "soon" }, "null"];
+  for (const body of [star, star, ...broken])
+    expect((await deliver(gateway, "github", body)).status).toBe(202);
+  expect((await deliver(gateway, "github", {}, { key: "wrong" })).status).toBe(401);
+  await expect.poll(() => mesh.tasks.deadLetters.list()).toHaveLength(5);
+  const labels = { sender: "github", outcome: "invalid" };
+  expect(await metric(gateway.mesh, "plexus_gateway_deliveries_total", labels)).toBe(6);
+  await first.drain();
+  await host(Mended);
+  await mesh.tasks.bulk("retry", await mesh.tasks.eligible("retry"));
+  await expect.poll(() => seen).toEqual([star]);
 });

@@ -2,6 +2,7 @@ import {
   KINDS,
   LongInteger,
   MeshError,
+  NO_PARAMETER,
   decodePayload,
   encodePayload,
   fromEventJson,
@@ -156,6 +157,7 @@ function takeParameters(
     const token = tokens[parts.indexOf(`{${name}}`)]!;
     const given = json[name] as string | number | LongInteger | undefined;
     const field = given instanceof LongInteger ? given.digits : given;
+    if (token === NO_PARAMETER && typeof field !== "string" && typeof field !== "number") continue;
     if (field === undefined) {
       const text = unescapeKey(token) ?? (isMqtt ? mqttLevel(token) : token);
       const type = schemaOf(topic).properties?.[name]?.type;
