@@ -36,7 +36,7 @@ function describePage(path: string, programs: number, options: PageOptions = {})
 }
 
 for (const [name, programs] of Object.entries(PAGES)) describePage(`docs/${name}.md`, programs);
-describePage("docs/gateway/running.md", 1, { fragments: 3 });
+describePage("docs/gateway/running.md", 1, { fragments: 4 });
 describePage("docs/gateway/a2a.md", 1, { fragments: 2 });
 describePage("docs/gateway/mcp.md", 1, { fragments: 3 });
 describePage("docs/security/roles.md", 1, { fragments: 3 });
