@@ -13,6 +13,7 @@ interface Variation {
   readonly defaults: ReadonlySet<Definition>;
   /** True if a function of the user makes a part of the output. */
   readonly transforms: boolean;
+  readonly unions: boolean;
 }
 
 /** A schema's input, with the varying defaults of its missing fields. */
@@ -47,7 +48,7 @@ export function passMillisecond(): void {
 }
 
 function fill(schema: Schema, input: unknown): Filled | undefined {
-  const { defaults } = variationOf(schema);
+  const { defaults, unions } = variationOf(schema);
   const fields: FieldPath[] = [];
   const chosen = new Set<Schema>();
   const value = mapParts(schema, input, "input", (part, forms, path) => {
@@ -67,6 +68,7 @@ function fill(schema: Schema, input: unknown): Filled | undefined {
     return whole;
   });
   if (fields.length === 0) return undefined;
+  if (!unions) return { value, fields };
   // With the new fields, an earlier option of a union may take the value and drop other fields.
   mapParts(schema, value, "input", (part, forms) => {
     for (const form of forms) chosen.delete(form);
@@ -82,11 +84,11 @@ function storedDefault(field: Schema, varying: Variation["defaults"]): unknown {
   if (!("innerType" in def)) return undefined;
   if (def.type !== "default" && def.type !== "prefault")
     return storedDefault(def.innerType, varying);
+  if (def.type === "default" && !varying.has(def)) return undefined;
   try {
     const made = asRecorded(def.defaultValue, true);
     if (def.type === "prefault")
       return fillDefaults(def.innerType, made)?.value ?? (varying.has(def) ? made : undefined);
-    if (!varying.has(def)) return undefined;
     // A default is an output, which zod neither checks nor transforms. A stored one gets both.
     const parsed = z.parse(def.innerType, asRecorded(made, true));
     return isDeepStrictEqual(parsed, made) ? made : undefined;
@@ -111,7 +113,8 @@ function examine(schema: Schema): Variation {
     return later.some((one) => one !== first[at] || mayBeTime(one));
   });
   const transforms = all.some(({ type }) => type === "pipe" || type === "catch");
-  return { defaults: new Set(varying), transforms };
+  const unions = all.some(({ type }) => type === "union");
+  return { defaults: new Set(varying), transforms, unions };
 }
 
 function sample(def: { readonly defaultValue: unknown }): string {

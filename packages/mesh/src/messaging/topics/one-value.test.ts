@@ -3,6 +3,8 @@ import { MeshError, agent, topic } from "@plexus/core";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { silent, useMeshes } from "../../../../../test/support/mesh.ts";
+import { ending } from "../../replay/actions.ts";
+import { sessionOf } from "../../session-of.ts";
 
 const meshes = useMeshes();
 const Parcel = z.object({
@@ -101,4 +103,12 @@ test.each([
   for (const city of ["ROME", "Rome", "rome"]) await mesh.publish(Visits, { city, marks: [] });
   await expect.poll(() => subscription.received).toBe(3);
   expect(warnings).toEqual([expect.stringContaining(text)]);
+});
+
+test("a replay does not compare the stored defaults of an emitted event", async () => {
+  const { emitted } = sessionOf(await meshes.join()).requireOpen();
+  const Loads = topic("loads", { schema: z.array(Parcel), durable: true });
+  const value = [{ grams: 1 }, { grams: 2, label: "given" }];
+  const { actions } = ending([], { value: null }, [emitted.prepare(Loads, value, {})]);
+  expect(actions[0]?.value).toEqual(value);
 });
