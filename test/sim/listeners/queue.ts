@@ -1,0 +1,144 @@
+import type {
+  Finding,
+  Listing,
+  Lookup,
+  News,
+  Place,
+} from "../../../packages/mesh/src/durable/listeners/task-protocol.ts";
+
+export interface Task {
+  readonly id: string;
+  readonly key: number;
+  readonly events: readonly number[];
+  /** The dead letter that the task corrects. */
+  readonly parent?: Task;
+  /** The task's events after this sequence are read again. */
+  rewoundTo: number;
+}
+
+export interface Message {
+  readonly task: Task;
+  readonly sequence: number;
+  readonly place: Place;
+  readonly hasTurn: boolean;
+  /** A message is `acked` and still stored only after a crash. It is never delivered again. */
+  state: "new" | "delivered" | "acked";
+}
+
+export type Result = "succeeded" | "failed" | "canceled";
+
+/** The tasks, results and dead letters at a broker, and the hosts that work on them. */
+export class Queue {
+  readonly messages = new Set<Message>();
+  readonly results = new Map<string, Result>();
+  /** Each dead letter, with the id that release 0.4.0 gives its correction. */
+  readonly letters = new Map<string, { readonly task: Task; readonly successor: string }>();
+  /** The notifications that are on their way. */
+  readonly news: { readonly id: string; readonly news: News }[] = [];
+  readonly #onResult: (task: Task, result: Result) => void;
+  #removed: Message[] = [];
+  #sequence = 0;
+
+  constructor(onResult: (task: Task, result: Result) => void) {
+    this.#onResult = onResult;
+  }
+
+  /** The newest message of each task that has no result. */
+  get open(): Message[] {
+    return [...this.messages].filter((one) => this.#isOpen(one));
+  }
+
+  last(id: string): Message | undefined {
+    let last;
+    for (const one of this.messages)
+      if (one.task.id === id && one.sequence > (last?.sequence ?? 0)) last = one;
+    return last;
+  }
+
+  add(task: Task, place: Place, hasTurn: boolean): void {
+    this.messages.add({ task, place, hasTurn, sequence: ++this.#sequence, state: "new" });
+  }
+
+  move(message: Message, place: Place, hasTurn: boolean): void {
+    this.add(message.task, place, hasTurn);
+    this.#remove(message);
+  }
+
+  purge(id: string, upTo = Infinity): void {
+    for (const one of this.messages)
+      if (one.task.id === id && one.sequence <= upTo) this.#remove(one);
+  }
+
+  /** Takes a message one step further. A handler that is running ends with `outcome`. */
+  work(message: Message, outcome: Exclude<News, "set-aside">): void {
+    const { task, place, state, hasTurn } = message;
+    if (state === "acked" || place === "aside") return;
+    if (!this.#isOpen(message)) this.#remove(message);
+    else if (place === "later") this.move(message, "due", true);
+    else if (!hasTurn) {
+      this.move(message, "aside", false);
+      this.news.push({ id: task.id, news: "set-aside" });
+    } else if (state === "new") message.state = "delivered";
+    else if (outcome === "succeeded" || outcome === "failed") this.end(task, outcome);
+    else {
+      this.move(message, "later", true);
+      this.news.push({ id: task.id, news: outcome });
+    }
+  }
+
+  end(task: Task, result: Result): void {
+    const { id } = task;
+    if (result === "failed") this.letters.set(id, { task, successor: `old-${++this.#sequence}` });
+    if (result === "canceled") this.purge(id);
+    this.results.set(id, result);
+    this.news.push({ id, news: result === "succeeded" ? result : "failed" });
+    this.#onResult(task, result);
+  }
+
+  /** The broker forgets its deliveries and its last removals, with or without their acks. */
+  crash(removals: number, keepsAcks: boolean): void {
+    for (const one of this.messages) if (one.state === "delivered") one.state = "new";
+    for (const one of this.#removed.slice(-removals)) {
+      one.state = keepsAcks ? "acked" : "new";
+      this.messages.add(one);
+    }
+    this.#removed = [];
+  }
+
+  list(withLetters: boolean, overdue: readonly string[]): Listing {
+    return {
+      queued: Array.from(this.messages, ({ task, place }) => [task.id, place]),
+      letters: new Set(withLetters ? this.letters.keys() : []),
+      results: new Set(overdue.filter((id) => this.last(id) && this.results.has(id))),
+    };
+  }
+
+  find({ id, corrections }: Lookup): Finding {
+    const message = this.last(id);
+    if (message && !this.results.has(id)) {
+      if (message.hasTurn) return { id, is: "queued" };
+      const { key, events, parent } = message.task;
+      const [task, isAside] = [{ id, storedAt: 0 }, message.place === "aside"];
+      const retry = { key, sequence: events[0]!, task, parent: parent?.id, isAside };
+      return { id, is: "retried", retry };
+    }
+    const ended = { id, leftover: message?.sequence };
+    const letter = corrections && this.letters.get(id);
+    if (letter) return { ...ended, is: "dead", successor: letter.successor };
+    const by = corrections?.find((one) => this.results.has(one) || this.last(one));
+    if (by === undefined) return { ...ended, is: "ended" };
+    const found = this.find({ id: by });
+    const key = found.is === "retried" ? found.retry.key : undefined;
+    return { ...ended, is: "corrected", by, key };
+  }
+
+  #isOpen(message: Message): boolean {
+    const { id } = message.task;
+    return !this.results.has(id) && this.last(id) === message;
+  }
+
+  #remove(message: Message): void {
+    this.messages.delete(message);
+    this.#removed.push(message);
+  }
+}
