@@ -16,9 +16,11 @@ export interface Brokers extends AsyncDisposable {
 const DOWN_MS = 300;
 const LEADERLESS_MS = 3_000; // the others have elected a new leader by then
 
-export async function startBrokers(kind: "single" | "cluster"): Promise<Brokers> {
-  if (kind === "single") {
-    const broker = await startBroker();
+/** @param kind `flushing` is a single server that flushes each write to its disk */
+export async function startBrokers(kind: "single" | "flushing" | "cluster"): Promise<Brokers> {
+  if (kind !== "cluster") {
+    const config = { jetstream: { sync_interval: "always" } };
+    const broker = await startBroker(kind === "flushing" ? { config } : {});
     return {
       servers: broker.url,
       description: `nats-server ${broker.version}`,

@@ -53,7 +53,7 @@ export function audit({ tickets, published, submitted, commanded, ledger, killed
   };
 }
 
-function overtaken(tickets: readonly Ticket[]): Ticket[] {
+export function overtaken(tickets: readonly Ticket[]): Ticket[] {
   const byKey = Map.groupBy(tickets, ({ customer }) => customer);
   return [...byKey.values()].flatMap((own) => own.filter(({ n }, i) => i > 0 && n < own[i - 1]!.n));
 }

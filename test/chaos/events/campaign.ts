@@ -1,6 +1,7 @@
 import type { Campaign } from "../campaign.ts";
 import { measureMemory, runBlockedKeys } from "./backlog.ts";
 import { FAULTS, runFaults, type Fault } from "./faults.ts";
+import { runLetters } from "./letters.ts";
 
 /** The first kill hits the only host, which therefore also reads the topic. */
 const COURSE: readonly Fault[] = [
@@ -23,8 +24,8 @@ const megabytes = (bytes: number): string => `${(bytes / 1e6).toFixed(1)} MB`;
 /** A listening capability under faults, and with long backlogs. */
 export const eventCampaign: Campaign = {
   summary:
-    "20,000 events of 2,000 keys on three brokers and 1 → 4 → 1 hosts: kills, a deploy, an outage; backlogs of 100,000",
-  faults: [...FAULTS, "backlog"],
+    "20,000 events of 2,000 keys on three brokers and 1 → 4 → 1 hosts: kills, a deploy, an outage; groups and retried dead letters on one killed broker; backlogs of 100,000",
+  faults: [...FAULTS, "letters", "backlog"],
   async run({ seed, scale, faults: chosen, log }) {
     const [keys, backlog] = [Math.ceil(2_000 * scale), FEW + Math.ceil(90_000 * scale)];
     const [lines, broken, figures] = [[] as string[], [] as string[], {}];
@@ -44,6 +45,14 @@ export const eventCampaign: Campaign = {
       for (const [kind, all] of Object.entries(report.broken))
         broken.push(...all.slice(0, EXAMPLES).map((one) => `${kind}: ${one}`));
       Object.assign(figures, report);
+    }
+    if (chosen?.includes("letters") ?? true) {
+      const letters = await runLetters(seed, keys, log);
+      lines.push(
+        `letters    ${letters.retried} retried among ${letters.events} events for two listeners, with ${letters.groups} groups and ${letters.kills} kills; ${letters.broken.length} promises broken`,
+      );
+      broken.push(...letters.broken.slice(0, EXAMPLES));
+      Object.assign(figures, { letters });
     }
     if (chosen?.includes("backlog") ?? true) {
       log(`backlogs of ${backlog} events`);

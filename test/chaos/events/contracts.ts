@@ -36,3 +36,21 @@ export const secondStep = ({ n }: Ticket) =>
 
 /** The events that one host handles at a time. */
 export const SLOTS = 32;
+
+/** Two listeners that take groups. Only the keys of `strict` wait for their dead letters. */
+export const Archive = agent("archive", {
+  capabilities: {
+    strict: { on: { topic: Tickets, gather: { events: 3 }, afterDeadLetter: "wait" } },
+    lenient: { on: { topic: Tickets, gather: { events: 3 } } },
+  },
+});
+
+/** One execution of a handler of the archive, with its times. */
+const Filing = z.object({
+  listener: z.enum(["strict", "lenient"]),
+  tickets: z.array(Ticket),
+  beganAt: z.number(),
+  endedAt: z.number(),
+});
+export type Filing = z.infer<typeof Filing>;
+export const Filed = topic("filed", { schema: Filing, durable: true });

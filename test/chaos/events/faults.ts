@@ -121,7 +121,7 @@ export async function runFaults(plan: EventPlan, log: (line: string) => void) {
   };
 }
 
-function drawTickets(keys: number, random: () => number): Ticket[] {
+export function drawTickets(keys: number, random: () => number): Ticket[] {
   const counts = Array.from({ length: keys }, () => 0);
   return Array.from({ length: keys * PER_KEY }, (_, i) => i % keys)
     .map((key) => ({ key, at: key / keys + SPREAD * random() }))
@@ -141,11 +141,11 @@ async function receiveFollowUps(mesh: Mesh) {
   return { published, tasks };
 }
 
-async function openWork(mesh: Mesh): Promise<number> {
-  const [lag] = await mesh.topics.lag(Tickets);
+export async function openWork(mesh: Mesh): Promise<number> {
+  const lags = await mesh.topics.lag(Tickets);
   const queues = await mesh.queues.list();
   return queues.reduce(
     (sum, one) => sum + one.backlog + one.delayed,
-    lag!.pending + lag!.ackPending,
+    lags.reduce((sum, one) => sum + one.pending + one.ackPending, 0),
   );
 }
