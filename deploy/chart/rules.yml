@@ -360,7 +360,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "An event of {{ $labels.topic }} has waited for {{ $labels.subscription }} for {{ $value | humanizeDuration }}."
-          action: "Run `plexus topic stuck` for the reason. If no key is stuck, start more instances, or drop a stale backlog with `plexus topic skip`."
+          action: "Run `plexus topic stuck` for the reason. If no key fails, start more instances, or drop a stale backlog with `plexus topic skip`."
           runbook: docs/guides/listeners.md#lag-and-stuck-keys
 
       - alert: PlexusSubscriptionLags
