@@ -26,7 +26,9 @@ function common(host?: Host) {
     }),
   );
   const toolTimeout = host?.options.toolTimeout;
-  const model = host?.options.needs ? () => host.need().then(() => "work") : "work";
+  const model = host?.options.needs
+    ? ({ id }: { id: string }) => host.need(id).then(() => "work")
+    : "work";
   return { model, maxTokens: TOKENS, tools, ...(toolTimeout && { toolTimeout }) };
 }
 
@@ -34,7 +36,7 @@ function common(host?: Host) {
 function groupOf(host?: Host) {
   return async ({ id }: { id: string }) => {
     const group = await host!.post("group", id);
-    if (group === "work") await host!.need();
+    if (group === "work") await host!.need(id);
     return group;
   };
 }
@@ -148,6 +150,7 @@ export const job: Kind = {
     budget: FAILURE_IS_RESULT,
     unreadable: FAILURE_IS_RESULT,
     attempts: FAILURE_IS_RESULT,
+    codes: FAILURE_IS_RESULT,
     guilty: FAILURE_IS_RESULT,
     person: "Another host starts the tool again, within the first `timeout`. Ask with `approve`.",
   },

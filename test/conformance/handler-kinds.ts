@@ -246,7 +246,7 @@ export const framework: Kind = {
       model,
       tools: { act },
       maxOutputTokens: TOKENS,
-      prepareStep: () => host.need(),
+      prepareStep: ({ messages }) => host.need(/piece-[\w-]+/.exec(JSON.stringify(messages))![0]),
     });
     return [await hostAgent(mesh, "guest", guest, { llm, input: inputSchema(options.old) })];
   },

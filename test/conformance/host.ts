@@ -20,7 +20,7 @@ export interface HostOptions {
   readonly toolTimeout?: Duration;
   readonly budgets?: BudgetOptions;
   /** Uses another part of the mesh. The work calls it outside any tool that a model runs. */
-  readonly needs?: (mesh: Mesh) => Promise<unknown>;
+  readonly needs?: (mesh: Mesh, piece: string) => Promise<unknown>;
 }
 
 /** The part of a handler's context that the work uses. */
@@ -40,6 +40,9 @@ export const Errands = agent("errands", {
 /** The agent and the topic that work may need. */
 export const Neighbor = agent("neighbor", {
   capabilities: { ping: { input: z.void(), output: z.void() } },
+});
+export const Thrower = agent("thrower", {
+  capabilities: { fail: { input: z.string(), output: z.void() } },
 });
 export const Archive = topic("archive", { schema: z.string(), durable: true });
 
@@ -86,13 +89,13 @@ export class Host {
     const step = (name: string, run: () => Promise<string>) =>
       context.effect?.([name], run) ?? run();
     await step("first", () => this.ask(`Do ${piece}.`, signal));
-    await this.need();
+    await this.need(piece);
     const report = await step("tool", () => this.act(piece, signal));
     await step("second", () => this.ask(report, signal));
   };
 
-  async need(): Promise<undefined> {
-    await this.options.needs?.(this.mesh);
+  async need(piece: string): Promise<undefined> {
+    await this.options.needs?.(this.mesh, piece);
   }
 
   async ask(prompt: string, signal: AbortSignal): Promise<string> {

@@ -15,6 +15,7 @@ export type RuleName =
   | "renewal"
   | "unreadable"
   | "attempts"
+  | "codes"
   | "drain"
   | "death"
   | "suspect"
@@ -71,6 +72,7 @@ export const ALL_APPLY: Kind["column"] = {
   renewal: true,
   unreadable: true,
   attempts: true,
+  codes: true,
   drain: true,
   death: true,
   suspect: true,

@@ -8,6 +8,7 @@ import { Errands, Host } from "./host.ts";
 import type { RuleName } from "./kind.ts";
 import { outlastsAbsence, outlastsFullStore } from "./shortages.ts";
 import { closesQuestions, keepsApproval, outlastsPerson } from "./people.ts";
+import { survivesEveryCode } from "./error-codes.ts";
 
 /** A row of the table in docs/guarantees.md, with the check that every kind of work must pass. */
 interface Rule {
@@ -129,6 +130,11 @@ export const RULES: Readonly<Record<RuleName, Rule>> = {
       await cell.retry(id);
       await cell.allDone();
     },
+  },
+  codes: {
+    when: "It throws any `MeshError`, or passes on a call's.",
+    work: "is retried, waits or becomes a dead letter",
+    check: survivesEveryCode,
   },
   drain: {
     when: "Its host drains.",

@@ -7,7 +7,7 @@ import {
 import { role, type RoleSpec } from "@plexus/core";
 import { connect, type ConnectOptions, type Mesh } from "@plexus/mesh";
 import { spawnNode, startBroker, type Cluster, type NodeProcess } from "@plexus/testing";
-import { Archive, Errands, Neighbor } from "./host.ts";
+import { Archive, Errands, Neighbor, Thrower } from "./host.ts";
 import { KINDS } from "./kinds.ts";
 
 /** The brokers of one row. */
@@ -66,7 +66,10 @@ async function startCluster(kinds: readonly string[]) {
 }
 
 function roleOf(name: string, kinds: readonly string[]) {
-  const rights: Record<string, unknown[]> = { calls: [Errands, Neighbor], publishes: [Archive] };
+  const rights: Record<string, unknown[]> = {
+    calls: [Errands, Neighbor, Thrower],
+    publishes: [Archive],
+  };
   for (const [right, list] of kinds.flatMap((kind) => Object.entries(KINDS[kind]!.rights)))
     (rights[right] ??= []).push(...(list as unknown[]));
   return role(name, { ...(rights as RoleSpec), models: true, operates: ["questions"] });
