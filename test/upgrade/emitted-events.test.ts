@@ -11,7 +11,7 @@ import { z } from "zod";
 import { useMeshes } from "../support/mesh.ts";
 import { storedValues } from "../support/stored-events.ts";
 import { start, type Build } from "./processes.ts";
-import { FIFTH_RELEASE, hasRelease } from "./released-build.ts";
+import { FIFTH_RELEASE, SIXTH_RELEASE, hasRelease } from "./released-build.ts";
 
 const meshes = useMeshes();
 const Invoices = topic("invoices", { schema: z.string(), durable: { dedupe: "1s" } });
@@ -31,8 +31,8 @@ async function biller(build: Build, ...args: string[]): Promise<NodeProcess> {
 const invoicesOf = ({ pid }: NodeProcess) => [`a ${pid}`, `b ${pid}`, `c ${pid}`];
 
 /** Lets a host die when it has published the second of its three events. */
-async function dieMidway(mesh: Mesh) {
-  await using first = await biller("current", "emits", "2", "SIGKILL");
+async function dieMidway(mesh: Mesh, build: Build = "current") {
+  await using first = await biller(build, "emits", "2", "SIGKILL");
   const task = await mesh.submit(Biller, "bill", null);
   await first.exited;
   const expected = invoicesOf(first);
@@ -77,6 +77,17 @@ describe("emitted events are stored once and in order", { timeout: 120_000 }, ()
     process.kill(first.pid, "SIGCONT");
     await sleep(1_500);
     expect(await storedValues(mesh, Invoices)).toEqual(invoicesOf({ first, second }[winner]));
+  });
+
+  test.skipIf(!hasRelease).for<[string, Build, Build]>([
+    ["0.6.0 to today", SIXTH_RELEASE, "current"],
+    ["today to 0.6.0", "current", SIXTH_RELEASE],
+  ])("if the outbox moves from %s", async ([, from, to]) => {
+    const mesh = await meshes.join();
+    const { task, expected } = await dieMidway(mesh, from);
+    await using _ = await biller(to, "emits");
+    await task.result();
+    expect(await storedValues(mesh, Invoices)).toEqual(expected);
   });
 
   test.skipIf(!hasRelease)("if a host of 0.5.0 gets the task in between", async () => {

@@ -193,10 +193,13 @@ export class Session extends Features implements HostingContext {
       workEffects: (work) => this.named.workEffects(work),
       withdrawQuestions: (work, how) => this.withdrawQuestions(runtime, work, how),
       failedWork: (owner) => this.named.failedWork(owner),
-      emitted: new EmittedEventPublisher((topic) => {
-        assertProtection(this, topic);
-        return this.topics.publisher(topic);
-      }),
+      emitted: new EmittedEventPublisher(
+        () => runtime.chains,
+        (topic) => {
+          assertProtection(this, topic);
+          return this.topics.publisher(topic);
+        },
+      ),
       chains: undefined!,
       domains: undefined!,
       health: new Health(this.directory, metrics, log),

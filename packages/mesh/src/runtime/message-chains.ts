@@ -23,6 +23,8 @@ export interface Sending {
   readonly tenant?: string | undefined;
   /** How long the message is delayed before delivery. */
   readonly delayMs?: number;
+  /** True if the chain has admitted the message earlier, so that its time no longer counts. */
+  readonly admitted?: boolean;
 }
 
 /** A request that waits to be sent. */
@@ -53,8 +55,9 @@ export interface Chains {
   /**
    * Charges a message to its call budgets, and rejects with `BUDGET_EXCEEDED` if one is used up. Returns undefined if the message has no
    * such budget and may be sent at once.
+   * @param messages how many messages with this lineage are admitted or refused together
    */
-  charge(heritage: Heritage | undefined): Promise<void> | undefined;
+  charge(heritage: Heritage | undefined, messages?: number): Promise<void> | undefined;
 
   /** Sends a request with the hop count and budgets that it inherits, as soon as those budgets allow it. */
   dispatch(

@@ -13,7 +13,7 @@ import { deadlineOf } from "../tasks/message.ts";
 import type { EndingOwner } from "./outcome.ts";
 import { TaskScope, type Execution } from "./scope.ts";
 import { TaskOutbox } from "./task-outbox.ts";
-import type { EmittedEvent } from "../../runtime/sends/emitted-event.ts";
+import { emitPrefix, type EmittedEvent } from "../../runtime/sends/emitted-event.ts";
 import { orCanceled } from "../../runtime/deadline.ts";
 import { runHandler } from "../../runtime/attempts/run-handler.ts";
 
@@ -73,7 +73,7 @@ export class Attempt {
   #store(value: unknown, events: readonly EmittedEvent[]): Promise<TaskOutbox> {
     const { scope } = this;
     // A key whose result has expired gives its id to a new task, maybe within the topic's deduplication window.
-    const prefix = scope.event ? scope.id : `${scope.id}.${this.#sentAt}`;
+    const prefix = emitPrefix(scope.event ? scope.id : `${scope.id}.${this.#sentAt}`);
     return this.#execution.ownership.effect(() => {
       if (scope.canceled) throw scope.canceled;
       return TaskOutbox.store(scope.records, prefix, value, events);

@@ -332,3 +332,45 @@ test("the record of a task about a person is encrypted", async () => {
   expect(record!.string()).not.toContain("secret");
   expect(await storedValues(mesh, Notes)).toEqual(["secret"]);
 });
+
+test("an id that is made of the handler's id and a number swallows no emitted event", async () => {
+  const mesh = await meshes.join();
+  await mesh.host(agent("scribe", { capabilities: { note: { on: Counts } } }), {
+    async note(_, context) {
+      await mesh.publish(Notes, "begun", { id: `${context.id}:0` });
+      context.emit(Notes, "ended");
+    },
+  });
+  await mesh.publish(Counts, { n: 1 });
+  await expect.poll(() => storedValues(mesh, Notes)).toEqual(["begun", "ended"]);
+});
+
+test.for([
+  [{ calls: 3 }, "completed", ["free", "a", "b"]],
+  [{ calls: 2 }, "failed", []],
+  [{ hops: 0 }, "failed", []],
+] as const)("the budget %o admits all events or none", async ([budget, state, values]) => {
+  const mesh = await meshes.join();
+  await host(mesh, async (context) => {
+    if ("calls" in budget) await mesh.publish(Brief, "uses a call");
+    for (const text of ["free", "a", "b"]) context.emit(Notes, text, { detached: text === "free" });
+    return "done";
+  });
+  await Promise.allSettled([mesh.get(Clerk).work(null, { budget })]);
+  const task = await mesh.submit(Clerk, "work", null, { budget });
+  await Promise.allSettled([task.result()]);
+  expect(await task.status()).toMatchObject({ state });
+  expect(await storedValues(mesh, Notes)).toEqual([...values, ...values]);
+});
+
+test("a budget that has admitted an outbox does not refuse its rest in a later execution", async () => {
+  const mesh = await meshes.join();
+  const unblock = await block(mesh, Counts);
+  await host(mesh, (context) => (context.emit(Notes, "a"), context.emit(Counts, { n: 1 }), "done"));
+  const task = await mesh.submit(Clerk, "work", null, { budget: { calls: 2, time: "4s" } });
+  await sleep(4_000);
+  await expect.poll(() => task.status()).toMatchObject(WAITS_FOR_STORE);
+  await unblock();
+  expect(await task.result()).toBe("done");
+  expect(await storedValues(mesh, Counts)).toEqual([{ n: 1 }]);
+});

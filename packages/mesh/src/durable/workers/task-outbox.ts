@@ -3,6 +3,7 @@ import {
   decodePayload,
   encodePayload,
   isMeshError,
+  readLineage,
   type EffectRecord,
 } from "@plexus/core";
 import { resumeInScope, type Scope } from "../../runtime/handler-context.ts";
@@ -56,11 +57,18 @@ export class TaskOutbox {
 
   /** Publishes the events, and resolves with the handler's output. A timeout or cancel comes too late to stop that. */
   async publish(publisher: EmittedEvents, scope: Scope): Promise<unknown> {
-    const from = this.#publishedBefore();
+    const { events } = this.#success;
+    const counts = this.#publishedBefore();
+    const wasAdmitted = counts.length > 0;
+    const lineages = await resumeInScope(scope, () => publisher.admit(events, wasAdmitted));
+    const hasBudget = typeof scope.lineage === "object" && readLineage(scope.lineage).limits;
+    // Record the admission, or a budget could refuse the rest of the events after a crash.
+    if (!wasAdmitted && hasBudget) await this.#records.keepFirst(`${PUBLISHED}0`, 0);
+    const from = Math.max(0, ...counts);
     let published = from;
     try {
       await resumeInScope(scope, async () => {
-        for await (published of publisher.publish(this.#success, from))
+        for await (published of publisher.publish(this.#success, lineages, from))
           if (isMeshError(scope.canceled, "FORGOTTEN")) throw scope.canceled;
       });
     } catch (error) {
@@ -71,8 +79,8 @@ export class TaskOutbox {
     return decodePayload(this.#success.output);
   }
 
-  #publishedBefore(): number {
+  #publishedBefore(): number[] {
     const counts = this.#records.loaded.filter(({ name }) => name.startsWith(PUBLISHED));
-    return Math.max(0, ...counts.map((record) => record.value() as number));
+    return counts.map((record) => record.value() as number);
   }
 }

@@ -2,7 +2,7 @@ import { MeshError, asArriving, encodePayload, validate, type Capability } from 
 import { explain } from "../../base/schema-issues.ts";
 import { resumeInScope, type Scope } from "../../runtime/handler-context.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
-import type { EmittedEvent } from "../../runtime/sends/emitted-event.ts";
+import { emitPrefix, type EmittedEvent } from "../../runtime/sends/emitted-event.ts";
 
 interface Named {
   readonly name: string;
@@ -30,6 +30,8 @@ export async function publishAfterCall(
   const failure = scope.canceled ?? scope.broken ?? invalidOutput(served, value);
   if (failure) throw failure;
   encodePayload(value); // throws if the answer cannot be sent
-  const stored = emitted.publish({ prefix: scope.id, at: Date.now(), events }, 0);
+  const lineages = await resumeInScope(scope, () => emitted.admit(events, false));
+  const outbox = { prefix: emitPrefix(scope.id), at: Date.now(), events };
+  const stored = emitted.publish(outbox, lineages, 0);
   await resumeInScope(scope, () => Array.fromAsync(stored));
 }

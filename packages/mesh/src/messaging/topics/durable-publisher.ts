@@ -11,6 +11,7 @@ import {
   topicKey,
   topicPartition,
   topicSubject,
+  type Heritage,
   type EnvelopeFields,
   type Topic,
 } from "@plexus/core";
@@ -91,10 +92,16 @@ export class DurablePublisher {
     return { subject, payload, filled: filled?.fields };
   }
 
-  /** Publishes a prepared event in the running handler's chain and trace. This publisher's contract must accept any value. */
-  publishEmitted(event: EmittedEvent, id: string): Promise<void> {
-    const fields = eventFields(this.#runtime, this.#topic, null, event);
-    return this.#publish(event.subject, { ...fields, payload: event.payload }, id, event);
+  /** Publishes an admitted event in the running handler's trace. The contract must accept any value. */
+  publishEmitted(event: EmittedEvent, id: string, lineage: Heritage | undefined): Promise<void> {
+    const fields = eventFields(this.#runtime, this.#topic, null, { detached: true });
+    return this.#publish(
+      event.subject,
+      { ...fields, payload: event.payload, lineage },
+      id,
+      event,
+      true,
+    );
   }
 
   /**
@@ -173,10 +180,11 @@ export class DurablePublisher {
     fields: EnvelopeFields,
     id: string | undefined,
     { key, timeout }: PublishOptions,
+    isCharged = false,
   ): Promise<void> {
     try {
       const topic = this.#topic;
-      const allowed = this.#runtime.chains.charge(fields.lineage);
+      const allowed = isCharged ? undefined : this.#runtime.chains.charge(fields.lineage);
       if (allowed !== undefined) await allowed;
       const message = this.#message(subject, fields, key);
       this.#writer.assertCapacity(message);

@@ -1,8 +1,15 @@
 import { MeshError, getOrInsert, quote, topicKey, type Topic } from "@plexus/core";
 import { z } from "zod";
 import type { EmitOptions } from "../../base/context.ts";
-import type { Emitted, EmittedEvent, EmittedEvents } from "../../runtime/sends/emitted-event.ts";
+import type {
+  Emitted,
+  EmittedEvent,
+  EmittedEvents,
+  Lineages,
+} from "../../runtime/sends/emitted-event.ts";
 import type { DurablePublisher } from "./durable-publisher.ts";
+import { currentScope } from "../../runtime/handler-context.ts";
+import type { Chains } from "../../runtime/message-chains.ts";
 
 const ANY = z.unknown();
 const OPTIONS = new Map([
@@ -20,8 +27,10 @@ interface Checked {
 /** Publishes what handlers emit through the publishers of durable topics. */
 export class EmittedEventPublisher implements EmittedEvents {
   readonly #publisher: (topic: Topic) => DurablePublisher;
+  readonly #chains: () => Chains;
 
-  constructor(publisher: (topic: Topic) => DurablePublisher) {
+  constructor(chains: () => Chains, publisher: (topic: Topic) => DurablePublisher) {
+    this.#chains = chains;
     this.#publisher = publisher;
   }
 
@@ -34,7 +43,22 @@ export class EmittedEventPublisher implements EmittedEvents {
     return { ...options, ...message, orderKey, topic: { ...plain, description: "" } };
   }
 
-  async *publish({ prefix, at, events }: Emitted, from: number): AsyncGenerator<number> {
+  async admit(events: readonly EmittedEvent[], admitted: boolean): Promise<Lineages> {
+    const [chains, scope] = [this.#chains(), currentScope()];
+    const lineages = events.map(({ topic, detached }) =>
+      chains.inherit(detached ? undefined : scope, topic.name, undefined, 0, { admitted }),
+    );
+    // The events that stay in the chain all have the same budgets.
+    const chained = lineages.filter((_, index) => !events[index]?.detached);
+    if (!admitted) await chains.charge(chained[0], chained.length);
+    return lineages;
+  }
+
+  async *publish(
+    { prefix, at, events }: Emitted,
+    lineages: Lineages,
+    from: number,
+  ): AsyncGenerator<number> {
     const subjects = new Map<string, Checked>();
     const unchecked = (): Checked => ({ at, ids: new Set(), stored: new Set() });
     for (const [index, { subject }] of events.entries())
@@ -47,7 +71,7 @@ export class EmittedEventPublisher implements EmittedEvents {
       const checked = getOrInsert(subjects, event.subject, unchecked);
       await check(publisher, event.subject, checked);
       // In a batch, the broker could refuse one event and store the next. So each event waits for the one before.
-      if (!checked.stored.has(id)) await publisher.publishEmitted(event, id);
+      if (!checked.stored.has(id)) await publisher.publishEmitted(event, id, lineages[index]);
       yield index + 1;
     }
   }

@@ -65,7 +65,7 @@ export class MessageChains implements Chains {
     agent: string,
     capability?: string,
     depth = 0,
-    { budget, delayMs = 0, tenant: given }: Sending = NOTHING_SPECIAL,
+    { budget, delayMs = 0, tenant: given, admitted }: Sending = NOTHING_SPECIAL,
   ): Heritage | undefined {
     const tenant = given === undefined ? currentTenant() : namedTenant(given);
     if (budget === undefined && tenant === undefined) {
@@ -80,6 +80,8 @@ export class MessageChains implements Chains {
     const before = lineageOf(scope);
     const rounds = this.#countRounds(before, target, scope.waitedForModel ? 1 : 0, delayMs);
     const next = this.#follow({ ...before, rounds }, target, depth, scope.workedMs + delayMs);
+    if (!admitted && (next.limits?.until ?? Infinity) <= nowUs())
+      throw this.#stop(next.trail, "its request's budget of time is used up");
     if ((own ?? tenant) === undefined && next.trail.length === 0 && rounds === 0) return next.hops;
     const limits = own ? bothLimits(next.limits, own) : next.limits;
     return packLineage({ ...next, limits, tenant, rounds });
@@ -94,11 +96,11 @@ export class MessageChains implements Chains {
     return packLineage({ hops: 0, trail, limits, rounds });
   }
 
-  charge(heritage: Heritage | undefined): Promise<void> | undefined {
+  charge(heritage: Heritage | undefined, messages = 1): Promise<void> | undefined {
     if (typeof heritage !== "object") return undefined;
     const lineage = readLineage(heritage);
     const counted = lineage.limits?.accounts.some(isCounted);
-    return counted ? this.#charge(lineage) : undefined;
+    return counted ? this.#charge(lineage, messages) : undefined;
   }
 
   dispatch(
@@ -127,15 +129,16 @@ export class MessageChains implements Chains {
     }
   }
 
-  async #charge({ trail, limits }: Lineage): Promise<void> {
+  async #charge({ trail, limits }: Lineage, messages: number): Promise<void> {
     for (const { id, calls, counter } of limits!.accounts.filter(isCounted)) {
       // Charge the call budgets in order, so that a message that one budget refuses is not counted by the next.
-      const count = await this.tally.add(id, counter);
+      const count = messages > calls ? messages : await this.tally.add(id, counter, messages);
       if (count === undefined) {
         throw this.#stop(trail, "the process that kept its request's budget has ended");
       }
-      if (count > calls)
-        throw this.#stop(trail, `its request's budget of ${calls} calls is used up`);
+      if (count <= calls) continue;
+      const why = messages > 1 ? `does not cover ${messages} emitted events` : "is used up";
+      throw this.#stop(trail, `its request's budget of ${calls} calls ${why}`);
     }
   }
 
@@ -176,12 +179,9 @@ export class MessageChains implements Chains {
     return this.#stop(trail, why);
   }
 
-  /** The limits that a handler's outgoing message inherits. Throws if the hop or time budget is used up. */
+  /** The limits that a handler's outgoing message inherits. Throws if the hop budget is used up. */
   #pass({ hops, until, accounts }: Limits, trail: readonly string[]): Limits {
     if (hops === 0) throw this.#stop(trail, "its request's budget of hops is used up");
-    if (until !== undefined && until <= nowUs()) {
-      throw this.#stop(trail, "its request's budget of time is used up");
-    }
     return {
       hops: hops === undefined ? undefined : hops - 1,
       until,

@@ -29,10 +29,16 @@ export class MessageCounter {
   }
 
   /**
-   * Charges one message to a call budget, and resolves with the total, or with undefined if the counting process has ended.
+   * Charges messages to a call budget, and resolves with the total, or with undefined if the counting process has ended.
    * @param subject the subject of the process that counts for this budget
    */
-  async add(account: string, subject: string): Promise<number | undefined> {
+  async add(account: string, subject: string, messages: number): Promise<number | undefined> {
+    // The counters of all releases take one message at a time, and answer in order.
+    const counting = Array.from({ length: messages }, () => this.#addAt(account, subject));
+    return (await Promise.all(counting)).at(-1);
+  }
+
+  async #addAt(account: string, subject: string): Promise<number | undefined> {
     if (subject === this.subject) return this.#add(account);
     const asked = askAt(this.#runtime, { subject }, "tally", ANSWER_MS, [account, this.subject]);
     return asked.then(Number, ignoring("NO_AGENT"));

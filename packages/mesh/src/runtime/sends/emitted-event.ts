@@ -1,4 +1,5 @@
-import type { FieldPath, Topic } from "@plexus/core";
+import { hash } from "node:crypto";
+import type { FieldPath, Heritage, Topic } from "@plexus/core";
 import type { EmitOptions } from "../../base/context.ts";
 
 /** An event that a handler has emitted. It is plain data, so that a process can publish it without running the handler. */
@@ -22,10 +23,26 @@ export interface Emitted {
   readonly events: readonly EmittedEvent[];
 }
 
+/**
+ * The prefix of the ids of a handler's events. Users make their own ids from the handler's id too,
+ * so the hash keeps these apart. It is stored with the outbox, where every release reads it.
+ */
+export function emitPrefix(work: string): string {
+  return `${work}.emit-${hash("sha256", `emit ${work}`, "hex").slice(0, 12)}`;
+}
+
+/** What each event of an admitted outbox inherits from its handler's chain. */
+export type Lineages = readonly (Heritage | undefined)[];
+
 /** Checks and publishes emitted events. Topics belong to a higher layer, which implements this. */
 export interface EmittedEvents {
   /** Validates and copies an event. Throws what a publish would reject with before it reaches the broker. */
   prepare(topic: Topic, value: unknown, options: EmitOptions | undefined): EmittedEvent;
+  /**
+   * Lets the running handler's chain and budgets admit all events, or rejects with `BUDGET_EXCEEDED`.
+   * @param admitted true if an earlier execution has done so, and nothing is to be charged again
+   */
+  admit(events: readonly EmittedEvent[], admitted: boolean): Promise<Lineages>;
   /** Publishes the events from an index on, each after the one before is stored. Yields the number stored so far. */
-  publish(emitted: Emitted, from: number): AsyncIterable<number>;
+  publish(emitted: Emitted, lineages: Lineages, from: number): AsyncIterable<number>;
 }
