@@ -160,7 +160,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     "guessing/pools": ["guessing/execution", "effects", "base"],
     "guessing/follow-ups": ["effects", "wire", "base"],
     "guessing/execution": ["effects", "base"],
-    effects: ["contracts", "json", "wire", "base"],
+    effects: ["resilience", "contracts", "json", "wire", "base"],
     shards: ["placement", "base"],
     placement: ["base"],
     wire: ["base"],

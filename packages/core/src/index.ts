@@ -211,6 +211,7 @@ export {
   decideAttempt,
   logAttempt,
 } from "./resilience/attempt-outcome.ts";
+export { watchId } from "./effects/used-ids.ts";
 export { asOwnFailure, isInterruption } from "./resilience/passed-on.ts";
 export { executeAttempt, runAttempt } from "./resilience/attempt-sequence.ts";
 export type { AttemptedWork, Gate, GateResult, Gates } from "./resilience/attempt-sequence.ts";

@@ -15,7 +15,7 @@ const unconfirmed = new ChurnSet<{ readonly source: Source; readonly input: Send
 /** Returns the id of a turn's input: the caller's own as a command carries it, or else a new one. */
 export function inputId(assistant: string, id: string | undefined): string {
   if (id !== undefined) return commandId(id);
-  const cure = "Give the message an id: { id: `${context.id}:name` }.";
+  const cure = "Give the message an id: { id: `${context.id}:name:${item.id}` }.";
   runningHandler.sendsWithoutId(`message to ${assistant}`, cure);
   return randomUUID();
 }

@@ -107,7 +107,7 @@ export class MeshQuestions {
     // The content is part of the target, so that an answer never counts for a question with other words.
     const target = fingerprint([question, options.to]);
     const send = (key: string) => post({ ...options, key });
-    const cure = "Give the question a key: { key: `${context.id}:name` }.";
+    const cure = "Give the question a key: { key: `${context.id}:name:${item.id}` }.";
     return once({ name: "ask", target, value: null, id: undefined, cure, personal: true, send });
   }
 

@@ -4,6 +4,7 @@ import {
   fingerprint,
   fromWireError,
   isMeshError,
+  watchId,
   type Checkpointer,
   GRAPH_PREFIX,
   needing,
@@ -127,7 +128,9 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
     options: Omit<RemoteOptions, "thread"> = {},
   ): Promise<RunResult<Output>> {
     const message = { name: event, value: value ?? null };
-    return this.#result(thread, this.#owners.follow(thread, "signal", message, options));
+    const use = { name: `signal ${this.name}`, target: thread, id: options.id, value: message };
+    const sending = this.#owners.follow(thread, "signal", message, options);
+    return this.#result(thread, watchId(this.#mesh.log, use, sending));
   }
 
   /** Cancels a thread's run and compensates it. Resolves to false if no run was in progress. */
@@ -249,7 +252,14 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
         ...breakpoints,
         ...(interrupt !== undefined && { interrupt }),
       };
-      return this.#owners.follow(thread, "answer", message, options, watcher);
+      const use = {
+        name: `resume ${this.name}`,
+        target: thread,
+        id: options.id,
+        value: [value, interrupt],
+      };
+      const sending = this.#owners.follow(thread, "answer", message, options, watcher);
+      return watchId(this.#mesh.log, use, sending);
     }
     const strays = this.#graph && droppedOfInput(this.#graph.plan, input);
     const message = { input, ...breakpoints, ...(busy && { busy }), ...(strays && { strays }) };

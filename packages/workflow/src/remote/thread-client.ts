@@ -84,7 +84,7 @@ export class ThreadClient {
     const { signal, durability } = options;
     signal?.throwIfAborted();
     if (options.id === undefined) {
-      const cure = "Give the call an id: { id: `${context.id}:name` }.";
+      const cure = "Give the call an id: { id: `${context.id}:name:${item.id}` }.";
       runningHandler.sendsWithoutId(`run ${graphOf(this.#contract.name)}`, cure);
     }
     const bounds = this.#throughOutages(boundsOf(options));

@@ -28,7 +28,7 @@ export function appendOnce(
     id,
     secret: true,
     needsId: true,
-    cure: "Give the append an id: { id: `${context.id}:name` }.",
+    cure: "Give the append an id: { id: `${context.id}:name:${item.id}` }.",
     send: async () => (await write())[0]!.sequence,
     async find(_, since) {
       const [{ token, id: own }] = appends;

@@ -3,6 +3,7 @@ import {
   escapeKey,
   toMeshError,
   token,
+  watchId,
   type Duration,
   type Journal,
 } from "@plexus/core";
@@ -131,7 +132,8 @@ export class OpenJournal implements JournalClient {
     ];
     const { services } = this.#context;
     const hasId = rest.id !== undefined;
-    return (await appendOnce(services, this.#journal.name, [append], hasId, write))[0]!;
+    const appending = appendOnce(services, this.#journal.name, [append], hasId, write);
+    return (await this.#watchIds([{ key, events, ...rest }], appending))[0]!;
   }
 
   async appendAll(
@@ -154,12 +156,21 @@ export class OpenJournal implements JournalClient {
       throw new MeshError("INVALID_INPUT", text);
     }
     const haveIds = appends.every(({ id }) => id !== undefined);
-    return appendOnce(this.#context.services, name, [first, ...others], haveIds, () =>
+    const appending = appendOnce(this.#context.services, name, [first, ...others], haveIds, () =>
       this.#counted(
         prepared.length,
         this.#writer.appendAll(prepared, causes(), appendDeadline(timeout), signal),
       ),
     );
+    return this.#watchIds(appends, appending);
+  }
+
+  #watchIds<T>(appends: readonly AppendOf<NewEvent>[], appending: Promise<T>): Promise<T> {
+    const { log } = this.#context.services.runtime;
+    const name = `append ${this.#journal.name}`;
+    for (const { key, id, events } of appends)
+      appending = watchId(log, { name, target: key, id, value: [events].flat() }, appending);
+    return appending;
   }
 
   async *read(options: ReadOptions = {}): AsyncGenerator<JournalEvent, void, undefined> {

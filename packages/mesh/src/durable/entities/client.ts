@@ -13,6 +13,7 @@ import {
   toMs,
   ulidToTraceparent,
   validate,
+  watchId,
   type Command,
   type Duration,
   type Entity,
@@ -79,7 +80,7 @@ interface Called {
 }
 
 const UNPARSED = z.unknown();
-const CURE = "Give the command an id: { id: `${context.id}:name` }.";
+const CURE = "Give the command an id: { id: `${context.id}:name:${item.id}` }.";
 const SEND_TIMEOUT_MS = 30_000;
 const MAX_SENDING = 65_536; // the most durable commands that may be waiting to be stored
 
@@ -228,16 +229,23 @@ export class EntityCaller {
     options: SendOptions = {},
   ): Promise<SentCommandHandle<unknown>> {
     const once = this.#once();
-    const { id, print, sequence } = await (once?.({
+    const use = {
       name: `send ${this.#entity.name}.${name}`,
       entity: this.#entity.name,
       target: key,
       value: input,
       id: options.id,
-      cure: CURE,
-      secret: isSecret(this.#entity),
-      send: (own, value, changed) => this.#enqueue(name, key, value, withId(options, own, changed)),
-    }) ?? this.#enqueue(name, key, input, options));
+    };
+    const sending =
+      once?.({
+        ...use,
+        cure: CURE,
+        secret: isSecret(this.#entity),
+        send: (own, value, changed) =>
+          this.#enqueue(name, key, value, withId(options, own, changed)),
+      }) ?? this.#enqueue(name, key, input, options);
+    const { log } = this.#services.runtime;
+    const { id, print, sequence } = await (options.anyInput ? sending : watchId(log, use, sending));
     if (once) this.#noteSent(this.#partition(key), sequence); // another process may have sent it
     return {
       id,

@@ -24,7 +24,7 @@ export async function submitOnce<H extends TaskHandle>(
     name: `submit ${name}`,
     value: input,
     id: options.key,
-    cure: "Give the submission a key: { key: `${context.id}:name` }.",
+    cure: "Give the submission a key: { key: `${context.id}:name:${item.id}` }.",
     secret: route.secret ?? true,
     terms: {
       tenant: options.tenant ?? currentTenant() ?? DEFAULT_TENANT,

@@ -175,7 +175,7 @@ export class TaskScope extends EmittingScope {
 
   override sendsWithoutId(what: string, cure: string): void {
     if (this.#listener === undefined || this.once === undefined) return;
-    const text = `${this.agent}.${this.#listener.name}: the follow-up "${what}" has no id, so a retry can repeat it or mistake it for another. ${cure} Inside an effect, use the effect's key.`;
+    const text = `${this.agent}.${this.#listener.name}: the follow-up "${what}" has no id, so a retry can repeat it or mistake it for another. ${cure} In a loop, each item needs an id of its own. Inside an effect, use the effect's key in place of context.id.`;
     warnOnce({ owner: this.#listener, warn: (line) => this.log.warn({}, line) }, text, "follow-up");
   }
 

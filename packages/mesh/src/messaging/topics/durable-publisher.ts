@@ -11,6 +11,7 @@ import {
   topicKey,
   topicPartition,
   topicSubject,
+  watchId,
   type Heritage,
   type EnvelopeFields,
   type Topic,
@@ -66,9 +67,17 @@ export class DurablePublisher {
       const id = options.id === undefined ? undefined : this.#headerId(options.id);
       const subject = this.#subject(value, whole, options.key);
       const once = currentScope()?.followUps(id);
-      const published = once
+      const sending = once
         ? once(this.#followUp(value, subject, fields, id, options))
         : this.#publish(subject, fields, id, options);
+      // `ReusedIds` warns of an id that is used on two subjects.
+      const use = {
+        name: `publish ${this.#topic.name}`,
+        target: subject,
+        id,
+        value: [value, options.key],
+      };
+      const published = watchId(this.#runtime.log, use, sending);
       return typeof fields.lineage === "object" ? unheard(published) : published;
     } catch (error) {
       return refusal(error);
@@ -144,7 +153,7 @@ export class DurablePublisher {
       value,
       id,
       secret: isSecret(topic),
-      cure: "Write context.emit(Topic, value), or give the publish an id: { id: `${context.id}:name` }.",
+      cure: "Write context.emit(Topic, value), or give the publish an id: { id: `${context.id}:name:${item.id}` }.",
       send: (own) => this.#publish(subject, fields, own, options),
       find: async (own, since) => {
         const found = await this.forgottenIds(subject, new Set([own]), since);

@@ -1,0 +1,43 @@
+import { BoundedMap } from "../base/bounded.ts";
+import { getOrInsert } from "../base/objects.ts";
+import { runningHandler } from "../base/running-handler.ts";
+import { currentStep } from "../resilience/work-end.ts";
+import { fingerprint } from "../wire/fingerprint.ts";
+import { warnOnce } from "./warn-once.ts";
+
+/** A message whose target drops a repeated id without comparing the values. */
+interface IdUse {
+  /** Names the operation in the warning, such as `publish sorted`. */
+  readonly name: string;
+  /** The subject, key or thread in which the id counts. */
+  readonly target: string;
+  readonly id: string | undefined;
+  readonly value: unknown;
+}
+
+const REMEMBERED = 10_000;
+/** For each execution, the fingerprint of the value that it has first sent with each id. */
+const executions = new WeakMap<object, BoundedMap<string, string>>();
+
+/**
+ * Warns, once for each operation, if one execution of a handler or node sends two values with one
+ * id. A send that fails has not used its id. The warning omits the id, which may name a person.
+ */
+export function watchId<T>(
+  log: { warn(fields: object, text: string): void } | undefined,
+  { name, target, id, value }: IdUse,
+  sending: Promise<T>,
+): Promise<T> {
+  if (id === undefined || log === undefined) return sending;
+  const execution = currentStep.execution() ?? runningHandler.identity();
+  if (execution === undefined) return sending;
+  const print = fingerprint(value);
+  const used = getOrInsert(executions, execution, () => new BoundedMap(REMEMBERED));
+  return sending.then((result) => {
+    if (getOrInsert(used, JSON.stringify([name, target, id]), () => print) !== print) {
+      const text = `A handler has used one id for two values of "${name}", so only the first takes effect. Add what tells them apart: { id: \`\${context.id}:name:\${item.id}\` }.`;
+      warnOnce({ owner: log, warn: (line) => log.warn({}, line) }, text);
+    }
+    return result;
+  });
+}
