@@ -86,8 +86,9 @@ export function concludeAttempt<End>(
   const facts = work.facts(error);
   const next = decideAttempt(facts, outcome);
   if (next) return work.postpone(error, next, observer && countPause(observer, facts, error, next));
-  end?.announce(error.code === "CANCELED" ? "was canceled" : "has ended");
-  if (work.isResult?.(error)) return work.complete(outcome);
+  const isResult = work.isResult?.(error);
+  end?.announce(isResult && error.code === "CANCELED" ? "was canceled" : "has ended");
+  if (isResult) return work.complete(outcome);
   if (observer) logAttempt(observer.log, facts, error);
   return work.giveUp(error);
 }
