@@ -4,7 +4,6 @@ import { join } from "node:path";
 import { site } from "@plexus/console/site";
 import { build, type Plugin } from "rolldown";
 import { LIBRARIES, PROGRAMS, isExternal, root } from "./layout.ts";
-import { lazyDependencies } from "./lazy-dependencies.ts";
 import { RUNTIME_CHUNKS } from "./runtime-chunks.ts";
 
 const entries: Record<string, string> = { ...LIBRARIES, ...PROGRAMS };
@@ -75,7 +74,7 @@ export async function bundleCode(dir: string): Promise<string[]> {
     tsconfig: false,
     external: (specifier, importer = "") => isExternal(specifier) && !IN_BROWSERS.test(importer),
     transform: { inject: { AsyncDisposableStack: [STACK, "Stack"] } },
-    plugins: [prebuilt(pages.files), relocate, lazyDependencies(), requiredBuiltins],
+    plugins: [prebuilt(pages.files), relocate, requiredBuiltins],
     // A dependency is loaded only by the chunks that use it.
     treeshake: { moduleSideEffects: [{ external: true, sideEffects: false }] },
     checks: { pluginTimings: false },
