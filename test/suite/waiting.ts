@@ -14,6 +14,7 @@ export const WAITING = [
   "e2e/journal",
   "permission-table",
   "late-hosts",
+  "second-delivery",
   "suspects/bystanders",
   "guessing/tests/pools",
   "assistant/conversations",

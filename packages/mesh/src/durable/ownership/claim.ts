@@ -1,5 +1,6 @@
+import { isDeepStrictEqual } from "node:util";
 import { settledWithin, sleep } from "@plexus/core";
-import type { Delivery } from "../../transport/jetstream/delivery.ts";
+import { WORKING, type Delivery } from "../../transport/jetstream/delivery.ts";
 import type { WorkerPeers } from "./worker-peers.ts";
 import { taskId } from "../tasks/negative-ack.ts";
 import type { TaskServices } from "../tasks/services.ts";
@@ -22,6 +23,7 @@ export class Claim {
   #lapses: number;
   #doubted: boolean;
   #owns = false;
+  #awaitsPeers = false;
   #settling: Promise<Verdict> | undefined;
   /** True if an earlier delivery neither ended nor was returned. Its host may be slow rather than dead. */
   #inherited = false;
@@ -66,11 +68,35 @@ export class Claim {
     return (this.#settling ??= this.#settle().finally(() => (this.#settling = undefined)));
   }
 
-  /** Returns the verdict, or undefined if a silent instance delays it. A hung host must not hold up its tasks. */
+  /**
+   * Returns the verdict, or undefined if a silent instance delays it. A hung host must not hold up
+   * its tasks. A slow broker also redelivers the tasks of healthy hosts, whose heartbeats wait
+   * behind acknowledgments, so silence counts only once the broker has read this host's heartbeat.
+   */
   async soon(verdict: Promise<Verdict>): Promise<Verdict | undefined> {
-    const hurried = this.#inherited && this.#peers.unsettledMs === 0;
-    if (hurried && !(await settledWithin(verdict, 2 * this.#peers.answerMs))) return undefined;
+    const peers = this.#peers;
+    if (!this.#inherited || peers.unsettledMs > 0) return verdict;
+    await this.#confirmedBeat(verdict);
+    while (!(await settledWithin(verdict, 2 * peers.answerMs))) {
+      await peers.readArrivals();
+      if (this.#awaitsPeers && peers.mayAnyHang) return undefined;
+    }
     return verdict;
+  }
+
+  async #confirmedBeat(unneeded: Promise<unknown>): Promise<void> {
+    const { link } = this.#services.runtime;
+    const reply = this.#services.nextInbox("beat");
+    const confirmed = Promise.withResolvers<unknown>();
+    const subscription = link.stream(reply, confirmed.resolve);
+    link.publish(this.#delivered.ack, WORKING, reply);
+    await Promise.race([confirmed.promise, unneeded]).finally(() => subscription.unsubscribe());
+  }
+
+  /** True if another host owns the task under the same number of delivery. */
+  async hasTwin(): Promise<boolean> {
+    const isTwin = ({ standing }: HostReport) => isDeepStrictEqual(standing, this.standing);
+    return (await this.#peers.executing(taskId(this.#delivered), false, isTwin)).some(isTwin);
   }
 
   async #settle(): Promise<Verdict> {
@@ -79,7 +105,9 @@ export class Claim {
     const beats = (other: HostReport): boolean => this.#yieldsTo(other.standing);
     for (let round = 1; ; round++) {
       const { lapses, unsettledMs } = peers;
+      this.#awaitsPeers = true;
       const others = await peers.executing(taskId(this.#delivered), patient, beats);
+      this.#awaitsPeers = false;
       if (others.some(beats)) return "rival";
       if (await this.#hasEnded()) return "ended";
       const reliable = lapses === peers.lapses && !(patient && unsettledMs > 0);

@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import {
   canceledError,
   type NextAttempt,
@@ -7,12 +8,13 @@ import {
   type MeshError,
 } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
-import type { Delivery } from "../../transport/jetstream/delivery.ts";
+import { WORKING, type Delivery } from "../../transport/jetstream/delivery.ts";
 import { noteRepeat } from "../../runtime/repeats.ts";
 import { SUSPECT_FROM } from "../../runtime/suspects/quarantine.ts";
 import { Claim, type Verdict } from "./claim.ts";
 import { otherCopy, type Copy } from "./copies.ts";
 import { EffectGate } from "./effect-gate.ts";
+import type { LaneHistory, Sighting } from "./lane-history.ts";
 import type { WorkerPeers } from "./worker-peers.ts";
 import { RECHECK } from "../tasks/message.ts";
 import {
@@ -24,6 +26,7 @@ import {
   noteStage,
   pastOf,
   type Mark,
+  type Past,
 } from "../tasks/negative-ack.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import type { ExecutionRank } from "../tasks/host-query.ts";
@@ -37,6 +40,7 @@ export interface OwningWorker {
   readonly services: TaskServices;
   readonly agent: string;
   readonly peers: WorkerPeers;
+  readonly history: LaneHistory;
   readonly lanes: {
     readonly contested: ReadonlySet<string>;
     movedTasks(run: HeldRun): MovedTasks | undefined;
@@ -58,7 +62,7 @@ export interface HeldRun {
   ended(): void;
 }
 
-const WORKING = Buffer.from("+WPI");
+const REGISTER_MS = 1_000; // by then, new hosts know of one that has reconnected
 const LAST_STEP_MS = 1_000; // time for a handler to return after its last effect, once a drain has timed out
 
 /** An execution's ownership of its task, from checking whether it may start until the delivery is acknowledged or returned. */
@@ -74,6 +78,9 @@ export class TaskOwnership {
   readonly #claim: Claim;
   /** Set if a tenant's lane has delivered the task, and a pool may have it too. */
   readonly #movedTasks: MovedTasks | undefined;
+  /** True if the broker may have forgotten an earlier delivery. */
+  readonly #mayBeForgotten: boolean;
+  #sighting: Sighting = "new";
   #gate: EffectGate | undefined;
   #phase: "taken" | "handling" | "concluding" = "taken";
   /** The reason why this execution repeats an earlier one. Cleared once the repeat is counted in the metrics. */
@@ -88,6 +95,7 @@ export class TaskOwnership {
     this.#run = run;
     this.#claim = new Claim(owner.services, owner.peers, delivered);
     this.#movedTasks = owner.lanes.movedTasks(run);
+    this.#mayBeForgotten = owner.history.add(delivered);
     this.contested =
       delivered.deliveries > 1 ||
       delivered.header(RECHECK) !== undefined ||
@@ -98,18 +106,35 @@ export class TaskOwnership {
     return this.#claim.standing;
   }
 
-  /** Claims the task at once if no other execution can have it, which is the usual case. Returns false if checks are needed. */
-  takeAtOnce(): boolean {
-    if (this.contested || this.#movedTasks || this.#claim.doubtful) return false;
-    this.#claim.own();
-    return true;
-  }
-
   /**
-   * Claims the task, or releases it if it has ended or runs on another instance.
+   * Claims the task, or releases it if it has ended or runs on another instance. Returns undefined
+   * if no other execution can have it, which is the usual case.
    * @param mayBeCopy whether the queue may hold another message of the same attempt
    */
-  async take(mayBeCopy: boolean): Promise<void> {
+  take(mayBeCopy: boolean): Promise<void> | undefined {
+    const isFirst = !this.#mayBeForgotten && this.#run.delivered.deliveries === 1;
+    return isFirst ? this.#take(mayBeCopy, NO_PAST) : this.#takeWithPast(mayBeCopy);
+  }
+
+  async #takeWithPast(mayBeCopy: boolean): Promise<void> {
+    const { services, history } = this.#owner;
+    const { delivered } = this.#run;
+    const past = delivered.deliveries > 1 ? await pastOf(services, delivered) : NO_PAST;
+    // The claim asks the peers anyway about a delivery that was never returned.
+    if (this.#mayBeForgotten && past.cause !== "host_lost")
+      this.#sighting = await history.find(delivered);
+    this.contested ||= this.#sighting !== "new";
+    return this.#take(mayBeCopy, past);
+  }
+
+  #take(mayBeCopy: boolean, past: Past): Promise<void> | undefined {
+    if (mayBeCopy || this.contested || this.#movedTasks || this.#claim.doubtful)
+      return this.#contest(mayBeCopy, past);
+    this.#claim.own();
+    return undefined;
+  }
+
+  async #contest(mayBeCopy: boolean, past: Past): Promise<void> {
     const { services, lanes } = this.#owner;
     const { delivered, address } = this.#run;
     const claim = this.#claim;
@@ -121,9 +146,8 @@ export class TaskOwnership {
       this.#otherCopy(mayBeCopy),
       this.#movedTasks?.includes(delivered),
     ]);
-    const [result, past] = await Promise.all([
+    const [result] = await Promise.all([
       services.retryUntilDecided(() => services.store.result(address.id)),
-      delivered.deliveries > 1 ? pastOf(services, delivered) : NO_PAST,
       moved,
     ]);
     // A host that seems lost may still run the task, so the claim asks it before the later message takes over.
@@ -136,7 +160,8 @@ export class TaskOwnership {
     // Another suspect may end the process while this one still asks who owns the task.
     if (past.lost >= SUSPECT_FROM && !this.#run.follows) void this.#countDeath(false);
     // The broker shows no earlier delivery from a deleted consumer or of a moved message, so a slow host's answer must be awaited.
-    const mayRunElsewhere = moved !== undefined || lanes.contested.has(address.id);
+    const mayRunElsewhere =
+      moved !== undefined || this.#sighting === "running" || lanes.contested.has(address.id);
     if (past.cause === "host_lost" || mayRunElsewhere) claim.inherit();
     else if (copy === "superseded") claim.doubt();
     if (claim.doubtful) {
@@ -144,16 +169,36 @@ export class TaskOwnership {
       const early = await (isReplaced || mayRunElsewhere ? verdict : claim.soon(verdict));
       if (early === undefined) this.#verdict = verdict;
       else this.#obey(early);
+      if (early === "own" && past.cause === "host_lost") await this.#excuse();
     } else claim.own();
+  }
+
+  /**
+   * Counts no more deaths than hosts were lost. On a busy machine, the broker may deliver to a pull
+   * request that was just withdrawn, or store the marker of a returned delivery late.
+   */
+  async #excuse(): Promise<void> {
+    const most = await this.#owner.history.mostLosses(this.#run.delivered);
+    const { lost, failed, cause } = this.past;
+    this.past = { lost: Math.min(lost, most), failed, cause: most > 0 ? cause : undefined };
+    if (this.past.lost < SUSPECT_FROM) await this.#countDeath(true);
+  }
+
+  /** Counts a repeat if another host has begun the task, unaware, while this one was away. */
+  async reportTwin(): Promise<void> {
+    await sleep(REGISTER_MS, undefined, { ref: false });
+    if (this.released || this.#phase === "taken" || this.#run.follows) return;
+    if (this.#owner.peers.exist && (await this.#claim.hasTwin())) this.#noteRepeat("store_lost");
   }
 
   async #otherCopy(mayBeCopy: boolean): Promise<Copy> {
     const { services } = this.#owner;
     const { delivered, address } = this.#run;
-    if (!poolAt(delivered.subject)) return mayBeCopy ? otherCopy(services, delivered) : undefined;
-    if (!(await dropOriginal(services, delivered))) return "earlier";
-    if (!allPool(services, address)) this.#claim.doubt(); // a host without Plexus does not look for the copy
-    // The original may have run and requeued the task.
+    if (poolAt(delivered.subject)) {
+      if (!(await dropOriginal(services, delivered))) return "earlier";
+      if (!allPool(services, address)) this.#claim.doubt(); // a host without Plexus does not look for the copy
+    } else if (!mayBeCopy && this.#sighting === "new") return undefined;
+    // An earlier execution may have requeued the task.
     const copy = await otherCopy(services, delivered);
     return mayBeCopy || copy === "superseded" ? copy : undefined;
   }
@@ -264,6 +309,7 @@ export class TaskOwnership {
   /** Asks the broker to redeliver the task, to any host, because its outcome cannot be recorded. */
   abandon(): void {
     if (!this.#release()) return;
+    this.#owner.peers.noteLoss(this.#run.delivered.ack);
     this.#owner.services.runtime.link.publish(this.#run.delivered.ack, NAK_LATER);
     this.#run.ended();
   }
@@ -289,7 +335,8 @@ export class TaskOwnership {
       if (this.released || (gate.underway > 0 && this.#phase === "handling")) return;
       if (verdict === "ended") this.done();
       else if (this.#release()) {
-        void discount(this.#owner.services, this.#run.delivered);
+        // A forgotten delivery has the same number as the rival's, whose death must still count.
+        if (this.#sighting !== "running") void discount(this.#owner.services, this.#run.delivered);
         this.#run.ended();
       }
       const text = `Task ${this.#run.address.id} has ended, or another instance has taken it over.`;
@@ -307,7 +354,10 @@ export class TaskOwnership {
   #count(): void {
     const cause = this.#uncounted;
     this.#uncounted = undefined;
-    if (cause === undefined || this.#claim.unbegun) return;
+    if (cause !== undefined && !this.#claim.unbegun) this.#noteRepeat(cause);
+  }
+
+  #noteRepeat(cause: RepeatCause): void {
     const { services, agent } = this.#owner;
     const { capability: name, id: task } = this.#run.address;
     noteRepeat(services.runtime, agent, { kind: "task", cause, name, where: { task } });

@@ -1,4 +1,4 @@
-import { isMeshError, settledWithin, sleep } from "@plexus/core";
+import { BoundedMap, isMeshError, settledWithin, sleep } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { ask } from "../../runtime/control-request.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
@@ -14,6 +14,8 @@ const REMEMBER_MS = 600_000; // an instance leaves the registry first, and may t
 const RETURN_MS = 5_000;
 /** The time that peers get to respond after this process has stalled, since the whole machine may have stalled. */
 const WAKE_MS = 1_000;
+const MAX_PEERS = 1_000;
+const NO_ANSWER = Symbol("no answer");
 
 /**
  * The peers of a worker: the other instances of its agent. The broker redelivers a task when heartbeats are late, and does not say who had
@@ -33,6 +35,12 @@ export class WorkerPeers {
   readonly #left = new Map<string, number>();
   /** Instances with an unanswered ping, with the time of that ping. */
   readonly #silent = new Map<string, number>();
+  /** When each instance has last answered a ping. */
+  readonly #heard = new BoundedMap<string, number>(MAX_PEERS);
+  /** When each instance has last left the registry or missed a ping, unless it has answered since. */
+  readonly #losses = new BoundedMap<string, number>(MAX_PEERS);
+  /** Until this time, peers may still be returning to a single broker that has restarted. */
+  #returnedAtMs = -Infinity;
   #nextCall: Promise<unknown> | undefined;
   #beatMs = nowMs();
   /** The wall-clock time of the last heartbeat. Needed because the monotonic clock stops while a laptop sleeps. */
@@ -71,6 +79,34 @@ export class WorkerPeers {
     return Math.max(0, this.#calmAtMs - nowMs());
   }
 
+  /** True if the agent has another instance, which may be draining. */
+  get exist(): boolean {
+    const { directory } = this.#runtime;
+    const own = directory.get(this.#instance) ? 1 : 0;
+    return this.#left.size > 0 || directory.countOf(this.#agent) > own;
+  }
+
+  /** True if a silent peer may have hung for so long that the broker redelivers its tasks. */
+  get mayAnyHang(): boolean {
+    const heardMs = (instance: string): number => this.#heard.get(instance) ?? -Infinity;
+    return this.#silent.keys().some((one) => nowMs() - heardMs(one) > this.lapseMs);
+  }
+
+  /** Counts what may have cost a task its execution since a time on the monotonic clock. */
+  lossesSince(sinceMs: number): number {
+    return [...this.#losses.values()].filter((atMs) => atMs >= sinceMs).length;
+  }
+
+  /** @param what an instance, or a delivery that this worker has abandoned */
+  noteLoss(what: string): void {
+    this.#losses.set(what, nowMs());
+  }
+
+  /** Call after a reconnect. A cluster replicates a delivery first, so it forgets none. */
+  reconnected(): void {
+    if (!this.#runtime.link.clustered) this.#returnedAtMs = nowMs() + RETURN_MS;
+  }
+
   /** Records that the worker has sent its heartbeats. */
   beat(): void {
     void this.lapses; // this getter counts a missed heartbeat, so call it before the timestamps are reset
@@ -87,7 +123,29 @@ export class WorkerPeers {
   left(instance: string): void {
     const now = nowMs();
     for (const [one, since] of this.#left) if (now - since > REMEMBER_MS) this.#left.delete(one);
+    if (instance === this.#instance) return;
     this.#left.set(instance, now);
+    this.noteLoss(instance);
+  }
+
+  /** Finds the instances that have ended, so that no task waits for them after an outage. */
+  forgetDrained(): void {
+    for (const one of this.#left.keys()) {
+      if (this.#runtime.directory.get(one)) this.#left.delete(one);
+      else if (!this.#silent.has(one)) void this.#ping(one, 0);
+    }
+  }
+
+  /** Asks each peer what it has taken from a lane. Waits for those that are still reconnecting. */
+  askAbout(consumer: string): Promise<unknown[]> {
+    const askOne = async (instance: string): Promise<unknown> => {
+      for (;;) {
+        const answer = await this.#ping(instance, RIVAL_MS, consumer);
+        if (answer !== NO_ANSWER || nowMs() > this.#returnedAtMs) return answer;
+        await sleep(this.answerMs);
+      }
+    };
+    return Promise.all(this.#all().map(askOne));
   }
 
   /**
@@ -123,26 +181,43 @@ export class WorkerPeers {
   async #callRoll(): Promise<void> {
     await sleep(this.answerMs / 2); // batch concurrent queries into one round of pings
     this.#nextCall = undefined;
-    const listed = this.#runtime.directory.instancesOf(this.#agent).map(({ id }) => id);
-    const all = new Set([...listed, ...this.#left.keys()]);
-    all.delete(this.#instance);
+    const pings = this.#all().map((one) => this.#ping(one, this.#patienceMs));
     // Also wait briefly for unknown peers: an instance that began draining before this one started can still answer.
-    await Promise.all([sleep(this.answerMs / 2), ...[...all].map((one) => this.#ping(one))]);
+    await Promise.all([sleep(this.answerMs / 2), ...pings]);
   }
 
-  async #ping(instance: string): Promise<void> {
+  #all(): string[] {
+    const listed = this.#runtime.directory.instancesOf(this.#agent).map(({ id }) => id);
+    return [...new Set([...listed, ...this.#left.keys()])].filter((id) => id !== this.#instance);
+  }
+
+  async #ping(instance: string, patienceMs: number, consumer?: string): Promise<unknown> {
     const owed = this.#silent.get(instance);
     const since = owed ?? nowMs();
     this.#silent.set(instance, since);
     // Keep the first ping open, so that a hung instance is waited for only once until it responds again.
     const openMs = owed === undefined ? REMEMBER_MS : this.#patienceMs;
-    const answered = ask(this.#runtime, instance, "ping", openMs).then(
-      () => this.#silent.delete(instance),
+    let answer: unknown = NO_ANSWER;
+    const answered = ask(this.#runtime, instance, "ping", openMs, consumer).then(
+      (value) => {
+        answer = value;
+        this.#heard.set(instance, nowMs());
+        this.#silent.delete(instance);
+        this.#losses.delete(instance);
+      },
       (error: unknown) => {
         if (isMeshError(error, "NO_AGENT") && this.unsettledMs === 0) this.#left.delete(instance);
         if (owed === undefined || !isMeshError(error, "TIMEOUT")) this.#silent.delete(instance);
       },
     );
-    await settledWithin(answered, Math.max(this.answerMs, since + this.#patienceMs - nowMs()));
+    const waitMs = Math.max(this.answerMs, since + patienceMs - nowMs());
+    if (!(await settledWithin(answered, waitMs))) await this.readArrivals();
+    if (answer === NO_ANSWER) this.noteLoss(instance);
+    return answer;
+  }
+
+  /** Reads the answers that have arrived, so that a busy process takes no peer for silent. */
+  readArrivals(): Promise<void> {
+    return new Promise((read) => this.#runtime.link.afterArrivals(read));
   }
 }

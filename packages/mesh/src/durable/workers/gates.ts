@@ -97,8 +97,7 @@ function readTask(run: GatedRun): Result {
 function takeOwnership(run: GatedRun): Result {
   const { ownership } = run;
   const isCopy = mayBeCopy(run.delivered, run.envelope.sentAt);
-  if (!isCopy && ownership.takeAtOnce()) return undefined;
-  return ownership.take(isCopy).then(() => void (run.attempt += ownership.past.failed));
+  return ownership.take(isCopy)?.then(() => void (run.attempt += ownership.past.failed));
 }
 
 function findCapability(run: GatedRun): Result {

@@ -26,6 +26,7 @@ import type { InstanceInfo } from "../../runtime/directory.ts";
 import type { Pulling } from "./pull-breaker.ts";
 import { OWN_LANE } from "../tasks/placement.ts";
 import type { TaskServices } from "../tasks/services.ts";
+import type { LaneHistory } from "../ownership/lane-history.ts";
 import type { HeldRun } from "../ownership/task-ownership.ts";
 import { MovedTasks } from "../tenants/moved-tasks.ts";
 import { MAX_CONTESTED, RETIRING_MS, makeRoom, type Retiring } from "../tenants/retirement.ts";
@@ -47,6 +48,7 @@ export class Lanes implements Pulling {
   readonly #info: InstanceInfo;
   readonly #durable: Durables;
   readonly #puller: Puller;
+  readonly #history: LaneHistory;
   readonly #lanes = new Map<string, TaskLane>();
   readonly #goneSince = new Map<string, number>();
   /** The consumers that this worker leaves to other hosts, because their tasks keep failing here. */
@@ -59,7 +61,14 @@ export class Lanes implements Pulling {
   #listed = new Set<string>();
   #makingRoom: Promise<boolean> | undefined;
 
-  constructor(services: TaskServices, info: InstanceInfo, durable: Durables, puller: Puller) {
+  constructor(
+    services: TaskServices,
+    info: InstanceInfo,
+    durable: Durables,
+    puller: Puller,
+    history: LaneHistory,
+  ) {
+    this.#history = history;
     this.#services = services;
     this.#info = info;
     this.#durable = durable;
@@ -174,6 +183,7 @@ export class Lanes implements Pulling {
       const consumer = laneName(lane);
       if (this.#lanes.has(consumer) || retiring.has(consumer)) continue;
       this.#lanes.set(consumer, lane);
+      this.#history.watch(consumer);
       if (isOfTenant(lane.tenant)) this.#movedTasks.set(consumer, new MovedTasks(this.#services));
       const filter = store.filter(lane);
       this.#puller.add({

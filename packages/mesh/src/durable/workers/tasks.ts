@@ -144,6 +144,7 @@ export class Tasks {
       get results() {
         return worker.report;
       },
+      taken: (consumer) => worker.history.report(consumer, worker.runs.values()),
       drain: async () => {
         ignoreHalts();
         await worker.drain();
@@ -153,7 +154,8 @@ export class Tasks {
   }
 
   connectionLost(): void {
-    for (const { peers, requestedCancels } of this.#workers) {
+    for (const { peers, history, requestedCancels } of this.#workers) {
+      history.interrupted();
       peers.disturbed();
       requestedCancels.disturbed();
     }
@@ -165,6 +167,7 @@ export class Tasks {
     this.#submitter.watch.restored();
     void this.#stopEnded(() => true);
     for (const worker of this.#workers) {
+      worker.reconnected();
       void this.services
         .retryUntilDecided(() => worker.restart())
         .catch((error: unknown) =>

@@ -24,6 +24,7 @@ import type { Served } from "../../messaging/calls/served-call.ts";
 import { FlowControl } from "../flow/flow-control.ts";
 import { Tenants } from "../tenants/tenants.ts";
 import { WorkerPeers } from "../ownership/worker-peers.ts";
+import { LaneHistory } from "../ownership/lane-history.ts";
 import { Lanes } from "./lanes.ts";
 import { TaskRun, type RunOwner } from "./run.ts";
 import type { TaskServices } from "../tasks/services.ts";
@@ -68,6 +69,7 @@ export class TaskWorker implements RunOwner {
   readonly runs = new ChurnMap<string, TaskRun>();
   readonly work: Work;
   readonly peers: WorkerPeers;
+  readonly history: LaneHistory;
   readonly slots: WaitingTasks;
   readonly cancellation: Cancellation;
   readonly schemaMatcher: SchemaMatcher;
@@ -116,9 +118,10 @@ export class TaskWorker implements RunOwner {
     }
     this.#ackWaitMs = ackWaitMs;
     this.peers = new WorkerPeers(services.runtime, this.agent, this.instance, ackWaitMs);
+    this.history = new LaneHistory(services, this.peers);
     this.flow = new FlowControl(this, this.#durable.keys());
     this.#puller = this.#makePuller();
-    this.lanes = new Lanes(services, host.info, this.#durable, this.#puller);
+    this.lanes = new Lanes(services, host.info, this.#durable, this.#puller, this.history);
     this.tenants = new Tenants(this, [...this.#durable.keys()], this.lanes);
     this.#pullBreaker = new PullBreaker(host.faults, this.lanes);
     this.slots = new WaitingTasks(this, this.#puller, this.lanes, host);
@@ -173,6 +176,7 @@ export class TaskWorker implements RunOwner {
     await this.refresh();
     this.#stopRefreshing = onRefresh(runtime.link, () => {
       void this.lanes.refresh("poll").catch(() => undefined);
+      this.peers.forgetDrained();
       for (const { id, room, ownership, address, delivered } of this.runs.values()) {
         if (!room?.isStuck) continue;
         const hosts = runtime.directory.candidates(this.agent, address.capability).length;
@@ -288,6 +292,13 @@ export class TaskWorker implements RunOwner {
     if (this.runs.size === 0) this.#idle?.();
   }
 
+  /** Call after a reconnect, because the broker may have forgotten its last deliveries. */
+  reconnected(): void {
+    this.peers.reconnected();
+    this.history.interrupted();
+    for (const { ownership } of this.runs.values()) ownership.reportTwin().catch(() => undefined);
+  }
+
   /** After a reconnect, recreates any streams and lanes that the broker has lost, and resumes fetching. */
   async restart(): Promise<void> {
     this.peers.disturbed();
@@ -332,6 +343,7 @@ export class TaskWorker implements RunOwner {
     const { store, runtime } = this.services;
     if (!runtime.link.connected) return;
     this.peers.disturbed();
+    this.history.interrupted();
     store.forget();
     void store
       .open()

@@ -15,6 +15,7 @@ import {
   type Envelope,
   type Kind,
 } from "@plexus/core";
+import { ifReadable } from "../../base/expected-errors.ts";
 import { sendAnswer } from "../../runtime/reply.ts";
 import { CallerQueue, type WaitingCall } from "./caller-queue.ts";
 import { Activity } from "../../base/activity.ts";
@@ -57,6 +58,8 @@ export class HostedAgent implements AsyncDisposable, CallOwner {
     | {
         readonly load: { running: number; slots: number };
         readonly results: InstanceReport["taskResults"];
+        /** What the instance has taken from a lane, for another host of the agent. */
+        taken(consumer: string): unknown;
         drain(): Promise<void>;
       }
     | undefined;
@@ -342,9 +345,12 @@ export class HostedAgent implements AsyncDisposable, CallOwner {
       case "missing":
         this.respond(answer, KINDS.response, this.#missing(envelope.value));
         return;
-      case "ping":
-        this.respond(answer, KINDS.response, null);
+      case "ping": {
+        const lane = ifReadable(() => envelope.value);
+        const taken = typeof lane === "string" ? this.tasks?.taken(lane) : null;
+        this.respond(answer, KINDS.response, taken ?? null);
         return;
+      }
       case "drain":
         this.respond(answer, KINDS.response, null);
         obeyDrain(this.runtime, this, envelope);

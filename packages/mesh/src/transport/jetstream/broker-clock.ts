@@ -4,7 +4,7 @@ import type { JetStream } from "./jetstream.ts";
 
 const FRESH_MS = 60_000;
 /** Clock differences up to this are ignored, because they are mostly the latency of the answer. */
-const TOLERATED_MS = 250;
+export const TOLERATED_MS = 250;
 
 /** Estimates the broker's time, for delays that the broker executes. This machine's clock may be hours off. */
 export class BrokerClock {

@@ -1,6 +1,7 @@
 import type { Headers, RawMessage } from "../connection/link.ts";
 
 export const ACK = Buffer.from("+ACK");
+export const WORKING = Buffer.from("+WPI");
 
 const BEFORE = "$JS.ACK.".length;
 const DOT = 46;
@@ -11,6 +12,8 @@ export class Delivery {
   readonly data: Uint8Array;
   /** The subject to which acknowledgements are sent. */
   readonly ack: string;
+  /** The name of the consumer that has delivered the message. */
+  readonly consumer: string;
   /** How many times the message has been delivered, this time included. */
   readonly deliveries: number;
   /** The message's sequence in the stream. */
@@ -40,6 +43,7 @@ export class Delivery {
     const end = ack.indexOf(".", pending);
     this.data = data;
     this.ack = ack;
+    this.consumer = ack.slice(ack.lastIndexOf(".", at - 2) + 1, at - 1);
     this.deliveries = numberIn(ack, at, sequence - 1);
     this.sequence = numberIn(ack, sequence, consumerSequence - 1);
     this.consumerSequence = numberIn(ack, consumerSequence, time - 1);
