@@ -11,6 +11,7 @@ export const HOST_FEATURES = [
   "job-cleanup", // finishes a conversation's deletion when its colleagues have a host again
   "tenant-pools", // finds the tasks of tenants that have no consumer, and lets idle consumers of tenants be deleted
   "listener-turns", // gives a retried event its key's turn, and skips the events that an operator has chosen
+  "group-parts", // continues a retried group of `gather` after the parts that are handled
 ] as const;
 
 /** The name of something that a host can do and that hosts of earlier releases cannot. */

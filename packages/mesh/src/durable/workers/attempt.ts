@@ -10,6 +10,7 @@ import { nowMs } from "../../base/clock.ts";
 import { invalidOutput } from "../../messaging/calls/handler-success.ts";
 import type { Served } from "../../messaging/calls/served-call.ts";
 import { deadlineOf } from "../tasks/message.ts";
+import type { GroupPart } from "./group-parts.ts";
 import type { EndingOwner } from "./outcome.ts";
 import { TaskScope, type Execution } from "./scope.ts";
 import { TaskOutbox } from "./task-outbox.ts";
@@ -33,7 +34,13 @@ export class Attempt {
   readonly #sentAt: number;
   readonly #forgettable: boolean;
 
-  constructor(owner: EndingOwner, execution: Execution, served: Served, envelope: Envelope) {
+  constructor(
+    owner: EndingOwner,
+    execution: Execution,
+    served: Served,
+    envelope: Envelope,
+    part?: GroupPart,
+  ) {
     const { services, agent } = owner;
     this.scope = new TaskScope(
       services,
@@ -41,6 +48,7 @@ export class Attempt {
       envelope,
       deadlineOf(envelope),
       services.runtime.log,
+      part,
     );
     this.scope.agent = agent;
     this.#owner = owner;
@@ -54,7 +62,7 @@ export class Attempt {
   async run(input: unknown): Promise<WorkOutcome> {
     const { scope } = this;
     try {
-      let outbox = TaskOutbox.find(this.#execution.records);
+      let outbox = TaskOutbox.find(this.#execution.records && scope.records);
       if (outbox === undefined) {
         const outcome = await this.#handle(input);
         const events = scope.takeEmitted();
@@ -73,7 +81,7 @@ export class Attempt {
   #store(value: unknown, events: readonly EmittedEvent[]): Promise<TaskOutbox> {
     const { scope } = this;
     // A key whose result has expired gives its id to a new task, maybe within the topic's deduplication window.
-    const prefix = emitPrefix(scope.event ? scope.id : `${scope.id}.${this.#sentAt}`);
+    const prefix = emitPrefix(scope.event ? scope.context.id : `${scope.id}.${this.#sentAt}`);
     return this.#execution.ownership.effect(() => {
       if (scope.canceled) throw scope.canceled;
       return TaskOutbox.store(scope.records, prefix, value, events);
@@ -87,7 +95,7 @@ export class Attempt {
     const { services, agent } = this.#owner;
     const timers = this.#startTimers();
     const handler: Served["handler"] = served.capability.on
-      ? (...given) => scope.withFollowUps(served, () => served.handler(...given))
+      ? (given) => scope.withFollowUps(served, () => served.handler(given, scope.context))
       : served.handler;
     try {
       const traced = services.runtime.spans?.around(

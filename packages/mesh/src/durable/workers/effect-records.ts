@@ -63,12 +63,15 @@ const EXPIRED_SHARE = 0.9;
  * envelope with the result, and a second envelope with the effect's origin.
  */
 export class EffectRecords {
+  /** Ends the stored names and the idempotency keys, if the records belong to a part of a task. */
+  readonly #suffix: string;
   readonly #services: TaskServices;
   readonly #execution: Recording;
   readonly #task: Task;
   #loaded: EffectRecord[] | undefined;
 
-  constructor(services: TaskServices, execution: Recording, task: Task) {
+  constructor(services: TaskServices, execution: Recording, task: Task, suffix = "") {
+    this.#suffix = suffix;
     this.#services = services;
     this.#execution = execution;
     this.#task = task;
@@ -120,6 +123,15 @@ export class EffectRecords {
     return this.#execution.repeated ? this.#services.retryUntilDecided(() => this.#all()) : [];
   }
 
+  /** Returns the records of one of several calls of the handler in a task. */
+  async part(suffix: string): Promise<EffectRecords> {
+    const part = new EffectRecords(this.#services, this.#execution, this.#task, suffix);
+    part.#loaded = (await this.earlier()).flatMap((one) =>
+      one.name.endsWith(suffix) ? { ...one, name: one.name.slice(0, -suffix.length) } : [],
+    );
+    return part;
+  }
+
   async write(name: string, value: unknown): Promise<void> {
     await this.#store(name, this.#encode(name, encodePayload(value)));
   }
@@ -146,7 +158,7 @@ export class EffectRecords {
       if (other) return this.#adopt(effect, other.data);
     }
     await effect.prepare?.();
-    const value = await effect.run(`${this.#task.id}:${id}`);
+    const value = await effect.run(`${this.#task.id}:${id}${this.#suffix}`);
     // Fail now if the result cannot be recorded. Otherwise the effect would silently run again later.
     const origin = effect.finished?.();
     const encoded = encodeEffectResult(origin?.name ?? id, value, encodePayload);
@@ -172,7 +184,7 @@ export class EffectRecords {
   ): Promise<unknown> {
     const { id } = effect;
     const execution = this.#execution;
-    const owner = effectOwner(this.#task.id, id);
+    const owner = effectOwner(this.#task.id, id + this.#suffix);
     execution.room?.add(encoded.length);
     const blob = new NewBlob(this.#services, owner, encoded, `The effect ${quote(id)}`);
     const bytes = this.#encode(id, blob.reference, origin);
@@ -242,13 +254,13 @@ export class EffectRecords {
 
   /** Returns the subject of an effect's record. @param leftOver an expired task's record that occupies the subject tried before */
   #subject(name: string, leftOver?: StoredMessage): string {
-    const free = leftOver ? `${name}@${leftOver.sequence}` : name;
+    const free = name + this.#suffix + (leftOver ? `@${leftOver.sequence}` : "");
     return this.#services.runtime.subjects.effect(this.#task.id, escapeKey(free));
   }
 
   #encode(name: string, encoded: Uint8Array, origin?: EffectOrigin): Uint8Array {
     const { instance, attempt, key } = this.#execution;
-    const task = { id: this.#task.id, client: this.#task.sender, name };
+    const task = { id: this.#task.id, client: this.#task.sender, name: name + this.#suffix };
     const result = envelopeBytes(resultFields(task, instance, { encoded }, attempt, 0, key));
     if (origin === undefined) return result;
     const beside = envelopeBytes(resultFields(task, instance, { value: origin }, attempt));

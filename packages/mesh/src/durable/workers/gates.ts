@@ -21,12 +21,12 @@ import { forgotten } from "../../runtime/personal-keys.ts";
 import { readEnvelope, submitterOf } from "../../runtime/stored-envelope.ts";
 import type { FlowControl } from "../flow/flow-control.ts";
 import { inputOwner } from "../tasks/large-values.ts";
-import { UNREADABLE, deadlineOf } from "../tasks/message.ts";
+import { UNREADABLE, deadlineOf, eventOf } from "../tasks/message.ts";
 import { mayBeCopy } from "../ownership/copies.ts";
 import { EffectRecords } from "./effect-records.ts";
 import type { EndingOwner, EndingRun, TaskOutcome } from "./outcome.ts";
 import type { RequestedCancels } from "./requested-cancels.ts";
-import { readTaskInput, type Reading, type SchemaMatcher } from "./schema-matcher.ts";
+import { hasGroup, readTaskInput, type Reading, type SchemaMatcher } from "./schema-matcher.ts";
 import type { Slot } from "./slot.ts";
 import type { TaskOwnership } from "../ownership/task-ownership.ts";
 import { TaskRoom } from "./task-room.ts";
@@ -63,6 +63,8 @@ export interface GatedRun extends EndingRun {
   /** The decrypted input, or the reference to a large one. */
   payload: Uint8Array;
   input: unknown;
+  /** True if the input is an array of a listener's events, as it was stored. */
+  isGroup: boolean;
   records: EffectRecords | undefined;
   cancel(reason: MeshError): void;
 }
@@ -169,7 +171,8 @@ async function fetchInput(run: GatedRun): Promise<void> {
 }
 
 function validateInput(run: GatedRun): Result {
-  const reading = readTaskInput(run.served, run.delivered, run.input, run.envelope.contentType);
+  run.isGroup = hasGroup(run.served, run.delivered, run.input);
+  const reading = readTaskInput(run, run.envelope.contentType);
   if (reading.is !== "understood") return passOn(run, reading);
   run.input = reading.input;
   return undefined;
@@ -186,7 +189,8 @@ async function passOn(
     capability,
     value: run.input,
     contentType: envelope.contentType,
-    refused: reading.is === "refused",
+    isSingleEvent: !run.isGroup && eventOf(run.delivered) !== undefined,
+    refused: reading.is !== "partial",
     history: ending.history(),
   });
   if (ownership.released) return "left";
@@ -197,7 +201,7 @@ async function passOn(
     return "left";
   }
   if (reading.is === "refused") throw reading.error;
-  owner.schemaMatcher.dropped(capability, run.id, reading.error);
+  if (reading.is === "partial") owner.schemaMatcher.dropped(capability, run.id, reading.error);
   run.input = reading.input;
   return undefined;
 }

@@ -20,6 +20,7 @@ import { Attempt, onlyFollows } from "./attempt.ts";
 import type { EffectRecords } from "./effect-records.ts";
 import type { RunReport } from "../tasks/host-query.ts";
 import { TaskOwnership, type OwningWorker, type HeldRun } from "../ownership/task-ownership.ts";
+import { handleGroup, type GroupPart } from "./group-parts.ts";
 import { TaskOutcome } from "./outcome.ts";
 import { UNRECORDED, dueSince, resultFields, type TaskNotification } from "../tasks/message.ts";
 import type { Execution, TaskScope } from "./scope.ts";
@@ -62,6 +63,7 @@ export class TaskRun implements AttemptedWork, Execution, GatedRun, HeldRun {
   durability!: ResolvedDurability;
   payload!: Uint8Array;
   input: unknown;
+  isGroup = false;
   permit: Permit | undefined;
   key: PersonalKey | undefined;
   room: TaskRoom | undefined;
@@ -208,13 +210,18 @@ export class TaskRun implements AttemptedWork, Execution, GatedRun, HeldRun {
       owner.metrics(this.address.capability).wait.observe(waitMs / 1_000);
     if (ownership.past.cause === "host_lost") this.#reassigned();
     ownership.begin();
-    const attempt = new Attempt(owner, this, this.served, envelope);
-    this.#scope = attempt.scope;
-    this.#scope.work = running;
-    const outcome = await attempt.run(this.input);
+    let attempt: Attempt | undefined;
+    const handle = (input: unknown, part?: GroupPart): Promise<WorkOutcome> => {
+      attempt = new Attempt(owner, this, this.served, envelope, part);
+      this.#scope = attempt.scope;
+      this.#scope.work = running;
+      if (this.canceled) this.#scope.cancel(this.canceled);
+      return attempt.run(input);
+    };
+    const outcome = await (this.isGroup ? handleGroup(this, handle) : handle(this.input));
     this.input = undefined; // a delayed acknowledgement must not keep it in memory
     const error = "error" in outcome ? outcome.error : undefined;
-    const lingering = error && owner.flow.outlast(this, attempt.handling);
+    const lingering = error && owner.flow.outlast(this, attempt?.handling);
     if (lingering) await lingering;
     owner.executed(this, error);
     const confirming = ownership.conclude(error !== undefined && this.canceled === undefined);

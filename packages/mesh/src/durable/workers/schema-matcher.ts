@@ -7,8 +7,9 @@ import {
   validate,
   type Agent,
   type AgentDescription,
+  type JsonSchema,
 } from "@plexus/core";
-import type { z } from "zod";
+import { z } from "zod";
 import { fieldNames } from "../../base/dropped-fields.ts";
 import { undeclaredFields } from "../../base/json-schema-fields.ts";
 import { explain } from "../../base/schema-issues.ts";
@@ -26,6 +27,8 @@ export type Reading =
   | { readonly is: "understood"; readonly input: unknown }
   /** The input has unknown fields, and the submitter has not said whether its own contract knows them. */
   | { readonly is: "partial"; readonly input: unknown; readonly error: MeshError }
+  /** The input is a group of valid events, and this host has no `gather`. */
+  | { readonly is: "ungathered"; readonly input: unknown; readonly error: MeshError }
   | { readonly is: "refused"; readonly error: MeshError };
 
 /** An input that this host's contract refuses or only partly understands. */
@@ -33,6 +36,8 @@ interface InputMismatch {
   readonly capability: string;
   readonly value: unknown;
   readonly contentType: string | undefined;
+  /** True if the value is one event, which a host with `gather` takes too. */
+  readonly isSingleEvent: boolean;
   readonly refused: boolean;
   readonly history: readonly FailedAttempt[];
 }
@@ -41,25 +46,29 @@ const ANSWER_MS = 1_000;
 const SILENCE_MS = 30_000; // longer than the registry takes to drop a hung instance
 const MAX_WARNINGS = 100;
 
+/** True if the input of a listener's task is an array of events. */
+export function hasGroup({ capability: { on } }: Served, task: Delivery, value: unknown): boolean {
+  const event = Array.isArray(value) && eventOf(task);
+  if (!on || !event) return false;
+  if (event.ids !== undefined) return true;
+  // An operator may have given a single event an array as its corrected input.
+  return Boolean(on.gather) && !validate(on.topic.schema, value).success;
+}
+
 /** Parses a task's input. A listener's task may be from before a deploy that has added or removed `gather`. */
 export function readTaskInput(
-  { capability: { on, input } }: Served,
-  task: Pick<Delivery, "header">,
-  value: unknown,
+  task: { served: Served; delivered: Delivery; input: unknown; isGroup: boolean },
   contentType?: string,
 ): Reading {
-  const event = (on?.gather || Array.isArray(value)) && eventOf(task);
-  if (!on || !event) return readInput(input, value, contentType);
-  // An operator may have given a single event an array as its corrected input, or a group a single event.
-  const isGroup =
-    Array.isArray(value) && (event.ids !== undefined || !validate(on.topic.schema, value).success);
-  if (on.gather && !isGroup) {
-    const one = readInput(on.topic.schema, value, contentType);
+  const { on, input: schema } = task.served.capability;
+  if (on?.gather && !task.isGroup && eventOf(task.delivered)) {
+    const one = readInput(on.topic.schema, task.input, contentType);
     return one.is === "refused" ? one : { ...one, input: [one.input] };
   }
-  if (on.gather || !isGroup || !event.ids) return readInput(input, value, contentType);
-  const text = "The task has a group of events. Start a host that has gather, and retry the task.";
-  return { is: "refused", error: new MeshError("INVALID_INPUT", text) };
+  if (on?.gather || !task.isGroup) return readInput(schema, task.input, contentType);
+  const group = readInput(z.array(schema), task.input, contentType);
+  const error = new MeshError("INVALID_INPUT", "The task has a group, and the host has no gather.");
+  return group.is === "refused" ? group : { is: "ungathered", input: group.input, error };
 }
 
 function readInput(schema: z.ZodType, value: unknown, contentType?: string): Reading {
@@ -121,7 +130,10 @@ export class SchemaMatcher {
     const unfit = new Set([own, ...tried.map(({ said }) => said)].map(kindOf));
     const fit: string[] = [];
     for (const [kind, alike] of Map.groupBy(descriptions, ({ said }) => kindOf(said))) {
-      if (unfit.has(kind) || !(await doesBetter(alike[0]!.said, own, mismatch))) continue;
+      const { id: first, said } = alike[0]!;
+      if (unfit.has(kind) || !said.capabilities[capability]?.durable) continue;
+      const theirs = schemaFor(mismatch, said, directory.get(first)?.info);
+      if (!(await doesBetter(theirs, schemaFor(mismatch, own, this.#info), mismatch))) continue;
       fit.push(...alike.map(({ id }) => id));
     }
     if (fit.length > 0) return { instance: fit[Math.floor(Math.random() * fit.length)]! };
@@ -154,16 +166,26 @@ export class SchemaMatcher {
   }
 }
 
+/** The schema with which a host would read the input. With `gather`, it describes an array. */
+function schemaFor(
+  { capability, isSingleEvent }: InputMismatch,
+  { capabilities }: AgentDescription,
+  host: InstanceInfo | undefined,
+): JsonSchema {
+  const { input } = capabilities[capability]!;
+  if (!isSingleEvent || !host?.listens?.[capability]?.gathers) return input;
+  const { type: _array, items, ...definitions } = input;
+  return { ...definitions, ...(items as JsonSchema) };
+}
+
 async function doesBetter(
-  other: AgentDescription,
-  own: AgentDescription,
-  { capability, value, contentType, refused }: InputMismatch,
+  theirs: JsonSchema,
+  own: JsonSchema,
+  { value, contentType, refused }: InputMismatch,
 ): Promise<boolean> {
-  const theirs = other.capabilities[capability];
-  if (!theirs?.durable) return false;
   const { problemOf } = await import("../../base/json-schema-problem.ts");
-  if (problemOf(theirs.input, value ?? null) !== undefined) return false;
-  const unknown = undeclaredFields(theirs.input, value);
+  if (problemOf(theirs, value ?? null) !== undefined) return false;
+  const unknown = undeclaredFields(theirs, value);
   if (refused) return !unknown.some(knownToSubmitter(contentType) ?? (() => false));
-  return unknown.length < undeclaredFields(own.capabilities[capability]!.input, value).length;
+  return unknown.length < undeclaredFields(own, value).length;
 }

@@ -22,6 +22,7 @@ import type { Delivery } from "../../transport/jetstream/delivery.ts";
 import { eventOf, isUnattended } from "../tasks/message.ts";
 import { waitsOutOutages } from "../tasks/retry.ts";
 import { FollowUps } from "./follow-ups.ts";
+import type { GroupPart } from "./group-parts.ts";
 import type { Slot } from "./slot.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { tenantOfTask } from "../tasks/tenant.ts";
@@ -44,6 +45,7 @@ export interface Execution extends Required<Recording> {
 export class TaskScope extends EmittingScope {
   readonly #services: TaskServices;
   readonly #execution: Execution;
+  readonly #part: GroupPart | undefined;
   readonly #tenant: string | undefined;
   #effects: Effects<EffectReplay> | undefined;
   #followUps: FollowUps | undefined;
@@ -61,6 +63,7 @@ export class TaskScope extends EmittingScope {
     envelope: Envelope,
     deadlineMs: number,
     log: Logger,
+    part?: GroupPart,
   ) {
     super(envelope, deadlineMs, log, services.runtime.emitted);
     this.durable = true;
@@ -68,6 +71,7 @@ export class TaskScope extends EmittingScope {
     this.unattended = isUnattended(delivered) || waitsOutOutages(delivered, durability.retry);
     this.#services = services;
     this.#execution = execution;
+    this.#part = part;
     this.#tenant = tenantOfTask(envelope, execution.address.tenant);
   }
 
@@ -75,8 +79,23 @@ export class TaskScope extends EmittingScope {
     return this.#tenant;
   }
 
+  /**
+   * The handler's argument. Handlers derive the ids of their follow-ups from `context.id`, so each
+   * part of a group shows its own, while the scope keeps that of the task.
+   */
+  get context(): TaskScope {
+    const id = this.#part?.id;
+    if (id === undefined) return this;
+    return new Proxy(this, {
+      get(scope, name) {
+        const value: unknown = name === "id" ? id : Reflect.get(scope, name);
+        return typeof value === "function" ? (value.bind(scope) as unknown) : value;
+      },
+    });
+  }
+
   get event(): HandledEvent | undefined {
-    return eventOf(this.#execution.delivered);
+    return this.#part?.event ?? eventOf(this.#execution.delivered);
   }
 
   override get about(): string | undefined {
@@ -188,6 +207,7 @@ export class TaskScope extends EmittingScope {
   }
 
   get records(): EffectRecords {
+    if (this.#part) return this.#part.records;
     return (this.#execution.records ??= new EffectRecords(this.#services, this.#execution, this));
   }
 

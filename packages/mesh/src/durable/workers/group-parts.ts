@@ -1,0 +1,99 @@
+import { FOLLOW_UP, MeshError, resolveGather, toMeshError, type WorkOutcome } from "@plexus/core";
+import { eventTaskId } from "../../base/event-task-id.ts";
+import type { HandledEvent } from "../../messaging/calls/listener-context.ts";
+import { RECHECK, eventOf } from "../tasks/message.ts";
+import type { EffectRecords } from "./effect-records.ts";
+import type { GatedRun } from "./gates.ts";
+import { isPassedOn } from "./schema-matcher.ts";
+
+/*
+ * A retried group may be larger than its listener now allows. It stays one task, and so keeps its
+ * key's turn, but its host calls the handler for one part after the other. The names of a part's
+ * records end with the numbers of its events. Events that have a record keep their grouping,
+ * because their effects would otherwise run again.
+ */
+
+/** Some events of a group, for one call of the handler. */
+export interface GroupPart {
+  readonly id: string;
+  readonly event: HandledEvent;
+  readonly records: EffectRecords;
+}
+
+type Handle = (input: unknown, part?: GroupPart) => Promise<WorkOutcome>;
+
+/** The name of the record that says that a task's group is handled in parts. */
+export const IN_PARTS = `${FOLLOW_UP}parts`;
+const HANDLED = `${FOLLOW_UP}handled`;
+const SUFFIX = /#events-(\d+)-(\d+)$/;
+
+/** Calls the handler for a group, in parts if it is retried and too large. */
+export async function handleGroup(run: GatedRun, handle: Handle): Promise<WorkOutcome> {
+  const events = run.input as unknown[];
+  const { records } = run;
+  try {
+    const names = ((await records?.earlier()) ?? []).map(({ name }) => name);
+    if (records && (names.includes(IN_PARTS) || (names.length === 0 && maySplit(run)))) {
+      await records.keepFirst(IN_PARTS, true);
+      return await handleParts(run, records, names, handle);
+    }
+    return await handle(inputOf(run, events));
+  } catch (error) {
+    return { error: toMeshError(error) };
+  }
+}
+
+/** True for the first execution of a retry, unless a host of 0.6.0 could begin again after it. */
+function maySplit(run: GatedRun): boolean {
+  const { owner, address, delivered, ending, ownership } = run;
+  if ((run.input as unknown[]).length <= limitOf(run) || !delivered.header(RECHECK)) return false;
+  // An interrupted effect must run again with the same idempotency key.
+  if (ownership.past.cause || !ending.history().every(isPassedOn)) return false;
+  const hosts = owner.services.runtime.directory.candidates(address.agent, address.capability);
+  return hosts.every(({ info }) => info.features?.includes("group-parts"));
+}
+
+async function handleParts(
+  run: GatedRun,
+  all: EffectRecords,
+  names: readonly string[],
+  handle: Handle,
+): Promise<WorkOutcome> {
+  const events = run.input as unknown[];
+  const ends = new Map<number, number>();
+  for (const found of names.map((name) => SUFFIX.exec(name)))
+    if (found) ends.set(Number(found[1]) - 1, Number(found[2]));
+  let outcome: WorkOutcome = { value: undefined };
+  for (let from = 0, to; from < events.length; from = to) {
+    to = ends.get(from) ?? Math.min(from + limitOf(run), events.length);
+    const suffix = `#events-${from + 1}-${to}`;
+    const records = await all.part(suffix);
+    if (records.loaded.some(({ name }) => name === HANDLED)) continue;
+    const event = partOf(eventOf(run.delivered)!, events.length, from, to);
+    const id = eventTaskId(run.id + suffix);
+    outcome = await handle(inputOf(run, events.slice(from, to)), { id, event, records });
+    if ("error" in outcome) break;
+    if (to < events.length) await records.keepFirst(HANDLED, true); // the result ends the last part
+  }
+  return outcome;
+}
+
+function limitOf({ served: { name, capability } }: GatedRun): number {
+  return capability.on?.gather ? resolveGather(name, capability.on.gather).events : 1;
+}
+
+/** The handler's argument. If the events are too many, it tells the operator how to split them. */
+function inputOf(run: GatedRun, events: unknown[]): unknown {
+  const gathers = run.served.capability.on?.gather;
+  if (events.length <= limitOf(run)) return gathers ? events : events[0];
+  const text = `The task has a group of ${events.length} events, and the listener takes ${limitOf(run)}. A retry of its dead letter splits a group that has no recorded effect, once no host is older than 0.7.0. A retry with --input also splits any other, and runs its effects again.`;
+  if (!gathers) throw new MeshError("INVALID_INPUT", text);
+  run.owner.services.runtime.log.warn({ agent: run.owner.agent, task: run.id }, text);
+  return events;
+}
+
+/** An operator's input may have another number of events, whose ids are then unknown. */
+function partOf(group: HandledEvent, size: number, from: number, to: number): HandledEvent {
+  if (group.ids?.length !== size) return { ...group, id: `${group.id}.${from + 1}` };
+  return { ...group, id: group.ids[from]!, ids: group.ids.slice(from, to) };
+}
