@@ -1,6 +1,6 @@
 import type { Execution, PastTask } from "@plexus/mesh";
 import { expect, test } from "vitest";
-import { eventAspects } from "../../../packages/cli/src/replay/event-difference.ts";
+import { eventAspects } from "../../../packages/cli/src/replay/comparing/event-difference.ts";
 import { EventFindings } from "../../../packages/cli/src/replay/event-findings.ts";
 import { recordedExecution } from "../../../packages/mesh/src/replay/actions.ts";
 import { SEND_LOG } from "../../../packages/mesh/src/runtime/sends/send-log.ts";

@@ -1,11 +1,11 @@
 import { getOrInsert, toJson } from "@plexus/core";
 import type { HandledEvent, PastTask } from "@plexus/mesh";
-import { isChange } from "./difference.ts";
-import { EVENT_KINDS, type EventAspect, type EventKind } from "./event-difference.ts";
+import { isChange } from "./comparing/difference.ts";
+import { EVENT_KINDS, type EventAspect, type EventKind } from "./comparing/event-difference.ts";
 import type { EventTrial } from "./event-trial.ts";
 import { count, total, type Counts } from "./findings.ts";
 import { LineFile, type Place } from "./line-file.ts";
-import { Noise } from "./noise.ts";
+import { Noise } from "./comparing/noise.ts";
 import type { Unasked } from "./run.ts";
 
 /** An event or a group that the working copy handles differently. `--json` lists these. */

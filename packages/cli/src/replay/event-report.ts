@@ -1,8 +1,8 @@
 import type { Execution } from "@plexus/mesh";
 import { dollars } from "../terminal/dollars.ts";
 import { oneLine, paint, plural, print, shorten } from "../terminal/output.ts";
-import type { Decision } from "./difference.ts";
-import { EVENT_KINDS, type EventAspect } from "./event-difference.ts";
+import type { Decision } from "./comparing/difference.ts";
+import { EVENT_KINDS, type EventAspect } from "./comparing/event-difference.ts";
 import type { EventFinding, EventFindings } from "./event-findings.ts";
 import { markup } from "./markup.ts";
 import { pageStart, side } from "./page.ts";

@@ -8,8 +8,8 @@ import {
   type PastTask,
 } from "@plexus/mesh";
 import { UsageError } from "../terminal/exit-codes.ts";
-import { eventAspects, type EventAspect, type EventKind } from "./event-difference.ts";
-import type { Pair } from "./noise.ts";
+import { eventAspects, type EventAspect, type EventKind } from "./comparing/event-difference.ts";
+import type { Pair } from "./comparing/noise.ts";
 import type { ReplayOptions } from "./options.ts";
 import type { PaidAnswers } from "./paid-answers.ts";
 import type { Spending } from "./spending.ts";

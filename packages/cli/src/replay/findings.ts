@@ -1,8 +1,8 @@
 import type { ReplayStep, StepPlace, UnaskedStep } from "@plexus/assistant";
-import { risksOf, urgencyOf, type Decision, type Risk } from "./difference.ts";
+import { risksOf, urgencyOf, type Decision, type Risk } from "./comparing/difference.ts";
 import { excerptOf, type Line } from "./excerpt.ts";
 import { LineFile, type Place } from "./line-file.ts";
-import { Noise } from "./noise.ts";
+import { Noise } from "./comparing/noise.ts";
 import type { Trial } from "./trial.ts";
 
 /** A model step whose replayed reply differs from the recorded reply. `--json` lists these. */

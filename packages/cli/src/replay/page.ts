@@ -1,6 +1,6 @@
 import type { LabelledCall } from "@plexus/assistant";
 import { canonicalJson, truncate } from "@plexus/core";
-import { KINDS, RISKS, onlyIn, type Decision } from "./difference.ts";
+import { KINDS, RISKS, onlyIn, type Decision } from "./comparing/difference.ts";
 import type { Line } from "./excerpt.ts";
 import type { Finding, Findings } from "./findings.ts";
 import { Markup, markup } from "./markup.ts";

@@ -3,7 +3,7 @@ import { dirname, join } from "node:path";
 import { createInterface } from "node:readline";
 import { canonicalJson, jsonDigest } from "@plexus/core";
 import { findMeshFile } from "../dev/mesh-file.ts";
-import { onlyClockMoved, splitReadings, type Readings } from "./clock-readings.ts";
+import { onlyClockMoved, splitReadings, type Readings } from "./comparing/clock-readings.ts";
 import { LineFile, type Place } from "./line-file.ts";
 import type { ReplayOptions } from "./options.ts";
 

@@ -4,7 +4,7 @@ import { dollars } from "../terminal/dollars.ts";
 import { printLines } from "../terminal/lines.ts";
 import { jsonOf, note, oneLine, paint, plural, print, shorten } from "../terminal/output.ts";
 import { printTable } from "../terminal/table.ts";
-import { RISKS, isChange, type Decision } from "./difference.ts";
+import { RISKS, isChange, type Decision } from "./comparing/difference.ts";
 import type { Finding, Findings } from "./findings.ts";
 import type { PaidAnswers } from "./paid-answers.ts";
 import type { Stop } from "./run.ts";

@@ -16,7 +16,7 @@ import {
   type Aspect,
   type Decision,
   type Difference,
-} from "./difference.ts";
+} from "./comparing/difference.ts";
 import { excerptOf } from "./excerpt.ts";
 import type { ReplayModels } from "./models.ts";
 import type { ReplayOptions } from "./options.ts";
