@@ -21,6 +21,7 @@ import {
   type Asking,
   type Form,
 } from "./model-call.ts";
+import { withoutTools } from "./without-tools.ts";
 
 /** Options of {@link languageModel}. */
 export interface LanguageModelOptions extends Pick<
@@ -72,8 +73,9 @@ function modelOf(
     modelId,
     supportedUrls,
   }: Pick<LanguageModelV4, "provider" | "modelId" | "supportedUrls">,
-  call: Caller,
+  caller: Caller,
 ): LanguageModelV4 {
+  const call: Caller = (options, ...how) => withoutTools(options, caller(options, ...how));
   return {
     specificationVersion: "v4",
     provider,
