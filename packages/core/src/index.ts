@@ -107,7 +107,7 @@ export type { EnclosingEffect } from "./effects/enclosing-effect.ts";
 export { Effects } from "./effects/effects.ts";
 export { KeyedLoop, type KeyedContext } from "./effects/keyed-loop.ts";
 export { readKey, keyOption, type EffectKey, type ReadKey } from "./effects/effect-key.ts";
-export { isReservation, type NewEffect } from "./effects/record.ts";
+export { isReservation, type NewEffect, type RecordOrigin } from "./effects/record.ts";
 export { EffectReplay, type EffectStore, type GuessedEffect } from "./guessing/effect-replay.ts";
 export type { Call as ReplayedCall } from "./guessing/execution/calls.ts";
 export { callerPosition } from "./guessing/execution/branch.ts";
@@ -448,6 +448,7 @@ export { runSteps, type LoopSteps, type PlannedCall } from "./loop/tool-loop.ts"
 export { cutBytes, outputText, resultGap } from "./loop/result-cutter.ts";
 export { withTimeout } from "./resilience/with-timeout.ts";
 export { checkRunnable, checkTools } from "./loop/tool-call.ts";
+export type { LoopCall } from "./loop/tool-call.ts";
 export { toolBan } from "./loop/tool-ban.ts";
 export { CallIds } from "./loop/call-ids.ts";
 export { continuedSummary, summaryText, withOpening } from "./loop/summarizer.ts";

@@ -65,7 +65,11 @@ const ONE_TOKEN = { inputTokens: 1, outputTokens: 1 };
  * ```
  */
 export async function openModels(options: ModelsOptions = {}): Promise<Models> {
-  const apart = interception.current && { fleet: localFleet(), budgets: {}, calls: false };
+  const apart = interception.current && {
+    fleet: interception.current.fleet,
+    budgets: {},
+    calls: false,
+  };
   const models = new OpenModels({ ...options, ...apart });
   try {
     await models.open();

@@ -94,6 +94,7 @@ test("each regression is found in its own event, and nothing reaches the mesh", 
   expect(lines.toSorted()).toEqual(
     Object.entries(expected)
       .map((one) => one.join(": "))
+      .concat("label: value run ask: result.object.label")
       .toSorted(),
   );
   expect(found).toMatchObject({ code: 1, verdict: "incomplete", counts: { same: 0, failed: 4 } });
@@ -118,7 +119,7 @@ test.for(Object.entries(REGRESSIONS).slice(0, sized(1, 6)))(
     expect(code).toBe(1);
     expect(
       noise!.aspects.filter((one) => one.exceeded).map(({ kind, of }) => `${kind} ${of}`),
-    ).toContain(aspect);
+    ).toContain(change === "label" ? "value run ask: result.object.label" : aspect);
   },
 );
 
@@ -172,7 +173,11 @@ test("events whose records have expired are not called unchanged", SLOW, async (
   const { streams } = await jetstreamManager(await meshes.nats());
   await streams.update(`${meshes.name}-results`, { max_age: 1e8, duplicate_window: 1e8 });
   const found = await replay({});
-  expect(found).toMatchObject({ code: 1, verdict: "incomplete", counts: { replayed: 0 } });
+  expect(found).toMatchObject({
+    code: 1,
+    verdict: "incomplete",
+    counts: { replayed: 0, missed: 2 * ISSUES },
+  });
   expect(Object.keys(found.reasons.skipped)).toEqual([expect.stringContaining("expired")]);
 });
 

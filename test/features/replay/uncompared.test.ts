@@ -2,6 +2,7 @@ import type { Execution, PastTask } from "@plexus/mesh";
 import { expect, test } from "vitest";
 import { eventAspects } from "../../../packages/cli/src/replay/comparing/event-difference.ts";
 import { EventFindings } from "../../../packages/cli/src/replay/event-findings.ts";
+import { verdictOf } from "../../../packages/cli/src/replay/report.ts";
 import { recordedExecution } from "../../../packages/mesh/src/replay/actions.ts";
 import { SEND_LOG } from "../../../packages/mesh/src/runtime/sends/send-log.ts";
 
@@ -13,7 +14,7 @@ function hashed(value: string): Execution {
     origin: undefined,
     value: () => [{ name: "command a.b", target: "", value }],
   };
-  return recordedExecution({ ...task, records: [log] }, () => false);
+  return recordedExecution({ ...task, records: [log] }, []);
 }
 
 function failed(message: string): Execution {
@@ -26,7 +27,17 @@ test.for([
 ] as const)("an event whose handler %s is not called unchanged", ([, execute]) => {
   using findings = new EventFindings();
   const [recorded, candidate] = [execute("a"), execute("b")];
-  const random = eventAspects(execute("c"), candidate, true);
+  const random = eventAspects(execute("c"), candidate);
   findings.add(task, { recorded, candidate, random, aspects: [] });
   expect(findings.summary().counts).toMatchObject({ same: 0, skipped: 1 });
+});
+
+test.for([
+  [true, "incomplete"],
+  [false, "unchanged"],
+] as const)("beside an equal event, a skipped one with missed: %s is %s", ([missed, verdict]) => {
+  using findings = new EventFindings();
+  findings.add(task, { recorded: hashed("a"), candidate: hashed("a"), random: [], aspects: [] });
+  findings.addUnasked({ is: "skipped", why: "", missed });
+  expect(verdictOf({ ...findings.summary(), stopped: null })).toBe(verdict);
 });

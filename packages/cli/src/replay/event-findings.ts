@@ -30,7 +30,8 @@ const MAX_CHANGES = 100;
 
 /** Counts the events of a replay by their changes, and keeps the changed ones in a temporary file. */
 export class EventFindings implements Disposable {
-  readonly counts = { replayed: 0, same: 0, changed: 0, unjudged: 0 };
+  /** `missed` counts the skipped events that the listener may have handled with success. */
+  readonly counts = { replayed: 0, same: 0, changed: 0, unjudged: 0, missed: 0 };
   readonly noise = new Noise<PastTask, EventKind>(KINDS);
   /** "group" once a task has had gathered events. */
   unit: "event" | "group" = "event";
@@ -43,12 +44,12 @@ export class EventFindings implements Disposable {
     const { aspects, recorded, candidate, random } = trial;
     const isChanged = aspects.some(({ kind }) => isChange(kind));
     if (task.event.ids) this.unit = "group";
-    if (candidate.stopped && recorded.error)
+    if (candidate.stopped && recorded.error && !isChanged)
       return count(this.#reasons.skipped, `it had failed, and ${candidate.stopped}`);
     if (candidate.stopped && !isChanged) return count(this.#reasons.failed, candidate.stopped);
     if (recorded.error && !isChanged) return count(this.#reasons.skipped, FAILS_AGAIN);
     if (!isChanged && random.some(({ of }) => of.endsWith(".#hash")))
-      return count(this.#reasons.skipped, RANDOM_HASH);
+      return this.addUnasked({ is: "skipped", why: RANDOM_HASH, missed: true });
     this.counts.replayed++;
     this.noise.add(task, trial);
     if (candidate.stopped) count(this.#reasons.caveats, `the rest, because ${candidate.stopped}`);
@@ -60,6 +61,8 @@ export class EventFindings implements Disposable {
     for (const name of new Set(candidate.actions.map((one) => one.name)))
       if (name.startsWith("run "))
         count(this.#reasons.caveats, `the inside of effect ${name.slice(4)}`);
+    for (const name of candidate.states ?? [])
+      count(this.#reasons.caveats, `state ${name}, which was read as it is today`);
     if (aspects.length === 0) return void this.counts.same++;
     this.counts[isChanged ? "changed" : "unjudged"]++;
     const input = task.events.map(({ value }) => toJson(value));
@@ -77,7 +80,8 @@ export class EventFindings implements Disposable {
       if (++change.count <= MAX_EXAMPLES) change.examples.push(place);
   }
 
-  addUnasked({ is, why }: Unasked): void {
+  addUnasked({ is, why, missed }: Unasked): void {
+    if (missed) this.counts.missed++;
     count(this.#reasons[is], why);
   }
 

@@ -10,10 +10,13 @@ import { withProgress } from "../llm/compare/cap.ts";
 import { dollars } from "../terminal/dollars.ts";
 import { UsageError, rethrowInvalid } from "../terminal/exit-codes.ts";
 import { saveLines } from "../terminal/lines.ts";
+import { note } from "../terminal/output.ts";
 import { EventFindings } from "./event-findings.ts";
 import { eventPageLines, printEventReport, type EventReport } from "./event-report.ts";
-import { EventTrials, cappedCalls } from "./event-trial.ts";
+import { EventTrials } from "./event-trial.ts";
 import { rounded } from "./findings.ts";
+import { cappedCalls } from "./model-calls.ts";
+import { ReplayModels } from "./models.ts";
 import type { ReplayOptions } from "./options.ts";
 import { PaidAnswers } from "./paid-answers.ts";
 import { conclude, printJsonReport } from "./report.ts";
@@ -32,17 +35,28 @@ export async function replayEvents(
   const spending = new Spending(options, signal);
   const { spent } = spending;
   interception.current = cappedCalls(spending, paid);
+  await using models = new ReplayModels(options);
+  await using opened = new AsyncDisposableStack();
+  const judge = options.judge === undefined ? undefined : await models.named(options.judge)(opened);
+  const { run = [], timeout = "5m" } = options;
+  if (run.length > 0)
+    note(
+      `These effects really run, with all that is in them: ${run.join(", ")}. Plexus holds back the tools of llm.run and languageModel(llm). It cannot see another client's tools or cost.`,
+    );
   const start = () => {
     // The invalid address keeps child processes and earlier releases from finding the broker.
     Object.assign(process.env, env, { PLEXUS_SERVERS: "replay://" });
     return raceSignal(loadModule(module), signal);
   };
   const connecting = connectOptions(options, undefined, () => undefined); // creates no mesh
-  await using listener = await ListenerReplay.open(connecting, name, start).catch(rethrowInvalid);
+  await using listener = await ListenerReplay.open(connecting, name, start, timeout).catch(
+    rethrowInvalid,
+  );
   using findings = new EventFindings();
-  const trials = new EventTrials(listener, options);
+  const trials = new EventTrials(listener, options, judge);
   const progress = () =>
-    `${findings.counts.replayed} ${findings.unit}s done, ${dollars(spent.usd, spent.unpriced)} spent`;
+    `${findings.counts.replayed} ${findings.unit}s done` +
+    (trials.measured.size > 0 ? `, ${dollars(spent.usd, spent.unpriced)} spent` : "");
   const running = runSteps(
     chosenTasks(listener, options, signal),
     { trials, findings },
@@ -50,6 +64,8 @@ export async function replayEvents(
     signal,
   );
   const stopped = (await withProgress(running, progress)) ?? null;
+  // `--limit` alone asks for a number of events, whichever they are.
+  if (!options.since && findings.counts.replayed === options.limit) findings.counts.missed = 0;
   // A misspelled name must not pass for a prompt that changes nothing.
   if (!stopped && findings.counts.replayed > 0)
     for (const effect of trials.unused)
@@ -57,10 +73,13 @@ export async function replayEvents(
         is: "failed",
         why: `--run ${effect}: the handler has called no such effect`,
       });
+  const ran = run.filter((one) => !trials.unused.has(one));
   const report: EventReport = {
     listener: name,
     candidate: relative(".", module),
-    ran: options.run?.filter((one) => !trials.unused.has(one)) ?? [],
+    ran,
+    unmeasured: ran.filter((one) => !trials.measured.has(one)),
+    recordsSince: listener.past.recordsSince?.toISOString() ?? null,
     stopped,
     ...findings.summary(),
     spentUsd: rounded(spent.usd)!,

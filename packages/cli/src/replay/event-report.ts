@@ -1,8 +1,9 @@
 import type { Execution } from "@plexus/mesh";
 import { dollars } from "../terminal/dollars.ts";
 import { oneLine, paint, plural, print, shorten } from "../terminal/output.ts";
-import type { Decision } from "./comparing/difference.ts";
+import { onlyIn, type Decision } from "./comparing/difference.ts";
 import { EVENT_KINDS, type EventAspect } from "./comparing/event-difference.ts";
+import { callsIn, decidedIn } from "./comparing/result-difference.ts";
 import type { EventFinding, EventFindings } from "./event-findings.ts";
 import { markup } from "./markup.ts";
 import { pageStart, side } from "./page.ts";
@@ -16,6 +17,10 @@ export interface EventReport
   readonly listener: string;
   /** The names of the effects that have run again. */
   readonly ran: readonly string[];
+  /** Those that have called no model through `plexus/llm`. `spentUsd` lacks what they have cost. */
+  readonly unmeasured: readonly string[];
+  /** The records of earlier events have expired. An ISO time, or null if they never expire. */
+  readonly recordsSince: string | null;
 }
 
 const WITH_EXAMPLE = 10;
@@ -26,8 +31,9 @@ export function printEventReport(report: EventReport, findings: EventFindings): 
     print(`\n${paint("bold", titleOf(change, report))}`);
     const [example] = at < WITH_EXAMPLE ? findings.examplesOf(change) : [];
     if (example === undefined) continue;
-    const [old, now] = [briefly(example.recorded, change), briefly(example.candidate, change)];
-    print(`  ${placeOf(example)}\n  - ${around(old, now)}\n  + ${around(now, old)}`);
+    const [before, after] = sidesOf(example, change);
+    const [old, now] = [briefly(before, change), briefly(after, change)];
+    print(`  ${placeOf(example, change)}\n  - ${around(old, now)}\n  + ${around(now, old)}`);
   }
   print(`\n${paint("bold", `${headlineOf(report)}.`)}`);
   for (const line of remarks(report)) print(line);
@@ -44,15 +50,15 @@ export async function* eventPageLines(
 <ul class="remarks">${remarks(report).map((line) => markup`<li>${line}</li>`)}</ul>`.source;
   for (const change of report.changes) {
     const examples = findings.examplesOf(change).map((one, at) => {
-      const [old, now] = [decisionOf(one.recorded, change), decisionOf(one.candidate, change)];
-      return markup`<details class="note"${at === 0 && markup` open`}><summary>${placeOf(one)}</summary>
+      const [old, now] = sidesOf(one, change);
+      return markup`<details class="note"${at === 0 && markup` open`}><summary>${placeOf(one, change)}</summary>
 <pre>${shorten(JSON.stringify(one.input), 2_000)}</pre><div class="sides">
 <section class="old"><h3>Recorded</h3>${side(old, now)}</section>
 <section class="new"><h3>Candidate</h3>${side(now, old)}</section></div></details>`;
     });
     yield markup`<article><h2>${titleOf(change, report)}</h2>${examples}</article>`.source;
   }
-  yield "<footer>Nothing was sent. --json lists all changed events.</footer></main></body></html>";
+  yield "<footer>Nothing was sent to the mesh. --json lists all changed events.</footer></main></body></html>";
 }
 
 function headlineOf(report: EventReport): string {
@@ -80,6 +86,8 @@ function remarks({
   unpriced,
   reused,
   ran,
+  unmeasured,
+  recordsSince,
 }: EventReport): string[] {
   const groups = {
     Failed: reasons.failed,
@@ -89,31 +97,63 @@ function remarks({
   const lines = Object.entries(groups).flatMap(([label, all]) =>
     Object.entries(all).map(([why, count]) => `${label} (${count}): ${shorten(oneLine(why), 300)}`),
   );
+  if (counts.missed > 0 && recordsSince)
+    lines.push(`The records reach back to ${recordsSince}. Choose later events with --since.`);
+  if (counts.unjudged > 0)
+    lines.push("Add --judge <model> to learn whether other words mean another answer.");
   if (ran.length === 0)
     lines.push("No effect has run. To try a changed prompt, name its effect in --run.");
   else if (!noise && counts.changed > 0)
     lines.push("Models vary. Add --noise to learn how much of this is chance.");
   if (stopped) lines.push(STOPS[stopped]);
   if (reused > 0) lines.push(`${reused} answers are from an earlier run. --fresh discards them.`);
-  return [...lines, `Spent: ${dollars(spentUsd, unpriced)}.`];
+  const spent = dollars(spentUsd, unpriced);
+  if (unmeasured.length === 0) return [...lines, `Spent: ${spent}.`];
+  const rest = spentUsd > 0 || unpriced ? ` Other calls: ${spent}.` : "";
+  return [
+    ...lines,
+    `Spent: not measured, because ${unmeasured.join(", ")} made no call through plexus/llm.${rest}`,
+  ];
 }
 
-function placeOf({ event }: EventFinding): string {
-  return oneLine(`event ${event.id}, key ${event.key}`);
+function placeOf({ event, aspects }: EventFinding, { of }: EventAspect): string {
+  const reason = aspects.find((one) => one.of === of)?.reason;
+  return oneLine(`event ${event.id}, key ${event.key}${reason ? `. The judge: ${reason}` : ""}`);
 }
 
-/** The part of an execution that a change is about. */
-function decisionOf({ actions, error }: Execution, { kind, of }: EventAspect): Decision {
+function isAboutCalls({ of }: EventAspect): boolean {
+  return of.startsWith("call ");
+}
+
+/** The parts of the two executions that a change is about. */
+function sidesOf({ recorded, candidate }: EventFinding, change: EventAspect): [Decision, Decision] {
+  const [old, now] = [decisionOf(recorded, change), decisionOf(candidate, change)];
+  const shown = (one: Decision, other: Decision): Decision => {
+    const calls = isAboutCalls(change) ? onlyIn(one, other) : one.calls;
+    return { text: calls.length === 0 ? one.text || "nothing" : "", calls };
+  };
+  return [shown(old, now), shown(now, old)];
+}
+
+function decisionOf({ actions, results = [], error }: Execution, change: EventAspect): Decision {
+  const { kind, of } = change;
   if (kind === "failure") return { text: error?.message ?? "succeeds", calls: [] };
-  const calls = actions
+  if (isAboutCalls(change)) return callsIn({ turns: results.flatMap(({ turns = [] }) => turns) });
+  const decided = results.flatMap((one) => [
+    { name: `run ${one.name}`, key: "", value: decidedIn(one) },
+    ...(one.approvals ?? []).map((tool) => ({ name: `ask before ${tool}`, key: "", value: tool })),
+  ]);
+  const calls = [...actions, ...decided]
     .filter(({ name }) => of === name || of.startsWith(`${name}: `))
     .map(({ name, key, value }) => ({ name, input: key ? { key, value } : { value } }));
-  return { text: calls.length === 0 ? "nothing" : "", calls };
+  return { text: "", calls };
 }
 
-function briefly(execution: Execution, change: EventAspect): string {
-  const { text, calls } = decisionOf(execution, change);
-  return oneLine(text || calls.map(({ input }) => JSON.stringify(input)).join(", "));
+function briefly({ text, calls }: Decision, change: EventAspect): string {
+  const shown = calls.map(({ name, input }) =>
+    isAboutCalls(change) ? `${name}(${JSON.stringify(input)})` : JSON.stringify(input),
+  );
+  return oneLine(text || shown.join(", "));
 }
 
 /** Shortens a text to the part where it begins to differ from another. */

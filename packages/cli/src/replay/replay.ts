@@ -36,10 +36,11 @@ import { workingCopy } from "./working-copy.ts";
 
 const HELP = `
 Example: plexus replay support --since 7d --noise --html replay.html
-         plexus replay triage.sort --since 1d --run ask --noise
+         plexus replay triage.sort --since 12h --run ask --noise
 
-It runs no tool and writes to no conversation. With --from it needs no broker.
-A listener sends nothing, and runs only the effects that --run names.
+For an assistant, it runs no tool and writes to no conversation. With --from it needs no broker.
+A listener sends nothing, and runs no tool of llm.run or languageModel(llm). The effects that --run
+names really run, with all else that is in them, such as the tools of another client.
 Exit code 1 if steps have changed (with --noise: more than by chance), or if the replay is incomplete.`;
 
 /** The options that apply only when models are called, and so conflict with the modes that call none. */
@@ -56,8 +57,6 @@ const FOR_ASSISTANTS = [
   "model",
   "recorded",
   "context",
-  "judge",
-  "criterion",
   "oldModel",
   "dryRun",
   "save",
@@ -94,7 +93,7 @@ export function replayCommand(): Command {
       option("--sample <percent>", "only this share, the same each time").argParser(
         percentArgument,
       ),
-      option("--run <effects...>", "execute the effects of these names again"),
+      option("--run <effects...>", "run these effects again, or the model of these loops"),
     ],
     "The candidate:": [
       option(

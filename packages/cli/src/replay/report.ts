@@ -31,7 +31,9 @@ export type Verdict = "unchanged" | "unjudged" | "noise" | "changed" | "incomple
 
 /** The figures from which a verdict follows. */
 interface Figures extends Pick<Report, "stopped"> {
-  readonly counts: Record<"replayed" | "changed" | "unjudged" | "failed", number>;
+  readonly counts: Record<"replayed" | "changed" | "unjudged" | "failed", number> & {
+    readonly missed?: number;
+  };
   readonly noise: { readonly exceeded: boolean } | null;
 }
 
@@ -55,8 +57,10 @@ const SHOWN = 5;
 
 export function verdictOf({ counts, noise, stopped }: Figures): Verdict {
   if (stopped || counts.failed > 0 || counts.replayed === 0) return "incomplete";
-  if (counts.changed === 0) return counts.unjudged > 0 ? "unjudged" : "unchanged";
-  return noise && !noise.exceeded ? "noise" : "changed";
+  if (counts.changed > 0 && noise?.exceeded !== false) return "changed";
+  if (counts.missed) return "incomplete";
+  if (counts.changed > 0) return "noise";
+  return counts.unjudged > 0 ? "unjudged" : "unchanged";
 }
 
 export function percent(part: number, whole: number): string {

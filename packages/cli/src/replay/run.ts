@@ -4,7 +4,7 @@ import { UsageError } from "../terminal/exit-codes.ts";
 
 export type Steps = AsyncGenerator<ReplayStep | UnaskedStep, void>;
 
-export type Unasked = Pick<UnaskedStep, "is" | "why">;
+export type Unasked = Pick<UnaskedStep, "is" | "why"> & { readonly missed?: boolean };
 
 /** The parts that differ between the replay of an assistant and that of a listener. */
 interface Replayer<Step, Trial> {

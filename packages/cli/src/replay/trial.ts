@@ -45,7 +45,7 @@ export interface Trial extends Comparison {
   readonly baseline?: Sample & Comparison & { readonly by: "recorded" | "repeated" };
 }
 
-const SAME_SUBSTANCE =
+export const SAME_SUBSTANCE =
   "The answer gives the user the same facts, decisions and commitments as the reference, and asks for the same things. Wording, tone and length do not count.";
 
 /** Asks the models of a replay, within its cap. */

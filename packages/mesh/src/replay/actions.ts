@@ -3,6 +3,8 @@ import { emittedIn } from "../durable/workers/task-outbox.ts";
 import type { EmittedEvent } from "../runtime/sends/emitted-event.ts";
 import { SEND_LOG, type LoggedSend } from "../runtime/sends/send-log.ts";
 import type { PastTask } from "./past-tasks.ts";
+import { Results, choosing, type EffectResult } from "./results.ts";
+import { loopEffectOf } from "./loop-records.ts";
 
 /** One thing that a handler does, such as `emit sorted`, `run mail` or `return`. */
 export interface Action {
@@ -16,6 +18,10 @@ export interface Action {
 /** The actions of one execution of a handler. Times are ms since the epoch. */
 export interface Execution {
   readonly actions: readonly Action[];
+  /** Those of the effects that run again. */
+  readonly results?: readonly EffectResult[];
+  /** The shared states that it has read as they are today. */
+  readonly states?: readonly string[];
   readonly error?: { readonly code: string; readonly message: string };
   /** Why the handler could not run to its end. Its later actions are unknown. */
   readonly stopped?: string;
@@ -40,8 +46,9 @@ export function effectAction(name: string, input = ""): Action {
   return { name: `run ${name}`, key: input, value: null };
 }
 
-/** @param rerun tells the effects that run again, whose calls are not compared */
-export function recordedExecution(task: PastTask, rerun: (name: string) => boolean): Execution {
+/** @param run names the effects that run again, which are compared by their results */
+export function recordedExecution(task: PastTask, run: readonly string[]): Execution {
+  const rerun = (name: string) => choosing(run, name).length > 0;
   const { records, outcome, startedAt, endedAt } = task;
   const effects = effectsOf(task)
     .filter((one) => one.origin?.within === undefined && !rerun(effectName(one)))
@@ -51,7 +58,23 @@ export function recordedExecution(task: PastTask, rerun: (name: string) => boole
     key: target,
     value: typeof value === "string" ? { "#hash": value } : jsonIn(value),
   }));
-  return { ...ending([...effects, ...sends], outcome, emittedIn(records)), startedAt, endedAt };
+  const results = resultsIn(effectsOf(task).filter((one) => rerun(effectName(one))));
+  const end = ending([...effects, ...sends], outcome, emittedIn(records));
+  return { ...end, results, startedAt, endedAt };
+}
+
+/** Leaves out the effects inside a tool, or inside an effect that does not run again. */
+function resultsIn(chosen: readonly EffectRecord[]): EffectResult[] {
+  const isReached = ({ origin }: EffectRecord): boolean => {
+    if (origin?.within === undefined) return true;
+    const outer = chosen.find(({ name }) => name === origin.within);
+    return outer !== undefined && !loopEffectOf(effectName(outer)) && isReached(outer);
+  };
+  const orderOf = ({ origin }: EffectRecord) => origin?.order ?? 0;
+  const results = new Results();
+  for (const one of chosen.filter(isReached).toSorted((a, b) => orderOf(a) - orderOf(b)))
+    results.add(effectName(one), one.origin ?? {}, one.value());
+  return results.list();
 }
 
 /** Adds a handler's outcome to its actions. A handler that fails emits nothing. */

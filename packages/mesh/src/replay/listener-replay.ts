@@ -2,6 +2,7 @@ import {
   MeshError,
   didYouMean,
   isTransient,
+  settledWithin,
   toMs,
   validate,
   type Duration,
@@ -14,12 +15,16 @@ import type { Served } from "../messaging/calls/served-call.ts";
 import { runHandler } from "../runtime/attempts/run-handler.ts";
 import { sessionOf } from "../session-of.ts";
 import type { Session } from "../session.ts";
+import { DroppedCreation } from "../transport/connection/read-only.ts";
 import { effectsOf, ending, type Execution } from "./actions.ts";
 import { PastTasks, type PastTask } from "./past-tasks.ts";
-import { ReplayMesh } from "./replay-mesh.ts";
+import { ReplayMesh, cannotSend } from "./replay-mesh.ts";
 import { ReplayScope, STRING_FORM, type Rerun } from "./replay-scope.ts";
 
 type Listener = Pick<Served, "name" | "capability" | "handler">;
+
+/** Closing a session waits until its writes are confirmed, and a dropped write never is. */
+const CLOSE_MS = 1_000;
 
 /** @internal Runs the handler of a program's listener on finished events, for `plexus replay`. */
 export class ListenerReplay implements AsyncDisposable {
@@ -36,12 +41,13 @@ export class ListenerReplay implements AsyncDisposable {
     options: ConnectOptions,
     name: string,
     start: () => Promise<unknown>,
+    timeout: Duration,
   ): Promise<ListenerReplay> {
     const [agent = "", capability = ""] = name.split(".");
     const mesh = await ReplayMesh.open(options, agent);
     const session = sessionOf(mesh);
     try {
-      const hosting = await mesh.load(start);
+      const hosting = await mesh.load(start, toMs(timeout));
       if (!hosting) throw new MeshError("INVALID_INPUT", `The program does not host ${agent}.`);
       const { contract, handlers } = hosting;
       const [spec, handler] = [contract.capabilities[capability], handlers[capability]];
@@ -59,7 +65,7 @@ export class ListenerReplay implements AsyncDisposable {
       });
       return new ListenerReplay(session, past, { name: capability, capability: spec, handler });
     } catch (error) {
-      await session.close();
+      await settledWithin(session.close(), CLOSE_MS);
       throw error;
     }
   }
@@ -79,17 +85,22 @@ export class ListenerReplay implements AsyncDisposable {
     );
     try {
       const end = await Promise.race([scope.stopped.promise, this.#handle(task, scope)]);
-      const times = { startedAt, endedAt: Date.now() };
-      if (typeof end === "string") return { actions: [...scope.actions], stopped: end, ...times };
-      return { ...ending(scope.actions, end, scope.takeEmitted()), ...times };
+      const seen = {
+        results: scope.results.list(),
+        states: [...scope.states],
+        startedAt,
+        endedAt: Date.now(),
+      };
+      if (typeof end === "string") return { actions: [...scope.actions], stopped: end, ...seen };
+      return { ...ending(scope.actions, end, scope.takeEmitted()), ...seen };
     } finally {
       clearTimeout(timer);
       scope.ended = true;
     }
   }
 
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.#session.close();
+  async [Symbol.asyncDispose](): Promise<void> {
+    await settledWithin(this.#session.close(), CLOSE_MS);
   }
 
   async #handle(task: PastTask, scope: ReplayScope): Promise<WorkOutcome> {
@@ -110,6 +121,7 @@ export class ListenerReplay implements AsyncDisposable {
     }
     // These errors are about today's mesh and this process's role, and say nothing of the handler.
     const { error } = outcome;
+    if (error.cause instanceof DroppedCreation) return scope.stop(cannotSend(error.cause.subject));
     return isTransient(error, "NO_AGENT", "UNAUTHORIZED") ? scope.stop(error.message) : outcome;
   }
 }

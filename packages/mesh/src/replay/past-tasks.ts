@@ -47,6 +47,8 @@ export interface PastTask {
 interface Skipped {
   readonly is: "skipped";
   readonly why: string;
+  /** True if the listener may have handled the event, so that a verdict without it is incomplete. */
+  readonly missed: boolean;
 }
 
 /** An event with the task that begins with it, and the events of that task that are read so far. */
@@ -63,7 +65,7 @@ const NO_RESULT =
   "no result is stored: the event has not ended, was left out, or belongs to a group that began earlier";
 const NOT_LOGGED = "the handler did not start, or ran under an earlier release";
 
-const skipped = (why: string): Skipped => ({ is: "skipped", why });
+const skipped = (why: string, missed = true): Skipped => ({ is: "skipped", why, missed });
 
 /** Reads a topic's events, one page at a time, and finds the tasks that have handled them. */
 export class PastTasks {
@@ -82,6 +84,11 @@ export class PastTasks {
     this.#subscription = subscription;
     this.#progress = progress;
     this.#keptMs = keptMs;
+  }
+
+  /** The time before which the records of tasks have expired. Undefined if they never do. */
+  get recordsSince(): Date | undefined {
+    return this.#keptMs === Infinity ? undefined : new Date(Date.now() - this.#keptMs);
   }
 
   async *read(choice: EventChoice, signal: AbortSignal): AsyncGenerator<PastTask | Skipped, void> {
@@ -148,10 +155,10 @@ export class PastTasks {
   async #load({ events, result, event }: Found): Promise<PastTask | Skipped> {
     const { tasks, contract } = this.#subscription;
     const { storedAt } = events[0].message;
-    if (!result) return skipped(this.#hasExpired(storedAt) ? EXPIRED : NO_RESULT);
+    if (!result) return this.#hasExpired(storedAt) ? skipped(EXPIRED) : skipped(NO_RESULT, false);
     const queuedAt = Number(result.header(QUEUED));
-    if (!queuedAt || !event) return skipped(NOT_LOGGED);
     const ended = readResult(result);
+    if (!queuedAt || !event) return skipped(NOT_LOGGED, ended.kind !== KINDS.error);
     const { id, seq: attempt } = ended;
     const records = await EffectRecords.ofEnded(tasks, id).catch((cause: unknown) => {
       if (!isMeshError(cause, "UNAUTHORIZED")) throw cause;

@@ -1,7 +1,9 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { setTimeout as sleep } from "node:timers/promises";
-import { MeshError, quote, toolBan, type Agent, type Entity } from "@plexus/core";
+import { MeshError, quote, toolBan, type Agent, type Entity, type State } from "@plexus/core";
+import type { z } from "zod";
 import type { ConnectOptions } from "../connect-options.ts";
+import type { SharedState } from "../data/state/shared-state.ts";
 import { Mesh, REPLAY_MESH } from "../mesh.ts";
 import type { AnyHandler } from "../messaging/calls/served-call.ts";
 import { currentScope } from "../runtime/handler-context.ts";
@@ -17,6 +19,14 @@ interface Hosting {
 const LATE_HOST_MS = 3_000;
 const nothing = async (): Promise<void> => {};
 const IDLE = { drain: nothing, unsubscribe: nothing, [Symbol.asyncDispose]: nothing };
+
+/** Why an event ends at a message to this subject or capability. */
+export function cannotSend(what: string): string {
+  const [, stream] = what.split(".STREAM.CREATE.");
+  if (stream)
+    return `it needs the stream ${stream}, which a replay cannot create. Use it once outside a replay`;
+  return `it calls or writes to ${what}, which a replay cannot do. Give that an effect of its own`;
+}
 
 /**
  * The mesh that `connect()` gives to a replayed program. It hosts nothing, and its connection drops
@@ -44,7 +54,7 @@ export class ReplayMesh extends Mesh {
   }
 
   /** Runs a program until it hosts the agent. Resolves with undefined if it ends without that. */
-  load(start: () => Promise<unknown>): Promise<Hosting | undefined> {
+  load(start: () => Promise<unknown>, timeoutMs: number): Promise<Hosting | undefined> {
     Object.assign(globalThis, { [REPLAY_MESH]: this });
     toolBan.refuse = (tool) =>
       this.#stop(
@@ -55,7 +65,11 @@ export class ReplayMesh extends Mesh {
     const ended = this.#loading
       .run(true, start)
       .then(() => sleep(LATE_HOST_MS, undefined, { ref: false }));
-    return Promise.race([this.#hosting.promise, ended]);
+    const late = sleep(timeoutMs, undefined, { ref: false }).then(() => {
+      const text = `The program has not hosted ${this.#agent} within --timeout. Move what it waits for after mesh.host().`;
+      throw new MeshError("INVALID_INPUT", text);
+    });
+    return Promise.race([this.#hosting.promise, ended, late]);
   }
 
   override async host(contract: Agent | Entity, handlers: object): Promise<never> {
@@ -72,15 +86,35 @@ export class ReplayMesh extends Mesh {
     return IDLE as never;
   }
 
+  /** Answers `get` from the stream's leader. All other reads need a write or a consumer. */
+  override state<S extends z.ZodType>(contract: State<S>): SharedState<S> {
+    const state = super.state(contract);
+    const refused = (method: string) => () =>
+      this.#stop(
+        `it uses ${method}() of state ${contract.name}, which a replay cannot do. Give that an effect of its own`,
+        `uses ${method}() of state ${contract.name}`,
+      );
+    return {
+      get(key, options) {
+        const scope = currentScope();
+        if (scope instanceof ReplayScope) scope.states.add(contract.name);
+        return state.get(key, { ...options, consistency: "leader" });
+      },
+      keys: refused("keys"),
+      watch: refused("watch"),
+      set: refused("set"),
+      compareAndSwap: refused("compareAndSwap"),
+      update: refused("update"),
+      remove: refused("remove"),
+    };
+  }
+
   override close(): Promise<void> {
     return nothing();
   }
 
   #refuse(what: string): Promise<never> {
-    return this.#stop(
-      `it calls or writes to ${what}, which a replay cannot do. Give that an effect of its own`,
-      `sends to ${what}`,
-    );
+    return this.#stop(cannotSend(what), `sends to ${what}`);
   }
 
   /** Ends the running event, or the whole replay if the program is still loading. Never settles. */

@@ -9,10 +9,12 @@ import {
   encodePayload,
   fingerprint,
   fromWireError,
+  getOrInsert,
   quote,
   readKey,
   type EffectKey,
   type EffectOptions,
+  type RecordOrigin,
 } from "@plexus/core";
 import { tenantOfTask } from "../durable/tasks/tenant.ts";
 import { EmittingScope } from "../messaging/calls/emitting-scope.ts";
@@ -21,16 +23,21 @@ import { newId, type Runtime } from "../runtime/runtime.ts";
 import type { Once, Send } from "../runtime/sends/follow-up.ts";
 import { loggedTarget, type LoggedSend } from "../runtime/sends/send-log.ts";
 import { effectAction, effectName, effectsOf, jsonIn, sendsOf, type Action } from "./actions.ts";
+import { LoopRecords, loopEffectOf, type LoopTurn } from "./loop-records.ts";
 import type { PastTask } from "./past-tasks.ts";
+import { Results, choosing, resultId } from "./results.ts";
 
 /** The effects that run again, although they may have a record. */
 export interface Rerun {
-  includes(name: string): boolean;
-  /** Runs one of them. @param id is unique within the task */
+  readonly names: readonly string[];
+  /**
+   * Runs one of them. Returns undefined if it cannot end.
+   * @param effect has the names that choose it, and an id that is unique within the task
+   */
   run(
-    effect: { readonly name: string; readonly id: string },
+    effect: { readonly names: readonly string[]; readonly id: string },
     run: () => Promise<unknown>,
-  ): Promise<unknown>;
+  ): Promise<unknown> | undefined;
 }
 
 export const STRING_FORM = `the handler uses the string form of effect. Give it a key, as in effect(["ask"], …)`;
@@ -38,12 +45,16 @@ export const STRING_FORM = `the handler uses the string form of effect. Give it 
 /** The context of a replayed handler. It answers from a task's records, and sends nothing. */
 export class ReplayScope extends EmittingScope {
   readonly actions: Action[] = [];
+  readonly results = new Results();
+  /** The names of the shared states that the handler has read. */
+  readonly states = new Set<string>();
   /** Resolves with the reason if the handler cannot continue. */
   readonly stopped = Promise.withResolvers<string>();
   readonly event: HandledEvent;
   readonly #task: PastTask;
   readonly #rerun: Rerun;
   readonly #effects: Effects;
+  readonly #loops = new Map<string, LoopRecords>();
   /** The logged sends that the handler has not repeated yet. */
   readonly #unsent: LoggedSend[];
 
@@ -62,7 +73,7 @@ export class ReplayScope extends EmittingScope {
     this.#rerun = rerun;
     this.#unsent = sendsOf(task);
     this.#effects = new Effects({
-      earlier: () => effectsOf(task).filter((one) => !rerun.includes(effectName(one))),
+      earlier: () => effectsOf(task).filter((one) => !this.#runsAgain(effectName(one))),
       copy: asRecorded,
       stringForm: () => ({ effect: () => this.stop(STRING_FORM) }),
     });
@@ -98,16 +109,15 @@ export class ReplayScope extends EmittingScope {
   ): Promise<T> {
     if (typeof key === "string") return this.stop(STRING_FORM);
     const { name, input } = readKey(key);
-    const runsAgain = this.#rerun.includes(name);
+    const runsAgain = this.#runsAgain(name);
+    const origin = { input, within: this.#effects.enclosing()?.id };
     if (!runsAgain && this.effectKey === undefined) this.actions.push(effectAction(name, input));
     const carryOut = async (effect: NewEffect) => {
       if (!runsAgain || this.ended)
         return this.stop(`it would run ${quote(name)}, which has no record`);
-      // A service that knows the task's own idempotency key would repeat its old answer.
-      const start = () => effect.run(`replay-${newId()}:${effect.id}`);
-      const result = await this.#rerun.run({ name, id: effect.id }, start);
+      const result = await this.#runAgain(name, origin, effect);
       effect.finished?.();
-      return encodeEffectResult(name, result, asRecorded);
+      return result;
     };
     return this.#effects.effect(key, this.asEffect(run), carryOut, options);
   }
@@ -136,5 +146,40 @@ export class ReplayScope extends EmittingScope {
     if (logged?.answer) return (decodePayload(logged.answer) as { answer: T }).answer;
     if (name.startsWith("publish ")) return undefined as T;
     return this.stop(`no answer to ${quote(name)} is recorded`);
+  }
+
+  #runsAgain(name: string): boolean {
+    return choosing(this.#rerun.names, name).length > 0;
+  }
+
+  /** In a durable loop, only the model runs again. Its calls get what equal calls got then. */
+  async #runAgain(name: string, origin: RecordOrigin, effect: NewEffect): Promise<unknown> {
+    const part = loopEffectOf(name);
+    if (part?.phase === "news") return this.#loop(part.loop, origin).news(name);
+    if (part?.phase === "tool") {
+      const answer = this.#loop(part.loop, origin).answer(part);
+      this.results.add(name, origin, answer);
+      return answer ?? this.stop(`it would run ${quote(name)}, which has no record`);
+    }
+    // A service that knows the task's own idempotency key would repeat its old answer.
+    const start = () => effect.run(`replay-${newId()}:${effect.id}`);
+    const names = choosing(this.#rerun.names, name);
+    const running = this.#rerun.run({ names, id: effect.id }, start);
+    if (running === undefined) return this.stop(`${quote(name)} has not ended`);
+    const result = encodeEffectResult(name, await running, asRecorded);
+    this.results.add(name, origin, result);
+    if (part?.phase !== "model") return result;
+    const other = this.#loop(part.loop, origin).match(part.step, result as LoopTurn);
+    return other
+      ? this.stop(`it would now call ${quote(other.name)}, and no such call is recorded`)
+      : result;
+  }
+
+  #loop(name: string, origin: RecordOrigin): LoopRecords {
+    const id = resultId(name, origin);
+    return getOrInsert(this.#loops, id, () => {
+      const own = effectsOf(this.#task).filter((one) => resultId(name, one.origin ?? {}) === id);
+      return new LoopRecords(name, new Map(own.map((one) => [effectName(one), one])));
+    });
   }
 }

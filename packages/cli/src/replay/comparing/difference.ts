@@ -1,6 +1,6 @@
 import type { LabelledCall, ReplayStep } from "@plexus/assistant";
-import { canonicalJson } from "@plexus/core";
 import { parseModelJson } from "@plexus/llm";
+import { callKey } from "@plexus/mesh";
 import { changedFields } from "./fields.ts";
 
 /** The outcome of one step: the calls that a model has made, and its text. */
@@ -136,11 +136,7 @@ export function onlyIn({ calls }: Decision, other: Decision): LabelledCall[] {
   });
 }
 
-function callKey({ name, input }: LabelledCall): string {
-  return canonicalJson([name, input ?? {}]);
-}
-
-function jsonIn(text: string): unknown {
+export function jsonIn(text: string): unknown {
   try {
     return parseModelJson(text);
   } catch {

@@ -9,13 +9,21 @@ export const EVENT_KINDS = {
   failure: "Other outcome",
   added: "Would now",
   dropped: "Would no longer",
+  input: "Other input",
   key: "Other key",
   value: "Other value",
+  answer: "Other answer",
   wording: "Other words",
 } as const;
 
 export type EventKind = keyof typeof EVENT_KINDS;
-export type EventAspect = Aspect<EventKind>;
+
+export interface EventAspect extends Aspect<EventKind> {
+  /** For other words: the earlier text and the new one. */
+  readonly texts?: readonly [string, string];
+  /** Why a judge has found another answer. */
+  readonly reason?: string;
+}
 
 /** How far the clocks of the host, the broker and this machine may differ. */
 const SKEW_MS = 2_000;
@@ -23,13 +31,8 @@ const SKEW_MS = 2_000;
 /**
  * Compares two executions. The order of actions does not count, nor does a time that has moved with
  * the clock. An execution that was stopped lacks nothing, because its rest is unknown.
- * @param countsProse whether other sentences are other values, and not merely other words
  */
-export function eventAspects(
-  before: Execution,
-  after: Execution,
-  countsProse: boolean,
-): EventAspect[] {
+export function eventAspects(before: Execution, after: Execution): EventAspect[] {
   if (before.error || after.error) {
     if (after.stopped || before.error?.code === after.error?.code) return [];
     return [{ kind: "failure", of: after.error ? `fails with ${after.error.code}` : "succeeds" }];
@@ -43,10 +46,27 @@ export function eventAspects(
       .filter(({ values }) => !followClock(values, before, after))
       .map(({ path, values }) => {
         if (!path.startsWith(".value")) return { kind: path ? "key" : "value", of: name };
-        const isWording = !countsProse && values.length > 0 && values.every(isProse);
-        return { kind: isWording ? "wording" : "value", of: `${name}: ${path.slice(1)}` };
+        return fieldAspect(`${name}: ${path.slice(1)}`, values);
       });
   });
+}
+
+/** @param values those of a field in the first execution, and then as many of the second */
+export function fieldAspect(of: string, values: readonly unknown[]): EventAspect {
+  if (!isFreeText(values)) return { kind: "value", of };
+  const half = values.length / 2;
+  return {
+    kind: "wording",
+    of,
+    texts: [values.slice(0, half).join("\n"), values.slice(half).join("\n")],
+  };
+}
+
+/** Short sentences are free text too, unless all are single words, such as "Yes." and "No.". */
+function isFreeText(values: readonly unknown[]): boolean {
+  if (!values.every((one) => typeof one === "string")) return false;
+  if (!values.every((text) => isProse(text) || /[.!?]$/.test(text))) return false;
+  return values.some((text) => isProse(text) || text.includes(" "));
 }
 
 function named({ actions }: Execution, name: string): Action[] {
@@ -54,7 +74,11 @@ function named({ actions }: Execution, name: string): Action[] {
 }
 
 /** @param values those of a field in the first execution, and then as many of the second */
-function followClock(values: readonly unknown[], before: Execution, after: Execution): boolean {
+export function followClock(
+  values: readonly unknown[],
+  before: Execution,
+  after: Execution,
+): boolean {
   const [old, now] = [values.slice(0, values.length / 2), values.slice(values.length / 2)];
   const hasMoved = (value: unknown, at: number): boolean => {
     const movedMs = instantOf(now[at]) - instantOf(value);

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
-import { aspectsOf, differenceOf as gravest, risksOf } from "./comparing/difference.ts";
-import { chanceOf } from "./comparing/noise.ts";
+import { aspectsOf, differenceOf as gravest, risksOf } from "./difference.ts";
+import { chanceOf } from "./noise.ts";
 
 const differenceOf = (...given: Parameters<typeof aspectsOf>) => gravest(aspectsOf(...given));
 const calls = (...inputs: unknown[]) => ({

@@ -1,0 +1,100 @@
+import { canonicalJson, toJson, type EffectRecord, type LoopCall } from "@plexus/core";
+
+/** One effect of a durable `llm.run`. Its name, such as `ask.2.tool.0`, is the same in all releases. */
+export interface LoopEffect {
+  readonly loop: string;
+  readonly phase: "summary" | "news" | "model" | "tool";
+  readonly step: number;
+  /** The position of a tool's call in its step. */
+  readonly index: number;
+  /** Empty for a tool's result, and `.rule` or `.approval` for the effects before it. */
+  readonly suffix: string;
+}
+
+/** The recorded fields of a model's answer that a replay reads. */
+export interface LoopTurn {
+  readonly text: string;
+  readonly toolCalls: readonly LoopCall[];
+  readonly finishReason?: string;
+}
+
+/** A recorded call, with the name of its result's record. */
+interface RecordedCall {
+  readonly id: string;
+  readonly key: string;
+  readonly record: string;
+}
+
+const NAME = /^(.+?)\.(?:summary\.\d+-[\d.]+|(\d+)\.(?:(news|model)|(tool)\.(\d+)(\..+)?))$/;
+
+/** Returns undefined for the name of any other effect. */
+export function loopEffectOf(name: string): LoopEffect | undefined {
+  const [, loop, step, other, tool, index, suffix = ""] = NAME.exec(name) ?? [];
+  if (loop === undefined) return undefined;
+  const phase = (other ?? tool ?? "summary") as LoopEffect["phase"];
+  return { loop, phase, step: Number(step), index: Number(index), suffix };
+}
+
+/** @internal Identifies a call by its tool and input. The id that a provider gave it does not count. */
+export function callKey({ name, input }: Pick<LoopCall, "name" | "input">): string {
+  return canonicalJson([name, toJson(input) ?? {}]);
+}
+
+/** The records of one durable loop, matched with the calls of a model that is asked again. */
+export class LoopRecords {
+  readonly #records: ReadonlyMap<string, EffectRecord>;
+  /** The recorded calls that the model has not repeated yet. */
+  readonly #unused: RecordedCall[] = [];
+  /** The calls of the new answers, by step. */
+  readonly #matched = new Map<
+    number,
+    { readonly call: LoopCall; readonly found: RecordedCall }[]
+  >();
+
+  /** @param records those with the ids of the loop's key, by name */
+  constructor(loop: string, records: ReadonlyMap<string, EffectRecord>) {
+    this.#records = records;
+    for (let step = 1; ; step++) {
+      const turn = records.get(`${loop}.${step}.model`)?.value() as LoopTurn | undefined;
+      if (turn === undefined) break;
+      for (const [index, call] of turn.toolCalls.entries())
+        this.#unused.push({
+          id: call.id,
+          key: callKey(call),
+          record: `${loop}.${step}.tool.${index}`,
+        });
+    }
+  }
+
+  /** Pairs each call of a new answer with a recorded one. Returns the first call that has none. */
+  match(step: number, { toolCalls }: LoopTurn): LoopCall | undefined {
+    const pairs = [];
+    for (const call of toolCalls) {
+      const key = callKey(call);
+      const found = this.#unused.find((one) => one.key === key);
+      if (found === undefined) return call;
+      this.#unused.splice(this.#unused.indexOf(found), 1);
+      pairs.push({ call, found });
+    }
+    this.#matched.set(step, pairs);
+    return undefined;
+  }
+
+  /** What the live context told the model before a step. A further step hears nothing. */
+  news(name: string): unknown {
+    return this.#records.get(name)?.value() ?? { texts: [] };
+  }
+
+  /** The recorded result or approval of a matched call. Undefined if there is none. */
+  answer({ step, index, suffix }: LoopEffect): unknown {
+    const pair = this.#matched.get(step)?.[index];
+    if (pair === undefined) return undefined;
+    const value = this.#records.get(pair.found.record + suffix)?.value();
+    if (suffix !== "" || value === undefined) return value;
+    // After overlapping executions, the record in a call's place may be another call's.
+    const result = value as { readonly id: string };
+    if (result.id !== pair.found.id) return undefined;
+    // The loop accepts a result only under the id of its call.
+    return { ...result, id: pair.call.id };
+  }
+}

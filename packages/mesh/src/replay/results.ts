@@ -1,0 +1,57 @@
+import { getOrInsert, toJson, type RecordOrigin } from "@plexus/core";
+import { loopEffectOf, type LoopTurn } from "./loop-records.ts";
+
+/** What an effect or a durable loop that `--run` names has come to, as plain JSON. */
+export interface EffectResult {
+  readonly name: string;
+  /** Identifies it within the task. */
+  readonly id: string;
+  /** The result of an effect. */
+  readonly value?: unknown;
+  /** The model's answers in a loop. */
+  readonly turns?: LoopTurn[];
+  /** The tools for whose calls a loop has asked a person. */
+  readonly approvals?: string[];
+}
+
+/** The entries of `--run` that choose an effect. A loop's name chooses all its effects. */
+export function choosing(run: readonly string[], name: string): string[] {
+  const loop = loopEffectOf(name)?.loop;
+  return run.filter((one) => {
+    // Earlier releases knew a loop only by its steps, such as `ask.1.model`.
+    const step = loopEffectOf(one);
+    if (step?.phase === "model") return step.loop === loop;
+    return one === (loop ?? name);
+  });
+}
+
+export function resultId(name: string, { input = "", within = "" }: RecordOrigin): string {
+  return `${within}/${name}@${input}`;
+}
+
+/** Collects the results of one execution, and joins the effects of each loop into one. */
+export class Results {
+  readonly #effects: EffectResult[] = [];
+  readonly #loops = new Map<string, Required<Omit<EffectResult, "value">>>();
+
+  /** Call it in the order in which the effects have ended. */
+  add(name: string, origin: RecordOrigin, value: unknown): void {
+    const part = loopEffectOf(name);
+    if (part === undefined)
+      return void this.#effects.push({ name, id: resultId(name, origin), value: toJson(value) });
+    const id = `${resultId(part.loop, origin)} loop`;
+    const begin = () => ({ name: part.loop, id, turns: [], approvals: [] });
+    const { turns, approvals } = getOrInsert(this.#loops, id, begin);
+    if (part.phase === "model") {
+      const { text, toolCalls, finishReason } = value as LoopTurn;
+      turns.push(toJson({ text, toolCalls, finishReason }) as LoopTurn);
+    }
+    const call = turns[part.step - 1]?.toolCalls[part.index];
+    if (call && part.suffix === ".approval") approvals.push(call.name);
+  }
+
+  /** Returns a copy, because other branches of a stopped handler may still add results. */
+  list(): EffectResult[] {
+    return structuredClone([...this.#effects, ...this.#loops.values()]);
+  }
+}
