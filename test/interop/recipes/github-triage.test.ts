@@ -1,5 +1,5 @@
 import { createHmac } from "node:crypto";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { connect } from "@plexus/mesh";
 import { spawnNode, startBroker, startModelServer } from "@plexus/testing";
@@ -91,13 +91,15 @@ test("the triage guide leads from signed webhooks through a replay to a release"
     ...[2, 3, 4].map((number) => `POST ${number}/labels {"labels":["spam"]}`),
   ]);
 
-  writeFileSync(program, files.get("triage.ts")!.replace('system = "', "$&Be kind. "));
+  const next = join(cwd, "next.ts");
+  writeFileSync(next, files.get("triage.ts")!.replace('system = "', "$&Be kind. "));
   const command = /^npx plexus (replay .*)/m.exec(page)![1]!.split(" ");
   const replay = await plexus([...command, "--json"], { env, cwd, alone: true });
   expect(replay).toMatchObject({ code: 1, stdout: expect.stringContaining('"question"') });
   expect(JSON.parse(replay.stdout).counts).toMatchObject({ same: 3, changed: 1, failed: 0 });
   expect(requests).toEqual([]);
 
+  renameSync(next, program);
   const paid = model.count;
   await using released = spawnNode(program, { env: { ...neutral, ...env } });
   const drained = old.kill("SIGTERM");
