@@ -183,6 +183,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
       ...MESH_BASE,
     ],
     api: [
+      "durable/causes",
       "durable/dead-letters",
       ".",
       "durable/listeners",
@@ -262,6 +263,15 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
       "durable/tasks",
       "durable/entities",
       "runtime/membership",
+      ...MESH_BASE,
+    ],
+    "durable/causes": [
+      "durable/listeners",
+      "durable/isolation",
+      "durable/search",
+      "durable/dead-letters",
+      "durable/tasks",
+      "messaging/topics",
       ...MESH_BASE,
     ],
     "durable/listeners": [

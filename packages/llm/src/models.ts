@@ -375,6 +375,7 @@ class OpenModels implements Models {
     };
     const { client } = this.#fleet;
     const endSpan = beginModelSpan(client, agent, group, this.#groups.deployments, request.embed);
+    const ledger = runningHandler.ledger();
     const logEnd = this.#calls?.begin(agent, group.name, request, call.cost);
     return {
       call,
@@ -385,6 +386,7 @@ class OpenModels implements Models {
         endSpan?.(answer, error);
         logEnd?.(answer, error);
         if (error) void this.#refusals.note(error);
+        ledger?.charge(call.cost.nanoUsd, call.cost.unpriced);
         options.onCharge?.(call.cost.charge);
       },
     };

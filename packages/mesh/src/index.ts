@@ -96,6 +96,7 @@ export type { BulkAction, BulkOutcome, BulkTarget } from "./durable/search/bulk.
 export type { FoundTask } from "./durable/search/task-digest.ts";
 export type { TaskFilter } from "./durable/search/task-filter.ts";
 export type { FoundTasks, TaskQuery } from "./durable/search/task-index.ts";
+export type { RequestStart, RequestStep } from "./durable/causes/request-step.ts";
 export type { TaskReport } from "./durable/search/task-report.ts";
 export type { ListTasksOptions } from "./durable/search/list.ts";
 export type { IsolateOptions } from "./durable/isolation/isolate.ts";

@@ -11,7 +11,7 @@ import {
   ParentBasedSampler,
   TracerProvider,
 } from "@opentelemetry/sdk-trace";
-import { agent } from "@plexus/core";
+import { agent, topic } from "@plexus/core";
 import { connect } from "@plexus/mesh";
 import { startBroker } from "@plexus/testing";
 import { afterAll, expect, onTestFinished, test } from "vitest";
@@ -24,6 +24,7 @@ interface Exported {
   spanId: string;
   parentSpanId?: string;
   name: string;
+  links: { spanId: string }[];
   attributes: { key: string; value: object }[];
 }
 
@@ -128,4 +129,16 @@ test("what the SDK's sampler turns down is not recorded further on", async () =>
   await mesh.host(Echo, { say: () => "" });
   await mesh.get(Echo).say(null);
   expect(await exported()).toEqual([]);
+});
+
+test("the span of a group links to each of its events", async () => {
+  const exported = await registerSdk();
+  await using mesh = await join("group");
+  const Pings = topic("pings.{host}", { schema: z.object({ host: z.string() }), durable: true });
+  const on = { topic: Pings, gather: { quiet: "1m", atMost: "2m", events: 2 } } as const;
+  await mesh.host(agent("watch", { capabilities: { read: { on } } }), { read() {} });
+  for (const host of ["a", "a"]) await mesh.publish(Pings, { host });
+  await expect.poll(exported).toHaveLength(3);
+  const [first, second, group] = await exported();
+  expect(group!.links.map(({ spanId }) => spanId)).toEqual([first!.spanId, second!.spanId]);
 });

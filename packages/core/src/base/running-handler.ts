@@ -66,6 +66,8 @@ export const runningHandler = {
   chain: (): ChainPlace | undefined => undefined,
   /** Runs work under model budgets, and at a place in a chain, that were recorded earlier. */
   within: <T>(_budgets: ModelBudgets, work: () => T, _chain?: ChainPlace): T => work(),
+  /** @internal The running task's account of what its model calls cost. */
+  ledger: (): { charge(nanoUsd: number, unpriced: boolean): void } | undefined => undefined,
   /** The tenant that the handler works for, if any. */
   tenant: (): string | undefined => undefined,
   /** Runs work on behalf of a tenant, or of no tenant. The work's messages and requests belong to that tenant. */

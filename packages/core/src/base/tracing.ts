@@ -7,6 +7,8 @@ export interface SpanStart {
   /** The OpenTelemetry span kind. Default `internal`. */
   readonly kind?: "internal" | "server" | "client" | "producer" | "consumer";
   readonly attributes?: SpanAttributes;
+  /** @internal The traceparents of all messages that the work handles, if there are several. */
+  readonly links?: readonly string[] | undefined;
   /** The input of the work. It is stored only if the process records contents. */
   readonly input?: unknown;
 }

@@ -36,6 +36,8 @@ export interface PostedEvent {
   readonly cloudEvent?: unknown;
   /** The caller's idempotency key. */
   readonly key?: string | undefined;
+  /** The id that the sender shows for the event, if that is not `key`. */
+  readonly shownId?: string | undefined;
   /** The source and id of a CloudEvent, which serve as the key if there is none and the topic is durable. */
   readonly origin?: readonly [source: string, id: string];
 }
@@ -153,10 +155,12 @@ export class CallerTopics {
       );
     const given = topic.durable && (key ?? origin);
     const id = given && authorizer.ownKey(JSON.stringify([name, given]));
-    const { tenant, budget } = authorizer.identity;
+    const { tenant, budget, principal } = authorizer.identity;
+    const source = principal.replace(/^sender:/, "");
+    const external = { source, id: event.shownId ?? key ?? origin?.[1] };
     await endingWith(authorizer.begin("publish", name), () =>
       runningHandler.forTenant(tenant, () =>
-        mesh.publish(topic, value ?? inputOf(topic, event), defined({ id, budget })),
+        mesh.publish(topic, value ?? inputOf(topic, event), defined({ id, budget, external })),
       ),
     );
     return topic.durable !== undefined;

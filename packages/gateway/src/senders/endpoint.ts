@@ -109,11 +109,17 @@ export class SenderEndpoint implements Receiver {
     const body = await readBody(raw, headers);
     const challenge = signature === "slack" ? challengeIn(body) : undefined;
     if (challenge !== undefined) return c.text(challenge);
-    let key = verifier.idOf(headers, raw, body);
+    const key = verifier.idOf(headers, raw, body);
     // Two events of GitHub can have equal bodies, as when a team removes a member for the second
     // time. Only this unsigned header tells them apart, and a redelivery keeps it.
-    if (signature === "github") key += headers.get("x-github-delivery") ?? "";
-    return this.#delivery(c, body, key, kindOf(signature!, body, headers));
+    const shownId = (signature === "github" && headers.get("x-github-delivery")) || undefined;
+    const delivery = this.#delivery(
+      c,
+      body,
+      key + (shownId ?? ""),
+      kindOf(signature!, body, headers),
+    );
+    return { ...delivery, event: { ...delivery.event, shownId } };
   }
 
   /** Reads a request that the user's own function admits. */

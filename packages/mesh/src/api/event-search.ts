@@ -1,9 +1,10 @@
 import { toMs } from "@plexus/core";
 import { nowMs } from "../base/clock.ts";
-import { storedEventId } from "../base/event-task-id.ts";
 import { ignoring } from "../base/expected-errors.ts";
-import { findEvents } from "../durable/listeners/find-events.ts";
-import { TopicDigests } from "../durable/listeners/topic-digests.ts";
+import { findEvents, lacksKeys, selected } from "../durable/causes/find-events.ts";
+import { endedGroupOf, taskIdsOf } from "../durable/causes/task-ids.ts";
+import { TopicSearch, type TopicMatches } from "../durable/causes/topic-search.ts";
+import type { StoredSubscription } from "../durable/listeners/status.ts";
 import { withinLimits } from "../durable/search/capability-limits.ts";
 import type { FoundTask } from "../durable/search/task-digest.ts";
 import { matcherOf } from "../durable/search/task-filter.ts";
@@ -17,16 +18,16 @@ import type { Session } from "../session.ts";
 import { ListenerControl } from "./listeners.ts";
 
 const MAX_EVENTS = 10_000;
-const READ_MS = 10_000; // how long a search without `within` reads topics
+const READ_MS = 60_000; // how long a search without `within` reads topics
 
 /** Searches tasks together with the events of listeners that have no task. */
 export class EventSearch {
   readonly #session: Session;
-  readonly #digests: TopicDigests;
+  readonly #topics: TopicSearch;
 
   constructor(session: Session) {
     this.#session = session;
-    this.#digests = new TopicDigests(session.topics);
+    this.#topics = new TopicSearch(session.topics);
   }
 
   async search(query: TaskQuery, text: string): Promise<FoundTasks> {
@@ -34,12 +35,14 @@ export class EventSearch {
     const limit = Math.min(query.limit ?? 100, MAX_EVENTS);
     matcherOf(query); // refuses an invalid filter before any topic is read
     // Read the tasks last, so that an event that gets its task meanwhile is not missed.
-    const { events, incomplete, reading } = await this.#events(query, text, limit + 1);
+    const { events, incomplete, reading, ended } = await this.#events(query, text);
+    query = { ...query, ended };
     const found = await tasks.search(query);
     const isPaged = found.total > found.tasks.length && events.some(isUnknown);
     const all = isPaged ? await tasks.search({ ...query, offset: 0, limit: Infinity }) : found;
-    const mayHaveTask = (event: FoundEvent) =>
-      all.reading || all.tasks.some((task) => isTaskOf(task, event));
+    const handled = new Set(all.tasks.flatMap(eventsOf));
+    const mayHaveTask = ({ agent, capability, id }: FoundEvent) =>
+      all.reading || handled.has(`${agent}.${capability} ${id}`);
     const left = events.filter((one) => !isUnknown(one) || !mayHaveTask(one));
     if (left.length > limit) incomplete.push(`Only the newest ${limit} events are listed.`);
     left.sort((a, b) => (b.storedAt ?? 0) - (a.storedAt ?? 0));
@@ -52,32 +55,69 @@ export class EventSearch {
     };
   }
 
-  async #events({ agent, capability, within, signal }: TaskQuery, text: string, limit: number) {
+  async #events({ agent, capability, within, signal }: TaskQuery, text: string) {
     const untilMs = nowMs() + toMs(within ?? READ_MS);
     const control = new ListenerControl(this.#session);
     const isAllowed = withinLimits(this.#session.topics.services.runtime);
     const listeners = (await control.list("*", agent, capability)).filter(isAllowed);
     const topics = new Set(listeners.map(({ topic }) => topic));
-    const { digests, incomplete, reading } = await this.#digests.read(topics, untilMs, signal);
-    const events: FoundEvent[] = [];
+    const isEnough = () => nowMs() >= untilMs || signal?.aborted === true;
+    const {
+      found: searches,
+      incomplete,
+      reading,
+    } = await this.#topics.find(topics, text, isEnough);
+    const isId = [...searches.values()].some((one) => one.events.some(({ by }) => by === "id"));
+    const ended: { agent: string; id: string }[] = [];
+    let knowsAllTasks = incomplete.length === 0;
+    let events: FoundEvent[] = [];
     const keyGaps: string[] = [];
     for (const listener of listeners) {
       if (signal?.aborted) throw canceledSearch(signal);
       const name = `${listener.agent}.${listener.capability}`;
       const stored = await control.read(listener.topic, name).catch(ignoring("NO_SUBSCRIPTION"));
       if (stored === undefined || stored.log.copyOf !== undefined) continue;
-      const found = findEvents(stored, digests.get(listener.topic), text, limit);
-      events.push(...found.events);
+      const search = searches.get(listener.topic);
+      const found = findEvents(stored, search, text);
+      events = events.concat(found.events);
+      knowsAllTasks &&= isId || (await hasAllKeys(stored, search!));
+      if (knowsAllTasks)
+        for await (const id of tasksOf(stored, search!)) ended.push({ agent: stored.agent, id });
       keyGaps.push(...found.keyGaps);
     }
-    if (!events.some(({ id }) => id === storedEventId(text))) incomplete.push(...keyGaps);
-    return { events, incomplete, reading };
+    if (!isId) incomplete.push(...keyGaps);
+    // Any other text may be part of an error, for which all results have to be read.
+    return {
+      events,
+      incomplete,
+      reading,
+      ended: knowsAllTasks && ended.length > 0 ? ended : undefined,
+    };
   }
 }
 
-function isTaskOf({ agent, capability, handles }: FoundTask, event: FoundEvent): boolean {
-  if (agent !== event.agent || capability !== event.capability || !handles) return false;
-  return (handles.ids ?? [handles.id]).some((id) => id === event.id);
+/** True if the topic shows the key of each event whose task may still have a result. */
+async function hasAllKeys(stored: StoredSubscription, search: TopicMatches): Promise<boolean> {
+  if (lacksKeys(stored, search)) return false;
+  if (search.first === 1) return true;
+  const { state } = await stored.tasks.js.info(stored.tasks.store.results);
+  return search.firstAt < Date.parse(state.first_ts);
+}
+
+/** Yields the ids that a listener's tasks for the found events may have. */
+async function* tasksOf(stored: StoredSubscription, search: TopicMatches): AsyncGenerator<string> {
+  const { progress } = stored.position;
+  for (const event of selected(stored, search)) {
+    const ids = taskIdsOf(`${stored.agent}.${stored.capability}`, progress, event);
+    yield* ids;
+    if (event.by !== "id") continue; // a key also finds the first event of each of its groups
+    const results = await Promise.all(ids.map((id) => stored.tasks.store.result(id)));
+    if (!results.some(Boolean)) yield* await endedGroupOf(stored, progress, event);
+  }
+}
+
+function eventsOf({ agent, capability, handles }: FoundTask): string[] {
+  return (handles?.ids ?? [handles?.id]).map((id) => `${agent}.${capability} ${id}`);
 }
 
 function isUnknown({ outcome }: FoundEvent): boolean {

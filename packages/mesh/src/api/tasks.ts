@@ -24,10 +24,13 @@ import {
 } from "../durable/search/task-causes.ts";
 import type { OpenWork } from "../base/metrics.ts";
 import { EventSearch } from "./event-search.ts";
+import { ListenerControl } from "./listeners.ts";
+import { Requests } from "../durable/causes/requests.ts";
 
 /** Finds and manages the durable tasks of a mesh, from any submitter. Use `mesh.submit()` to submit a task. */
 export class MeshTasks {
   readonly #session: Session;
+  #requests: Requests | undefined;
   #events: EventSearch | undefined;
 
   constructor(session: Session) {
@@ -46,7 +49,8 @@ export class MeshTasks {
 
   /**
    * Finds tasks and dead letters by id, key, error text and state, and the events of listeners by
-   * id or key. Reads all stored tasks and the newest events, and caches them for two minutes.
+   * id or key. Reads no payloads of events. Unless the text names events, it reads all stored
+   * tasks, and caches them for two minutes.
    */
   async search(query: TaskQuery = {}): Promise<FoundTasks> {
     const { text, state, onlyTasks } = query;
@@ -81,6 +85,18 @@ export class MeshTasks {
   /** Returns the trace and the cause of an agent's task, or undefined if they are no longer stored. */
   async origin(id: string, agent: string): Promise<TaskOrigin | undefined> {
     return originOf(this.#session.tasks.services(agent), validateTaskId(id));
+  }
+
+  /**
+   * Reads what has led to tasks and events, and what they have caused.
+   * @internal
+   */
+  get requests(): Requests {
+    return (this.#requests ??= new Requests(
+      this.#session.topics,
+      this.#session.tasks,
+      new ListenerControl(this.#session),
+    ));
   }
 
   /** Returns the first 200 effects that an agent's task has recorded. */

@@ -25,6 +25,7 @@ import { UNDECIDED, isSampled, traceIdOf } from "../base/traceparent.ts";
 import type { Once, Send } from "./sends/follow-up.ts";
 import { idleUntil } from "./suspects/quarantine.ts";
 import type { ScopeEffects } from "./sends/work-effects.ts";
+import type { TaskLedger } from "./sends/task-ledger.ts";
 
 export type { Context, TaskContext };
 
@@ -33,7 +34,7 @@ const TRACEPARENT_LENGTH = 55;
 
 /** The fields of the handled message or event that a scope needs. */
 export type Handled = Pick<Envelope, "id" | "sender" | "trace" | "lineage" | "depth"> &
-  Partial<Pick<Envelope, "recipient">> &
+  Partial<Pick<Envelope, "recipient" | "parents">> &
   Pick<Context, "principal">;
 
 /** Handlers in a chain of fewer hops than this are not timed, because such a chain is never a runaway. */
@@ -81,6 +82,10 @@ export class Scope implements Omit<TaskContext, "emit"> {
   declare pauseTimeout?: () => Disposable;
   /** Set if the handler records its effects although it executes no task. */
   declare recorded?: ScopeEffects;
+  /** Set in a task. */
+  declare ledger?: TaskLedger;
+  /** Set in the task of a group: the traceparents of its events whose traces are recorded. */
+  declare links?: readonly string[];
   #canceled: MeshError | undefined;
   #controller: AbortController | undefined;
   #listeners: Set<(reason: MeshError) => void> | undefined;
@@ -243,6 +248,12 @@ export class Scope implements Omit<TaskContext, "emit"> {
     return this.#envelope.lineage ?? 0;
   }
 
+  /** The label by which an event that this handler publishes leads back to a task. */
+  get cause(): string | undefined {
+    const [caller = ""] = this.#envelope.parents ?? [];
+    return this.agent && /^\w{26}$/.test(caller) ? `${caller} ${this.agent}` : undefined;
+  }
+
   /** The entity key that the handled command is addressed to. */
   get recipient(): string | undefined {
     return this.#envelope.recipient;
@@ -340,6 +351,7 @@ export function waitingFor<T>(outcome: Promise<T>, task?: string): Promise<T> {
 }
 
 runningHandler.identity = currentScope;
+runningHandler.ledger = () => currentScope()?.ledger;
 runningHandler.waiting = waitingFor;
 runningHandler.sendsWithoutId = (what, cure) => currentScope()?.sendsWithoutId(what, cure);
 runningHandler.heldLimits = () => currentScope()?.heldLimits() ?? [];

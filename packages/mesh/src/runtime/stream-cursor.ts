@@ -15,6 +15,8 @@ export interface CursorSource {
   readonly stream: string;
   /** The subject filter, which may contain wildcards. */
   readonly subject: string;
+  /** True if the broker is to leave out the payloads. */
+  readonly headersOnly?: boolean;
 }
 
 /** The callbacks through which a `StreamCursor` delivers a subject's stored messages. */
@@ -111,7 +113,7 @@ export class StreamCursor {
       this.#on.rewound?.(kept);
     }
     this.#born = born;
-    const made = await store.cursor(stream, subject, this.#ahead());
+    const made = await store.cursor(stream, subject, this.#ahead(), this.#source.headersOnly);
     this.#address = made;
     await assertCanFetch(runtime.link, [made]);
     if (this.#ended) return this.#drop();

@@ -172,6 +172,10 @@ export class EntityCaller {
     return client;
   }
 
+  #account(command: string): void {
+    currentScope()?.ledger?.sent("command", `${this.#entity.name}.${command}`);
+  }
+
   #once(): Once | undefined {
     return makesOwnIds(this.#entity) ? undefined : currentScope()?.once;
   }
@@ -183,6 +187,7 @@ export class EntityCaller {
     options?: CommandOptions,
     route?: EntityRoute,
   ): Promise<unknown> {
+    this.#account(name);
     const called = {
       name,
       key,
@@ -270,6 +275,7 @@ export class EntityCaller {
     }
     const allowed = this.#services.runtime.chains.charge(lineage);
     if (allowed !== undefined) await allowed;
+    this.#account(name);
     const fields = { name, command, lineage };
     const storing = this.#store(fields, key, id, untilMs, this.#storing.get(key));
     this.#storing.set(key, storing);
@@ -303,20 +309,22 @@ export class EntityCaller {
       ? await runtime.personalKeys.ensure(keyBucket("agent", entity), escapeKey(key), { untilMs })
       : undefined;
     const envelopeId = newId();
+    const scope = currentScope();
     const bytes = Buffer.from(
       envelopeBytes({
         kind: KINDS.task_delegation,
         id: envelopeId,
         sender: runtime.client,
         recipient: key,
+        parents: scope && [scope.id],
         sentAt: nowUs(),
         trace:
           runtime.spans?.sent("command", envelopeId, entity, sent.name) ??
-          outgoingTrace(currentScope()) ??
+          outgoingTrace(scope) ??
           ulidToTraceparent(envelopeId),
         payload: commandPayload(personal ? encryptSent(personal, command) : command),
         ...sent,
-        origin: currentScope()?.agent,
+        origin: scope?.agent,
       }),
     );
     // Escape the id like a key, because a user's id may contain line breaks, which headers cannot.

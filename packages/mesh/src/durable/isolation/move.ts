@@ -32,6 +32,7 @@ import { NOTE } from "../tasks/negative-ack.ts";
 import { OWN_LANE } from "../tasks/placement.ts";
 import { detach, isDetached } from "../tasks/cancel-links.ts";
 import type { TaskServices } from "../tasks/services.ts";
+import { LEDGER } from "../../runtime/sends/task-ledger.ts";
 
 /** The number of messages of each kind that were moved out of the shared streams. */
 export type Moved = Record<"tasks" | "results" | "effects" | "dead" | "commands", number>;
@@ -77,7 +78,7 @@ export class Move {
       if (own === undefined) continue;
       const id = result.subject.split(".")[2]!;
       await belongings(own, id);
-      const headers = headersOf(result, INPUT, START, EVENT, QUEUED);
+      const headers = headersOf(result, INPUT, START, EVENT, QUEUED, HISTORY, LEDGER);
       const options = { headers, ...own.store.unended(id) };
       await this.#move("results", result, this.#own(agent, result.subject), options);
     }

@@ -4,14 +4,13 @@ import {
   copyFrame,
   decodeCopy,
   toMeshError,
-  unescapeKey,
   validate,
   type Envelope,
 } from "@plexus/core";
 import { lacksField, warnOfDropped } from "../../base/dropped-fields.ts";
 import { ifReadable } from "../../base/expected-errors.ts";
 import type { HandledEvent } from "../../messaging/calls/listener-context.ts";
-import { eventSubject, keyOfEvent, readStored } from "../../messaging/topics/read-stored.ts";
+import { keyInSubject, keyOfEvent, readStored } from "../../messaging/topics/read-stored.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
 import type { Kept } from "../../transport/connection/guard.ts";
 import { contentOf, inputOwner } from "../tasks/large-values.ts";
@@ -22,11 +21,13 @@ import {
   warnOfChangedParameter,
   warnOfVaryingValue,
 } from "../../messaging/topics/value-warnings.ts";
+import { EXTERNAL_ID } from "../../messaging/topics/event-labels.ts";
 
 /** A stored message, decoded as far as possible. */
 export interface ReadEvent {
   readonly message: Omit<Kept, "header">;
   readonly id: string;
+  readonly externalId?: string | undefined;
   readonly envelope: Envelope | undefined;
   /** Each access decodes a new copy, because a key function or a transform may change its own. */
   readonly value: unknown;
@@ -157,7 +158,7 @@ export class EventReader {
       envelope = read;
       key = keyOfEvent(topic, stored, value, envelope);
     } catch (error) {
-      key = this.#keyInSubject(stored);
+      key = topic.key ? undefined : keyInSubject(topic, subject);
       const text = `Event ${sequence} of ${topic.name} cannot be read: ${toMeshError(error).message}`;
       // The schema explains an invalid value better than the key function's exception does.
       if (!envelope || this.accepts(decodeCopy(envelope.payload)))
@@ -166,6 +167,7 @@ export class EventReader {
     return {
       message: { subject, sequence, storedAt, data },
       id: idOf(stored, envelope),
+      externalId: stored.header(EXTERNAL_ID)?.slice(0, MAX_TEXT),
       envelope,
       key,
       problem,
@@ -191,16 +193,5 @@ export class EventReader {
     } catch {
       return undefined; // a refinement or a transform has thrown
     }
-  }
-
-  /** The key of a message without a usable value, if the topic's keys do not depend on a function. */
-  #keyInSubject(message: Kept): string | undefined {
-    const { topic } = this.#subscription.on;
-    if (topic.key) return undefined;
-    const subject = eventSubject(topic, message.subject);
-    if (topic.parameters.length === 0) return subject;
-    const [parts, tokens] = [(topic.subject ?? topic.name).split("."), subject.split(".")];
-    const values = topic.parameters.map((name) => tokens[parts.indexOf(`{${name}}`)] ?? "");
-    return values.map((token) => unescapeKey(token) ?? token).join("/");
   }
 }

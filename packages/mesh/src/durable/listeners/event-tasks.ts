@@ -20,13 +20,22 @@ import {
   type TaskLane,
 } from "../../transport/stores/task-lane.ts";
 import { taskWithInput } from "../tasks/large-values.ts";
-import { DEBOUNCED, EVENT, HEADER_ROOM, RECHECK, TURN, UNREADABLE } from "../tasks/message.ts";
+import {
+  DEBOUNCED,
+  EVENT,
+  HEADER_ROOM,
+  LINKS,
+  RECHECK,
+  TURN,
+  UNREADABLE,
+} from "../tasks/message.ts";
 import { openLane } from "../tasks/open-lane.ts";
 import { OWN_LANE, TaskPlacement } from "../tasks/placement.ts";
 import { tenantOfTask } from "../tasks/tenant.ts";
 import { typeWithUnknownFields } from "../tasks/unknown-fields.ts";
 import { MAX_TEXT, isMalformed, type EventReader, type ReadEvent } from "./event-reader.ts";
 import { durabilityOf, type ListenerSubscription } from "./subscription.ts";
+import { isSampled, isTraceparent } from "../../base/traceparent.ts";
 
 /** The events of one task, in order. */
 export interface Group {
@@ -40,6 +49,12 @@ export interface Group {
 /** The id of the task that begins with an event. @param name the subscription's */
 export function taskIdOf(name: string, epoch: string, sequence: number, storedAt: number): string {
   return eventTaskId(`${name} ${epoch} ${sequence} ${storedAt}`);
+}
+
+/** The traceparent of an event, if its trace is recorded. */
+export function recordedTrace({ envelope }: ReadEvent): string[] {
+  const trace = envelope?.trace;
+  return isTraceparent(trace) && isSampled(trace) ? [trace.slice(0, 55)] : [];
 }
 
 /** Builds the tasks of a subscription's events. */
@@ -73,6 +88,8 @@ export class EventTasks {
     const id = taskIdOf(name, terms.epoch, sequence, storedAt);
     // The task names the publisher as its sender. This host's signature must not vouch for a sender that the event has not proven.
     const isNamed = envelope && (envelope.principal !== undefined || !runtime.trust);
+    const links = isGathered ? events.flatMap(recordedTrace) : [];
+    const externalIds = events.flatMap((one) => one.externalId ?? []);
     const fields = {
       kind: KINDS.task_delegation,
       id,
@@ -81,7 +98,7 @@ export class EventTasks {
       name: capability,
       sentAt: nowUs(),
       parents: envelope && [envelope.id],
-      trace: envelope && (envelope.trace ?? ulidToTraceparent(envelope.id)),
+      trace: envelope && (links[0] ?? envelope.trace ?? ulidToTraceparent(envelope.id)),
       lineage: envelope?.lineage,
       // A listener may ignore fields, unless a deploy is under way and another host may know them.
       contentType: this.#reader.hostsAgree() ? typeWithUnknownFields(schema, value) : undefined,
@@ -93,6 +110,7 @@ export class EventTasks {
       sequence,
       storedAt,
       ...(isGathered && { ids: events.map((one) => one.id) }),
+      ...(externalIds.length > 0 && { externalIds }),
     };
     const described = JSON.stringify(event);
     // Another program stores no defaults. Adding them here gives all attempts the same ones.
@@ -100,7 +118,7 @@ export class EventTasks {
       ? events.map(({ value: own }) => fillDefaults(on.topic.schema, own)?.value ?? own)
       : fillDefaults(on.topic.schema, value)?.value;
     const input = anew ? encodePayload(anew) : (envelope?.payload ?? encodePayload(message.data));
-    const idBytes = isGathered ? 2 * Buffer.byteLength(described) : 0; // encryption enlarges a header
+    const idBytes = isGathered ? 2 * Buffer.byteLength(described + links.join(" ")) : 0; // encryption enlarges a header
     const { bytes, blob } = taskWithInput(
       tasks,
       { id, name, key: undefined },
@@ -114,6 +132,7 @@ export class EventTasks {
     const lane = await this.#lane(blob ? largeLane(priority) : priority, key, envelope);
     const headers = {
       [EVENT]: described,
+      ...(links.length > 1 && { [LINKS]: links.join(" ") }),
       [TURN]: isDebounced ? DEBOUNCED : "1",
       ...(problem !== undefined && { [UNREADABLE]: problem }),
       ...(terms.recheck && { [RECHECK]: "1" }),

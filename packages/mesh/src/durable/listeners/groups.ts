@@ -2,7 +2,7 @@ import { DEFAULT_TENANT, fingerprint, resolveGather, type ResolvedFlow } from "@
 import { fieldOf } from "../flow/key.ts";
 import { tenantOfTask } from "../tasks/tenant.ts";
 import { isMalformed, type EventReader, type ReadEvent } from "./event-reader.ts";
-import type { Group } from "./event-tasks.ts";
+import { recordedTrace, type Group } from "./event-tasks.ts";
 import { QuietKeys } from "./quiet-keys.ts";
 import { announcements, durabilityOf, type ListenerSubscription } from "./subscription.ts";
 
@@ -81,7 +81,8 @@ export class Groups {
     let idBytes = Math.min(MAX_IDS_BYTES, maxPayload / 8);
     for await (const next of this.#reader.each(later)) {
       bytes -= next.message.data.length;
-      idBytes -= Buffer.byteLength(JSON.stringify(next.id)) + 1;
+      const listed = [next.id].concat(next.externalId ?? [], recordedTrace(next));
+      idBytes -= Buffer.byteLength(JSON.stringify(listed)) - 1;
       if (bytes < 0 || idBytes < 0 || !this.#isSound(next)) break;
       if (next.key !== first.key || tenantOf(next) !== tenantOf(first)) break;
       if (next.envelope!.principal !== first.envelope!.principal) break;

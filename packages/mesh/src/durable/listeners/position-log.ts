@@ -3,7 +3,11 @@ import { newId } from "../../runtime/runtime.ts";
 import { withExpectation } from "../../transport/jetstream/conditions.ts";
 import type { Outgoing } from "../../transport/jetstream/jetstream.ts";
 import type { TaskServices } from "../tasks/services.ts";
-import { Position, type Change } from "./position.ts";
+import { Position, type Change, type Progress } from "./position.ts";
+
+/** The header with the facts from which the ids of a listener's tasks follow. */
+const NAMING = "Plexus-Naming";
+export type Naming = Pick<Progress, "epoch" | "stream" | "subject">;
 
 const PAGE = 256;
 const HEADER_BYTES = 512; // an upper bound for the subject and headers of an entry
@@ -25,6 +29,8 @@ export class PositionLog {
   /** The sequence of the log's last entry. */
   #revision = 0;
   #bytes = 0;
+  /** Undefined if the listener was rewound or renamed, so that a reader needs the whole log. */
+  #naming: string | undefined;
   /** When the last entry that `read` has seen was stored. */
   changedAt: number | undefined;
   /** The listener that has written the last entry as a copy of its own, if any. */
@@ -58,7 +64,28 @@ export class PositionLog {
     }
     const last = entries.at(-1)?.at(-1);
     this.copyOf = last?.[0] === "copy" ? last[1] : undefined;
-    return Position.of(entries.flat());
+    const changes = entries.flat();
+    this.#follow(changes);
+    return Position.of(changes);
+  }
+
+  /** Reads only the last entry. Returns undefined if that does not say how tasks are named. */
+  async naming(): Promise<Naming | undefined> {
+    const { js, store } = this.#services;
+    const header = (await js.last(store.tasks, this.#subject))?.header(NAMING);
+    return header ? (JSON.parse(header) as Naming) : undefined;
+  }
+
+  #follow(changes: readonly Change[]): void {
+    for (const [kind, progress] of changes) {
+      if (kind === "begin") {
+        const { epoch, stream, subject, rewound, renamedFrom } = progress;
+        this.#naming =
+          (rewound ?? renamedFrom) ? undefined : JSON.stringify({ epoch, stream, subject });
+      } else if (kind === "rewind" || kind === "copy") this.#naming = undefined;
+      else if (kind === "progress" && (progress.subject ?? progress.renamedFrom))
+        this.#naming = undefined;
+    }
   }
 
   /** Stores all later changes in another log of the same stream too, and only if neither log has changed since it was read. */
@@ -95,7 +122,10 @@ export class PositionLog {
   }
 
   #entries(changes: readonly Change[]): Outgoing[] {
-    const condition = withExpectation({}, { sequence: this.#revision })!;
+    this.#follow(changes);
+    const naming =
+      this.#naming && this.#naming.length < HEADER_BYTES / 2 ? { [NAMING]: this.#naming } : {};
+    const condition = withExpectation(naming, { sequence: this.#revision })!;
     return this.#encode(changes).map((data, at) => ({
       subject: this.#subject,
       data,

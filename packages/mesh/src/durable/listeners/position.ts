@@ -1,5 +1,5 @@
-import { hash as digest } from "node:crypto";
 import { subjectMatches } from "@plexus/core";
+import { hashKey } from "../../messaging/topics/event-labels.ts";
 import type { StreamInfo } from "../../transport/jetstream/broker-api.ts";
 import { storesOnly } from "../../transport/streams/existing-stream.ts";
 import { DroppedEvents, type DropCause, type Dropped } from "./dropped-events.ts";
@@ -91,10 +91,7 @@ export type Change =
 
 const MAX_REWOUND = 32;
 
-/** Hashes an event's key. Two keys with the same hash merely wait for each other. */
-export function hashKey(key: string): number {
-  return Number.parseInt(digest("sha256", key, "hex").slice(0, 12), 16);
-}
+export { hashKey };
 
 /** True if a host selects an event of `subject`, and no replaced subscription has handled it. */
 export function isSelected(

@@ -1,18 +1,20 @@
 import { getOrInsert, mapConcurrently, type Topic } from "@plexus/core";
+import { ifReadable } from "../../base/expected-errors.ts";
 import { ifAllowed } from "../../messaging/topics/if-allowed.ts";
 import { isExpiryMarker } from "../../messaging/topics/read-stored.ts";
 import type { StuckKey } from "../../messaging/topics/subscription-control.ts";
 import { noneWithoutStream } from "../../transport/jetstream/error.ts";
+import { keyInSubject, readStored } from "../../messaging/topics/read-stored.ts";
 import { summarize } from "../dead-letters/dead-letter.ts";
 import { findLetter } from "../dead-letters/dead-letters.ts";
 import { runningTasks, type RunReport } from "../tasks/host-query.ts";
 import { HISTORY, eventOf, parseHistory } from "../tasks/message.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { queuedStatus } from "../tasks/status.ts";
-import { whyStopped } from "./find-events.ts";
+import { MAX_TEXT } from "./event-reader.ts";
 import { hashKey, isSelected } from "./position.ts";
 import { openKeys, type KeyStatus, type StoredSubscription } from "./status.ts";
-import { summarizeEvent } from "./topic-digests.ts";
+import { listeningHosts } from "./subscription.ts";
 
 const SLOW_MS = 60_000; // a key counts as stuck once its event has run or waited for this long
 const READS_AT_ONCE = 16;
@@ -109,8 +111,10 @@ async function withoutTask(
     const next = () => noneWithoutStream(topics.js.next(stream, subject, from));
     const message = await ifAllowed(topics, `STREAM.MSG.GET.${stream}`, next);
     if (message === undefined) return undefined;
-    const { key = "", isKeyGiven } = summarizeEvent(await (topic ??= findTopic()), message);
-    return { message, key: isKeyGiven || hasKeyFunction === false ? key : "" };
+    const found = await (topic ??= findTopic());
+    const given = ifReadable(() => readStored(found, message).recipient);
+    const key = given ?? (hasKeyFunction === false ? keyInSubject(found, message.subject) : "");
+    return { message, key: key.length <= MAX_TEXT ? key : "" };
   };
   const busy = new Set(keys.flatMap(({ hash, task }) => (task ? (task.retry?.key ?? hash) : [])));
   const free = keys.filter(({ hash, task }) => !task && !busy.has(hash)).slice(0, most);
@@ -155,4 +159,10 @@ async function causeOf(
   const reason = { code, message: text };
   if (code === "INPUT_REQUIRED") return { key, state: "input_required", reason };
   return { key, state: last && !last.postponed ? "retrying" : "postponed", reason };
+}
+
+export function whyStopped({ tasks, agent, capability, topic }: StoredSubscription) {
+  if (tasks.runtime.halts.holdsTasks(agent, capability)) return "paused";
+  const hosts = listeningHosts(tasks.runtime, agent, capability, topic);
+  return hosts.length === 0 ? "noHost" : undefined;
 }

@@ -28,7 +28,6 @@ export class StreamDigest<T extends Entry> {
   readonly #js: JetStream;
   readonly #stream: string;
   readonly #digest: (message: StoredMessage) => T | undefined;
-  readonly #page: (from: number, count: number) => Promise<StoredMessage[]>;
   /** The stream's creation time and rollback count. If either changes, the cache is stale. */
   #created: string | undefined;
   /** The lowest stream sequence that has been read into the cache, which fills from the newest message backwards. */
@@ -36,17 +35,10 @@ export class StreamDigest<T extends Entry> {
   #span = BATCH;
   #full = false;
 
-  constructor(
-    js: JetStream,
-    stream: string,
-    digest: (message: StoredMessage) => T | undefined,
-    // The default has no subject filter, because the broker would scan all subjects for each batch.
-    page = (from: number, count: number) => js.page(stream, ">", from, count),
-  ) {
+  constructor(js: JetStream, stream: string, digest: (message: StoredMessage) => T | undefined) {
     this.#js = js;
     this.#stream = stream;
     this.#digest = digest;
-    this.#page = page;
   }
 
   /** True if the stream has older messages that are still to be read into the cache. */
@@ -82,6 +74,16 @@ export class StreamDigest<T extends Entry> {
     if (now.first_seq > before.first_seq) this.drop(({ sequence }) => sequence < now.first_seq);
   }
 
+  /** Replaces the entries by those of some subjects. Use either this or {@link catchUp}. */
+  async readOnly(subjects: readonly string[]): Promise<void> {
+    const entries: T[] = [];
+    for await (const page of this.#js.lastPages(this.#stream, subjects))
+      entries.push(...page.flatMap((message) => this.#digest(message) ?? []));
+    this.entries.clear();
+    for (const entry of entries) this.entries.set(entry.id, entry);
+    this.version++;
+  }
+
   /** Reads the next range of older messages. Widens the range where most messages have been deleted. */
   async readOlder(): Promise<void> {
     if (!this.reading) return;
@@ -108,7 +110,8 @@ export class StreamDigest<T extends Entry> {
     let count = 0;
     for (let from = start; from < end;) {
       const most = Math.min(BATCH, end - from);
-      const batch = await this.#page(from, most);
+      // With a subject filter, the broker would scan all subjects for each batch.
+      const batch = await this.#js.page(this.#stream, ">", from, most);
       for (const message of batch) {
         const entry = message.sequence < end ? this.#digest(message) : undefined;
         if (entry === undefined) continue;

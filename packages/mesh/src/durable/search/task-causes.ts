@@ -45,15 +45,8 @@ export async function effectsOf(
   agent: string,
   id: string,
 ): Promise<RecordedEffect[]> {
-  const { js, store, runtime } = services;
-  const all = runtime.subjects.effect(id, "*");
-  const stored: StoredMessage[] = [];
-  while (stored.length < MAX_EFFECTS) {
-    const from = (stored.at(-1)?.sequence ?? 0) + 1;
-    const page = await js.page(store.effects, all, from, MAX_EFFECTS - stored.length);
-    if (page.length === 0) break;
-    stored.push(...page);
-  }
+  const { runtime } = services;
+  const stored = await storedEffects(services, id, MAX_EFFECTS);
   const notes = runtime.subjects.effect(id, NOTE); // the prefix of delivery markers, which are stored among the effects
   return Promise.all(
     stored
@@ -65,4 +58,23 @@ export async function effectsOf(
         return { name, at, value: decodeRecorded(clear) };
       }),
   );
+}
+
+/** Reads a task's first records in the stream of effects. */
+export async function storedEffects(services: TaskServices, id: string, most: number) {
+  const { js, store, runtime } = services;
+  const all = runtime.subjects.effect(id, "*");
+  const stored: StoredMessage[] = [];
+  while (stored.length < most) {
+    const from = (stored.at(-1)?.sequence ?? 0) + 1;
+    const page = await js.page(
+      store.effects,
+      all,
+      from,
+      Math.min(MAX_EFFECTS, most - stored.length),
+    );
+    if (page.length === 0) break;
+    stored.push(...page);
+  }
+  return stored;
 }

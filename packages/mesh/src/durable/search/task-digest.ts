@@ -60,10 +60,12 @@ export class TaskDigest {
     return this.#dead;
   }
 
-  async catchUp(): Promise<void> {
+  /** @param ended limits the results that are read to those of these tasks */
+  async catchUp(ended?: readonly string[]): Promise<void> {
     // Read the streams in the order in which a task passes through them, so that a task that ends meanwhile is not missed.
     await this.#queued.catchUp();
-    await this.#ended.catchUp();
+    if (ended) await this.#ended.readOnly(ended.map((id) => this.#services.store.endOf(id)));
+    else await this.#ended.catchUp();
     this.#queued.drop((entry) => this.#hasEnded(entry));
     if (this.#queued.entries.size > this.#queued.extent.messages) {
       await this.#queued.reconcile((subject) => taskId({ subject }));

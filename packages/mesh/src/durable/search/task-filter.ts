@@ -53,7 +53,7 @@ function textMatcher(text: string): (task: FoundTask) => boolean {
   return (task) => {
     const { id, handles } = task;
     if (handles?.id === eventId || handles?.key === text) return true;
-    if (handles?.ids?.includes(eventId)) return true;
+    if (handles?.ids?.includes(eventId) || handles?.externalIds?.includes(eventId)) return true;
     if (mayBeId && (id.startsWith(upper) || id.endsWith(upper))) return true;
     const why = task.error ?? task.waitsFor;
     if (why && `${why.code}: ${why.message}`.toLowerCase().includes(lower)) return true;

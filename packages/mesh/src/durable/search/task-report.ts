@@ -7,6 +7,8 @@ import type { TaskServices } from "../tasks/services.ts";
 import type { TaskStatus } from "../tasks/status.ts";
 import { noTask } from "../tasks/watch.ts";
 import { ofLetter } from "./task-digest.ts";
+import { inWords } from "../../runtime/encrypted-task.ts";
+import { HISTORY, parseHistory } from "../tasks/message.ts";
 
 /** Everything that the broker stores about a task. The input is available while the task is queued, running or a dead letter. */
 export interface TaskReport
@@ -32,7 +34,7 @@ export async function reportOn(
       (result) => ({ result }),
       (error: unknown) => ({ unreadable: toMeshError(error).message }),
     );
-    return { ...status, history: [], ...outcome };
+    return { ...status, history: await historyOf(status, servicesOf), ...outcome };
   }
   if (isOpen) {
     const services = servicesOf(status.agent);
@@ -42,8 +44,19 @@ export async function reportOn(
     return { ...status, ...contentsOf(read) };
   }
   if (letter) return { ...ofLetter(letter), ...status, ...contentsOf(letter) };
-  if (status) return { ...status, history: [] };
+  if (status) return { ...status, history: await historyOf(status, servicesOf) };
   throw noTask(task.id);
+}
+
+/** The failed attempts before the one that has ended a task. */
+async function historyOf(
+  { id, agent, attempt, handles }: TaskStatus,
+  servicesOf: (agent: string) => TaskServices,
+) {
+  if (attempt === 1 && !handles) return [];
+  const { store, runtime } = servicesOf(agent);
+  const history = parseHistory((await store.result(id))?.header(HISTORY));
+  return Promise.all(history.map((one) => inWords(runtime.personalKeys, agent, one)));
 }
 
 function contentsOf(letter: DeadLetterReport | undefined) {

@@ -28,6 +28,7 @@ import {
 } from "./cancel-links.ts";
 import { noTask } from "./watch.ts";
 import { addressOf } from "../../transport/stores/task-lane.ts";
+import { LEDGER } from "../../runtime/sends/task-ledger.ts";
 
 /** Gives access to the child tasks and workflow runs that are canceled with a task. */
 export interface Reach {
@@ -189,7 +190,7 @@ export async function recordCanceled(
   const canceled = canceledError(why);
   const fields = resultFields(about, runtime.client, { error: canceled }, task.seq);
   const bytes = Uint8Array.from(envelopeBytes(fields));
-  const headers = headersOf(queued, INPUT, START, EVENT);
+  const headers = headersOf(queued, INPUT, START, EVENT, LEDGER);
   const { subjects } = runtime;
   const subject = store.isolated ? subjects.canceled(id) : subjects.done(id);
   const options = { ...store.unended(id), ...(Object.keys(headers).length > 0 && { headers }) };

@@ -19,6 +19,7 @@ import { encryptOutcome } from "../../runtime/encrypted-task.ts";
 import type { HandledEvent } from "../../messaging/calls/listener-context.ts";
 import { RECHECK } from "../../transport/stores/task-lane.ts";
 import { unwrapResult } from "./large-result.ts";
+import { LEDGER } from "../../runtime/sends/task-ledger.ts";
 
 // NATS headers of the messages in the task streams.
 export const HISTORY = "Plexus-History"; // JSON of the attempts that failed
@@ -28,6 +29,7 @@ export const INPUT = "Plexus-Input"; // the fingerprint of the input, for a task
 export const START = "Plexus-Start"; // the submitted `delay` or `at`, for a task with a key
 export const FLOW = "Plexus-Flow"; // the flow key and arrival time of a task that flow control has held back
 export const EVENT = "Plexus-Event"; // JSON of the event that the task handles
+export const LINKS = "Plexus-Links"; // the recorded traceparents of a group's events
 export const QUEUED = "Plexus-Queued"; // on an event's result: when its task was made, in ms
 export const UNREADABLE = "Plexus-Unreadable"; // why the task's event cannot be read; dropped once the event or a corrected input can be read
 export const TURN = "Plexus-Turn"; // present if a dispatcher has given the task its key's turn; a dead letter does not keep it
@@ -38,7 +40,16 @@ export const DUE = "Plexus-Due"; // when a task in a pool became due, in ms sinc
 export const COPY_OF = "Plexus-Copy-Of"; // the sequence of the message that a task in a pool was copied from
 export const ON_BEHALF_OF = "Plexus-On-Behalf-Of"; // the agents whose hosts may have the task canceled, and its labels, with commas between
 /** The headers that a task keeps through its attempts and as a dead letter. */
-export const KEPT_HEADERS = [RETRY, INPUT, EVENT, UNREADABLE, UNATTENDED, ON_BEHALF_OF];
+export const KEPT_HEADERS = [
+  RETRY,
+  INPUT,
+  EVENT,
+  UNREADABLE,
+  UNATTENDED,
+  ON_BEHALF_OF,
+  LEDGER,
+  LINKS,
+];
 export { RECHECK };
 /** The value of {@link RECHECK} in a submission with a key, whose writes are all conditional. */
 export const KEYED = "key";

@@ -156,6 +156,7 @@ export class TaskSubmitter implements HandleOwner {
         outcome: found ? "DUPLICATE" : "ok",
         details: { id: found?.id ?? id },
       });
+      currentScope()?.ledger?.sent("task", task.name, found?.id ?? id);
       const handle = new Handle(this, found?.id ?? id, !found, capability);
       if (found) handle.found = found.result ? finalState(readResult(found.result)) : "open";
       return handle;

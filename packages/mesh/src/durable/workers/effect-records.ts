@@ -25,6 +25,7 @@ import { NOTE } from "../tasks/negative-ack.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import type { TaskRoom } from "./task-room.ts";
 import type { TaskOwnership } from "../ownership/task-ownership.ts";
+import { LEDGER, type TaskLedger } from "../../runtime/sends/task-ledger.ts";
 
 /** The parts of a task's execution that `EffectRecords` uses. */
 export interface Recording {
@@ -44,6 +45,7 @@ export interface Recording {
   readonly key: PersonalKey | undefined;
   /** Absent for an event of a named subscription, which is in no task queue. */
   readonly ownership?: Pick<TaskOwnership, "doubt" | "effect">;
+  readonly ledger?: TaskLedger;
   readonly room?: TaskRoom | undefined;
   /** Retries a write until it is stored. While the broker refuses the write, notifies the task's waiters. */
   record<T>(stream: string, write: () => Promise<T>): Promise<T>;
@@ -55,6 +57,7 @@ interface Task {
 }
 
 const BATCH = 256;
+const LEDGER_BYTES = 1_024;
 /** An effect that predates the submission by this share of the results' retention time is stale. The margin allows for clock skew. */
 const EXPIRED_SHARE = 0.9;
 
@@ -68,6 +71,7 @@ export class EffectRecords {
   readonly #services: TaskServices;
   readonly #execution: Recording;
   readonly #task: Task;
+  #ledgerVersion = 0;
   #loaded: EffectRecord[] | undefined;
 
   constructor(services: TaskServices, execution: Recording, task: Task, suffix = "") {
@@ -208,7 +212,8 @@ export class EffectRecords {
   async #store(name: string, bytes: Uint8Array, blob?: NewBlob): Promise<Uint8Array | undefined> {
     const { store } = this.#services;
     let subject = this.#subject(name);
-    const publish = (): Promise<number> => store.effectWrites.publish(subject, bytes);
+    const headers = this.#ledgerHeader();
+    const publish = (): Promise<number> => store.effectWrites.publish(subject, bytes, { headers });
     const write = blob ? () => blob.keep().then(publish) : publish;
     for (;;) {
       // Loop again only if the conflict was with a write that was never stored, or with a stale effect of an expired task.
@@ -227,6 +232,14 @@ export class EffectRecords {
     }
   }
 
+  /** The task's ledger if it has changed, so that an effect's cost outlives this process too. */
+  #ledgerHeader(): Record<string, string> | undefined {
+    const { ledger } = this.#execution;
+    if (ledger === undefined || ledger.version === this.#ledgerVersion) return undefined;
+    this.#ledgerVersion = ledger.version;
+    return { [LEDGER]: ledger.format(LEDGER_BYTES) };
+  }
+
   async #all(): Promise<EffectRecord[]> {
     const { js, store, runtime } = this.#services;
     const all = runtime.subjects.effect(this.#task.id, "*");
@@ -236,9 +249,10 @@ export class EffectRecords {
     for (let from = 1, next; (next = await js.next(store.effects, all, from));) {
       const more = await js.batch(store.effects, all, next.sequence + 1, BATCH);
       for (const one of [next, ...more]) {
-        if (!one.subject.startsWith(notes) && !this.#isLeftOver(one))
-          records.push(await this.#read(one.data));
         from = one.sequence + 1;
+        if (one.subject.startsWith(notes) || this.#isLeftOver(one)) continue;
+        records.push(await this.#read(one.data));
+        this.#execution.ledger?.merge(one.header(LEDGER));
       }
     }
     return records;

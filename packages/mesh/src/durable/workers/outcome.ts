@@ -23,10 +23,8 @@ import {
   EVENT,
   FLOW,
   HISTORY,
-  INPUT,
   QUEUED,
   RECHECK,
-  KEPT_HEADERS,
   DUE,
   deadlineOf,
   dueSince,
@@ -34,7 +32,6 @@ import {
   parseHistory,
   resultFields,
   taskFields,
-  headersOf,
   hasPatientCaller,
   isUnattended,
   type Encodable,
@@ -62,6 +59,8 @@ import type { PersonalKey } from "../../base/personal-key.ts";
 import { stackHeader, storeLetter, wordsOf } from "../dead-letters/failure.ts";
 import type { TaskOwnership } from "../ownership/task-ownership.ts";
 import { unlessConflict } from "../../base/expected-errors.ts";
+import type { TaskLedger } from "../../runtime/sends/task-ledger.ts";
+import { keptHeaders, resultHeaders } from "./ending-headers.ts";
 
 /** The parts of the worker that `TaskOutcome` uses. */
 export interface EndingOwner {
@@ -79,6 +78,7 @@ export interface EndingRun {
   readonly instance: string;
   readonly address: TaskAddress;
   readonly delivered: Delivery;
+  readonly ledger: TaskLedger;
   readonly ownership: Pick<TaskOwnership, "done" | "leaveQueued" | "yieldToRetry">;
   readonly attempt: number;
   /** The client that submitted the task, or empty if unknown. */
@@ -229,7 +229,7 @@ export class TaskOutcome {
       [RECHECK]: "1", // the task may be canceled while it is being requeued
       [HISTORY]: formatHistory(this.#historyWith(error, refusals)),
       ...(!refusals && stackHeader(this.#run, error)),
-      ...headersOf(this.#run.delivered, ...KEPT_HEADERS),
+      ...keptHeaders(this.#run),
     };
     const message = { subject, data: next, headers };
     let writes = 0;
@@ -247,7 +247,7 @@ export class TaskOutcome {
     const { delivered, address } = this.#run;
     const { capability } = address;
     const history = this.#historyWith(error);
-    const kept = headersOf(delivered, ...KEPT_HEADERS);
+    const kept = keptHeaders(this.#run);
     const write = () => storeLetter(this.#run, unpooled(delivered.subject), error, history, kept);
     await unlessConflict(this.#run.record(services.store.dead, write));
     services.runtime.metrics.deadLetters.with({ agent, capability, reason: error.code }).value++;
@@ -287,7 +287,7 @@ export class TaskOutcome {
       return;
     }
     const { subjects } = runtime;
-    const headers = headersOf(this.#run.delivered, INPUT, EVENT);
+    const headers = resultHeaders(this.#run);
     if (headers[EVENT] && this.#task) headers[QUEUED] = (this.#task.sentAt / 1_000).toFixed();
     let attempts = 0;
     let isWitnessed = false;

@@ -34,6 +34,7 @@ import { awaitedQuestion } from "../../runtime/attempts/person-waits.ts";
 import { QUARANTINED } from "../../runtime/suspects/quarantine.ts";
 import { addressOf, type TaskAddress } from "../../transport/stores/task-lane.ts";
 import { TASK_GATES, type GatedRun, type GateOwner } from "./gates.ts";
+import { LEDGER, TaskLedger } from "../../runtime/sends/task-ledger.ts";
 
 /** The parts of the worker that a `TaskRun` uses. */
 export interface RunOwner extends GateOwner, OwningWorker, LinkedWorkOwner {
@@ -58,6 +59,7 @@ export class TaskRun implements AttemptedWork, Execution, GatedRun, HeldRun {
   readonly delivered: Delivery;
   readonly ownership: TaskOwnership;
   readonly slot: Slot;
+  readonly ledger: TaskLedger;
   envelope!: Envelope;
   served!: Served;
   durability!: ResolvedDurability;
@@ -94,6 +96,8 @@ export class TaskRun implements AttemptedWork, Execution, GatedRun, HeldRun {
     this.instance = owner.instance;
     this.address = addressOf(delivered.subject);
     this.id = this.address.id;
+    this.ledger = new TaskLedger(delivered.header(LEDGER));
+    if (delivered.deliveries > 1) this.ledger.interrupted();
     const measure = () => owner.services.runtime.metrics.work.running("task", owner.agent);
     this.slot = new Slot(owner.slots, this.address.capability, delivered.subject, measure);
     this.ownership = new TaskOwnership(owner, this);

@@ -19,7 +19,7 @@ import { recordedEffects, stopBranches } from "./recorded-effects.ts";
 import { EffectRecords, type Recording } from "./effect-records.ts";
 import type { HandledEvent } from "../../messaging/calls/listener-context.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
-import { eventOf, isUnattended } from "../tasks/message.ts";
+import { LINKS, eventOf, isUnattended } from "../tasks/message.ts";
 import { waitsOutOutages } from "../tasks/retry.ts";
 import { FollowUps } from "./follow-ups.ts";
 import type { GroupPart } from "./group-parts.ts";
@@ -67,6 +67,9 @@ export class TaskScope extends EmittingScope {
   ) {
     super(envelope, deadlineMs, log, services.runtime.emitted);
     this.durable = true;
+    this.ledger = execution.ledger;
+    const links = execution.delivered.header(LINKS);
+    if (links) this.links = links.split(" ");
     const { delivered, durability } = execution;
     this.unattended = isUnattended(delivered) || waitsOutOutages(delivered, durability.retry);
     this.#services = services;
@@ -96,6 +99,12 @@ export class TaskScope extends EmittingScope {
 
   get event(): HandledEvent | undefined {
     return this.#part?.event ?? eventOf(this.#execution.delivered);
+  }
+
+  override get cause(): string {
+    const { event } = this;
+    const task = `${this.id} ${this.agent}.${this.#execution.address.capability}`;
+    return event ? `${task} ${event.sequence} ${event.storedAt}` : task;
   }
 
   override get about(): string | undefined {

@@ -12,6 +12,8 @@ export interface HandledEvent {
   readonly storedAt: number;
   /** With `gather`, the ids of all events of the group, in order. */
   readonly ids?: readonly string[];
+  /** @internal The ids under which outside senders know the events, for searches. */
+  readonly externalIds?: readonly string[];
 }
 
 /** The context argument of a listening capability's handler. */

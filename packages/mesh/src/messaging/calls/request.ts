@@ -64,6 +64,7 @@ export class CallRequest {
     this.budget = options.budget;
     const scope = currentScope();
     this.scope = scope;
+    scope?.ledger?.sent("call", `${route.agent}.${route.name}`);
     const { spans } = route.runtime;
     this.#parent = spans ? spans.running() : outgoingTrace(scope);
     const bound = options.detached === true ? undefined : scope;

@@ -2,6 +2,7 @@ import {
   KINDS,
   MeshError,
   brokerSubject,
+  decodeCopy,
   escapeKey,
   fillDefaults,
   isMeshError,
@@ -32,6 +33,8 @@ import { envelopeBytes } from "../../runtime/stored-envelope.ts";
 import { jsonMessage } from "./json-event.ts";
 import type { TopicServices } from "./services.ts";
 import type { TopicWriter } from "./writer.ts";
+import { ifReadable } from "../../base/expected-errors.ts";
+import { labelsOf, type Labels } from "./event-labels.ts";
 
 const MAX_KEY = 1_024;
 const DEFAULT_TIMEOUT_MS = 30_000;
@@ -66,10 +69,16 @@ export class DurablePublisher {
       const fields = { ...given, payload: new Uint8Array(given.payload) };
       const id = options.id === undefined ? undefined : this.#headerId(options.id);
       const subject = this.#subject(value, whole, options.key);
+      // The key function may change its value. If it throws, a listener reports that.
+      const labeled = {
+        ...options,
+        orderKey:
+          options.key ?? ifReadable(() => this.#topic.key?.(decodeCopy(fields.payload) as never)),
+      };
       const once = currentScope()?.followUps(id);
       const sending = once
-        ? once(this.#followUp(value, subject, fields, id, options))
-        : this.#publish(subject, fields, id, options);
+        ? once(this.#followUp(value, subject, fields, id, labeled))
+        : this.#publish(subject, fields, id, labeled);
       // `ReusedIds` warns of an id that is used on two subjects.
       const use = {
         name: `publish ${this.#topic.name}`,
@@ -130,7 +139,11 @@ export class DurablePublisher {
     const { stream } = this.#store.source(topic);
     const source = { stream, subject, singly: topic.stream !== undefined };
     try {
-      return await services.retryUntilDecided(() => storedIds(services.js, source, ids, since));
+      const found = await services.retryUntilDecided(() =>
+        storedIds(services.js, source, ids, since),
+      );
+      for (const one of found.values()) currentScope()?.ledger?.published(topic.name, one, since);
+      return found;
     } catch (error) {
       if (!isMeshError(error, "UNAUTHORIZED")) throw error;
       const text = `an interrupted publish is repeated and may be stored twice, because this role may not read topic ${topic.name}. Add the topic to its subscribes, or give the topic a longer dedupe`;
@@ -188,22 +201,26 @@ export class DurablePublisher {
     subject: string,
     fields: EnvelopeFields,
     id: string | undefined,
-    { key, timeout }: PublishOptions,
+    options: PublishOptions & Labels,
     isCharged = false,
   ): Promise<void> {
+    const { key, timeout } = options;
+    const scope = currentScope();
     try {
       const topic = this.#topic;
       const allowed = isCharged ? undefined : this.#runtime.chains.charge(fields.lineage);
       if (allowed !== undefined) await allowed;
       const message = this.#message(subject, fields, key);
+      Object.assign(message.headers, labelsOf(options, scope?.cause));
       this.#writer.assertCapacity(message);
       const timeoutMs = timeout === undefined ? DEFAULT_TIMEOUT_MS : toMs(timeout);
       // A write may be retried only within the broker's deduplication window.
       const deadlineMs = nowMs() + Math.min(timeoutMs, this.#store.dedupeMs(topic));
-      await this.#writer.add(message, id ?? fields.id, deadlineMs);
+      const sequence = await this.#writer.add(message, id ?? fields.id, deadlineMs);
+      scope?.ledger?.published(topic.name, sequence, fields.sentAt / 1_000);
       if (id !== undefined) this.#writer.reusedIds.confirmed(id, subject);
       this.#published.value++;
-      this.#runtime.figures.topics.published(topic.name, currentScope()?.agent);
+      this.#runtime.figures.topics.published(topic.name, scope?.agent);
     } catch (error) {
       throw toMeshError(error);
     }

@@ -38,6 +38,8 @@ export interface PublishOptions {
   readonly budget?: Budget;
   /** The tenant for which the event is published. Tenants take turns at a listener. Default: the tenant of the running handler. */
   readonly tenant?: string;
+  /** @internal The outside sender of an event, and the id under which that knows it. */
+  readonly external?: { readonly source: string; readonly id: string | undefined };
 }
 
 const CONFIRM_MS = 250;

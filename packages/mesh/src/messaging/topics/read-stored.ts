@@ -1,5 +1,13 @@
 import { hash } from "node:crypto";
-import { KINDS, MeshError, hexToUlid, readFrame, type Envelope, type Topic } from "@plexus/core";
+import {
+  KINDS,
+  MeshError,
+  hexToUlid,
+  readFrame,
+  unescapeKey,
+  type Envelope,
+  type Topic,
+} from "@plexus/core";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { jsonEnvelope } from "./json-event.ts";
 
@@ -11,14 +19,19 @@ export function isExpiryMarker(message: Pick<Stored, "data" | "header">): boolea
   return message.data.length === 0 && Boolean(message.header("Nats-Marker-Reason"));
 }
 
+/** The id of a plain JSON event that was published without one. */
+export function generatedId(
+  { name }: Topic,
+  { sequence, storedAt }: Pick<Stored, "sequence" | "storedAt">,
+): string {
+  return hexToUlid(storedAt.toString(16).padStart(12, "0") + hash("sha256", `${name} ${sequence}`));
+}
+
 /** The envelope of a stored event. Its value is not validated yet. Throws `BAD_MESSAGE`. */
 export function readStored(topic: Topic, message: Stored): Envelope {
-  const { data, sequence, storedAt } = message;
-  if (topic.subject !== undefined) {
-    const hex =
-      storedAt.toString(16).padStart(12, "0") + hash("sha256", `${topic.name} ${sequence}`);
-    return jsonEnvelope(topic, message, hexToUlid(hex), storedAt * 1_000);
-  }
+  const { data, storedAt } = message;
+  if (topic.subject !== undefined)
+    return jsonEnvelope(topic, message, generatedId(topic, message), storedAt * 1_000);
   const envelopes: Envelope[] = [];
   readFrame(data, (envelope) => envelopes.push(envelope));
   const [envelope] = envelopes;
@@ -51,6 +64,15 @@ export function keyOfEvent(
   }
   if (topic.parameters.length === 0) return eventSubject(topic, message.subject);
   return topic.parameters.map((name) => (value as Record<string, string>)[name]).join("/");
+}
+
+/** The key of an event that has none from its publisher or from a function. */
+export function keyInSubject(topic: Topic, stored: string): string {
+  const subject = eventSubject(topic, stored);
+  if (topic.parameters.length === 0) return subject;
+  const [parts, tokens] = [(topic.subject ?? topic.name).split("."), subject.split(".")];
+  const values = topic.parameters.map((name) => tokens[parts.indexOf(`{${name}}`)] ?? "");
+  return values.map((token) => unescapeKey(token) ?? token).join("/");
 }
 
 /** The subject of an event as its handler sees it: without `<mesh>.evt.`. */

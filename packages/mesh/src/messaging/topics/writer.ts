@@ -27,7 +27,7 @@ import type { TopicServices } from "./services.ts";
 interface Entry extends Outgoing {
   readonly id: string;
   deadlineMs: number;
-  resolve(): void;
+  resolve(sequence: number): void;
   reject(error: MeshError): void;
   settled: boolean;
   /** The last error that kept the event from being stored. */
@@ -102,8 +102,12 @@ export class TopicWriter {
     return (this.#numbers.get(subject) ?? 0) + 1;
   }
 
-  /** Queues an event, and resolves when it is stored. */
-  add({ subject, data, headers: given }: Outgoing, id: string, deadlineMs: number): Promise<void> {
+  /** Queues an event, and resolves with its sequence or that of a later event in its batch. */
+  add(
+    { subject, data, headers: given }: Outgoing,
+    id: string,
+    deadlineMs: number,
+  ): Promise<number> {
     if (this.#numbers.size > MAX_NUMBERED) this.#numbers.clear();
     this.#numbers.set(subject, this.nextNumber(subject));
     return new Promise((resolve, reject) => {
@@ -195,13 +199,21 @@ export class TopicWriter {
     const areSlow =
       paysToBatch(runtime.link, entries.length) || (isLarge && nowMs() < this.#atomicUntilMs);
     const { idleTime } = performance.nodeTiming;
-    if (!store.prefersOrdered(this.topic, areSlow)) await js.publishBatch(newId(), entries);
-    else if (!(await js.publishInOrder(newId(), entries))) {
+    const isOrdered = store.prefersOrdered(this.topic, areSlow);
+    const last = await (isOrdered
+      ? js.publishInOrder(newId(), entries)
+      : js.publishBatch(newId(), entries));
+    if (last === false) {
       for (const entry of entries) entry.doubtful = true;
       return this.#storeSingly(entries);
-    } else if (isLarge && performance.nodeTiming.idleTime - idleTime > entries.length * FLUSH_MS)
+    }
+    if (
+      isOrdered &&
+      isLarge &&
+      performance.nodeTiming.idleTime - idleTime > entries.length * FLUSH_MS
+    )
       this.#atomicUntilMs = nowMs() + ATOMIC_MS;
-    for (const entry of entries) this.#settle(entry);
+    for (const entry of entries) this.#settle(entry, last);
   }
 
   /** Stores events one by one. A transient error is thrown for a retry, and any other error rejects only its event. */
@@ -211,8 +223,10 @@ export class TopicWriter {
       const { id, subject, data, headers } = entry;
       const onDuplicate = (first: number) => void this.reusedIds.dropped(id, subject, first);
       try {
-        await this.#services.js.publish(subject, data, { headers, onDuplicate });
-        this.#settle(entry);
+        this.#settle(
+          entry,
+          await this.#services.js.publish(subject, data, { headers, onDuplicate }),
+        );
       } catch (error) {
         if (isTransientWriteError(error)) throw error;
         this.#settle(entry, toMeshError(error));
@@ -272,13 +286,12 @@ export class TopicWriter {
     );
   }
 
-  #settle(entry: Entry, error?: MeshError): void {
+  #settle(entry: Entry, outcome: number | MeshError): void {
     if (entry.settled) return;
     entry.settled = true;
     this.#unsettled.delete(entry);
     this.#bytes -= entry.data.length;
-    if (error === undefined) {
-      entry.resolve();
-    } else entry.reject(error);
+    if (typeof outcome === "number") entry.resolve(outcome);
+    else entry.reject(outcome);
   }
 }

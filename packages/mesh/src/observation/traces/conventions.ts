@@ -45,7 +45,7 @@ export function handling(
   }
   if (work === "task") attributes["plexus.attempt"] = scope.attempt;
   const kind = work === "task" || work === "event" ? "consumer" : "server";
-  return { name: `${operation} ${to}`, kind, attributes, input };
+  return { name: `${operation} ${to}`, kind, attributes, input, links: scope.links };
 }
 
 function destination(target: string, name: string | undefined): string {

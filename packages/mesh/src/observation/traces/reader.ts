@@ -2,6 +2,7 @@ import { setImmediate as others } from "node:timers/promises";
 import type { Batch } from "./batches.ts";
 import { spansIn, type SpanRecord } from "./record.ts";
 import { inTreeOrder, merged, summaryOf, type Trace, type TraceSummary } from "./tree.ts";
+import { isTraceparent, spanIdOf, traceIdOf } from "../../base/traceparent.ts";
 
 /** Which traces are listed. */
 export interface TraceFilter {
@@ -58,9 +59,18 @@ export function findTrace(batches: readonly Batch[], id: string): Trace | undefi
   if (wanted === undefined) return undefined;
   const spans = all
     .flatMap((batch) => spansIn(batch, wanted))
-    .filter(({ trace }) => trace === wanted);
+    .flatMap((span) => seenFrom(wanted, span));
   const first = spans.toSorted((a, b) => a.at - b.at).slice(0, MAX_SPANS);
   return { ...merged(spans.map(summaryOf))[0]!, spans: inTreeOrder(first) };
+}
+
+/** A span as part of a trace. That of a group also appears below each of its events. */
+function seenFrom(trace: string, span: SpanRecord): SpanRecord[] {
+  if (span.trace === trace) return [span];
+  const link = [span.links].flat().find((one) => isTraceparent(one) && traceIdOf(one) === trace);
+  if (link === undefined) return [];
+  const attributes = { ...span.attributes, "plexus.continues_in": span.trace };
+  return [{ ...span, trace, parent: spanIdOf(link), attributes }];
 }
 
 function wordsOf({ trace, name, process, error, attributes }: SpanRecord): string {

@@ -5,6 +5,8 @@ export interface SpanRecord {
   readonly trace: string;
   readonly id: string;
   readonly parent?: string | undefined;
+  /** @internal The traceparents of the events of a group. */
+  readonly links?: readonly string[] | undefined;
   readonly name: string;
   readonly kind: NonNullable<SpanStart["kind"]>;
   /** The client id of the connection that recorded the span. */

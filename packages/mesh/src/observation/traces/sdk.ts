@@ -63,13 +63,19 @@ export class Sdk {
     return this.#api.context?.active().getValue(SPAN) as SdkSpan | undefined;
   }
 
-  start({ name, kind = "internal", attributes }: SpanStart, parent: string | undefined): SdkSpan {
+  start(
+    { name, kind = "internal", attributes, links: handled }: SpanStart,
+    parent: string | undefined,
+  ): SdkSpan {
     const options = { kind: KINDS[kind], attributes };
     if (parent === undefined) return this.#tracer.startSpan(name, options, EMPTY);
     const spanId = spanIdOf(parent);
     const isRemote = kind === "server" || kind === "consumer";
-    const context = { traceId: traceIdOf(parent), spanId, traceFlags: 1, isRemote };
-    const links = kind === "consumer" ? [{ context }] : [];
+    const linkTo = (one: string) => ({
+      context: { traceId: traceIdOf(one), spanId: spanIdOf(one), traceFlags: 1, isRemote },
+    });
+    const { context } = linkTo(parent);
+    const links = kind === "consumer" ? (handled ?? [parent]).map(linkTo) : [];
     const above =
       this.#active?.spanContext().spanId === spanId
         ? this.#api.context!.active()

@@ -43,6 +43,7 @@ export class Span implements OpenSpan {
   readonly #sampled: boolean;
   readonly #kind: SpanRecord["kind"];
   readonly #parent: string | undefined;
+  readonly #links: SpanStart["links"];
   readonly #input: unknown;
   readonly #exported: SdkSpan | undefined;
   readonly #startUs = nowUs();
@@ -62,6 +63,7 @@ export class Span implements OpenSpan {
     this.#kind = start.kind ?? "internal";
     this.#attributes = start.attributes ?? {};
     this.#parent = parent && spanIdOf(parent);
+    this.#links = start.links;
     this.#exported = recorder.sdk?.start(start, parent);
     const given = this.#exported?.spanContext();
     this.traceId = given?.traceId ?? traceId;
@@ -117,6 +119,7 @@ export class Span implements OpenSpan {
       trace: this.traceId,
       id: this.#id,
       parent: this.#parent,
+      links: this.#links,
       name: this.name,
       kind: this.#kind,
       process: this.recorder.client,

@@ -7,7 +7,7 @@ export interface EmittedEvent extends EmitOptions {
   readonly topic: Omit<Topic, "schema" | "key">;
   /** The subject on the broker, with the partition. */
   readonly subject: string;
-  /** The given key, or that of the topic's function. Only a replay reads it. */
+  /** The given key, or that of the topic's function. */
   readonly orderKey?: string | undefined;
   readonly payload: Uint8Array;
   /** The fields of the payload that varying defaults have filled. A replay does not compare them. */

@@ -117,9 +117,9 @@ export class JetStream {
   /**
    * Stores two or more messages in order, stopping at the first that the stream refuses and skipping duplicate ids. The stream must have
    * `allow_batched`, and `orderedAnswers(prefix)` must be the `witnessed` pattern. Rejects like {@link publish}.
-   * @returns false if only some of the messages, or none, were stored
+   * @returns the last sequence, or false if only some of the messages, or none, were stored
    */
-  publishInOrder(id: string, messages: readonly Outgoing[]): Promise<boolean> {
+  publishInOrder(id: string, messages: readonly Outgoing[]): Promise<number | false> {
     const way = { link: this.#link, requests: this.#requests };
     return writeInOrder(way, `${this.#prefix}.${id}`, messages, (one) => this.#isStray(one));
   }

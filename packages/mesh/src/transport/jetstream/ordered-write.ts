@@ -26,7 +26,7 @@ export async function writeInOrder(
   inbox: string,
   messages: readonly Outgoing[],
   isStray: (answer: Uint8Array) => boolean,
-): Promise<boolean> {
+): Promise<number | false> {
   if (requests.isFull) await requests.room();
   const reply = (number: number, step: number) => `${inbox}.${TERMS}.${number}.${step}.$FI`;
   const listeners = messages.map(({ subject, data }) => link.onStoring?.(subject, data));
@@ -56,7 +56,7 @@ export async function writeInOrder(
   if (answer.includes('"error":')) return false;
   if (Number(/"count":(\d+)/.exec(answer)?.[1]) !== messages.length) return false;
   for (const onStored of listeners) onStored?.();
-  return true;
+  return Number(/"seq":(\d+)/.exec(answer)?.[1] ?? 0);
 }
 
 function text(bytes: Uint8Array): string {

@@ -60,6 +60,7 @@ export class CursorStore {
     stream: string,
     subject: string,
     from: From,
+    headersOnly = false,
   ): Promise<ConsumerAddress & { readonly from: Place; readonly pending: number }> {
     const name = `c${randomBytes(6).toString("hex")}`; // short, because the name is part of each delivery
     const start = await this.start(stream, from);
@@ -69,6 +70,7 @@ export class CursorStore {
       ack_policy: AckPolicy.None,
       inactive_threshold: KEPT_MS * NS_PER_MS,
       mem_storage: true,
+      ...(headersOnly && { headers_only: true }),
       num_replicas: this.cursorReplicas,
       ...start,
     });

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { z } from "zod";
 import { gate, inTurn, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
 import type { Mesh } from "../../mesh.ts";
-import { DroppedEvents } from "./dropped-events.ts";
+import { DroppedEvents } from "../listeners/dropped-events.ts";
 
 const meshes = useMeshes();
 
@@ -69,9 +69,7 @@ test.each([{}, { subject: "shop.alerts" }])(
     await (await mesh.host(Oncall, { read() {} })).drain();
     for (const id of ["e-1", "e-2"]) await mesh.publish(on, { customer: "k-1" }, { id });
     await expect.poll(found(mesh, "e-1")).toEqual(["waiting"]);
-    await expect
-      .poll(found(mesh, "k-1"))
-      .toEqual([expect.stringContaining("only a host can compute")]);
+    await expect.poll(found(mesh, "k-1")).toEqual(["waiting", "waiting"]);
     await mesh.host(Oncall, { read() {} });
     await expect.poll(found(mesh, "k-1")).toEqual(["completed", "debounced"]);
     await expect.poll(found(mesh, "e-1")).toEqual(["debounced"]);

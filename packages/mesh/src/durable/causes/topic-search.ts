@@ -1,0 +1,159 @@
+import { BoundedMap, getOrInsert, oneAtATime, toMeshError, type Topic } from "@plexus/core";
+import { storedEventId } from "../../base/event-task-id.ts";
+import { ifReadable } from "../../base/expected-errors.ts";
+import { EXTERNAL_ID, KEY_HASH, causeOf, hashKey } from "../../messaging/topics/event-labels.ts";
+import { readHeads, widened, type EventHead } from "../../messaging/topics/header-scan.ts";
+import { ifAllowed } from "../../messaging/topics/if-allowed.ts";
+import { eventSubject, generatedId } from "../../messaging/topics/read-stored.ts";
+import type { Topics } from "../../messaging/topics/topics.ts";
+import { MOST_ENTRIES } from "../search/stream-digest.ts";
+
+/** The facts about a stored event that its subject and headers show. */
+export interface EventMatch extends Omit<EventHead, "header"> {
+  readonly eventId: string;
+  /** What the text is to the event. A `cause` is the task that has published it. */
+  readonly by: "id" | "key" | "cause";
+  /** The hash of the key, if the subject does not have the key. */
+  readonly keyHash: number | undefined;
+}
+
+/** The progress of the search for one text in one topic. */
+export interface TopicMatches {
+  readonly topic: Topic;
+  readonly events: EventMatch[];
+  /** The sequence and the time of the topic's oldest event. */
+  first: number;
+  firstAt: number;
+  /** The range of sequences that has been searched, and the size of the next range before it. */
+  low: number;
+  high: number;
+  span: number;
+  /** The newest event without the hash of its key, such as one that another program has stored. */
+  lastUnlabeled: number;
+  read(first: number, last: number): Promise<void>;
+}
+
+const FIRST_SPAN = 500;
+const MAX_SEARCHES = 256;
+
+/** Returns a topic's contract without its schema. Undefined if this role may not read its events. */
+export async function readableTopic(topics: Topics, name: string): Promise<Topic | undefined> {
+  const { services } = topics;
+  const find = () => topics.find(name);
+  const topic = await ifAllowed(services, `STREAM.INFO.${services.store.stream(name)}`, find);
+  if (topic === undefined) return undefined;
+  const { stream, subject } = services.store.source(topic);
+  const probe = () => services.js.next(stream, subject, Number.MAX_SAFE_INTEGER).then(() => topic);
+  return ifAllowed(services, `STREAM.MSG.GET.${stream}`, probe);
+}
+
+/**
+ * Finds events by id or key. If a topic has the text in its subjects, the broker selects the events.
+ * Otherwise the headers are read, newest first. A search for the same text continues the last one.
+ */
+export class TopicSearch {
+  readonly #topics: Topics;
+  readonly #searches = new BoundedMap<string, TopicMatches>(MAX_SEARCHES);
+  readonly #inTurn = oneAtATime();
+
+  constructor(topics: Topics) {
+    this.#topics = topics;
+  }
+
+  /**
+   * Reads the topics in turns until `isEnough`. A topic that cannot be read is only reported.
+   * `reading` is true if another call would read more.
+   */
+  async find(names: Iterable<string>, text: string, isEnough: (found: TopicMatches[]) => boolean) {
+    const found = new Map<string, TopicMatches>();
+    const incomplete: string[] = [];
+    const attempt = (name: string, read: () => Promise<unknown>) =>
+      this.#inTurn(read).catch((error: unknown) => {
+        found.delete(name);
+        incomplete.push(`Topic ${name} was not searched. ${toMeshError(error).message}`);
+      });
+    for (const name of names)
+      await attempt(name, async () => found.set(name, await this.#catchUp(name, text)));
+    const unfinished = () =>
+      [...found.values()].filter((one) => one.low > one.first && one.events.length < MOST_ENTRIES);
+    do {
+      for (const one of unfinished()) await attempt(one.topic.name, () => readOlder(one));
+    } while (unfinished().length > 0 && !isEnough([...found.values()]));
+    for (const [name, { first, low, high }] of found) {
+      if (low > first)
+        incomplete.push(`Only the newest ${high - low + 1} events of ${name} were searched.`);
+    }
+    return { found, incomplete, reading: unfinished().length > 0 };
+  }
+
+  async #catchUp(name: string, text: string): Promise<TopicMatches> {
+    const { services } = this.#topics;
+    const topic = await readableTopic(this.#topics, name);
+    if (topic === undefined) throw new Error("This role needs it in subscribes.");
+    const source = await this.#sourceOf(topic, text);
+    const { created, state } = await services.js.info(source.stream);
+    const history = services.js.history(source.stream);
+    await history.checking;
+    history.sawEnd(state);
+    const key = JSON.stringify([name, source, created, history.era, text]);
+    const search: TopicMatches = getOrInsert(this.#searches, key, () => ({
+      topic,
+      events: [],
+      first: 1,
+      firstAt: 0,
+      low: state.last_seq + 1,
+      high: state.last_seq,
+      span: FIRST_SPAN,
+      lastUnlabeled: 0,
+      read: async (first: number, last: number) =>
+        addMatches(search, text, source.isOfKey, await readHeads(services, source, first, last)),
+    }));
+    search.first = Math.max(1, state.first_seq);
+    search.firstAt = state.messages > 0 ? Date.parse(state.first_ts) : Infinity;
+    while (search.high < state.last_seq) {
+      const last = Math.min(state.last_seq, search.high + widened(Infinity));
+      await search.read(search.high + 1, last);
+      search.high = last;
+    }
+    return search;
+  }
+
+  /** The subjects whose parameters are the text, if they have events. Otherwise all subjects. */
+  async #sourceOf(topic: Topic, text: string) {
+    const { js, store } = this.#topics.services;
+    const values = topic.parameters.length === 1 ? [text] : text.split("/");
+    if (values.length === topic.parameters.length) {
+      const where = Object.fromEntries(topic.parameters.map((name, at) => [name, values[at]]));
+      const own = ifReadable(() => store.source(topic, where));
+      if (own && (await js.last(own.stream, own.subject))) return { ...own, isOfKey: true };
+    }
+    return { ...store.source(topic), isOfKey: false };
+  }
+}
+
+async function readOlder(search: TopicMatches): Promise<void> {
+  const from = Math.max(search.first, search.low - search.span);
+  await search.read(from, search.low - 1);
+  [search.low, search.span] = [from, widened(search.span)];
+}
+
+function addMatches(
+  search: TopicMatches,
+  text: string,
+  isOfKey: boolean,
+  heads: readonly EventHead[],
+): void {
+  const { topic } = search;
+  const [id, hash] = [storedEventId(text), hashKey(text)];
+  for (const head of heads) {
+    const { sequence, subject, storedAt } = head;
+    const eventId = head.header("Nats-Msg-Id") ?? generatedId(topic, head);
+    const keyHash = Number(head.header(KEY_HASH)) || undefined;
+    const add = (by: EventMatch["by"]) =>
+      search.events.push({ sequence, subject, storedAt, eventId, keyHash, by });
+    if (keyHash === undefined) search.lastUnlabeled = Math.max(search.lastUnlabeled, sequence);
+    if (eventId === id || head.header(EXTERNAL_ID) === id) add("id");
+    else if (isOfKey || keyHash === hash || eventSubject(topic, subject) === text) add("key");
+    else if (causeOf(head)?.task === text) add("cause");
+  }
+}

@@ -1,0 +1,32 @@
+import type { Delivery } from "../../transport/jetstream/delivery.ts";
+import { LEDGER, type TaskLedger } from "../../runtime/sends/task-ledger.ts";
+import { EVENT, HISTORY, INPUT, KEPT_HEADERS, headersOf } from "../tasks/message.ts";
+import type { TaskServices } from "../tasks/services.ts";
+
+interface Run {
+  readonly owner: { readonly services: TaskServices };
+  readonly delivered: Delivery;
+  readonly ledger: TaskLedger;
+}
+
+// The broker allows 64 kB of headers, of which the ids of a group may take half.
+const LEDGER_BYTES = { least: 256, most: 16 * 1024 };
+const SPARE_SHARE = 1 / 32;
+
+/** The headers that an execution passes on to the next attempt, or to a dead letter. */
+export function keptHeaders(run: Run): Record<string, string> {
+  return withLedger(run, headersOf(run.delivered, ...KEPT_HEADERS));
+}
+
+export function resultHeaders(run: Run): Record<string, string> {
+  return withLedger(run, headersOf(run.delivered, INPUT, EVENT, HISTORY));
+}
+
+/** An event's task gets even an empty ledger, which tells it from a task of an earlier release. */
+function withLedger({ owner, delivered, ledger }: Run, headers: Record<string, string>) {
+  if (ledger.version === 0 && !headers[EVENT]) return headers;
+  const spare = (owner.services.runtime.link.maxPayload - delivered.data.length) * SPARE_SHARE;
+  const { least, most } = LEDGER_BYTES;
+  headers[LEDGER] = ledger.format(Math.max(least, Math.min(most, spare)));
+  return headers;
+}

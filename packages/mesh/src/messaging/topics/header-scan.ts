@@ -1,0 +1,84 @@
+import { MeshError, isMeshError, settledWithin } from "@plexus/core";
+import { StreamCursor } from "../../runtime/stream-cursor.ts";
+import type { Kept } from "../../transport/connection/guard.ts";
+import { isExpiryMarker } from "./read-stored.ts";
+import type { TopicServices } from "./services.ts";
+
+/** A stored event without its payload. */
+export type EventHead = Omit<Kept, "data">;
+
+/** A stream and a subject filter. */
+export interface EventSource {
+  readonly stream: string;
+  readonly subject: string;
+}
+
+const WINDOW = 4_096; // the most headers that are requested beyond the end of a range
+const PATIENCE_MS = 60_000;
+const WIDER = 4;
+const MAX_SPAN = 32_000;
+
+/** Reads the subjects and headers of the events in a range of sequences, oldest first. */
+export async function readHeads(
+  services: TopicServices,
+  { stream, subject }: EventSource,
+  first: number,
+  last: number,
+): Promise<EventHead[]> {
+  const heads: EventHead[] = [];
+  if (last < first) return heads;
+  const keep = (event: Kept): void => {
+    if (event.sequence <= last && !isExpiryMarker(event)) heads.push(event);
+  };
+  const { promise, resolve, reject } = Promise.withResolvers<void>();
+  const cursor: StreamCursor = new StreamCursor(
+    services,
+    { open: async () => undefined, stream, subject, headersOnly: true },
+    { sequence: first },
+    {
+      caughtUp: resolve,
+      failed: reject,
+      take(delivery) {
+        keep(delivery);
+        if (delivery.sequence >= last) resolve();
+        else cursor.release(delivery);
+      },
+    },
+    Math.min(WINDOW, Math.ceil((last - first) / WIDER) + 8),
+  );
+  cursor.open().catch(reject);
+  try {
+    if (!(await settledWithin(promise, PATIENCE_MS)))
+      throw new MeshError("TIMEOUT", `Stream ${stream} has not sent its events in time.`);
+    await promise;
+  } catch (error) {
+    // A role with `where` may create no such consumer, and an account may have none to spare.
+    if (!isMeshError(error, "UNAUTHORIZED") && !isMeshError(error, "LIMIT_EXCEEDED")) throw error;
+    heads.length = 0;
+    for (let from = first; from <= last;) {
+      const event = await services.js.next(stream, subject, from);
+      if (event) keep(event);
+      from = (event?.sequence ?? last) + 1;
+    }
+  } finally {
+    await cursor.end();
+  }
+  return heads;
+}
+
+/** Like {@link readHeads}, but newest first, in ranges that begin with `span` and grow. */
+export async function* headsBackward(
+  services: TopicServices,
+  source: EventSource,
+  { first, last, span }: Record<"first" | "last" | "span", number>,
+): AsyncGenerator<EventHead[]> {
+  while (last >= first) {
+    const from = Math.max(first, last - span + 1);
+    yield (await readHeads(services, source, from, last)).toReversed();
+    [last, span] = [from - 1, widened(span)];
+  }
+}
+
+export function widened(span: number): number {
+  return Math.min(MAX_SPAN, span * WIDER);
+}

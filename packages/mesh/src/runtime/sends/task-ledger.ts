@@ -1,0 +1,105 @@
+import { isObject } from "@plexus/core";
+import { ifReadable } from "../../base/expected-errors.ts";
+
+/** The header with a task's ledger, on its effects, its retries, its dead letter and its result. */
+export const LEDGER = "Plexus-Ledger";
+
+/** A task's events in one topic. None is after `last`, and none was sent before the time `since`. */
+export type Published = [topic: string, count: number, last: number, since: number];
+
+/** A task, a command or a call. Only a task has an id. */
+export type Sent = [kind: "task" | "command" | "call", name: string, id?: string];
+
+/** The stored form of a ledger. It has names and ids, and never a key or a value. */
+export interface LedgerState {
+  /** The number of changes, by which the newest of several copies is known. */
+  version?: number;
+  modelCalls?: number;
+  nanoUsd?: number;
+  unpriced?: true;
+  /** Set if an execution may have ended without storing its ledger. */
+  interrupted?: true;
+  published?: Published[];
+  sent?: Sent[];
+  /** The time of the first command or call, in ms since the epoch. */
+  calledAt?: number;
+  /** The number of entries in both lists, if a header had no space for all of them. */
+  entries?: number;
+}
+
+/**
+ * Adds up what all executions of a task have spent and sent, for `plexus why`. It travels as a
+ * header of records that are written anyway, so it costs no write of its own.
+ */
+export class TaskLedger {
+  #state: LedgerState = {};
+  readonly #sent = new Map<string, Sent>();
+
+  /** @param header the ledger that an earlier execution has stored */
+  constructor(header?: string) {
+    this.merge(header);
+  }
+
+  get version(): number {
+    return this.#state.version ?? 0;
+  }
+
+  get state(): LedgerState {
+    return { ...this.#state, ...(this.#sent.size > 0 && { sent: [...this.#sent.values()] }) };
+  }
+
+  /** Takes over the sums of a stored copy if that is newer, and its sends in any case. */
+  merge(header: string | undefined): void {
+    const copy = header && ifReadable((): unknown => JSON.parse(header));
+    if (!isObject(copy)) return;
+    const { sent, ...sums } = copy as LedgerState;
+    if (Array.isArray(sent)) for (const one of sent) this.#sent.set(String(one), one);
+    if ((sums.version ?? 0) >= this.version) this.#state = { ...this.#state, ...sums };
+  }
+
+  interrupted(): void {
+    this.#state.interrupted = true;
+  }
+
+  charge(nanoUsd: number, unpriced: boolean): void {
+    const state = this.#change();
+    state.modelCalls = (state.modelCalls ?? 0) + 1;
+    state.nanoUsd = (state.nanoUsd ?? 0) + nanoUsd;
+    if (unpriced) state.unpriced = true;
+  }
+
+  /** @param sequence that of the event, or of a later one in its batch */
+  published(topic: string, sequence: number, sentAt: number): void {
+    const all = (this.#change().published ??= []);
+    const known = all.find(([name]) => name === topic);
+    if (known === undefined) all.push([topic, 1, sequence, Math.floor(sentAt)]);
+    else [known[1], known[2]] = [known[1] + 1, Math.max(known[2], sequence)];
+  }
+
+  sent(...entry: Sent): void {
+    if (this.#sent.has(String(entry))) return;
+    this.#sent.set(String(entry), entry);
+    const state = this.#change();
+    if (state.entries !== undefined) state.entries++;
+    if (entry[0] !== "task") state.calledAt ??= Date.now();
+  }
+
+  /** Formats the header. If it is too long, the older entries are left out and only counted. */
+  format(maxBytes: number): string {
+    const { state } = this;
+    for (;;) {
+      const text = JSON.stringify(state);
+      const { sent = [], published = [] } = state;
+      const listed = sent.length + published.length;
+      if (text.length <= maxBytes || listed === 0) return text;
+      state.entries ??= listed;
+      if (sent.length > 0) state.sent = sent.slice(Math.ceil(sent.length / 4));
+      else state.published = published.slice(1);
+    }
+  }
+
+  #change(): LedgerState {
+    this.#state.version = this.version + 1;
+    return this.#state;
+  }
+}
