@@ -64,7 +64,7 @@ export const GROUPS: Readonly<Record<string, Readonly<Record<string, Entry>>>> =
       async () => (await import("./traces/trace.ts")).traceCommand(),
     ],
     why: [
-      "explain what has led to a task or a run",
+      "explain an event, a task or a run",
       async () => (await import("./traces/why.ts")).whyCommand(),
     ],
     load: [

@@ -13,15 +13,15 @@ import {
   toLine,
 } from "../terminal/output.ts";
 import { isWide } from "../terminal/table.ts";
+import { COLORS, showRequest } from "./request-tree.ts";
 
-const COLORS = { good: "green", bad: "red", warn: "yellow" } as const;
 /** The sections of an explanation whose data is printed by default. In the other sections, each sentence already states its value. */
 const WITH_VALUES = new Set(["causes", "inputs", "steps"]);
 
 /** `plexus why` */
 export function whyCommand(): Command {
-  return meshCommand("why", "explain a task or a run: inputs, models' answers, votes, who approved")
-    .argument("<id>", "a task's id or key, or a run's thread")
+  return meshCommand("why", "explain an event, task or run: causes, consequences, answers, cost")
+    .argument("<id>", "a task's id or key, an event's or a webhook's id, or a run's thread")
     .option("--graph <name>", "whose thread, if several graphs have one of this name", nameArgument)
     .addHelpText(
       "after",
@@ -35,8 +35,10 @@ export function whyCommand(): Command {
     );
 }
 
-function show({ id, subject, state, parts, missing, trace }: Explanation): void {
+function show({ id, subject, state, parts, missing, trace, request }: Explanation): void {
   print(`${paint("bold", oneLine(id))}  ${oneLine(subject)}: ${state}`);
+  if (request && (request.steps.length > 1 || request.modelCalls > 0 || parts.length === 0))
+    showRequest(request);
   for (const { part, title, facts } of parts) {
     print(`\n${paint("bold", title)}`);
     for (const { text, tone, at, value, why } of facts) {

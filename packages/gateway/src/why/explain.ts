@@ -4,6 +4,7 @@ import type { Explanation } from "./explanation.ts";
 import { Findings } from "./findings.ts";
 import { ofModels } from "./of-models.ts";
 import { ofQuestions } from "./of-questions.ts";
+import { ofRequest } from "./of-request.ts";
 import { ofRun } from "./of-run.ts";
 import { ofTask } from "./of-task.ts";
 import { ofTrace } from "./of-trace.ts";
@@ -15,7 +16,7 @@ export type { Explanation };
 /**
  * Explains what led to a task or a run, from all the mesh's records. Rejects with `NO_TASK`, or with `UNAUTHORIZED` if the role may not
  * read those records.
- * @param id a task's id or key, a thread, or the id of a run or trace
+ * @param id a task's id or key, an event's id, a thread, or the id of a run or trace
  */
 export async function explain(
   mesh: Mesh,
@@ -33,13 +34,25 @@ async function gather(
   signal?: AbortSignal,
 ): Promise<Explanation> {
   const found = new Findings();
-  const { task, place } = await findSubject(mesh, id, graph, found, signal).catch(
+  const { task, place, event } = await findSubject(mesh, id, graph, found, signal).catch(
     (error: unknown) => {
       if (!isMeshError(error, "NO_TASK") || !found.denied.has("Tasks")) throw error;
       const text = `${quote(id)} is in nothing that this user may read.`;
       throw new MeshError("UNAUTHORIZED", [text, ...found.missing].join(" "));
     },
   );
+  const start = task ? { task: task.id, agent: task.agent } : event;
+  const request =
+    start && (await found.read("Its request", () => ofRequest(mesh, start, found, { signal })));
+  const asked = request?.steps.find(({ isAsked }) => isAsked);
+  if (event) {
+    const missing = [...found.missing];
+    if (!asked)
+      throw new MeshError("NO_TASK", [`No event ${quote(id)} can be read.`, ...missing].join(" "));
+    return { id, subject: `Event on ${asked.name}`, state: "stored", request, parts: [], missing };
+  }
+  if (asked?.input !== undefined)
+    found.add("inputs", { text: "The task's input", value: asked.input }, "task");
   const run = place && (await found.read("Its run", () => ofRun(mesh, place, found)));
   const traceId = task && (await ofTask(mesh, task, found));
   const trace = await found.read("Traces", async () => {
@@ -82,6 +95,7 @@ async function gather(
     graph: place?.graph,
     thread: place?.thread,
     trace: trace?.id,
+    request,
     parts: found.parts,
     missing: [...found.missing],
   };

@@ -1,5 +1,6 @@
 import { approvalIn, dropOldest, isMeshError, toJson, truncate } from "@plexus/core";
 import { TITLES, type Explanation, type Fact, type Part } from "./explanation.ts";
+import type { TaskReport } from "@plexus/mesh";
 
 const MAX_FACTS = 100;
 const MAX_VALUE = 16_000;
@@ -63,6 +64,14 @@ export class Findings {
     } else this.add("steps", { text: `It recorded "${id}".`, at, value });
   }
 
+  attempts(history: TaskReport["history"]): void {
+    for (const { attempt, code, message, at, postponed } of history) {
+      if (code === "INPUT_REQUIRED") continue;
+      const text = `Attempt ${attempt} ${postponed ? "was postponed" : "failed"}, ${code}: ${message}`;
+      this.add("steps", { text, tone: "bad", at });
+    }
+  }
+
   /** Adds a model's answer. */
   answer(model: string, answer: unknown, fact: Omit<Fact, "text">): void {
     const tools = [field(answer, "toolCalls") ?? []]
@@ -120,6 +129,11 @@ export function verdict(who: string, answer: unknown): Pick<Fact, "text" | "tone
 }
 
 function bounded(fact: Fact): Fact {
-  const value = words(fact.value, MAX_VALUE);
-  return value.length > MAX_VALUE ? { ...fact, value } : fact;
+  return fact.value === undefined ? fact : { ...fact, value: boundedValue(fact.value) };
+}
+
+/** A value, or the start of its text if it is large. */
+export function boundedValue(value: unknown): unknown {
+  const text = words(value, MAX_VALUE);
+  return text.length > MAX_VALUE ? text : value;
 }

@@ -14,21 +14,22 @@ export async function ofTask(
     mesh.tasks.origin(id, agent),
     found.read("What the task has recorded", () => mesh.tasks.effects(id, agent)),
   ]);
-  const { parent } = origin ?? {};
+  const { handles } = task;
+  const parent = handles ? undefined : origin?.parent;
   const above = parent ? await reportOrNone(mesh, parent).catch(() => undefined) : undefined;
   const during = above
     ? `, while it worked on a task of ${above.agent}.${above.capability}`
     : parent && `, while it handled message ${parent}`;
   const text = `Process ${client} submitted it to ${agent}.${capability}${during ?? ""}.`;
-  found.add("causes", { text, at: task.submittedAt, why: above?.id });
+  if (handles) {
+    for (const why of handles.ids ?? [handles.id])
+      found.add("causes", { text: `It handles the event ${why} of the key ${handles.key}.`, why });
+  } else found.add("causes", { text, at: task.submittedAt, why: above?.id });
   if ("input" in task) found.add("inputs", { text: "The task's input", value: input }, "task");
   found.reasons(field(input, "why"));
   for (const { name, value, at } of effects) found.effect(name, value, at);
   found.reasons(field(result, "why"));
-  for (const { attempt, code, message, at } of history) {
-    if (code === "INPUT_REQUIRED") continue;
-    found.add("steps", { text: `Attempt ${attempt} failed, ${code}: ${message}`, tone: "bad", at });
-  }
+  found.attempts(history);
   if (task.unreadable) found.missing.add(`Its result cannot be read: ${task.unreadable}`);
   // Until the task has ended, prefer its run's outcome, which says more about its state.
   if (task.endedAt !== undefined || !found.has("outcome"))

@@ -1,5 +1,11 @@
 import { MeshError, ignoring, quote, ulidToHex } from "@plexus/core";
-import { hasTaskKey, type Mesh, type SpanRecord, type TaskReport } from "@plexus/mesh";
+import {
+  hasTaskKey,
+  type Mesh,
+  type RequestStart,
+  type SpanRecord,
+  type TaskReport,
+} from "@plexus/mesh";
 import { graphContract, knownGraphs, readCourse, taskOf, taskThread } from "@plexus/workflow";
 import type { Findings } from "./findings.ts";
 import { messageOf } from "./of-trace.ts";
@@ -22,10 +28,11 @@ export interface WorkScope {
   readonly below: readonly SpanRecord[];
 }
 
-/** The thing that `plexus why` explains: a task, a workflow run, or a task with its run. */
+/** The thing that `plexus why` explains: an event, a task, a workflow run, or a task with its run. */
 interface Subject {
   readonly task: TaskReport | undefined;
   readonly place: RunPlace | undefined;
+  readonly event?: RequestStart;
 }
 
 /** Matches a whole or shortened id that Plexus has generated, as lists show it. */
@@ -64,7 +71,11 @@ export async function findSubject(
     else if (ids.length > 1 && !place)
       throw several(id, `task ${ids.slice(0, 5).join(" or ")}: name one`);
   }
+  let ofKey: { topic: string; sequence: number }[] = [];
   if (!task && !place) {
+    const events = await found.read("Topics", () => findEvents(mesh, id, found, signal));
+    if (events?.length === 1) return { task, place, event: events[0]! };
+    ofKey = events ?? [];
     const traced = await found.read("Traces", () => inTrace(mesh, id));
     place =
       traced?.place ?? (await found.read("Runs", () => searchThreads(mesh, graphs, id, signal)));
@@ -73,12 +84,27 @@ export async function findSubject(
   if (task) place ??= await placeOf(taskThread(task.id));
   if (task) place ??= await found.read("Runs", () => threadOfKey(mesh, graphs, task));
   if (task ?? place) return { task, place };
-  const text = `Mesh ${mesh.mesh} keeps no task or run ${quote(id)}. Give a task's id or key (plexus task ls), or a run's thread (plexus workflow ls).`;
+  if (ofKey.length > 0) {
+    const names = ofKey.slice(-5).map(({ topic, sequence }) => `${topic}#${sequence}`);
+    throw several(id, `event ${names.join(" or ")}: name one`);
+  }
+  const text = `Mesh ${mesh.mesh} keeps no task or run ${quote(id)}, and no such event. Give a task's id or key (plexus task ls), an event's id, or a run's thread (plexus workflow ls).`;
   throw new MeshError("NO_TASK", [text, ...found.missing].join(" "));
 }
 
 export function reportOrNone(mesh: Mesh, id: string): Promise<TaskReport | undefined> {
   return mesh.tasks.report(id).catch(ignoring("NO_TASK"));
+}
+
+/** The event with this id, or the first event of an expired task, or else the events of a key. */
+async function findEvents(mesh: Mesh, text: string, found: Findings, signal?: AbortSignal) {
+  const { events, incomplete } = await mesh.tasks.requests.find(text, signal);
+  const [first, ...others] = events.filter(({ by }) => by !== "key");
+  for (const { topic, sequence } of others.slice(0, 5))
+    found.missing.add(`${quote(text)} also leads to the event ${topic}#${sequence}.`);
+  if (first) return [first];
+  for (const line of incomplete) found.missing.add(line);
+  return events;
 }
 
 /** Finds the ids of tasks by key, or by a part of the id. */
@@ -88,6 +114,7 @@ async function searchTasks(mesh: Mesh, text: string, briefly: boolean): Promise<
     limit: 10_000,
     within: briefly ? 200 : undefined,
     onlyTasks: true,
+    ended: PART.test(text) && text.length < 26 ? undefined : [],
   });
   return tasks
     .filter((task) => hasTaskKey(task, text) || isPart(text, task.id))

@@ -1,0 +1,273 @@
+import { createHmac } from "node:crypto";
+import { agent, entity, role, topic } from "@plexus/core";
+import { consoleRole, startGateway } from "@plexus/gateway";
+import { explain, type Explanation } from "@plexus/gateway/why";
+import { openModels } from "@plexus/llm";
+import { connect, type ConnectOptions, type Mesh } from "@plexus/mesh";
+import { startBroker, startModelServer } from "@plexus/testing";
+import { afterAll, expect, test } from "vitest";
+import { z } from "zod";
+import { plexus } from "../../support/cli.ts";
+import { gate, silent, upTo } from "../../support/mesh.ts";
+import { deployment } from "../../support/models.ts";
+import { startSecured } from "../../support/secured.ts";
+
+const broker = await startBroker();
+afterAll(() => broker[Symbol.asyncDispose]());
+let meshes = 0;
+const join = (options: ConnectOptions = {}) =>
+  connect({ servers: broker.url, mesh: `m${meshes++}`, log: silent, http: false, ...options });
+
+const schema = z.object({ shop: z.string(), item: z.string() });
+const Orders = topic("orders.{shop}", { schema, durable: true });
+const Packed = topic("packed", { schema, durable: true, key: ({ shop }) => shop });
+const Packer = agent("packer", { capabilities: { pack: { on: Orders } } });
+const Courier = agent("courier", { capabilities: { ship: { on: Packed } } });
+const Printer = agent("printer", {
+  capabilities: { label: { input: z.string(), output: z.string(), durable: true } },
+});
+const lamp = { shop: "north", item: "lamp" };
+const CHAIN = ["orders.north", " packer.pack completed", "  packed", "   courier.ship completed"];
+
+const outline = ({ request }: Explanation) =>
+  request!.steps.map(({ depth, name, state = "" }) =>
+    `${" ".repeat(depth)}${name} ${state}`.trimEnd(),
+  );
+const completed = (mesh: Mesh, count: number) =>
+  expect.poll(async () => (await mesh.tasks.search()).counts.completed).toBe(count);
+
+async function hostChain(mesh: Mesh) {
+  const shipped: string[] = [];
+  await mesh.host(Packer, { pack: (order, context) => context.emit(Packed, order) });
+  await mesh.host(Courier, { ship: (_, { id }) => void shipped.push(id) });
+  return shipped;
+}
+
+/** A model of which each call costs one cent. */
+async function centModel(mesh: Mesh) {
+  const server = await startModelServer();
+  const groups = {
+    default: { deployments: [{ ...deployment(server), price: { input: 10, output: 0 } }] },
+  };
+  const models = await openModels({ fleet: mesh, groups });
+  return {
+    server,
+    async ask() {
+      server.next({ kind: "reply", text: "Yes.", usage: { inputTokens: 1_000, outputTokens: 1 } });
+      return (await models.generate("any", "Well?")).text;
+    },
+    [Symbol.asyncDispose]: () =>
+      models[Symbol.asyncDispose]().then(() => server[Symbol.asyncDispose]()),
+  };
+}
+
+test.each([false, true])(
+  "a webhook's id leads to all its work, with the cost of every attempt (isolated: %s)",
+  async (isolated) => {
+    await using mesh = await join({ isolated });
+    await using model = await centModel(mesh);
+    let label = "";
+    await mesh.host(Printer, { label: () => model.ask() });
+    await mesh.host(Packer, {
+      async pack(order, context) {
+        await context.effect(["size"], () => model.ask());
+        await model.ask();
+        if (context.attempt === 1) throw new Error("No tape.");
+        context.emit(Packed, order);
+      },
+    });
+    await mesh.host(Courier, {
+      async ship({ item }, { id }) {
+        label = (await mesh.submit(Printer, "label", item, { key: id })).id;
+      },
+    });
+    const [secret, body] = ["the-secret-of-this-test", JSON.stringify(lamp)];
+    const senders = { hub: { signature: "github", secret, events: { "*": Orders } } } as const;
+    await using gateway = await startGateway(mesh, { port: 0, callers: {}, senders });
+    const headers = {
+      "content-type": "application/json",
+      "x-github-event": "push",
+      "x-github-delivery": "d-1",
+      "x-hub-signature-256": `sha256=${createHmac("sha256", secret).update(body).digest("hex")}`,
+    };
+    await fetch(`${gateway.url}/senders/hub`, { method: "POST", body, headers });
+    await completed(mesh, 3);
+    expect(model.server.count).toBe(4);
+    for (const id of ["d-1", label, "packed#1"]) {
+      const told = await explain(mesh, id);
+      expect(outline(told)).toEqual([...CHAIN, "    printer.label completed"]);
+      expect(told.request).toMatchObject({ tasks: 3, modelCalls: 4, costUsd: 0.04 });
+      expect(told.request!.steps.map(({ input }) => input)).toEqual([
+        lamp,
+        lamp,
+        lamp,
+        lamp,
+        "lamp",
+      ]);
+      expect(told.request!.steps[0]!.notes).toEqual(["d-1 from hub"]);
+      expect(told.request!.steps[1]!.facts.at(-1)!.text).toContain("No tape.");
+    }
+    expect((await mesh.tasks.search({ text: "d-1" })).tasks).toMatchObject([{ agent: "packer" }]);
+  },
+);
+
+test("the cost of an effect outlives the host that has paid it", async () => {
+  await using mesh = await join();
+  await using model = await centModel(mesh);
+  const paid = gate();
+  const host = (then: () => unknown) =>
+    mesh.host(
+      Packer,
+      {
+        async pack(_, context) {
+          await context.effect(["size"], () => model.ask());
+          paid.open();
+          await then();
+        },
+      },
+      { drainTimeout: 10 },
+    );
+  const first = await host(() => gate().opened);
+  await mesh.publish(Orders, lamp, { id: "o" });
+  await paid.opened;
+  expect((await explain(mesh, "o")).request!.costUsd).toBe(0.01);
+  await first.drain();
+  await host(() => model.ask());
+  await completed(mesh, 1);
+  expect((await explain(mesh, "o")).request!.costUsd).toBe(0.02);
+});
+
+test("each event of a group leads to its task, also in its trace", async () => {
+  await using mesh = await join({ traces: { sample: 1 } });
+  for (const item of ["a", "b", "c"]) await mesh.publish(Packed, { ...lamp, item }, { id: item });
+  const on = {
+    topic: Packed,
+    from: "all",
+    gather: { quiet: "1m", atMost: "2m", events: 3 },
+  } as const;
+  const [began, release] = [gate(), gate()];
+  await mesh.host(agent("van", { capabilities: { load: { on } } }), {
+    load: () => (began.open(), release.opened),
+  });
+  await began.opened;
+  expect(outline(await explain(mesh, "b"))).toEqual(["packed", " van.load unfinished"]);
+  release.open();
+  await completed(mesh, 1);
+  const told = await explain(mesh, "c");
+  expect(told.request!.steps[1]!.input).toMatchObject([
+    { item: "a" },
+    { item: "b" },
+    { item: "c" },
+  ]);
+  expect(told.missing.join()).toContain("count once and in full");
+  expect((await mesh.tasks.search({ text: "c" })).tasks).toHaveLength(1);
+  const traces = await Array.fromAsync(await mesh.traces.list(), ({ id }) => mesh.traces.get(id));
+  expect(traces.map((one) => one!.spans[1]?.name)).toEqual(
+    upTo(3).map(() => "invoke_agent van.load"),
+  );
+});
+
+test("a request continues through a command", async () => {
+  await using mesh = await join();
+  const Shelf = entity("shelf", {
+    partitions: 1,
+    state: z.number(),
+    initial: () => 0,
+    events: {},
+    fold: {},
+    commands: { take: { input: schema, output: z.void() } },
+  });
+  await mesh.host(Shelf, { take: (order) => mesh.publish(Packed, order) });
+  await mesh.host(Packer, {
+    pack: async (order, { id }) => void (await mesh.get(Shelf, "s1").take.send(order, { id })),
+  });
+  await mesh.host(Courier, { ship() {} });
+  await mesh.publish(Orders, lamp, { id: "o" });
+  await completed(mesh, 2);
+  for (const id of ["o", "packed#1"]) {
+    const told = await explain(mesh, id);
+    expect(outline(told).slice(2)).toEqual([
+      "  shelf.take",
+      "   packed",
+      "    courier.ship completed",
+    ]);
+    expect(told.request!.steps[2]!.input).toEqual([{ key: "s1", input: lamp }]);
+  }
+});
+
+test("a large tree is folded, and has only its own events", async () => {
+  await using mesh = await join();
+  await mesh.host(Packer, {
+    pack({ item }, context) {
+      for (const n of upTo(40)) context.emit(Packed, { shop: `s${n}`, item });
+    },
+  });
+  await mesh.host(Courier, { ship() {} });
+  await Promise.all(
+    ["x", "y", "z"].map((id) => mesh.publish(Orders, { shop: id, item: id }, { id })),
+  );
+  await completed(mesh, 123);
+  const { stdout } = await plexus(["why", "y", "--server", broker.url, "--mesh", mesh.mesh]);
+  expect(stdout).toMatch(/41 tasks[^]*└ packer.pack[^]*courier.ship; 40 completed/);
+});
+
+test("a rewind adds a task, and expired tasks still lead to the first event", async () => {
+  await using mesh = await join();
+  await hostChain(mesh);
+  await mesh.publish(Orders, lamp, { id: "o" });
+  await completed(mesh, 2);
+  await mesh.topics.rewind(Packed, "courier.ship", "all");
+  await completed(mesh, 3);
+  expect(outline(await explain(mesh, "o"))).toEqual([...CHAIN, CHAIN[3]]);
+  await mesh.prune({ results: "1s" });
+  await expect.poll(() => mesh.tasks.list()).toEqual([]);
+  const told = await explain(mesh, "packed#1");
+  expect(outline(told).slice(0, 3)).toEqual(["orders.north", " packer.pack expired", "  packed"]);
+  expect(outline(await explain(mesh, "o"))).toEqual(outline(told));
+  const { events } = await mesh.tasks.search({ text: "north" });
+  expect(events).toMatchObject([{ topic: "packed" }, { id: "o" }]);
+  await expect(explain(mesh, "north")).rejects.toThrow("orders.{shop}#1 or packed#1");
+  await expect(explain(mesh, "packed#9")).rejects.toMatchObject({ code: "NO_TASK" });
+});
+
+test("a role sees its part of a request, and is told of the rest", async () => {
+  const Staff = role("staff", { hosts: [Packer, Courier], publishes: [Orders, Packed] });
+  const roles = [
+    Staff,
+    consoleRole("all", [Staff]),
+    role("some", { reads: [Courier], subscribes: [Packed] }),
+  ];
+  await using secured = await startSecured(roles, { log: silent });
+  const staff = await secured.join("staff", "staff");
+  const shipped = await hostChain(staff);
+  await staff.publish(Orders, lamp, { id: "o" });
+  await completed(staff, 2);
+  const all = await secured.join("all", "all");
+  expect(outline(await explain(all, "o"))).toEqual(CHAIN);
+  expect((await all.tasks.search({ text: "north" })).tasks).toHaveLength(2);
+  const told = await explain(await secured.join("some", "some"), shipped[0]!);
+  expect(outline(told)).toEqual(["packer.pack unreadable", " packed", "  courier.ship completed"]);
+  expect(told.missing.join()).toMatch(/reads: \[packer][^]*orders.{shop} cannot be read/);
+});
+
+test("neither an explanation nor a search downloads other events or results", async () => {
+  await using mesh = await join();
+  const shipped = await hostChain(mesh);
+  await mesh.publish(Orders, lamp);
+  await completed(mesh, 2);
+  await mesh.host(Printer, { label: (text) => text });
+  const item = "x".repeat(50_000);
+  for (const n of upTo(20)) {
+    await mesh.publish(Orders, { shop: `s${n}`, item });
+    await mesh.submit(Printer, "label", item);
+  }
+  await mesh.submit(Printer, "label", "", { key: "north" });
+  await completed(mesh, 63);
+  await using reader = await join({ mesh: mesh.mesh });
+  const sent = async () =>
+    ((await (await fetch(`${broker.monitorUrl}/varz`)).json()) as { out_bytes: number }).out_bytes;
+  const before = await sent();
+  expect(outline(await explain(reader, shipped[0]!))).toEqual(CHAIN);
+  expect((await reader.tasks.search({ text: "north" })).tasks).toHaveLength(3);
+  expect((await sent()) - before).toBeLessThan(500_000); // each of the three streams has 1 MB
+});
