@@ -7,6 +7,7 @@ import { spawnNode } from "@plexus/testing";
 import { chromium, type Page } from "playwright-core";
 import { manifestOf, root } from "../packages/bundle/src/build/layout.ts";
 import { takeReplayScreenshot } from "./replay-screenshot.ts";
+import { takeRequestScreenshot } from "./request-screenshot.ts";
 
 const CHROMIUM = process.env["PLEXUS_CHROMIUM"] ?? "/usr/bin/chromium";
 const PLEXUS = join(root, "dist", "lib", "plexus.js");
@@ -80,6 +81,7 @@ export async function takeScreenshots(): Promise<void> {
   await staff.getByRole("link", { name: "Answer in the inbox" }).waitFor();
   await save(staff, "console");
   await takeReplayScreenshot(browser);
+  await takeRequestScreenshot(browser);
 }
 
 async function save(page: Page, name: string): Promise<void> {

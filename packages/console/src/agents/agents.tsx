@@ -31,7 +31,7 @@ export function Agents() {
       <FigureFilters placeholder="Name or state" />
       <Loaded of={list}>
         {({ agents, map, pairs, reading, problem }) =>
-          agents.total === 0 ? (
+          agents.total === 0 && (param("q") || !map.nodes.some(({ backlog }) => backlog)) ? (
             <Card>
               {param("q") ? (
                 <Empty title="No agent matches">Search for less.</Empty>

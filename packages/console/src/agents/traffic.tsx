@@ -10,13 +10,15 @@ export function AgentMap({
   title = "Who talks to whom",
 }: Pick<Listing, "map" | "reading" | "problem"> & { title?: string }) {
   const linked = new Set(edges.flatMap(({ from, to }) => [from, to]));
-  const drawn = nodes.map(({ id, label, kind, search, page, instances, troubled }) =>
+  const drawn = nodes.map(({ id, label, kind, search, page, instances, troubled, backlog }) =>
     kind !== "agent" && kind !== "group"
       ? { id, label, note: kind, round: true, href: page && href(page) }
       : {
           id,
           label,
-          note: plural(instances, "instance") + (troubled ? " ⚠" : ""),
+          note: instances
+            ? plural(instances, "instance") + (troubled ? " ⚠" : "")
+            : `no host, ${count(backlog)} waiting`,
           tone: troubled || !instances ? ("bad" as const) : ("ok" as const),
           href: kind === "agent" ? href(["agents", id]) : href(["agents"], { q: search }),
         },

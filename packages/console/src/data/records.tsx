@@ -50,6 +50,10 @@ export function TopicEvents({ name }: { name: string }) {
               { title: "Sequence", cell: (one) => one.sequence },
               { title: "Subject", cell: (one) => one.subject },
               { title: "Value", cell: (one) => <Value value={one.value} /> },
+              {
+                title: "Tasks",
+                cell: (one) => <a href={href(["why", `${name}#${one.sequence}`])}>Follow</a>,
+              },
               { title: "Stored", number: true, cell: (one) => <Time at={one.at} /> },
             ]}
           />

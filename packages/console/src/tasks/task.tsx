@@ -23,6 +23,7 @@ import {
   type Problem,
 } from "../ui/index.ts";
 import { TaskState } from "./tasks.tsx";
+import { Missing, RequestTree } from "../traces/request.tsx";
 
 type Of = { task: Output<"tasks/show"> };
 
@@ -31,6 +32,9 @@ export function Task({ id }: { id: string }) {
   const run = useData("tasks/run", { id }, 10_000).data?.run;
   const log = useLog({ task: id });
   const { data } = shown;
+  const related = useData("tasks/request", data && { id, agent: data.agent }, 5_000);
+  const { request, missing = [] } = (!related.stale && related.data) || {};
+  const asked = request?.steps.find(({ isAsked }) => isAsked);
   return (
     <Page
       title={data ? `${data.agent}.${data.capability}` : "Task"}
@@ -81,9 +85,17 @@ export function Task({ id }: { id: string }) {
             </Card>
             <Questions task={id} />
             <div class="columns">
-              <TaskInput task={task} />
+              <TaskInput
+                task={task.input === undefined ? { ...task, input: asked?.input } : task}
+              />
               <Outcome task={task} />
             </div>
+            <Failure error={related.error} />
+            {request &&
+              (request.steps.length > 1 ||
+                asked?.facts.some(({ value }) => value !== undefined)) && (
+                <RequestTree request={request} />
+              )}
             <Table
               label="Failed attempts"
               rows={task.history.toReversed()}
@@ -95,6 +107,7 @@ export function Task({ id }: { id: string }) {
               ]}
             />
             {log && <Card title="Log">{log}</Card>}
+            <Missing lines={missing} />
           </>
         )}
       </Loaded>
@@ -192,7 +205,8 @@ function Outcome({
   task: { state, result, unreadable, error, waitsFor, history, stack, causes },
 }: Of) {
   const onlyWaits = state === "input_required" || (!error && history.length === 0);
-  const why = onlyWaits ? undefined : (error ?? waitsFor ?? history.at(-1));
+  const why =
+    onlyWaits || state === "completed" ? undefined : (error ?? waitsFor ?? history.at(-1));
   return why ? (
     <Card title={error ? "Error" : "Last error"}>
       <Failure error={why} />

@@ -2,10 +2,8 @@ import { useState } from "preact/hooks";
 import {
   Badge,
   Card,
-  Json,
   Loaded,
   Page,
-  Time,
   go,
   href,
   param,
@@ -13,6 +11,8 @@ import {
   useData,
   type Output,
 } from "../ui/index.ts";
+import { Fact } from "./fact.tsx";
+import { Missing, RequestTree } from "./request.tsx";
 
 type Part = Output<"traces/why">["parts"][number];
 
@@ -33,7 +33,7 @@ export function AskWhy() {
     >
       <form class="filters row" onSubmit={ask}>
         <label class="field grow">
-          A task's id or key, or a run's thread
+          A task's id or key, an event's id, or a run's thread
           <input required value={id} onInput={(event) => setId(event.currentTarget.value)} />
         </label>
         <button class="primary">Explain</button>
@@ -52,7 +52,7 @@ export function Why({ id }: { id: string }) {
       command={`plexus why ${shellWord(id)}${named ? ` --graph ${shellWord(named)}` : ""}`}
     >
       <Loaded of={data}>
-        {({ state, task, graph, thread, trace, parts, missing }) => (
+        {({ state, task, graph, thread, trace, request, parts, missing }) => (
           <>
             <div class="row">
               <Badge>{state}</Badge>
@@ -72,19 +72,14 @@ export function Why({ id }: { id: string }) {
                 </a>
               )}
             </div>
-            <div class="why">
+            {request && (request.steps.length > 1 || parts.length === 0) && (
+              <RequestTree request={request} />
+            )}
+            <div class={parts.length > 0 ? "why" : undefined}>
               <div class="stack">{parts.filter((one) => !isRecord(one)).map(card)}</div>
               <div class="stack">
                 {parts.filter(isRecord).map(card)}
-                {missing.length > 0 && (
-                  <Card title="What is not on record">
-                    {missing.map((line) => (
-                      <p key={line} class="muted">
-                        {line}
-                      </p>
-                    ))}
-                  </Card>
-                )}
+                <Missing lines={missing} />
               </div>
             </div>
           </>
@@ -107,26 +102,5 @@ function card({ part, title, facts }: Part) {
         ))}
       </ul>
     </Card>
-  );
-}
-
-function Fact({ text, tone, at, value, why, shown }: Part["facts"][number] & { shown: boolean }) {
-  const [open, setOpen] = useState(shown);
-  return (
-    <li>
-      <span class={tone}>{text}</span>{" "}
-      {at && (
-        <small class="muted">
-          <Time at={at} />
-        </small>
-      )}{" "}
-      {why && <a href={href(["why", why])}>Why that?</a>}{" "}
-      {value !== undefined && (
-        <button class="quiet" aria-expanded={open} onClick={() => setOpen(!open)}>
-          {open ? "Hide" : "Show"} data
-        </button>
-      )}
-      {open && <Json label={text} value={value} />}
-    </li>
   );
 }

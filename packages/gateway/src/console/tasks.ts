@@ -1,8 +1,9 @@
-import { MeshError, causeLines, fromJson, ignoring } from "@plexus/core";
+import { MeshError, causeLines, fromJson, ignoring, isToken } from "@plexus/core";
 import type { Mesh, TaskFilter } from "@plexus/mesh";
 import { graphContract, hostedGraphs, taskThread } from "@plexus/workflow";
 import { z } from "zod";
-import { field } from "../why/findings.ts";
+import { Findings, field } from "../why/findings.ts";
+import { ofRequest } from "../why/of-request.ts";
 import { preview } from "../why/preview.ts";
 import { learn } from "./agents/contract.ts";
 import { PAGE_SIZE, pageNumber } from "./frame/paging.ts";
@@ -12,6 +13,8 @@ import { read, write, type Backend } from "./frame/route.ts";
 const FIRST_MS = 200;
 /** Time limit for reading the previews of tasks, whose data may be large. */
 const GISTS_MS = 1_000;
+/** The page of a task reads this many related tasks and events. */
+const RELATED = 40;
 const MOST_AT_ONCE = 500;
 
 const name = z.string().max(1_024);
@@ -56,6 +59,14 @@ export const taskRoutes = ({ mesh }: Backend) => ({
     // Show the causes from the result if the dead letter, which has the stack, is gone.
     return { ...report, causes: report.error && !report.stack ? causeLines(report.error) : [] };
   }),
+  "tasks/request": read(
+    one.extend({ agent: name.refine(isToken) }),
+    async ({ id, agent }, { signal }) => {
+      const found = new Findings();
+      const request = await ofRequest(mesh, { task: id, agent }, found, { most: RELATED, signal });
+      return { request, missing: [...found.missing] };
+    },
+  ),
   "tasks/run": read(one, async ({ id }) => {
     const thread = taskThread(id);
     for (const graph of hostedGraphs(mesh)) {

@@ -50,4 +50,44 @@ export function eventsPages(openConsole: OpenConsole): void {
     release.open();
     await expect.poll(() => steps).toEqual([4, 4, 1, 1, 2, 2, 3, 3, 6, 6]);
   });
+
+  it("leads from a topic's event to its tasks, and keeps agents without a host on the map", async () => {
+    const { mesh, page } = t;
+    const Bills = topic("bills.{account}", { schema, durable: true });
+    const Payer = agent("payer", { capabilities: { pay: { on: Bills } } });
+    const Mailer = agent("mailer", {
+      capabilities: { send: { input: z.string(), output: z.void(), durable: true } },
+    });
+    const paid = gate();
+    await (await mesh.host(Mailer, { send() {} })).drain();
+    const payer = await mesh.host(Payer, {
+      async pay(_, context) {
+        await context.effect(["transfer"], () => "T-1");
+        if (context.attempt === 1) throw new Error("The bank is closed.");
+        await mesh.submit(Mailer, "send", "Paid.", { key: context.id });
+        paid.open();
+      },
+    });
+    await mesh.publish(Bills, { account: "initech", n: 7 });
+    await paid.opened;
+    await payer.drain();
+    await t.visit(`/topics/${encodeURIComponent(Bills.name)}`);
+    await page.getByRole("link", { name: "Follow" }).click();
+    const tree = page.getByRole("list", { name: "Steps of the request" });
+    await tree.getByRole("link", { name: "payer.pay" }).click();
+    await page.getByRole("cell", { name: "The bank is closed." }).waitFor();
+    await tree.getByText("transfer").waitFor();
+    expect(await tree.getByRole("link").allTextContents()).toEqual([
+      "bills.initech",
+      "payer.pay",
+      "mailer.send",
+    ]);
+    await t.check("task-of-event");
+
+    for (const n of [8, 9]) await mesh.publish(Bills, { account: "initech", n });
+    await t.visit("/agents");
+    await page.locator(".node.bad", { hasText: /payer.*no host, 2 waiting/ }).waitFor();
+    await page.getByRole("link", { name: /mailer.*no host, 1 waiting/ }).waitFor();
+    await t.check("map-without-host");
+  });
 }

@@ -131,6 +131,6 @@ export function topicsPage(openConsole: OpenConsole): void {
     await host.drain();
     await t.visit(`/topics/${encodeURIComponent(Tickets.name)}`);
     await see("no host");
-    await link("triage, 0 instances").waitFor();
+    await t.page.getByRole("link", { name: /^triage, no host, \d+ waiting/ }).waitFor();
   });
 }

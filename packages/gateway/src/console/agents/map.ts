@@ -20,6 +20,8 @@ export interface MapNode {
   readonly search?: string;
   readonly instances: number;
   readonly troubled: boolean;
+  /** The tasks and events that wait for an agent, or for the agents of a group. */
+  readonly backlog?: number;
 }
 
 const total = <T>(list: readonly T[], of: (one: T) => number): number =>
@@ -38,6 +40,7 @@ function fold(names: readonly string[], limit: number): [stem: string, members: 
  * Builds the map of who talks to whom, small enough to be readable.
  * @param shown the agents to draw, together with their partners
  * @param durable the topics that have a page to link to
+ * @param backlogs the waiting work of agents, which are drawn even if they have no host
  */
 export function mapOf(
   all: readonly AgentRow[],
@@ -45,6 +48,7 @@ export function mapOf(
   pairs: readonly PairFigures[],
   events: readonly TopicLink[],
   durable: readonly string[],
+  backlogs: ReadonlyMap<string, number>,
 ) {
   const rows = new Map(all.map((row) => [row.name, row]));
   const busiest = pairs.toSorted((a, b) => b.count - a.count);
@@ -61,6 +65,7 @@ export function mapOf(
   const partyOf = (link: TopicLink) =>
     agentOf(link) ?? `${link.kind === "process" ? ":" : "@"}${link.name}`;
   const agents = new Set([
+    ...[...backlogs.keys()].filter((name) => !rows.has(name)),
     ...busiest.flatMap((pair) => (isAgent(pair) ? [pair.to, senderOf(pair)] : [pair.to])),
     ...links.flatMap((link) => agentOf(link) ?? []),
     ...shown.map(({ name }) => name),
@@ -82,7 +87,8 @@ export function mapOf(
         ? { kind: "agent", label: live[0]?.assistant ?? id }
         : { kind: "group", label: `${members.length} ${search || REST} agents`, search }),
       instances: total(live, ({ instances }) => instances),
-      troubled: live.some(({ state }) => state !== "ready"),
+      troubled: live.length < members.length || live.some(({ state }) => state !== "ready"),
+      backlog: total(members, (name) => backlogs.get(name) ?? 0),
     });
   }
   for (const [stem, members] of fold([...processes], MAX_PROCESSES)) {

@@ -1,5 +1,5 @@
 import { FIGURE_ORDERS, greatestFirst, type MeshFigures } from "@plexus/mesh";
-import { isToken } from "@plexus/core";
+import { isToken, isTopicAgent } from "@plexus/core";
 import { z } from "zod";
 import { pageNumber, paged } from "../frame/paging.ts";
 import { read, stream, write, type Backend } from "../frame/route.ts";
@@ -21,6 +21,7 @@ const LINKS_MS = { least: 3_000, most: 30_000 };
 interface Known {
   readonly figures: MeshFigures | undefined;
   readonly links: readonly TopicLink[];
+  readonly backlogs: ReadonlyMap<string, number>;
   readonly durable: readonly string[];
   readonly problem: string | undefined;
 }
@@ -44,11 +45,15 @@ const filter = z.object({
 const holds = (q: string, ...texts: string[]): boolean =>
   texts.some((text) => text.toLowerCase().includes(q));
 
+function ofLinked(backlogs: Known["backlogs"], links: readonly TopicLink[]): Known["backlogs"] {
+  return new Map([...backlogs].filter(([agent]) => links.some(({ name }) => name === agent)));
+}
+
 /** The traffic to and from the shown agents. */
 function trafficOf(
   all: readonly AgentRow[],
   shown: readonly AgentRow[],
-  { figures, links, durable, problem }: Known,
+  { figures, links, durable, backlogs, problem }: Known,
   page: number,
 ) {
   const names = new Set(shown.map(({ name }) => name));
@@ -56,7 +61,14 @@ function trafficOf(
   const used = new Set(links.filter(({ name }) => names.has(name)).map(({ topic }) => topic));
   const topics = links.filter(({ topic }) => used.has(topic) || shown.length === all.length);
   return {
-    map: mapOf(all, shown, pairs, topics, durable),
+    map: mapOf(
+      all,
+      shown,
+      pairs,
+      topics,
+      durable,
+      shown.length === all.length ? backlogs : ofLinked(backlogs, topics),
+    ),
     problem,
     pairs: paged(pairs, page),
     reading: !figures,
@@ -87,6 +99,11 @@ export function agentsRoutes({ mesh }: Backend) {
     return {
       figures,
       links: links.filter(wanted),
+      backlogs: new Map(
+        [...(found?.backlogs ?? [])].filter(
+          ([agent, waiting]) => waiting > 0 && !isTopicAgent(agent),
+        ),
+      ),
       durable: found?.durable ?? [],
       problem: found?.problems.find(wanted)?.message,
     };
@@ -106,9 +123,9 @@ export function agentsRoutes({ mesh }: Backend) {
     }),
 
     "topics/map": read(z.object({ topic: z.string() }), async ({ topic }) => {
-      const { figures, links, problem } = await survey("minute", topic);
+      const { figures, links, backlogs, problem } = await survey("minute", topic);
       return {
-        map: mapOf(agentRows(mesh, figures), [], [], links, []),
+        map: mapOf(agentRows(mesh, figures), [], [], links, [], ofLinked(backlogs, links)),
         problem,
         reading: !figures,
       };

@@ -1,4 +1,4 @@
-import { toMeshError } from "@plexus/core";
+import { ignoring, toMeshError } from "@plexus/core";
 import { storedDataOf, type Mesh, type TopicFigures } from "@plexus/mesh";
 import { publicError } from "../../base/errors.ts";
 
@@ -18,6 +18,8 @@ export async function storedLinks(mesh: Mesh) {
   };
   const topics = await mesh.topics().catch(failed());
   const links: TopicLink[] = [];
+  const queues = (await mesh.queues.list().catch(ignoring("UNAUTHORIZED")).catch(failed())) ?? [];
+  const backlogs = new Map(queues.map(({ agent, backlog, delayed }) => [agent, backlog + delayed]));
   for (const info of topics) {
     const { topic } = info;
     const [lags, publishers] = await Promise.all([
@@ -25,13 +27,14 @@ export async function storedLinks(mesh: Mesh) {
       // A plain JSON event does not name its sender.
       info.subject ? ["any NATS client"] : storedDataOf(mesh).publishers(info).catch(failed(topic)),
     ]);
-    for (const { agent, subscription } of lags.filter(({ replacedBy }) => !replacedBy)) {
+    for (const { agent, subscription, pending } of lags.filter(({ replacedBy }) => !replacedBy)) {
+      if (agent) backlogs.set(agent, (backlogs.get(agent) ?? 0) + pending);
       const kind = agent ? "agent" : "subscription";
       links.push({ topic, role: "receives", kind, name: agent ?? subscription });
     }
     for (const name of publishers) links.push({ topic, role: "publishes", kind: "process", name });
   }
-  return { durable: topics.map(({ topic }) => topic), links, problems };
+  return { durable: topics.map(({ topic }) => topic), links, backlogs, problems };
 }
 
 /** The agents that listen to topics, according to the registry. Their figures add the rates. */
