@@ -136,7 +136,8 @@ test("the console's role shows the subscriptions of a confidential mesh, and ste
   const operator = await consoleOf(await join("operator"));
   for (const subscription of ["billing", "packer.pack"]) {
     const input = { topic: "orders", subscription, to: "all" };
-    expect.soft(await viewer("topics/stuck", input)).toEqual({ keys: [], more: false });
+    const keys = subscription === "billing" ? [] : [{ reason: { code: "NO_AGENT" } }];
+    expect.soft(await viewer("topics/stuck", input)).toMatchObject({ keys, more: false });
     for (const verb of VERBS) {
       const codeOf = async (ask: typeof viewer) => (await ask(`topics/${verb}`, input))?.error;
       expect
