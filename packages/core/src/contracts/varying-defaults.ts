@@ -53,7 +53,7 @@ function fill(schema: Schema, input: unknown): Filled | undefined {
   const chosen = new Set<Schema>();
   const value = mapParts(schema, input, "input", (part, forms, path) => {
     if (!isObject(part)) return part;
-    let whole = part;
+    const [whole, before] = [{ ...part }, fields.length];
     for (const form of forms) {
       const def = definitionOf(form);
       if (def.type !== "object") continue;
@@ -61,11 +61,11 @@ function fill(schema: Schema, input: unknown): Filled | undefined {
       for (const [name, field] of Object.entries(def.shape)) {
         const made = whole[name] === undefined ? storedDefault(field, defaults) : undefined;
         if (made === undefined) continue;
-        whole = { ...whole, [name]: made };
+        whole[name] = made;
         fields.push([...path, name]);
       }
     }
-    return whole;
+    return fields.length > before ? whole : part;
   });
   if (fields.length === 0) return undefined;
   if (!unions) return { value, fields };

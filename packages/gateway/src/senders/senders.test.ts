@@ -258,9 +258,10 @@ test("a signed delivery is read like any other event", async () => {
   expect(await stored(Timed)).toEqual([1, 2, 3].map(() => ({ ns: 1782898200123456789n })));
 });
 
+const verify = ({ headers }: { headers: Headers }) => JSON.parse(headers.get("verdict")!) as true;
+
 test("verify admits a delivery and names its id and kind, and each dropped kind is logged once", async () => {
   const { log, lines } = recordingLog();
-  const verify = ({ headers }: { headers: Headers }) => JSON.parse(headers.get("verdict")!) as true;
   const senders = { shop: { verify, events: { "cart/paid": Main, note: Other } } };
   const { post } = await meshes.gateway({ callers: {}, senders }, { log });
   const verdicts = {

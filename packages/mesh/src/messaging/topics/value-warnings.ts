@@ -57,14 +57,15 @@ export function warnOfVaryingValue(log: Logger, topic: Topic, payload: Uint8Arra
   if (field !== undefined) {
     const text = `its schema gives ${field} another value in each parse, so each attempt and each reader gets its own. Plexus cannot store the result of this transform or default. Set the value before you publish.`;
     warn(log, topic, text);
-  } else if (fingerprint(input) !== fingerprint(decodeCopy(payload))) {
+  } else if (differ(input, decodeCopy(payload))) {
     const text = `a transform of its schema changes its argument in place, so it changes an event once in publish() and again for the reader. Let it return a copy.`;
     warn(log, topic, text);
   }
 }
 
+const differ = (x: unknown, y: unknown) => fingerprint(x) !== fingerprint(y);
+
 function differingField(a: unknown, b: unknown): string | undefined {
-  const differ = (x: unknown, y: unknown) => fingerprint(x) !== fingerprint(y);
   const field = isObject(a) && isObject(b) && Object.keys(a).find((key) => differ(a[key], b[key]));
   if (field) return fieldNames([[field]]);
   return differ(a, b) ? "the event" : undefined;
