@@ -78,8 +78,10 @@ test("a group with a recorded effect is split only by a retry with an input", as
 
 test("a listener that no longer gathers gets a retried group event by event", async () => {
   const [{ retry }, seen] = [await failedGroup(), [] as string[]];
-  await retry(false, (scans, { event }) => seen.push(`${event!.id} ${scans.join()}`));
-  await expect.poll(() => seen).toEqual(upTo(6).map((n) => `s${n} ${n}`));
+  await retry(false, (scans, { event }) =>
+    seen.push(`${event!.id} ${event!.sequence} ${scans.join()}`),
+  );
+  await expect.poll(() => seen).toEqual(upTo(6).map((n) => `s${n} ${n + 1} ${n}`));
 });
 
 const Parcel = z.object({ id: z.string(), size: z.enum(["small"]) });

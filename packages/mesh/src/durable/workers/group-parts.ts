@@ -92,8 +92,10 @@ function inputOf(run: GatedRun, events: unknown[]): unknown {
   return events;
 }
 
-/** An operator's input may have another number of events, whose ids are then unknown. */
 function partOf(group: HandledEvent, size: number, from: number, to: number): HandledEvent {
-  if (group.ids?.length !== size) return { ...group, id: `${group.id}.${from + 1}` };
-  return { ...group, id: group.ids[from]!, ids: group.ids.slice(from, to) };
+  // A task has only its first sequence. This lower bound rises too, as conditional writes need.
+  const sequence = group.sequence + from;
+  // An operator's input may have another number of events, whose ids are then unknown.
+  if (group.ids?.length !== size) return { ...group, sequence, id: `${group.id}.${from + 1}` };
+  return { ...group, sequence, id: group.ids[from]!, ids: group.ids.slice(from, to) };
 }
