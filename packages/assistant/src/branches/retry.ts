@@ -2,10 +2,12 @@ import { MeshError, type ThreadCall } from "@plexus/core";
 import { branchBackwards, type Placed, type StoredLog } from "../client/backwards.ts";
 import { TurnFiles } from "../files/turn-files.ts";
 import type { HostAccess } from "../host/conversation-host.ts";
-import { resuming, resumptionOf } from "../host/resumption.ts";
+import { withCallsReopened } from "../host/open-calls.ts";
+import { resuming, resumptionOf, resumptionOfCalls } from "../host/resumption.ts";
 import { WITHHELD } from "../log/branch.ts";
 import { INPUTS, parse } from "../log/command-inputs.ts";
 import { ownJobs } from "../log/jobs.ts";
+import { postponedCalls } from "../turn/postponed-calls.ts";
 import { stateAt } from "./cut.ts";
 
 /** The command `retry`, which takes up the work of a dead letter. It does nothing if that work was deleted, abandoned or done since. */
@@ -22,16 +24,19 @@ export async function retryTurn(host: HostAccess, input: unknown, call: ThreadCa
   const before = await stateAt(stored, end.before);
   const fields = resuming(before.turn!);
   const { withFiles } = new TurnFiles(host.store, call.thread);
-  const inputs = await resumptionOf(before, before.turn!, withFiles);
+  const calls = resumptionOfCalls(before.turn!, postponedCalls(withCallsReopened(before.turn!)));
+  const inputs = calls.length > 0 ? calls : await resumptionOf(before, before.turn!, withFiles);
   return host.decide(call, (log) => {
     const { state } = log;
-    if (state.receipts.has(fields.id) || (state.deletedAt ?? 0) > end.position) return null;
+    const isRepeated = [fields, ...calls].some((one) => "id" in one && state.receipts.has(one.id));
+    if (isRepeated || (state.deletedAt ?? 0) > end.position) return null;
     const isLast = state.lastTurn === id && !state.turn && state.waiting.length === 0;
     // A refused turn has left the history, so a regeneration would answer the message before it.
     const isKept = state.messages.length > before.messages.length || state[WITHHELD]?.turn === id;
     // A regeneration would not tell the model that a reminder is late.
     const isReminder = ownJobs(state).some(({ failedIn }) => failedIn === id);
-    if (isLast && isKept && !isReminder) log.add({ type: "regenerate", ...fields });
+    if (isLast && isKept && !isReminder && calls.length === 0)
+      log.add({ type: "regenerate", ...fields });
     else for (const entry of inputs) log.add(entry);
     return null;
   });

@@ -70,7 +70,7 @@ export class TurnsBackwards {
     } else if (entry.type === "question") {
       const [turn, approved] = [this.#turns.get(entry.turn), this.#decisions.get(entry.id)];
       // Count only this assistant's approval requests: not forms that the user fills in, nor requests of assistants used as tools.
-      const isOwn = !entry.outputSchema && !entry.from;
+      const isOwn = !entry.outputSchema && !entry.from && !entry.owed?.postponed;
       if (turn && isOwn && approved !== undefined) turn[approved ? "approved" : "refused"]++;
     } else if (entry.type === "turn-end") {
       if (at < this.#since) return false;

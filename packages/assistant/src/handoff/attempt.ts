@@ -12,7 +12,7 @@ import { TurnFiles } from "../files/turn-files.ts";
 import { Effects } from "../host/effects.ts";
 import { closeOpenCalls, pauseOf } from "../host/open-calls.ts";
 import type { OwnedLog } from "../host/owned-log.ts";
-import { execute, type Admit } from "../host/session.ts";
+import { execute, type Admit } from "../host/turn-attempt.ts";
 import type { SpeakRequest, SpeakResult } from "../log/commands.ts";
 import { isEnding } from "../log/deferred.ts";
 import type { Shown } from "../log/shown.ts";

@@ -8,12 +8,18 @@ import {
   writtenOff,
   type AnswerInput,
 } from "../log/deferred.ts";
+import { postponedCalls } from "../turn/postponed-calls.ts";
 import type { RunningTurn } from "../log/running-turn.ts";
 import type { ConversationState } from "../log/state.ts";
 import { openCalls } from "../log/transcript.ts";
 import { questionId } from "../turn/call-key.ts";
 import type { TurnOutcome } from "../turn/context.ts";
 import { isContextMismatch } from "../turn/turn-values.ts";
+import { resumptionOfCalls } from "./resumption.ts";
+
+const STILL_POSTPONED =
+  "This call waits, because its service is unavailable. Do not call it again: you will be told the outcome.";
+const UNAVAILABLE = "The turn ended while this call waited for its service, which was unavailable.";
 
 /**
  * The entries for the calls that a turn leaves without a result. A call that has certainly not begun says so. If it was approved, and an
@@ -27,8 +33,10 @@ export function closeOpenCalls(
   outcome: TurnOutcome,
   hasBegun: (effect: string) => boolean,
 ): ConversationEntry[] {
+  // A postponed call stays open, because only the conversation's owner knows whether the turn ends.
+  const postponed = new Set(postponedCalls(turn).map(({ effect }) => effect));
   const mayHaveBegun = (effect: string) =>
-    turn.interrupted?.begun.includes(effect) === true || hasBegun(effect);
+    postponed.has(effect) || turn.interrupted?.begun.includes(effect) === true || hasBegun(effect);
   const isUnhosted = turn.speaker !== undefined && turn.attempt === undefined;
   const lacksHost = isUnhosted || ("error" in outcome && isContextMismatch(outcome.error));
   const hasFailed = !lacksHost && "error" in outcome && turn.lost < MAX_DEATHS;
@@ -49,7 +57,41 @@ export function closeOpenCalls(
       ms: 0,
       effect,
     }));
-  return [...approved, ...planned];
+  return [...approved, ...planned].filter(({ effect = "" }) => !postponed.has(effect));
+}
+
+/**
+ * Gives the postponed calls of an ending turn their `results`, and builds the `inputs` with which a
+ * later turn runs them. A stop ends only the calls that no person has approved. The calls of a turn
+ * that has failed for good wait for the retry of its dead letter.
+ */
+export function closePostponedCalls(
+  { jobs }: ConversationState,
+  turn: RunningTurn,
+  hasFailed: boolean,
+): { results: ConversationEntry[]; inputs: ConversationEntry[] } {
+  const calls = postponedCalls(turn);
+  const kept = calls.filter(({ isApproved }) => isApproved || turn.ending !== "stopped");
+  const resumed = hasFailed || jobs?.closed ? [] : kept;
+  const results = calls.flatMap(({ call, effect, question }): ConversationEntry => ({
+    type: "tool-result",
+    turn: turn.id,
+    call,
+    output: resumed.some((one) => one.effect === effect) ? STILL_POSTPONED : UNAVAILABLE,
+    failed: true,
+    ...(question && { question: question.id }),
+    ms: 0,
+    effect,
+  }));
+  return { results, inputs: resumptionOfCalls(turn, resumed) };
+}
+
+/** Returns a failed turn without the results that {@link closePostponedCalls} has given it. */
+export function withCallsReopened(turn: RunningTurn): RunningTurn {
+  const steps = turn.steps.filter(
+    (one) => one.type !== "tool-result" || one.output !== UNAVAILABLE,
+  );
+  return { ...turn, steps };
 }
 
 /** The entry with which an execution that gives a turn up says which open calls it has begun. It needs none if it has begun them all. */

@@ -7,6 +7,7 @@ import {
   type TurnRequest,
 } from "@plexus/core";
 import { contextOfTurn } from "../log/message-context.ts";
+import type { PostponedCall } from "../turn/postponed-calls.ts";
 import { firstPart, requestOf, type RunningTurn } from "../log/running-turn.ts";
 import type { ConversationState } from "../log/state.ts";
 import { admittedText, openingOf } from "../log/transcript.ts";
@@ -21,6 +22,32 @@ const INTERRUPTED =
 export function resuming(turn: RunningTurn) {
   const request: TurnRequest = { ...requestOf(turn), unattended: true, resumes: turn.id };
   return { id: `resume-${turn.id}`, ...contextOfTurn(turn), request };
+}
+
+/** Builds the entries that make one later turn run these calls, before it asks the model. */
+export function resumptionOfCalls(
+  turn: RunningTurn,
+  calls: readonly PostponedCall[],
+): ConversationEntry[] {
+  const { id: resumption, ...fields } = resuming(turn);
+  const command = `${resumption}-calls-${turn.earlier.length}`;
+  return calls.flatMap(({ call, key, isApproved, question }, at): ConversationEntry[] => {
+    const id = `${command}-${at}`;
+    return [
+      {
+        type: "question",
+        turn: turn.id,
+        id,
+        call,
+        answerer: "staff",
+        ...(question?.reading && { reading: question.reading }),
+        ...(turn.speaker && { speaker: turn.speaker }),
+        ...fields,
+        owed: { since: turn.startedAt, postponed: { key, isApproved } },
+      },
+      { type: "answer", id, command, approved: true },
+    ];
+  });
 }
 
 /**

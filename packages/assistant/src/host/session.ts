@@ -4,21 +4,19 @@ import {
   canceledError,
   concludeAttempt,
   decideAttempt,
-  executeAttempt,
   isMeshError,
   onAbort,
   toMeshError,
-  type AttemptFailure,
   type ConversationEntry,
   type HandoffEntry,
   type NextSpeaker,
-  type Permit,
   type TurnEndEntry,
   type WorkStorage,
 } from "@plexus/core";
 import { Takeover } from "@plexus/workflow";
 import { answeredTogether, continuedBy } from "../log/continuation.ts";
 import { isEnding, owes, possiblyBegun } from "../log/deferred.ts";
+import { postponedCalls } from "../turn/postponed-calls.ts";
 import { answersIn, newsIn } from "../log/relayed.ts";
 import { idsOf, type Input, type RunningTurn } from "../log/running-turn.ts";
 import type { ConversationState } from "../log/state.ts";
@@ -34,7 +32,7 @@ import {
   endReminders,
   reopenReminders,
 } from "./job-endings.ts";
-import { closeOpenCalls, pauseOf } from "./open-calls.ts";
+import { closeOpenCalls, closePostponedCalls, pauseOf } from "./open-calls.ts";
 import type { OwnedLog } from "./owned-log.ts";
 import { WITHHELD } from "../log/branch.ts";
 import {
@@ -48,6 +46,7 @@ import {
 import { factsOf, failureOf } from "../turn/postponement.ts";
 import type { FailedTurns } from "./failed-turns.ts";
 import { resumptionOf } from "./resumption.ts";
+import { execute, type Admit } from "./turn-attempt.ts";
 
 /** The dependencies of a `Session`. */
 interface SessionParts {
@@ -61,38 +60,6 @@ interface SessionParts {
 }
 
 type FailedOutcome = Extract<TurnOutcome, { error: MeshError }>;
-
-/** Asks for the permission to execute a turn whose current step has lost this many processes. */
-export type Admit = (deaths: number) => Permit | undefined;
-
-/** Executes an attempt at a turn. The conversation's owner, maybe another process, concludes it. */
-export async function execute(
-  runTurn: RunTurn,
-  context: Omit<TurnContext, "remarks"> & { readonly effects: Effects },
-  admit: Admit,
-): Promise<TurnOutcome> {
-  const { turn, effects } = context;
-  effects.stopIfDue();
-  const attempt = {
-    deathCount: () => ({ deaths: turn.lost }),
-    run: () => runTurn({ ...context, remarks: new Map() }),
-  };
-  const quarantine = { admit: () => effects.admitted(admit(turn.lost)) };
-  const executing = async () =>
-    executeAttempt(quarantine, attempt, { claim: [], prepare: [] }, turnOutcomeOf);
-  const outcome = (await executing().finally(() => effects.permit?.end()))!;
-  if (isEnding(turn) || context.state.turn !== turn) effects.workEnd.announce("was canceled");
-  else if (!("error" in outcome)) effects.workEnd.announce("has succeeded");
-  // The other calls of a step go on if one of them could not begin.
-  if ("error" in outcome) await effects.settled();
-  return outcome;
-}
-
-/** Only the error reaches the conversation's owner, so it must say that a failure is final. */
-function turnOutcomeOf(outcome: TurnOutcome | AttemptFailure): TurnOutcome {
-  if (!("final" in outcome)) return outcome;
-  return { error: new MeshError(outcome.error.code, outcome.error.message, { retryable: false }) };
-}
 
 /** A conversation that this process owns. The session runs turns one at a time, and releases the thread when nothing is left to do. */
 export class Session {
@@ -297,22 +264,24 @@ export class Session {
   }
 
   #mustYield(turn: RunningTurn): boolean {
-    return turn.ending !== "stopped" && !owes(turn) && blocksPerson(this.log.state, turn);
+    const canEnd = !owes(turn) || postponedCalls(turn).length > 0;
+    return turn.ending !== "stopped" && canEnd && blocksPerson(this.log.state, turn);
   }
 
   /** Ends an unattended turn that would make a person wait, and queues its work again. A person who has steered it gets the error. */
   async #yield(turn: RunningTurn, error: MeshError): Promise<void> {
     const { state, files } = this.log;
-    const inputs = await resumptionOf(state, turn, files.withFiles);
+    const hasCalls = postponedCalls(turn).length > 0; // the work continues after those
+    const inputs = hasCalls ? [] : await resumptionOf(state, turn, files.withFiles);
     if (!allInputsOf(turn).some(isAwaited)) turn.ending ??= "replaced";
     await this.#conclude(turn, { error }, turn.ending === "stopped" ? [] : inputs);
   }
 
-  /** Ends a turn, or hands it off. `queued` is stored in the same write. */
+  /** Ends a turn, or hands it off. `resumption` is stored in the same write. */
   async #conclude(
     turn: RunningTurn,
     outcome: TurnOutcome,
-    queued: readonly ConversationEntry[] = [],
+    resumption?: readonly ConversationEntry[],
   ): Promise<void> {
     const { log } = this;
     if (this.#closed || log.state.turn !== turn) return;
@@ -324,7 +293,11 @@ export class Session {
     for (const entry of closeOpenCalls(log.state, turn, outcome, hasBegun)) log.add(entry);
     if (outcome.unstopped?.length) addStops(log, turn.id, outcome.unstopped);
     const next = nextSpeaker(turn, outcome);
-    if (!next && queued.length === 0) endReminders(log, "error" in outcome && !turn.ending);
+    const hasFailed = "error" in outcome && !turn.ending;
+    const postponed = closePostponedCalls(log.state, turn, hasFailed && !next && !resumption);
+    for (const entry of postponed.results) log.add(entry);
+    const queued = [...postponed.inputs, ...(resumption ?? [])];
+    if (!next && queued.length === 0) endReminders(log, hasFailed);
     const entries = next
       ? [this.#handoff(turn, next)]
       : endOf(log.state, turn, outcome, log.broadcast.draft);

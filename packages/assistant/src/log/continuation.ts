@@ -65,7 +65,7 @@ export function continuationOf(
   return { continues, ...(reopens && { reopened: messages.splice(-2) }) };
 }
 
-/** The first waiting answers, if one command has brought them and one of them is for a call that the user answers. They share a turn. */
+/** The first waiting answers, if one command has brought them and one of them is for a call that the user answers or that was postponed. They share a turn. */
 export function answeredTogether(waiting: readonly Input[]): Input[] {
   const [first] = waiting;
   if (first?.type !== "answer") return [];
@@ -75,5 +75,7 @@ export function answeredTogether(waiting: readonly Input[]): Input[] {
       ({ command, question }) =>
         command === first.command && question.speaker === first.question.speaker,
     );
-  return together.some(({ question }) => question.outputSchema) ? together : [];
+  return together.some(({ question }) => question.outputSchema ?? question.owed?.postponed)
+    ? together
+    : [];
 }

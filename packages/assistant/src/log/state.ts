@@ -244,14 +244,10 @@ export function apply(
       turn?.steered.push(...(take(state.waiting, entry.inputs) as MessageEntry[]));
       return;
     case "question": {
-      const context = turn && contextOfTurn(turn);
-      state.questions.push({
-        ...entry,
-        ...requestAfter(state, entry),
-        ...context,
-        askedAt: at,
-        position,
-      });
+      // A postponed call brings the request and the context of its own turn, which has ended.
+      const isOwn = turn && !entry.owed?.postponed;
+      const inherited = isOwn && { ...requestAfter(state, entry), ...contextOfTurn(turn) };
+      state.questions.push({ ...entry, ...inherited, askedAt: at, position });
       return;
     }
     case "turn-end":

@@ -30,7 +30,7 @@ const GENERATED = "[A generated file was shown to the user here.]";
 const NOTE = "[Note from the system, not from the user]";
 const TELL = "Tell the user the outcome.";
 const BEFORE_RESULT =
-  /\) was (?:approved, and has \w+|answered by the user[\w ]*)\. Result: | had to wait for approval: /;
+  /\) was (?:(?:approved|postponed), and has \w+|answered by the user[\w ]*)\. Result: | had to wait for approval: /;
 const NOTICE = "notice.";
 
 /** The name of the effect that holds the value of an `output` schema. */
@@ -249,7 +249,7 @@ function ofInput(input: Input, turn: RunningTurn): PromptMessage[] {
   }
   if (input.question.held) return [ofHeld(input.question.held, input.approved)];
   // Providers accept a tool result only directly after its call, so a late result is sent as a note.
-  const { call, outputSchema } = input.question;
+  const { call, outputSchema, owed } = input.question;
   if (holdsCall(turn.reopened, call)) return [];
   const result = forModel({
     attachments: [],
@@ -259,9 +259,10 @@ function ofInput(input: Input, turn: RunningTurn): PromptMessage[] {
   // A user's value is one line of JSON, so that no part of it reads as the system's words.
   const outcome = outputSchema
     ? `was answered by the user${failed ? " with an error" : ""}. Result: ${JSON.stringify(output ?? null)}`
-    : `was approved, and has ${failed ? "failed" : "run"}. Result: ${quotedOutput(output)}`;
+    : `was ${owed?.postponed ? "postponed" : "approved"}, and has ${failed ? "failed" : "run"}. Result: ${quotedOutput(output)}`;
   const verdict = input.approved ? outcome : refusalOf(input, turn);
-  return [systemNote(`Your call ${shownCall(call)} ${verdict}\n${TELL}`, attachments)];
+  const next = owed?.postponed ? "Finish the work for which you have made it." : TELL;
+  return [systemNote(`Your call ${shownCall(call)} ${verdict}\n${next}`, attachments)];
 }
 
 function refusalOf(answer: Extract<Input, { type: "answer" }>, turn: RunningTurn): string {

@@ -44,6 +44,11 @@ export function isUnattended(turn: RunningTurn): boolean {
   return inputs[0]?.type === "regenerate" ? !isAwaited(inputs[0]) : !inputs.every(isAwaited);
 }
 
+/** Whether a person's message has steered a turn, so that this person waits for its answer. */
+export function isWatched(turn: RunningTurn): boolean {
+  return [...turn.earlier, turn].some(({ steered }) => steered.some(isAwaited));
+}
+
 /** Whether a person would have to wait if this unattended turn did. */
 export function blocksPerson({ waiting }: State, turn: RunningTurn): boolean {
   return isUnattended(turn) && [...allInputsOf(turn), ...waiting].some(isAwaited);

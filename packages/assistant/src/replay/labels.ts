@@ -18,7 +18,12 @@ export class Labels {
   constructor({ entries }: Recording) {
     const asked = new Map<string, string>();
     for (const { event } of entries) {
-      if (event.type === "question" && !event.outputSchema && !event.held) {
+      if (
+        event.type === "question" &&
+        !event.outputSchema &&
+        !event.held &&
+        !event.owed?.postponed
+      ) {
         asked.set(event.id, this.#add(event.turn, event.call));
       } else if (event.type === "answer" && !event.approved && !event.ended) {
         this.#refuse(asked.get(event.id), event.reason);

@@ -81,8 +81,8 @@ export async function bindTool(
 ): Promise<BoundTool> {
   const { thread, values, state, turn } = setting;
   const tool = given as BindableTool;
-  const { name, description, schema, timeout, policy } = tool;
-  const described = { name, description, schema, timeout };
+  const { name, description, schema, timeout, wait, policy } = tool;
+  const described = { name, description, schema, timeout, wait };
   const site = (signal: AbortSignal): CallSite => ({
     call,
     inputs: policy || tool.approve ? [call.input, declaredInput(tool, call.input)] : [call.input],

@@ -1,4 +1,6 @@
 import {
+  allCalls,
+  isPostponement,
   outcomeOfResult,
   approvalDecisionOn,
   toJson,
@@ -12,13 +14,14 @@ import {
 } from "@plexus/core";
 import type { UserOutput } from "@plexus/llm";
 import { owedCalls, refusalText } from "../log/deferred.ts";
+import { POSTPONED_KEY, postponedEffect } from "./postponed-calls.ts";
 import { MAX_QUESTIONS } from "../log/state.ts";
 import { callEffect, outcomeEffect, recordOf, replyEffect, resultOf } from "../log/transcript.ts";
 import { changeSince, forApproval } from "./approved-input.ts";
 import { bindTool, type BoundTool } from "./bound-tool.ts";
 import { bindNewCall } from "./call-gates.ts";
 import { approvedKey, callKey, isSameCall, questionId } from "./call-key.ts";
-import { runCall } from "./run-call.ts";
+import { runCall, type CallResult } from "./run-call.ts";
 import { functionBounds, type TurnSetting } from "./setting.ts";
 import { countToolCall, reportToolFailure } from "./tool-outcomes.ts";
 import { admitOutput, resultOfOutput, whyUserCannotAnswer } from "./user-calls.ts";
@@ -38,7 +41,7 @@ export class StepCalls {
 
   run(step: number, calls: readonly PlannedCall[]): Promise<CallOutcome[]> {
     const reply = replyEffect(step);
-    return Promise.all(calls.map((one, index) => this.#outcome(callEffect(reply, index), one)));
+    return allCalls(calls.map((one, index) => this.#outcome(callEffect(reply, index), one)));
   }
 
   async #outcome(name: string, planned: PlannedCall): Promise<CallOutcome> {
@@ -68,7 +71,7 @@ export class StepCalls {
       if (ruling?.is === "refuse") return { ...refusedEntry(setting, call, ruling), ...automatic };
       if (named?.byUser) return this.#request(call, tool!, named.byUser, key);
       if (ruling?.is === "ask") return this.#question(call, tool!, key, ruling.status);
-      const result = await effects.beginCall(name, () => runCall(setting, tool, call, key));
+      const result = await runInTurn(setting, name, tool, call, key);
       return { ...resultEntry(setting, call), ...result, ...automatic, ...remarks.get(key) };
     });
   }
@@ -151,13 +154,12 @@ export async function settleOwedCalls(setting: TurnSetting): Promise<void> {
         return { ...declinedEntry(setting, question.call, refusalText(answer)), question: id };
       if (ruling?.is === "refuse")
         return { ...refusedEntry(setting, question.call, ruling), question: id };
-      const obstacle = tool && changeSince(question, tool);
-      const ownKey = approvedKey(setting, id) ?? key;
+      const isApproved = question.owed?.postponed?.isApproved ?? true;
+      const obstacle = isApproved && tool && changeSince(question, tool);
+      const ownKey = question.owed?.postponed?.key ?? approvedKey(setting, id) ?? key;
       const entry = obstacle
         ? failedEntry(setting, question.call, obstacle)
-        : await setting.effects.beginCall(outcomeEffect(id), () =>
-            runCall(setting, tool, question.call, ownKey),
-          );
+        : await runInTurn(setting, outcomeEffect(id), tool, question.call, ownKey);
       return {
         ...resultEntry(setting, question.call),
         ...entry,
@@ -165,6 +167,24 @@ export async function settleOwedCalls(setting: TurnSetting): Promise<void> {
         question: id,
       };
     });
+  }
+}
+
+/** Runs a call. If the call postpones the turn, records its key, because it may outlive the turn. */
+async function runInTurn(
+  setting: TurnSetting,
+  effect: string,
+  tool: BoundTool | undefined,
+  call: ConversationCall,
+  key: string,
+): Promise<CallResult> {
+  const { effects } = setting;
+  try {
+    return await effects.beginCall(effect, () => runCall(setting, tool, call, key));
+  } catch (error) {
+    if (isPostponement(error))
+      await effects.record(postponedEffect(effect), () => POSTPONED_KEY.of(key));
+    throw error;
   }
 }
 

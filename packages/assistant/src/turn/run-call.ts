@@ -4,6 +4,7 @@ import {
   type ToolLimits,
   type ToolResultEntry,
 } from "@plexus/core";
+import { isUnattended, isWatched } from "../log/unattended.ts";
 import { marksOf } from "../user-facing-error.ts";
 import type { BoundTool, CallScope } from "./bound-tool.ts";
 import { UNKNOWN_TOOL, countToolCall, reportToolFailure } from "./tool-outcomes.ts";
@@ -12,14 +13,21 @@ import { UNKNOWN_TOOL, countToolCall, reportToolFailure } from "./tool-outcomes.
 export type CallResult = Omit<ToolResultEntry, "type" | "turn" | "call">;
 
 /** The limits of a tool's call. A stopped call waits for a tool that ignores its signal, so that the conversation has its result. */
-export function limitsOf({ assistant, effects }: CallScope): ToolLimits {
+export function limitsOf({ assistant, effects, turn }: CallScope): ToolLimits {
   const { toolTimeout } = assistant;
-  return { signal: effects.signal, toolTimeout, endsSilent: true, awaitsStopped: true };
+  const postponable = turn && isUnattended(turn) && !isWatched(turn) ? "yes" : "never";
+  return {
+    signal: effects.signal,
+    toolTimeout,
+    endsSilent: true,
+    awaitsStopped: true,
+    postponable,
+  };
 }
 
 /**
  * Executes a call that has passed its approval, in a turn or in a job. It parses the input, runs the tool within its limits, counts and
- * logs the outcome, and marks errors for the customers' view. Rejects only if the call was stopped and has no result.
+ * logs the outcome, and marks errors for the customers' view. Rejects only if the call was stopped or postponed.
  */
 export async function runCall(
   scope: CallScope,

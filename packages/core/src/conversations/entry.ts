@@ -248,7 +248,13 @@ export interface QuestionEntry extends Spoken {
   readonly reading?: { readonly schema: string; readonly value: string };
   /** @internal Set if the call was approved and could not begin. The owner repeats the approval for a host that starts after `since`,
    * and after a pause if an error has prevented the call `failures` times. */
-  readonly owed?: { readonly since: number; readonly by?: string; readonly failures?: number };
+  readonly owed?: {
+    readonly since: number;
+    readonly by?: string;
+    readonly failures?: number;
+    /** Set if an outage has postponed the call, which keeps its idempotency key. */
+    readonly postponed?: { readonly key: string; readonly isApproved: boolean };
+  };
 }
 
 /** The answer to a question. It starts a turn, which runs the tool call if it was approved. */

@@ -1,5 +1,6 @@
 import { raceSignal } from "../base/abort.ts";
 import { MeshError, quote } from "../base/errors.ts";
+import { allCalls } from "./tool-wait.ts";
 
 /** Tells a running model loop about events since its last step. */
 export interface LiveContext {
@@ -66,7 +67,7 @@ export class LiveSteps {
 
   /** Executes the tool calls of a step concurrently, or one by one if the live context has state. */
   async each<C, R>(calls: readonly C[], run: (call: C, i: number) => Promise<R>): Promise<R[]> {
-    if (this.#live?.save === undefined) return Promise.all(calls.map(run));
+    if (this.#live?.save === undefined) return allCalls(calls.map(run));
     const results: R[] = [];
     for (const [i, call] of calls.entries()) results.push(await run(call, i));
     return results;

@@ -1,6 +1,6 @@
 import { types } from "node:util";
 import { onAbort, raceSignal } from "../base/abort.ts";
-import { toTimerMs, type Duration } from "../base/duration.ts";
+import { toMs, toTimerMs, type Duration } from "../base/duration.ts";
 import { MeshError, quote } from "../base/errors.ts";
 import { awaitedBy, silence } from "../base/silence.ts";
 import { tracedTool } from "../base/traced-tool.ts";
@@ -9,10 +9,12 @@ import type { GuardedTool } from "./approval.ts";
 import { toolBan } from "./tool-ban.ts";
 import { errorText, outputJson } from "./tool-errors.ts";
 import type { PromptTool } from "./tool-search.ts";
+import { toolPostponement, type Postponable } from "./tool-wait.ts";
 
 /** A tool as the loop executes it. */
 export interface LoopTool extends Omit<PromptTool, "run">, GuardedTool {
   readonly timeout?: Duration | undefined;
+  readonly wait?: Duration | undefined;
   run(
     input: unknown,
     context: { readonly signal: AbortSignal; readonly key: string; readonly timeoutMs?: number },
@@ -70,13 +72,14 @@ export interface ToolLimits {
   readonly endsSilent: boolean;
   /** Whether a tool that ignores `signal` is waited for, so that its result is recorded for the next attempt. */
   readonly awaitsStopped: boolean;
+  readonly postponable: Postponable;
   /** Replaces the text that the model reads after a timeout. */
   readonly timeoutText?: string;
 }
 
-/** Throws `INVALID_CONTRACT` if two tools have the same name, or if a timeout is not a valid duration. */
+/** Throws `INVALID_CONTRACT` if two tools have the same name, or if a timeout or a wait is not a valid duration. */
 export function checkTools(
-  tools: readonly Pick<LoopTool, "name" | "timeout">[],
+  tools: readonly Pick<LoopTool, "name" | "timeout" | "wait">[],
   toolTimeout: Duration | undefined,
 ): void {
   const byName = new Map(tools.map((one) => [one.name, one]));
@@ -88,6 +91,7 @@ export function checkTools(
   for (const timeout of [toolTimeout, ...tools.map((one) => one.timeout)]) {
     if (timeout !== undefined) toTimerMs(timeout);
   }
+  for (const { wait = 0 } of tools) toMs(wait);
 }
 
 /** Throws `INVALID_CONTRACT` for a tool that only an assistant can offer. */
@@ -113,7 +117,8 @@ export function failedCall({ id, name }: LoopCall, why: string): LoopResult {
 }
 
 /**
- * Executes one tool call. Any failure becomes the call's result, for the model to read. Rejects only if the loop's signal has fired.
+ * Executes one tool call. A failure becomes the call's result, for the model to read. Rejects only
+ * if the loop's signal has fired, or if the tool's `wait` postpones the loop.
  * @param onError gets the tool's exception, or the error of its timeout
  */
 export async function callTool(
@@ -133,7 +138,9 @@ export async function callTool(
   const late = new AbortController();
   const expire = (): void => {
     const text = `The tool has not answered within its timeout of ${waitMs} ms. It may have taken effect all the same.`;
-    late.abort(new DOMException(limits.timeoutText ?? text, "TimeoutError"));
+    // A command that has found no host is an outage, and not the tool's own slowness.
+    const absence = tool.wait === undefined ? undefined : limit?.failHostless();
+    late.abort(absence ?? new DOMException(limits.timeoutText ?? text, "TimeoutError"));
   };
   const limit = waitMs === undefined ? undefined : new WorkTimeout(waitMs, expire);
   const waiter = { renew: (): void => limit?.restart(waitMs!) };
@@ -155,6 +162,8 @@ export async function callTool(
     return { id, name, output: outputJson(output ?? null) };
   } catch (error) {
     if (limits.signal?.aborted) throw error;
+    const postponed = toolPostponement(tool, key, error, limits.postponable);
+    if (postponed) throw postponed;
     onError?.(error);
     return failedCall(call, errorText(error));
   } finally {

@@ -4,12 +4,14 @@ import {
   forPrompt,
   isMeshError,
   runToolLoop,
+  runningHandler,
   keyOption,
   type Duration,
   type EffectKey,
   type LiveContext,
   type LoopMemory,
   type LoopRecords,
+  type Postponable,
   type PromptOptions,
 } from "@plexus/core";
 import type { Answer, Ask, CallOptions, Charge } from "../answers/answer.ts";
@@ -129,6 +131,13 @@ function keyedLoop({ effects, name }: LoopOptions, key: EffectKey): KeyedLoop {
   throw new MeshError("INVALID_INPUT", text);
 }
 
+/** Only a node and stored work run again later. The context of a direct call records nothing. */
+function postponableOn(effects: Effects | undefined): Postponable {
+  if (effects === undefined) return "unrecorded";
+  const isStored = runningHandler.inTask() || runningHandler.inUnattendedHandler();
+  return isStored || effects.interrupt ? "yes" : "never";
+}
+
 /** The effect names under which the loop called `name` records its steps. */
 function recordsOf(name: string): LoopRecords<ToolResult> {
   return {
@@ -213,7 +222,13 @@ export async function runTools(
       },
     },
     live,
-    limits: { signal, toolTimeout, endsSilent: true, awaitsStopped: false },
+    limits: {
+      signal,
+      toolTimeout,
+      endsSilent: true,
+      awaitsStopped: false,
+      postponable: postponableOn(given),
+    },
     maxSteps,
     outOfSteps: () =>
       new MeshError("BUDGET_EXCEEDED", `${route} has not answered within ${maxSteps} steps.`),

@@ -2,6 +2,8 @@ import { types } from "node:util";
 import {
   MeshError,
   closest,
+  quote,
+  toMs,
   warnOfIgnoredOption,
   type Agent,
   type ApprovalRule,
@@ -57,6 +59,8 @@ export interface Tool {
   readonly approve?: ApprovalRule | undefined;
   /** Timeout of each call, unless the loop has a `toolTimeout`. */
   readonly timeout?: Duration | undefined;
+  /** How long an outage of a call may postpone a durable loop. Default: the model reads the error. */
+  readonly wait?: Duration | undefined;
   /** If set, an assistant runs each call as a background job, and its model gets the job's id at once instead of the result. */
   readonly background?: true;
   /** @internal Present if the user or the browser answers its calls. `run` is then never called. */
@@ -115,6 +119,11 @@ export function tool<
          * `modelAgent`.
          */
         readonly timeout?: Duration;
+        /**
+         * How long an outage or a rate limit may postpone a durable loop, which then continues at
+         * this tool. After that time the work fails. Default: the model reads the error.
+         */
+        readonly wait?: Duration;
         /** In an assistant: the model gets a receipt at once, and is woken with the result. `timeout` is then the job's deadline. */
         readonly background?: boolean;
         /** Returns the result. A generator yields progress values; the result is its return value, or else its last yielded value. */
@@ -125,14 +134,24 @@ export function tool<
     checkOptions(name, options, ["description", "input", "output", "by"]);
     return userTool(name, options);
   }
-  const { description, input, run, approve, timeout, background = false } = options;
-  checkOptions(name, options, ["description", "input", "approve", "timeout", "background", "run"]);
+  const { description, input, run, approve, timeout, wait, background = false } = options;
+  checkOptions(name, options, [
+    "description",
+    "input",
+    "approve",
+    "timeout",
+    "wait",
+    "background",
+    "run",
+  ]);
   if (typeof background !== "boolean")
     throw new MeshError("INVALID_CONTRACT", `Tool ${name}: background is true or false.`);
   if (typeof run !== "function") {
     const text = `Tool ${name}: run is a function that returns the result.`;
     throw new MeshError("INVALID_CONTRACT", text);
   }
+  if (background && wait !== undefined)
+    warnOfIgnoredOption(`Tool ${name} runs in the background, so wait cannot postpone it.`);
   const form = new JsonForm(input, `Tool ${name}`);
   return {
     name,
@@ -140,7 +159,7 @@ export function tool<
     schema: form.schema,
     approve: approve as ApprovalRule | undefined,
     timeout,
-    ...(background && { background }),
+    ...(background ? { background } : waitOption(name, wait)),
     check: (value) => form.read(value),
     run(value, context) {
       const output = run(value as z.output<S>, context as C);
@@ -175,6 +194,8 @@ export function agentTool<A extends Agent>(
     readonly description?: string;
     /** Timeout of each call. Default: the capability's timeout. */
     readonly timeout?: Duration;
+    /** The same as `wait` of {@link tool}. It also covers an agent that is busy or has no host. */
+    readonly wait?: Duration;
     /** The same as `approve` of {@link tool}. A function receives the capability's input. */
     readonly approve?: ApprovalRule<z.input<A["capabilities"][typeof capability]["input"]>>;
   } = {},
@@ -188,6 +209,7 @@ export function agentTool<A extends Agent>(
     "name",
     "description",
     "timeout",
+    "wait",
     "approve",
   ]);
   const form = new JsonForm(spec.input, `${contract.name}.${capability}`);
@@ -197,6 +219,7 @@ export function agentTool<A extends Agent>(
     schema: form.schema,
     approve: options.approve as ApprovalRule | undefined,
     timeout,
+    ...waitOption(`${contract.name}.${capability}`, options.wait),
     check(value) {
       const result = form.read(value);
       return "value" in result ? { value: result.given } : result; // pass the unparsed input, because the host parses it
@@ -214,6 +237,18 @@ export function agentTool<A extends Agent>(
       throw new MeshError("INVALID_OUTPUT", `${contract.name}.${capability}: ${problem}`);
     },
   };
+}
+
+/** Throws `INVALID_CONTRACT` unless `wait` is a duration or absent. */
+function waitOption(name: string, wait: Duration | undefined): Pick<Tool, "wait"> {
+  if (wait === undefined) return {};
+  try {
+    toMs(wait);
+    return { wait };
+  } catch (cause) {
+    const text = `Tool ${name}: wait is a duration such as "1d", not ${quote(wait)}.`;
+    throw new MeshError("INVALID_CONTRACT", text, { cause });
+  }
 }
 
 /** Options for a tool's call to a capability. Without a timeout of its own, the call gets the loop's timeout for the tool. */

@@ -76,6 +76,8 @@ export interface AgentTool {
   readonly approve?: ApprovalRule | undefined;
   /** The timeout of each call. The agent's `toolTimeout` overrides it. */
   readonly timeout?: Duration | undefined;
+  /** How long an outage of a call may postpone the node. Default: the model reads the error. */
+  readonly wait?: Duration | undefined;
   check(input: unknown): { readonly value: unknown } | { readonly problem: string };
   run(input: unknown, context: { readonly signal: AbortSignal; readonly key: string }): unknown;
 }
@@ -217,7 +219,7 @@ export function modelAgent(
           }),
       },
       live,
-      limits: { signal, toolTimeout, endsSilent: false, awaitsStopped: true },
+      limits: { signal, toolTimeout, endsSilent: false, awaitsStopped: true, postponable: "yes" },
       maxSteps,
       outOfSteps: () =>
         new MeshError("STEP_LIMIT", `its model has not answered within ${maxSteps} calls`),

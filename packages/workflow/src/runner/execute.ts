@@ -21,7 +21,7 @@ import { withSalvaged } from "../model/salvage.ts";
 import type { Target, TaskResult, Undo } from "../model/run.ts";
 import { initialValues } from "../engine/schedule.ts";
 import { errorOf, nodeError, originalError, recordedError } from "./node-error.ts";
-import { nextOfNode } from "./node-retry.ts";
+import { finalError, nextOfNode } from "./node-retry.ts";
 import { childOf } from "../model/task.ts";
 import {
   checkWrites,
@@ -347,7 +347,7 @@ export class Execution {
       type: "failed",
       task: this.#id,
       node: task.node,
-      error: recordedError(described),
+      error: recordedError(next ? described : finalError(described)),
       ...(stack !== undefined && { stack }),
       ...(next && { retryAt: now + Math.ceil(next.delayMs) }),
       ...(next?.refusals && { refusedSince: next.refusals.since }),

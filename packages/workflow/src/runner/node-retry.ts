@@ -1,11 +1,12 @@
 import {
+  MeshError,
   asOwnFailure,
+  isPostponement,
   mayRetry,
   nextAttempt,
   outageOf,
   resolveRetry,
   waitReasonOf,
-  type MeshError,
   type NextAttempt,
 } from "@plexus/core";
 import type { NodePlan } from "../model/plan.ts";
@@ -49,7 +50,14 @@ export function nextOfNode(
   return nextAttempt(failed, Infinity, policy ?? ONE_ATTEMPT, environment);
 }
 
+/** The error of a node that has failed for good. The work around it must not wait for its tool again. */
+export function finalError(error: MeshError): MeshError {
+  const { code, message, cause } = error;
+  return isPostponement(error) ? new MeshError(code, message, { cause, retryable: false }) : error;
+}
+
 function mayRepeat({ policy, unattended }: FailedNode, thrown: unknown, error: MeshError): boolean {
+  if (isPostponement(error)) return true; // a tool's `wait` holds in any node
   if (policy && policy.when !== mayRetry) return policy.when(thrown);
   if (unattended && waitReasonOf(error) !== undefined) return true;
   // A halted agent has not run the request, so any node can wait for it.

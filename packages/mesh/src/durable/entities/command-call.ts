@@ -108,7 +108,8 @@ export class EntityCall implements Pending {
       this.#cleanup.push(onAbort(signal, () => this.#cancel(signal.reason)));
     }
     if (this.#scope) this.#cleanup.push(this.#scope.onCancel((reason) => this.#cancel(reason)));
-    for (const { commands } of this.#inUnattendedStep ? enclosingTimeouts() : []) {
+    const mayWait = this.#inUnattendedStep ?? this.#scope?.durable;
+    for (const { commands } of mayWait ? enclosingTimeouts() : []) {
       commands.add(this);
       this.#cleanup.push(() => commands.delete(this));
     }

@@ -1,0 +1,119 @@
+import { assistant, conversation } from "@plexus/assistant";
+import type { Duration } from "@plexus/core";
+import { describe, expect, it } from "vitest";
+import { z } from "zod";
+import { lastOf, useAssistants } from "../../support/assistants.ts";
+import { PATIENT, atRest } from "../../support/jobs.ts";
+import { refusal, serviceTool } from "../../support/service-tool.ts";
+
+const rig = useAssistants();
+const context = z.string();
+const FOR_AN_HOUR = refusal(429, { "retry-after": "3600" });
+const calling = (...names: string[]) => ({
+  kind: "reply" as const,
+  toolCalls: names.map((name) => ({ id: name, name, input: {} })),
+});
+
+describe.each([
+  { approve: false, handsOff: false },
+  { approve: true, handsOff: false },
+  { approve: true, handsOff: true },
+])("a tool with wait in an unattended turn, with %o,", ({ approve, handsOff }) => {
+  /** Starts a turn that calls two tools, and returns when `seat` has failed once. */
+  async function start(wait: Duration, error = refusal(503)) {
+    const seat = Object.assign(serviceTool("seat", { wait, approve }), { error });
+    const hotel = serviceTool("hotel", {}, 0);
+    const { mesh } = await rig.host(
+      assistant("clerk", { context, tools: [seat.tool, hotel.tool] }),
+    );
+    if (handsOff) {
+      await rig.host(assistant("front", { context, handoffs: [{ assistant: "clerk" }] }));
+      rig.provider.next(calling("transfer_to_clerk"));
+    }
+    rig.provider.next(calling("hotel", "seat"));
+    rig.provider.always((request) => ({ kind: "reply", text: lastOf(request) }));
+    const chat = conversation(mesh, handsOff ? "front" : "clerk", "c");
+    const turn = chat.send("Oslo", { unattended: true, context: "event" });
+    await turn.accepted;
+    if (approve) await chat.answer((await turn.result).questions[0]!.id, true).accepted;
+    await expect.poll(() => seat.keys.length, PATIENT).toBeGreaterThan(0);
+    const paid = rig.provider.count;
+    const letters = () => mesh.tasks.deadLetters.list();
+    const untilPostponed = () =>
+      expect
+        .poll(async () => (await chat.details()).postponed?.waitsFor, PATIENT)
+        .toBe("rate-limit");
+    async function expectDone(modelCalls: number) {
+      const end = (await atRest(chat)).findLast(({ type }) => type === "turn-end");
+      expect(end).toMatchObject({
+        status: "completed",
+        text: expect.stringContaining("seat done"),
+      });
+      expect([new Set(seat.keys).size, seat.refusals, hotel.keys.length]).toEqual([1, -1, 1]);
+      expect(new Set(seat.contexts)).toEqual(new Set(["event"]));
+      expect(rig.provider.count - paid).toBe(modelCalls);
+      expect(JSON.stringify(rig.provider.calls)).not.toContain("Refused with");
+      expect(await letters()).toEqual([]);
+    }
+    return { mesh, chat, seat, letters, untilPostponed, expectDone };
+  }
+
+  it("postpones the turn", async () => {
+    const { seat, expectDone } = await start("1d");
+    seat.refusals = 1;
+    await expectDone(1);
+  });
+
+  it("leaves a dead letter that continues at the tool, also a second time", async () => {
+    const { mesh, chat, seat, letters, expectDone } = await start(300);
+    for (const refusals of [Infinity, 0]) {
+      await atRest(chat);
+      seat.refusals = refusals;
+      await (await mesh.tasks.deadLetters.retry((await letters())[0]!.id)).result();
+    }
+    await expectDone(1);
+  });
+
+  it("lets a person go first, and keeps its call", async () => {
+    const { chat, seat, untilPostponed, expectDone } = await start("1d", FOR_AN_HOUR);
+    for (const refusals of [Infinity, 0]) {
+      await untilPostponed();
+      seat.refusals = refusals;
+      expect(await chat.send("Hi", { context: "person" }).result).toMatchObject({ text: "Hi" });
+    }
+    await expectDone(3);
+  });
+
+  it("outlasts a stop only if a person has approved the call", async () => {
+    const { chat, seat, untilPostponed } = await start("1d", FOR_AN_HOUR);
+    await untilPostponed();
+    seat.refusals = 1;
+    await chat.stop();
+    const results = (await atRest(chat)).filter((one) => one.type === "tool-result");
+    expect(results.some(({ output }) => output === "seat done")).toBe(approve);
+  });
+});
+
+it("the retry of a turn runs all its postponed calls before it asks the model", async () => {
+  const services = ["seat", "bed"].map((name) => serviceTool(name, { wait: "1m" }, 1));
+  services[0]!.error = FOR_AN_HOUR;
+  const { mesh } = await rig.host(assistant("clerk", { tools: services.map(({ tool }) => tool) }));
+  rig.provider.next(calling("seat", "bed"));
+  const chat = conversation(mesh, "clerk", "c");
+  await chat.send("Oslo", { unattended: true }).accepted;
+  await atRest(chat);
+  const [letter] = await mesh.tasks.deadLetters.list();
+  await (await mesh.tasks.deadLetters.retry(letter!.id)).result();
+  await atRest(chat);
+  expect(rig.provider.count).toBe(2);
+  expect(JSON.stringify(rig.provider.calls[1])).toMatch(/seat done.*bed done/);
+});
+
+it("the model reads a tool's outage if a person waits for the turn", async () => {
+  const { mesh } = await rig.host(
+    assistant("clerk", { tools: [serviceTool("seat", { wait: "1d" }).tool] }),
+  );
+  rig.provider.next(calling("seat"));
+  rig.provider.always((request) => ({ kind: "reply", text: lastOf(request) }));
+  expect((await conversation(mesh, "clerk", "c").send("Oslo").result).text).toContain("503");
+});
