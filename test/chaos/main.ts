@@ -24,6 +24,7 @@ import { shardCampaign } from "./shards.ts";
 import { stalledCallerCampaign } from "./stalled-callers.ts";
 import { taskCampaign } from "./tasks.ts";
 import { agentCampaign } from "./tool-loops/campaign.ts";
+import { weekCampaign } from "./week/campaign.ts";
 import { workspaceCampaign } from "./workspaces.ts";
 
 const campaigns: Record<string, Campaign> = {
@@ -31,6 +32,7 @@ const campaigns: Record<string, Campaign> = {
   "tasks-cluster": taskCampaign("cluster"),
   "stalled-callers": stalledCallerCampaign,
   events: eventCampaign,
+  week: weekCampaign,
   restarts: restartCampaign,
   backups: backupCampaign,
   recovery: recoveryCampaign,
