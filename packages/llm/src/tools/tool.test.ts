@@ -197,7 +197,10 @@ describe("nothing about a tool is ignored", () => {
 
   test.each([
     [{ timeOut: "1s" }, "no option timeOut. Did you mean timeout?"],
-    [{ onInputStart: () => 1 }, "It takes description, input, approve, timeout, background, run."],
+    [
+      { onInputStart: () => 1 },
+      "It takes description, input, approve, timeout, wait, background, run.",
+    ],
     [{ needsApproval: false }, "no option needsApproval"],
   ])("tool() warns once of %j", (more, message) => {
     using warn = vi.spyOn(process, "emitWarning").mockReturnValue();
