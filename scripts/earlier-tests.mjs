@@ -2,7 +2,10 @@ import { execFileSync } from "node:child_process";
 import * as fs from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
-import { CORRECTED_RESULTS } from "../test/upgrade/earlier-tests/corrected-results.ts";
+import {
+  CHANGED_INTERNALS,
+  CORRECTED_RESULTS,
+} from "../test/upgrade/earlier-tests/corrected-results.ts";
 import { judge } from "../test/upgrade/earlier-tests/judge.ts";
 import { RELEASES, hasRelease } from "../test/upgrade/released-build.ts";
 import { Interrupted, dieWithParent, root, run } from "./child.mjs";
@@ -29,18 +32,20 @@ const versionOf = (commit) => JSON.parse(git(root, "show", `${commit}:package.js
 export async function runEarlierTests(version, filters) {
   if (!hasRelease) throw new Failure("The tests of a release need a clone with its history.");
   const release = version ?? versionOf(RELEASES.at(-1));
-  const commit = RELEASES.findLast((one) => versionOf(one) === release);
-  if (!commit) throw new Failure(`--of takes one of ${RELEASES.map(versionOf).join(", ")}.`);
+  const commits = RELEASES.slice(3); // before 0.4.0, package.json does not tell the releases apart
+  const commit = commits.find((one) => versionOf(one) === release);
+  if (!commit) throw new Failure(`--of takes one of ${commits.map(versionOf).join(", ")}.`);
   const files = selectFiles(commit, filters);
   const tree = fs.realpathSync(fs.mkdtempSync(join(tmpdir(), "plexus-earlier-")));
   try {
     assemble(tree, commit, files);
-    const gone = new Map(files.map((file) => [file, removedInternal(tree, file)]));
+    const gone = new Map(files.map((file) => [file, lostInternal(tree, file, release)]));
     const runnable = files.filter((file) => !gone.get(file));
     console.log(`Running ${runnable.length} test files of ${release} on today's code.`);
     const results = runnable.length > 0 ? await vitest(tree, runnable) : [];
     for (const [file, internal] of gone)
-      if (internal) console.log(`left out: ${file} imports ${internal}, which is gone`);
+      if (internal)
+        console.log(`left out: ${file} imports ${internal}, which is gone or has changed`);
     return report(release, results);
   } finally {
     fs.rmSync(tree, { recursive: true, force: true, maxRetries: 3 });
@@ -79,7 +84,7 @@ function assemble(tree, commit, files) {
 function linkModules(from, to) {
   fs.mkdirSync(to);
   for (const entry of fs.readdirSync(from, { withFileTypes: true })) {
-    if (entry.name === ".cache" || entry.name === ".vite") continue; // tools write to these
+    if (/^\.(?:cache|vite)/.test(entry.name)) continue; // tools write to these
     const [source, target] = [join(from, entry.name), join(to, entry.name)];
     if (entry.isDirectory()) linkModules(source, target);
     else if (entry.isSymbolicLink()) fs.symlinkSync(fs.readlinkSync(source), target);
@@ -93,15 +98,16 @@ function linkModules(from, to) {
   }
 }
 
-/** Finds a file of a package that a test or its support imports by path, and that is gone today. */
-function removedInternal(tree, test) {
+/** Finds a file of a package that a test or its support imports, and that is gone or changed. */
+function lostInternal(tree, test, release) {
+  const changed = CHANGED_INTERNALS.filter((one) => one.release === release).map((one) => one.file);
   const reached = new Set([test]);
   for (const file of reached) {
     for (const [, path] of read(tree, file).matchAll(RELATIVE_IMPORT)) {
       const imported = join(dirname(file), path);
       const exists = fs.statSync(join(tree, imported), { throwIfNoEntry: false })?.isFile();
       const isInternal = imported.startsWith("packages");
-      if (isInternal && !exists) return imported;
+      if (isInternal && (!exists || changed.includes(imported))) return imported;
       if (!isInternal && exists) reached.add(imported);
     }
   }
