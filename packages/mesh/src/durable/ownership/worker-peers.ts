@@ -89,7 +89,7 @@ export class WorkerPeers {
   /** True if a silent peer may have hung for so long that the broker redelivers its tasks. */
   get mayAnyHang(): boolean {
     const heardMs = (instance: string): number => this.#heard.get(instance) ?? -Infinity;
-    return this.#silent.keys().some((one) => nowMs() - heardMs(one) > this.lapseMs);
+    return [...this.#silent.keys()].some((one) => nowMs() - heardMs(one) > this.lapseMs);
   }
 
   /** Counts what may have cost a task its execution since a time on the monotonic clock. */

@@ -7,7 +7,6 @@ import {
   validate,
   type Agent,
   type AgentDescription,
-  type JsonSchema,
 } from "@plexus/core";
 import { z } from "zod";
 import { fieldNames } from "../../base/dropped-fields.ts";
@@ -171,16 +170,16 @@ function schemaFor(
   { capability, isSingleEvent }: InputMismatch,
   { capabilities }: AgentDescription,
   host: InstanceInfo | undefined,
-): JsonSchema {
+): unknown {
   const { input } = capabilities[capability]!;
   if (!isSingleEvent || !host?.listens?.[capability]?.gathers) return input;
-  const { type: _array, items, ...definitions } = input;
-  return { ...definitions, ...(items as JsonSchema) };
+  const { type: _array, items, ...definitions } = input as { type: string; items: object };
+  return { ...definitions, ...items };
 }
 
 async function doesBetter(
-  theirs: JsonSchema,
-  own: JsonSchema,
+  theirs: unknown,
+  own: unknown,
   { value, contentType, refused }: InputMismatch,
 ): Promise<boolean> {
   const { problemOf } = await import("../../base/json-schema-problem.ts");
