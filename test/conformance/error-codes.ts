@@ -6,9 +6,12 @@ import type { Cell } from "./cell.ts";
 import { Thrower } from "./host.ts";
 
 const ALL = Object.keys(ERROR_CODES) as ErrorCode[];
-/** The short form gives every code to these kinds, and a sample to the slower ones. */
-const QUICK_KINDS = new Set(["task", "listener", "subscription", "command"]);
-const SAMPLE: ErrorCode[] = ["CANCELED", "FORGOTTEN"];
+/** The codes of the short form. It gives the other kinds only `CANCELED`. */
+const SAMPLES: Partial<Record<string, ErrorCode[]>> = {
+  listener: ALL,
+  subscription: ["CANCELED", "HALTED"],
+  command: ["CANCELED", "INVALID_INPUT", "FORGOTTEN"],
+};
 /** The errors that a handler creates to end its work on purpose. */
 const VERDICTS: Partial<Record<string, ErrorCode[]>> = {
   task: ["CANCELED"],
@@ -36,7 +39,8 @@ export async function survivesEveryCode(cell: Cell): Promise<void> {
     return cell.start(label);
   };
   const pieces: string[] = [];
-  for (const code of row.full || QUICK_KINDS.has(key) ? ALL : SAMPLE) {
+  const codes: ErrorCode[] = row.full ? ALL : (SAMPLES[key] ?? ["CANCELED"]);
+  for (const code of codes) {
     pieces.push(await meet(`passes-${code}`, (mesh) => mesh.get(Thrower).fail(code)));
     if (!VERDICTS[key]?.includes(code)) pieces.push(await meet(`throws-${code}`, () => fail(code)));
   }

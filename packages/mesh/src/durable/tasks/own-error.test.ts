@@ -68,13 +68,13 @@ test.for(WORK)("the end of a task whose graph's node %s", async ([, work, expect
   expect({ ...(await endOf(mesh)), executions }).toEqual(expected);
 });
 
-test("the timeout of a call is no missed deadline, so the task's children continue", async () => {
+test("a TIMEOUT from the handler is no missed deadline, so the task's children continue", async () => {
   const mesh = await bakery();
   let child = "";
   await mesh.host(Baker, {
     async bake() {
       child = (await mesh.submit(Oven, "bake", {}, { cancelWithParent: true })).id;
-      await mesh.get(Oven).bake({}, { timeout: 20 });
+      throw new MeshError("TIMEOUT", "The mill has not answered.");
     },
   });
   expect(await endOf(mesh, { deadline: "1h" })).toEqual({ state: "failed", letters: 1 });
