@@ -237,7 +237,7 @@ test("a role sees its part of a request, and is told of the rest", async () => {
     consoleRole("all", [Staff]),
     role("some", { reads: [Courier], subscribes: [Packed] }),
   ];
-  await using secured = await startSecured(roles, { log: silent });
+  await using secured = await startSecured(roles, { protection: "confidential", log: silent });
   const staff = await secured.join("staff", "staff");
   const shipped = await hostChain(staff);
   await staff.publish(Orders, lamp, { id: "o" });
