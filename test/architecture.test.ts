@@ -174,6 +174,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     replay: [
       ".",
       "api",
+      "data/state",
       "durable/listeners",
       "durable/workers",
       "durable/tasks",
