@@ -145,6 +145,21 @@ test.each<[z.ZodType, object, string]>([
   expect(read.map((one) => ("source" in Object(one) ? "whole" : "data")).join(" ")).toBe(expected);
 });
 
+test.each<[string, z.ZodType, boolean, string[]]>([
+  ["attributes", z.object({ id: z.string() }), false, ["gets the whole event"]],
+  ["either", Counted, false, ["gets the data"]],
+  ["refused", Routed, true, ["refuses its data"]],
+  ["declared", Counted, true, []],
+  ["data", z.object({ id: z.string(), count: z.number() }), false, []],
+])("only a doubtful CloudEvent draws a warning: %s", (name, schema, isCloudEvent, texts) => {
+  using warn = vi.spyOn(process, "emitWarning").mockReturnValue();
+  const Doubtful = topic(name, { schema, subject: name });
+  const event: unknown = { ...JSON.parse(CLOUD_EVENT), data: { id: "a", count: 2 } };
+  eventFromJson(Doubtful, event, { isCloudEvent, subject: name });
+  const warnings = warn.mock.calls.map(([text]) => text);
+  expect(warnings).toEqual(texts.map((text): unknown => expect.stringContaining(text)));
+});
+
 test("an integer that the schema's number would round is refused, unless the schema coerces it", () => {
   const text = '{"ns":1782898200123456789}';
   expect(() => readAs(z.object({ ns: z.number() }), text)).toThrow("Declare ns as z.bigint()");

@@ -1,5 +1,6 @@
 import { z } from "zod";
 import { MeshError } from "../base/errors.ts";
+import { warnOnce } from "../base/warn-once.ts";
 
 interface JsonSchema {
   readonly properties?: object;
@@ -11,6 +12,7 @@ interface JsonSchema {
 
 /** How some JSON has reached a topic. */
 interface Route {
+  readonly topic: string;
   /** True if the content type says that the JSON is a CloudEvent. */
   readonly isDeclared: boolean;
   /** Programs of 0.5.0 expect a declared CloudEvent whole from NATS, but its data from a POST. */
@@ -30,6 +32,7 @@ const OPTIONAL = new Set([
   "traceparent",
   "tracestate",
 ]);
+const FOR_WHOLE = "To get every event whole, add specversion to the schema.";
 const text = z.string().min(1);
 const CloudEvent = z.object({
   specversion: z.literal("1.0"),
@@ -63,7 +66,7 @@ export function isCloudEvent(json: unknown): boolean {
  * JSON unchanged. Throws `INVALID_INPUT`.
  */
 export function unwrapCloudEvent(schema: JsonSchema, json: unknown, route: Route): unknown {
-  const { isDeclared, isOnNats, parameters, accepts } = route;
+  const { topic, isDeclared, isOnNats, parameters, accepts } = route;
   if (!isDeclared && !isCloudEvent(json)) return json;
   const objects = objectsIn(schema);
   const fields = objects.flatMap(({ properties = {} }) => Object.keys(properties));
@@ -84,13 +87,23 @@ export function unwrapCloudEvent(schema: JsonSchema, json: unknown, route: Route
     // The sender has called it plain JSON, so it stays whole for any schema that may want it so.
     if (fields.length === 0 || onlyOuter.length > 0) return json;
     if (namesData) return !has(data, "data") || accepts(json) ? json : data;
-    if (namesOnlyAttributes && outer.length > 0 && accepts(json)) return json;
+    if (outer.length > 0 && accepts(json)) {
+      const arrives = namesOnlyAttributes ? "the whole event" : "the data";
+      warnOnce(
+        `Topic ${topic}: its schema may describe a CloudEvent or its data, and gets ${arrives}. ${FOR_WHOLE} For the data, send it alone or use the content type application/cloudevents+json.`,
+      );
+      if (namesOnlyAttributes) return json;
+    }
   }
 
   // A schema of the data alone must refuse bad data, and not replace it by its defaults.
   const mayBeWhole = namesData || namesOnlyAttributes || onlyOuter.length > 0;
   const takesData = () => CloudEvent.safeParse(json).success && accepts(data);
-  return mayBeWhole && !takesData() && accepts(json) ? json : parseCloudEvent(json).data;
+  if (!mayBeWhole || takesData() || !accepts(json)) return parseCloudEvent(json).data;
+  warnOnce(
+    `Topic ${topic}: a CloudEvent arrives whole, because the schema refuses its data. One whose data fits would arrive as that data. ${FOR_WHOLE}`,
+  );
+  return json;
 }
 
 function objectsIn(schema: JsonSchema): JsonSchema[] {

@@ -109,6 +109,7 @@ export function jsonEnvelope(
 export function eventFromJson(topic: Topic, json: unknown, route: Route = {}): unknown {
   const isOnNats = route.subject !== undefined;
   const data = unwrapCloudEvent(schemaOf(topic), json, {
+    topic: topic.name,
     isDeclared: route.isCloudEvent === true,
     isOnNats,
     parameters: isOnNats ? topic.parameters : [],
