@@ -84,6 +84,15 @@ test("a listener that no longer gathers gets a retried group event by event", as
   await expect.poll(() => seen).toEqual(upTo(6).map((n) => `s${n} ${n + 1} ${n}`));
 });
 
+test("a handler that cancels one part still gets the later events", async () => {
+  const [{ retry }, seen] = [await failedGroup(), [] as number[]];
+  await retry(false, (scans) => {
+    seen.push(...scans);
+    if (scans.includes(1)) throw new MeshError("CANCELED", "This scan is obsolete.");
+  });
+  await expect.poll(() => seen).toEqual(upTo(6));
+});
+
 const Parcel = z.object({ id: z.string(), size: z.enum(["small"]) });
 
 test.each([

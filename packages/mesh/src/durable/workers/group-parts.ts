@@ -1,4 +1,11 @@
-import { FOLLOW_UP, MeshError, resolveGather, toMeshError, type WorkOutcome } from "@plexus/core";
+import {
+  FOLLOW_UP,
+  MeshError,
+  isOfOperation,
+  resolveGather,
+  toMeshError,
+  type WorkOutcome,
+} from "@plexus/core";
 import { eventTaskId } from "../../base/event-task-id.ts";
 import type { HandledEvent } from "../../messaging/calls/listener-context.ts";
 import { RECHECK, eventOf } from "../tasks/message.ts";
@@ -72,10 +79,15 @@ async function handleParts(
     const event = partOf(eventOf(run.delivered)!, events.length, from, to);
     const id = eventTaskId(run.id + suffix);
     outcome = await handle(inputOf(run, events.slice(from, to)), { id, event, records });
-    if ("error" in outcome) break;
+    if ("error" in outcome && !cancelsPart(outcome.error)) break;
     if (to < events.length) await records.keepFirst(HANDLED, true); // the result ends the last part
   }
   return outcome;
+}
+
+/** A handler's own `CANCELED` ends only the events that it was given. */
+function cancelsPart(error: MeshError): boolean {
+  return error.code === "CANCELED" && !isOfOperation(error);
 }
 
 function limitOf({ served: { name, capability } }: GatedRun): number {
