@@ -2,6 +2,7 @@ import { assistant, conversation } from "@plexus/assistant";
 import type { Duration } from "@plexus/core";
 import { describe, expect, it } from "vitest";
 import { z } from "zod";
+import { uiHistory } from "../../../packages/assistant/src/web/ui-history.ts";
 import { lastOf, useAssistants } from "../../support/assistants.ts";
 import { PATIENT, atRest } from "../../support/jobs.ts";
 import { refusal, serviceTool } from "../../support/service-tool.ts";
@@ -54,6 +55,9 @@ describe.each([
       expect(rig.provider.count - paid).toBe(modelCalls);
       expect(JSON.stringify(rig.provider.calls)).not.toContain("Refused with");
       expect(await letters()).toEqual([]);
+      const page = JSON.stringify(await uiHistory(chat, {}));
+      expect(page).toContain('"output":"seat done"');
+      expect(page).not.toContain("input-available"); // no call is shown as still waiting
     }
     return { mesh, chat, seat, letters, untilPostponed, expectDone };
   }
