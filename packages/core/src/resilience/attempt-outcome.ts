@@ -5,6 +5,7 @@ import type { WorkEnd } from "./work-end.ts";
 import type { Permit } from "./deaths.ts";
 import { nextAttempt, type FailedExecution, type NextAttempt } from "./next-attempt.ts";
 import type { ResolvedRetry } from "./retry.ts";
+import { outageReason } from "./wait-reason.ts";
 
 /** The error with which an attempt has ended. */
 export interface AttemptFailure {
@@ -112,9 +113,13 @@ export function countPause(
   const { waitsFor, refusals } = next;
   const { kind, owner, isQueued, waitedFor = waitsFor } = facts;
   const beginsWait = refusals?.postponed === 1 || waitedFor !== waitsFor;
+  const outage = outageOf(error);
   // The name of an agent or the address of a service may be misspelled.
-  const isLogged = !isQueued || waitsFor === "host" || outageOf(error) !== undefined;
+  const isLogged = !isQueued || waitsFor === "host" || outage !== undefined;
   if (waitsFor === undefined || (beginsWait && isLogged)) logAttempt(log, facts, error, next);
+  // `Retry-After` can make the pause between two attempts last an hour, which an alert must see.
+  if (waitsFor === undefined && outage?.afterMs)
+    return metrics.work.waiting(kind, owner, { ...next, waitsFor: outageReason(outage) });
   // The length of a queue already shows its ordinary pauses.
   const isOrdinary = waitsFor === undefined || waitsFor === "answer" || waitsFor === "capacity";
   return isQueued && isOrdinary ? undefined : metrics.work.waiting(kind, owner, next);

@@ -172,7 +172,8 @@ function postpone(
   }
   const outage = isOwnRefusal(error) ? undefined : outageOf(error, now);
   // The service answers other calls, so a request that fails again after a wait is itself at fault.
-  if (outage?.kind === "lone-failure" && postponed > 1) return undefined;
+  // A step with its own `wait` has had no attempts before, and so gets all of that time.
+  if (outage?.kind === "lone-failure" && since < now && !statedWaitOf(error)) return undefined;
   const defaultMs = leftMs < Infinity ? Infinity : MAX_PUSHBACK_MS;
   const waitMs = statedWaitMs(error, waitsFor, policy) ?? defaultMs;
   const patienceMs = Math.min(leftMs, since + waitMs - now);

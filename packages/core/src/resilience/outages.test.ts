@@ -1,6 +1,8 @@
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { MeshError, toMeshError } from "../base/errors.ts";
 import { resolveRetry, type RetryPolicy } from "../contracts/task.ts";
+import { declareOutage } from "../outages/outage.ts";
+import { countPause } from "./attempt-outcome.ts";
 import { nextAttempt, type FailedExecution, type NextAttempt } from "./next-attempt.ts";
 import { postponement } from "./postponement.ts";
 import { RetryPace } from "./retry-pace.ts";
@@ -72,4 +74,25 @@ test("each step has its own wait, whatever the policy says", () => {
     postponement(refusal(503), 2 * HOUR, now < HOUR ? "look" : "pay")!;
   expect(untilGivenUp(errorAt, { attempts: 1 }).hours).toBe(3);
   expect(postponement(refusal(500), HOUR, "pay")).toBeUndefined();
+});
+
+test("a breaker's lone failure gets one wait, or the whole wait of its step", () => {
+  const error = refusal(500);
+  declareOutage(error.cause, { text: "pay is failing", kind: "lone-failure" });
+  expect(untilGivenUp(() => error).steps).toHaveLength(5);
+  expect(untilGivenUp(() => postponement(error, 2 * HOUR, "pay")!).hours).toBe(2);
+  // A node counts its earlier attempts in `postponed`.
+  const node = { error, accident: true, attempt: 5, history: [{ postponed: 4, since: 0 }] };
+  expect(nextAttempt(node, Infinity, resolveRetry(), { now: 0 })?.waitsFor).toBe("provider");
+});
+
+test("a task's pause for Retry-After is measured as a wait, although it uses an attempt", () => {
+  const waiting = vi.fn(() => () => undefined);
+  const observer = { log: { warn: () => undefined }, metrics: { work: { waiting } } };
+  const task = { kind: "task", owner: "depot", title: "", fields: {}, isQueued: true };
+  const facts = { ...task, attempt: 1, history: [], policy: resolveRetry() };
+  const next = { delayMs: HOUR, attempt: 2 };
+  countPause(observer, facts, refusal(500), next);
+  countPause(observer, facts, refusal(429, { "retry-after": "3600" }), next);
+  expect(waiting.mock.calls).toEqual([["task", "depot", { ...next, waitsFor: "rate-limit" }]]);
 });
