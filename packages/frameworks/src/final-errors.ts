@@ -1,4 +1,11 @@
-import { asOwnFailure, isMeshError, mayRetry, waitReasonOf } from "@plexus/core";
+import {
+  asOwnFailure,
+  isMeshError,
+  mayRetry,
+  outageOf,
+  runningHandler,
+  waitReasonOf,
+} from "@plexus/core";
 
 const final = new WeakSet<object>();
 const transient = new WeakSet<object>();
@@ -51,5 +58,8 @@ export function markFinal<T>(error: T): T {
 /** The default retry condition of a hosted agent: the same as for any node, except that errors marked as final are not retried. */
 export function mayRetryAgent(error: unknown): boolean {
   if (isMeshError(error) && waitReasonOf(error) === "store") return true;
-  return !final.has(error as object) && mayRetry(asOwnFailure(error));
+  if (final.has(error as object)) return false;
+  // A called agent's failure is not retried, but its outage is this run's outage too.
+  if (outageOf(error)?.received && runningHandler.isPatient()) return true;
+  return mayRetry(asOwnFailure(error));
 }

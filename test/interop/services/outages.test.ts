@@ -1,4 +1,5 @@
 import { agent, entity, topic, type RetryPolicy } from "@plexus/core";
+import { hostRecorded } from "@plexus/frameworks";
 import { breaker } from "@plexus/llm";
 import { END, START, StateGraph, graphTask, hostGraph } from "@plexus/workflow";
 import { expect, test } from "vitest";
@@ -101,6 +102,20 @@ test("a listener waits for the outage of an agent that it calls", async () => {
   await mesh.host(depot(), { ship: (parcel) => mesh.get(Rates).quote(parcel) });
   await mesh.publish(Parcels, { id: "a" });
   await expect.poll(() => service.booked).toBe(1);
+});
+
+test("a hosted agent waits for the outage of an agent that it calls, unless a caller waits", async () => {
+  const [mesh, other, service] = [await meshes.join(), await meshes.join(), carrier(4)];
+  await other.host(Rates, { quote: service.book });
+  await using clerk = await hostRecorded(mesh, "clerk", async (id: string) => {
+    await mesh.get(Rates).quote({ id });
+    return id;
+  });
+  await expect(clerk.run("a")).rejects.toMatchObject({ code: "AGENT_FAILED" });
+  expect(service.asked).toBe(1);
+  await mesh.host(depot(), { ship: ({ id }, { id: key }) => clerk.run(id, { key }) });
+  await mesh.publish(Parcels, { id: "b" });
+  await expect.poll(() => service.booked, { timeout: 30_000 }).toBe(1);
 });
 
 test("a named subscription waits in its last delivery", async () => {
