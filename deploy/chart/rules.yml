@@ -336,7 +336,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "A {{ $labels.kind }} of {{ $labels.owner }} has waited for more than 15 minutes: {{ $labels.state }}."
-          action: "It continues by itself when the cause is gone, and the host's log has the error. Raise a budget with `plexus llm budget set`."
+          action: "It continues by itself when the cause is gone, and the host's log has the error. `provider` is a model or another service, and `plexus topic stuck` shows its answer. Raise a budget with `plexus llm budget set`."
           runbook: docs/guarantees.md#accepted-work
 
       - alert: PlexusListenerWithoutHost
