@@ -1,8 +1,9 @@
 import { MeshError, agent, topic, type Gather } from "@plexus/core";
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { z } from "zod";
 import { gate, inTurn, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
 import type { ListenerContext } from "../../messaging/calls/listener-context.ts";
+import { SchemaMatcher } from "./schema-matcher.ts";
 
 const meshes = useMeshes();
 const Scans = topic("scans", { schema: z.number(), durable: true });
@@ -38,15 +39,16 @@ async function failedGroup(first: Handler = refuse) {
 test("each part of a retried group has its own ids, effects and emitted events", async () => {
   const { mesh, retry } = await failedGroup();
   const [sums, keys] = [[] as string[], new Set<string>()];
-  await mesh.subscribe(Sums, (sum) => sums.push(sum));
+  await mesh.subscribe(Sums, (sum) => sums.push(sum), { name: "stored" });
   await retry({ events: 2 }, async (scans, context) => {
     const sum = await context.effect(["add"], (key) => (keys.add(key), scans.join("+")));
+    keys.add(context.id);
     await mesh.publish(Sums, "next", { id: context.id });
     context.emit(Sums, `${context.event!.ids!.join()} ${sum}`);
   });
   const emitted = ["s0,s1 0+1", "s2,s3 2+3", "s4 4", "s5 5"];
   await expect.poll(() => sums).toEqual(emitted.flatMap((sum) => ["next", sum]));
-  expect(keys.size).toBe(4);
+  expect(keys.size).toBe(8);
 });
 
 test("a further retry continues in the part that failed, which keeps its large effect", async () => {
@@ -112,9 +114,10 @@ test.each([
     const sort = (group: unknown[]) => (seen.push(...group), door.opened);
     await next.host(Depot, { sort }, { taskConcurrency: 1 });
     await mesh.waitFor(Depot, { instances: 2 });
+    using matched = vi.spyOn(SchemaMatcher.prototype, "better");
     const parcels = upTo(6).map((n) => ({ id: `p${n}`, size: "small", ...more }));
     await Promise.all(parcels.map((one) => next.publish(New, one)));
-    await expect.poll(() => seen).toHaveLength(1);
+    await expect.poll(() => matched.mock.calls.length).toBeGreaterThan(0);
     door.open();
     await expect.poll(() => new Set(seen)).toEqual(new Set(parcels));
   },
