@@ -100,14 +100,14 @@ function linkModules(from, to) {
 
 /** Finds a file of a package that a test or its support imports, and that is gone or changed. */
 function lostInternal(tree, test, release) {
-  const changed = CHANGED_INTERNALS.filter((one) => one.release === release).map((one) => one.file);
+  const changed = CHANGED_INTERNALS.filter((one) => one.release === release);
   const reached = new Set([test]);
   for (const file of reached) {
     for (const [, path] of read(tree, file).matchAll(RELATIVE_IMPORT)) {
       const imported = join(dirname(file), path);
       const exists = fs.statSync(join(tree, imported), { throwIfNoEntry: false })?.isFile();
       const isInternal = imported.startsWith("packages");
-      if (isInternal && (!exists || changed.includes(imported))) return imported;
+      if (isInternal && (!exists || changed.some((one) => one.file === imported))) return imported;
       if (!isInternal && exists) reached.add(imported);
     }
   }

@@ -63,7 +63,7 @@ test.each(ENTRANCES.filter(({ name }) => /task|node|modelAgent$/.test(name)))(
   },
 );
 
-test.each(ENTRANCES.filter(({ name }) => /modelAgent$/.test(name)))(
+test.each(ENTRANCES.filter(({ name }) => name.endsWith("modelAgent")))(
   "$name fails when its tool's wait is over",
   async (entrance) => {
     const seat = serviceTool("seat", { wait: "2s" });

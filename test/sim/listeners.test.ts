@@ -72,12 +72,6 @@ class World {
 
   #operations(): [weight: number, step: () => unknown][] {
     const queue = this.#queue;
-    const correct = (parent: Task, key = parent.key) => ({
-      ...parent,
-      id: editedTaskId(parent.id),
-      key,
-      parent,
-    });
     return [
       [20, () => this.#decide((task) => task)],
       [5, () => this.#decide((task) => correct(task))],
@@ -189,3 +183,7 @@ test.each(["continue", "wait"])(
   },
   600_000,
 );
+
+function correct(parent: Task, key = parent.key) {
+  return { ...parent, id: editedTaskId(parent.id), key, parent };
+}

@@ -53,7 +53,7 @@ describe.skipIf(!hasRelease).each([
     await expect.poll(() => steps, patient).toEqual([99]);
     await retryAll();
     await lagIs({ ackPending: 4 });
-    await using _second = await host(to, "continue");
+    await using _ = await host(to, "continue");
     const stopped = first.kill("SIGTERM");
     await sleep(300); // its dispatcher ends before its handler does
     release.open();
@@ -66,7 +66,7 @@ describe.skipIf(!hasRelease).each([
     await using first = await host(from, "wait");
     await publish(upTo(12));
     await lagIs({ givenUp: 1, runnable: 0, pending: 11 });
-    await using _second = await host(to, "wait");
+    await using _ = await host(to, "wait");
     await retryAll();
     await lagIs({ givenUp: 1, runnable: 0, pending: 3 });
     await first.kill("SIGTERM");

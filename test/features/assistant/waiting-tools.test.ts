@@ -63,15 +63,17 @@ describe.each([
   }
 
   it("postpones the turn", async () => {
-    const { seat, expectDone } = await start("1d");
+    const { seat, letters, expectDone } = await start("1d");
     seat.refusals = 1;
     await expectDone(1);
+    expect(await letters()).toEqual([]);
   });
 
   it("leaves a dead letter that continues at the tool, also a second time", async () => {
     const { mesh, chat, seat, letters, expectDone } = await start(300);
     for (const refusals of [Infinity, 0]) {
       await atRest(chat);
+      await expect.poll(letters).toHaveLength(1);
       seat.refusals = refusals;
       await (await mesh.tasks.deadLetters.retry((await letters())[0]!.id)).result();
     }

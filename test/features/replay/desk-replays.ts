@@ -9,6 +9,7 @@ import { useMeshes } from "../../support/mesh.ts";
 import { Jobs, hostDesk, type Job } from "./desk.ts";
 
 type Texts = Record<string, string>;
+type Replayed = Omit<EventReport, "events"> & { verdict: string; found: Texts; code: unknown };
 
 /** Records jobs of the listener with tools in each test's mesh, and replays them. */
 export function useDesk() {
@@ -33,7 +34,7 @@ export function useDesk() {
   }
 
   /** `found` has the changes of each job that has any. */
-  async function replay(changes: Texts, args: string[] = [], env: Texts = {}) {
+  async function replay(changes: Texts, args: string[] = [], env: Texts = {}): Promise<Replayed> {
     const { stdout, stderr, code } = await run(changes, ["--json", ...args], env);
     expect(stdout || `${code} ${stderr}`).toContain("verdict");
     const { events, ...report } = JSON.parse(stdout) as EventReport & {

@@ -111,6 +111,9 @@ test.each([false, true])(
   },
 );
 
+const sent = async () =>
+  ((await (await fetch(`${broker.monitorUrl}/varz`)).json()) as { out_bytes: number }).out_bytes;
+
 test("the cost of an effect outlives the host that has paid it", async () => {
   await using mesh = await join();
   await using model = await centModel(mesh);
@@ -264,8 +267,6 @@ test("neither an explanation nor a search downloads other events or results", as
   await mesh.submit(Printer, "label", "", { key: "north" });
   await completed(mesh, 63);
   await using reader = await join({ mesh: mesh.mesh });
-  const sent = async () =>
-    ((await (await fetch(`${broker.monitorUrl}/varz`)).json()) as { out_bytes: number }).out_bytes;
   const before = await sent();
   expect(outline(await explain(reader, shipped[0]!))).toEqual(CHAIN);
   expect((await reader.tasks.search({ text: "north" })).tasks).toHaveLength(3);

@@ -47,7 +47,10 @@ const CLIENTS = {
 /** Returns the error of a handler whose client meets this answer. */
 async function errorOf(client: Client, status: number | "closed" | "reset", headers = {}) {
   const server = createServer((request, response) => {
-    if (typeof status !== "number") return void request.socket.resetAndDestroy();
+    if (typeof status !== "number") {
+      request.socket.resetAndDestroy();
+      return;
+    }
     response.writeHead(status, { "content-type": "application/json", ...headers });
     response.end(JSON.stringify({ error: { message: "Not now." } }));
   }).listen(0, "127.0.0.1");

@@ -8,7 +8,7 @@ import {
   writtenOff,
   type AnswerInput,
 } from "../log/deferred.ts";
-import { postponedCalls } from "../turn/postponed-calls.ts";
+import { postponedCalls, type PostponedCall } from "../turn/postponed-calls.ts";
 import type { RunningTurn } from "../log/running-turn.ts";
 import type { ConversationState } from "../log/state.ts";
 import { openCalls } from "../log/transcript.ts";
@@ -73,7 +73,7 @@ export function closePostponedCalls(
   const calls = postponedCalls(turn);
   const kept = calls.filter(({ isApproved }) => isApproved || turn.ending !== "stopped");
   const resumed = hasFailed || jobs?.closed ? [] : kept;
-  const results = calls.flatMap(({ call, effect, question }): ConversationEntry => ({
+  const resultOf = ({ call, effect, question }: PostponedCall): ConversationEntry => ({
     type: "tool-result",
     turn: turn.id,
     call,
@@ -82,8 +82,8 @@ export function closePostponedCalls(
     ...(question && { question: question.id }),
     ms: 0,
     effect,
-  }));
-  return { results, inputs: resumptionOfCalls(turn, resumed) };
+  });
+  return { results: calls.map(resultOf), inputs: resumptionOfCalls(turn, resumed) };
 }
 
 /** Returns a failed turn without the results that {@link closePostponedCalls} has given it. */

@@ -29,6 +29,13 @@ export function postponedCalls(turn: RunningTurn): PostponedCall[] {
     const key = POSTPONED_KEY.in(recordOf(turn, postponedEffect(effect)));
     const isApproved = question !== undefined;
     const known = question?.owed?.postponed ?? (key && { key, isApproved });
-    return known ? { call: { id, name, input }, effect, question, ...known } : [];
+    if (!known) return [];
+    return {
+      call: { id, name, input },
+      effect,
+      question,
+      key: known.key,
+      isApproved: known.isApproved,
+    };
   });
 }

@@ -65,8 +65,9 @@ test("a misspelled option is refused, with the one that was meant", () => {
   );
 });
 
+const hang = () => new Promise((_, reject) => setTimeout(reject, 600, new Error("late")));
+
 test("calls that each outlast the window open it", async () => {
-  const hang = () => new Promise((_, reject) => setTimeout(reject, 600, new Error("late")));
   using pay = breaker(hang, { minimumCalls: 2, window: 500 });
   await pay().catch(pay).catch(String);
   expect(pay.state).toBe("open");

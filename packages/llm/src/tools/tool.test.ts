@@ -235,6 +235,7 @@ describe("nothing about a tool is ignored", () => {
       toolTimeout: undefined,
       endsSilent: false,
       awaitsStopped: false,
+      postponable: "never" as const,
     };
     const call = { id: "1", name: "wipe", input: {} };
     expect((await callTool(tool("wipe", { ...spec, run }), call, "key", limits)).failed).toBe(

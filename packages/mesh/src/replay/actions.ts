@@ -63,6 +63,8 @@ export function recordedExecution(task: PastTask, run: readonly string[]): Execu
   return { ...end, results, startedAt, endedAt };
 }
 
+const orderOf = ({ origin }: EffectRecord) => origin?.order ?? 0;
+
 /** Leaves out the effects inside a tool, or inside an effect that does not run again. */
 function resultsIn(chosen: readonly EffectRecord[]): EffectResult[] {
   const isReached = ({ origin }: EffectRecord): boolean => {
@@ -70,7 +72,6 @@ function resultsIn(chosen: readonly EffectRecord[]): EffectResult[] {
     const outer = chosen.find(({ name }) => name === origin.within);
     return outer !== undefined && !loopEffectOf(effectName(outer)) && isReached(outer);
   };
-  const orderOf = ({ origin }: EffectRecord) => origin?.order ?? 0;
   const results = new Results();
   for (const one of chosen.filter(isReached).toSorted((a, b) => orderOf(a) - orderOf(b)))
     results.add(effectName(one), one.origin ?? {}, one.value());

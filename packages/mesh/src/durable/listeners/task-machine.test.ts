@@ -22,7 +22,11 @@ function retried(id: string, sequence: number, more: Partial<Retry> = {}): Findi
 }
 
 /** A machine that takes over a position in which event 5 has the task A. */
-function inherited({ waits = false, key = KEY, task = {} as Partial<OpenTask> } = {}) {
+function inherited({
+  waits = false,
+  key = KEY,
+  task = {},
+}: { waits?: boolean; key?: number; task?: Partial<OpenTask> } = {}) {
   const position = new Position({ ...progress, epoch: "a" });
   position.apply(["add", key, [5]]);
   position.apply(["task", key, { id: A, storedAt: 0, ...task }]);
@@ -35,12 +39,12 @@ function inherited({ waits = false, key = KEY, task = {} as Partial<OpenTask> } 
     machine,
     handle,
     notify,
-    tick(ms: number) {
+    tick: (ms: number) => {
       now += ms;
       return handle({ type: "tick" }).reads.find((read) => read.type === "list");
     },
     /** Returns the ids that the machine looks up after a listing. */
-    list(places: Record<string, Place>, more: Partial<Listing> = {}, version = Infinity) {
+    list: (places: Record<string, Place>, more: Partial<Listing> = {}, version = Infinity) => {
       const none = new Set<string>();
       const listing = { queued: Object.entries(places), letters: none, results: none, ...more };
       const { reads } = handle({ type: "listed", version, listing });

@@ -200,10 +200,10 @@ export class WorkerPeers {
     let answer: unknown = NO_ANSWER;
     const answered = ask(this.#runtime, instance, "ping", openMs, consumer).then(
       (value) => {
-        answer = value;
         this.#heard.set(instance, nowMs());
         this.#silent.delete(instance);
         this.#losses.delete(instance);
+        return (answer = value);
       },
       (error: unknown) => {
         if (isMeshError(error, "NO_AGENT") && this.unsettledMs === 0) this.#left.delete(instance);

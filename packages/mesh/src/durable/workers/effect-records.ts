@@ -130,9 +130,10 @@ export class EffectRecords {
   /** Returns the records of one of several calls of the handler in a task. */
   async part(suffix: string): Promise<EffectRecords> {
     const part = new EffectRecords(this.#services, this.#execution, this.#task, suffix);
-    part.#loaded = (await this.earlier()).flatMap((one) =>
-      one.name.endsWith(suffix) ? { ...one, name: one.name.slice(0, -suffix.length) } : [],
-    );
+    const unsuffixed = (one: EffectRecord) => ({ ...one, name: one.name.slice(0, -suffix.length) });
+    part.#loaded = (await this.earlier())
+      .filter(({ name }) => name.endsWith(suffix))
+      .map(unsuffixed);
     return part;
   }
 

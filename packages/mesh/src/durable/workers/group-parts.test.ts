@@ -115,7 +115,7 @@ test.each([
     await next.host(Depot, { sort }, { taskConcurrency: 1 });
     await mesh.waitFor(Depot, { instances: 2 });
     using matched = vi.spyOn(SchemaMatcher.prototype, "better");
-    const parcels = upTo(6).map((n) => ({ id: `p${n}`, size: "small", ...more }));
+    const parcels = upTo(6).map((n) => Object.assign({ id: `p${n}`, size: "small" }, more));
     await Promise.all(parcels.map((one) => next.publish(New, one)));
     await expect.poll(() => matched.mock.calls.length).toBeGreaterThan(0);
     door.open();
