@@ -1,7 +1,7 @@
 import { jsonDigest, MeshError, isMeshError, runningHandler, tracing } from "@plexus/core";
 import type { z } from "zod";
 import type { Models, ModelsOptions, ObjectOptions } from "./models-api.ts";
-import { interception } from "./call-interceptor.ts";
+import { interception, namesMcpServers } from "./call-interceptor.ts";
 import { ofFinalAnswers } from "./answers/check.ts";
 import { CheckedRoute } from "./routing/checked-route.ts";
 import { CallTime, outageWarner } from "./base/call-time.ts";
@@ -346,6 +346,8 @@ class OpenModels implements Models {
     request: ModelRequest,
     options: CallOptions,
   ): { call: Call; end: (answer: Answer | undefined, error?: unknown) => void } {
+    if (interception.current && namesMcpServers(request, this.#groups.reachable(group)))
+      interception.current.refuseMcpServers();
     options = interception.current?.options(this.quote(route, ONE_TOKEN), options) ?? options;
     const { timeout, wait, agent = route, run, confirm = false, idempotencyKey } = options;
     const { tenant = runningHandler.tenant() } = options;

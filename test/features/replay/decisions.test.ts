@@ -69,6 +69,16 @@ test("another client's result is compared, and its cost is not called $0", SLOW,
   expect(stdout).toContain("Spent: not measured");
 });
 
+test.for(["durable", "stream"] as const)(
+  "no provider hears of MCP servers: %s",
+  SLOW,
+  async (form) => {
+    await record([job("a", form)]);
+    const { code, stderr } = await run({ a: "mcp" });
+    expect([code, stderr]).toEqual([2, expect.stringContaining("the tools of mcpServers")]);
+  },
+);
+
 test("a judge reads each pair of texts once", SLOW, async () => {
   await record([job("a")]);
   await using judge = await startModelServer();

@@ -89,11 +89,14 @@ export async function hostDesk(mesh: Mesh, changes?: Record<string, string>) {
       const tools = names.map((name) =>
         tool(name, { description: name, input, approve: guarded.includes(name), run }),
       );
+      const remote = change === "mcp" && {
+        providerOptions: { anthropic: { mcpServers: [{ name: "shop" }] } },
+      };
       const options = { maxSteps: 50, onApproval: () => act(true) };
       if (form === "durable") {
         const { text } = await llm.run(
           "desk",
-          { prompt, tools },
+          { prompt, tools, ...remote },
           { ...options, effects: context, key: ["ask", id] },
         );
         return context.emit(Replies, text);
@@ -105,7 +108,7 @@ export async function hostDesk(mesh: Mesh, changes?: Record<string, string>) {
         const own = Object.fromEntries(
           names.map((one) => [one, { inputSchema: input, execute: run }]),
         );
-        const ask = { model: languageModel(llm, "desk"), prompt, tools: own };
+        const ask = { model: languageModel(llm, "desk"), prompt, tools: own, ...remote };
         return form === "stream" ? streamText(ask).text : (await generateText(ask)).text;
       });
     },

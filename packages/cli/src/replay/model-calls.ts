@@ -55,6 +55,12 @@ export function cappedCalls(spending: Spending, paid: PaidAnswers): CallIntercep
         return fail(error);
       }
     },
+    refuseMcpServers: () =>
+      fail(
+        new UsageError(
+          "The provider would run the tools of mcpServers, which a replay cannot hold back. Replay a copy without that option.",
+        ),
+      ),
     async ask(question, ask) {
       const { sample, effect, onCall } = running.getStore() ?? {};
       onCall?.();

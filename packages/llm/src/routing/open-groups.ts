@@ -90,14 +90,20 @@ export class OpenGroups {
     return cheapFirst && this.byName.get(cheapFirst.strong);
   }
 
+  /** The deployments that a call to a group may ask, also by escalating or falling back. */
+  reachable(group: Group): Deployment[] {
+    return [group, this.strong(group) ?? group]
+      .flatMap(({ name }) => chain(this.byName, name))
+      .flatMap(({ deployments }) => deployments);
+  }
+
   /** The largest context window among the deployments that a route may ask, in tokens. Undefined if one of them is unknown. */
   contextOf(route: string): number | undefined {
     const group = this.of(route);
     if (!this.#contexts.has(group)) {
-      const windows = [group, this.strong(group) ?? group]
-        .flatMap(({ name }) => chain(this.byName, name))
-        .flatMap(({ deployments }) => deployments)
-        .map(({ spec }) => contextWindow(this.#catalogue!, spec) ?? NaN);
+      const windows = this.reachable(group).map(
+        ({ spec }) => contextWindow(this.#catalogue!, spec) ?? NaN,
+      );
       this.#contexts.set(group, Math.max(...windows) || undefined);
     }
     return this.#contexts.get(group);
