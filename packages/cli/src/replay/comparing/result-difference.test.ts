@@ -29,6 +29,8 @@ test("usage, ids and times do not count", () => {
 test("an id or a time that the model has chosen counts", () => {
   expect(found({ id: 1 }, { id: 2 }, '{"id":2}')).toEqual(["value.id"]);
   expect(found({ orderId: 1 }, { orderId: 2 })).toEqual(["value.orderId"]);
+  expect(found({ itemId: 1 }, { itemId: 2 })).toEqual(["value.itemId"]);
+  expect(found({ metadata: { a: 1 } }, { metadata: { a: 2 } })).toEqual(["value.metadata.a"]);
   expect(found({ due: "2027-03-01" }, { due: "2027-03-02" })).toEqual(["value.due"]);
   expect(found(completion(1, '{"id":1}'), completion(2, '{"id":2}'))).toEqual([
     "value.choices[].message.content.object.id",

@@ -12,9 +12,9 @@ const OF_THE_CALL = new Set(
 );
 /** The paths under which other clients, and programs, keep the usage, ids and times of a call. */
 const BOOKKEEPING = [
-  /\.(\w*usage\w*|\w*metadata|headers|timings|performance|logprobs)\b/i,
+  /\.(\w*usage\w*|\w+metadata|providerOptions|headers|timings|performance|logprobs)\b/i,
   /\.(\w*tokens|cost(usd)?|model(_?id|version)?|system_fingerprint|service_tier)( |$)/i,
-  /\.((_?request|response|(tool)?_?call|item)_?id|id|\w*signature|encrypted_content)( |$)/i,
+  /\.((_?request|response|(tool)?_?call)_?id|id|\w*signature|encrypted_content)( |$)/i,
   /\.(ms|\w+Ms|\w+_ms|\w*duration|latency|elapsed|created|timestamp)( |$)/,
 ];
 /** The paths under which clients keep what a model has written. All fields there count. */
