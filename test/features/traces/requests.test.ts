@@ -243,10 +243,13 @@ test("a role sees its part of a request, and is told of the rest", async () => {
   await using secured = await startSecured(roles, { protection: "confidential", log: silent });
   const staff = await secured.join("staff", "staff");
   const shipped = await hostChain(staff);
-  await staff.publish(Orders, lamp, { id: "o" });
+  const external = { source: "shop", id: "ann@example.com" };
+  await staff.publish(Orders, lamp, { id: "o", external });
   await completed(staff, 2);
   const all = await secured.join("all", "all");
   expect(outline(await explain(all, "o"))).toEqual(CHAIN);
+  expect((await explain(all, external.id)).request?.steps[0]?.eventId).toBe(external.id);
+  expect((await all.tasks.search({ text: external.id })).tasks).toHaveLength(1);
   expect((await all.tasks.search({ text: "north" })).tasks).toHaveLength(2);
   const told = await explain(await secured.join("some", "some"), shipped[0]!);
   expect(outline(told)).toEqual(["packer.pack unreadable", " packed", "  courier.ship completed"]);

@@ -1,7 +1,7 @@
 import { BoundedMap, getOrInsert, oneAtATime, toMeshError, type Topic } from "@plexus/core";
 import { storedEventId } from "../../base/event-task-id.ts";
 import { ifReadable } from "../../base/expected-errors.ts";
-import { EXTERNAL_ID, KEY_HASH, causeOf, hashKey } from "../../messaging/topics/event-labels.ts";
+import { EXTERNAL_HASH, KEY_HASH, causeOf, hashKey } from "../../messaging/topics/event-labels.ts";
 import { readHeads, widened, type EventHead } from "../../messaging/topics/header-scan.ts";
 import { ifAllowed } from "../../messaging/topics/if-allowed.ts";
 import { eventSubject, generatedId } from "../../messaging/topics/read-stored.ts";
@@ -145,6 +145,7 @@ function addMatches(
 ): void {
   const { topic } = search;
   const [id, hash] = [storedEventId(text), hashKey(text)];
+  const idHash = String(hashKey(id));
   for (const head of heads) {
     const { sequence, subject, storedAt } = head;
     const eventId = head.header("Nats-Msg-Id") ?? generatedId(topic, head);
@@ -152,7 +153,7 @@ function addMatches(
     const add = (by: EventMatch["by"]) =>
       search.events.push({ sequence, subject, storedAt, eventId, keyHash, by });
     if (keyHash === undefined) search.lastUnlabeled = Math.max(search.lastUnlabeled, sequence);
-    if (eventId === id || head.header(EXTERNAL_ID) === id) add("id");
+    if (eventId === id || head.header(EXTERNAL_HASH) === idHash) add("id");
     else if (isOfKey || keyHash === hash || eventSubject(topic, subject) === text) add("key");
     else if (causeOf(head)?.task === text) add("cause");
   }

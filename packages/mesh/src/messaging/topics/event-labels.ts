@@ -6,8 +6,10 @@ import type { Kept } from "../../transport/connection/guard.ts";
 
 /** The hash of a key that the subject does not show. */
 export const KEY_HASH = "Event-Key-Hash";
-/** The id under which an outside sender knows the event. */
-export const EXTERNAL_ID = "Event-External-Id";
+/** The id under which an outside sender knows the event. It may name a person, so it is sealed. */
+export const EXTERNAL_ID = "Plexus-External-Id";
+/** The hash of that id. */
+export const EXTERNAL_HASH = "Event-External-Hash";
 /** The sender or caller for which a gateway has published the event. No search reads it. */
 export const SOURCE = "Plexus-Source";
 const CAUSE = "Event-Cause";
@@ -37,7 +39,11 @@ export function labelsOf({ orderKey, external }: Labels, cause: string | undefin
   const headers: Record<string, string> = {};
   if (typeof orderKey === "string") headers[KEY_HASH] = String(hashKey(orderKey));
   if (external) headers[SOURCE] = storedEventId(external.source);
-  if (external?.id) headers[EXTERNAL_ID] = storedEventId(external.id);
+  if (external?.id) {
+    const id = storedEventId(external.id);
+    headers[EXTERNAL_ID] = id;
+    headers[EXTERNAL_HASH] = String(hashKey(id));
+  }
   if (cause) headers[CAUSE] = cause;
   return headers;
 }
