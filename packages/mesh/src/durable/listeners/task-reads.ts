@@ -1,5 +1,6 @@
-import { KINDS } from "@plexus/core";
+import { KINDS, mapConcurrently } from "@plexus/core";
 import { ifReadable, ignoring } from "../../base/expected-errors.ts";
+import { ifAllowed } from "../../messaging/topics/if-allowed.ts";
 import { HistoryEvidence } from "../../transport/jetstream/history-evidence.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { AWAITS_TURN, addressOf } from "../../transport/stores/task-lane.ts";
@@ -14,6 +15,7 @@ import { deadTasks, queuedSubjects } from "./task-lists.ts";
 import type { Finding, Listing, Lookup, Place } from "./task-protocol.ts";
 
 const RESULTS_AT_ONCE = 256;
+const READS_AT_ONCE = 32;
 
 /** A task's newest message if it is open, and otherwise its result unless that has expired. */
 interface Located {
@@ -84,14 +86,20 @@ export class TaskReads {
   }
 
   async #withResult(ids: readonly string[]): Promise<Set<string>> {
-    const { js, store } = this.#subscription.tasks;
+    const { tasks, topics } = this.#subscription;
+    const { js, store } = tasks;
     const found = new Set<string>();
     for (let at = 0; at < ids.length; at += RESULTS_AT_ONCE) {
       const some = ids.slice(at, at + RESULTS_AT_ONCE);
       const subjects = some.map((id) => store.endOf(id));
-      const results = await js.lastOf(store.results, subjects).catch(ignoring("UNTRUSTED"));
-      // If one result cannot be opened, the machine looks up each of these tasks.
-      for (const id of results?.map(taskId) ?? some) found.add(id);
+      const readAll = () => js.lastOf(store.results, subjects).catch(ignoring("UNTRUSTED"));
+      const results = await ifAllowed(topics, `DIRECT.GET.${store.results}`, readAll);
+      for (const result of results ?? []) found.add(taskId(result));
+      if (results) continue;
+      // The host's user may not read in batches, or one of the results cannot be opened.
+      await mapConcurrently(some, READS_AT_ONCE, async (id) => {
+        if (await store.result(id).catch(ignoring("UNTRUSTED"))) found.add(id);
+      });
     }
     return found;
   }

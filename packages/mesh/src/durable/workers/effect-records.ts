@@ -13,7 +13,7 @@ import {
   type Envelope,
   type NewEffect,
 } from "@plexus/core";
-import { ifReadable } from "../../base/expected-errors.ts";
+import { ifReadable, ignoring } from "../../base/expected-errors.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
 import { envelopeBytes, readEnvelope } from "../../runtime/stored-envelope.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
@@ -248,7 +248,9 @@ export class EffectRecords {
     const records: EffectRecord[] = [];
     // A batch may come from a stale replica, so ask the leader whether more records follow.
     for (let from = 1, next; (next = await js.next(store.effects, all, from));) {
-      const more = await js.batch(store.effects, all, next.sequence + 1, BATCH);
+      const batch = js.batch(store.effects, all, next.sequence + 1, BATCH);
+      // A user without the right to direct reads gets each record from the leader.
+      const more = (await batch.catch(ignoring("UNAUTHORIZED"))) ?? [];
       for (const one of [next, ...more]) {
         from = one.sequence + 1;
         if (one.subject.startsWith(notes) || this.#isLeftOver(one)) continue;

@@ -1,8 +1,9 @@
 import { randomUUID } from "node:crypto";
-import { MODEL_BUCKETS, agent, entity, journal, state, topic } from "@plexus/core";
+import { MODEL_BUCKETS, MeshError, agent, entity, journal, state, topic } from "@plexus/core";
 import { startBroker } from "@plexus/testing";
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { z } from "zod";
+import { TaskReads } from "../../durable/listeners/task-reads.ts";
 import { connect, type Mesh } from "../../mesh.ts";
 import { permissionTable, type Activity } from "./permissions.ts";
 import { probeBroker } from "../diagnosis/broker-probe.ts";
@@ -287,3 +288,41 @@ test.each(Object.keys(USES) as (keyof typeof USES)[])(
     }
   },
 );
+
+test("a listener takes over a retry without direct reads of results and effects", async () => {
+  const needed = /^(join|work on tasks|follow durable events|read last events)$/;
+  const rows = permissionTable().filter(({ activity }) => needed.test(activity));
+  const readPosition = "$JS.API.DIRECT.GET.plexus-tasks";
+  const permissions = { publish: { allow: [readPosition, ...rows.flatMap((row) => row.publish)] } };
+  const users = [
+    { user: "admin", password: "a" },
+    { user: "clerk", password: "c", permissions },
+  ];
+  await using broker = await startBroker({ config: { authorization: { users } } });
+  const common = { servers: broker.url, http: false, log: silent } as const;
+  await using admin = await connect({ ...common, user: "admin", password: "a" });
+  await using clerk = await connect({ ...common, user: "clerk", password: "c" });
+  const Books = agent("books", { capabilities: { enter: { on: Fills } } });
+  const first = await admin.host(Books, {
+    async enter(_, context) {
+      await context.effect(["sign"], () => "admin");
+      throw new MeshError("INVALID_INPUT", "The books are closed.");
+    },
+  });
+  await admin.publish(Fills, 1);
+  await expect.poll(() => admin.tasks.deadLetters.list()).toHaveLength(1);
+  await admin.topics.pause(Fills, "books.enter");
+  await Promise.all([admin.publish(Fills, 2), admin.publish(Fills, 2)]);
+  await expect.poll(() => admin.tasks.list()).toHaveLength(2);
+  await first.drain();
+  await admin.tasks.deadLetters.retry((await admin.tasks.deadLetters.list())[0]!.id);
+  const seen: string[] = [];
+  using swept = vi.spyOn(TaskReads.prototype, "list");
+  await clerk.host(Books, {
+    enter: async (n, context) =>
+      void seen.push(`${n} ${await context.effect(["sign"], () => "clerk")}`),
+  });
+  await expect.poll(() => swept.mock.settledResults[0]?.type).toBe("fulfilled");
+  await admin.topics.resume(Fills, "books.enter");
+  await expect.poll(() => seen).toEqual(["2 clerk", "1 admin", "2 clerk"]);
+});
