@@ -86,6 +86,13 @@ test("a listener that no longer gathers gets a retried group event by event", as
   await expect.poll(() => seen).toEqual(upTo(6).map((n) => `s${n} ${n + 1} ${n}`));
 });
 
+test("a listener that no longer gathers refuses an empty group", async () => {
+  const { retry } = await failedGroup();
+  await expect(retry(false, () => {}, { input: [] })).rejects.toMatchObject({
+    code: "INVALID_INPUT",
+  });
+});
+
 test("a handler that cancels one part still gets the later events", async () => {
   const [{ retry }, seen] = [await failedGroup(), [] as number[]];
   await retry(false, (scans) => {

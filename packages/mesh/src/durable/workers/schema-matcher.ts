@@ -65,7 +65,7 @@ export function readTaskInput(
     return one.is === "refused" ? one : { ...one, input: [one.input] };
   }
   if (on?.gather || !task.isGroup) return readInput(schema, task.input, contentType);
-  const group = readInput(z.array(schema), task.input, contentType);
+  const group = readInput(z.array(schema).min(1), task.input, contentType);
   const error = new MeshError("INVALID_INPUT", "The task has a group, and the host has no gather.");
   return group.is === "refused" ? group : { is: "ungathered", input: group.input, error };
 }
