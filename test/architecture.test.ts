@@ -276,6 +276,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
       ...MESH_BASE,
     ],
     "durable/listeners": [
+      "runtime/chains",
       "durable/search",
       "durable/dead-letters",
       "durable/flow",

@@ -162,8 +162,19 @@ export type { Restore } from "./wire/restores.ts";
 export { FrameWriter } from "./wire/frame-writer.ts";
 export { canonicalJson, jsonDigest } from "./json/canonical-json.ts";
 export { closest, didYouMean } from "./base/closest.ts";
-export { bothLimits, extendTrail, loopOf, packLineage, readLineage } from "./wire/lineage.ts";
-export type { Account, Heritage, Limits, Lineage } from "./wire/lineage.ts";
+export {
+  bothLimits,
+  cascadeOf,
+  extendTrail,
+  isCascadeId,
+  loopOf,
+  packLineage,
+  plainHops,
+  readLineage,
+} from "./wire/lineage.ts";
+export { checkBudget } from "./contracts/budget.ts";
+export type { Budget } from "./contracts/budget.ts";
+export type { Account, Cascade, Heritage, Limits, Lineage } from "./wire/lineage.ts";
 export { subjectMatches } from "./wire/subject-matches.ts";
 export { RPC_QUEUE, createSubjects, isIsolated, sharedForm } from "./wire/subjects.ts";
 export type { Isolation, Subjects } from "./wire/subjects.ts";

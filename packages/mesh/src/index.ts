@@ -80,7 +80,7 @@ export type {
   VersionFigures,
   WorkFigures,
 } from "./observation/figures/figures.ts";
-export type { Budget } from "./runtime/message-chains.ts";
+export type { Budget, ReportedCascade } from "./runtime/message-chains.ts";
 export type { Allowance } from "./runtime/chains/budget.ts";
 export type { MeshStream, StreamOptions } from "./messaging/calls/stream-call.ts";
 export type { Context, TaskContext } from "./runtime/handler-context.ts";

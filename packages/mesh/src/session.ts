@@ -219,7 +219,9 @@ export class Session extends Features implements HostingContext {
     const detector = new FailureDetector(runtime, (instance) => this.registry.expel(instance));
     this.#detector = runtime.liveness = detector;
     this.lifelines = new Lifelines(runtime, (...dead) => this.registry.reportDeath(...dead));
-    const chains = new MessageChains(runtime, options.maxHops);
+    const chains = new MessageChains(runtime, options.maxHops, (agent, charge) =>
+      this.tasks.of(agent).callCounts.add(charge),
+    );
     runtime.chains = chains;
     const personalKeys = new KeyCache(runtime);
     this.personalKeys = runtime.personalKeys = personalKeys;

@@ -66,6 +66,8 @@ export const runningHandler = {
   chain: (): ChainPlace | undefined => undefined,
   /** Runs work under model budgets, and at a place in a chain, that were recorded earlier. */
   within: <T>(_budgets: ModelBudgets, work: () => T, _chain?: ChainPlace): T => work(),
+  /** @internal Runs a compensation, whose messages are delivered even if its cascade is stopped. */
+  undoing: <T>(work: () => T): T => work(),
   /** @internal The running task's account of what its model calls cost. */
   ledger: (): { charge(nanoUsd: number, unpriced: boolean): void } | undefined => undefined,
   /** The tenant that the handler works for, if any. */

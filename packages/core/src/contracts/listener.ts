@@ -1,11 +1,12 @@
 import { z } from "zod";
 import { didYouMean } from "../base/closest.ts";
 import { toMs, type Duration } from "../base/duration.ts";
-import { MeshError, quote } from "../base/errors.ts";
+import { MeshError, quote, toMeshError } from "../base/errors.ts";
 import { token } from "../base/token.ts";
 import { asserterFor } from "./declaration.ts";
 import { resolveDurability, type Durability } from "./task.ts";
 import { parameterPattern, type Topic } from "./topic.ts";
+import { checkBudget, type Budget } from "./budget.ts";
 
 /** Where reading a stream begins. */
 export type From =
@@ -38,6 +39,8 @@ export interface Listening<T extends Topic = Topic> {
   readonly replaces?: string;
   /** Gives the handler an array: the events that one key has waiting, in order. Default false. */
   readonly gather?: boolean | Gather;
+  /** Limits all that an event causes, if the event arrives without a budget. Default: none. */
+  readonly budget?: Budget;
 }
 
 const OPTIONS = ["topic", "from", "where", "afterDeadLetter", "replaces", "gather"];
@@ -97,7 +100,7 @@ export function resolveListener(
   ) as Listening;
   assert(on?.topic?.kind === "topic", "on takes a topic, or { topic } with options");
   const { topic, from = "new", where, afterDeadLetter = "continue", replaces, gather = false } = on;
-  assertKnown(`${name}: on`, on, OPTIONS);
+  assertKnown(`${name}: on`, on, [...OPTIONS, "budget"]);
   for (const option of OPTIONS)
     assert(!(option in spec), `${option} belongs inside on, as in on: { topic, from }`);
   const eventSchema = gather ? (spec.input as z.ZodArray | undefined)?.element : spec.input;
@@ -108,6 +111,11 @@ export function resolveListener(
   );
   assert(["continue", "wait"].includes(afterDeadLetter), 'afterDeadLetter is "continue" or "wait"');
   checkFrom(from);
+  try {
+    if (on.budget !== undefined) checkBudget(on.budget);
+  } catch (cause) {
+    throw new MeshError("INVALID_CONTRACT", `${name}: ${toMeshError(cause).message}`, { cause });
+  }
   parameterPattern(topic, where);
   if (replaces !== undefined) {
     const parts = typeof replaces === "string" ? replaces.split(".") : [replaces];

@@ -17,6 +17,18 @@ export interface Lineage {
   readonly tenant?: string | undefined;
   /** How many handlers of the chain have waited for a model or appended to a journal. */
   readonly rounds?: number | undefined;
+  /** @internal Set from the first listener on. Releases before 0.7.0 do not pass it on. */
+  readonly cascade?: Cascade | undefined;
+}
+
+/** A message's place among all that one event has caused. */
+export interface Cascade {
+  /** The first event, as `topic#sequence@time`. A topic may use a lost sequence again. */
+  readonly id: string;
+  /** The listeners that have led to the message, each once, and the latest last. */
+  readonly way: readonly string[];
+  /** In the task of a group whose events have different cascades: the id for each event. */
+  readonly members?: readonly string[] | undefined;
 }
 
 /** The limits that the sender of a request sets for all messages that the request causes. */
@@ -38,6 +50,8 @@ export interface Account {
   readonly tokens?: number | undefined;
   /** Subject of the process that counts the messages: the one that handles the request. */
   readonly counter?: string | undefined;
+  /** @internal Set if the broker keeps the count. Releases before 0.7.0 ask `counter` instead. */
+  readonly stored?: readonly [agent: string, key: string] | undefined;
 }
 
 const MAX_TRAIL = 25; // the most names kept of a call chain: the first, plus twice the longest loop that is detected
@@ -78,20 +92,26 @@ function least(a: number | undefined, b: number | undefined): number | undefined
 }
 
 /** Encodes a lineage for an envelope. */
-export function packLineage({ hops, trail, limits, tenant, rounds }: Lineage): Uint8Array {
-  if ((limits ?? tenant) === undefined && !rounds)
+export function packLineage({ hops, trail, limits, tenant, rounds, cascade }: Lineage): Uint8Array {
+  if ((limits ?? tenant ?? cascade) === undefined && !rounds)
     return Uint8Array.from(encodePayload([hops, trail]));
   const accounts = (limits?.accounts ?? []).map(
-    ({ id, calls = null, usd = null, tokens = null, counter = null }) => [
+    ({ id, calls = null, usd = null, tokens = null, counter = null, stored }) => [
       id,
       calls,
       usd,
       tokens,
       counter,
+      ...(stored ?? []),
     ],
   );
   const { hops: left = null, until = null } = limits ?? {};
   const fields = [hops, trail, left, until, accounts];
+  if (cascade) {
+    const { id, way, members = null } = cascade;
+    const place = [id, way.slice(-MAX_LOOP), members];
+    return Uint8Array.from(encodePayload([...fields, tenant ?? null, rounds ?? 0, place]));
+  }
   if (rounds) return Uint8Array.from(encodePayload([...fields, tenant ?? null, rounds]));
   return Uint8Array.from(encodePayload(tenant === undefined ? fields : [...fields, tenant]));
 }
@@ -104,7 +124,7 @@ export function readLineage(packed: Uint8Array): Lineage {
   } catch {
     value = undefined;
   }
-  const [hops, names, left, until, accounts, tenant, rounds] = Array.isArray(value)
+  const [hops, names, left, until, accounts, tenant, rounds, cascade] = Array.isArray(value)
     ? (value as unknown[])
     : [];
   return {
@@ -113,6 +133,34 @@ export function readLineage(packed: Uint8Array): Lineage {
     limits: readLimits(left, until, accounts),
     ...(typeof tenant === "string" && { tenant }),
     ...(count(rounds) && { rounds: rounds as number }),
+    ...(Array.isArray(cascade) && { cascade: readCascade(cascade) }),
+  };
+}
+
+/** The cascade that a message belongs to, if a listener has led to it. */
+export function cascadeOf(heritage: Heritage | undefined): Cascade | undefined {
+  return typeof heritage === "object" ? readLineage(heritage).cascade : undefined;
+}
+
+/** The hops of a lineage that has nothing else, apart from a cascade. Otherwise undefined. */
+export function plainHops(heritage: Heritage = 0): number | undefined {
+  if (typeof heritage === "number") return heritage;
+  const { hops, trail, limits, tenant, rounds, cascade } = readLineage(heritage);
+  if (cascade === undefined || trail.length > 0) return undefined;
+  return (limits ?? tenant ?? rounds) === undefined ? hops : undefined;
+}
+
+/** The log shows an id inside a quoted command, so an id has no space and no quote. */
+export function isCascadeId(id: unknown): id is string {
+  return typeof id === "string" && /^[^\s'\p{C}]{1,500}#\d{1,16}@\d{1,16}$/u.test(id);
+}
+
+function readCascade([id, way, members]: unknown[]): Cascade | undefined {
+  if (!isCascadeId(id) || !Array.isArray(way)) return undefined;
+  return {
+    id,
+    way: way.slice(-MAX_LOOP).filter(isSubject),
+    ...(Array.isArray(members) && members.every(isCascadeId) && { members }),
   };
 }
 
@@ -127,7 +175,7 @@ function readLimits(left: unknown, until: unknown, list: unknown): Limits | unde
 
 function readAccount(packed: unknown): Account | undefined {
   if (!Array.isArray(packed)) return undefined;
-  const [id, calls, usd, tokens, counter] = packed as unknown[];
+  const [id, calls, usd, tokens, counter, agent, key] = packed as unknown[];
   if (!isToken(id)) return undefined;
   return {
     id,
@@ -135,6 +183,7 @@ function readAccount(packed: unknown): Account | undefined {
     usd: typeof usd === "number" && usd >= 0 ? usd : undefined,
     tokens: count(tokens),
     counter: isSubject(counter) ? counter : undefined,
+    ...(isToken(agent) && isToken(key) && { stored: [agent, key] as const }),
   };
 }
 

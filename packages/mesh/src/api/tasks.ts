@@ -26,6 +26,7 @@ import type { OpenWork } from "../base/metrics.ts";
 import { EventSearch } from "./event-search.ts";
 import { ListenerControl } from "./listeners.ts";
 import { Requests } from "../durable/causes/requests.ts";
+import { stopCascade } from "./stop-cascade.ts";
 
 /** Finds and manages the durable tasks of a mesh, from any submitter. Use `mesh.submit()` to submit a task. */
 export class MeshTasks {
@@ -97,6 +98,14 @@ export class MeshTasks {
       this.#session.tasks,
       new ListenerControl(this.#session),
     ));
+  }
+
+  /**
+   * Ends all that the first event behind a task or an event has caused, and would still cause.
+   * @internal
+   */
+  async stopCascade(id: string): Promise<{ stopped: string; outdated: string[] }> {
+    return stopCascade(this.#session, await this.requests.cascadeOf(id));
   }
 
   /** Returns the first 200 effects that an agent's task has recorded. */

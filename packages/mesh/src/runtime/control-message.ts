@@ -5,6 +5,7 @@ import type { Runtime } from "./runtime.ts";
 /** The command in a control message to an instance, sent as the envelope's name. */
 export type ControlVerb =
   | "cancel"
+  | "charge"
   | "credit"
   | "describe"
   | "drain"

@@ -4,6 +4,9 @@ import {
   assistantOfJobs,
   raceSignal,
   type Canary,
+  canceledError,
+  cascadeOf,
+  type Heritage,
 } from "@plexus/core";
 
 /** The retry delay in `HALTED` errors. A halt's length is unknown, so the delay is short enough to continue soon after a resume. */
@@ -30,6 +33,11 @@ export type HaltTarget = Pick<Halt, "agent" | "capability">;
 /** A share that an operator has given to a version. */
 export interface CanaryOrder extends Canary, Pick<Halt, "by" | "at"> {}
 
+/** An operator's order to end all that one event has caused. It is never lifted. */
+export interface CascadeStop extends Pick<Halt, "by" | "at"> {
+  readonly cascade: string;
+}
+
 /** The operator decisions that every process must know. */
 export interface Orders {
   readonly halts: readonly Halt[];
@@ -39,6 +47,8 @@ export interface Orders {
   readonly scheduled: readonly string[];
   /** The operators' canary orders, at most one per agent. */
   readonly canaries: readonly CanaryOrder[];
+  /** Absent if a release before 0.7.0 has written the orders. */
+  readonly stops?: readonly CascadeStop[] | undefined;
 }
 
 /** This process's view of the mesh's halts, pauses and canary orders. */
@@ -52,6 +62,8 @@ export class Halts {
   pauses: Orders["pauses"] = [];
   scheduled: Orders["scheduled"] = [];
   canaries: Orders["canaries"] = [];
+  /** By the id of the cascade. */
+  stops: ReadonlyMap<string, CascadeStop> = new Map();
   #list: readonly Halt[] = [];
   readonly #listeners = new Set<() => void>();
 
@@ -59,7 +71,8 @@ export class Halts {
     return this.#list;
   }
 
-  replace({ halts: list, pauses, scheduled, canaries }: Orders): void {
+  replace({ halts: list, pauses, scheduled, canaries, stops = [] }: Orders): void {
+    this.stops = new Map(stops.map((stop) => [stop.cascade, stop]));
     this.canaries = canaries;
     this.pauses = pauses;
     this.scheduled = scheduled;
@@ -100,6 +113,16 @@ export class Halts {
   stop(agent: string, capability?: string, repeatable = false): MeshError | undefined {
     const halt = this.#list.find((one) => !one.finish && this.#covers(one, agent, capability));
     return halt && haltedError(`${nameOf(agent, capability)} is canceled`, halt, repeatable);
+  }
+
+  /** The `CANCELED` error for a message that belongs only to stopped cascades. */
+  stopCascade(
+    message: { readonly lineage: Heritage | undefined } | undefined,
+  ): MeshError | undefined {
+    const cascade = this.stops.size > 0 ? cascadeOf(message?.lineage) : undefined;
+    const stop = cascade && this.stops.get(cascade.id);
+    if (!stop || cascade.members?.some((id) => !this.stops.has(id))) return undefined;
+    return canceledError(`${stop.by} has stopped the cascade ${stop.cascade}.`);
   }
 
   /** The halt that keeps this process from handling events: a halt of the whole mesh, or of an agent that the process hosts. */

@@ -17,6 +17,7 @@ import {
   type EffectOptions,
   type Effects,
   type RunningAttempt,
+  plainHops,
 } from "@plexus/core";
 import { nowMs, nowUs } from "../base/clock.ts";
 import type { Context, TaskContext } from "../base/context.ts";
@@ -277,8 +278,7 @@ export class Scope implements Omit<TaskContext, "emit"> {
 
   /** Called when the handler starts. Records the start time if the chain is long or has limits. */
   begin(): void {
-    const { lineage } = this;
-    if (typeof lineage !== "number" || lineage >= FREE_HOPS) this.#beganMs = nowMs();
+    if ((plainHops(this.lineage) ?? Infinity) >= FREE_HOPS) this.#beganMs = nowMs();
   }
 
   /** How long the handler has been running, in ms. Always 0 in a short chain, where handlers are not timed. */

@@ -1,18 +1,23 @@
-import type { Duration, Heritage, MeshError } from "@plexus/core";
+import type { Budget, Cascade, Heritage, MeshError } from "@plexus/core";
 import type { Scope } from "./handler-context.ts";
 
-/** Limits on everything that one request causes: the messages that its handler sends, those that their handlers send, and so on. */
-export interface Budget {
-  /** The longest chain of messages, each sent by the previous message's handler. With 0, the request's handler may send nothing. */
-  readonly hops?: number;
-  /** The maximum total number of messages: calls, events, tasks and commands. */
-  readonly calls?: number;
-  /** The maximum spending, in US dollars, on model calls made through `@plexus/llm`. */
-  readonly usd?: number;
-  /** The maximum number of input and output tokens in model calls made through `@plexus/llm`. */
-  readonly tokens?: number;
-  /** How long after the request further messages may be sent. */
-  readonly time?: Duration;
+export type { Budget };
+
+/** A cascade that keeps returning to a listener. */
+export interface ReportedCascade {
+  readonly id: string;
+  /** The first event, as `plexus why` takes it. */
+  readonly event: string;
+  readonly loop: string;
+  /** How many events have returned. */
+  readonly returns: number;
+}
+
+/** Messages that a budget of `calls` admits or refuses together. */
+export interface Charge {
+  readonly key: string;
+  readonly calls: number;
+  readonly messages: number;
 }
 
 /** The options of one message that affect the hop count, tenant and budgets that it carries. */
@@ -35,6 +40,13 @@ export interface Dispatched {
 
 /** Decides whether a chain may send another message, and computes the lineage that the message inherits. */
 export interface Chains {
+  readonly cascades: {
+    /** Counts an event that a listener has read, and reports its cascade if that keeps looping. */
+    arrived(listener: string, cascade: Cascade | undefined): void;
+    /** The cascades that this process has lately reported for an agent. */
+    reported(agent: string): ReportedCascade[];
+  };
+
   /**
    * The lineage of a message that a handler sends. Throws `BUDGET_EXCEEDED` if the chain has reached a limit, and `INVALID_INPUT` if the
    * budget is invalid.

@@ -35,16 +35,13 @@ export function submitterOf(task: Envelope): string | undefined {
   return isToken(sender) ? sender : undefined;
 }
 
-/**
- * Keeps the tenant and the cost and token budgets for a retry. Drops the expired time limit, and the call limit, whose counting process may
- * be gone.
- */
+/** A retry keeps its tenant, its cascade and its budgets for models. Other limits may be used up. */
 export function lastingLineage({ lineage }: Envelope): Uint8Array | undefined {
   if (typeof lineage !== "object") return undefined;
-  const { trail, limits, tenant } = readLineage(lineage);
+  const { trail, limits, tenant, cascade } = readLineage(lineage);
   const accounts = (limits?.accounts ?? []).flatMap(({ id, usd, tokens }) =>
     (usd ?? tokens) === undefined ? [] : { id, usd, tokens },
   );
-  if (accounts.length === 0 && tenant === undefined) return undefined;
-  return packLineage({ hops: 0, trail, limits: { accounts }, tenant });
+  if (accounts.length === 0 && (tenant ?? cascade) === undefined) return undefined;
+  return packLineage({ hops: 0, trail, limits: { accounts }, tenant, cascade });
 }

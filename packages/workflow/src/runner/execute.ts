@@ -6,6 +6,7 @@ import {
   isThenable,
   type NextAttempt,
   WorkTimeout,
+  runningHandler,
 } from "@plexus/core";
 import { parseOrThrow } from "../model/parse.ts";
 import { checkInput, outputOf, route, startView } from "./input-output.ts";
@@ -298,7 +299,9 @@ export class Execution {
       if (node === undefined || compensate === undefined) {
         throw new MeshError("GRAPH_CHANGED", `Node ${path.join("/")} cannot be undone any more.`);
       }
-      await this.#bounded(node, () => compensate(stopped ?? update, this.context));
+      await this.#bounded(node, () =>
+        runningHandler.undoing(() => compensate(stopped ?? update, this.context)),
+      );
       if (this.context.waits()) return this.#waits();
       return this.#done({ writes: {}, goto: [] });
     } catch (error) {

@@ -36,6 +36,7 @@ import { typeWithUnknownFields } from "../tasks/unknown-fields.ts";
 import { MAX_TEXT, isMalformed, type EventReader, type ReadEvent } from "./event-reader.ts";
 import { durabilityOf, type ListenerSubscription } from "./subscription.ts";
 import { isSampled, isTraceparent } from "../../base/traceparent.ts";
+import { taskLineage } from "./task-lineage.ts";
 
 /** The events of one task, in order. */
 export interface Group {
@@ -99,7 +100,7 @@ export class EventTasks {
       sentAt: nowUs(),
       parents: envelope && [envelope.id],
       trace: envelope && (links[0] ?? envelope.trace ?? ulidToTraceparent(envelope.id)),
-      lineage: envelope?.lineage,
+      lineage: taskLineage(this.#subscription, id, events),
       // A listener may ignore fields, unless a deploy is under way and another host may know them.
       contentType: this.#reader.hostsAgree() ? typeWithUnknownFields(schema, value) : undefined,
       seq: 1,

@@ -5,6 +5,7 @@ import { isMalformed, type EventReader, type ReadEvent } from "./event-reader.ts
 import { recordedTrace, type Group } from "./event-tasks.ts";
 import { QuietKeys } from "./quiet-keys.ts";
 import { announcements, durabilityOf, type ListenerSubscription } from "./subscription.ts";
+import { cascadeIdOf } from "./task-lineage.ts";
 
 /** The decision on a key's waiting events: skip the first `dropped`, and then start a task if there is a `group`. */
 interface Choice {
@@ -132,8 +133,12 @@ export class Groups {
     return fingerprint([event.key, tenantOf(event), ...values]) || undefined;
   }
 
-  #isSound({ problem, value }: ReadEvent): boolean {
-    return problem === undefined && this.#reader.accepts(value);
+  /** False for an event whose task will end before its handler, and so must stand for no other. */
+  #isSound(event: ReadEvent): boolean {
+    const { tasks, on } = this.#subscription;
+    const { stops } = tasks.runtime.halts;
+    if (stops.size > 0 && stops.has(cascadeIdOf(on.topic.name, event))) return false;
+    return event.problem === undefined && this.#reader.accepts(event.value);
   }
 }
 

@@ -111,6 +111,11 @@ export class EventAttempt implements AttemptedWork {
   run(attempt: RunningAttempt): ReturnType<AttemptedWork["run"]> {
     const { runtime, handler, topic, name, running } = this.member;
     this.member.countReceived();
+    const stop = runtime.halts.stopCascade(this.scope);
+    if (stop) {
+      this.scope.log.warn({ subscription: name }, `an event is skipped: ${stop.message}`);
+      return { value: undefined };
+    }
     this.scope.work = attempt;
     const traced = runtime.spans?.around(handler, this.scope, "event", topic);
     const ending = runHandler(this.scope, traced ?? handler, this.value);

@@ -67,6 +67,7 @@ export interface GatedRun extends EndingRun {
   isGroup: boolean;
   records: EffectRecords | undefined;
   cancel(reason: MeshError): void;
+  obeyStop(): void;
 }
 
 type Result = ReturnType<Gate<GatedRun>>;
@@ -75,6 +76,7 @@ type Result = ReturnType<Gate<GatedRun>>;
 export const TASK_GATES: Gates<GatedRun> = {
   claim: [orGiveUp(readTask), takeOwnership, findCapability, keepKeyOrder, orGiveUp(openPayload)],
   prepare: [
+    obeyStop,
     orGiveUp(reserveMemory),
     checkDeadline,
     orGiveUp(decodeInput),
@@ -137,6 +139,12 @@ async function decrypt(run: GatedRun): Promise<void> {
   const patience = { untilMs: Infinity, unneeded: () => ownership.released };
   run.key = await personalKeys.getOrThrow(bucket, token, patience);
   run.payload = run.key.decrypt(envelope.payload);
+}
+
+/** Comes before flow control, where a stopped task could replace another. */
+function obeyStop(run: GatedRun): Result {
+  run.obeyStop();
+  return obeyCancel(run);
 }
 
 function reserveMemory(run: GatedRun): Result {

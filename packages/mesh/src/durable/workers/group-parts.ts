@@ -5,11 +5,12 @@ import {
   resolveGather,
   toMeshError,
   type WorkOutcome,
+  cascadeOf,
 } from "@plexus/core";
 import { eventTaskId } from "../../base/event-task-id.ts";
 import type { HandledEvent } from "../../messaging/calls/listener-context.ts";
 import { RECHECK, eventOf } from "../tasks/message.ts";
-import type { EffectRecords } from "./effect-records.ts";
+import { EffectRecords } from "./effect-records.ts";
 import type { GatedRun } from "./gates.ts";
 import { isPassedOn } from "./schema-matcher.ts";
 
@@ -32,6 +33,7 @@ type Handle = (input: unknown, part?: GroupPart) => Promise<WorkOutcome>;
 /** The name of the record that says that a task's group is handled in parts. */
 export const IN_PARTS = `${FOLLOW_UP}parts`;
 const HANDLED = `${FOLLOW_UP}handled`;
+const STOPPED = `${FOLLOW_UP}stopped`;
 const SUFFIX = /#events-(\d+)-(\d+)$/;
 
 /** Calls the handler for a group, in parts if it is retried and too large. */
@@ -44,10 +46,39 @@ export async function handleGroup(run: GatedRun, handle: Handle): Promise<WorkOu
       await records.keepFirst(IN_PARTS, true);
       return await handleParts(run, records, names, handle);
     }
+    const stopped = names.length === 0 ? stoppedEvents(run) : [];
+    if (stopped.length > 0 || names.includes(STOPPED))
+      return await handleOthers(run, stopped, handle);
     return await handle(inputOf(run, events));
   } catch (error) {
     return { error: toMeshError(error) };
   }
+}
+
+/** The indexes of the events whose cascades were stopped while their group was queued. */
+function stoppedEvents({ owner, envelope, input }: GatedRun): number[] {
+  const { stops } = owner.services.runtime.halts;
+  const members = stops.size > 0 ? cascadeOf(envelope.lineage)?.members : undefined;
+  if (members?.length !== (input as unknown[]).length) return [];
+  return members.flatMap((id, at) => (stops.has(id) ? at : []));
+}
+
+/** Leaves the stopped events out. The choice is recorded, so that it fits the effects in a retry. */
+async function handleOthers(
+  run: GatedRun,
+  stopped: number[],
+  handle: Handle,
+): Promise<WorkOutcome> {
+  const { id, owner, envelope, delivered } = run;
+  const records = (run.records ??= new EffectRecords(owner.services, run, envelope));
+  const left = new Set((await records.keepFirst(STOPPED, stopped)) as number[]);
+  const isKept = (_: unknown, at: number) => !left.has(at);
+  const { ids: all = [], ...group } = eventOf(delivered)!;
+  const about = { agent: owner.agent, task: id, events: all.filter((_, at) => left.has(at)) };
+  owner.services.runtime.log.warn(about, "a group loses the events of a stopped cascade");
+  const ids = all.filter(isKept);
+  const event = { ...group, id: ids[0] ?? group.id, ids };
+  return handle(inputOf(run, (run.input as unknown[]).filter(isKept)), { id, event, records });
 }
 
 /** True for the first execution of a retry, unless a host of 0.6.0 could begin again after it. */

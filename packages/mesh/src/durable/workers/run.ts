@@ -176,6 +176,14 @@ export class TaskRun implements AttemptedWork, Execution, GatedRun, HeldRun {
     this.#scope?.cancel(reason);
   }
 
+  /** Cancels the execution if an operator has stopped its cascade. */
+  obeyStop(): void {
+    const reason = this.owner.services.runtime.halts.stopCascade(this.envelope);
+    if (reason === undefined) return;
+    this.cancel(reason);
+    if (this.#began || this.repeated) this.linkedWork.end("canceled");
+  }
+
   /** Created on first use, because most tasks have no children or runs to cancel. */
   get linkedWork(): LinkedWork {
     return (this.#linkedWork ??= new LinkedWork(this.owner, this.id));

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { jetstreamManager } from "@nats-io/jetstream";
-import { MeshError, agent, role, topic, type Topic } from "@plexus/core";
+import { MeshError, agent, role, topic, type Topic, readLineage } from "@plexus/core";
 import { startProxy } from "@plexus/testing";
 import { END, START, StateGraph } from "@plexus/workflow";
 import { describe, expect, test } from "vitest";
@@ -134,7 +134,8 @@ test("an event has its key, tenant, trace and chain as a published one has", asy
   await mesh.host(Reader, {
     note(_, context) {
       const { tenant, lineage } = context as unknown as Record<string, unknown>;
-      seen.push([context.event?.key, tenant, context.traceId, lineage]);
+      const { cascade: _own, ...chain } = readLineage(lineage as Uint8Array);
+      seen.push([context.event?.key, tenant, context.traceId, chain]);
     },
   });
   await host(mesh, async (context) => {

@@ -31,6 +31,7 @@ import { Sweeper } from "../values/sweeper.ts";
 import { TaskWorker, type TaskHost } from "./worker.ts";
 import { visitFrame } from "../../runtime/visit-frame.ts";
 import { subscribeWithRetry } from "../../transport/connection/retrying-subscription.ts";
+import { CallCounts } from "../flow/call-counts.ts";
 
 /**
  * How long the records of tasks are kept. A process without a role can lengthen the age of existing streams, but can shorten it only while
@@ -67,6 +68,7 @@ export function taskServices(runtime: Runtime, js: JetStream, options: TaskOptio
 /** Submits and executes tasks, and answers queries about them, for one isolated agent or for all agents that share streams. */
 export class Tasks {
   readonly services: TaskServices;
+  readonly callCounts: CallCounts;
   readonly #runtime: Runtime;
   readonly #submitter: TaskSubmitter;
   readonly #workers = new Set<TaskWorker>();
@@ -89,6 +91,7 @@ export class Tasks {
     const witnessed = subjects.recorded("*", client, "*", "*");
     const inbox = `${subjects.inbox(client)}.js${subjects.owner === undefined ? "" : made++}`;
     this.services = taskServices(runtime, new JetStream(link, inbox, witnessed), options);
+    this.callCounts = new CallCounts(this.services);
     this.#submitter = new TaskSubmitter(this.services, cancellation);
   }
 
@@ -136,7 +139,10 @@ export class Tasks {
     this.#workers.add(worker);
     this.#sweeper ??= new Sweeper(this.services);
     this.#looking ??= setInterval(() => void this.#lookAtLongRuns(), LONG_MS).unref();
-    const ignoreHalts = this.#runtime.halts.watch(() => worker.obeyHalts());
+    const ignoreHalts = this.#runtime.halts.watch(() => {
+      for (const run of worker.runs.values()) run.obeyStop();
+      worker.obeyHalts();
+    });
     return {
       get load() {
         return { running: worker.runs.size - worker.slots.waiting, slots: host.slots };
@@ -144,6 +150,7 @@ export class Tasks {
       get results() {
         return worker.report;
       },
+      charge: (charge) => this.callCounts.add(charge),
       taken: (consumer) => worker.history.report(consumer, worker.runs.values()),
       drain: async () => {
         ignoreHalts();

@@ -60,6 +60,8 @@ export class HostedAgent implements AsyncDisposable, CallOwner {
         readonly results: InstanceReport["taskResults"];
         /** What the instance has taken from a lane, for another host of the agent. */
         taken(consumer: string): unknown;
+        /** Counts another role's messages against a budget of calls. */
+        charge(charge: unknown): Promise<number>;
         drain(): Promise<void>;
       }
     | undefined;
@@ -169,6 +171,7 @@ export class HostedAgent implements AsyncDisposable, CallOwner {
   }
 
   report(): InstanceReport {
+    const cascades = this.runtime.chains.cascades.reported(this.contract.name);
     return {
       ...this.info,
       ...this.faults.report,
@@ -177,6 +180,7 @@ export class HostedAgent implements AsyncDisposable, CallOwner {
       queued: this.gate.queued,
       tasks: this.tasks?.load,
       ...(this.tasks?.results && { taskResults: this.tasks.results }),
+      ...(cascades.length > 0 && { cascades }),
       shards: undefined,
       draining: this.draining,
       requests: requestReport(this.served.values()),
@@ -342,6 +346,12 @@ export class HostedAgent implements AsyncDisposable, CallOwner {
         this.respond(answer, KINDS.response, figures ?? this.report());
         return;
       }
+      case "charge":
+        void Promise.resolve(this.tasks?.charge(ifReadable(() => envelope.value))).then(
+          (total) => this.respond(answer, KINDS.response, total ?? null),
+          (error: unknown) => this.respond(answer, KINDS.error, toMeshError(error).toJSON()),
+        );
+        return;
       case "missing":
         this.respond(answer, KINDS.response, this.#missing(envelope.value));
         return;

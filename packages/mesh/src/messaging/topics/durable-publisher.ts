@@ -16,6 +16,8 @@ import {
   type Heritage,
   type EnvelopeFields,
   type Topic,
+  plainHops,
+  lasting,
 } from "@plexus/core";
 import { refusal, unheard } from "../../runtime/chains/chain-rules.ts";
 import { nowMs, nowUs } from "../../base/clock.ts";
@@ -87,7 +89,7 @@ export class DurablePublisher {
         value: [value, options.key],
       };
       const published = watchId(this.#runtime.log, use, sending);
-      return typeof fields.lineage === "object" ? unheard(published) : published;
+      return plainHops(fields.lineage) === undefined ? unheard(published) : published;
     } catch (error) {
       return refusal(error);
     }
@@ -208,6 +210,9 @@ export class DurablePublisher {
     const scope = currentScope();
     try {
       const topic = this.#topic;
+      // Another encoding would overwrite the payload while the budget is charged.
+      if (!isCharged && plainHops(fields.lineage) === undefined)
+        fields = { ...fields, payload: lasting(fields.payload) };
       const allowed = isCharged ? undefined : this.#runtime.chains.charge(fields.lineage);
       if (allowed !== undefined) await allowed;
       const message = this.#message(subject, fields, key);

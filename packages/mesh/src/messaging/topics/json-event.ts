@@ -186,9 +186,9 @@ function heritageIn(header: string): Heritage {
 
 /** Headers are not signed, so they may only restrict a handler: they can name no tenant, and no subject but that of a budget's counter. */
 function onlyLimits(packed: Uint8Array): Uint8Array {
-  const { hops, trail, limits, rounds = 0 } = readLineage(packed);
+  const { hops, trail, limits, rounds = 0, cascade } = readLineage(packed);
   const accounts = (limits?.accounts ?? []).map((one) =>
     COUNTER.test(one.counter ?? "") ? one : Object.assign(one, { counter: undefined }),
   );
-  return packLineage({ hops, trail, rounds, limits: limits && { ...limits, accounts } });
+  return packLineage({ hops, trail, rounds, cascade, limits: limits && { ...limits, accounts } });
 }

@@ -1,5 +1,13 @@
 import { setImmediate as turn } from "node:timers/promises";
-import { BoundedMap, KINDS, brokerSubject, settledWithin, withRight, validate } from "@plexus/core";
+import {
+  BoundedMap,
+  KINDS,
+  brokerSubject,
+  settledWithin,
+  withRight,
+  validate,
+  plainHops,
+} from "@plexus/core";
 import { MeshError, warnOfIgnoredOption } from "@plexus/core";
 import { encodeChecked, fillDefaults } from "@plexus/core";
 import { topicSubject } from "@plexus/core";
@@ -84,7 +92,7 @@ export class Publisher {
       const whole = fillDefaults(this.#topic.schema, value)?.value ?? value;
       const fields = eventFields(this.#runtime, this.#topic, whole, options);
       const subject = this.#subject(value);
-      if (typeof fields.lineage !== "object") return this.#send(subject, fields);
+      if (plainHops(fields.lineage) !== undefined) return this.#send(subject, fields);
       return unheard(this.#sendCounted(subject, { ...fields, payload: fields.payload.slice() }));
     } catch (error) {
       return refusal(error);

@@ -1,8 +1,7 @@
 import {
-  MeshError,
   bothLimits,
   packLineage,
-  quote,
+  checkBudget,
   readLineage,
   runningHandler,
   toMs,
@@ -45,7 +44,12 @@ runningHandler.within = (budgets, work, chain) => {
   const before = lineageOf(outer);
   const { hopsLeft: hops, ...place } = { ...chain };
   const limits = bothLimits(before.limits, { accounts, hops });
-  const lineage = packLineage({ ...before, ...place, limits });
+  const lineage = packLineage({
+    ...before,
+    ...(chain && { cascade: undefined }),
+    ...place,
+    limits,
+  });
   const scope = new Scope({ id, sender, principal, trace, lineage, depth: 0 }, Infinity, NO_LOG);
   scope.ended = true;
   scope.agent = outer?.agent;
@@ -59,9 +63,8 @@ runningHandler.within = (budgets, work, chain) => {
 /** The decoded lineage of a handler's message. */
 export function lineageOf(scope: Scope | undefined): Lineage {
   const given = scope?.lineage ?? 0;
-  return typeof given === "number"
-    ? { hops: given, trail: given > 0 ? [""] : [] }
-    : readLineage(given);
+  const lineage = typeof given === "number" ? { hops: given, trail: [] } : readLineage(given);
+  return lineage.hops > 0 && lineage.trail.length === 0 ? { ...lineage, trail: [""] } : lineage;
 }
 
 const nothing = (): void => undefined;
@@ -74,40 +77,15 @@ const NO_LOG: Logger = {
   child: () => NO_LOG,
 };
 
-const KNOWN = new Set(["hops", "calls", "usd", "tokens", "time"]);
-
 /** Validates a budget and converts it to its wire form. Throws `INVALID_INPUT`. */
-export function limitsOf(budget: Budget): Limits {
-  if (typeof budget !== "object" || budget === null) {
-    throw new MeshError(
-      "INVALID_INPUT",
-      `budget is an object, as { calls: 100 }, not ${quote(budget)}.`,
-    );
-  }
+export function limitsOf(budget: Budget, id = newId()): Limits {
+  checkBudget(budget);
   const { hops, calls, usd, tokens, time } = budget;
-  const unknown = Object.keys(budget).find((name) => !KNOWN.has(name));
-  if (unknown !== undefined) {
-    throw new MeshError(
-      "INVALID_INPUT",
-      `A budget limits ${[...KNOWN].join(", ")}, not ${quote(unknown)}.`,
-    );
-  }
-  for (const [name, value] of Object.entries({ hops, calls, tokens })) {
-    if (value !== undefined && !(Number.isSafeInteger(value) && value >= 0)) {
-      throw new MeshError(
-        "INVALID_INPUT",
-        `budget.${name} is a whole number, not ${quote(value)}.`,
-      );
-    }
-  }
-  if (usd !== undefined && !(Number.isFinite(usd) && usd >= 0)) {
-    throw new MeshError("INVALID_INPUT", `budget.usd is a number of dollars, not ${quote(usd)}.`);
-  }
   const counted = calls !== undefined || usd !== undefined || tokens !== undefined;
   return {
     hops,
     until: time === undefined ? undefined : nowUs() + Math.ceil(toMs(time) * 1_000),
-    accounts: counted ? [{ id: newId(), calls, usd, tokens }] : [],
+    accounts: counted ? [{ id, calls, usd, tokens }] : [],
   };
 }
 

@@ -1,3 +1,4 @@
+import { AsyncLocalStorage } from "node:async_hooks";
 import {
   MeshError,
   bothLimits,
@@ -13,6 +14,8 @@ import {
   type Heritage,
   type Limits,
   type Lineage,
+  type Cascade,
+  runningHandler,
 } from "@plexus/core";
 import { nowMs, nowUs } from "../../base/clock.ts";
 import { FREE_HOPS, currentTenant, namedTenant, type Scope } from "../handler-context.ts";
@@ -20,7 +23,8 @@ import { fromEnvironment } from "../../base/environment.ts";
 import type { Chains, Dispatched, Sending } from "../message-chains.ts";
 import { allowancesOf, limitsOf, lineageOf } from "./budget.ts";
 import type { Runtime } from "../runtime.ts";
-import { MessageCounter } from "./message-counter.ts";
+import { MessageCounter, storedCountOf, type StoredCounts } from "./message-counter.ts";
+import { CascadeWatch } from "./cascade-watch.ts";
 
 /** The default hop limit. A conversation of hundreds of turns stays far below it, and a runaway chain reaches it within a second. */
 const DEFAULT_MAX_HOPS = 1_000;
@@ -35,9 +39,13 @@ const WARN_ROUNDS = 100;
 const MAX_LOOPS = 100; // distinct loops that are labelled in metrics and logs
 const LOG_AGAIN_MS = 10_000;
 
+const undoing = new AsyncLocalStorage<true>();
+runningHandler.undoing = (work) => undoing.run(true, work);
+
 /** Passes lineage and budgets from each handled message to the messages that it causes, and stops runaway chains. */
 export class MessageChains implements Chains {
   readonly tally: MessageCounter;
+  readonly cascades: CascadeWatch;
   readonly #runtime: Runtime;
   readonly #maxHops: number;
   /** The user's own `maxHops`, which also ends slow loops. By default, they are only reported. */
@@ -49,10 +57,11 @@ export class MessageChains implements Chains {
   /** When each runaway message loop was last logged, by the loop's description. */
   readonly #loggedMs = { stopped: new Map<string, number>(), slow: new Map<string, number>() };
 
-  constructor(runtime: Runtime, bound: number | undefined) {
+  constructor(runtime: Runtime, bound: number | undefined, stored: StoredCounts) {
     const maxHops = bound ?? DEFAULT_MAX_HOPS;
     this.#maxRounds = bound ?? Infinity;
-    this.tally = new MessageCounter(runtime);
+    this.tally = new MessageCounter(runtime, stored);
+    this.cascades = new CascadeWatch(runtime, (names) => this.#label("slow", circle(names)).loop);
     this.#runtime = runtime;
     this.#maxHops = maxHops;
     this.#maxDepth = Math.min(maxHops, Math.max(MAX_DEPTH, maxHops / 10));
@@ -79,12 +88,14 @@ export class MessageChains implements Chains {
     if (scope === undefined) return packLineage({ hops: 0, trail: [target], limits: own, tenant });
     const before = lineageOf(scope);
     const rounds = this.#countRounds(before, target, scope.waitedForModel ? 1 : 0, delayMs);
-    const next = this.#follow({ ...before, rounds }, target, depth, scope.workedMs + delayMs);
+    const next = this.#follow({ ...before, rounds }, target, depth, scope, delayMs);
+    const cascade = this.#continued(before, delayMs);
     if (!admitted && (next.limits?.until ?? Infinity) <= nowUs())
       throw this.#stop(next.trail, "its request's budget of time is used up");
-    if ((own ?? tenant) === undefined && next.trail.length === 0 && rounds === 0) return next.hops;
+    if ((own ?? tenant ?? cascade) === undefined && next.trail.length === 0 && rounds === 0)
+      return next.hops;
     const limits = own ? bothLimits(next.limits, own) : next.limits;
-    return packLineage({ ...next, limits, tenant, rounds });
+    return packLineage({ ...next, limits, tenant, rounds, cascade });
   }
 
   appended(scope: Scope, journal: string): Uint8Array {
@@ -93,7 +104,7 @@ export class MessageChains implements Chains {
     // A follower may read the event much later, when the request's time is up and the process that counted its calls has gone.
     const limits = before.limits && { hops: before.limits.hops, accounts: allowancesOf(scope) };
     const trail = limits || this.#isLong(rounds) ? extendTrail(before.trail, journal) : [];
-    return packLineage({ hops: 0, trail, limits, rounds });
+    return packLineage({ hops: 0, trail, limits, rounds, cascade: this.#continued(before, 0) });
   }
 
   charge(heritage: Heritage | undefined, messages = 1): Promise<void> | undefined {
@@ -130,9 +141,10 @@ export class MessageChains implements Chains {
   }
 
   async #charge({ trail, limits }: Lineage, messages: number): Promise<void> {
-    for (const { id, calls, counter } of limits!.accounts.filter(isCounted)) {
+    for (const account of limits!.accounts.filter(isCounted)) {
+      const { calls } = account;
       // Charge the call budgets in order, so that a message that one budget refuses is not counted by the next.
-      const count = messages > calls ? messages : await this.tally.add(id, counter, messages);
+      const count = messages > calls ? messages : await this.tally.add(account, messages);
       if (count === undefined) {
         throw this.#stop(trail, "the process that kept its request's budget has ended");
       }
@@ -142,8 +154,16 @@ export class MessageChains implements Chains {
     }
   }
 
+  /** The cascade of a handler's next message. A group continues its first that is not stopped. */
+  #continued({ cascade }: Lineage, delayMs: number): Cascade | undefined {
+    if (cascade === undefined || undoing.getStore()) return undefined;
+    const id = cascade.members?.find((one) => !this.#runtime.halts.stops.has(one)) ?? cascade.id;
+    return { id, way: delayMs >= MS_PER_HOP ? [] : cascade.way }; // a cycle that pauses is meant to run
+  }
+
   /** Computes the next message's hop count, path and limits. The path is empty unless the message chain is long or has a budget. */
-  #follow(before: Lineage, target: string, depth: number, restedMs: number): Lineage {
+  #follow(before: Lineage, target: string, depth: number, scope: Scope, delayMs: number): Lineage {
+    const restedMs = scope.workedMs + delayMs;
     const hops = Math.max(1, before.hops + 1 - Math.floor(restedMs / MS_PER_HOP));
     const long = hops > this.#maxHops - NOTED_HOPS || depth > this.#longDepth;
     if (!long && !this.#isLong(before.rounds) && before.limits === undefined)
@@ -153,7 +173,7 @@ export class MessageChains implements Chains {
     if (depth > this.#maxDepth) {
       throw this.#stop(trail, `${this.#maxDepth} handlers wait for each other's answers`);
     }
-    return { hops, trail, limits: before.limits && this.#pass(before.limits, trail) };
+    return { hops, trail, limits: before.limits && this.#pass(before.limits, trail, scope) };
   }
 
   /** Counts the slow steps of a chain, whose hops never add up. Warns about a long chain, and throws if a loop exceeds the user's bound. */
@@ -180,12 +200,16 @@ export class MessageChains implements Chains {
   }
 
   /** The limits that a handler's outgoing message inherits. Throws if the hop budget is used up. */
-  #pass({ hops, until, accounts }: Limits, trail: readonly string[]): Limits {
+  #pass({ hops, until, accounts }: Limits, trail: readonly string[], scope: Scope): Limits {
     if (hops === 0) throw this.#stop(trail, "its request's budget of hops is used up");
     return {
       hops: hops === undefined ? undefined : hops - 1,
       until,
-      accounts: accounts.map(({ counter = this.tally.subject, ...rest }) => ({ ...rest, counter })),
+      accounts: accounts.map((one) =>
+        one.counter
+          ? one
+          : { ...one, counter: this.tally.subject, stored: storedCountOf(one, scope) },
+      ),
     };
   }
 

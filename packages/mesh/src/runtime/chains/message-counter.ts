@@ -1,3 +1,4 @@
+import { hash } from "node:crypto";
 import {
   BoundedMap,
   KINDS,
@@ -6,33 +7,92 @@ import {
   isSubject,
   isToken,
   type Envelope,
+  type Account,
 } from "@plexus/core";
 import { ignoring } from "../../base/expected-errors.ts";
-import { askAt } from "../control-request.ts";
+import { ask, askAt } from "../control-request.ts";
 import { nowUs } from "../../base/clock.ts";
 import { noteBadMessage, type Runtime } from "../runtime.ts";
+import { currentScope, type Scope } from "../handler-context.ts";
+import type { Charge } from "../message-chains.ts";
 
 const ANSWER_MS = 5_000;
 const MAX_COUNTS = 100_000;
 
-/** Counts the messages charged to each call budget: locally for this process's requests, and by request for other processes'. */
+/** Charges a count in an agent's streams, and resolves with the total that the messages need. */
+export type StoredCounts = (agent: string, charge: Charge) => Promise<number>;
+
+type CallBudget = Account & { calls: number; counter: string };
+
+/** The place at the broker for a count that a task begins. Each attempt has its own. */
+export function storedCountOf({ id, calls }: Account, scope: Scope): Account["stored"] {
+  const agent = agentOfTask(scope);
+  if (agent === undefined || calls === undefined) return undefined;
+  return [agent, keyOf(`${id} ${scope.id} ${scope.attempt}`)];
+}
+
+function agentOfTask(scope: Scope | undefined): string | undefined {
+  return scope?.ledger && scope.agent;
+}
+
+function keyOf(identity: string): string {
+  return hash("sha256", identity, "hex").slice(0, 24);
+}
+
+/**
+ * Counts the messages charged to each call budget. The broker keeps a count that a task has begun.
+ * Any other is in the memory of the process that has begun it, so that a direct call needs no disk.
+ */
 export class MessageCounter {
   /** The subject in this process's inbox to which other processes send their counts. */
   readonly subject: string;
   readonly #runtime: Runtime;
+  readonly #stored: StoredCounts;
   /** The number of messages charged to each call budget, by budget id, least recently used first. */
   readonly #counts = new BoundedMap<string, number>(MAX_COUNTS);
 
-  constructor(runtime: Runtime) {
+  constructor(runtime: Runtime, stored: StoredCounts) {
+    this.#stored = stored;
     this.#runtime = runtime;
     this.subject = `${runtime.subjects.inbox(runtime.client)}.tally`;
   }
 
-  /**
-   * Charges messages to a call budget, and resolves with the total, or with undefined if the counting process has ended.
-   * @param subject the subject of the process that counts for this budget
-   */
-  async add(account: string, subject: string, messages: number): Promise<number | undefined> {
+  /** Charges messages, and resolves with the total, or with undefined if the count is lost. */
+  async add(
+    { id, calls, counter, stored }: CallBudget,
+    messages: number,
+  ): Promise<number | undefined> {
+    const own = agentOfTask(currentScope());
+    const total = await (stored
+      ? this.#addStored(stored[0], { key: stored[1], calls, messages })
+      : this.#addInMemory(id, counter, messages));
+    if (total !== undefined || own === undefined) return total;
+    // A deploy must not fail accepted work, so a task begins a second count in its own streams.
+    const anew = await this.#stored(own, { key: keyOf(`${id} ${counter}`), calls, messages });
+    if (anew === messages) {
+      const text = "no process has the count of a budget of calls, so this agent counts from zero";
+      this.#runtime.log.warn({ agent: own, budget: id }, text);
+    }
+    return anew;
+  }
+
+  /** In a secured mesh only an agent's hosts may write to its streams, so others ask one of them. */
+  async #addStored(agent: string, charge: Charge): Promise<number | undefined> {
+    const { trust, halts, directory } = this.#runtime;
+    if (trust === undefined || halts.hosts(agent)) {
+      const total = await this.#stored(agent, charge).catch(ignoring("UNAUTHORIZED"));
+      if (total !== undefined) return total;
+    }
+    for (const { id, info } of directory.peers()) {
+      if (info.agent !== agent || !info.features?.includes("call-counts")) continue;
+      const asked = ask(this.#runtime, id, "charge", ANSWER_MS, charge);
+      const total = await asked.catch(ignoring("NO_AGENT", "TIMEOUT"));
+      if (typeof total === "number") return total;
+    }
+    return undefined;
+  }
+
+  async #addInMemory(account: string, subject: string, messages: number) {
     // The counters of all releases take one message at a time, and answer in order.
     const counting = Array.from({ length: messages }, () => this.#addAt(account, subject));
     return (await Promise.all(counting)).at(-1);

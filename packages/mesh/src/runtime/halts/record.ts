@@ -45,6 +45,7 @@ export function decodeHalts(data: Uint8Array): HaltRecord | undefined {
       pauses = [],
       scheduled = [],
       canaries = [],
+      stops,
     } = JSON.parse(Buffer.from(data).toString("utf8")) as Pick<HaltRecord, "version"> &
       Partial<Orders>;
     if (!Number.isSafeInteger(version) || !Array.isArray(halts)) return undefined;
@@ -54,6 +55,7 @@ export function decodeHalts(data: Uint8Array): HaltRecord | undefined {
       pauses: pauses.filter(isHalt),
       scheduled: scheduled.filter(isToken),
       canaries: canaries.filter(isCanaryOrder),
+      ...(stops && { stops: stops.filter(isHalt) }),
     };
   } catch {
     return undefined;

@@ -74,8 +74,8 @@ export class HaltStore {
       const versions = copies.map(({ value }) => decodeHalts(value)?.version ?? 0);
       if (versions.some((version) => version >= record.version)) return;
       if (copy === undefined) {
-        const { halts, pauses, scheduled, canaries } = record;
-        if (halts.length + pauses.length + scheduled.length + canaries.length === 0) return;
+        const { halts, pauses, scheduled, canaries, stops = [] } = record;
+        if ([halts, pauses, scheduled, canaries, stops].flat().length === 0) return;
         await this.#archive.make();
         continue;
       }
@@ -154,7 +154,8 @@ export class HaltStore {
 
   #learn(record: HaltRecord): void {
     if (record.version <= this.#known.version) return;
-    this.#known = record;
-    this.#halts.replace(record);
+    // An earlier release drops the stops when it writes the record.
+    this.#known = { ...record, stops: record.stops ?? this.#known.stops };
+    this.#halts.replace(this.#known);
   }
 }

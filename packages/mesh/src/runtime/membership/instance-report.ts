@@ -1,6 +1,7 @@
 import type { describeAgent } from "@plexus/core";
 import type { InstanceInfo } from "../directory.ts";
 import type { RequestMetrics, TaskMetrics } from "../../base/metrics.ts";
+import type { ReportedCascade } from "../message-chains.ts";
 
 /** An instance's answer to a `describe` request: its registry record plus live details. */
 export interface InstanceReport extends InstanceInfo {
@@ -15,6 +16,8 @@ export interface InstanceReport extends InstanceInfo {
   readonly taskResults?: TaskReport;
   /** How many partitions an entity instance owns, and how many keys it has in memory. Undefined for an agent. */
   readonly shards: { readonly partitions: number; readonly keys: number } | undefined;
+  /** @internal */
+  readonly cascades?: readonly ReportedCascade[];
   readonly draining: boolean;
   /** Request statistics for each capability or command. */
   readonly requests: RequestReport;
