@@ -317,8 +317,8 @@ groups:
           sum by (mesh, loop) ((plexus_slow_loops_total unless last_over_time(plexus_slow_loops_total[1h] offset 15m)) or increase(plexus_slow_loops_total[15m])) > 0
         labels: { severity: warning }
         annotations:
-          summary: "A slow cycle keeps starting itself again: {{ $labels.loop }}."
-          action: "If that is not intended, `plexus halt` one of its agents. The warning in the host's log names the option that ends it."
+          summary: "A cascade or a slow cycle keeps starting itself again: {{ $labels.loop }}."
+          action: "If that is not intended, stop a cascade with `plexus task cancel --cascade`, or `plexus halt` one of its agents. The warning in the host's log names the first event, or the option that ends the cycle."
           runbook: docs/guides/budgets.md#loops
 
       - alert: PlexusWorkHangs

@@ -11,6 +11,7 @@ import { notePartial } from "../terminal/partial-list.ts";
 interface ChoiceOptions extends FilterOptions {
   readonly all?: true;
   readonly yes?: true;
+  readonly cascade?: true;
   readonly input?: string;
 }
 
@@ -41,6 +42,7 @@ export function decisionCommand(decision: Decision): Command {
       }
       await inspectMesh(options, async (mesh, signal) => {
         if (typed === undefined) return decideAll(mesh, decision, options, signal);
+        if (options.cascade) return decision.decide(mesh, typed, options); // it may name an event
         return decision.decide(
           mesh,
           await wholeTaskId(mesh, typed).catch(needingTo(verb)),

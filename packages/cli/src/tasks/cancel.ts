@@ -1,7 +1,9 @@
-import { MeshError } from "@plexus/core";
-import type { Command } from "commander";
+import { MeshError, isMeshError } from "@plexus/core";
+import type { Mesh } from "@plexus/mesh";
+import { Option, type Command } from "commander";
 import { decisionCommand } from "../dead-letters/choice.ts";
-import { print, printJson } from "../terminal/output.ts";
+import { note, print, printJson } from "../terminal/output.ts";
+import { wholeTaskId } from "../arguments/short-id.ts";
 
 /** `plexus task cancel` */
 export function taskCancelCommand(): Command {
@@ -9,7 +11,8 @@ export function taskCancelCommand(): Command {
     verb: "cancel",
     description: "end tasks for good, running or not",
     done: "canceled",
-    async decide(mesh, id, { json }) {
+    async decide(mesh, id, { json, cascade }) {
+      if (cascade) return stopCascade(mesh, id, json);
       const task = mesh.tasks.get(id);
       if (!(await task.cancel())) {
         const { state } = await task.status();
@@ -20,5 +23,27 @@ export function taskCancelCommand(): Command {
       if (json) printJson({ canceled: id });
       else print(`canceled ${id}`);
     },
-  }).addHelpText("after", "With an id, exits 1 (CONFLICT) when the task has ended before.");
+  })
+    .addOption(
+      new Option(
+        "--cascade",
+        "end all that its first event causes; also takes an event's id",
+      ).conflicts("all"),
+    )
+    .addHelpText("after", "With an id, exits 1 (CONFLICT) when the task has ended before.");
+}
+
+async function stopCascade(mesh: Mesh, typed: string, json: boolean | undefined): Promise<void> {
+  const { stopped, outdated } = await mesh.tasks
+    .stopCascade(typed)
+    .catch(async (error: unknown) => {
+      if (!isMeshError(error, "NO_TASK")) throw error;
+      return mesh.tasks.stopCascade(
+        await wholeTaskId(mesh, typed).catch(() => Promise.reject(error)),
+      );
+    });
+  for (const agent of outdated)
+    note(`${agent} has a host older than 0.7.0, which ignores the stop. Halt or upgrade it.`);
+  if (json) printJson({ stopped, outdated });
+  else print(`stopped the cascade ${stopped}`);
 }

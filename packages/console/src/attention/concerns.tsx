@@ -4,6 +4,7 @@ import { BreakerTable } from "../models/breakers.tsx";
 import { BudgetTable } from "../models/budgets.tsx";
 import { Action, Badge, Table, Time, call, count, href, useData } from "../ui/index.ts";
 import { pausedName, queueButton } from "../schedules/queues.tsx";
+import { CascadeTable } from "../traces/cascades.tsx";
 
 const SHOWN = 8;
 /** Refresh interval in ms for data that costs the broker many requests. */
@@ -48,6 +49,15 @@ const button = (title: string, ...path: string[]) => (
 export function useConcerns(questions: Data<Rows<unknown>>) {
   return [
     concern({ title: "Open questions" }, questions),
+    concern(
+      {
+        title: "Cascades",
+        advice: "These events have kept listeners answering each other in the last 15 minutes.",
+        command: "plexus task cancel --cascade <event>",
+      },
+      useData("attention/cascades", {}, SLOW_MS),
+      (rows) => <CascadeTable rows={rows} />,
+    ),
     concern(
       {
         title: "Dead letters",

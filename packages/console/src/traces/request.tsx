@@ -1,6 +1,7 @@
 import { Badge, Card, Table, Time, duration, href, usd, type Output } from "../ui/index.ts";
 import { plural } from "../agents/figures.tsx";
 import { Fact } from "./fact.tsx";
+import { StopCascade } from "./cascades.tsx";
 
 type Request = NonNullable<Output<"traces/why">["request"]>;
 type Step = Request["steps"][number];
@@ -11,6 +12,7 @@ const LINE = 120;
 /** The tree of one event and all that it has caused. */
 export function RequestTree({ request }: { request: Request }) {
   const { tasks, events, modelCalls, ms, costUsd, unpriced, steps, folded } = request;
+  const first = steps[0]?.kind === "event" ? steps[0].id : undefined;
   return (
     <Card title="Causes and consequences">
       <p class="row spread">
@@ -40,6 +42,11 @@ export function RequestTree({ request }: { request: Request }) {
             { title: "Cost", number: true, cell: (row) => usd(row.costUsd, row.unpriced) },
           ]}
         />
+      )}
+      {first && (
+        <div class="row">
+          <StopCascade id={first} />
+        </div>
       )}
     </Card>
   );

@@ -101,6 +101,7 @@ export const taskRoutes = ({ mesh }: Backend) => ({
     if (await mesh.tasks.get(id).cancel()) return { id };
     throw new MeshError("CONFLICT", `Task ${id} has ended before.`, { retryable: false });
   }),
+  "tasks/stop-cascade": write(one, idOf, ({ id }) => mesh.tasks.stopCascade(id)),
   // The tab sends these ids back, so that any gateway changes exactly the tasks that were counted.
   "tasks/eligible": read(filter.extend({ action }), async (input, { signal }) => {
     const tasks = await mesh.tasks.eligible(input.action, { ...filterOf(input), signal });

@@ -90,4 +90,26 @@ export function eventsPages(openConsole: OpenConsole): void {
     await page.getByRole("link", { name: /mailer.*no host, 1 waiting/ }).waitFor();
     await t.check("map-without-host");
   });
+
+  it("lists a cascade under Needs attention, and stops it", async () => {
+    const { mesh, page } = t;
+    const Echoes = topic("echoes.{account}", { schema, durable: true });
+    await mesh.host(agent("parrot", { capabilities: { repeat: { on: Echoes } } }), {
+      async repeat({ account, n }, context) {
+        if (n === 50) await sleep(600_000, context.signal);
+        context.emit(Echoes, { account, n: n + 1 });
+      },
+    });
+    await mesh.publish(Echoes, { account: "acme", n: 0 });
+    const counts = async () => (await mesh.tasks.search({ agent: "parrot" })).counts;
+    await expect.poll(counts).toMatchObject({ completed: 50 });
+    await t.visit("/");
+    const row = page.getByRole("row", { name: /#1.*parrot.repeat → parrot.repeat/ });
+    await row.waitFor();
+    await t.check("cascade");
+    await row.getByRole("button", { name: "Stop the cascade" }).click();
+    await page.getByRole("dialog").getByRole("button", { name: "Stop the cascade" }).click();
+    await expect.poll(counts).toMatchObject({ canceled: 1 });
+    await row.waitFor({ state: "detached" });
+  });
 }

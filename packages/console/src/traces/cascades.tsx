@@ -1,0 +1,35 @@
+import { Action, Table, call, count, href, notify, type Output } from "../ui/index.ts";
+
+/** @param id a cascade, or any of its tasks or events */
+export function StopCascade({ id }: { id: string }) {
+  const stop = async () => {
+    const { outdated } = await call("tasks/stop-cascade", { id });
+    if (outdated.length === 0) notify("The cascade is stopped.");
+    else notify(`Hosts older than 0.7.0 ignore the stop. Halt or upgrade ${outdated.join(", ")}.`);
+  };
+  return (
+    <Action
+      look="danger"
+      confirm="All work that the first event has caused ends for good. Other events go on."
+      run={stop}
+    >
+      Stop the cascade
+    </Action>
+  );
+}
+
+export function CascadeTable({ rows }: { rows: Readonly<Output<"attention/cascades">> }) {
+  return (
+    <Table
+      label="Cascades"
+      rows={rows}
+      rowKey={({ id }) => id}
+      columns={[
+        { title: "First event", cell: ({ event }) => <a href={href(["why", event])}>{event}</a> },
+        { title: "Loop", cell: ({ loop }) => loop },
+        { title: "Events", cell: ({ returns }) => `${count(returns)} or more` },
+        { title: "Next", number: true, cell: ({ id }) => <StopCascade id={id} /> },
+      ]}
+    />
+  );
+}

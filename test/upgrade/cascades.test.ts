@@ -1,0 +1,90 @@
+import { topic } from "@plexus/core";
+import { expect, onTestFinished, test } from "vitest";
+import { z } from "zod";
+import { plexus } from "../support/cli.ts";
+import { upTo, useMeshes } from "../support/mesh.ts";
+import { sized } from "../support/size.ts";
+import { start, type Build } from "./processes.ts";
+import { SIXTH_RELEASE, hasRelease } from "./released-build.ts";
+
+const meshes = useMeshes();
+const schema = z.object({ seat: z.number(), text: z.string() });
+const Claims = topic("claims.{seat}", { schema, durable: true });
+const Doubts = topic("doubts.{seat}", { schema, durable: true });
+const Spoken = topic("spoken", {
+  schema: z.object({ text: z.string(), at: z.number(), pid: z.number() }),
+});
+const LONG = { timeout: 120_000 };
+const THREE: Build[] = ["current", "current", "current"];
+const motion = { seat: 0, text: "motion" };
+
+/** Starts hosts. The one that handles the first event is killed after `killAt` handlers. */
+async function debate(builds: Build[], killAt: number, ...args: string[]) {
+  const mesh = await meshes.join();
+  const hosts = builds.map((build) => start(meshes, build, "debaters", ...args));
+  for (const host of hosts) onTestFinished(async () => host[Symbol.asyncDispose]());
+  await Promise.all(hosts.map((host) => host.waitForLine("ready", 60_000)));
+  const [turns, asides] = [[] as { text: string; at: number; pid: number }[], new Set<string>()];
+  await mesh.subscribe(Spoken, (turn) => {
+    if (turn.text.startsWith("aside")) asides.add(turn.text);
+    else if (turns.push(turn) === killAt) process.kill(turns[0]!.pid, "SIGKILL");
+  });
+  const isOver = async () => {
+    const before = turns.length;
+    const lags = await Array.fromAsync([Claims, Doubts, Claims], (one) => mesh.topics.lag(one));
+    return (
+      lags.flat().every((one) => one.pending + one.ackPending === 0) && turns.length === before
+    );
+  };
+  return { mesh, hosts, turns, asides, ended: () => expect.poll(isOver, LONG).toBe(true) };
+}
+
+test("three hosts report a cascade through a kill, and a stop ends only it", LONG, async () => {
+  const { mesh, hosts, turns, asides, ended } = await debate(THREE, 40);
+  await mesh.publish(Claims, motion, { id: "motion" });
+  const log = () => hosts.map((host) => host.stderr()).join();
+  await expect
+    .poll(log, LONG)
+    .toMatch(/claims.{seat}#1 has caused a cascade.*con.answer → pro.answer/);
+  expect(turns.length).toBeLessThan(400);
+  const others = upTo(sized(100, 1_000));
+  await Promise.all(others.map((n) => mesh.publish(Claims, { seat: n % 16, text: `aside ${n}` })));
+  const stoppedAt = Date.now();
+  await mesh.tasks.stopCascade("doubts.{seat}#3");
+  await ended();
+  expect(turns.filter(({ at }) => at > stoppedAt + 2_000)).toEqual([]);
+  await expect.poll(() => asides.size).toBe(others.length);
+  expect(await mesh.tasks.deadLetters.list()).toEqual([]);
+});
+
+test(
+  "a listener's budget ends a cascade after a kill of the host that began it",
+  LONG,
+  async () => {
+    const { mesh, turns, ended } = await debate(THREE, 40, "100");
+    await mesh.publish(Claims, motion);
+    await ended();
+    const handled = new Set(turns.map(({ text }) => text)).size;
+    expect(handled).toBeLessThanOrEqual(101);
+    expect(handled).toBeGreaterThan(50); // what the dead host has just charged counts twice
+    for (const { message } of await mesh.tasks.deadLetters.list())
+      expect(message).toContain("budget of 100 calls");
+  },
+);
+
+test.skipIf(!hasRelease)(
+  "beside 0.6.0, a budget ends a cascade, and a stop warns",
+  LONG,
+  async () => {
+    const { mesh, turns, ended } = await debate(["current", SIXTH_RELEASE], Infinity);
+    await mesh.publish(Claims, motion, { id: "motion", budget: { calls: 20 } });
+    await ended();
+    const handled = new Set(turns.map(({ text }) => text)).size;
+    expect(handled).toBeGreaterThan(15);
+    expect(handled).toBeLessThanOrEqual(41); // each release has a count
+    const place = ["--server", meshes.broker.url, "--mesh", meshes.name];
+    const { stdout, stderr } = await plexus(["task", "cancel", "--cascade", "motion", ...place]);
+    expect(stdout).toContain("stopped the cascade claims.{seat}#1@");
+    expect(stderr).toContain("con has a host older than 0.7.0");
+  },
+);
