@@ -12,7 +12,7 @@ export const Tickets = topic("tickets.{customer}", {
 
 /** Subscribes to the tickets. Each one runs as a task, in any process that has a free slot. */
 export const Triage = agent("triage", {
-  capabilities: { sort: { on: { topic: Tickets, from: "all" } } },
+  capabilities: { sort: { on: { topic: Tickets, from: "all", budget: { calls: 100 } } } },
 });
 
 /** Sharded by consistent hashing: one process at a time owns each customer. */
