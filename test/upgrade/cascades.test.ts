@@ -5,7 +5,7 @@ import { plexus } from "../support/cli.ts";
 import { upTo, useMeshes } from "../support/mesh.ts";
 import { sized } from "../support/size.ts";
 import { start, type Build } from "./processes.ts";
-import { SIXTH_RELEASE, hasRelease } from "./released-build.ts";
+import { FIFTH_RELEASE, SIXTH_RELEASE, hasRelease } from "./released-build.ts";
 
 const meshes = useMeshes();
 const schema = z.object({ seat: z.number(), text: z.string() });
@@ -72,19 +72,18 @@ test(
   },
 );
 
-test.skipIf(!hasRelease)(
-  "beside 0.6.0, a budget ends a cascade, and a stop warns",
-  LONG,
-  async () => {
-    const { mesh, turns, ended } = await debate(["current", SIXTH_RELEASE], Infinity);
-    await mesh.publish(Claims, motion, { id: "motion", budget: { calls: 20 } });
-    await ended();
-    const handled = new Set(turns.map(({ text }) => text)).size;
-    expect(handled).toBeGreaterThan(15);
-    expect(handled).toBeLessThanOrEqual(41); // each release has a count
-    const place = ["--server", meshes.broker.url, "--mesh", meshes.name];
-    const { stdout, stderr } = await plexus(["task", "cancel", "--cascade", "motion", ...place]);
-    expect(stdout).toContain("stopped the cascade claims.{seat}#1@");
-    expect(stderr).toContain("con has a host older than 0.7.0");
-  },
-);
+test.skipIf(!hasRelease).for<[string, Build]>([
+  ["0.5.0", FIFTH_RELEASE],
+  ["0.6.0", SIXTH_RELEASE],
+])("beside %s, a budget ends a cascade, and a stop warns", LONG, async ([, release]) => {
+  const { mesh, turns, ended } = await debate(["current", release], Infinity);
+  await mesh.publish(Claims, motion, { id: "motion", budget: { calls: 20 } });
+  await ended();
+  const handled = new Set(turns.map(({ text }) => text)).size;
+  expect(handled).toBeGreaterThan(15);
+  expect(handled).toBeLessThanOrEqual(41); // each release has a count
+  const place = ["--server", meshes.broker.url, "--mesh", meshes.name];
+  const { stdout, stderr } = await plexus(["task", "cancel", "--cascade", "motion", ...place]);
+  expect(stdout).toContain("stopped the cascade claims.{seat}#1@");
+  expect(stderr).toContain("con has a host older than 0.7.0");
+});

@@ -2,7 +2,7 @@ import { jetstreamManager } from "@nats-io/jetstream";
 import { agent, role, topic, type Listening } from "@plexus/core";
 import { consoleRole } from "@plexus/gateway";
 import type { Mesh } from "@plexus/mesh";
-import { END, START, StateGraph, graphTask, hostGraph } from "@plexus/workflow";
+import { END, START, StateGraph, graphTask, hostGraph, remoteGraph } from "@plexus/workflow";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { fired, gate, metric, silent, upTo, useMeshes } from "../../support/mesh.ts";
@@ -182,5 +182,29 @@ test("a stop cancels a run, whose compensation still reaches other agents", asyn
   await mesh.publish(Plots, { n: 1 });
   await waits.opened;
   await mesh.tasks.stopCascade("plots#1");
+  await expect.poll(() => seen).toEqual([-1]);
+});
+
+test("of a run that fails after a stop, only the compensation reaches other agents", async () => {
+  const mesh = await meshes.join();
+  const seen: number[] = [];
+  const graph = new StateGraph({ n: z.number() }, { name: "weeding" })
+    .addNode("dig", () => ({}), { compensate: () => mesh.publish(Shoots, -1) })
+    .addNode("fail", async () => {
+      await counts(mesh).toMatchObject({ completed: 1 });
+      await mesh.tasks.stopCascade("seeds#1");
+      await mesh.publish(Shoots, 1);
+      throw new Error("Frost.");
+    })
+    .addEdge(START, "dig")
+    .addEdge("dig", "fail")
+    .addEdge("fail", END)
+    .compile();
+  const Weeds = topic("weeds", { schema: z.number() });
+  await mesh.host(Grower, { grow: (n) => seen.push(n) });
+  await hostGraph(mesh, graph);
+  await mesh.subscribe(Weeds, async (n) => void (await remoteGraph(mesh, graph).invoke({ n })));
+  await mesh.host(sower(), { sow: (n) => mesh.publish(Weeds, n) });
+  await mesh.publish(Seeds, 0);
   await expect.poll(() => seen).toEqual([-1]);
 });

@@ -25,7 +25,11 @@ for (const [name, from, to] of [
       await mesh.publish(Spoken, { text, at: Date.now(), pid: process.pid }, { detached: true });
       if (text.startsWith("aside")) return;
       await sleep(50); // in place of a model
-      for (const n of [0, 1]) context.emit(to, { seat: (2 * seat + n) % 16, text: text + n });
+      for (const n of [0, 1]) {
+        const reply = { seat: (2 * seat + n) % 16, text: text + n };
+        if (typeof context.emit === "function") context.emit(to, reply);
+        else await mesh.publish(to, reply, { id: reply.text }); // 0.5.0 has no emit
+      }
     },
   });
 }
