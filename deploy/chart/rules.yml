@@ -349,7 +349,7 @@ groups:
         annotations:
           summary: "{{ $value }} events of {{ $labels.topic }} wait for {{ $labels.subscription }}, which no process hosts."
           action: "Start its agent, and read why it ended in its log. If you no longer need the listener, run `plexus topic remove`."
-          runbook: docs/guides/listeners.md#lag-and-stuck-keys
+          runbook: docs/operating/listeners.md#lag-and-stuck-keys
 
       - alert: PlexusListenerStalled
         expr: |
@@ -361,7 +361,7 @@ groups:
         annotations:
           summary: "An event of {{ $labels.topic }} has waited for {{ $labels.subscription }} for {{ $value | humanizeDuration }}."
           action: "Run `plexus topic stuck` for the reason. If no key fails, start more instances, or drop a stale backlog with `plexus topic skip`."
-          runbook: docs/guides/listeners.md#lag-and-stuck-keys
+          runbook: docs/operating/listeners.md#lag-and-stuck-keys
 
       - alert: PlexusSubscriptionLags
         expr: |
@@ -373,7 +373,7 @@ groups:
         annotations:
           summary: "Subscription {{ $labels.subscription }} of {{ $labels.topic }} is {{ $value }} events behind, and does not catch up."
           action: "Run `plexus topic lag`. Start subscribers before the topic drops its oldest events."
-          runbook: docs/guides/listeners.md#lag-and-stuck-keys
+          runbook: docs/operating/listeners.md#lag-and-stuck-keys
 
       - alert: PlexusEventsNearExpiry
         expr: |
@@ -383,7 +383,7 @@ groups:
         annotations:
           summary: "An event has waited for {{ $labels.subscription }} for over half of the time that {{ $labels.topic }} keeps it."
           action: "Run `plexus topic lag` and `plexus topic stuck`. Start or resume the subscription, or lengthen the topic's keep."
-          runbook: docs/guides/listeners.md#expired-events
+          runbook: docs/operating/listeners.md#expired-events
 
       - alert: PlexusEventsExpired
         expr: |
@@ -393,7 +393,7 @@ groups:
         annotations:
           summary: "Topic {{ $labels.topic }} has deleted events that {{ $labels.subscription }} had not handled, {{ $value }} so far."
           action: "Run `plexus topic lag`. Raise the topic's keep or maxBytes. If the subscription is retired, run `plexus topic remove`."
-          runbook: docs/guides/listeners.md#expired-events
+          runbook: docs/operating/listeners.md#expired-events
 
       - alert: PlexusEventsLost
         expr: |

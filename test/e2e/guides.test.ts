@@ -25,6 +25,7 @@ const PAGES = {
   "guides/journals": 3,
   "guides/state-and-locks": 2,
   "workflow/patterns": 6,
+  "operating/listeners": 1,
   "operating/monitoring": 1,
 };
 
