@@ -118,6 +118,17 @@ test("a hosted agent waits for the outage of an agent that it calls, unless a ca
   await expect.poll(() => service.booked, { timeout: 30_000 }).toBe(1);
 });
 
+test("the tries of an outage do not use up a budget of calls", async () => {
+  const [mesh, service] = [await meshes.join(), carrier(7)];
+  const ship = { on: { topic: Parcels, budget: { calls: 1 } }, durable: { retry: QUICK } };
+  await mesh.host(Rates, { quote: service.book });
+  await mesh.host(agent("depot", { capabilities: { ship } }), {
+    ship: (parcel) => mesh.get(Rates).quote(parcel),
+  });
+  await mesh.publish(Parcels, { id: "a" });
+  await expect.poll(() => service.booked).toBe(1);
+});
+
 test("a named subscription waits in its last delivery", async () => {
   const [mesh, service] = [await meshes.join(), carrier(10)];
   await mesh.subscribe(Parcels, () => void service.book(), { name: "pickups", retry: QUICK });

@@ -20,7 +20,7 @@ import { EffectRecords, type Recording } from "./effect-records.ts";
 import type { HandledEvent } from "../../messaging/calls/listener-context.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
 import { LINKS, eventOf, isUnattended } from "../tasks/message.ts";
-import { waitsOutOutages } from "../tasks/retry.ts";
+import { waitsOutOutages, wasRefused } from "../tasks/retry.ts";
 import { FollowUps } from "./follow-ups.ts";
 import type { GroupPart } from "./group-parts.ts";
 import type { Slot } from "./slot.ts";
@@ -72,6 +72,7 @@ export class TaskScope extends EmittingScope {
     if (links) this.links = links.split(" ");
     const { delivered, durability } = execution;
     this.unattended = isUnattended(delivered) || waitsOutOutages(delivered, durability.retry);
+    if (wasRefused(delivered)) this.repeatsCall = true;
     this.#services = services;
     this.#execution = execution;
     this.#part = part;

@@ -126,7 +126,9 @@ export class MessageChains implements Chains {
     try {
       const special = budget && { budget };
       lineage = this.inherit(scope, agent, capability, depthBelow(scope), special);
-      allowed = this.charge(lineage);
+      // The refused call was counted, and the tries of a long outage must not use the budget up.
+      if (scope?.repeatsCall) scope.repeatsCall = false;
+      else allowed = this.charge(lineage);
     } catch (error) {
       request.refused(toMeshError(error));
       return;
