@@ -317,7 +317,7 @@ groups:
           sum by (mesh, loop) ((plexus_slow_loops_total unless last_over_time(plexus_slow_loops_total[1h] offset 15m)) or increase(plexus_slow_loops_total[15m])) > 0
         labels: { severity: warning }
         annotations:
-          summary: "A cascade or a slow cycle keeps starting itself again: {{ $labels.loop }}."
+          summary: 'A cascade or a slow cycle keeps starting itself again: {{ $labels.loop }}.{{ with printf "plexus_cascade_info{mesh=%q,loop=%q}" $labels.mesh $labels.loop | query }} Its first event is {{ . | first | label "event" }}.{{ end }}'
           action: "If that is not intended, stop a cascade with `plexus task cancel --cascade`, or `plexus halt` one of its agents. The warning in the host's log names the first event, or the option that ends the cycle."
           runbook: docs/guides/budgets.md#loops
 

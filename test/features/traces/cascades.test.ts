@@ -43,6 +43,7 @@ test.each([
   await mesh.publish(Seeds, 0);
   await counts(mesh).toMatchObject({ completed: 62 });
   expect(await metric(mesh, "plexus_slow_loops_total")).toBe(reports);
+  expect(await metric(mesh, "plexus_cascade_info", { event: `${Seeds.name}#1` })).toBe(reports);
 });
 
 test.each([

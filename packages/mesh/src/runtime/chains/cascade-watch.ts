@@ -39,7 +39,7 @@ export class CascadeWatch {
     const loop = [...names, listener].join(" → ");
     const event = id.slice(0, id.lastIndexOf("@"));
     this.#reported.set(key, { report: { id, event, loop, returns }, atMs: nowMs() });
-    metrics.work.slowLoop(this.#label(names));
+    metrics.work.cascade(this.#label(names), event);
     if (!Number.isInteger(Math.log2(returns / RETURNS))) return; // log only when it has doubled
     const text = `event ${event} has caused a cascade: ${returns} events have come round the loop ${loop}. Stop it with plexus task cancel --cascade '${id}', or bound it with budget in on`;
     log.warn({ cascade: id, event, loop, returns }, text);
