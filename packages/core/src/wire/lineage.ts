@@ -27,8 +27,11 @@ export interface Cascade {
   readonly id: string;
   /** The listeners that have led to the message, each once, and the latest last. */
   readonly way: readonly string[];
-  /** In the task of a group whose events have different cascades: the id for each event. */
-  readonly members?: readonly string[] | undefined;
+  /**
+   * In the task of a group whose events have different cascades: the id for each event, joined by
+   * spaces. Each send decodes the lineage, and only a stop needs the single ids.
+   */
+  readonly members?: string | undefined;
 }
 
 /** The limits that the sender of a request sets for all messages that the request causes. */
@@ -160,7 +163,7 @@ function readCascade([id, way, members]: unknown[]): Cascade | undefined {
   return {
     id,
     way: way.slice(-MAX_LOOP).filter(isSubject),
-    ...(Array.isArray(members) && members.every(isCascadeId) && { members }),
+    ...(typeof members === "string" && { members }),
   };
 }
 

@@ -121,7 +121,7 @@ export class Halts {
   ): MeshError | undefined {
     const cascade = this.stops.size > 0 ? cascadeOf(message?.lineage) : undefined;
     const stop = cascade && this.stops.get(cascade.id);
-    if (!stop || cascade.members?.some((id) => !this.stops.has(id))) return undefined;
+    if (!stop || cascade.members?.split(" ").some((id) => !this.stops.has(id))) return undefined;
     return canceledError(`${stop.by} has stopped the cascade ${stop.cascade}.`);
   }
 

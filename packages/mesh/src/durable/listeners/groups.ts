@@ -76,15 +76,19 @@ export class Groups {
 
   /** A group ends before an event that does not parse, and where the tenant or the principal changes. */
   async #gather(first: ReadEvent, later: readonly number[]): Promise<ReadEvent[]> {
-    const { maxPayload } = this.#subscription.tasks.runtime.link;
+    const { on, tasks } = this.#subscription;
+    const { maxPayload } = tasks.runtime.link;
     const group = [first];
     let bytes = MAX_GROUP_BYTES - first.message.data.length;
     let idBytes = Math.min(MAX_IDS_BYTES, maxPayload / 8);
+    let lineageBytes = maxPayload / 4;
     for await (const next of this.#reader.each(later)) {
       bytes -= next.message.data.length;
       const listed = [next.id].concat(next.externalId ?? [], recordedTrace(next));
       idBytes -= Buffer.byteLength(JSON.stringify(listed)) - 1;
-      if (bytes < 0 || idBytes < 0 || !this.#isSound(next)) break;
+      const cascade = cascadeIdOf(on.topic.name, next);
+      lineageBytes -= Buffer.byteLength(cascade) + 1;
+      if (Math.min(bytes, idBytes, lineageBytes) < 0 || !this.#isSound(next)) break;
       if (next.key !== first.key || tenantOf(next) !== tenantOf(first)) break;
       if (next.envelope!.principal !== first.envelope!.principal) break;
       group.push(next);

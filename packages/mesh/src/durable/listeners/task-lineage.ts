@@ -26,7 +26,7 @@ export function taskLineage(
     typeof given === "number" ? { hops: given, trail: [] } : readLineage(given);
   const ids = events.map((event) => cascadeIdOf(on.topic.name, event));
   const others = before.cascade?.way.filter((one) => one !== name) ?? [];
-  const members = new Set(ids).size > 1 ? ids : undefined;
+  const members = new Set(ids).size > 1 ? ids.join(" ") : undefined;
   const lineage = { ...before, cascade: { id: ids[0]!, way: [...others, name], members } };
   if (before.limits || !on.budget) return packLineage(lineage);
   const trail = before.trail.length > 0 ? before.trail : [on.topic.name];

@@ -58,7 +58,7 @@ export async function handleGroup(run: GatedRun, handle: Handle): Promise<WorkOu
 /** The indexes of the events whose cascades were stopped while their group was queued. */
 function stoppedEvents({ owner, envelope, input }: GatedRun): number[] {
   const { stops } = owner.services.runtime.halts;
-  const members = stops.size > 0 ? cascadeOf(envelope.lineage)?.members : undefined;
+  const members = stops.size > 0 ? cascadeOf(envelope.lineage)?.members?.split(" ") : undefined;
   if (members?.length !== (input as unknown[]).length) return [];
   return members.flatMap((id, at) => (stops.has(id) ? at : []));
 }

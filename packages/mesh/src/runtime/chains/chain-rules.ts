@@ -159,7 +159,9 @@ export class MessageChains implements Chains {
   /** The cascade of a handler's next message. A group continues its first that is not stopped. */
   #continued({ cascade }: Lineage, delayMs: number): Cascade | undefined {
     if (cascade === undefined || undoing.getStore()) return undefined;
-    const id = cascade.members?.find((one) => !this.#runtime.halts.stops.has(one)) ?? cascade.id;
+    const { stops } = this.#runtime.halts;
+    const members = stops.has(cascade.id) ? cascade.members?.split(" ") : undefined;
+    const id = members?.find((one) => !stops.has(one)) ?? cascade.id;
     return { id, way: delayMs >= MS_PER_HOP ? [] : cascade.way }; // a cycle that pauses is meant to run
   }
 
