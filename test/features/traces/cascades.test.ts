@@ -209,3 +209,21 @@ test("of a run that fails after a stop, only the compensation reaches other agen
   await mesh.publish(Seeds, 0);
   await expect.poll(() => seen).toEqual([-1]);
 });
+
+test("a reported cascade shares no group with other events", async () => {
+  const mesh = await meshes.join();
+  const seen: number[][] = [];
+  const reap = { on: { topic: Seeds, gather: true } } as const;
+  await mesh.host(agent("reaper", { capabilities: { reap } }), {
+    async reap(all) {
+      seen.push(all);
+      if (all[0] !== 0) return;
+      await mesh.publish(Seeds, -1, { detached: true });
+      for (const n of upTo(50)) await mesh.publish(Seeds, n + 1);
+      await mesh.publish(Seeds, -2, { detached: true });
+      await expect.poll(() => metric(mesh, "plexus_slow_loops_total")).toBe(1);
+    },
+  });
+  await mesh.publish(Seeds, 0);
+  await expect.poll(() => seen.map(({ length }) => length)).toEqual([1, 1, 50, 1]);
+});

@@ -43,6 +43,7 @@ export interface Chains {
   readonly cascades: {
     /** Counts an event that a listener has read, and reports its cascade if that keeps looping. */
     arrived(listener: string, cascade: Cascade | undefined): void;
+    isReported(listener: string, id: string): boolean;
     /** The cascades that this process has lately reported for an agent. */
     reported(agent: string): ReportedCascade[];
   };

@@ -76,8 +76,10 @@ export class Groups {
 
   /** A group ends before an event that does not parse, and where the tenant or the principal changes. */
   async #gather(first: ReadEvent, later: readonly number[]): Promise<ReadEvent[]> {
-    const { on, tasks } = this.#subscription;
+    const { name, on, tasks } = this.#subscription;
     const { maxPayload } = tasks.runtime.link;
+    const isReported = (id: string) => tasks.runtime.chains.cascades.isReported(name, id);
+    const firstCascade = cascadeIdOf(on.topic.name, first);
     const group = [first];
     let bytes = MAX_GROUP_BYTES - first.message.data.length;
     let idBytes = Math.min(MAX_IDS_BYTES, maxPayload / 8);
@@ -91,6 +93,8 @@ export class Groups {
       if (Math.min(bytes, idBytes, lineageBytes) < 0 || !this.#isSound(next)) break;
       if (next.key !== first.key || tenantOf(next) !== tenantOf(first)) break;
       if (next.envelope!.principal !== first.envelope!.principal) break;
+      // What a group sends has one cascade, so a stop would miss the loop or hit the other events.
+      if (cascade !== firstCascade && [cascade, firstCascade].some(isReported)) break;
       group.push(next);
     }
     return group;

@@ -45,6 +45,10 @@ export class CascadeWatch {
     log.warn({ cascade: id, event, loop, returns }, text);
   }
 
+  isReported(listener: string, id: string): boolean {
+    return this.#reported.has(`${listener} ${id}`);
+  }
+
   reported(agent: string): ReportedCascade[] {
     return [...this.#reported]
       .filter(([key, { atMs }]) => key.startsWith(`${agent}.`) && nowMs() - atMs < SHOWN_MS)
