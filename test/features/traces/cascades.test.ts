@@ -1,5 +1,5 @@
 import { jetstreamManager } from "@nats-io/jetstream";
-import { agent, role, topic, type Listening } from "@plexus/core";
+import { agent, entity, role, topic, type Listening } from "@plexus/core";
 import { consoleRole } from "@plexus/gateway";
 import type { Mesh } from "@plexus/mesh";
 import { END, START, StateGraph, graphTask, hostGraph, remoteGraph } from "@plexus/workflow";
@@ -226,4 +226,26 @@ test("a reported cascade shares no group with other events", async () => {
   });
   await mesh.publish(Seeds, 0);
   await expect.poll(() => seen.map(({ length }) => length)).toEqual([1, 1, 50, 1]);
+});
+
+test("a stop cancels a stored command, and other commands of its key go on", async () => {
+  const mesh = await meshes.join();
+  const seen: number[] = [];
+  const Bed = entity("bed", {
+    partitions: 1,
+    state: z.number(),
+    initial: () => 0,
+    events: {},
+    fold: {},
+    commands: { fill: { input: z.number(), output: z.void() } },
+  });
+  await mesh.host(sower(), {
+    sow: async (n, { id }) => void (await mesh.get(Bed, "b").fill.send(n, { id })),
+  });
+  for (const n of [1, 2]) await mesh.publish(Seeds, n);
+  await counts(mesh).toMatchObject({ completed: 2 });
+  await mesh.tasks.stopCascade("seeds#1");
+  await mesh.host(Bed, { fill: (n) => void seen.push(n) });
+  await expect.poll(() => seen).toEqual([2]);
+  expect(await mesh.deadLetters.list()).toEqual([]);
 });

@@ -11,6 +11,7 @@ import {
   type RunningAttempt,
   runAttempt,
   type AttemptedWork,
+  type AttemptFailure,
 } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import type { Outcome } from "../../data/partitions/record.ts";
@@ -58,6 +59,8 @@ export class StoredAttempts implements AttemptedWork<Outcome | undefined> {
   readonly #command: OpenCommand;
   readonly #admission: Admission | undefined;
   #attempt: number;
+  /** Set if an operator has stopped the command's cascade. */
+  #stop: MeshError | undefined;
 
   constructor(run: Run, command: OpenCommand, admission: Admission | undefined) {
     this.#run = run;
@@ -71,8 +74,15 @@ export class StoredAttempts implements AttemptedWork<Outcome | undefined> {
   async untilRecorded(): Promise<Outcome> {
     const { runtime } = this.#run.context.host.services;
     let outcome: Outcome | undefined;
-    while (!outcome) outcome = await runAttempt(runtime, this, { claim: [], prepare: [] });
+    const gates = { claim: [], prepare: [() => this.#obeyStop()] };
+    while (!outcome) outcome = await runAttempt(runtime, this, gates);
     return outcome;
+  }
+
+  #obeyStop(): AttemptFailure | undefined {
+    const { halts } = this.#run.context.host.services.runtime;
+    this.#stop = halts.stopCascade(this.#command.envelope);
+    return this.#stop && { error: this.#stop, final: true };
   }
 
   deathCount(): StoredWork | undefined {
@@ -121,7 +131,7 @@ export class StoredAttempts implements AttemptedWork<Outcome | undefined> {
   }
 
   isResult(error: MeshError): boolean {
-    return this.#run.began && isRejection(error);
+    return error === this.#stop || (this.#run.began && isRejection(error));
   }
 
   complete(outcome: WorkOutcome): Outcome | Promise<Outcome> {
