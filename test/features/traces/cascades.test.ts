@@ -159,6 +159,9 @@ test("a queued group loses only its stopped events, and its own events go on", a
     },
   });
   await expect.poll(() => seen).toEqual(["1,2,3 s1,s2,s3", "2,3 s2,s3", "2,3 s2,s3", 9]);
+  await counts(mesh).toMatchObject({ completed: 2 });
+  expect((await mesh.tasks.search({ text: "s1" })).events).toMatchObject([{ outcome: "skipped" }]);
+  expect((await mesh.tasks.search({ text: "s2" })).events).toBeUndefined();
 });
 
 test("a stop cancels a run, whose compensation still reaches other agents", async () => {

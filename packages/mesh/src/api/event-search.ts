@@ -41,9 +41,13 @@ export class EventSearch {
     const isPaged = found.total > found.tasks.length && events.some(isUnknown);
     const all = isPaged ? await tasks.search({ ...query, offset: 0, limit: Infinity }) : found;
     const handled = new Set(all.tasks.flatMap(eventsOf));
-    const mayHaveTask = ({ agent, capability, id }: FoundEvent) =>
-      all.reading || handled.has(`${agent}.${capability} ${id}`);
-    const left = events.filter((one) => !isUnknown(one) || !mayHaveTask(one));
+    const stopped = new Set(all.tasks.flatMap(stoppedEventsOf));
+    const left = events.flatMap((one): FoundEvent[] => {
+      if (!isUnknown(one)) return [one];
+      const name = `${one.agent}.${one.capability} ${one.id}`;
+      if (stopped.has(name)) return [withStop(one)];
+      return all.reading || handled.has(name) ? [] : [one];
+    });
     if (left.length > limit) incomplete.push(`Only the newest ${limit} events are listed.`);
     left.sort((a, b) => (b.storedAt ?? 0) - (a.storedAt ?? 0));
     const willContinue = reading && query.within !== undefined;
@@ -118,6 +122,16 @@ async function* tasksOf(stored: StoredSubscription, search: TopicMatches): Async
 
 function eventsOf({ agent, capability, handles }: FoundTask): string[] {
   return (handles?.ids ?? [handles?.id]).map((id) => `${agent}.${capability} ${id}`);
+}
+
+function stoppedEventsOf(task: FoundTask): string[] {
+  const stopped = task.handles?.stopped;
+  return stopped ? eventsOf(task).filter((_, at) => stopped.includes(at)) : [];
+}
+
+function withStop(event: FoundEvent): FoundEvent {
+  const reason = "An operator has stopped its cascade, so its group ran without it.";
+  return { ...event, outcome: "skipped", reason };
 }
 
 function isUnknown({ outcome }: FoundEvent): boolean {

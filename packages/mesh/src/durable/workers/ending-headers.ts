@@ -1,12 +1,13 @@
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
 import { LEDGER, type TaskLedger } from "../../runtime/sends/task-ledger.ts";
-import { EVENT, HISTORY, INPUT, KEPT_HEADERS, headersOf } from "../tasks/message.ts";
+import { EVENT, HISTORY, INPUT, KEPT_HEADERS, eventOf, headersOf } from "../tasks/message.ts";
 import type { TaskServices } from "../tasks/services.ts";
 
 interface Run {
   readonly owner: { readonly services: TaskServices };
   readonly delivered: Delivery;
   readonly ledger: TaskLedger;
+  readonly stoppedEvents?: readonly number[];
 }
 
 // The broker allows 64 kB of headers, of which the ids of a group may take half.
@@ -19,7 +20,10 @@ export function keptHeaders(run: Run): Record<string, string> {
 }
 
 export function resultHeaders(run: Run): Record<string, string> {
-  return withLedger(run, headersOf(run.delivered, INPUT, EVENT, HISTORY));
+  const { delivered, stoppedEvents: stopped } = run;
+  const headers = headersOf(delivered, INPUT, EVENT, HISTORY);
+  if (stopped) headers[EVENT] = JSON.stringify({ ...eventOf(delivered), stopped });
+  return withLedger(run, headers);
 }
 
 /** An event's task gets even an empty ledger, which tells it from a task of an earlier release. */

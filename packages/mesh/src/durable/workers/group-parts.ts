@@ -71,7 +71,8 @@ async function handleOthers(
 ): Promise<WorkOutcome> {
   const { id, owner, envelope, delivered } = run;
   const records = (run.records ??= new EffectRecords(owner.services, run, envelope));
-  const left = new Set((await records.keepFirst(STOPPED, stopped)) as number[]);
+  run.stoppedEvents = (await records.keepFirst(STOPPED, stopped)) as number[];
+  const left = new Set(run.stoppedEvents);
   const isKept = (_: unknown, at: number) => !left.has(at);
   const { ids: all = [], ...group } = eventOf(delivered)!;
   const about = { agent: owner.agent, task: id, events: all.filter((_, at) => left.has(at)) };

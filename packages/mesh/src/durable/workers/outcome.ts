@@ -79,6 +79,8 @@ export interface EndingRun {
   readonly address: TaskAddress;
   readonly delivered: Delivery;
   readonly ledger: TaskLedger;
+  /** The indexes of the events that the stop of a cascade has taken out of the group. */
+  stoppedEvents?: readonly number[];
   readonly ownership: Pick<TaskOwnership, "done" | "leaveQueued" | "yieldToRetry">;
   readonly attempt: number;
   /** The client that submitted the task, or empty if unknown. */

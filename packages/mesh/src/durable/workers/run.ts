@@ -66,6 +66,7 @@ export class TaskRun implements AttemptedWork, Execution, GatedRun, HeldRun {
   payload!: Uint8Array;
   input: unknown;
   isGroup = false;
+  stoppedEvents?: readonly number[];
   permit: Permit | undefined;
   key: PersonalKey | undefined;
   room: TaskRoom | undefined;

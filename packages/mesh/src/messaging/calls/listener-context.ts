@@ -14,6 +14,8 @@ export interface HandledEvent {
   readonly ids?: readonly string[];
   /** @internal The ids under which outside senders know the events, for searches. */
   readonly externalIds?: readonly string[];
+  /** @internal In a result: the indexes in `ids` of the events that a stop has left out. */
+  readonly stopped?: readonly number[];
 }
 
 /** The context argument of a listening capability's handler. */
