@@ -275,3 +275,14 @@ test("neither an explanation nor a search downloads other events or results", as
   expect((await reader.tasks.search({ text: "north" })).tasks).toHaveLength(3);
   expect((await sent()) - before).toBeLessThan(500_000); // each of the three streams has 1 MB
 });
+
+test("a key does not hide another key's event with that id", async () => {
+  await using mesh = await join();
+  await mesh.host(Packer, { pack() {} });
+  await mesh.publish(Orders, { shop: "n-7", item: "rug" }, { id: "n-6" });
+  for (const id of ["n-7", "n-8"]) await mesh.publish(Orders, lamp, { id });
+  await completed(mesh, 3);
+  const { tasks, events } = await mesh.tasks.search({ text: "n-7" });
+  expect(new Set(tasks.map(({ handles }) => handles?.id))).toEqual(new Set(["n-6", "n-7"]));
+  expect(events).toBeUndefined();
+});

@@ -1,4 +1,11 @@
-import { BoundedMap, getOrInsert, oneAtATime, toMeshError, type Topic } from "@plexus/core";
+import {
+  BoundedMap,
+  getOrInsert,
+  oneAtATime,
+  subjectMatches,
+  toMeshError,
+  type Topic,
+} from "@plexus/core";
 import { storedEventId } from "../../base/event-task-id.ts";
 import { ifReadable } from "../../base/expected-errors.ts";
 import { EXTERNAL_HASH, KEY_HASH, causeOf, hashKey } from "../../messaging/topics/event-labels.ts";
@@ -34,6 +41,8 @@ export interface TopicMatches {
 }
 
 const FIRST_SPAN = 500;
+/** A key may also be the id of another key's event, so this many of the newest are all read. */
+const NEWEST = 10_000;
 const MAX_SEARCHES = 256;
 
 /** Returns a topic's contract without its schema. Undefined if this role may not read its events. */
@@ -48,8 +57,8 @@ export async function readableTopic(topics: Topics, name: string): Promise<Topic
 }
 
 /**
- * Finds events by id or key. If a topic has the text in its subjects, the broker selects the events.
- * Otherwise the headers are read, newest first. A search for the same text continues the last one.
+ * Finds events by id or key in their headers, newest first. If a topic has the text in its subjects,
+ * the broker selects among the older events. A search for the same text continues the last one.
  */
 export class TopicSearch {
   readonly #topics: Topics;
@@ -95,6 +104,7 @@ export class TopicSearch {
     const history = services.js.history(source.stream);
     await history.checking;
     history.sawEnd(state);
+    const isOfKey = (subject: string) => source.isOfKey && subjectMatches(source.subject, subject);
     const key = JSON.stringify([name, source, created, history.era, text]);
     const search: TopicMatches = getOrInsert(this.#searches, key, () => ({
       topic,
@@ -105,8 +115,13 @@ export class TopicSearch {
       high: state.last_seq,
       span: FIRST_SPAN,
       lastUnlabeled: 0,
-      read: async (first: number, last: number) =>
-        addMatches(search, text, source.isOfKey, await readHeads(services, source, first, last)),
+      async read(first: number, last: number) {
+        const border = source.isOfKey ? state.last_seq - NEWEST : 0;
+        const all = services.store.source(topic);
+        const older = await readHeads(services, source, first, Math.min(last, border));
+        const newer = await readHeads(services, all, Math.max(first, border + 1), last);
+        addMatches(search, text, isOfKey, older.concat(newer));
+      },
     }));
     search.first = Math.max(1, state.first_seq);
     search.firstAt = state.messages > 0 ? Date.parse(state.first_ts) : Infinity;
@@ -140,7 +155,7 @@ async function readOlder(search: TopicMatches): Promise<void> {
 function addMatches(
   search: TopicMatches,
   text: string,
-  isOfKey: boolean,
+  isOfKey: (subject: string) => boolean,
   heads: readonly EventHead[],
 ): void {
   const { topic } = search;
@@ -154,7 +169,8 @@ function addMatches(
       search.events.push({ sequence, subject, storedAt, eventId, keyHash, by });
     if (keyHash === undefined) search.lastUnlabeled = Math.max(search.lastUnlabeled, sequence);
     if (eventId === id || head.header(EXTERNAL_HASH) === idHash) add("id");
-    else if (isOfKey || keyHash === hash || eventSubject(topic, subject) === text) add("key");
+    else if (isOfKey(subject) || keyHash === hash || eventSubject(topic, subject) === text)
+      add("key");
     else if (causeOf(head)?.task === text) add("cause");
   }
 }
