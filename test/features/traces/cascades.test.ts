@@ -252,3 +252,18 @@ test("a stop cancels a stored command, and other commands of its key go on", asy
   await expect.poll(() => seen).toEqual([2]);
   expect(await mesh.deadLetters.list()).toEqual([]);
 });
+
+test("each event of a group brings its listener's budget", async () => {
+  const mesh = await meshes.join();
+  const Beds = topic("beds", { schema: z.number(), durable: true });
+  for (const n of upTo(5)) await mesh.publish(Beds, n);
+  const on = { topic: Beds, from: "all", gather: true, budget: { calls: 1 } } as const;
+  const grown: number[] = [];
+  await mesh.host(Grower, { grow: (n) => void grown.push(n) });
+  await mesh.host(agent("planter", { capabilities: { plant: { on } } }), {
+    plant(beds, context) {
+      for (const n of beds) context.emit(Shoots, n);
+    },
+  });
+  await expect.poll(() => grown).toHaveLength(5);
+});

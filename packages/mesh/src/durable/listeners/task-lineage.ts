@@ -1,4 +1,4 @@
-import { cascadeOf, packLineage, readLineage, type Envelope, type Lineage } from "@plexus/core";
+import { cascadeOf, packLineage, readLineage, type Budget, type Envelope, type Lineage } from "@plexus/core";
 import { limitsOf } from "../../runtime/chains/budget.ts";
 import type { ListenerSubscription } from "./subscription.ts";
 
@@ -30,5 +30,15 @@ export function taskLineage(
   const lineage = { ...before, cascade: { id: ids[0]!, way: [...others, name], members } };
   if (before.limits || !on.budget) return packLineage(lineage);
   const trail = before.trail.length > 0 ? before.trail : [on.topic.name];
-  return packLineage({ ...lineage, trail, limits: limitsOf(on.budget, task) });
+  return packLineage({ ...lineage, trail, limits: limitsOf(summed(on.budget, events.length), task) });
+}
+
+/** Each event of a group brings its own budget, so that a large backlog is not refused. */
+function summed(budget: Budget, events: number): Budget {
+  const sum = { ...budget };
+  for (const name of ["calls", "usd", "tokens"] as const) {
+    const each = budget[name];
+    if (each !== undefined) sum[name] = Math.min(each * events, Number.MAX_SAFE_INTEGER);
+  }
+  return sum;
 }
