@@ -9,6 +9,35 @@ export const CORRECTED_RESULTS: readonly CorrectedResult[] = [
     error: "to deeply equal { keys: [], more: false }",
     changelog: "also lists the keys of a listener that has no host",
   },
+  // Its pages cite the property test that test/sim/listeners.test.ts has replaced.
+  {
+    release: "0.6.0",
+    file: "test/e2e/guides.test.ts",
+    test: "the tests that pages cite > exist",
+    error: "to deeply equal []",
+    changelog: "key no longer stops for good",
+  },
+  {
+    release: "0.6.0",
+    file: "test/features/console/pages.test.ts",
+    test: "the console > the page Topics > draws a listener before any event, and leads from its stuck key to the dead letter",
+    error: "triage, 0 instances",
+    changelog: "map keeps an agent that has no host",
+  },
+  {
+    release: "0.6.0",
+    file: "test/features/replay/listeners.test.ts",
+    test: "each regression is found in its own event, and nothing reaches the mesh",
+    error: "…(8) ] to deeply equal",
+    changelog: "compares the result of each effect",
+  },
+  {
+    release: "0.6.0",
+    file: "test/features/replay/listeners.test.ts",
+    test: "a change of one event exceeds the noise: label",
+    error: "to include 'value emit sorted: value.label'",
+    changelog: "compares the result of each effect",
+  },
   {
     release: "0.5.0",
     file: "packages/mesh/src/durable/workers/follow-ups.test.ts",

@@ -1,4 +1,11 @@
-import { cascadeOf, packLineage, readLineage, type Budget, type Envelope, type Lineage } from "@plexus/core";
+import {
+  cascadeOf,
+  packLineage,
+  readLineage,
+  type Budget,
+  type Envelope,
+  type Lineage,
+} from "@plexus/core";
 import { limitsOf } from "../../runtime/chains/budget.ts";
 import type { ListenerSubscription } from "./subscription.ts";
 
@@ -30,7 +37,11 @@ export function taskLineage(
   const lineage = { ...before, cascade: { id: ids[0]!, way: [...others, name], members } };
   if (before.limits || !on.budget) return packLineage(lineage);
   const trail = before.trail.length > 0 ? before.trail : [on.topic.name];
-  return packLineage({ ...lineage, trail, limits: limitsOf(summed(on.budget, events.length), task) });
+  return packLineage({
+    ...lineage,
+    trail,
+    limits: limitsOf(summed(on.budget, events.length), task),
+  });
 }
 
 /** Each event of a group brings its own budget, so that a large backlog is not refused. */
