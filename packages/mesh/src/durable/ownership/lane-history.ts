@@ -23,9 +23,12 @@ interface Watch {
   /** The tasks from this sequence on have had their first delivery within the period. */
   firstSequence: number;
   consumerSequence: number;
+  /** Until then, the lane is not pulled from. 0 once its first delivery has been looked up. */
+  heldUntilMs?: number;
   answers?: Promise<Taken[]>;
 }
 
+const MAX_HELD_MS = 1_000;
 const MAX_LANES = 10_000; // lanes of tenants come and go
 
 /**
@@ -37,10 +40,13 @@ const MAX_LANES = 10_000; // lanes of tenants come and go
 export class LaneHistory {
   readonly #services: TaskServices;
   readonly #peers: WorkerPeers;
+  readonly #resume: () => void;
   readonly #newestAt = new BoundedMap<string, { value: number }>(MAX_LANES);
   readonly #watches = new BoundedMap<string, Watch>(MAX_LANES);
 
-  constructor(services: TaskServices, peers: WorkerPeers) {
+  /** @param resume is called when a lane is no longer held */
+  constructor(services: TaskServices, peers: WorkerPeers, resume: () => void) {
+    this.#resume = resume;
     this.#services = services;
     this.#peers = peers;
   }
@@ -85,8 +91,22 @@ export class LaneHistory {
     return { newestAt: this.#newestAt.get(consumer)?.value ?? 0, running };
   }
 
-  async find({ consumer, sequence, storedAt }: Delivery): Promise<Sighting> {
-    const watch = this.#watches.get(consumer) ?? this.watch(consumer);
+  /** True while a lane's first task waits for the peers. The idle host would hoard further ones. */
+  isHeld(consumer: string): boolean {
+    const untilMs = this.#watches.get(consumer)?.heldUntilMs ?? 0;
+    return untilMs > 0 && nowMs() < untilMs;
+  }
+
+  find(delivered: Delivery): Promise<Sighting> {
+    const watch = this.#watches.get(delivered.consumer) ?? this.watch(delivered.consumer);
+    watch.heldUntilMs ??= nowMs() + MAX_HELD_MS;
+    return this.#lookUp(watch, delivered).finally(() => {
+      watch.heldUntilMs = 0;
+      this.#resume();
+    });
+  }
+
+  async #lookUp(watch: Watch, { consumer, sequence, storedAt }: Delivery): Promise<Sighting> {
     const sinceAt = watch.sinceMs + (await this.#clockOffset());
     watch.countedAfter = Math.min(watch.countedAfter, sinceAt + TOLERATED_MS);
     if (storedAt > watch.countedAfter) return "new";

@@ -192,6 +192,7 @@ export class Lanes implements Pulling {
         filter,
         weight: PRIORITIES[priorityOf(lane.priority)],
         queues: isPool(lane.tenant) ? POOL_DEPTH : 1,
+        isHeld: () => this.#history.isHeld(consumer),
         isUnlimited: this.#durable.get(lane.capability)!.durability.tenantConcurrency === Infinity,
       });
       if (this.#crowded.has(lane.capability)) this.#restIfDue(lane);

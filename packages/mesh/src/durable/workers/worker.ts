@@ -118,7 +118,7 @@ export class TaskWorker implements RunOwner {
     }
     this.#ackWaitMs = ackWaitMs;
     this.peers = new WorkerPeers(services.runtime, this.agent, this.instance, ackWaitMs);
-    this.history = new LaneHistory(services, this.peers);
+    this.history = new LaneHistory(services, this.peers, () => this.#puller.schedule());
     this.flow = new FlowControl(this, this.#durable.keys());
     this.#puller = this.#makePuller();
     this.lanes = new Lanes(services, host.info, this.#durable, this.#puller, this.history);

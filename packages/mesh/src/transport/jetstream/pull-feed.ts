@@ -11,6 +11,8 @@ export interface Source extends ConsumerAddress {
   readonly queues?: number;
   /** True if the consumer has no limit of open messages, so that a late answer means a slow broker. */
   readonly isUnlimited?: boolean;
+  /** True while no further request may be made, because its messages could not start. */
+  isHeld?(): boolean;
 }
 
 const WAIT_MS = 500; // how long a request for many messages stays open
@@ -123,7 +125,7 @@ export class Feed {
 
   /** True if the consumer may have work and too few messages are requested. */
   get hungry(): boolean {
-    return this.warm && !this.resting && this.asked <= this.#refillAt;
+    return this.warm && !this.resting && this.asked <= this.#refillAt && !this.#source.isHeld?.();
   }
 
   /**
@@ -157,6 +159,7 @@ export class Feed {
 
   /** Opens a long poll for the consumer's next single message. */
   poll(): void {
+    if (this.#source.isHeld?.()) return;
     const now = nowMs();
     if (now < this.#holdUntilMs || (this.#poll && now < this.#pollEndsMs)) return;
     if (this.#poll) this.#on.unanswered?.();
