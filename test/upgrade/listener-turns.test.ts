@@ -45,7 +45,7 @@ async function judge(...failing: number[]) {
 describe.skipIf(!hasRelease).each([
   ["an upgrade from 0.6.0", SIXTH_RELEASE, "current"],
   ["a rollback to 0.6.0", "current", SIXTH_RELEASE],
-] as const)("in %s", { timeout: 120_000 }, (_, from, to) => {
+] as const)("in %s", { timeout: 120_000 }, (_name, from, to) => {
   test("the retries that one release has listed get their turns from the other", async () => {
     const { steps, release, publish, lagIs, retryAll } = await judge(0, 1, 2);
     await using first = await host(from, "continue");

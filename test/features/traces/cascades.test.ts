@@ -64,6 +64,7 @@ test("an event keeps the budget that it arrives with", async () => {
   await mesh.publish(Seeds, 1, { budget: { calls: 1 } });
   await mesh.publish(Seeds, 2);
   await counts(mesh).toMatchObject({ completed: 1, dead: 1 });
+  expect(await mesh.tasks.deadLetters.list()).toMatchObject([{ reason: "BUDGET_EXCEEDED" }]);
 });
 
 test.each([{ calls: -1 }, { call: 1 }, { time: "soon" }, 5, null])("%j is no budget", (budget) => {

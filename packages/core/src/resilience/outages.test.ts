@@ -87,7 +87,7 @@ test("a breaker's lone failure gets one wait, or the whole wait of its step", ()
 });
 
 test("a task's pause for Retry-After is measured as a wait, although it uses an attempt", () => {
-  const waiting = vi.fn(() => () => undefined);
+  const waiting = vi.fn<() => () => void>(() => () => undefined);
   const observer = { log: { warn: () => undefined }, metrics: { work: { waiting } } };
   const task = { kind: "task", owner: "depot", title: "", fields: {}, isQueued: true };
   const facts = { ...task, attempt: 1, history: [], policy: resolveRetry() };

@@ -99,14 +99,8 @@ export function packLineage({ hops, trail, limits, tenant, rounds, cascade }: Li
   if ((limits ?? tenant ?? cascade) === undefined && !rounds)
     return Uint8Array.from(encodePayload([hops, trail]));
   const accounts = (limits?.accounts ?? []).map(
-    ({ id, calls = null, usd = null, tokens = null, counter = null, stored }) => [
-      id,
-      calls,
-      usd,
-      tokens,
-      counter,
-      ...(stored ?? []),
-    ],
+    ({ id, calls = null, usd = null, tokens = null, counter = null, stored }) =>
+      [id, calls, usd, tokens, counter].concat(stored ?? []),
   );
   const { hops: left = null, until = null } = limits ?? {};
   const fields = [hops, trail, left, until, accounts];
