@@ -8,7 +8,6 @@ export const WAITING = [
   "threads/threads",
   "e2e/graphs",
   "e2e/graph-handover",
-  "week/week",
   "lease-faults",
   "entity-faults",
   "mesh/src/mesh",
