@@ -80,7 +80,7 @@ export class LoopRecords {
     return undefined;
   }
 
-  /** What the live context told the model before a step. A further step hears nothing. */
+  /** The live context's recorded news before a step. A further step hears nothing. */
   news(name: string): unknown {
     return this.#records.get(name)?.value() ?? { texts: [] };
   }

@@ -1,7 +1,7 @@
 import { getOrInsert, toJson, type RecordOrigin } from "@plexus/core";
 import { loopEffectOf, type LoopTurn } from "./loop-records.ts";
 
-/** What an effect or a durable loop that `--run` names has come to, as plain JSON. */
+/** The result of an effect or a durable loop that `--run` names, as plain JSON. */
 export interface EffectResult {
   readonly name: string;
   /** Identifies it within the task. */

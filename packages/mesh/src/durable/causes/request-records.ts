@@ -235,7 +235,7 @@ export class RequestRecords {
   }
 }
 
-/** What a position says of an event. Undefined if its listener does not take the event. */
+/** The state of an event in a position. Undefined if its listener does not take the event. */
 function outcomeOf(stored: StoredSubscription, event: StoredEvent): FoundEvent | undefined {
   if (stored.log.copyOf !== undefined) return undefined;
   const events = [{ ...event, by: "id" as const }];

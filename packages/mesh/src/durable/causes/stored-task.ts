@@ -71,7 +71,7 @@ export async function contentsOf({ services, message, status, isResult }: Stored
   return { history: await Promise.all(clear), input: undefined };
 }
 
-/** What a listener has sent, with the values that its log may keep. */
+/** A listener's sends, with the values that its log may keep. */
 export async function sendsOf({ services, status: { id, agent } }: StoredTask) {
   const { js, store, runtime } = services;
   const record = await js.last(store.effects, runtime.subjects.effect(id, escapeKey(SEND_LOG)));

@@ -18,7 +18,7 @@ import { MOST_ENTRIES } from "../search/stream-digest.ts";
 /** The facts about a stored event that its subject and headers show. */
 export interface EventMatch extends Omit<EventHead, "header"> {
   readonly eventId: string;
-  /** What the text is to the event. A `cause` is the task that has published it. */
+  /** How the text matches the event. A `cause` is the task that has published it. */
   readonly by: "id" | "key" | "cause";
   /** The hash of the key, if the subject does not have the key. */
   readonly keyHash: number | undefined;

@@ -93,7 +93,7 @@ export class Groups {
       if (Math.min(bytes, idBytes, lineageBytes) < 0 || !this.#isSound(next)) break;
       if (next.key !== first.key || tenantOf(next) !== tenantOf(first)) break;
       if (next.envelope!.principal !== first.envelope!.principal) break;
-      // What a group sends has one cascade, so a stop would miss the loop or hit the other events.
+      // A group's sends share one cascade, so a stop would miss the loop or hit the other events.
       if (cascade !== firstCascade && [cascade, firstCascade].some(isReported)) break;
       group.push(next);
     }

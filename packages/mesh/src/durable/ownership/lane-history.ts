@@ -6,7 +6,7 @@ import type { Delivery } from "../../transport/jetstream/delivery.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import type { WorkerPeers } from "./worker-peers.ts";
 
-/** What a host has taken from a lane: its newest task's `storedAt`, and the running sequences. */
+/** A host's progress in a lane: its newest task's `storedAt`, and the running sequences. */
 const Taken = z.object({ newestAt: z.number(), running: z.array(z.number()) });
 type Taken = z.infer<typeof Taken>;
 

@@ -58,7 +58,7 @@ export class HostedAgent implements AsyncDisposable, CallOwner {
     | {
         readonly load: { running: number; slots: number };
         readonly results: InstanceReport["taskResults"];
-        /** What the instance has taken from a lane, for another host of the agent. */
+        /** The instance's progress in a lane, for another host of the agent. */
         taken(consumer: string): unknown;
         /** Counts another role's messages against a budget of calls. */
         charge(charge: unknown): Promise<number>;

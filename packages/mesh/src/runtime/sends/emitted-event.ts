@@ -31,7 +31,7 @@ export function emitPrefix(work: string): string {
   return `${work}.emit-${hash("sha256", `emit ${work}`, "hex").slice(0, 12)}`;
 }
 
-/** What each event of an admitted outbox inherits from its handler's chain. */
+/** The lineage that each event of an admitted outbox inherits from its handler's chain. */
 export type Lineages = readonly (Heritage | undefined)[];
 
 /** Checks and publishes emitted events. Topics belong to a higher layer, which implements this. */
