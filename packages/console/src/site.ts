@@ -16,6 +16,7 @@ export async function site(): Promise<{ files: Record<string, string>; modules: 
       alias: {
         "decode-named-character-reference": join(sources, "markdown/entities.ts"),
         "micromark-util-html-tag-name": join(sources, "markdown/html-names.ts"),
+        "unist-util-stringify-position": join(sources, "markdown/position.ts"),
       },
     },
     transform: { target: "es2022", jsx: { runtime: "automatic", importSource: "preact" } },
@@ -24,7 +25,7 @@ export async function site(): Promise<{ files: Record<string, string>; modules: 
   });
   return {
     files: {
-      "index.html": text("index.html"),
+      "index.html": text("index.html").replaceAll(/\n\s*/g, " "),
       "icon.svg": text("icon.svg"),
       "app.js": output[0].code,
       "app.css": styles(),

@@ -52,7 +52,7 @@ export function useConcerns(questions: Data<Rows<unknown>>) {
     concern(
       {
         title: "Cascades",
-        advice: "These events have kept listeners answering each other in the last 15 minutes.",
+        advice: "These events have caused a loop in the last 15 minutes.",
         command: "plexus task cancel --cascade <event>",
       },
       useData("attention/cascades", {}, SLOW_MS),

@@ -5,7 +5,7 @@ export function StopCascade({ id }: { id: string }) {
   const stop = async () => {
     const { outdated } = await call("tasks/stop-cascade", { id });
     if (outdated.length === 0) notify("The cascade is stopped.");
-    else notify(`Hosts older than 0.7.0 ignore the stop. Halt or upgrade ${outdated.join(", ")}.`);
+    else notify(`Older hosts ignore the stop. Halt or upgrade ${outdated.join(", ")}.`);
   };
   return (
     <Action
