@@ -16,6 +16,8 @@ export type Sighting = "running" | "passed" | "new";
 /** A period in which the worker has followed a lane's consumer without a gap. */
 interface Watch {
   readonly sinceMs: number;
+  /** False if the period follows a reconnect or a lost consumer. */
+  readonly isFirst: boolean;
   /** The `storedAt` of the newest task that the worker had taken before this period. */
   readonly ownAt: number;
   /** The consumer has counted every delivery of the tasks that were stored after this time. */
@@ -55,6 +57,7 @@ export class LaneHistory {
   watch(consumer: string): Watch {
     const watch = {
       sinceMs: nowMs(),
+      isFirst: this.#watches.get(consumer) === undefined,
       ownAt: this.#newestAt.get(consumer)?.value ?? 0,
       countedAfter: Infinity,
       firstSequence: Infinity,
@@ -108,7 +111,9 @@ export class LaneHistory {
 
   async #lookUp(watch: Watch, { consumer, sequence, storedAt }: Delivery): Promise<Sighting> {
     const sinceAt = watch.sinceMs + (await this.#clockOffset());
-    watch.countedAfter = Math.min(watch.countedAfter, sinceAt + TOLERATED_MS);
+    // With a margin for skewed clocks, a new host would ask busy peers about its first burst.
+    const marginMs = watch.isFirst ? 0 : TOLERATED_MS;
+    watch.countedAfter = Math.min(watch.countedAfter, sinceAt + marginMs);
     if (storedAt > watch.countedAfter) return "new";
     const answers = await (watch.answers ??= this.#ask(consumer));
     watch.countedAfter = Math.max(watch.ownAt, ...answers.map(({ newestAt }) => newestAt));
