@@ -19,7 +19,12 @@ export async function site(): Promise<{ files: Record<string, string>; modules: 
         "unist-util-stringify-position": join(sources, "markdown/position.ts"),
       },
     },
-    transform: { target: "es2022", jsx: { runtime: "automatic", importSource: "preact" } },
+    transform: {
+      target: "es2022",
+      // Calls of createElement take children as arguments, which is shorter than a property.
+      jsx: { runtime: "classic", pragma: "jsxElement", pragmaFrag: "JsxFragment" },
+      inject: { jsxElement: ["preact", "createElement"], JsxFragment: ["preact", "Fragment"] },
+    },
     write: false,
     output: { format: "esm", minify: true, comments: false, codeSplitting: false },
   });
