@@ -36,7 +36,7 @@ function row(info: TopicInfo): string[] {
     empty ? "-" : `${info.firstSequence}-${info.lastSequence}`,
     String(info.bytes),
     ago(info.lastAt),
-    uptime(info.keepMs / 1_000),
+    info.keepMs === 0 ? "forever" : uptime(Math.max(1, info.keepMs / 1_000)),
     String(info.consumers),
   ];
 }
