@@ -119,6 +119,7 @@ export class Envelope implements EnvelopeFields {
   readonly #payload: number;
   readonly #payloadEnd: number;
   readonly #lineage: number;
+  #heritage: Heritage | undefined;
   readonly #origin: number = 0;
 
   /** Reads the fields at the cursor. Throws `BAD_MESSAGE` if a field does not have the type that the wire format specifies. */
@@ -209,7 +210,9 @@ export class Envelope implements EnvelopeFields {
 
   /** A binary lineage is a view of the received bytes, not a copy. */
   get lineage(): Heritage | undefined {
-    return this.#lineage === 0 ? undefined : heritageAt(this.#bytes, this.#lineage);
+    if (this.#lineage === 0) return undefined;
+    // Always the same view, so that `readLineage` decodes it only once.
+    return (this.#heritage ??= heritageAt(this.#bytes, this.#lineage));
   }
 
   get depth(): number {

@@ -62,6 +62,8 @@ const MAX_LOOP = 12;
 const MAX_NAME = 80;
 const MAX_ACCOUNTS = 16;
 const PRINTABLE = /^[!-~]*$/;
+/** A handler's context, its gates and each of its sends all read the same lineage. */
+const DECODED = new WeakMap<Uint8Array, Lineage>();
 
 /** Appends an agent's or topic's name to the names of a call chain. A list that is too long keeps its first and its latest names. */
 export function extendTrail(trail: readonly string[], name: string): readonly string[] {
@@ -97,7 +99,7 @@ function least(a: number | undefined, b: number | undefined): number | undefined
 /** Encodes a lineage for an envelope. */
 export function packLineage({ hops, trail, limits, tenant, rounds, cascade }: Lineage): Uint8Array {
   if ((limits ?? tenant ?? cascade) === undefined && !rounds)
-    return Uint8Array.from(encodePayload([hops, trail]));
+    return new Uint8Array(encodePayload([hops, trail]));
   const accounts = (limits?.accounts ?? []).map(
     ({ id, calls = null, usd = null, tokens = null, counter = null, stored }) =>
       [id, calls, usd, tokens, counter].concat(stored ?? []),
@@ -107,14 +109,20 @@ export function packLineage({ hops, trail, limits, tenant, rounds, cascade }: Li
   if (cascade) {
     const { id, way, members = null } = cascade;
     const place = [id, way.slice(-MAX_LOOP), members];
-    return Uint8Array.from(encodePayload([...fields, tenant ?? null, rounds ?? 0, place]));
+    return new Uint8Array(encodePayload([...fields, tenant ?? null, rounds ?? 0, place]));
   }
-  if (rounds) return Uint8Array.from(encodePayload([...fields, tenant ?? null, rounds]));
-  return Uint8Array.from(encodePayload(tenant === undefined ? fields : [...fields, tenant]));
+  if (rounds) return new Uint8Array(encodePayload([...fields, tenant ?? null, rounds]));
+  return new Uint8Array(encodePayload(tenant === undefined ? fields : [...fields, tenant]));
 }
 
 /** The inverse of {@link packLineage}. Other programs write envelopes too, so malformed data is read as the lineage of a root. */
 export function readLineage(packed: Uint8Array): Lineage {
+  let lineage = DECODED.get(packed);
+  if (lineage === undefined) DECODED.set(packed, (lineage = decodeLineage(packed)));
+  return lineage;
+}
+
+function decodeLineage(packed: Uint8Array): Lineage {
   let value: unknown;
   try {
     value = decodePayload(packed);
