@@ -208,7 +208,8 @@ export class EntityCall implements Pending {
 
   /** Retries after an owner's death, but only a few times, because the command itself may be crashing the owners. */
   ownerDied(): void {
-    if (++this.#delivery.lost <= this.#maxLost) return this.#pause();
+    this.#delivery.recordLoss(this.frame);
+    if (this.#delivery.lost <= this.#maxLost) return this.#pause();
     const text = `${this.#what}: ${this.#delivery.lost} owners of its partition vanished before they answered.`;
     this.#fail(new MeshError("AGENT_LOST", text));
   }

@@ -32,7 +32,7 @@ export class CommandDelivery {
 
   /** True if some process may have received the command, because no "no responders" reply came. */
   get arrived(): boolean {
-    return this.wasCutOff || this.lost > 0 || Boolean(this.earlierFrames?.size);
+    return this.wasCutOff || Boolean(this.earlierFrames?.size);
   }
 
   /** True if the command was sent so long ago that a "no responders" reply would have arrived by now. */
@@ -57,6 +57,12 @@ export class CommandDelivery {
       (this.earlierFrames ??= new Set()).add(frame);
       this.unownedMs = undefined;
     }
+  }
+
+  /** Counts a lost owner. It may have had the last send, unless a late "no responders" follows. */
+  recordLoss(frame: string | undefined): void {
+    (this.earlierFrames ??= new Set()).add(frame);
+    this.lost++;
   }
 
   /** Records that the last send has found no owner, and returns the time of the next send. */

@@ -345,7 +345,7 @@ test("a command without a host fails with NO_AGENT, although the broker says so 
   await send(100);
   proxy.hold("toClient");
   const error = send(3_000);
-  await send(400); // the first command is sent again meanwhile
+  await send(1_400); // the first command is sent again meanwhile, and its partition is probed
   await proxy.heal();
 
   expect(await error).toMatchObject({ code: "NO_AGENT" });
