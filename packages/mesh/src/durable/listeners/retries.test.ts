@@ -6,6 +6,9 @@ import type { Mesh } from "../../mesh.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
 import { EVENT, RECHECK, TURN } from "../tasks/message.ts";
 import { mayBeCopy } from "../ownership/copies.ts";
+import { sessions } from "../../session-of.ts";
+import { PositionLog } from "./position-log.ts";
+import { positionSubject } from "./subscription.ts";
 
 const meshes = useMeshes();
 
@@ -170,6 +173,11 @@ test("a waiting retry moves with an agent that is isolated", async () => {
   const first = await mesh.host(triage(), { sort: one.sort });
   await publish(mesh, 1);
   const [early] = await letters(mesh, 1);
+  // The next host would hold the key for a dead letter that the stored position still lists.
+  const tasks = sessions.get(mesh)!.tasks.services("triage");
+  const position = () =>
+    new PositionLog(tasks, positionSubject(tasks, "triage", "sort", Tickets.name)).read();
+  await expect.poll(async () => (await position())?.keys.size).toBe(0);
   await first.drain();
   const second = await mesh.host(Triage, { sort: one.sort });
   await publish(mesh, 2, 4);
