@@ -1,7 +1,15 @@
 import { agent, entity, topic, type RetryPolicy } from "@plexus/core";
 import { hostRecorded } from "@plexus/frameworks";
 import { breaker } from "@plexus/llm";
-import { END, START, StateGraph, graphTask, hostGraph } from "@plexus/workflow";
+import {
+  END,
+  MemoryCheckpointer,
+  START,
+  StateGraph,
+  graphTask,
+  hostGraph,
+  remoteGraph,
+} from "@plexus/workflow";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { useMeshes } from "../../support/mesh.ts";
@@ -84,6 +92,62 @@ test.each(["handler", "graph"])(
     await expect.poll(() => service.booked).toBe(1);
   },
 );
+
+/** A graph that pays, and then books a pickup. */
+function shipping(service: ReturnType<typeof carrier>, retry?: RetryPolicy) {
+  const paid: string[] = [];
+  const builder = new StateGraph(Parcel.shape, { name: "shipping" })
+    .addNode("pay", ({ id }) => (paid.push(id), {}))
+    .addNode("book", () => (service.book(), {}), retry ? { retry } : {})
+    .addEdge(START, "pay")
+    .addEdge("pay", "book")
+    .addEdge("book", END);
+  return { paid, builder };
+}
+
+test.each(["local", "hosted"])("a listener's %s run continues after an outage", async (kind) => {
+  const [mesh, service] = [await meshes.join(), carrier(7)];
+  const { paid, builder } = shipping(service);
+  await using _ = await hostGraph(mesh, builder.compile());
+  const local = builder.compile({ checkpointer: new MemoryCheckpointer() });
+  const graph = kind === "local" ? local : remoteGraph(mesh, builder.compile());
+  await mesh.host(depot(), {
+    ship: async (parcel, { id }) => void (await graph.invoke(parcel, { thread: id, id })),
+  });
+  await mesh.publish(Parcels, { id: "a" });
+  await expect.poll(() => service.booked).toBe(1);
+  expect(paid).toEqual(["a"]);
+  expect(await mesh.tasks.deadLetters.list()).toEqual([]);
+});
+
+test("a listener starts a run again that had finished nothing", async () => {
+  const [mesh, service] = [await meshes.join(), carrier(7)];
+  const graph = new StateGraph(Parcel.shape)
+    .addNode("book", () => (service.book(), {}))
+    .addEdge(START, "book")
+    .addEdge("book", END)
+    .compile();
+  await mesh.host(depot(), { ship: async (parcel) => void (await graph.invoke(parcel)) });
+  await mesh.publish(Parcels, { id: "a" });
+  await expect.poll(() => service.booked).toBe(1);
+});
+
+test.each([
+  ["would pay again", undefined, /would repeat finished steps/],
+  ["states its node's attempts", { attempts: 1 }, /HTTP 503/],
+])("a listener does not wait for a run that %s", async (_, retry, message) => {
+  const [mesh, service] = [await meshes.join(), carrier(1)];
+  const { paid, builder } = shipping(service, retry);
+  const graph = builder.compile({ checkpointer: new MemoryCheckpointer() });
+  await mesh.host(depot(), {
+    ship: async (parcel, { id }) => void (await graph.invoke(parcel, retry && { thread: id, id })),
+  });
+  await mesh.publish(Parcels, { id: "a" });
+  await expect
+    .poll(async () => (await mesh.tasks.deadLetters.list()).map((letter) => letter.message))
+    .toEqual([expect.stringMatching(message)]);
+  expect([paid, service.asked]).toEqual([["a"], 1]);
+});
 
 test("a listener does not wait again for a task that has given up", async () => {
   const mesh = await meshes.join();

@@ -43,7 +43,10 @@ export function outageOf(error: unknown, nowMs = Date.now()): Outage | undefined
   try {
     for (let i = 0; i < Math.min(errors.length, MAX_ERRORS); i++) {
       const one = errors[i];
-      if (!isObject(one) || isJudged(one)) continue;
+      if (!isObject(one)) continue;
+      const ofRun = outageOfRun(one);
+      if (ofRun) return ofRun;
+      if (isJudged(one)) continue;
       byBreaker ??= declared.get(one);
       const found = received(one["outage"]) ?? refused(one, nowMs) ?? unreachable(one);
       if (found) return byBreaker?.kind === "trial" ? { ...found, kind: "trial" } : found;
@@ -76,6 +79,12 @@ function isJudged({ name, code, retryable, details }: Fields): boolean {
   if (name !== "MeshError") return false;
   if (retryable === false && code !== "AGENT_FAILED") return true;
   return isObject(details) && ["model", "group", "task", "run"].some((field) => field in details);
+}
+
+/** A failed run names its outage if its caller can try again without repeating a step. */
+function outageOfRun({ details }: Fields): Outage | undefined {
+  const isOfRun = isObject(details) && "run" in details && !("task" in details);
+  return isOfRun ? received(details["outage"]) : undefined;
 }
 
 function refused(error: Fields, nowMs: number): Outage | undefined {

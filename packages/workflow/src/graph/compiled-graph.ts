@@ -4,6 +4,7 @@ import { MemoryCache } from "../model/node-cache.ts";
 import { Command } from "../model/command.ts";
 import { drawGraph } from "./drawing.ts";
 import { GraphLog } from "../runner/graph-log.ts";
+import { outageForCaller, repeatOf, type Repeat } from "../runner/run-outage.ts";
 import { RunStarter } from "../runner/run-starter.ts";
 import { cancelRun } from "../runner/cancel.ts";
 import type { Driver } from "../runner/driver.ts";
@@ -79,7 +80,7 @@ export class CompiledGraph<Input = unknown, Output = unknown> {
     options: InvokeOptions = {},
   ): Promise<RunResult<Output>> {
     const { thread = newId() } = options;
-    return this.#result(thread, await this.#run(thread, input, options));
+    return await this.#run(thread, input, options);
   }
 
   /** Like `invoke`, but streams the run's progress. `result` resolves to the value that `invoke` would return. */
@@ -89,10 +90,7 @@ export class CompiledGraph<Input = unknown, Output = unknown> {
   ): AsyncIterable<StreamItem<M>> & { readonly result: Promise<RunResult<Output>> } {
     const { thread = newId(), mode = "updates" as M } = options;
     const stream = new RunStream<StreamItem<M>>(typeof mode === "string" ? [mode] : mode);
-    const result = this.#run(thread, input, { ...options, listener: stream }).then((run) =>
-      this.#result(thread, run),
-    );
-    return stream.until(result);
+    return stream.until(this.#run(thread, input, { ...options, listener: stream }));
   }
 
   /**
@@ -153,8 +151,9 @@ export class CompiledGraph<Input = unknown, Output = unknown> {
    */
   async resume(
     thread: string,
-    { id, listener }: Pick<InvokeOptions, "id" | "listener"> = {},
+    options: Pick<InvokeOptions, "id" | "listener"> = {},
   ): Promise<RunResult<Output>> {
+    const { id, listener, repeat }: InvokeOptions = options;
     const run = await this.#sessions.run(thread, {}, (driver) => {
       if (driver.run.run === "") {
         throw new MeshError("NO_RUN", `On thread ${thread} there has been no run.`);
@@ -163,7 +162,7 @@ export class CompiledGraph<Input = unknown, Output = unknown> {
       if (listener) driver.listen(listener);
       return undefined;
     });
-    return this.#result(thread, run);
+    return this.#result(thread, run, repeat);
   }
 
   /** Stops executing these threads with `reason`, so that another process can take them over. Resolves once they have stopped. */
@@ -265,16 +264,27 @@ export class CompiledGraph<Input = unknown, Output = unknown> {
     return drawGraph(this.plan);
   }
 
-  #run(thread: string, input: Input | Command | null, options: InvokeOptions): Promise<RunState> {
+  #run(
+    thread: string,
+    input: Input | Command | null,
+    options: InvokeOptions,
+  ): Promise<RunResult<Output>> {
     if (input === null || input instanceof Command) {
-      return this.#sessions.run(thread, { ...options, retries: input === null }, (driver) => {
-        takeWithListener(driver, options, () => {
-          if (!wasTaken(driver, options.id)) this.#steer(driver, input, thread, options);
-        });
-        return undefined;
-      });
+      return this.#sessions
+        .run(thread, { ...options, retries: input === null }, (driver) => {
+          takeWithListener(driver, options, () => {
+            if (!wasTaken(driver, options.id)) this.#steer(driver, input, thread, options);
+          });
+          return undefined;
+        })
+        .then((run) => this.#result(thread, run));
     }
-    return this.#starter.begin(thread, input, options);
+    const { checkpointer, oversight } = this.#options;
+    const keepsThread = checkpointer !== undefined && options.thread !== undefined;
+    const repeat = oversight ? options.repeat : repeatOf(keepsThread, options.id);
+    return this.#starter
+      .begin(thread, input, repeat ? { ...options, repeat } : options)
+      .then((run) => this.#result(thread, run, repeat));
   }
 
   /** Answers or continues a run. Validates the request first, so that an invalid request records nothing. */
@@ -301,8 +311,9 @@ export class CompiledGraph<Input = unknown, Output = unknown> {
       });
   }
 
-  #result(thread: string, run: RunState): RunResult<Output> {
-    if (run.status === "failed" || run.status === "canceled") throw failure(thread, run);
+  #result(thread: string, run: RunState, repeat?: Repeat): RunResult<Output> {
+    if (run.status === "failed" || run.status === "canceled")
+      throw failure(thread, run, outageForCaller(this.plan, run, repeat));
     // A run is still `compensating` here only if a compensation is waiting.
     const waiting = run.status === "waiting" || run.status === "compensating";
     const paused = pausedNodes(run);

@@ -144,11 +144,15 @@ export class GraphOwner implements ThreadKeeper {
       },
       // A caller who names no run only watches the thread.
       wait: ({ run, ...waits }, call) =>
-        this.#follow(call, run ? waits : { ...waits, caller: "none" }, ({ listener, begun }) => {
-          begun?.(run ?? UNKNOWN);
-          const runOptions = { ...(run && { id: run }), ...(listener && { listener }) };
-          return this.#graph.resume(call.thread, runOptions);
-        }),
+        this.#follow(
+          call,
+          run ? waits : { ...waits, caller: "none" },
+          ({ listener, begun, repeat }) => {
+            begun?.(run ?? UNKNOWN);
+            const runOptions = { repeat, ...(run && { id: run }), ...(listener && { listener }) };
+            return this.#graph.resume(call.thread, runOptions);
+          },
+        ),
       cancel: (message, call) => {
         const { run } = message;
         const { thread, id, audit } = call;
@@ -316,7 +320,7 @@ export class GraphOwner implements ThreadKeeper {
   /** Starts a call, or returns the pending call if this one is a repeat. */
   #begun(
     { thread, id, owned, ticket }: ThreadCall,
-    { watcher, durability }: GraphCommands["wait"],
+    { watcher, durability, repeat }: GraphCommands["wait"],
     begin: Begin,
     input: unknown,
   ): Pending {
@@ -336,6 +340,7 @@ export class GraphOwner implements ThreadKeeper {
     const runOptions = {
       thread,
       id,
+      repeat,
       detach: abandon.signal,
       begun: (begun: string): void => {
         about.run = begun;

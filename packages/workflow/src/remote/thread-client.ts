@@ -15,6 +15,7 @@ import {
 } from "@plexus/core";
 import { newId } from "../model/id.ts";
 import type { InvokeOptions } from "../runner/graph-options.ts";
+import { repeatOf, type Repeat } from "../runner/run-outage.ts";
 import {
   graphOf,
   type GraphCommands,
@@ -91,7 +92,17 @@ export class ThreadClient {
     const id = options.id === undefined ? newId() : idOf(verb, options.id);
     const run = verb === "invoke" ? id : undefined;
     const sending = run === undefined ? bounds : { ...bounds, ticket: newTicket() };
-    const fixed = { ...message, ...(watcher && { watcher }), ...(durability && { durability }) };
+    const keepsThread =
+      options.thread !== undefined || (options.id !== undefined && runningHandler.inTask());
+    // The nodes of a task's run wait by themselves.
+    const repeat =
+      run && taskOf(thread) === undefined ? repeatOf(keepsThread, options.id) : undefined;
+    const fixed = {
+      ...message,
+      ...(repeat && { repeat }),
+      ...(watcher && { watcher }),
+      ...(durability && { durability }),
+    };
     const tie = this.#tieToParent(thread, run, options);
     if (tie) await tie.stored;
     for (;;) {
@@ -108,7 +119,7 @@ export class ThreadClient {
       tie?.note(reply);
       if (reply.status !== "running") return reply;
       if (reply.run === "") continue;
-      const rest = this.#rest(thread, reply.run, bounds, watcher);
+      const rest = this.#rest(thread, reply.run, bounds, watcher, repeat);
       return tie ? rest.then(tie.note) : rest;
     }
   }
@@ -149,6 +160,7 @@ export class ThreadClient {
     run: string | undefined,
     bounds: Bounds,
     watcher: Watcher | undefined,
+    repeat?: Repeat,
   ): Promise<RunStatusReply> {
     const id = newId();
     const { signal, detach, untilMs } = bounds;
@@ -161,6 +173,7 @@ export class ThreadClient {
         ...heldLimits(),
         ...callerOf(thread),
         ...(run && { run }),
+        ...(repeat && { repeat }),
         ...(watcher && { watcher }),
       };
       const reply = await this.#orCancel(thread, run, signal, () =>

@@ -1,6 +1,7 @@
 import { MeshError, fromWireError, isMeshError, ofOperation } from "@plexus/core";
 import { originalError } from "./node-error.ts";
 import type { RunState } from "../model/run.ts";
+import type { OutageNotice } from "./run-outage.ts";
 
 const failures = new WeakSet<MeshError>();
 
@@ -10,11 +11,18 @@ export function isFailure(error: unknown): error is MeshError {
 }
 
 /** The error that a failed or canceled run rejects with. Adds the thread, run and step, and keeps the original cause if it is local. */
-export function failure(thread: string, { error, run, step, uncompensated }: RunState): MeshError {
+export function failure(
+  thread: string,
+  { error, run, step, uncompensated }: RunState,
+  { outage, advice }: OutageNotice = {},
+): MeshError {
   const recorded = error ?? { code: "AGENT_FAILED", message: "unknown", retryable: false };
   const { code, message, retryable, details, cause } =
     originalError(recorded) ?? fromWireError(recorded);
-  const reported = new MeshError(code, message, {
+  // The error of an inner run may name an outage that only this run's node could wait for.
+  const { outage: _, ...own }: { outage?: unknown } =
+    (typeof details === "object" && details) || {};
+  const reported = new MeshError(code, advice ? `${message} ${advice}` : message, {
     cause,
     retryable,
     details: {
@@ -22,7 +30,8 @@ export function failure(thread: string, { error, run, step, uncompensated }: Run
       run,
       step,
       ...(uncompensated.length > 0 ? { uncompensated } : {}),
-      ...(typeof details === "object" ? details : {}),
+      ...own,
+      ...(outage && { outage }),
     },
   });
   failures.add(reported);

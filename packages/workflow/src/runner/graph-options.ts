@@ -10,6 +10,7 @@ import type { Interrupt } from "../model/interrupt.ts";
 import type { Migration } from "../storage/migration.ts";
 import type { DurabilityMode } from "../threads/run-log.ts";
 import type { Oversight } from "../model/oversight.ts";
+import type { Repeat } from "./run-outage.ts";
 
 /** Options of `StateGraph.compile`. */
 export interface CompileOptions extends BreakpointOptions {
@@ -56,6 +57,8 @@ export interface InvokeOptions extends BreakpointOptions {
   readonly strays?: readonly string[] | undefined;
   /** @internal For graph hosts: the run's task waits out the outages of other services. */
   readonly patient?: true | undefined;
+  /** @internal For graph hosts: set if the caller repeats the call after an outage. */
+  readonly repeat?: Repeat | undefined;
   /** @internal For graph hosts: receives all events of the run during this call. Users call `stream` instead. */
   readonly listener?: Listener;
   /** @internal For graph hosts: stops waiting for the thread when the caller has gone. A run that has started continues. */

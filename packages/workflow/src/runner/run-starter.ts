@@ -10,7 +10,8 @@ import type { Driver } from "./driver.ts";
 import { cancelRun } from "./cancel.ts";
 import type { CompileOptions, InvokeOptions } from "./graph-options.ts";
 import { checkInput, route, startView } from "./input-output.ts";
-import { replacedError, takeWithListener, wasTaken } from "./run-commands.ts";
+import { wasRefused } from "./run-outage.ts";
+import { continueRun, replacedError, takeWithListener, wasTaken } from "./run-commands.ts";
 import { assertInputOf } from "./same-input.ts";
 import { busy, waitingSignal, type Sessions } from "./session.ts";
 import { droppedOfInput, checkDroppedFields } from "./unknown-fields.ts";
@@ -54,40 +55,53 @@ export class RunStarter {
     const { busy: policy = "reject", id } = options;
     const signal = waitingSignal(options);
     const ends = policy === "interrupt" || policy === "rollback" ? "replace" : undefined;
+    let retries = false;
     for (let undone: string | undefined; ;) {
       let done = false;
       let starting: Promise<unknown> | undefined;
       // Loop until this input can start its run.
-      const run = await this.#sessions.run(thread, { ...options, undone, ends }, (driver) => {
-        if (id !== undefined && driver.run.run === id) {
-          assertInputOf(driver.run, this.#plan, thread, input);
-          done = true;
-          takeWithListener(driver, options, begins);
-          return undefined;
-        }
-        if (wasTaken(driver, id)) throw replacedError(thread, id!);
-        ({ starting } = driver);
-        const decision = onBusy(policy, starting ? "running" : driver.run.status);
-        if (decision === "refuse") throw busy(thread);
-        if (starting !== undefined) return "leave"; // apply the policy again once the other run has started
-        if (decision === "begin") {
-          if (driver.plan !== this.#plan) return undefined; // this driver only served to end a run of another graph version
-          const { run: last, rollsBack } = driver.run;
-          if (rollsBack && undone !== last) {
-            undone = last; // an earlier caller asked for this rollback but started no run, so roll back now
+      const run = await this.#sessions.run(
+        thread,
+        { ...options, undone, ends, retries },
+        (driver) => {
+          if (id !== undefined && driver.run.run === id) {
+            assertInputOf(driver.run, this.#plan, thread, input);
+            const continues = options.repeat === "same-run" && wasRefused(this.#plan, driver.run);
+            if (continues && !retries) {
+              retries = true; // load the run again, so that its failed step is migrated too
+              return undefined;
+            }
+            done = true;
+            takeWithListener(driver, options, () => {
+              if (continues) continueRun(driver, thread, undefined);
+              begins();
+            });
             return undefined;
           }
-          done = true;
-          return this.#start(driver, input, thread, options, begins);
-        }
-        const reason = "A newer input has taken the run's place.";
-        if (ends) this.#check(input, options); // validate first, so that an invalid input ends no run
-        if (ends && decision === "wait") cancelRun(driver, { reason }); // the run may be stuck in a compensation that was removed
-        if (decision === "end") cancelRun(driver, { reason, keep: true });
-        if (decision === "undo") cancelRun(driver, { reason, rollback: true });
-        if (decision === "undo") undone = driver.run.run;
-        return decision === "wait" ? "leave" : undefined;
-      });
+          if (wasTaken(driver, id)) throw replacedError(thread, id!);
+          ({ starting } = driver);
+          const decision = onBusy(policy, starting ? "running" : driver.run.status);
+          if (decision === "refuse") throw busy(thread);
+          if (starting !== undefined) return "leave"; // apply the policy again once the other run has started
+          if (decision === "begin") {
+            if (driver.plan !== this.#plan) return undefined; // this driver only served to end a run of another graph version
+            const { run: last, rollsBack } = driver.run;
+            if (rollsBack && undone !== last) {
+              undone = last; // an earlier caller asked for this rollback but started no run, so roll back now
+              return undefined;
+            }
+            done = true;
+            return this.#start(driver, input, thread, options, begins);
+          }
+          const reason = "A newer input has taken the run's place.";
+          if (ends) this.#check(input, options); // validate first, so that an invalid input ends no run
+          if (ends && decision === "wait") cancelRun(driver, { reason }); // the run may be stuck in a compensation that was removed
+          if (decision === "end") cancelRun(driver, { reason, keep: true });
+          if (decision === "undo") cancelRun(driver, { reason, rollback: true });
+          if (decision === "undo") undone = driver.run.run;
+          return decision === "wait" ? "leave" : undefined;
+        },
+      );
       if (done) return run;
       if (starting !== undefined) await raceSignal(starting.then(nothing, nothing), signal);
       else if (!isOver(run)) await this.#sessions.ended(thread, signal);

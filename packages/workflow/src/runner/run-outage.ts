@@ -1,0 +1,62 @@
+import { fromWireError, mayRetry, outageOf, pushbackOf, runningHandler } from "@plexus/core";
+import type { Plan } from "../model/plan.ts";
+import type { RunState } from "../model/run.ts";
+import { canRetry } from "../model/task.ts";
+
+/*
+ * A run that a handler awaits fails at once in an outage, so that the handler can catch the error.
+ * If it does not, its work waits and calls `invoke` again, unless that would repeat finished nodes.
+ */
+
+/** Where a handler's next `invoke` arrives: at this run, on a new thread, or after this run. */
+export type Repeat = "same-run" | "new-thread" | "next-run";
+
+/** What the error of a failed run tells its caller about an outage. */
+export interface OutageNotice {
+  readonly outage?: object;
+  readonly advice?: string;
+}
+
+const CURE =
+  "The work does not wait for the service, because it would repeat finished steps. Use graphTask, or give a stored run a thread and an id.";
+
+/** Returns undefined if the running work does not wait out outages. */
+export function repeatOf(keepsThread: boolean, id: string | undefined): Repeat | undefined {
+  if (!runningHandler.isPatient()) return undefined;
+  if (!keepsThread) return "new-thread";
+  return id === undefined ? "next-run" : "same-run";
+}
+
+/** True if a run has failed only because a service or a model took no requests. */
+export function wasRefused(plan: Plan, run: RunState): boolean {
+  if (!run.error || !canRetry(run) || hasOwnLimit(plan, run)) return false;
+  const error = fromWireError(run.error);
+  return (outageOf(error) ?? pushbackOf(error)) !== undefined;
+}
+
+/** Returns the outage that the caller of a failed run may wait for, or advice if it may not. */
+export function outageForCaller(
+  plan: Plan,
+  run: RunState,
+  repeat: Repeat | undefined,
+): OutageNotice {
+  const outage = repeat && run.error && outageOf(fromWireError(run.error));
+  if (!outage || !wasRefused(plan, run)) return {};
+  const isHarmless = repeat === "same-run" || (repeat === "new-thread" && hasNoResults(run));
+  return isHarmless ? { outage } : { advice: CURE };
+}
+
+/** True if the failed node's own policy has said when to give up. */
+function hasOwnLimit(plan: Plan, { tasks }: RunState): boolean {
+  return tasks.some(({ node, state }) => {
+    if (state.is !== "failed") return false;
+    const { retry, nested } = plan.nodes.get(node) ?? {};
+    if (nested && state.child) return hasOwnLimit(nested.plan, state.child);
+    return retry && (retry.statesAttempts || retry.waitMs !== undefined || retry.when !== mayRetry);
+  });
+}
+
+function hasNoResults({ step, tasks: [first, second] }: RunState): boolean {
+  if (step > 1 || second || first?.state.is !== "failed") return false;
+  return first.state.child === undefined && Object.keys(first.effects).length === 0;
+}
