@@ -1,5 +1,4 @@
 import {
-  ChurnMap,
   MAX_VALUE_BYTES,
   MeshError,
   approvalIn,
@@ -20,7 +19,7 @@ import {
 import { breakpointsIn } from "../model/breakpoint.ts";
 import { audited } from "./audited.ts";
 import { Broadcasts } from "./broadcast.ts";
-import { DelayedRuns, admitted, keyOf, refuseRun, type Begin } from "./delayed-runs.ts";
+import { DelayedRuns, admitted, refuseRun, type Begin } from "./delayed-runs.ts";
 import { Command } from "../model/command.ts";
 import type { CompiledGraph } from "../graph/compiled-graph.ts";
 import type { InvokeOptions, RunResult } from "../runner/graph-options.ts";
@@ -28,7 +27,7 @@ import { isFailure } from "../runner/failure.ts";
 import type { GraphCommands, RunStatusReply, TrialWork } from "./graph-contract.ts";
 import type { StateSnapshot } from "../runner/history.ts";
 import type { GraphMesh } from "./graph-port.ts";
-import { assertSameInput, fingerprintOf } from "../runner/same-input.ts";
+import { FORGET_MS, PendingCalls } from "./pending-calls.ts";
 import { isReceiving, noteHeldLimits } from "../runner/traced-step.ts";
 import { isAbandoned, reviveTask, taskOf, wakeTask } from "./task-thread.ts";
 import { HostedVersions, describeVersion, takes } from "./other-versions.ts";
@@ -37,27 +36,11 @@ import { UnattendedRuns } from "./unattended-runs.ts";
 const MAX_WAIT_MS = 60_000;
 /** The size limit of a reply. The caller reads a larger result from the thread's records. */
 const MAX_ANSWER_BYTES = 256 * 1024;
-/** How long the owner remembers a call that waits for or streams a run, unless the caller repeats the call. */
-const FORGET_MS = 30_000;
 
 type Handler<K extends keyof GraphCommands> = (
   input: GraphCommands[K],
   call: ThreadCall,
 ) => Promise<unknown>;
-
-/** A call that is executing or queued. */
-interface Pending {
-  readonly result: Promise<RunResult<unknown>>;
-  readonly abandon: AbortController;
-  readonly ticket: string | undefined;
-  /** Fires when this process loses the thread's partition. */
-  readonly owned: AbortSignal;
-  /** The input, if the call starts a run. */
-  readonly input: unknown;
-  /** The id of the call's run. Empty until the call has been accepted. */
-  readonly run: string;
-  forget: NodeJS.Timeout | undefined;
-}
 
 /** Carries out the commands for the threads of a graph that this process owns. */
 export class GraphOwner implements ThreadKeeper {
@@ -68,9 +51,8 @@ export class GraphOwner implements ThreadKeeper {
   readonly #graph: CompiledGraph;
   readonly #store: Checkpointer;
   readonly #maxBytes: number;
-  readonly #pending = new ChurnMap<string, Pending>();
+  readonly #pending: PendingCalls;
   readonly #delayed = new DelayedRuns();
-  readonly #partitions = new WeakSet<AbortSignal>();
   readonly #broadcasts: Broadcasts;
   readonly #unattended: UnattendedRuns;
   readonly #versions: HostedVersions;
@@ -86,6 +68,7 @@ export class GraphOwner implements ThreadKeeper {
     this.version = graph.plan.version;
     this.#maxBytes = Math.min(MAX_ANSWER_BYTES, maxPartBytes / 2);
     this.#broadcasts = new Broadcasts(mesh, FORGET_MS, this.#maxBytes);
+    this.#pending = new PendingCalls(this.#graph.plan, this.#broadcasts);
     const handlers: { readonly [K in keyof GraphCommands]: Handler<K> } = {
       invoke: ({ input, busy, strays, patient, ...waits }, call) => {
         const options = { ...breakpointsIn(waits), ...(busy && { busy }), strays, patient };
@@ -156,7 +139,7 @@ export class GraphOwner implements ThreadKeeper {
       cancel: (message, call) => {
         const { run } = message;
         const { thread, id, audit } = call;
-        const waiting = run === undefined ? undefined : this.#pending.get(keyOf(thread, run));
+        const waiting = run === undefined ? undefined : this.#pending.get(thread, run);
         if (waiting?.run === "") {
           waiting.abandon.abort(canceledError("The caller gave up."));
           return refuseRun(call, run).then(() => true);
@@ -164,7 +147,7 @@ export class GraphOwner implements ThreadKeeper {
         return this.#delayed
           .cancel(this.#graph, message, call)
           .then((canceled) => {
-            if (canceled) this.#abandonRefused(call);
+            if (canceled) this.#pending.abandonRefused(call);
             if (canceled) audit?.({ action: "workflow.cancel", details: { id: run, command: id } });
             return canceled;
           })
@@ -280,7 +263,7 @@ export class GraphOwner implements ThreadKeeper {
     input?: unknown,
   ): Promise<RunStatusReply> {
     const { signal } = call;
-    const pending = this.#begun(call, waits, begin, input);
+    const pending = this.#pending.begin(call, waits, begin, input);
     const leave = waits.caller ? undefined : this.#unattended.attend(call.thread);
     const release =
       waits.heldLimits && noteHeldLimits(this.#graph.plan.name, call.thread, waits.heldLimits);
@@ -298,7 +281,7 @@ export class GraphOwner implements ThreadKeeper {
       if (asleep) await late.promise; // the run will wake by itself, and the caller polls again
       if (!asleep && reached !== undefined) return this.#reply(reached);
       if (pending.run === "") call.keepDelayed?.();
-      if (pending.run === "") this.#forget(pending);
+      if (pending.run === "") this.#pending.forget(pending);
       const receiving = isReceiving(this.#graph.plan.name, call.thread);
       const run = reached?.run ?? pending.run;
       return { status: "running", run, interrupts: [], ...(receiving && { receiving }) };
@@ -315,76 +298,6 @@ export class GraphOwner implements ThreadKeeper {
       leave?.();
       late.promise.catch(() => undefined);
     }
-  }
-
-  /** Starts a call, or returns the pending call if this one is a repeat. */
-  #begun(
-    { thread, id, owned, ticket }: ThreadCall,
-    { watcher, durability, repeat }: GraphCommands["wait"],
-    begin: Begin,
-    input: unknown,
-  ): Pending {
-    const listener = watcher && this.#broadcasts.renew(watcher);
-    const key = keyOf(thread, id);
-    const known = this.#pending.get(key);
-    if (known !== undefined) {
-      const { plan } = this.#graph;
-      assertSameInput(plan, { thread, run: id }, fingerprintOf(plan, known.input), input);
-      clearTimeout(known.forget);
-      return known;
-    }
-    const abandon = new AbortController();
-    if (owned.aborted) abandon.abort(owned.reason);
-    this.#abandonWith(owned);
-    const about = { abandon, ticket, owned, input, run: "", forget: undefined };
-    const runOptions = {
-      thread,
-      id,
-      repeat,
-      detach: abandon.signal,
-      begun: (begun: string): void => {
-        about.run = begun;
-      },
-      ...(listener && { listener }),
-      ...(durability && { durability }),
-    };
-    const result = begin(runOptions);
-    const pending: Pending = Object.assign(about, { result });
-    this.#pending.set(key, pending);
-    const ended = (): void => {
-      clearTimeout(pending.forget);
-      this.#pending.delete(key);
-    };
-    result.then(ended, ended);
-    if (watcher) this.#broadcasts.keep(watcher, result);
-    return pending;
-  }
-
-  /** Uses one abort listener per partition. `AbortSignal.any` per call would keep every run alive until a full garbage collection. */
-  #abandonWith(owned: AbortSignal): void {
-    if (this.#partitions.has(owned)) return;
-    this.#partitions.add(owned);
-    onAbort(owned, () => {
-      for (const one of this.#pending.values())
-        if (one.owned === owned) one.abandon.abort(owned.reason);
-    });
-  }
-
-  /** Takes refused calls out of the queue, where a later call with the same id would join them. */
-  #abandonRefused({ thread, delayed }: ThreadCall): void {
-    for (const { names, ticket, refusal } of delayed?.of(thread) ?? []) {
-      const pending = this.#pending.get(keyOf(thread, names[0] ?? ""));
-      if (refusal && pending?.run === "" && pending.ticket === ticket)
-        pending.abandon.abort(canceledError(refusal.text));
-    }
-  }
-
-  /** Abandons a call that is still queued after `FORGET_MS`, unless the caller repeats it. */
-  #forget(pending: Pending): void {
-    const reason = canceledError("The caller has not asked again.");
-    pending.forget = setTimeout(() => {
-      if (pending.run === "") pending.abandon.abort(reason);
-    }, FORGET_MS);
   }
 
   #reply({ status, run, output, interrupts, paused }: RunResult<unknown>): RunStatusReply {

@@ -24,7 +24,9 @@ import { inputOwner } from "../tasks/large-values.ts";
 import { UNREADABLE, deadlineOf, eventOf } from "../tasks/message.ts";
 import { mayBeCopy } from "../ownership/copies.ts";
 import { EffectRecords } from "./effect-records.ts";
-import type { EndingOwner, EndingRun, TaskOutcome } from "./outcome.ts";
+import type { EndingOwner, EndingRun } from "./ending-run.ts";
+import { queueForPeer } from "./later-attempt.ts";
+import type { TaskOutcome } from "./outcome.ts";
 import type { RequestedCancels } from "./requested-cancels.ts";
 import { hasGroup, readTaskInput, type Reading, type SchemaMatcher } from "./schema-matcher.ts";
 import type { Slot } from "./slot.ts";
@@ -203,9 +205,9 @@ async function passOn(
   });
   if (ownership.released) return "left";
   if (better) {
-    await ending
-      .passOn(reading.error, envelope, better.instance, run.durability)
-      .catch(() => ownership.abandon());
+    await queueForPeer(run, reading.error, envelope, better.instance, run.durability).catch(() =>
+      ownership.abandon(),
+    );
     return "left";
   }
   if (reading.is === "refused") throw reading.error;

@@ -1,8 +1,4 @@
-import type { TaskMetrics } from "../../base/metrics.ts";
-import type { TaskServices } from "../tasks/services.ts";
 import {
-  DEFAULT_TENANT,
-  KINDS,
   MeshError,
   encodePayload,
   isMeshError,
@@ -11,93 +7,39 @@ import {
   type WorkOutcome,
   type Envelope,
   type NextAttempt,
-  type Refusals,
-  type ResolvedDurability,
   type ResolvedRetry,
   type WorkFacts,
 } from "@plexus/core";
 import { nowMs, nowUs } from "../../base/clock.ts";
-import { brokerTime } from "../../transport/jetstream/broker-time.ts";
-import type { Delivery } from "../../transport/jetstream/delivery.ts";
 import {
   EVENT,
   FLOW,
   HISTORY,
   QUEUED,
-  RECHECK,
   DUE,
   deadlineOf,
   dueSince,
-  formatHistory,
   parseHistory,
   resultFields,
-  taskFields,
   hasPatientCaller,
   isUnattended,
   type Encodable,
   type FailedAttempt,
-  type TaskNotification,
 } from "../tasks/message.ts";
 import { envelopeBytes } from "../../runtime/stored-envelope.ts";
-import {
-  addressOf,
-  isLargeLane,
-  unpooled,
-  type TaskLane,
-  type TaskAddress,
-} from "../../transport/stores/task-lane.ts";
-import { openLane } from "../tasks/open-lane.ts";
+import { isLargeLane, unpooled } from "../../transport/stores/task-lane.ts";
 import { NewBlob, dropBlob } from "../../data/blobs/blob.ts";
 import { wrapResult } from "../tasks/large-result.ts";
 import { dropInput, resultOwner } from "../tasks/large-values.ts";
-import { supersede } from "../tasks/requeue.ts";
-import { isPassedOn } from "./schema-matcher.ts";
-import { OWN_LANE, requeueSubject } from "../tasks/placement.ts";
 import { policyOf } from "../tasks/retry.ts";
-import type { Work } from "../../base/activity.ts";
-import type { PersonalKey } from "../../base/personal-key.ts";
-import { stackHeader, storeLetter, wordsOf } from "../dead-letters/failure.ts";
-import type { TaskOwnership } from "../ownership/task-ownership.ts";
+import { storeLetter } from "../dead-letters/failure.ts";
 import { unlessConflict } from "../../base/expected-errors.ts";
-import type { TaskLedger } from "../../runtime/sends/task-ledger.ts";
 import { keptHeaders, resultHeaders } from "./ending-headers.ts";
-
-/** The parts of the worker that `TaskOutcome` uses. */
-export interface EndingOwner {
-  readonly services: TaskServices;
-  readonly agent: string;
-  readonly instance: string;
-  readonly runs: { readonly size: number };
-  readonly work: Work;
-  metrics(capability: string): TaskMetrics;
-}
-
-/** The parts of an execution that `TaskOutcome` uses. */
-export interface EndingRun {
-  readonly owner: EndingOwner;
-  readonly instance: string;
-  readonly address: TaskAddress;
-  readonly delivered: Delivery;
-  readonly ledger: TaskLedger;
-  /** The indexes of the events that the stop of a cascade has taken out of the group. */
-  stoppedEvents?: readonly number[];
-  readonly ownership: Pick<TaskOwnership, "done" | "leaveQueued" | "yieldToRetry">;
-  readonly attempt: number;
-  /** The client that submitted the task, or empty if unknown. */
-  readonly client: string;
-  /** The encryption key of the person whom the task is about. */
-  readonly key: PersonalKey | undefined;
-  /** When the execution started, in ms on the monotonic clock. */
-  readonly startedMs: number;
-  announce(): unknown;
-  notify(news: TaskNotification, value: unknown): void;
-  /** Retries a write until it is stored. While the broker refuses the write, notifies the task's waiters. */
-  record<T>(stream: string, write: () => Promise<T>): Promise<T>;
-}
+import type { EndingRun } from "./ending-run.ts";
+import { historyWith, queueAttempt } from "./later-attempt.ts";
 
 const MAX_TEXT = 300;
 const ONE_ATTEMPT = resolveRetry({ attempts: 1 });
-const PASS_ON_MS = 200;
 
 /** Ends an execution by recording its result, scheduling the next attempt, or storing a dead letter. */
 export class TaskOutcome {
@@ -163,7 +105,7 @@ export class TaskOutcome {
     const { services, agent } = this.#run.owner;
     const { capability } = this.#run.address;
     this.#run.ownership.yieldToRetry();
-    const isStored = await this.#requeue(error, envelope, following);
+    const isStored = await queueAttempt(this.#run, error, envelope, following);
     if (error.code !== "INPUT_REQUIRED")
       services.runtime.metrics.taskRetries.with({ agent, capability }).value++;
     this.#count(error.code !== "INPUT_REQUIRED", 0);
@@ -175,80 +117,12 @@ export class TaskOutcome {
     else await this.#run.ownership.leaveQueued(following);
   }
 
-  /**
-   * Requeues the same attempt for another host, on the lane of `instance` if given. A tenant's task stays in the tenant's lane until a
-   * suitable host pulls it, because the tenant's fair share and limit must still apply.
-   */
-  async passOn(
-    error: MeshError,
-    envelope: Envelope,
-    instance: string | undefined,
-    durability: ResolvedDurability,
-  ): Promise<void> {
-    const { owner, address, attempt } = this.#run;
-    const { capability, priority, tenant } = address;
-    const isShared = tenant === DEFAULT_TENANT || tenant.startsWith(OWN_LANE);
-    const peer =
-      instance === undefined ? undefined : owner.services.runtime.directory.get(instance);
-    const takes = !isLargeLane(priority) || peer?.info.takesParts;
-    const placed = instance !== undefined && isShared && takes ? OWN_LANE + instance : undefined;
-    if (placed !== undefined) {
-      const lane = { agent: owner.agent, capability, priority, tenant: placed } as TaskLane;
-      await openLane(owner.services, lane, { ...durability, tenantConcurrency: Infinity });
-    }
-    const last = this.history().at(-1);
-    const before = last && isPassedOn(last) ? last : undefined;
-    const postponed = before?.instance === this.#run.instance ? before.postponed! + 1 : 1;
-    const refusals = { postponed, since: before?.since ?? Date.now() };
-    const next = { delayMs: placed ? 0 : PASS_ON_MS * (1 + Math.random()), attempt, refusals };
-    if (await this.#requeue(error, envelope, next, placed)) this.#run.ownership.done();
-    else await this.#run.ownership.leaveQueued(next);
-  }
-
-  /** Queues the next attempt. Returns false if the queue is full. @param placed the lane of the instance that should get the task */
-  async #requeue(
-    error: MeshError,
-    envelope: Envelope,
-    { delayMs, attempt, refusals }: NextAttempt,
-    placed?: string,
-  ): Promise<boolean> {
-    const { services, agent } = this.#run.owner;
-    const { runtime, store } = services;
-    const { capability, id } = this.#run.address;
-    const target = requeueSubject(runtime.subjects, this.#run.address, placed);
-    const { tenant } = addressOf(target); // a signature covers this token, so it must not change when the broker moves the task
-    const next = envelopeBytes({
-      ...taskFields(envelope),
-      kind: KINDS.task_delegation,
-      id,
-      seq: attempt,
-      lineage: envelope.lineage,
-    });
-    const subject = runtime.subjects.task(agent, capability, "retry", tenant, id);
-    const headers = {
-      "Nats-Schedule": `@at ${brokerTime((await store.clock.now()) + delayMs)}`,
-      "Nats-Schedule-Target": target,
-      [RECHECK]: "1", // the task may be canceled while it is being requeued
-      [HISTORY]: formatHistory(this.#historyWith(error, refusals)),
-      ...(!refusals && stackHeader(this.#run, error)),
-      ...keptHeaders(this.#run),
-    };
-    const message = { subject, data: next, headers };
-    let writes = 0;
-    return this.#run.record(store.tasks, async () => {
-      if (writes++ === 0) return store.requeue(message);
-      // This is a repeated write. The first write may have been stored, and its attempt may be running by now.
-      await services.js.settle(subject);
-      return (await supersede(services, this.#run.delivered, message)) !== "full";
-    });
-  }
-
   /** Ends a task that has failed for good: stores the dead letter, then records the failure as the result. */
   async giveUp(error: MeshError): Promise<void> {
     const { services, agent } = this.#run.owner;
     const { delivered, address } = this.#run;
     const { capability } = address;
-    const history = this.#historyWith(error);
+    const history = historyWith(this.#run, error);
     const kept = keptHeaders(this.#run);
     const write = () => storeLetter(this.#run, unpooled(delivered.subject), error, history, kept);
     await unlessConflict(this.#run.record(services.store.dead, write));
@@ -368,21 +242,6 @@ export class TaskOutcome {
 
   history(): FailedAttempt[] {
     return parseHistory(this.#run.delivered.headers?.get(HISTORY));
-  }
-
-  /** Returns the history with this failure appended. Consecutive postponements become one entry with the latest reason. */
-  #historyWith(error: MeshError, refusals?: Refusals): FailedAttempt[] {
-    const history = this.history();
-    const earlier = refusals && refusals.postponed > 1 ? history.slice(0, -1) : history;
-    const own = {
-      attempt: this.#run.attempt,
-      at: Date.now(),
-      instance: this.#run.instance,
-      code: error.code,
-      message: wordsOf(this.#run, error),
-      ...refusals,
-    };
-    return [...earlier, own];
   }
 }
 

@@ -1,6 +1,5 @@
 import {
   ChurnMap,
-  DEFAULT_TENANT,
   MeshError,
   canceledError,
   getOrInsert,
@@ -15,11 +14,10 @@ import { LateAck } from "./delayed-ack.ts";
 import { taskReport, type InstanceReport } from "../../runtime/membership/instance-report.ts";
 import type { TaskMetrics } from "../../base/metrics.ts";
 import { ACK, type Delivery } from "../../transport/jetstream/delivery.ts";
-import { assertCanFetch, assertCanPublish } from "../../transport/connection/permission-probe.ts";
 import { ticker } from "../../transport/connection/ticker.ts";
 import { Puller } from "../../transport/jetstream/puller.ts";
 import type { LocalFaults } from "../../runtime/membership/local-faults.ts";
-import { laneName } from "../../transport/stores/task-lane.ts";
+import { assertCanWork } from "./permissions.ts";
 import type { Served } from "../../messaging/calls/served-call.ts";
 import { FlowControl } from "../flow/flow-control.ts";
 import { Tenants } from "../tenants/tenants.ts";
@@ -55,7 +53,6 @@ export interface TaskHost {
   readonly held: HeldTasks | undefined;
 }
 
-const UNUSED = "none"; // no task has this id
 const onRefresh = ticker(10_000); // discovers the task queues whose announcement was missed
 const OFFERS_PER_HOST = 30; // bounds the offers of a task that does not fit, because every host may hold a waiting parent
 const MAX_POLL_MS = 30_000;
@@ -170,7 +167,7 @@ export class TaskWorker implements RunOwner {
     const { store, runtime } = this.services;
     this.#beats = setInterval(() => this.#beat(), this.#ackWaitMs / 3);
     await store.open();
-    await this.#assertPermissions();
+    await assertCanWork(this.services, this.agent, this.#durable.keys());
     this.requestedCancels.open();
     await this.lanes.open();
     await this.refresh();
@@ -203,23 +200,6 @@ export class TaskWorker implements RunOwner {
   #beat(): void {
     this.peers.beat();
     for (const run of this.runs.values()) run.ownership.beat();
-  }
-
-  /** Checks the worker's permissions at startup. A worker that cannot record outcomes would execute its tasks again and again. */
-  async #assertPermissions(): Promise<void> {
-    const { runtime, store } = this.services;
-    const { link, subjects } = runtime;
-    const [capability = UNUSED] = this.#durable.keys();
-    const tenant = DEFAULT_TENANT;
-    const consumer = laneName({ agent: this.agent, capability, priority: "normal", tenant });
-    await assertCanFetch(link, [{ stream: store.tasks, consumer }], true);
-    await assertCanPublish(link, [
-      subjects.done(UNUSED),
-      subjects.effect(UNUSED, UNUSED),
-      subjects.dead(this.agent, capability, UNUSED),
-      subjects.task(this.agent, capability, "retry", tenant, UNUSED),
-      `${link.api}.STREAM.MSG.GET.${store.results}`, // to check whether a task already has a result
-    ]);
   }
 
   refresh(): Promise<void> {
