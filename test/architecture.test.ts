@@ -345,7 +345,15 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     "durable/flow": ["durable/tasks", ...MESH_BASE],
     "durable/tenants": ["durable/tasks", ...MESH_BASE],
     "durable/ownership": ["durable/tenants", "durable/tasks", ...MESH_BASE],
+    "durable/outcomes": [
+      "durable/ownership",
+      "durable/dead-letters",
+      "durable/tasks",
+      "data/blobs",
+      ...MESH_BASE,
+    ],
     "durable/workers": [
+      "durable/outcomes",
       "durable/ownership",
       "durable/dead-letters",
       "runtime/halts",

@@ -11,7 +11,7 @@ import { invalidOutput } from "../../messaging/calls/handler-success.ts";
 import type { Served } from "../../messaging/calls/served-call.ts";
 import { deadlineOf } from "../tasks/message.ts";
 import type { GroupPart } from "./group-parts.ts";
-import type { EndingOwner } from "./ending-run.ts";
+import type { EndingOwner } from "../outcomes/ending-run.ts";
 import { TaskScope, type Execution } from "./scope.ts";
 import { TaskOutbox } from "./task-outbox.ts";
 import { emitPrefix, type EmittedEvent } from "../../runtime/sends/emitted-event.ts";

@@ -12,7 +12,7 @@ import type { HandledEvent } from "../../messaging/calls/listener-context.ts";
 import { RECHECK, eventOf } from "../tasks/message.ts";
 import { EffectRecords } from "./effect-records.ts";
 import type { GatedRun } from "./gates.ts";
-import { isPassedOn } from "./schema-matcher.ts";
+import { isPassedOn } from "../outcomes/later-attempt.ts";
 
 /*
  * A retried group may be larger than its listener now allows. It stays one task, and so keeps its

@@ -21,7 +21,7 @@ import type { EffectRecords } from "./effect-records.ts";
 import type { RunReport } from "../tasks/host-query.ts";
 import { TaskOwnership, type OwningWorker, type HeldRun } from "../ownership/task-ownership.ts";
 import { handleGroup, type GroupPart } from "./group-parts.ts";
-import { TaskOutcome } from "./outcome.ts";
+import { TaskOutcome } from "../outcomes/outcome.ts";
 import { UNRECORDED, dueSince, resultFields, type TaskNotification } from "../tasks/message.ts";
 import type { Execution, TaskScope } from "./scope.ts";
 import type { CancelLink } from "../tasks/cancel-links.ts";

@@ -18,6 +18,7 @@ import { ask } from "../../runtime/control-request.ts";
 import type { InstanceInfo } from "../../runtime/directory.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
+import { isPassedOn } from "../outcomes/later-attempt.ts";
 import { eventOf, type FailedAttempt } from "../tasks/message.ts";
 import { knownToSubmitter } from "../tasks/unknown-fields.ts";
 
@@ -84,11 +85,6 @@ function readInput(schema: z.ZodType, value: unknown, contentType?: string): Rea
   if (!isMeant) return { is: "partial", input, error: new MeshError("INVALID_INPUT", text) };
   const advice = "Start a host that knows it, and retry the task.";
   return { is: "refused", error: new MeshError("INVALID_INPUT", `${text} ${advice}`) };
-}
-
-/** True for a history entry which records that a host passed the task on because of its input. */
-export function isPassedOn({ code, postponed }: FailedAttempt): boolean {
-  return code === "INVALID_INPUT" && postponed !== undefined;
 }
 
 /** Finds other instances of an agent whose contracts fit an input better, by asking them for their schemas. */

@@ -20,13 +20,17 @@ import { envelopeBytes } from "../../runtime/stored-envelope.ts";
 import { addressOf, isLargeLane, type TaskLane } from "../../transport/stores/task-lane.ts";
 import { openLane } from "../tasks/open-lane.ts";
 import { supersede } from "../tasks/requeue.ts";
-import { isPassedOn } from "./schema-matcher.ts";
 import { OWN_LANE, requeueSubject } from "../tasks/placement.ts";
 import { stackHeader, wordsOf } from "../dead-letters/failure.ts";
 import { keptHeaders } from "./ending-headers.ts";
 import type { EndingRun } from "./ending-run.ts";
 
 const PASS_ON_MS = 200;
+
+/** True for a history entry which records that a host passed the task on because of its input. */
+export function isPassedOn({ code, postponed }: FailedAttempt): boolean {
+  return code === "INVALID_INPUT" && postponed !== undefined;
+}
 
 /**
  * Requeues the same attempt for another host, on the lane of `instance` if given. A tenant's task stays in the tenant's lane until a
