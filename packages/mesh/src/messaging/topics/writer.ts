@@ -1,4 +1,3 @@
-import { performance } from "node:perf_hooks";
 import {
   BatchQueue,
   ChurnSet,
@@ -11,7 +10,8 @@ import {
   type Topic,
 } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
-import { paysToBatch } from "../../transport/streams/group-commit.ts";
+import { BrokerDisk } from "../../transport/streams/broker-disk.ts";
+import type { WritePace } from "../../transport/streams/write-pace.ts";
 import { headerBytes, type Outgoing } from "../../transport/jetstream/jetstream.ts";
 import { newId } from "../../runtime/runtime.ts";
 import {
@@ -43,9 +43,6 @@ const MAX_BATCH = 500; // the broker allows 1,000
 const MAX_BATCH_BYTES = 1024 * 1024;
 const MAX_QUEUED_BYTES = 64 * 1024 * 1024;
 const MAX_NUMBERED = 65_536; // the most subjects whose event numbers are tracked; beyond that, numbering restarts
-const LARGE_BATCH = 128;
-const FLUSH_MS = 0.1; // a broker that takes longer for each event of a large batch flushes each separately
-const ATOMIC_MS = 5_000; // after this time, the writer measures an ordered write again
 const SWEEP_MS = 50; // the least time between two sweeps, so a timeout may be this late
 const BACKOFF = { firstMs: 50, maxMs: 1_000 };
 
@@ -67,8 +64,6 @@ export class TopicWriter {
   readonly #unsettled = new ChurnSet<Entry>();
   #sweeping: NodeJS.Timeout | undefined;
   #sweepAtMs = Infinity;
-  /** Until this time, large batches are atomic, so that their events share one flush. */
-  #atomicUntilMs = 0;
 
   /** @param topic the contract from which the stream is created, if several have the same name */
   constructor(services: TopicServices, topic: Topic) {
@@ -165,7 +160,7 @@ export class TopicWriter {
         this.#sweepBy(entry.deadlineMs);
       }
       try {
-        if (singly || left.length === 1) await this.#storeSingly(left);
+        if (singly) await this.#storeSingly(left);
         else await this.#storeTogether(left);
       } catch (error) {
         const { mostInBatch } = this.#services.js;
@@ -192,27 +187,44 @@ export class TopicWriter {
     store.assertWritable(this.topic);
   }
 
+  /** Stores events in an ordered write, or in an atomic batch if sharing a flush is quicker. */
   async #storeTogether(entries: readonly Entry[]): Promise<void> {
-    const { js, store, runtime } = this.#services;
-    const isLarge = entries.length >= LARGE_BATCH;
-    // A process that only publishes may not read the broker's timestamps, and times its own waits.
-    const areSlow =
-      paysToBatch(runtime.link, entries.length) || (isLarge && nowMs() < this.#atomicUntilMs);
-    const { idleTime } = performance.nodeTiming;
-    const isOrdered = store.prefersOrdered(this.topic, areSlow);
-    const last = await (isOrdered
-      ? js.publishInOrder(newId(), entries)
-      : js.publishBatch(newId(), entries));
+    const { store, runtime } = this.#services;
+    if (entries.length < 2) return this.#storeSingly(entries);
+    if (!store.prefersOrdered(this.topic, false)) return this.#storeAtomically(entries);
+    const disk = BrokerDisk.of(runtime.link);
+    if (disk === undefined) return this.#storeInOrder(entries);
+    const pace = disk.paceOf(this.topic.name);
+    const areSlow = pace.pays(entries.length) && disk.pace.pays(entries.length);
+    if (store.prefersOrdered(this.topic, areSlow)) return this.#storeInOrder(entries, pace);
+    const probed = pace.takeProbe(nowMs());
+    if (probed > 0) {
+      await this.#storeInOrder(entries.slice(0, probed), pace);
+      return this.#storeTogether(entries.filter((entry) => !entry.settled));
+    }
+    try {
+      if (await disk.hasRoom()) return await this.#storeAtomically(entries);
+    } catch (error) {
+      // One duplicate makes the broker refuse a batch, whereas an ordered write skips it.
+      if (isTransientWriteError(error)) throw error;
+    }
+    return this.#storeInOrder(entries, pace);
+  }
+
+  async #storeAtomically(entries: readonly Entry[]): Promise<void> {
+    const last = await this.#services.js.publishBatch(newId(), entries);
+    for (const entry of entries) this.#settle(entry, last);
+  }
+
+  /** A process that only publishes may not read the broker's timestamps, so it times its writes. */
+  async #storeInOrder(entries: readonly Entry[], pace?: WritePace): Promise<void> {
+    const sentMs = nowMs();
+    const last = await this.#services.js.publishInOrder(newId(), entries);
     if (last === false) {
       for (const entry of entries) entry.doubtful = true;
       return this.#storeSingly(entries);
     }
-    if (
-      isOrdered &&
-      isLarge &&
-      performance.nodeTiming.idleTime - idleTime > entries.length * FLUSH_MS
-    )
-      this.#atomicUntilMs = nowMs() + ATOMIC_MS;
+    pace?.confirmed(entries.length, nowMs() - sentMs);
     for (const entry of entries) this.#settle(entry, last);
   }
 

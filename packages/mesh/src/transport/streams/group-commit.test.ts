@@ -1,5 +1,5 @@
 import { jetstreamManager, type StreamConfig } from "@nats-io/jetstream";
-import { KINDS, MeshError, agent, entity, sleep } from "@plexus/core";
+import { KINDS, MeshError, agent, entity, settledWithin, sleep } from "@plexus/core";
 import { startBroker, startProxy, type BrokerOptions } from "@plexus/testing";
 import { describe, expect, test, vi } from "vitest";
 import { z } from "zod";
@@ -11,6 +11,7 @@ import { envelopeBytes } from "../../runtime/stored-envelope.ts";
 import { sessions } from "../../session-of.ts";
 import { Link } from "../connection/link.ts";
 import { JetStream } from "../jetstream/jetstream.ts";
+import { BrokerDisk } from "./broker-disk.ts";
 import { GroupCommit, allowBatches } from "./group-commit.ts";
 import { WritePace } from "./write-pace.ts";
 
@@ -20,16 +21,10 @@ const limited = (max_file_store: number) => ({
 });
 const ignore = (): void => undefined;
 
-/** Batches are made however fast this machine's disk is, until one fails. Returns how many were sent. */
+/** From 16 writes on, batches are made however fast the disk is. Returns how many were sent. */
 function batching(): () => number {
-  const failed = new WeakSet<WritePace>();
-  vi.spyOn(WritePace.prototype, "needsSample").mockReturnValue(false);
-  vi.spyOn(WritePace.prototype, "pause").mockImplementation(function (this: WritePace) {
-    failed.add(this);
-  });
-  vi.spyOn(WritePace.prototype, "batches").mockImplementation(function (this: WritePace) {
-    return !failed.has(this);
-  });
+  vi.spyOn(WritePace.prototype, "takeProbe").mockReturnValue(0);
+  vi.spyOn(WritePace.prototype, "pays").mockImplementation((writes) => writes >= 16);
   const sent = vi.spyOn(JetStream.prototype, "publishBatch");
   sent.mockClear();
   return () => sent.mock.calls.length;
@@ -67,21 +62,28 @@ function fates(writes: readonly Promise<unknown>[]): Promise<string[]> {
 
 const times = (fate: string, all: readonly string[]) => all.filter((one) => one === fate).length;
 
-test("a crowd of writes is timed by the broker's timestamps, and a few writes are not", async () => {
+test("the first burst is a batch, after a probe that reads the broker's timestamps", async () => {
   vi.restoreAllMocks();
-  const observe = vi.spyOn(WritePace.prototype, "observe");
+  vi.spyOn(WritePace.prototype, "takeProbe").mockReturnValue(0).mockReturnValueOnce(5);
+  const stored = vi.spyOn(WritePace.prototype, "stored").mockReturnValue();
+  const sent = vi.spyOn(JetStream.prototype, "publishBatch");
   await using site = await stream();
-  await Promise.all(upTo(10).map((n) => site.write(n)));
-  await Promise.all(upTo(40).map((n) => site.write(10 + n)));
-  await expect.poll(() => observe.mock.calls.length).toBe(1);
+  await Promise.all(upTo(100).map((n) => site.write(n)));
+  expect(sent.mock.calls.map(([, messages]) => messages.length)).toEqual([94]);
   async function storedMs(n: number): Promise<number> {
     const [seconds, nanos] = (await site.js.last("s", `s.${n}`))!.time.split(".");
     return Date.parse(`${seconds}Z`) + Number(nanos) / 1e6;
   }
-  expect(observe.mock.calls[0]![0]).toBeCloseTo(
-    ((await storedMs(41)) - (await storedMs(26))) / 15,
-    3,
-  );
+  expect(stored.mock.lastCall![0]).toBeCloseTo((await storedMs(5)) - (await storedMs(4)), 2);
+});
+
+test("a broker that has proven its speed gets no batch", async () => {
+  vi.restoreAllMocks();
+  const sent = vi.spyOn(JetStream.prototype, "publishBatch");
+  await using site = await stream({}, {});
+  BrokerDisk.of(site.link)!.pace.confirmed(100, 2);
+  await Promise.all(upTo(500).map((n) => site.write(n)));
+  expect(sent).not.toHaveBeenCalled();
 });
 
 describe("writes that wait together", () => {
@@ -117,8 +119,23 @@ describe("writes that wait together", () => {
     const firstOnly = { max_msgs_per_subject: 1, discard: "new", discard_new_per_subject: true };
     await using site = await stream(firstOnly as Partial<StreamConfig>);
     const all = await fates([...upTo(40), 20].map((n) => site.write(n)));
-    expect(batches()).toBe(1);
+    expect(batches()).toBe(3); // the whole, and its halves
     expect(all).toEqual([...upTo(40).map(() => "stored"), "CONFLICT"]);
+  });
+
+  test.each([
+    ["its stream", { max_msgs_per_subject: 1, discard: "new", discard_new_per_subject: true }, {}],
+    ["its condition", {}, { expect: { sequence: 0 } }],
+  ])("stay in batches when one is refused by %s", async (_, config, options) => {
+    batching();
+    await using site = await stream(config as Partial<StreamConfig>);
+    const write = (n: number) => site.writes.publish(`s.${n}`, Buffer.from("x"), options);
+    await write(77);
+    const single = vi.spyOn(site.js, "publish");
+    const all = await fates(upTo(400).map(write));
+    expect(all).toEqual(upTo(400).map((n) => (n === 77 ? "CONFLICT" : "stored")));
+    expect(single.mock.calls.length).toBeLessThan(20);
+    expect((await site.info()).state.messages).toBe(400);
   });
 
   test("are told exactly which of them a full stream has stored", async () => {
@@ -228,8 +245,7 @@ test("when the broker's storage runs out within a batch, no command is recorded 
   batching();
   await using broker = await startBroker({ config: limited(200_000) });
   await using site = await counters(broker.url);
-  const isFull = gate();
-  vi.spyOn(WritePace.prototype, "pause").mockImplementation(() => isFull.open());
+  const { mock } = vi.spyOn(JetStream.prototype, "publishBatch");
   const restart = { isOver: false };
   // The records are as small as a fence, so that no fence fits behind them.
   const adding = upTo(64).map(async (key) => {
@@ -241,7 +257,8 @@ test("when the broker's storage runs out within a batch, no command is recorded 
     }
     return [count];
   });
-  await Promise.race([isFull.opened, Promise.all(adding)]);
+  while (!mock.settledResults.some(({ type }) => type === "rejected"))
+    if (await settledWithin(Promise.all(adding), 20)) break;
   await sleep(500);
   // A broker that starts finishes the batch that it had begun.
   await broker.restart({ config: limited(100_000_000) });
@@ -335,7 +352,7 @@ test.for([false, true])(
       )
       .toEqual([]);
     await expect.poll(() => pushed.size).toBe(79);
-    expect([batches(), (await js.info(store.results)).state.messages]).toEqual([2, 80]);
+    expect([batches(), (await js.info(store.results)).state.messages]).toEqual([4, 80]);
     feed.unsubscribe();
   },
 );

@@ -1,34 +1,49 @@
 import { expect, test } from "vitest";
 import { WritePace } from "./write-pace.ts";
 
-function sampled(writesMs: number[], roundTripMs = 1): WritePace {
+function paceOf(writeMs: number, networkMs = 0.3): WritePace {
   const pace = new WritePace();
-  for (const writeMs of writesMs) pace.observe(writeMs, roundTripMs, 0);
+  pace.confirmed(1, networkMs + writeMs);
+  pace.stored(writeMs);
   return pace;
 }
 
-test("a broker that does not flush gets single writes, also after hiccups", () => {
-  expect(sampled([30, 30, 0.02, 30, 30]).batches(0)).toBe(false);
+test("a broker counts as slow before its first write", () => {
+  expect([2, 6].map((writes) => new WritePace().pays(writes))).toEqual([false, true]);
 });
 
-test("a distant broker gets single writes", () => {
-  expect(sampled([0.3, 0.3, 0.3], 40).batches(0)).toBe(false);
+test("the slower the disk, the fewer writes are worth a batch", () => {
+  const sizes = [4, 8, 32, 500];
+  const fewest = (pace: WritePace) => sizes.find((writes) => pace.pays(writes));
+  expect([4, 0.2, 0.02].map((ms) => fewest(paceOf(ms)))).toEqual([8, 32, undefined]);
 });
 
-test("slow writes are batched for five seconds, and one more slow sample renews that", () => {
-  const pace = sampled([0.3, 0.3, 0.3]);
-  expect([pace.batches(4_999), pace.needsSample(4_999)]).toEqual([true, false]);
-  expect([pace.batches(5_000), pace.needsSample(5_000)]).toEqual([false, true]);
-  pace.observe(0.3, 1, 5_000);
-  expect(pace.batches(9_999)).toBe(true);
+test("writes do not wait a long round trip to save a few short flushes", () => {
+  expect(paceOf(0.2, 30).pays(64)).toBe(false);
 });
 
-test("batches that fail are tried ever more seldom", () => {
+test("one slow write does not undo the proof that the broker is quick", () => {
+  const pace = paceOf(0.02);
+  pace.confirmed(1, 900);
+  pace.stored(50);
+  expect(pace.pays(256)).toBe(false);
+});
+
+test("a slow run of writes refutes the speed of duplicates, and a probe follows", () => {
   const pace = new WritePace();
-  for (const pauseMs of [250, 500, 1_000]) {
-    for (let left = 3; left > 0; left--) pace.observe(0.3, 1, 0);
-    pace.pause(0);
-    expect(pace.batches(0)).toBe(false);
-    expect([pace.needsSample(pauseMs - 1), pace.needsSample(pauseMs)]).toEqual([false, true]);
-  }
+  pace.confirmed(500, 5);
+  pace.takeProbe(0);
+  expect(pace.pays(100)).toBe(false);
+  pace.confirmed(100, 400);
+  expect([pace.pays(100), pace.takeProbe(1)]).toEqual([true, 5]);
+});
+
+test("probes grow while they prove more, and become rare when they do not", () => {
+  const pace = new WritePace();
+  pace.confirmed(pace.takeProbe(0), 1);
+  expect(pace.takeProbe(1)).toBe(80);
+  const slow = paceOf(4);
+  let writes = 0;
+  for (let ms = 0; ms < 60_000; ms += 10) writes += slow.takeProbe(ms);
+  expect(writes).toBeLessThan(60);
 });

@@ -1,47 +1,52 @@
 import { backoffMs } from "@plexus/core";
 
-/** A write faster than this has not waited for a disk, and a batch of {@link MANY} could not be faster. */
-const SLOW_MS = 0.1;
-/** Batching starts after this many slow samples in a row, so that a hiccup does not start it. */
-const SAMPLES = 3;
-/** How long batching lasts before single writes are timed again. */
-const BATCHING_MS = 5_000;
-const PAUSE = { firstMs: 250, maxMs: 60_000 };
-/** Each batch waits for the one before, which does not pay if a round trip takes this many writes. */
-const DISTANT = 64;
-
-/** The fewest writes in a batch. On a broker that flushes each write, a batch takes as long as a dozen of them. */
-export const MANY = 16;
+/** The cost of an atomic batch, which the broker first stages in files of its own. */
+const BATCH = { flushes: 4, fixedMs: 1, msPerWrite: 0.04 };
+/** The first probe has `fewest` writes. A later one may take `ms`, or `roundTrips` if longer. */
+const PROBE = { fewest: 4, ms: 20, roundTrips: 3 };
+const PROBE_PAUSE = { firstMs: 250, maxMs: 30_000 };
+/** A run of writes refutes the proof by taking this many times as long as expected. */
+const REFUTED = 8;
 
 /**
- * Decides whether writes to a stream are batched. A broker does not tell clients whether it flushes
- * each write, so the decision rests on samples of how long it takes to store one.
+ * Decides how many waiting writes are worth a batch. A broker does not say whether it flushes, so
+ * it counts as slow until it has proven otherwise. Load can only make a write take longer, so the
+ * quickest write so far is such a proof, and it does not expire.
  */
 export class WritePace {
-  #batchesUntilMs = -Infinity;
-  #pausedUntilMs = -Infinity;
-  #pauses = 0;
-  #slowSamples = 0;
+  #writeMs = Infinity;
+  #roundTripMs = Infinity;
+  #probes = 0;
+  #probeAtMs = -Infinity;
 
-  batches(nowMs: number): boolean {
-    return nowMs < this.#batchesUntilMs;
+  /** True if one batch is quicker than so many single writes. */
+  pays(writes: number): boolean {
+    if (this.#roundTripMs === Infinity) return writes > BATCH.flushes + 1;
+    const savedMs = (writes - BATCH.flushes) * this.#writeMs;
+    return savedMs > BATCH.fixedMs + writes * BATCH.msPerWrite + this.#roundTripMs;
   }
 
-  needsSample(nowMs: number): boolean {
-    return nowMs >= Math.max(this.#batchesUntilMs, this.#pausedUntilMs);
+  /** Notes that the broker has confirmed so many single writes within a time. */
+  confirmed(writes: number, ms: number): void {
+    // A topic skips duplicates without a flush, so their speed was no proof.
+    if (writes > 1 && ms > REFUTED * (this.#roundTripMs + writes * this.#writeMs))
+      [this.#writeMs, this.#probes] = [Infinity, 0];
+    this.#roundTripMs = Math.min(this.#roundTripMs, ms);
+    this.stored(ms / writes);
   }
 
-  /** @param writeMs the broker's time for one write, or 0 if the sample has failed */
-  observe(writeMs: number, roundTripMs: number, nowMs: number): void {
-    if (writeMs < Math.max(SLOW_MS, roundTripMs / DISTANT)) return this.pause(nowMs);
-    if (++this.#slowSamples >= SAMPLES) this.#batchesUntilMs = nowMs + BATCHING_MS;
-    if (this.#slowSamples > SAMPLES) this.#pauses = 0; // no batch has failed for a whole period
+  /** Notes that one write has taken the broker this long at most. */
+  stored(ms: number): void {
+    if (ms < this.#writeMs / 2) this.#probeAtMs = -Infinity; // a longer probe may prove still more
+    this.#writeMs = Math.min(this.#writeMs, ms);
   }
 
-  /** Ends batching for a pause that doubles each time. */
-  pause(nowMs: number): void {
-    this.#batchesUntilMs = -Infinity;
-    this.#slowSamples = 0;
-    this.#pausedUntilMs = nowMs + backoffMs(PAUSE, ++this.#pauses);
+  /** How many writes to send singly before a batch, so that the broker can prove its speed. */
+  takeProbe(nowMs: number): number {
+    if (nowMs < this.#probeAtMs) return 0;
+    this.#probeAtMs = nowMs + backoffMs(PROBE_PAUSE, ++this.#probes);
+    if (this.#roundTripMs === Infinity) return PROBE.fewest;
+    const ms = Math.max(PROBE.ms, PROBE.roundTrips * this.#roundTripMs);
+    return Math.max(PROBE.fewest, Math.floor(ms / this.#writeMs));
   }
 }
