@@ -9,6 +9,7 @@ import type { Delivery } from "../../transport/jetstream/delivery.ts";
 import { HistoryEvidence } from "../../transport/jetstream/history-evidence.ts";
 import type { Outgoing } from "../../transport/jetstream/jetstream.ts";
 import { sharedInfo } from "../../transport/jetstream/shared-info.ts";
+import { taskId } from "../tasks/negative-ack.ts";
 import { announceQueued } from "../tasks/open-lane.ts";
 import { EventReader, FETCHES_AT_ONCE } from "./event-reader.ts";
 import { EventTasks, type Group } from "./event-tasks.ts";
@@ -166,7 +167,9 @@ export class Dispatcher {
     const { tasks } = this.#subscription;
     const slots = getOrInsert(commitSlots, tasks, () => new Semaphore(COMMITS_AT_ONCE));
     await slots.acquire(signal);
+    const after = this.#log.revision;
     await this.#log.commit(this.#changes.splice(0), batch).finally(() => slots.release());
+    this.#driver.stored(batch.map(taskId), after, this.#log.revision);
     this.#committedMs = nowMs();
     clearTimeout(this.#lingering);
   }

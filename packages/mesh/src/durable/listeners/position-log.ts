@@ -26,7 +26,6 @@ const QUEUE_SHARE = 1 / 16; // the share of a sized queue that a snapshot may ta
 export class PositionLog {
   readonly #services: TaskServices;
   readonly #subject: string;
-  /** The sequence of the log's last entry. */
   #revision = 0;
   #bytes = 0;
   /** Undefined if the listener was rewound or renamed, so that a reader needs the whole log. */
@@ -41,6 +40,11 @@ export class PositionLog {
   constructor(services: TaskServices, subject: string) {
     this.#services = services;
     this.#subject = subject;
+  }
+
+  /** The sequence of the log's last entry. */
+  get revision(): number {
+    return this.#revision;
   }
 
   /** Reads the position. Returns undefined if the subscription does not exist. */

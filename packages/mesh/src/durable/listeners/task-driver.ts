@@ -7,6 +7,7 @@ import { SET_ASIDE } from "../tasks/message.ts";
 import { TaskNotificationFeed } from "../tasks/notifications.ts";
 import { taskIdOf } from "./event-tasks.ts";
 import type { Position } from "./position.ts";
+import { QueueTrimmer } from "./queue-trimmer.ts";
 import type { Retries } from "./retries.ts";
 import type { ListenerSubscription } from "./subscription.ts";
 import { takeOverTasks } from "./succession.ts";
@@ -23,6 +24,7 @@ export class TaskDriver {
   readonly #position: Position;
   readonly #retries: Retries;
   readonly #reads: TaskReads;
+  readonly #trimmer: QueueTrimmer;
   readonly #onInput: () => void;
   readonly #feed: TaskNotificationFeed;
   readonly #inputs: TaskInput[] = [];
@@ -42,6 +44,7 @@ export class TaskDriver {
     this.#position = position;
     this.#retries = retries;
     this.#reads = new TaskReads(subscription, retries);
+    this.#trimmer = new QueueTrimmer(subscription);
     this.#onInput = onInput;
     this.#feed = new TaskNotificationFeed(tasks.runtime, dispatcherOf(contract.name, capability), {
       received: (envelope) => {
@@ -54,10 +57,19 @@ export class TaskDriver {
 
   tick(): void {
     this.#inputs.push({ type: "tick" });
+    void this.#trimmer.trim();
+  }
+
+  /** Notes tasks that one batch has stored between two sequences of the queue. */
+  stored(ids: readonly string[], after: number, upTo: number): void {
+    this.#trimmer.finished?.stored(ids, after, upTo);
   }
 
   /** Gives the machine its inputs. They wait for this call, because they change the position. */
   step(): Step {
+    const { finished } = this.#trimmer;
+    for (const input of this.#inputs)
+      if (input.type === "notified" && input.news === "succeeded") finished?.succeeded(input.id);
     return this.machine.handle(this.#inputs.splice(0), nowMs());
   }
 
