@@ -21,6 +21,7 @@ const TABLES: Record<string, readonly [bench: string, rows: (record: Medians) =>
   "## Long conversations": ["conversations", long],
   "## The trading demo": ["trading", trading],
   "## Events by key": ["events", events],
+  "## Slow disks": ["disks", disks],
   "## Calls": ["rpc", calls],
 };
 
@@ -207,6 +208,26 @@ function events(record: Medians): Rows {
     row("slow", "slow"),
     ["slow, on one host with 16 slots", spread(record, "events", "one host", "/s")],
     ["slow, on four such hosts", spread(record, "events", "four hosts", "/s")],
+  ];
+}
+
+function disks(record: Medians): Rows {
+  const row = (title: string, work: string, name = "events", unit = "/s") => [
+    title,
+    ...["plexus", "restate", "three brokers"].map((engine) => {
+      const one = `${engine}, ${work}`;
+      const isMeasured = record.cases.some((each) => each.contender === one && each.name === name);
+      return isMeasured ? spread(record, name, one, unit) : "";
+    }),
+  ];
+  return [
+    ["handlers, and the delay of a flush", "Plexus", "Restate", "Plexus on three brokers"],
+    row("quick, none", "quick"),
+    row("quick, 1 ms", "quick, 1 ms"),
+    row("quick, 4 ms", "quick, 4 ms"),
+    row("the same, until the queue is empty", "quick, 4 ms", "events, until the queue is empty"),
+    row("slow, 4 ms", "slow, 4 ms"),
+    row("latency at 100/s, p50, 4 ms", "steady, 4 ms", "latency, p50", " ms"),
   ];
 }
 

@@ -2,11 +2,12 @@ import { execFileSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { pickPort } from "@plexus/testing";
+import { withFlushDelay } from "../flush-delay.ts";
 import { requirePeer } from "../install-peers.ts";
 import type { Server } from "./server.ts";
 
 /** Starts one node with the default settings, on loopback and without telemetry. Returns the URL of its ingress. */
-export async function startRestate(server: Server, endpoint: string): Promise<string> {
+export async function startRestate(server: Server, endpoint: string, flushMs = 0): Promise<string> {
   const { platform, arch } = process;
   const binary = requirePeer.resolve(
     `@restatedev/restate-server-${platform}-${arch}/bin/restate-server`,
@@ -34,7 +35,7 @@ export async function startRestate(server: Server, endpoint: string): Promise<st
   if (!/^\[log-server\][^[]*^rocksdb-disable-wal-fsync = false$/m.test(settings)) {
     throw new Error("this version of Restate does not say that it flushes its log");
   }
-  server.start([binary, ...args], env, "SIGKILL");
+  server.start([flushMs > 0 ? withFlushDelay(binary, flushMs) : binary, ...args], env, "SIGKILL");
 
   await server.until("Restate knows the service", async () => {
     const headers = { "content-type": "application/json" };

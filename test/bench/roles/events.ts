@@ -177,6 +177,17 @@ const events = {
     await Promise.all(sending);
     return beganMs;
   },
+  /** Resolves with the time at which the broker has removed the listeners' last task. */
+  async emptied(place: Place, deadlineMs: number) {
+    const { streams } = await jetstreamManager(await joinNats(place));
+    const query = { subjects_filter: `${place.namespace}.task.*.*.normal.*.*` };
+    while (now() < deadlineMs) {
+      const { state } = await streams.info(`${place.namespace}-tasks`, query);
+      if (Object.keys(state.subjects ?? {}).length === 0) return now();
+      await sleep(100);
+    }
+    throw new Error("the broker still holds finished tasks");
+  },
   pid: async () => process.pid,
   /** Returns the tickets that this host has handled since the last call. */
   handled: async () => handled.splice(0),
