@@ -210,6 +210,10 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     ],
     retention: [
       ".",
+      "durable/listeners",
+      "durable/workers",
+      "durable/tasks",
+      "messaging/topics",
       "trust/audit",
       "durable/questions",
       "durable/threads",
@@ -245,6 +249,13 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
       "data/leases",
       "data/state",
       "runtime/halts",
+      ...MESH_BASE,
+    ],
+    "observation/storage": [
+      ".",
+      "messaging/topics",
+      "transport/diagnosis",
+      "transport/streams",
       ...MESH_BASE,
     ],
     "observation/monitor": [

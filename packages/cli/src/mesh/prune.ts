@@ -29,6 +29,7 @@ export function pruneCommand(): Command {
     .option("--conversations <age>", `conversations at rest${BY_NAME}`, agesArgument)
     .option("--budgets <age>", "budgets of single runs, requests, turns and conversations")
     .option("--locks <age>", "names of free locks and leases")
+    .option("--topics <age>", `events that no subscriber needs any more${BY_NAME}`, agesArgument)
     .option("--journals <name=age>", "events of a journal; may be repeated", journalArgument)
     .option("--contents <age>", "contents of workspaces' files that were replaced or deleted")
     .option("--audit <age>", "entries of the audit trail")
@@ -74,6 +75,7 @@ async function policyOf(
     conversations,
     budgets,
     locks,
+    topics,
     journals,
     contents,
     audit,
@@ -85,6 +87,7 @@ async function policyOf(
     conversations,
     budgets,
     locks,
+    topics,
     journals,
     contents,
     audit,
@@ -100,7 +103,7 @@ async function policyOf(
   const { retention, mesh } = found === undefined ? {} : await readMeshFile(found, new Map());
   if (retention) return { policy: retention, mesh };
   throw new UsageError(
-    'Nothing has an age. Give one, such as --threads 30d, or write retention: { threads: "30d" } in the mesh file.',
+    'Nothing has an age. Give one, such as --threads 30d or --topics 1d, or write retention: { threads: "30d" } in the mesh file.',
   );
 }
 
@@ -136,8 +139,9 @@ function table({ dryRun, places }: PruneReport): void {
       formatBytes(bytes),
     ]),
   );
-  for (const { kind, name, problem } of places) {
-    if (problem) print(`Not pruned, ${kind} of ${name}: ${oneLine(problem)}`);
+  for (const { kind, name, deleted, problem } of places) {
+    if (problem)
+      print(`${deleted > 0 ? "Partly" : "Not"} pruned, ${kind} of ${name}: ${oneLine(problem)}`);
   }
 }
 

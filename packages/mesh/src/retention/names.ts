@@ -1,12 +1,17 @@
 import { MeshError, didYouMean, quote, toMs, type Duration } from "@plexus/core";
 import type { Retention } from "./policy.ts";
 
-/** The names of the mesh's graphs, assistants and journals, by the kind of retention rule that refers to them. */
+/** The names of the mesh's graphs, assistants, journals and topics, by the kind of retention rule that refers to them. */
 export type KnownNames = Record<keyof typeof NOUNS, readonly string[]>;
 
 type Age = Duration | "forever";
 
-const NOUNS = { threads: "graph", conversations: "assistant", journals: "journal" } as const;
+const NOUNS = {
+  threads: "graph",
+  conversations: "assistant",
+  journals: "journal",
+  topics: "topic",
+} as const;
 const KINDS = Object.keys(NOUNS) as (keyof KnownNames)[];
 
 /**

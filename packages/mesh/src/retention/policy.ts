@@ -14,6 +14,8 @@ export interface Retention {
   readonly budgets?: Age | undefined;
   /** The age of the names of free locks and leases, from their last use. */
   readonly locks?: Age | undefined;
+  /** The age of events that no subscriber needs any more. Give one age, or one per durable topic. */
+  readonly topics?: Age | Readonly<Record<string, Age | "forever">> | undefined;
   /** The age of events, by journal name. */
   readonly journals?: Readonly<Record<string, Age | "forever">> | undefined;
   /** The age of old file contents in workspaces, from when the file was overwritten or deleted. */
@@ -36,7 +38,7 @@ export interface PruneOptions {
 /** The amount that a prune has deleted from one store, or would delete in a dry run. */
 export interface PrunedPlace {
   readonly kind: keyof Retention;
-  /** The name of the graph, assistant, journal or stream. */
+  /** The name of the graph, assistant, topic, journal or stream. */
   readonly name: string;
   /** The number of deleted threads, conversations, budgets or file contents. For other kinds, the number of messages. */
   readonly deleted: number;
@@ -62,7 +64,9 @@ const FORMS = {
   results: "age",
   deadLetters: "age",
   locks: "age",
+  topics: "either",
 } as const satisfies Record<keyof Retention, string>;
+const TOPIC_NAME = /^[\w.{}$-]+$/;
 /** The minimum age for task data. The broker would treat an age of 0 as "keep forever". */
 const LEAST_OF_TASKS_MS = 1_000;
 
@@ -82,7 +86,8 @@ export function checkRetention(policy: Retention): void {
     if (form === "age" || !isObject(given)) checkAge(kind, given);
     else {
       for (const [name, age] of Object.entries(given)) {
-        if (!isToken(name) && (name !== "*" || form === "names"))
+        const isName = kind === "topics" ? TOPIC_NAME.test(name) : isToken(name);
+        if (!isName && (name !== "*" || form === "names"))
           throw invalid(`${quote(name)} in ${kind} is no name`);
         if (age !== "forever") checkAge(`${kind}.${name}`, age);
       }

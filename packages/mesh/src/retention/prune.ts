@@ -19,6 +19,7 @@ import {
 } from "./policy.ts";
 import { limitAge, taskStreams } from "./tasks.ts";
 import { ThreadEraser } from "./threads.ts";
+import { ageOfTopic, pruneTopic } from "./topics.ts";
 
 type Job = readonly [kind: keyof Retention, name: string, work: (tally: Tally) => Promise<void>];
 
@@ -83,12 +84,19 @@ async function* jobsOf(pass: Pass, policy: Retention): AsyncGenerator<Job> {
   const { session } = pass;
   const askers = (policy.threads ?? policy.conversations) ? await new Askers(session).all() : [];
   const journals = policy.journals ? await session.journals.services.store.list() : [];
+  const topics = policy.topics ? await session.topics.list() : [];
   const warnings = checkNames(policy, {
     threads: askers.filter(({ kind }) => kind === "graph").map(({ name }) => name),
     conversations: askers.filter(({ kind }) => kind === "assistant").map(({ name }) => name),
     journals: journals.map(({ journal }) => journal),
+    topics: topics.map(({ topic }) => topic),
   });
   for (const warning of warnings) session.log.warn({}, warning);
+  for (const info of topics) {
+    const ageMs = ageOfTopic(policy.topics, info);
+    if (ageMs !== undefined)
+      yield ["topics", info.topic, (tally) => pruneTopic(pass, info, ageMs, tally)];
+  }
   for (const kind of ["results", "deadLetters"] as const) {
     const age = policy[kind];
     if (age === undefined) continue;
