@@ -117,7 +117,7 @@ services:
   monitor:
     <<: [*plexus, *monitoring]
     command: [plexus, monitor]
-    environment:
+    environment: &store
       <<: *mesh
       PLEXUS_MAX_FILE_STORE: ${NATS_MAX_FILE_STORE:-http://nats-1:8222}
     depends_on:
@@ -137,6 +137,7 @@ services:
         --url,
         "http://127.0.0.1:${CONSOLE_PORT:-4280}",
       ]
+    environment: *store
     volumes: ["./monitoring/console.ts:/plexus/console.mts:ro"]
     ports: ["127.0.0.1:${CONSOLE_PORT:-4280}:4280"]
     depends_on:

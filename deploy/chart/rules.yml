@@ -140,7 +140,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The broker refuses writes, because its storage is full."
-          action: "Free room with `plexus prune`, or raise the broker's max_file_store or the account's max_file. The hosts continue by themselves."
+          action: "Run the prune that `plexus doctor` suggests, or raise the broker's max_file_store or the account's max_file. The hosts continue by themselves."
           runbook: docs/operating/backup.md#a-full-store
 
       - alert: PlexusStoreFull
@@ -150,7 +150,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.store }} has used {{ $value | humanizePercentage }} of its room."
-          action: "Free room with `plexus prune`, or give the store more. A full store refuses all new work."
+          action: "Run the prune that `plexus doctor` suggests, or give the store more room. A full store refuses all new work."
           runbook: docs/operating/backup.md#a-full-store
 
       - alert: PlexusStoreFills
@@ -160,8 +160,8 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.store }} has used more than three quarters of its room."
-          action: "`plexus prune --dry-run` shows what the retention would free. Prune regularly, or give the store more room."
-          runbook: docs/operating/backup.md#retention
+          action: "`plexus doctor` names the largest streams, and says when the store will be full. Shorten their retention, or give the store more room."
+          runbook: docs/operating/backup.md#a-full-store
 
       - alert: PlexusStoreGrows
         expr: |

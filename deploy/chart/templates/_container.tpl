@@ -94,7 +94,7 @@ volumeMounts:
 {{- end }}
 {{- $_ := set $env $name $value }}
 {{- end }}
-{{- if eq (index . 1) "monitor" }}{{ with include "plexus.storeLimit" $root }}
+{{- if has (index . 1) (list "monitor" "console") }}{{ with include "plexus.storeLimit" $root }}
 {{- $env = merge $env (dict "PLEXUS_MAX_FILE_STORE" .) }}
 {{- end }}{{ end }}
 {{- range $name, $value := $env }}

@@ -26,6 +26,8 @@ export type { MeshEntities, RecordedEntityEvent } from "./api/entities.ts";
 export type { MeshTasks } from "./api/tasks.ts";
 export type { MeshTopics } from "./api/topics.ts";
 export type { IssuedToken, IssueTokenOptions, MeshTokens, TokenSession } from "./api/tokens.ts";
+export { storageReader } from "./observation/storage/storage.ts";
+export type { StorageOutlook } from "./observation/storage/outlook.ts";
 export { storedDataOf, type StoredData, type StoredEntry } from "./stored-data.ts";
 export { haltsOf } from "./session-of.ts";
 export { keyedId } from "./durable/tasks/keyed-task.ts";

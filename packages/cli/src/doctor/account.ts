@@ -90,7 +90,7 @@ function memoryCheck(room: Account["memory"]): Check {
 function roomCheck(check: string, room: Account["file"], setting: string): Check {
   const { free, ofOneStream, reserved } = room;
   if (free === Infinity && ofOneStream === Infinity) {
-    return { check, status: "ok", detail: "no limit" };
+    return { check, status: "ok", detail: "no limit for the account" };
   }
   const each = ofOneStream === Infinity ? "" : `, ${formatBytes(ofOneStream)} for one stream`;
   const held = reserved === 0 ? "" : `; streams have reserved ${formatBytes(reserved)}`;
@@ -130,7 +130,7 @@ function fullChecks(streams: JetStreamReport["fullStreams"], mesh: string): Chec
       detail: `${full.stream} has ${full.freeBytes} bytes left${effect([full])}`,
       remedy:
         full.maxBytes === Infinity
-          ? "Raise max_file of the account. `plexus prune` frees what is old."
+          ? "Raise max_file of the account, or free what is old with `plexus prune --topics <age> --results <age>`."
           : `Free what is old with \`plexus prune\`. Give it more room: nats stream edit ${full.stream} --max-bytes=${2 * full.maxBytes}`,
     }));
   const tight = streams.filter(({ takesUsual }) => takesUsual);

@@ -7,6 +7,7 @@ import { feature, jetstreamChecks } from "./jetstream.ts";
 import { hostChecks } from "./hosts.ts";
 import { acknowledgmentChecks, credentialChecks } from "./outdated-rights.ts";
 import { inboxChecks, permissionChecks } from "./permissions.ts";
+import { jetstreamSettings } from "./settings.ts";
 import { storeChecks } from "./store.ts";
 import { versionCheck } from "./version.ts";
 import { rethrowInvalid } from "../terminal/exit-codes.ts";
@@ -35,6 +36,7 @@ export async function brokerChecks(options: DoctorOptions): Promise<BrokerChecks
       rethrowInvalid(error);
     return { reachable: false, checks: [unreachable(error), await embeddedCheck()] };
   }
+  const settings = await jetstreamSettings(report, options.monitor);
   return {
     reachable: true,
     checks: [
@@ -60,8 +62,8 @@ export async function brokerChecks(options: DoctorOptions): Promise<BrokerChecks
       ...acknowledgmentChecks(report, identity?.role),
       ...(await credentialChecks(report)),
       ...(identity ? [] : inboxChecks(inboxPrefix, mesh)),
-      ...(await hostChecks(report, options)),
-      ...(await jetstreamChecks(report, mesh, options.monitor, short)),
+      ...(await hostChecks(report, options, settings?.max_storage)),
+      ...jetstreamChecks(report, mesh, settings, short),
       ...(await storeChecks(report, mesh, access)),
     ],
   };

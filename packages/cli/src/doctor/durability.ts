@@ -1,10 +1,7 @@
 import type { BrokerReport, JetStreamReport } from "@plexus/mesh";
 import { okOrWarn, type Check } from "./check.ts";
+import type { JetStreamSettings } from "./settings.ts";
 
-const MONITOR_PORT = 8222;
-/** Timeouts in ms for the monitoring endpoint. A guessed port is often filtered, but a port that the user names is worth waiting for. */
-const GUESSED_MS = 1_000;
-const NAMED_MS = 10_000;
 /** The flush interval of the broker of `plexus dev`, in seconds. Intervals up to this get no warning. */
 const DEV_INTERVAL_S = 1;
 const FLUSH =
@@ -14,17 +11,17 @@ const FLUSH =
 type Sync = number | "always" | "unknown";
 
 /** Reports the durability tier. dev: 1 replica. standard: 3 replicas. strict: 3 replicas, and each write is on disk before its ack. */
-export async function durabilityCheck(
+export function durabilityCheck(
   report: BrokerReport,
   { servers, threeReplicas }: JetStreamReport,
-  monitor: string | undefined,
-): Promise<Check> {
+  settings: JetStreamSettings | undefined,
+): Check {
   const check = "durability";
   const { cluster } = report;
   if (servers === undefined) {
     return { check, status: "unknown", detail: "it depends on how many servers keep the streams" };
   }
-  const sync = await syncSetting(report, monitor);
+  const sync = syncOf(settings);
   const setting = `sync_interval ${sync}${typeof sync === "number" ? " s" : ""}`;
   if (!threeReplicas) {
     const why =
@@ -60,28 +57,7 @@ export async function durabilityCheck(
   };
 }
 
-/** Reads the server's `sync_interval`, which only its monitoring endpoint reports. */
-async function syncSetting(
-  { address, serverId, cluster }: BrokerReport,
-  monitor: string | undefined,
-): Promise<Sync> {
-  const host = new URL(`nats://${address}`).hostname;
-  const url = `${monitor ?? `http://${host}:${MONITOR_PORT}`}/varz`;
-  try {
-    const signal = AbortSignal.timeout(monitor === undefined ? GUESSED_MS : NAMED_MS);
-    const response = await fetch(url, { signal });
-    const varz = (await response.json()) as {
-      server_id?: string;
-      cluster?: { name?: string };
-      jetstream?: { config?: { sync_interval?: number; sync_always?: boolean } };
-    };
-    // An endpoint that the user names may belong to another server of the cluster, because the client picks among the servers.
-    const neighbour = monitor !== undefined && cluster !== undefined;
-    const isOurs = varz.server_id === serverId || (neighbour && varz.cluster?.name === cluster);
-    const config = isOurs ? varz.jetstream?.config : undefined;
-    if (config === undefined) return "unknown";
-    return config.sync_always ? "always" : (config.sync_interval ?? 0) / 1e9;
-  } catch {
-    return "unknown";
-  }
+function syncOf(settings: JetStreamSettings | undefined): Sync {
+  if (settings === undefined) return "unknown";
+  return settings.sync_always ? "always" : (settings.sync_interval ?? 0) / 1e9;
 }

@@ -4,24 +4,31 @@ import type { Check, DoctorOptions } from "./check.ts";
 import { deadLetterChecks } from "./dead-letters.ts";
 import { listenerChecks } from "./listeners.ts";
 import { runChecks } from "./runs.ts";
+import { storageChecks } from "./storage.ts";
 import { joinMesh } from "../arguments/mesh-options.ts";
 
 const MOST_NAMED = 10;
 const STALL_REMEDY =
-  "Remove the cause, and the host continues by itself. If the broker is healthy, restart the host.";
+  "Remove the cause, and the host continues by itself. If the broker is healthy and has room, restart the host.";
 const quiet = (): void => undefined;
 
 /** Reports the running hosts' refusals by the broker and stalls, which each publishes in the registry, and runs they cannot continue. */
 export async function hostChecks(
   { permissions, jetstream }: BrokerReport,
   options: DoctorOptions,
+  storeLimit: number | undefined,
 ): Promise<Check[]> {
   const { publish, subscribe } = permissions.find(({ activity }) => activity === "join")!;
   if ("why" in jetstream || publish.length + subscribe.length > 0) return [];
   const joined = await joinMesh({ timeout: 2_000, ...options }, quiet, quiet).catch(refusalChecks);
   if (Array.isArray(joined)) return joined;
   await using mesh = joined;
-  const stored = await Promise.all([runChecks(mesh), deadLetterChecks(mesh), listenerChecks(mesh)]);
+  const stored = await Promise.all([
+    runChecks(mesh),
+    deadLetterChecks(mesh),
+    listenerChecks(mesh),
+    storageChecks(mesh, storeLimit),
+  ]);
   return [
     ...mesh.agents().flatMap(problemsOf).slice(0, MOST_NAMED),
     ...stored.flat(),

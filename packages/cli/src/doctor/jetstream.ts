@@ -2,6 +2,7 @@ import type { BrokerReport, JetStreamReport, ShortStream } from "@plexus/mesh";
 import { okOrWarn, type Check } from "./check.ts";
 import { accountChecks } from "./account.ts";
 import { durabilityCheck } from "./durability.ts";
+import type { JetStreamSettings } from "./settings.ts";
 
 const SKEW_MS = 100;
 const REPLICAS = 3;
@@ -15,12 +16,12 @@ const UNFINISHED_PRUNE: Check = {
 };
 
 /** Checks JetStream's features, its domain, and the durability of the mesh's data. */
-export async function jetstreamChecks(
+export function jetstreamChecks(
   report: BrokerReport,
   mesh: string,
-  monitor: string | undefined,
+  settings: JetStreamSettings | undefined,
   short: readonly ShortStream[] | undefined,
-): Promise<Check[]> {
+): Check[] {
   const { jetstream } = report;
   if ("why" in jetstream) {
     const remedy = jetstream.on
@@ -53,7 +54,7 @@ export async function jetstreamChecks(
     ...(jetstream.unfinishedPrune ? [UNFINISHED_PRUNE] : []),
     ...(report.cluster === undefined ? [] : [replicaCheck(jetstream.servers, short)]),
     skewCheck(jetstream),
-    await durabilityCheck(report, jetstream, monitor),
+    durabilityCheck(report, jetstream, settings),
   ];
 }
 

@@ -1,11 +1,15 @@
 import { QuestionCards } from "../inbox/questions.tsx";
 import { Badge, Card, Command, Empty, Failure, Page, count, useData } from "../ui/index.ts";
-import { useConcerns } from "./concerns.tsx";
+import { SLOW_MS, useConcerns } from "./concerns.tsx";
 
 export function Attention() {
   const asked = useData("questions/list", { limit: 3 });
   const { questions: rows, reading = false } = asked.data ?? {};
-  const concerns = useConcerns({ ...asked, data: rows && { rows, total: rows.length, reading } });
+  const storage = useData("attention/storage", {}, SLOW_MS);
+  const concerns = useConcerns(
+    { ...asked, data: rows && { rows, total: rows.length, reading } },
+    storage,
+  );
   const partial = concerns.filter((one) => one.reading && !one.error);
   const fine = concerns.filter(({ total, error }) => total === 0 && !error);
   const unknown = concerns.filter(({ error }) => error);
@@ -60,6 +64,7 @@ export function Attention() {
       {concerns.some((one) => one.total === undefined && !one.error && !one.reading) && (
         <p class="loading">Checking…</p>
       )}
+      {storage.data?.state === "fine" && <p class="muted">{storage.data.detail}</p>}
       <ul class="attention-fine row muted" aria-label="In order">
         {fine.map(({ title }) => (
           <li key={title}>No {title.toLowerCase()}</li>

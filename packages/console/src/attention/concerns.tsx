@@ -1,4 +1,5 @@
 import type { ComponentChildren } from "preact";
+import type { Output } from "../frame/api.ts";
 import type { Data } from "../frame/use-data.ts";
 import { BreakerTable } from "../models/breakers.tsx";
 import { BudgetTable } from "../models/budgets.tsx";
@@ -8,13 +9,13 @@ import { CascadeTable } from "../traces/cascades.tsx";
 
 const SHOWN = 8;
 /** Refresh interval in ms for data that costs the broker many requests. */
-const SLOW_MS = 5_000;
+export const SLOW_MS = 5_000;
 
 interface About {
   readonly title: string;
   /** The action that the operator should take. */
-  readonly advice?: string;
-  readonly command?: string;
+  readonly advice?: string | undefined;
+  readonly command?: string | undefined;
   /** The URL of the page that lists all items of this kind. */
   readonly more?: string;
 }
@@ -46,9 +47,18 @@ const button = (title: string, ...path: string[]) => (
 );
 
 /** Each kind of thing that needs a person, the most pressing first. */
-export function useConcerns(questions: Data<Rows<unknown>>) {
+export function useConcerns(
+  questions: Data<Rows<unknown>>,
+  storage: Data<Output<"attention/storage">>,
+) {
+  const { state, detail, advice, command } = storage.data ?? {};
   return [
     concern({ title: "Open questions" }, questions),
+    concern(
+      { title: "Filling stores", advice, command },
+      { ...storage, data: storage.data && (advice ? [detail] : []) },
+      () => <p>{detail}</p>,
+    ),
     concern(
       {
         title: "Cascades",
@@ -194,7 +204,10 @@ export function useConcerns(questions: Data<Rows<unknown>>) {
     concern(
       {
         title: "Lagging subscriptions",
-        advice: "Start the subscriber if it is idle, or add replicas if it is too slow.",
+        advice:
+          state === "full"
+            ? "They wait for room in the store, and then continue by themselves."
+            : "Start the subscriber if it is idle, or add replicas if it is too slow.",
         command: "plexus topic lag",
       },
       useData("attention/subscriptions", {}, SLOW_MS),

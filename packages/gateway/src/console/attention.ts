@@ -1,5 +1,5 @@
 import { Workspaces, ignoring, mapConcurrently } from "@plexus/core";
-import { storedDataOf, type TopicLag } from "@plexus/mesh";
+import { storageReader, storedDataOf, type TopicLag } from "@plexus/mesh";
 import { z } from "zod";
 import { read, type Backend } from "./frame/route.ts";
 
@@ -13,6 +13,7 @@ const nothing = z.object({});
 
 /** Routes for the problems that have no page of their own. Each kind has its own route, so that one failure hides no other kind. */
 export const attentionRoutes = ({ mesh }: Backend) => ({
+  "attention/storage": read(nothing, storageReader(mesh)),
   "attention/partitions": read(nothing, async () =>
     [...Map.groupBy(await mesh.agents.shards(), ({ entity }) => entity)]
       .map(([entity, shards]) => ({

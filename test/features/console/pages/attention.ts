@@ -32,6 +32,7 @@ export function attentionPage(openConsole: OpenConsole): void {
     const { mesh, page } = t;
     await t.visit("/");
     await see("Nothing needs you now");
+    await see("The store holds");
 
     let mended = false;
     await mesh.host(Bank, { pay: (cents) => (mended ? cents : down()) });
@@ -89,7 +90,7 @@ export function attentionPage(openConsole: OpenConsole): void {
   it("does not call a mesh healthy that it cannot reach", async () => {
     await t.broker.kill();
     await t.page.reload();
-    await see("Not checked: open questions, dead letters");
+    await t.page.getByText(/Not checked: open questions, filling stores, .*dead letters/).waitFor();
     expect(await t.page.getByText("Nothing needs you now").count()).toBe(0);
     await t.broker.restart();
   });

@@ -181,6 +181,7 @@ export class HostedAgent implements AsyncDisposable, CallOwner {
       tasks: this.tasks?.load,
       ...(this.tasks?.results && { taskResults: this.tasks.results }),
       ...(cascades.length > 0 && { cascades }),
+      ...(this.runtime.link.refusals.lacksRoom && { lacksRoom: true }),
       shards: undefined,
       draining: this.draining,
       requests: requestReport(this.served.values()),

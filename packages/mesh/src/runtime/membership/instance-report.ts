@@ -18,6 +18,8 @@ export interface InstanceReport extends InstanceInfo {
   readonly shards: { readonly partitions: number; readonly keys: number } | undefined;
   /** @internal */
   readonly cascades?: readonly ReportedCascade[];
+  /** @internal */
+  readonly lacksRoom?: true;
   readonly draining: boolean;
   /** Request statistics for each capability or command. */
   readonly requests: RequestReport;

@@ -12,6 +12,8 @@ import { ActiveRefusals, stoppedBy } from "./active-refusals.ts";
 import { inDomain } from "./permissions.ts";
 import { singleFlight } from "../../base/single-flight.ts";
 
+const LACKS_ROOM_MS = 15_000; // longer than the pause between the retries of a refused write
+
 /** Called for a refused publish. Returns true if the publish was the listener's own, and its sender has been told. */
 export type RefusalListener = (subject: string, error: MeshError) => boolean;
 
@@ -72,6 +74,7 @@ export class Refusals {
   readonly obstacles = new ActiveRefusals();
   /** The number of writes that were refused because the broker's or the account's storage was full. */
   writesWithoutRoom = 0;
+  #withoutRoomMs = -Infinity;
   readonly #link: RefusingLink;
   readonly #trials = new Set<ReadonlySet<string>>();
   readonly #listeners = new Set<RefusalListener>();
@@ -84,6 +87,16 @@ export class Refusals {
 
   constructor(link: RefusingLink) {
     this.#link = link;
+  }
+
+  countWriteWithoutRoom(): void {
+    this.writesWithoutRoom++;
+    this.#withoutRoomMs = performance.now();
+  }
+
+  /** True if a full store has refused a write just now. */
+  get lacksRoom(): boolean {
+    return performance.now() - this.#withoutRoomMs < LACKS_ROOM_MS;
   }
 
   /** Calls `listener` for each publish that the broker refuses. Returns a function that removes the listener. */

@@ -10,11 +10,15 @@ const ANSWER_MS = 2_000;
 export class BrokerStore {
   readonly #log: Logger;
   readonly #settingsUrl: URL | undefined;
-  #limit = 0;
+  #limit: number;
   #hasWarned = false;
 
-  /** Throws `INVALID_INPUT` if the variable is neither a size nor the URL of a broker's monitoring port. */
-  constructor(log: Logger) {
+  /**
+   * Throws `INVALID_INPUT` if the variable is neither a size nor the URL of a monitoring port.
+   * @param limit counts if the variable names none
+   */
+  constructor(log: Logger, limit = 0) {
+    this.#limit = limit;
     this.#log = log;
     const text = fromEnvironment(VARIABLE);
     if (text === undefined || text === "-1") return; // with -1, a broker chooses its own limit

@@ -326,7 +326,7 @@ export class JetStream {
             const most = Number(/batch is too large: (\d+)/.exec(text)?.[1]);
             if (most > 0) this.mostInBatch = most;
             const error = apiError(request.subject, text);
-            if (STORAGE_FULL.has(error.details)) this.#link.refusals.writesWithoutRoom++;
+            if (STORAGE_FULL.has(error.details)) this.#link.refusals.countWriteWithoutRoom();
             reject(error);
             return;
           }

@@ -1,8 +1,10 @@
+const OR_PRUNE = "or free room with the prune that `plexus doctor` suggests";
+
 /** Advice for each of the broker's error codes for limits: what is used up, and which setting to change. */
 const SETTINGS: Readonly<Record<number, string>> = {
-  10_002: "The account's storage is used up: raise max_file and max_mem in its jetstream limits",
+  10_002: `The account's storage is used up: raise max_file and max_mem in its jetstream limits, ${OR_PRUNE}`,
   10_005: "No server has room for a replica: raise max_file_store and max_memory_store",
-  10_023: "The server's storage is used up: raise max_file_store and max_memory_store",
+  10_023: `The server's storage is used up: raise max_file_store and max_memory_store, ${OR_PRUNE}`,
   10_026: "The account or the stream has as many consumers as it may: raise max_consumers",
   10_027: "The account has as many streams as it may: raise max_streams",
   10_028:

@@ -25,7 +25,7 @@ export class BatchCapacity {
       const unused = await unusedStorage(link);
       if (unused > PLENTY) this.#plentyUntilMs = nowMs() + PLENTY_MS;
       if (needed <= unused) return await write().catch(partly(link));
-      link.refusals.writesWithoutRoom++;
+      link.refusals.countWriteWithoutRoom();
       const text = `A batch of ${bytes} bytes does not fit. ${remedyFor(ACCOUNT_FULL)}.`;
       throw new MeshError("LIMIT_EXCEEDED", text, { details: ACCOUNT_FULL });
     } finally {

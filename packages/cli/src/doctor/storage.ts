@@ -1,0 +1,22 @@
+import { isMeshError, raceSignal, toMeshError } from "@plexus/core";
+import { storageReader, type Mesh } from "@plexus/mesh";
+import type { Check } from "./check.ts";
+
+const check = "store";
+const WITHIN_MS = 6_000;
+
+/** Says when the store will be full. It only warns, because scripts rely on the exit code. */
+export async function storageChecks(mesh: Mesh, limit: number | undefined): Promise<Check[]> {
+  const read = storageReader(mesh, limit);
+  try {
+    const { detail, advice, command } = await raceSignal(read(), AbortSignal.timeout(WITHIN_MS));
+    const lead =
+      advice ?? "Only if the store is full, prune the older half of the largest streams.";
+    const remedy = command ? `${lead} This asks before it deletes: ${command}` : advice;
+    return [{ check, status: advice ? "warn" : "ok", detail, ...(remedy && { remedy }) }];
+  } catch (error) {
+    if (isMeshError(error, "UNAUTHORIZED")) return [];
+    const detail = `It was not measured. ${toMeshError(error).message}`;
+    return [{ check, status: "unknown", detail }];
+  }
+}

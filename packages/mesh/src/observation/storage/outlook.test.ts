@@ -1,0 +1,64 @@
+import { expect, test } from "vitest";
+import { HOUR_MS, outlookOf, type StoredStream } from "./outlook.ts";
+
+const DAY = 24 * HOUR_MS;
+const GIB = 2 ** 30;
+
+/** A stream that has gained 1 GiB on each of two days, and keeps a week. */
+const stream = (more: Partial<StoredStream> = {}): StoredStream => ({
+  name: "orders",
+  bytes: 2 * GIB,
+  bytesPerMs: GIB / DAY,
+  oldestMs: 2 * DAY,
+  newestMs: 0,
+  keepMs: 7 * DAY,
+  maxBytes: Infinity,
+  flags: (age) => `--topics ${age}`,
+  ...more,
+});
+
+function outlook(limitGib: number, streams: StoredStream[], ageMs = 30 * DAY) {
+  const share = streams.reduce((sum, { bytes }) => sum + bytes, 0) / (limitGib * GIB);
+  return outlookOf({ title: "The store", setting: "max_file_store", streams, share }, ageMs);
+}
+
+test.each([
+  [20, {}, "fine", "levels off at about 7 GiB"],
+  [6, {}, "filling", "full in about 4d"],
+  [6, { maxBytes: 4 * GIB }, "fine", "levels off at about 4 GiB"],
+  [20, { keepMs: Infinity }, "fine", "full in about 18d"],
+  [3, { keepMs: 2 * DAY }, "fine", "levels off at about 2048 MiB"],
+  [2.5, { bytesPerMs: 0 }, "filling", "80 % of its room"],
+  [2, {}, "full", "stops all work"],
+  [Infinity, { keepMs: Infinity }, "fine", "to about 367 GiB in a year"],
+  [Infinity, {}, "fine", "its limit is unknown"],
+])("%d GiB for a stream with %o is %s: %s", (limit, more, state, words) => {
+  expect(outlook(limit, [stream(more)])).toMatchObject({
+    state,
+    detail: expect.stringContaining(words),
+  });
+});
+
+test("a store fills before an old import expires, although it would level off below its limit", () => {
+  const imported = stream({ name: "import", bytes: 6 * GIB, bytesPerMs: 0, keepMs: 30 * DAY });
+  expect(outlook(12, [stream(), imported]).detail).toMatch(
+    /full in about 4d.*: import 6 GiB, orders/,
+  );
+});
+
+test("a young mesh gets a forecast, and no warning for it", () => {
+  expect(outlook(6, [stream()], 20_000)).toEqual({
+    state: "fine",
+    detail: expect.stringMatching(/its first 20s .* full in/),
+  });
+});
+
+test("the suggested ages lie within the data, and small streams are spared", () => {
+  const results = stream({ keepMs: DAY, oldestMs: 9 * DAY, flags: (age) => `--results ${age}` });
+  const small = stream({ bytes: 1e6, flags: (age) => `--audit ${age}` });
+  expect(outlook(6, [small, stream({ newestMs: DAY }), results, results]).command).toBe(
+    "plexus prune --topics 36h --results 12h",
+  );
+  expect(outlook(Infinity, [stream()]).command).toBe("plexus prune --topics 24h");
+  expect(outlook(2, [stream({ flags: undefined })])).not.toHaveProperty("command");
+});
