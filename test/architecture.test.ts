@@ -404,6 +404,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     "runtime/chains": ["runtime", "base"],
     "runtime/parts": ["runtime", "base"],
     runtime: [
+      "runtime/scope",
       "runtime/sends",
       "runtime/suspects",
       "transport/stores",
@@ -411,6 +412,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
       "transport/connection",
       "base",
     ],
+    "runtime/scope": ["runtime/sends", "base"],
     "runtime/sends": ["base"],
     "runtime/suspects": ["base"],
     "transport/backup": [
