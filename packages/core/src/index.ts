@@ -164,6 +164,7 @@ export { canonicalJson, jsonDigest } from "./json/canonical-json.ts";
 export { closest, didYouMean } from "./base/closest.ts";
 export {
   bothLimits,
+  afterPause,
   cascadeOf,
   extendTrail,
   isCascadeId,

@@ -13,6 +13,8 @@ export function sessionOf(mesh: object): Session {
 }
 
 /** @internal The halts that a `Mesh` knows of, for the packages that host work on it. */
-export function haltsOf(mesh: object): Pick<Halts, "refusal" | "stop" | "watch" | "passed"> {
+export function haltsOf(
+  mesh: object,
+): Pick<Halts, "refusal" | "stop" | "stopOf" | "watch" | "passed"> {
   return sessionOf(mesh).requireOpen().halts;
 }

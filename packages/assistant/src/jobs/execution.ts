@@ -16,7 +16,7 @@ import type { JobOutcome } from "../log/job-commands.ts";
 import { remoteWorkOf, type JobRecord } from "../log/jobs.ts";
 import { REMOVED_MS, lookPause } from "../log/review-time.ts";
 import { readState } from "../log/state.ts";
-import { haltOf, onHalt } from "../team/callers.ts";
+import { haltOf, onCascadeStop, onHalt } from "../team/callers.ts";
 import { onCalledOff } from "../team/labels.ts";
 import { lacksRight } from "../team/rights-check.ts";
 import { endRemoteWork } from "../team/work-below.ts";
@@ -84,6 +84,18 @@ export class JobExecution {
     const stop = () =>
       outsideTasks(() => link.source.sendCommand("stop", { turn: record!.work!.turn }));
     opened.use(onCalledOff(mesh, record?.work!.labels ?? [], owners, stop));
+    // The job must not begin before its conversation has taken the stop.
+    let stopping: Promise<unknown> | undefined;
+    const cascades = [record?.work!.request?.chain?.cascade];
+    const obey = () => (stopping ??= stop().catch(() => link.giveUp(postponement())));
+    opened.use(
+      onCascadeStop(
+        mesh,
+        () => cascades,
+        () => void obey(),
+      ),
+    );
+    if (stopping) await stopping.then(() => outsideTasks(() => link.fetch()));
     if (record?.job.kind === "tool") return await this.#orFail(() => this.#runTool());
     // The other jobs run elsewhere and this host only watches them, so a drain can hand them to another host at once.
     const leave = () => link.giveUp(postponement());

@@ -1,4 +1,10 @@
-import type { AskingAssistant, ConversationEntry, QuestionEntry, TurnRequest } from "@plexus/core";
+import {
+  type AskingAssistant,
+  type ConversationEntry,
+  type QuestionEntry,
+  type TurnRequest,
+  type Cascade,
+} from "@plexus/core";
 import { markedNote } from "./notes.ts";
 import {
   firstPart,
@@ -36,6 +42,13 @@ export function isAwaited(input: Input): boolean {
 /** The inputs that began a turn, and the messages that have steered it. */
 export function allInputsOf(turn: RunningTurn): Input[] {
   return [...firstPart(turn).inputs, ...[...turn.earlier, turn].flatMap(({ steered }) => steered)];
+}
+
+/** The cascade of each of a turn's inputs. It is undefined for one that no listener has led to. */
+export function cascadesOf(turn: RunningTurn): (Cascade | undefined)[] {
+  return allInputsOf(turn).map((one) =>
+    one.type === "carried" ? undefined : one.request?.chain?.cascade,
+  );
 }
 
 /** Whether a turn has an input that no person would send again. A regeneration decides for the messages that it takes up. */

@@ -1,4 +1,4 @@
-import type { ReplyEntry, TurnRequest } from "@plexus/core";
+import { type ReplyEntry, type TurnRequest, afterPause } from "@plexus/core";
 import type { JobRecord } from "./jobs.ts";
 import type { RunningTurn } from "./running-turn.ts";
 import { noticeEffect } from "./transcript.ts";
@@ -22,7 +22,8 @@ export function requestOfWakeUp({ job, work }: JobRecord): TurnRequest {
   const left = chain?.hopsLeft !== undefined && { hopsLeft: Math.max(0, chain.hopsLeft - 1) };
   if (job.status === "completed" && waitedMs >= LONG_WAIT_MS[job.kind]) {
     const fresh = { tree: `${work!.turn}-${job.id}`, wakeUps, quick: 0 };
-    return { ...rest, ...(left && { chain: { hops: 0, trail: [], ...left } }), cycle: fresh };
+    const kept = chain?.cascade ? { ...left, cascade: afterPause(chain.cascade) } : left;
+    return { ...rest, ...(kept && { chain: { hops: 0, trail: [], ...kept } }), cycle: fresh };
   }
   const counted = { ...cycle, wakeUps, quick: cycle.quick + 1 };
   return { ...rest, ...(chain && { chain: { ...chain, ...left } }), cycle: counted };

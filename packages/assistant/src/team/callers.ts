@@ -6,6 +6,7 @@ import {
   isTransient,
   sleep,
   type MeshError,
+  type Cascade,
 } from "@plexus/core";
 import { PartnerRights, haltsOf, type Mesh } from "@plexus/mesh";
 import { Source } from "../client/source.ts";
@@ -14,6 +15,7 @@ import { isEnding } from "../log/deferred.ts";
 import { hasEnded, ownJobs } from "../log/jobs.ts";
 import { firstPart, type RunningTurn } from "../log/running-turn.ts";
 import { readState } from "../log/state.ts";
+import { cascadesOf } from "../log/unattended.ts";
 import type { TurnContext, TurnOutcome } from "../turn/context.ts";
 import { labelsOf, onCalledOff } from "./labels.ts";
 import { CALLED_OFF } from "./waiting.ts";
@@ -58,6 +60,22 @@ export function onHalt(
     const reason = assistants.map((name) => halts.stop(ASSISTANT_PREFIX + name)).find(Boolean);
     if (reason) stop(reason);
   };
+  return { [Symbol.dispose]: halts.watch(check) };
+}
+
+/** Calls `stop`, now or later, once an operator has stopped all of some work's cascades. */
+export function onCascadeStop(
+  mesh: Mesh,
+  cascades: () => (Cascade | undefined)[],
+  stop: (reason: MeshError) => void,
+): Disposable | undefined {
+  if (cascades().includes(undefined)) return undefined;
+  const halts = haltsOf(mesh);
+  const check = (): void => {
+    const [reason, ...others] = cascades().map((one) => halts.stopOf(one));
+    if (reason && others.every(Boolean)) stop(reason);
+  };
+  check();
   return { [Symbol.dispose]: halts.watch(check) };
 }
 
@@ -158,14 +176,17 @@ export async function obeyingCallers(
 ): Promise<TurnOutcome> {
   const { state, turn, effects, inheritsInput } = context;
   const { caller } = state;
-  if (caller === undefined) return run();
+  const abort = (reason: MeshError) => effects.abort(reason);
+  using watches = new DisposableStack();
+  watches.use(onCascadeStop(mesh, () => cascadesOf(turn), abort));
+  if (caller === undefined) return await run();
   const names = [...caller.chain, ...(caller.speakers ?? [])];
   while (haltOf(mesh, names) && !effects.signal.aborted) {
     const passed = (name: string) =>
       haltsOf(mesh).passed(ASSISTANT_PREFIX + name, "", effects.signal);
     await effects.resumable(() => Promise.all(names.map(passed)));
   }
-  using _ = onHalt(mesh, names, (reason) => effects.abort(reason));
+  watches.use(onHalt(mesh, names, abort));
   const labels = caller.labels ? labelsOf(context) : [];
   const calledOff = onCalledOff(mesh, labels, names, () => effects.abort(CALLED_OFF));
   try {

@@ -6,9 +6,10 @@ import {
   tracing,
   type Summary,
 } from "@plexus/core";
+import { haltsOf } from "@plexus/mesh";
 import { asStep } from "@plexus/workflow";
 import { requestOf } from "../log/running-turn.ts";
-import { isUnattended } from "../log/unattended.ts";
+import { cascadesOf, isUnattended } from "../log/unattended.ts";
 import { declareLimit } from "./budget.ts";
 import { settleOwedCalls } from "./calls.ts";
 import { admitInputs } from "./checks.ts";
@@ -31,6 +32,9 @@ export async function runTurn(served: Served, context: TurnContext): Promise<Tur
   const { budgets = [], trace: parent, chain } = requestOf(turn) ?? {};
   // The hops of a request do not limit the answer to a person, but only the work that this answer starts in the background.
   const inherited = isUnattended(turn) || context.state.caller ? chain : undefined;
+  // Like a group of events, a turn continues the first of its cascades that is not stopped.
+  const cascades = cascadesOf(turn);
+  const cascade = cascades.at(cascades.findIndex((one) => !one || !haltsOf(mesh).stopOf(one)));
   const describe = () => ({
     name: `invoke_agent ${name}`,
     attributes: {
@@ -51,7 +55,8 @@ export async function runTurn(served: Served, context: TurnContext): Promise<Tur
   const outcome = await runningHandler.within(
     budgets,
     () => (span ? span.run(work) : work()),
-    inherited,
+    inherited && { ...inherited, cascade },
+    cascade,
   );
   if ("error" in outcome) span?.fail(outcome.error);
   else span?.end();

@@ -62,7 +62,7 @@ async function replay(
       await new Promise<void>((resolve) => process.stdout.once("drain", resolve));
     }
   };
-  await using subscription = await mesh.subscribe(topic, show, { from, where });
+  await using subscription = await mesh.subscribe(topic, show, { from, where, showsStopped: true });
   const ends = [fired(signal), enough.promise];
   if (options.timeout !== undefined && options.follow)
     ends.push(sleep(toMs(options.timeout), undefined, { ref: false }));

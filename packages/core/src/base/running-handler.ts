@@ -5,6 +5,19 @@ export type ModelBudgets = readonly {
   readonly tokens?: number;
 }[];
 
+/** A message's place among all that one event has caused. */
+export interface Cascade {
+  /** The first event, as `topic#sequence@time`. A topic may use a lost sequence again. */
+  readonly id: string;
+  /** The listeners that have led to the message, each once, and the latest last. */
+  readonly way: readonly string[];
+  /**
+   * In the task of a group whose events have different cascades: the id for each event, joined by
+   * spaces. Each send decodes the lineage, and only a stop needs the single ids.
+   */
+  readonly members?: string | undefined;
+}
+
 /** @internal The place of stored work in the chain of messages that has caused it. */
 export interface ChainPlace {
   readonly hops: number;
@@ -12,6 +25,7 @@ export interface ChainPlace {
   readonly rounds?: number | undefined;
   /** The hops that the request's budget still allows. */
   readonly hopsLeft?: number;
+  readonly cascade?: Cascade | undefined;
 }
 
 /** A task or run that a node started, and that is canceled with the node's run. `agent` is set if the task is in that agent's streams. */
@@ -64,8 +78,9 @@ export const runningHandler = {
   modelBudgets: (): ModelBudgets => [],
   /** The handler's place in its chain of messages, to be recorded with work that outlives the handler. Undefined at a chain's start. */
   chain: (): ChainPlace | undefined => undefined,
-  /** Runs work under model budgets, and at a place in a chain, that were recorded earlier. */
-  within: <T>(_budgets: ModelBudgets, work: () => T, _chain?: ChainPlace): T => work(),
+  /** Runs work under the model budgets, the place in a chain and the cascade that it has stored. */
+  within: <T>(_budgets: ModelBudgets, work: () => T, _chain?: ChainPlace, _cascade?: Cascade): T =>
+    work(),
   /** @internal Runs a compensation, whose messages are delivered even if its cascade is stopped. */
   undoing: <T>(work: () => T): T => work(),
   /** @internal The running task's account of what its model calls cost. */

@@ -1,3 +1,4 @@
+import type { Cascade } from "../base/running-handler.ts";
 import type { Permit, StoredWork } from "../resilience/deaths.ts";
 import type { Repeat, RepeatCause } from "./repeat.ts";
 
@@ -21,6 +22,11 @@ export interface ThreadHandover {
   repeats(repeat: Repeat): void;
   /** @internal Asks for the permission to execute the thread's work, which waits while a suspect of crashes runs alone. */
   admit?(work: Omit<StoredWork, "describe">): Permit;
+  /** @internal The cascades that operators have stopped. */
+  readonly stops?: {
+    stopOf(cascade: Cascade | undefined): Error | undefined;
+    watch(changed: () => void): () => void;
+  };
   /** @internal Withdraws what any host has asked for a named run, a turn or a job. Never rejects. */
   withdrawQuestions?(work: string | { run: string; step: string }, how: string): Promise<void>;
 

@@ -1,5 +1,8 @@
 import { decodePayload, encodePayload } from "./codec.ts";
+import type { Cascade } from "../base/running-handler.ts";
 import { isSubject, isToken } from "../base/token.ts";
+
+export type { Cascade };
 
 /**
  * The data that a message inherits from the chain of messages that caused it. A number is the count of hops from the root request. Bytes
@@ -19,19 +22,6 @@ export interface Lineage {
   readonly rounds?: number | undefined;
   /** @internal Set from the first listener on. Releases before 0.7.0 do not pass it on. */
   readonly cascade?: Cascade | undefined;
-}
-
-/** A message's place among all that one event has caused. */
-export interface Cascade {
-  /** The first event, as `topic#sequence@time`. A topic may use a lost sequence again. */
-  readonly id: string;
-  /** The listeners that have led to the message, each once, and the latest last. */
-  readonly way: readonly string[];
-  /**
-   * In the task of a group whose events have different cascades: the id for each event, joined by
-   * spaces. Each send decodes the lineage, and only a stop needs the single ids.
-   */
-  readonly members?: string | undefined;
 }
 
 /** The limits that the sender of a request sets for all messages that the request causes. */
@@ -145,6 +135,11 @@ function decodeLineage(packed: Uint8Array): Lineage {
 /** The cascade that a message belongs to, if a listener has led to it. */
 export function cascadeOf(heritage: Heritage | undefined): Cascade | undefined {
   return typeof heritage === "object" ? readLineage(heritage).cascade : undefined;
+}
+
+/** A cycle that pauses is meant to run, so the way keeps only the agent of its last listener. */
+export function afterPause(cascade: Cascade): Cascade {
+  return { ...cascade, way: cascade.way.at(-1)?.split(".", 1) ?? [] };
 }
 
 /** The hops of a lineage that has nothing else, apart from a cascade. Otherwise undefined. */

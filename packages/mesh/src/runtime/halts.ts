@@ -7,7 +7,9 @@ import {
   canceledError,
   cascadeOf,
   type Heritage,
+  type Cascade,
 } from "@plexus/core";
+import type { Scope } from "./scope/scope.ts";
 
 /** The retry delay in `HALTED` errors. A halt's length is unknown, so the delay is short enough to continue soon after a resume. */
 const RETRY_AFTER_MS = 1_000;
@@ -119,10 +121,29 @@ export class Halts {
   stopCascade(
     message: { readonly lineage: Heritage | undefined } | undefined,
   ): MeshError | undefined {
-    const cascade = this.stops.size > 0 ? cascadeOf(message?.lineage) : undefined;
+    return this.stops.size > 0 ? this.stopOf(cascadeOf(message?.lineage)) : undefined;
+  }
+
+  /** Like {@link stopCascade}, for work that has stored its cascade. */
+  stopOf(cascade: Cascade | undefined): MeshError | undefined {
     const stop = cascade && this.stops.get(cascade.id);
     if (!stop || cascade.members?.split(" ").some((id) => !this.stops.has(id))) return undefined;
     return canceledError(`${stop.by} has stopped the cascade ${stop.cascade}.`);
+  }
+
+  /** True if a subscriber must skip an event, because its cascade is stopped. Logs the event. */
+  skips(event: Scope, topic: string): boolean {
+    const stop = this.stopCascade(event);
+    if (stop) event.log.warn({ topic }, `an event is skipped: ${stop.message}`);
+    return stop !== undefined;
+  }
+
+  /** Cancels the running handlers of stopped cascades, or all of them for the reason `halted`. */
+  cancelStopped(running: Iterable<Scope>, halted?: MeshError): void {
+    for (const scope of running) {
+      const reason = halted ?? this.stopCascade(scope);
+      if (reason) scope.cancel(reason);
+    }
   }
 
   /** The halt that keeps this process from handling events: a halt of the whole mesh, or of an agent that the process hosts. */

@@ -1,4 +1,10 @@
-import type { EffectOrigin, ModelBudgets, RepeatCause, WireError } from "@plexus/core";
+import {
+  type EffectOrigin,
+  type ModelBudgets,
+  type RepeatCause,
+  type WireError,
+  type Cascade,
+} from "@plexus/core";
 import type { RecordedGraph } from "./recorded-graph.ts";
 import type {
   Asked,
@@ -40,6 +46,8 @@ export type RunEvent = (
       /** The traceparent of the request that started the run, if that trace is recorded. */
       readonly trace?: string;
       readonly budgets?: ModelBudgets;
+      /** @internal */
+      readonly cascade?: Cascade;
       /** Set if the run's task waits out the outages of other services. */
       readonly patient?: true;
       /** The tenant on whose behalf the run executes. */

@@ -1,4 +1,11 @@
-import type { RunChild, EffectOrigin, ModelBudgets, WaitOrigin, WireError } from "@plexus/core";
+import {
+  type RunChild,
+  type EffectOrigin,
+  type ModelBudgets,
+  type WaitOrigin,
+  type WireError,
+  type Cascade,
+} from "@plexus/core";
 import type { ChannelKind } from "./channel.ts";
 
 /** Updates by channel, checked by the channels' schemas. */
@@ -233,7 +240,12 @@ export interface RunState {
   /** The traceparent under which the steps of the named run are traced. */
   trace?: { readonly run: string; readonly parent: string };
   /** The model budgets of the request that started the named run. */
-  spending?: { readonly run: string; readonly budgets: ModelBudgets };
+  spending?: {
+    readonly run: string;
+    readonly budgets: ModelBudgets;
+    /** @internal */
+    readonly cascade?: Cascade;
+  };
   /** The id of the run, if its task waits out the outages of other services. */
   patient?: string;
   /** The tenant on whose behalf the named run was started. */

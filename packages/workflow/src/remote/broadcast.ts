@@ -38,7 +38,11 @@ class Broadcast extends ItemListener {
     const bytes = encodedIfLarger(item, this.#large.bytes);
     const fetched = bytes && this.#large.kept.keep(this.#watch, seq, bytes);
     const sent = this.#mesh
-      .publish(GraphStreams, { watch: this.#watch, seq, item: bytes ? null : item })
+      .publish(
+        GraphStreams,
+        { watch: this.#watch, seq, item: bytes ? null : item },
+        { detached: true },
+      )
       .catch(() => undefined);
     this.#sending = this.#after(Promise.all([this.#sending, sent, fetched]));
   }

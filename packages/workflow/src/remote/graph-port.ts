@@ -80,7 +80,7 @@ export interface GraphMesh {
   };
   deleteThread?(contract: Entity, thread: string): Promise<boolean>;
   get(contract: Entity, key: string): unknown;
-  publish(topic: Topic, value: unknown): Promise<void>;
+  publish(topic: Topic, value: unknown, options?: { readonly detached?: boolean }): Promise<void>;
   subscribe(
     topic: Topic,
     handler: (value: unknown) => void,

@@ -13,7 +13,6 @@ import {
   type StoredWork,
   type ThreadHandover,
   type WorkEnd,
-  runningHandler,
 } from "@plexus/core";
 import type { Effect, RunEvent } from "../model/event.ts";
 import { untimedWaits } from "./added-timeouts.ts";
@@ -23,7 +22,7 @@ import type { Noted, ExecutionServices } from "./execution-context.ts";
 import { Executions } from "./executions.ts";
 import { Takeover, offerResult } from "../threads/takeover.ts";
 import { Recorder, type Listener, type RunSetting } from "./recorder.ts";
-import { cancelingOn } from "./stop-check.ts";
+import { cancelingIfStopped, cancelingOn, forRequest } from "./stop-check.ts";
 import { Timers } from "./timers.ts";
 import { locate, outstanding, wakesAt, type Located } from "../model/task-lookup.ts";
 import { Machine } from "../engine/machine.ts";
@@ -239,7 +238,8 @@ export class Driver {
       permit: this.#permit,
       deathCount: () => this.#deathCount(),
       run: ({ workEnd }: RunningAttempt) => {
-        const wanted = located!.task.undoes === undefined ? this.#wanted : undefined;
+        const check = cancelingIfStopped(this.#handover?.stops, this) ?? this.#wanted;
+        const wanted = located!.task.undoes === undefined ? check : undefined;
         const hasPatientTask = this.run.patient === this.run.run;
         const services = { ...this.#services(id, located!, workEnd), hasPatientTask };
         execution = new Execution(id, located!, this.#host, services, wanted);
@@ -281,9 +281,8 @@ export class Driver {
     const { client } = this.#host;
     const { task } = located;
     const attempt = { plan, thread: this.#thread, run, id, task, client, children, execution };
-    const step = () => tracedStep(attempt);
-    const outcome =
-      run.spending?.run === run.run ? runningHandler.within(run.spending.budgets, step) : step();
+    const stops = task.undoes === undefined ? this.#handover?.stops : undefined;
+    const outcome = forRequest(stops, this, () => tracedStep(attempt));
     if (located.plan.nodes.get(task.node)?.compensate) stoppedNodes.began(task, outcome);
     const uncount = outcome instanceof Promise && this.#host.oversight?.count();
     if (uncount) void outcome.then(uncount);

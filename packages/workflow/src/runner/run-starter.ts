@@ -124,6 +124,7 @@ export class RunStarter {
     if (warning) this.#options.log?.warn({ graph: plan.name, thread }, warning);
     const trace = tracing.sampled();
     const budgets = runningHandler.modelBudgets();
+    const cascade = this.#options.oversight && runningHandler.chain()?.cascade;
     const tenant = runningHandler.tenant();
     const context = { thread, run, step: 0, visits: 0, signal };
     const begin = (goto: Awaited<ReturnType<typeof route>>): undefined => {
@@ -136,6 +137,7 @@ export class RunStarter {
         ...(options.id !== undefined && { input: fingerprint(input, writes) }),
         ...(trace && { trace }),
         ...(budgets.length > 0 && { budgets }),
+        ...(cascade && { budgets, cascade }),
         ...(tenant !== undefined && { tenant }),
         ...(options.patient && { patient: options.patient }),
         ...(breakpoints && { breakpoints }),

@@ -30,7 +30,7 @@ export function recordRoutes({ mesh }: Backend) {
           if (sequence <= to) rows.unshift({ sequence, subject, at, value: bounded(value) });
           if (sequence >= to) enough.resolve();
         },
-        { from: { sequence: from } },
+        { from: { sequence: from }, showsStopped: true },
       );
       await raceSignal(Promise.race([enough.promise, reader.caughtUp]), signal);
       return { events: { ...place, rows } };

@@ -12,6 +12,7 @@ import {
   runAttempt,
   type AttemptedWork,
   type Gates,
+  isMeshError,
 } from "@plexus/core";
 import { isStopped } from "../../runtime/chains/chain-rules.ts";
 import {
@@ -149,6 +150,14 @@ export class EventAttempts implements AttemptedWork<boolean> {
     unwatch();
     ended();
     if (!("error" in outcome)) return outcome;
+    // Each retry would be refused too, and would hold up all later events.
+    if (halts.stopCascade(scope) && hasCancellation(outcome.error)) {
+      log.warn(
+        { ...this.facts().fields, err: outcome.error },
+        "a stopped cascade has cut a follower's handler short",
+      );
+      return { value: undefined };
+    }
     this.#endExecution();
     if (stopping.aborted || (letter && halts.ofProcess)) return "left";
     if (count?.deaths) void count.countDeath(false); // the event only waits until its next attempt
@@ -209,6 +218,13 @@ export class EventAttempts implements AttemptedWork<boolean> {
     this.permit = undefined;
     this.scope = undefined;
   }
+}
+
+/** True if an error or one of its causes is `CANCELED`. */
+function hasCancellation(error: Error): boolean {
+  const causes = new Set([error]);
+  for (const { cause } of causes) if (cause instanceof Error) causes.add(cause);
+  return [...causes].some((one) => isMeshError(one, "CANCELED"));
 }
 
 function awaitResume({ follower }: EventAttempts): Promise<"left"> | undefined {

@@ -172,7 +172,8 @@ class CommandRun {
     const { contract } = host;
     const { name, command } = this.#arrived;
     try {
-      if (this.#execution.canceled) throw this.#execution.canceled;
+      const refusal = this.#execution.canceled ?? host.services.runtime.halts.stopCascade(scope);
+      if (refusal) throw refusal;
       const spec = Object.hasOwn(contract.commands, name) ? contract.commands[name] : undefined;
       const handler = handlers.get(name);
       if (spec === undefined || handler === undefined) {

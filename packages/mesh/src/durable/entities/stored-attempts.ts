@@ -74,22 +74,15 @@ export class StoredAttempts implements AttemptedWork<Outcome | undefined> {
   async untilRecorded(): Promise<Outcome> {
     const { runtime } = this.#run.context.host.services;
     let outcome: Outcome | undefined;
-    const gates = { claim: [], prepare: [() => this.#obeyStop()] };
-    while (!outcome) outcome = await runAttempt(runtime, this, gates);
+    while (!outcome) outcome = await runAttempt(runtime, this, { claim: [], prepare: [] });
     return outcome;
-  }
-
-  #obeyStop(): AttemptFailure | undefined {
-    const { halts } = this.#run.context.host.services.runtime;
-    this.#stop = halts.stopCascade(this.#command.envelope);
-    return this.#stop && { error: this.#stop, final: true };
   }
 
   deathCount(): StoredWork | undefined {
     return this.#admission;
   }
 
-  async run(attempt: RunningAttempt): Promise<WorkOutcome | "left"> {
+  async run(attempt: RunningAttempt): Promise<WorkOutcome | AttemptFailure | "left"> {
     const { host, entity, partition, stopping } = this.#run.context;
     const { runtime } = host.services;
     const { key, name, postponed } = this.#command;
@@ -97,6 +90,8 @@ export class StoredAttempts implements AttemptedWork<Outcome | undefined> {
     const ended = runtime.metrics.work.running("command", entity);
     const outcome = await this.#run.handle(attempt, this.#attempt).finally(ended);
     if (!("error" in outcome)) return outcome;
+    this.#stop = runtime.halts.stopCascade(this.#command.envelope);
+    if (this.#stop) return { error: this.#stop, final: true };
     const { error } = outcome;
     // A failure uses up no attempt while the partition is about to leave a failing owner.
     if (host.failedAt({ key, partition }, name, error, startedMs))

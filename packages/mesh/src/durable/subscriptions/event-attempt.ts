@@ -111,11 +111,7 @@ export class EventAttempt implements AttemptedWork {
   run(attempt: RunningAttempt): ReturnType<AttemptedWork["run"]> {
     const { runtime, handler, topic, name, running } = this.member;
     this.member.countReceived();
-    const stop = runtime.halts.stopCascade(this.scope);
-    if (stop) {
-      this.scope.log.warn({ subscription: name }, `an event is skipped: ${stop.message}`);
-      return { value: undefined };
-    }
+    if (runtime.halts.skips(this.scope, topic.name)) return { value: undefined };
     this.scope.work = attempt;
     const traced = runtime.spans?.around(handler, this.scope, "event", topic);
     const ending = runHandler(this.scope, traced ?? handler, this.value);
@@ -133,6 +129,8 @@ export class EventAttempt implements AttemptedWork {
   /** A cancellation or a halt is not a failure of the handler. */
   #handled(outcome: WorkOutcome): WorkOutcome | "left" {
     if (!("error" in outcome)) return outcome;
+    if (this.member.runtime.halts.skips(this.scope, this.member.topic.name))
+      return { value: undefined };
     const { error } = outcome;
     if (this.scope.canceled) this.member.outcomes.handBack(this.event);
     else if (isOfHalt(error)) this.member.awaitResume(this.event, error);

@@ -53,8 +53,9 @@ export class Executions implements Member {
   }
 
   obeyHalts(): void {
-    const reason = this.runtime.halts.stopProcess();
-    if (reason) for (const { scope } of this.running) scope.cancel(reason);
+    const { halts } = this.runtime;
+    const scopes = Array.from(this.running, ({ scope }) => scope);
+    halts.cancelStopped(scopes, halts.stopProcess());
     this.#goOn();
   }
 

@@ -125,6 +125,10 @@ export class ExecutionRight implements ThreadHandover, SlowWork {
     return settledWithin(closing, FAREWELL_MS).then(forget);
   }
 
+  get stops(): NonNullable<ThreadHandover["stops"]> {
+    return this.#partition.host.services.runtime.halts;
+  }
+
   repeats(repeat: Repeat): void {
     noteRepeat(this.#partition.host.services.runtime, this.#partition.entity, repeat);
   }

@@ -155,6 +155,7 @@ export class ServedCall implements WaitingCall {
     this.#state = "running";
     if (this.#served.capability.durable) warnOfBypass(this.#host, this.#served);
     try {
+      this.#refusal ??= this.#host.runtime.halts.stopCascade(this.#envelope);
       if (this.#refusal) throw this.#refusal;
       if (this.awaitsParts) this.#pull().catch((error: unknown) => this.#fail(error));
       else this.#run();

@@ -42,6 +42,7 @@ export class TopicReader implements Subscription {
   #left = Infinity;
   /** The number of events that have arrived and are not handled yet. */
   #inHand = 0;
+  readonly #showsStopped: boolean;
   readonly #cursor: StreamCursor;
   #ended: Promise<void> | undefined;
   #received = 0;
@@ -59,6 +60,7 @@ export class TopicReader implements Subscription {
     this.#handler = handler;
     this.#drainTimeoutMs = toTimerMs(options.drainTimeout ?? "30s");
     this.#onEnd = onEnd;
+    this.#showsStopped = options.showsStopped === true;
     const { store } = services;
     const { log } = this.#runtime;
     const { from, where = {} } = options;
@@ -73,7 +75,10 @@ export class TopicReader implements Subscription {
         log.error({ err: error, topic: topic.name }, "a replay gets no events any more"),
     };
     this.#cursor = new StreamCursor(services, source, from, events, WINDOW);
-    this.#ignoreHalts = this.#runtime.halts.watch(() => this.#goOn());
+    this.#ignoreHalts = this.#runtime.halts.watch(() => {
+      if (!this.#showsStopped) this.#runtime.halts.cancelStopped(this.#running);
+      this.#goOn();
+    });
   }
 
   get received(): number {
@@ -128,6 +133,8 @@ export class TopicReader implements Subscription {
       this.#halted = event;
       return;
     }
+    if (!this.#showsStopped && this.#runtime.halts.skips(event, this.#topic.name))
+      return this.#done(event);
     try {
       const value = eventValue(this.#topic, event.envelope.value);
       this.#received++;

@@ -62,6 +62,8 @@ export interface ReplayOptions<Parameter extends string = string> extends Pick<
   "where" | "drainTimeout"
 > {
   readonly from: From;
+  /** @internal True if the events of stopped cascades are wanted too, for an operator to see. */
+  readonly showsStopped?: boolean;
 }
 
 /** A stored event's value and metadata. */

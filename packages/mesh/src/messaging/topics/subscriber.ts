@@ -160,10 +160,9 @@ export class Subscriber implements Subscription {
     this.#prefix = topic.subject ? 0 : runtime.subjects.event("").length;
     this.#receivedCell = runtime.metrics.received.with({ topic: topic.name });
     this.#latency = runtime.metrics.eventLatency;
-    this.#ignoreHalts = runtime.halts.watch(() => {
-      const reason = runtime.halts.stopProcess();
-      if (reason) for (const delivery of this.#running) delivery.cancel(reason);
-    });
+    this.#ignoreHalts = runtime.halts.watch(() =>
+      runtime.halts.cancelStopped(this.#running, runtime.halts.stopProcess()),
+    );
     const about = { topic: topic.name };
     this.#subscription = subscribeWithRetry(
       runtime.link,
@@ -223,6 +222,7 @@ export class Subscriber implements Subscription {
       this.#gate.release();
       return;
     }
+    if (this.#runtime.halts.skips(delivery, this.#topic.name)) return this.#gate.release();
     let value: unknown;
     try {
       value = eventValue(this.#topic, delivery.envelope.value);

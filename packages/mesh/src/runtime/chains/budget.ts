@@ -7,6 +7,7 @@ import {
   toMs,
   type Limits,
   type Lineage,
+  cascadeOf,
 } from "@plexus/core";
 import type { Budget } from "../message-chains.ts";
 import { nowUs } from "../../base/clock.ts";
@@ -34,25 +35,28 @@ runningHandler.chain = () => {
   if (limits?.hops !== undefined) return { ...place, hopsLeft: limits.hops };
   return place.hops > 0 ? place : undefined;
 };
-runningHandler.within = (budgets, work, chain) => {
+runningHandler.within = (budgets, work, chain, cascade = chain?.cascade) => {
   const outer = currentScope();
   const held = new Set(allowancesOf(outer).map(({ id }) => id));
   const accounts = budgets.filter(({ id }) => !held.has(id));
-  // Run the work unchanged if it adds no budget, or if a handler is still running: that handler's own request's budget then applies.
-  if ((accounts.length === 0 && !chain) || outer?.ended === false) return work();
+  const joinsCascade = cascade !== undefined && cascade.id !== cascadeOf(outer?.lineage)?.id;
+  const addsNothing = accounts.length === 0 && !chain && !joinsCascade;
+  // While a handler is still running, the budget of its own request applies.
+  if (addsNothing || outer?.ended === false) return work();
   const { id = newId(), sender = "", principal, traceparent: trace } = outer ?? {};
   const before = lineageOf(outer);
   const { hopsLeft: hops, ...place } = { ...chain };
   const limits = bothLimits(before.limits, { accounts, hops });
   const lineage = packLineage({
     ...before,
-    ...(chain && { cascade: undefined }),
     ...place,
+    ...((chain ?? cascade) && { cascade }),
     limits,
   });
   const scope = new Scope({ id, sender, principal, trace, lineage, depth: 0 }, Infinity, NO_LOG);
   scope.ended = true;
   scope.agent = outer?.agent;
+  if (joinsCascade) scope.durable = outer?.durable === true;
   if (chain) {
     scope.begin();
     scope.waitedForModel = true; // only turns and their jobs record a chain

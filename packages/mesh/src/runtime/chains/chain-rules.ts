@@ -16,6 +16,7 @@ import {
   type Lineage,
   type Cascade,
   runningHandler,
+  afterPause,
 } from "@plexus/core";
 import { nowMs, nowUs } from "../../base/clock.ts";
 import { FREE_HOPS, currentTenant, namedTenant, type Scope } from "../handler-context.ts";
@@ -100,11 +101,15 @@ export class MessageChains implements Chains {
 
   appended(scope: Scope, journal: string): Uint8Array {
     const before = lineageOf(scope);
+    const cascade = this.#continued(before, 0);
+    // A follower gets every stored event, so a stopped loop of followers has to end at its append.
+    const stop = this.#runtime.halts.stopOf(cascade);
+    if (stop) throw ofOperation(stop);
     const rounds = this.#countRounds(before, journal, 1, scope.waitedForModel ? 0 : scope.workedMs);
     // A follower may read the event much later, when the request's time is up and the process that counted its calls has gone.
     const limits = before.limits && { hops: before.limits.hops, accounts: allowancesOf(scope) };
     const trail = limits || this.#isLong(rounds) ? extendTrail(before.trail, journal) : [];
-    return packLineage({ hops: 0, trail, limits, rounds, cascade: this.#continued(before, 0) });
+    return packLineage({ hops: 0, trail, limits, rounds, cascade });
   }
 
   charge(heritage: Heritage | undefined, messages = 1): Promise<void> | undefined {
@@ -162,7 +167,8 @@ export class MessageChains implements Chains {
     const { stops } = this.#runtime.halts;
     const members = stops.has(cascade.id) ? cascade.members?.split(" ") : undefined;
     const id = members?.find((one) => !stops.has(one)) ?? cascade.id;
-    return { id, way: delayMs >= MS_PER_HOP ? [] : cascade.way }; // a cycle that pauses is meant to run
+    const next = { id, way: cascade.way };
+    return delayMs >= MS_PER_HOP ? afterPause(next) : next;
   }
 
   /** Computes the next message's hop count, path and limits. The path is empty unless the message chain is long or has a budget. */
