@@ -268,3 +268,21 @@ test("each event of a group brings its listener's budget", async () => {
   });
   await expect.poll(() => grown).toHaveLength(5);
 });
+
+test("a group gets the budgets of all its events, and a loop does not renew them", async () => {
+  const mesh = await meshes.join();
+  const seen: number[][] = [];
+  for (const n of upTo(3)) await mesh.publish(Seeds, n, { budget: { calls: 2 } });
+  await mesh.publish(Seeds, -1);
+  const reap = { on: { topic: Seeds, from: "all", gather: true } } as const;
+  await mesh.host(agent("reaper", { capabilities: { reap } }), {
+    reap(all, context) {
+      seen.push(all);
+      for (const n of all) if (n >= 0) context.emit(Seeds, n);
+    },
+  });
+  await counts(mesh).toHaveProperty("dead");
+  expect(seen.slice(0, 2)).toEqual([[0, 1, 2], [-1]]);
+  expect(seen.slice(2).flat().length).toBeGreaterThanOrEqual(3);
+  expect(seen.slice(2).flat().length).toBeLessThanOrEqual(6);
+});

@@ -182,16 +182,27 @@ test("a hosted agent waits for the outage of an agent that it calls, unless a ca
   await expect.poll(() => service.booked, { timeout: 30_000 }).toBe(1);
 });
 
-test("the tries of an outage do not use up a budget of calls", async () => {
-  const [mesh, service] = [await meshes.join(), carrier(7)];
-  const ship = { on: { topic: Parcels, budget: { calls: 1 } }, durable: { retry: QUICK } };
-  await mesh.host(Rates, { quote: service.book });
-  await mesh.host(agent("depot", { capabilities: { ship } }), {
-    ship: (parcel) => mesh.get(Rates).quote(parcel),
-  });
-  await mesh.publish(Parcels, { id: "a" });
-  await expect.poll(() => service.booked).toBe(1);
-});
+test.each(["listener", "subscription"])(
+  "a %s's tries in an outage do not use up its calls",
+  async (kind) => {
+    const [mesh, service] = [await meshes.join(), carrier(kind === "listener" ? 7 : 2)];
+    const Sorted = topic("sorted", { schema: Parcel, durable: true });
+    const Broker = agent("broker", { capabilities: { ask: shape, weigh: shape } });
+    const sort = { on: { topic: Parcels, budget: { calls: 4 } } };
+    const ship = (parcel: z.infer<typeof Parcel>) =>
+      Promise.all([mesh.get(Broker).weigh(parcel), mesh.get(Broker).ask(parcel)]);
+    await mesh.host(Rates, { quote: service.book });
+    await mesh.host(Broker, { weigh: () => 1, ask: (parcel) => mesh.get(Rates).quote(parcel) });
+    await mesh.host(agent("sorter", { capabilities: { sort } }), {
+      sort: (parcel, context) => context.emit(Sorted, parcel),
+    });
+    const capabilities = { ship: { on: Sorted, durable: { retry: QUICK } } };
+    if (kind === "listener") await mesh.host(agent("depot", { capabilities }), { ship });
+    else await mesh.subscribe(Sorted, ship, { name: "depot" });
+    await mesh.publish(Parcels, { id: "a" });
+    await expect.poll(() => service.booked).toBe(1);
+  },
+);
 
 test("a named subscription waits in its last delivery", async () => {
   const [mesh, service] = [await meshes.join(), carrier(10)];

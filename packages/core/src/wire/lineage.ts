@@ -45,6 +45,8 @@ export interface Account {
   readonly counter?: string | undefined;
   /** @internal Set if the broker keeps the count. Releases before 0.7.0 ask `counter` instead. */
   readonly stored?: readonly [agent: string, key: string] | undefined;
+  /** @internal Set in the calls that work repeats after a wait: who counts them, under which id. */
+  readonly repeat?: readonly [counter: string, id: string] | undefined;
 }
 
 const MAX_TRAIL = 25; // the most names kept of a call chain: the first, plus twice the longest loop that is detected
@@ -91,8 +93,11 @@ export function packLineage({ hops, trail, limits, tenant, rounds, cascade }: Li
   if ((limits ?? tenant ?? cascade) === undefined && !rounds)
     return new Uint8Array(encodePayload([hops, trail]));
   const accounts = (limits?.accounts ?? []).map(
-    ({ id, calls = null, usd = null, tokens = null, counter = null, stored }) =>
-      [id, calls, usd, tokens, counter].concat(stored ?? []),
+    ({ id, calls = null, usd = null, tokens = null, counter = null, stored, repeat }) =>
+      [id, calls, usd, tokens, counter].concat(
+        stored ?? (repeat ? [null, null] : []),
+        repeat ?? [],
+      ),
   );
   const { hops: left = null, until = null } = limits ?? {};
   const fields = [hops, trail, left, until, accounts];
@@ -175,7 +180,7 @@ function readLimits(left: unknown, until: unknown, list: unknown): Limits | unde
 
 function readAccount(packed: unknown): Account | undefined {
   if (!Array.isArray(packed)) return undefined;
-  const [id, calls, usd, tokens, counter, agent, key] = packed as unknown[];
+  const [id, calls, usd, tokens, counter, agent, key, repeater, repeatId] = packed as unknown[];
   if (!isToken(id)) return undefined;
   return {
     id,
@@ -184,6 +189,7 @@ function readAccount(packed: unknown): Account | undefined {
     tokens: count(tokens),
     counter: isSubject(counter) ? counter : undefined,
     ...(isToken(agent) && isToken(key) && { stored: [agent, key] as const }),
+    ...(isSubject(repeater) && isToken(repeatId) && { repeat: [repeater, repeatId] as const }),
   };
 }
 

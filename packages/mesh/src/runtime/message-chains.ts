@@ -30,6 +30,8 @@ export interface Sending {
   readonly delayMs?: number;
   /** True if the chain has admitted the message earlier, so that its time no longer counts. */
   readonly admitted?: boolean;
+  /** True for a call or a direct command, which each try of its sender makes again. */
+  readonly isDirect?: boolean;
 }
 
 /** A request that waits to be sent. */

@@ -26,6 +26,7 @@ import { isMoved } from "../../data/partitions/partition-log.ts";
 import type { Execution } from "../../data/partitions/in-flight.ts";
 import { lacksField, warnOfDropped } from "../../base/dropped-fields.ts";
 import { outsideSchema } from "../../base/schema-issues.ts";
+import { newId } from "../../runtime/runtime.ts";
 import { orCanceled } from "../../runtime/deadline.ts";
 import { sendersId, type CommandLetters } from "./command-letters.ts";
 import type { OpenCommand } from "./postponed-commands.ts";
@@ -132,6 +133,7 @@ class CommandRun {
       const personalKey = () =>
         active.encrypts ? active.log.personalKey("ensure", active.token) : undefined;
       scope.durable = scope.unattended = true;
+      if (durable.postponed ?? attempt > 1) scope.repeat = newId();
       scope.recorded = durable.effects.begin(scope, {
         attempt,
         lastFailed: attempt - 1,

@@ -5,7 +5,7 @@ import { isMalformed, type EventReader, type ReadEvent } from "./event-reader.ts
 import { recordedTrace, type Group } from "./event-tasks.ts";
 import { QuietKeys } from "./quiet-keys.ts";
 import { announcements, durabilityOf, type ListenerSubscription } from "./subscription.ts";
-import { cascadeIdOf } from "./task-lineage.ts";
+import { budgetKindOf, cascadeIdOf } from "./task-lineage.ts";
 
 /** The decision on a key's waiting events: skip the first `dropped`, and then start a task if there is a `group`. */
 interface Choice {
@@ -80,6 +80,7 @@ export class Groups {
     const { maxPayload } = tasks.runtime.link;
     const isReported = (id: string) => tasks.runtime.chains.cascades.isReported(name, id);
     const firstCascade = cascadeIdOf(on.topic.name, first);
+    const budgetKind = budgetKindOf(on, first);
     const group = [first];
     let bytes = MAX_GROUP_BYTES - first.message.data.length;
     let idBytes = Math.min(MAX_IDS_BYTES, maxPayload / 8);
@@ -93,6 +94,7 @@ export class Groups {
       if (Math.min(bytes, idBytes, lineageBytes) < 0 || !this.#isSound(next)) break;
       if (next.key !== first.key || tenantOf(next) !== tenantOf(first)) break;
       if (next.envelope!.principal !== first.envelope!.principal) break;
+      if (budgetKindOf(on, next) !== budgetKind) break;
       // A group's sends share one cascade, so a stop would miss the loop or hit the other events.
       if (cascade !== firstCascade && [cascade, firstCascade].some(isReported)) break;
       group.push(next);

@@ -2,12 +2,17 @@ import {
   cascadeOf,
   packLineage,
   readLineage,
-  type Budget,
   type Envelope,
   type Lineage,
+  type Account,
+  type Limits,
 } from "@plexus/core";
 import { limitsOf } from "../../runtime/chains/budget.ts";
 import type { ListenerSubscription } from "./subscription.ts";
+
+type Listened = ListenerSubscription["on"];
+
+const AMOUNTS = ["calls", "usd", "tokens"] as const;
 
 interface PlacedEvent {
   readonly message: { readonly sequence: number; readonly storedAt: number };
@@ -28,28 +33,71 @@ export function taskLineage(
   task: string,
   events: readonly PlacedEvent[],
 ): Uint8Array {
-  const given = events[0]!.envelope?.lineage ?? 0;
-  const before: Lineage =
-    typeof given === "number" ? { hops: given, trail: [] } : readLineage(given);
+  const before = lineageOf(events[0]!);
   const ids = events.map((event) => cascadeIdOf(on.topic.name, event));
   const others = before.cascade?.way.filter((one) => one !== name) ?? [];
   const members = new Set(ids).size > 1 ? ids.join(" ") : undefined;
-  const lineage = { ...before, cascade: { id: ids[0]!, way: [...others, name], members } };
-  if (before.limits || !on.budget) return packLineage(lineage);
+  const lineage = {
+    ...before,
+    cascade: { ...before.cascade, id: ids[0]!, way: [...others, name], members },
+  };
+  const limits = pooled(
+    events.map((event, at) => limitsFor(on, event, at ? `${task}-${at}` : task)),
+    task,
+  );
+  if (limits === undefined) return packLineage(lineage);
   const trail = before.trail.length > 0 ? before.trail : [on.topic.name];
-  return packLineage({
-    ...lineage,
-    trail,
-    limits: limitsOf(summed(on.budget, events.length), task),
-  });
+  return packLineage({ ...lineage, trail, limits });
 }
 
-/** Each event of a group brings its own budget, so that a large backlog is not refused. */
-function summed(budget: Budget, events: number): Budget {
-  const sum = { ...budget };
-  for (const name of ["calls", "usd", "tokens"] as const) {
-    const each = budget[name];
-    if (each !== undefined) sum[name] = Math.min(each * events, Number.MAX_SAFE_INTEGER);
-  }
-  return sum;
+/**
+ * Events may share a group only if this is the same for them. They then have the same kinds of
+ * limits. An event that has come round a loop stays with its budget, which pooling would renew.
+ */
+export function budgetKindOf(on: Listened, event: PlacedEvent): string {
+  const limits = limitsFor(on, event, "own");
+  if (limits === undefined) return "";
+  const { trail } = lineageOf(event);
+  if (trail.slice(0, -1).includes(trail.at(-1)!))
+    return JSON.stringify([lineageOf(event).limits?.hops, limits.accounts.map(({ id }) => id)]);
+  const amounts = AMOUNTS.map((name) => least(limits.accounts, name) < Infinity);
+  return [limits.hops !== undefined, limits.until !== undefined, ...amounts].join();
+}
+
+function lineageOf({ envelope }: PlacedEvent): Lineage {
+  const given = envelope?.lineage ?? 0;
+  return typeof given === "number" ? { hops: given, trail: [] } : readLineage(given);
+}
+
+function limitsFor({ budget }: Listened, event: PlacedEvent, id: string): Limits | undefined {
+  return lineageOf(event).limits ?? (budget && limitsOf(budget, id));
+}
+
+/** A group keeps the budgets that all its events share, and gets the sum of their other ones. */
+function pooled(ofEvents: readonly (Limits | undefined)[], id: string): Limits | undefined {
+  const all = ofEvents.filter((one) => one !== undefined);
+  if (all.length <= 1) return all[0];
+  const shared = all[0]!.accounts.filter((one) =>
+    all.every(({ accounts }) => includes(accounts, one)),
+  );
+  const others = all.map(({ accounts }) => accounts.filter((one) => !includes(shared, one)));
+  const distinct = [
+    ...new Map(others.map((own) => [own.map((one) => one.id).join(), own])).values(),
+  ];
+  const sums = AMOUNTS.flatMap((name) => {
+    const sum = distinct.reduce((total, own) => total + least(own, name), 0);
+    return sum > Number.MAX_SAFE_INTEGER ? [] : [[name, sum] as const];
+  });
+  const most = (name: "hops" | "until") =>
+    all[0]![name] === undefined ? undefined : Math.max(...all.map((one) => one[name] ?? 0));
+  const accounts = sums.length > 0 ? [...shared, { id, ...Object.fromEntries(sums) }] : shared;
+  return { hops: most("hops"), until: most("until"), accounts };
+}
+
+function includes(accounts: readonly Account[], { id }: Account): boolean {
+  return accounts.some((one) => one.id === id);
+}
+
+function least(accounts: readonly Account[], name: (typeof AMOUNTS)[number]): number {
+  return Math.min(...accounts.map((one) => one[name] ?? Infinity));
 }

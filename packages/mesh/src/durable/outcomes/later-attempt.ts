@@ -6,6 +6,7 @@ import {
   type NextAttempt,
   type Refusals,
   type ResolvedDurability,
+  outageOf,
 } from "@plexus/core";
 import { brokerTime } from "../../transport/jetstream/broker-time.ts";
 import {
@@ -115,7 +116,7 @@ export function historyWith(
     instance: run.instance,
     code: error.code,
     message: wordsOf(run, error),
-    ...refusals,
+    ...(refusals ?? (outageOf(error) && { outage: true as const })),
   };
   return [...earlier, own];
 }

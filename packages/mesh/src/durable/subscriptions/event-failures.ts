@@ -6,6 +6,7 @@ import {
   type Refusals,
   type Topic,
   type WorkFacts,
+  outageOf,
 } from "@plexus/core";
 import type { TopicServices } from "../../messaging/topics/services.ts";
 import type { NamedSubscribeOptions } from "../../messaging/topics/stored-event.ts";
@@ -80,7 +81,8 @@ export class EventFailures {
     metrics.handlerErrors.with({ topic: this.#topic.name }).value++;
     const [code, message] = [error.code, withRootCause(error)];
     const earlier = refusals && history.at(-1)?.postponed ? history.slice(0, -1) : history;
-    event.history = [...earlier, { attempt, at: Date.now(), instance, code, message, ...refusals }];
+    const why = refusals ?? (outageOf(error) && { outage: true as const });
+    event.history = [...earlier, { attempt, at: Date.now(), instance, code, message, ...why }];
   }
 
   /** Stores the dead letter. Resolves with the reply to the broker, and never rejects. */

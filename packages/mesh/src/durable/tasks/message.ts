@@ -138,6 +138,15 @@ export interface FailedAttempt {
   readonly postponed?: number;
   /** When the first of the consecutive postponements happened, in milliseconds since the epoch. */
   readonly since?: number;
+  /** @internal Set if the error was an outage. */
+  readonly outage?: true;
+}
+
+/** True if work has last met an outage, or was postponed for anything but a person's answer. */
+export function wasRefused(history: readonly FailedAttempt[]): boolean {
+  const last = history.at(-1);
+  if (last?.outage) return true;
+  return last?.postponed !== undefined && last.code !== "INPUT_REQUIRED";
 }
 
 const REJECTED = new Set<ErrorCode>(["INVALID_INPUT", "NO_CAPABILITY", "DEADLINE_EXCEEDED"]);

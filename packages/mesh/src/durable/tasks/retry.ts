@@ -23,12 +23,6 @@ export function waitsOutOutages(task: Task, ofContract: ResolvedRetry): boolean 
   return waitMs === undefined ? !statesAttempts && hasPatientCaller(task) : waitMs > 0;
 }
 
-/** True if the task was postponed for something other than a person's answer. */
-export function wasRefused(task: Task): boolean {
-  const last = parseHistory(task.header(HISTORY)).at(-1);
-  return last?.postponed !== undefined && last.code !== "INPUT_REQUIRED";
-}
-
 /** Explains to a caller that its task waits for an absent agent. Empty if that is not known. */
 export async function absentAgentOf({ store, runtime }: TaskServices, id: string): Promise<string> {
   if (!runtime.link.connected) return "";

@@ -19,8 +19,15 @@ import { recordedEffects, stopBranches } from "./recorded-effects.ts";
 import { EffectRecords, type Recording } from "./effect-records.ts";
 import type { HandledEvent } from "../../messaging/calls/listener-context.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
-import { LINKS, eventOf, isUnattended } from "../tasks/message.ts";
-import { waitsOutOutages, wasRefused } from "../tasks/retry.ts";
+import {
+  LINKS,
+  eventOf,
+  isUnattended,
+  HISTORY,
+  parseHistory,
+  wasRefused,
+} from "../tasks/message.ts";
+import { waitsOutOutages } from "../tasks/retry.ts";
 import { FollowUps } from "./follow-ups.ts";
 import type { GroupPart } from "./group-parts.ts";
 import type { Slot } from "./slot.ts";
@@ -72,7 +79,7 @@ export class TaskScope extends EmittingScope {
     if (links) this.links = links.split(" ");
     const { delivered, durability } = execution;
     this.unattended = isUnattended(delivered) || waitsOutOutages(delivered, durability.retry);
-    if (wasRefused(delivered)) this.repeatsCall = true;
+    if (wasRefused(parseHistory(delivered.header(HISTORY)))) this.repeat = newId();
     this.#services = services;
     this.#execution = execution;
     this.#part = part;

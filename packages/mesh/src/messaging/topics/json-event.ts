@@ -188,7 +188,9 @@ function heritageIn(header: string): Heritage {
 function onlyLimits(packed: Uint8Array): Uint8Array {
   const { hops, trail, limits, rounds = 0, cascade } = readLineage(packed);
   const accounts = (limits?.accounts ?? []).map((one) =>
-    COUNTER.test(one.counter ?? "") ? one : Object.assign(one, { counter: undefined }),
+    COUNTER.test(one.counter ?? "") && !one.repeat
+      ? one
+      : Object.assign(one, { counter: undefined, repeat: undefined }),
   );
   return packLineage({ hops, trail, rounds, cascade, limits: limits && { ...limits, accounts } });
 }

@@ -75,7 +75,7 @@ export class MessageChains implements Chains {
     agent: string,
     capability?: string,
     depth = 0,
-    { budget, delayMs = 0, tenant: given, admitted }: Sending = NOTHING_SPECIAL,
+    { budget, delayMs = 0, tenant: given, admitted, isDirect }: Sending = NOTHING_SPECIAL,
   ): Heritage | undefined {
     const tenant = given === undefined ? currentTenant() : namedTenant(given);
     if (budget === undefined && tenant === undefined) {
@@ -95,7 +95,8 @@ export class MessageChains implements Chains {
       throw this.#stop(next.trail, "its request's budget of time is used up");
     if ((own ?? tenant ?? cascade) === undefined && next.trail.length === 0 && rounds === 0)
       return next.hops;
-    const limits = own ? bothLimits(next.limits, own) : next.limits;
+    const inherited = next.limits && this.#withRepeat(next.limits, isDirect ? scope : undefined);
+    const limits = own ? bothLimits(inherited, own) : inherited;
     return packLineage({ ...next, limits, tenant, rounds, cascade });
   }
 
@@ -129,11 +130,9 @@ export class MessageChains implements Chains {
     let lineage: Heritage | undefined;
     let allowed: Promise<void> | undefined;
     try {
-      const special = budget && { budget };
+      const special = budget ? { ...DIRECT, budget } : DIRECT;
       lineage = this.inherit(scope, agent, capability, depthBelow(scope), special);
-      // The refused call was counted, and the tries of a long outage must not use the budget up.
-      if (scope?.repeatsCall) scope.repeatsCall = false;
-      else allowed = this.charge(lineage);
+      allowed = this.charge(lineage);
     } catch (error) {
       request.refused(toMeshError(error));
       return;
@@ -223,6 +222,19 @@ export class MessageChains implements Chains {
     };
   }
 
+  /**
+   * The tries of a long outage must not use a budget up, so the calls of each, and those below
+   * them, have a count of their own. Other messages outlive the try, and use the request's count.
+   */
+  #withRepeat(limits: Limits, caller: Scope | undefined): Limits {
+    const own = caller?.repeat ? ([this.tally.subject, caller.repeat] as const) : undefined;
+    const accounts = Array.from(limits.accounts, (one) => ({
+      ...one,
+      repeat: caller && (own ?? one.repeat),
+    }));
+    return { ...limits, accounts };
+  }
+
   #stop(trail: readonly string[], why: string): MeshError {
     const loop = loopOf(trail);
     const around = loop && circle(loop);
@@ -273,6 +285,7 @@ function isCounted(account: Account): account is Account & { calls: number; coun
 }
 
 const NOTHING_SPECIAL: Sending = {};
+const DIRECT: Sending = { isDirect: true };
 
 /** True if a message was refused because of its chain's limits. A retry would be refused again. */
 export function isStopped(error: unknown): boolean {

@@ -59,9 +59,11 @@ export class MessageCounter {
 
   /** Charges messages, and resolves with the total, or with undefined if the count is lost. */
   async add(
-    { id, calls, counter, stored }: CallBudget,
+    { id, calls, counter, stored, repeat }: CallBudget,
     messages: number,
   ): Promise<number | undefined> {
+    const ofTry = repeat && (await this.#addInMemory(keyOf(id + repeat[1]), repeat[0], messages));
+    if (ofTry !== undefined) return ofTry;
     const own = agentOfTask(currentScope());
     const total = await (stored
       ? this.#addStored(stored[0], { key: stored[1], calls, messages })
