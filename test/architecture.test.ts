@@ -278,6 +278,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
       ...MESH_BASE,
     ],
     "durable/causes": [
+      "durable/flow",
       "durable/listeners",
       "durable/isolation",
       "durable/search",

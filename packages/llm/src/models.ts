@@ -377,7 +377,7 @@ class OpenModels implements Models {
     };
     const { client } = this.#fleet;
     const endSpan = beginModelSpan(client, agent, group, this.#groups.deployments, request.embed);
-    const ledger = runningHandler.ledger();
+    const [ledger, recordExpense] = [runningHandler.ledger(), this.#fleet.expenses?.()];
     const logEnd = this.#calls?.begin(agent, group.name, request, call.cost);
     return {
       call,
@@ -389,6 +389,7 @@ class OpenModels implements Models {
         logEnd?.(answer, error);
         if (error) void this.#refusals.note(error);
         ledger?.charge(call.cost.nanoUsd, call.cost.unpriced);
+        recordExpense?.(call.cost);
         options.onCharge?.(call.cost.charge);
       },
     };

@@ -227,6 +227,13 @@ export class Mesh extends EarlierNames implements AsyncDisposable {
     return isolate(this.#session, options);
   }
 
+  /** @internal Returns the function that records a model call's cost for the running cascade. */
+  expenses(): ((cost: { nanoUsd: number; unpriced: boolean }) => void) | undefined {
+    return this.closed
+      ? undefined
+      : this.#session.requireOpen().chains.tally.expenses(currentScope());
+  }
+
   /** @internal The model budgets of the requests that the running handler serves. `@plexus/llm` reads them before each model call. */
   allowances(): Allowance[] {
     return allowancesOf(currentScope());

@@ -1,6 +1,7 @@
 import { jetstreamManager } from "@nats-io/jetstream";
 import { agent, entity, role, topic, type Listening } from "@plexus/core";
 import { consoleRole } from "@plexus/gateway";
+import { explain } from "@plexus/gateway/why";
 import type { Mesh } from "@plexus/mesh";
 import { END, START, StateGraph, graphTask, hostGraph, remoteGraph } from "@plexus/workflow";
 import { expect, test } from "vitest";
@@ -163,6 +164,9 @@ test("a queued group loses only its stopped events, and its own events go on", a
   await counts(mesh).toMatchObject({ completed: 2 });
   expect((await mesh.tasks.search({ text: "s1" })).events).toMatchObject([{ outcome: "skipped" }]);
   expect((await mesh.tasks.search({ text: "s2" })).events).toBeUndefined();
+  expect((await explain(mesh, "s1")).request?.steps).toMatchObject([{}, { state: "skipped" }]);
+  const { steps } = (await explain(mesh, "shoots#1")).request!;
+  expect(steps.slice(0, 2)).toMatchObject([{ eventId: "s2" }, { input: [2, 3] }]);
 });
 
 test("a stop cancels a run, whose compensation still reaches other agents", async () => {

@@ -5,6 +5,7 @@ import { explain, type Explanation } from "@plexus/gateway/why";
 import { openModels } from "@plexus/llm";
 import { connect, type ConnectOptions, type Mesh } from "@plexus/mesh";
 import { startBroker, startModelServer } from "@plexus/testing";
+import { END, START, StateGraph, hostGraph, remoteGraph } from "@plexus/workflow";
 import { afterAll, expect, test } from "vitest";
 import { z } from "zod";
 import { plexus } from "../../support/cli.ts";
@@ -285,4 +286,74 @@ test("a key does not hide another key's event with that id", async () => {
   const { tasks, events } = await mesh.tasks.search({ text: "n-7" });
   expect(new Set(tasks.map(({ handles }) => handles?.id))).toEqual(new Set(["n-6", "n-7"]));
   expect(events).toBeUndefined();
+});
+
+test.each([false, true])(
+  "a request's cost has the model calls outside its tasks (isolated: %s)",
+  async (isolated) => {
+    await using mesh = await join({ isolated });
+    await using model = await centModel(mesh);
+    const ask = async () => void (await model.ask());
+    const Till = entity("till", {
+      partitions: 1,
+      state: z.number(),
+      initial: () => 0,
+      events: {},
+      fold: {},
+      commands: { ring: { input: schema, output: z.void() } },
+    });
+    const graph = new StateGraph({ item: z.string() }, { name: "wrapping" })
+      .addNode("wrap", async ({ item }) => {
+        await mesh.submit(Printer, "label", item);
+        return { item: await model.ask() };
+      })
+      .addEdge(START, "wrap")
+      .addEdge("wrap", END)
+      .compile();
+    await hostGraph(mesh, graph);
+    await mesh.host(Printer, { label: () => model.ask() });
+    await mesh.host(Till, { ring: (order) => ask().then(() => mesh.publish(Packed, order)) });
+    await mesh.host(Courier, { ship: ask });
+    await mesh.subscribe(Packed, ask, { name: "audit" });
+    await mesh.subscribe(Orders, ask, { name: "south", where: { shop: "south" } });
+    await mesh.host(Packer, {
+      async pack(order, { id }) {
+        await mesh.get(Printer).label(await model.ask());
+        await mesh.get(Till, "t").ring(order, { id });
+        await mesh.get(Till, "u").ring.send(order, { id });
+        await remoteGraph(mesh, graph).invoke({ item: "box" }, { thread: id, id });
+      },
+    });
+    for (const id of ["o", "p"]) await mesh.publish(Orders, lamp, { id });
+    await completed(mesh, 8);
+    await expect.poll(() => model.server.count).toBe(20);
+    await expect
+      .poll(async () => (await explain(mesh, "o")).request)
+      .toMatchObject({ modelCalls: 10, costUsd: 0.1 });
+    const { steps } = (await explain(mesh, "o")).request!;
+    expect(steps.filter(({ kind }) => kind === "subscription")).toMatchObject([
+      { name: "audit" },
+      { name: "audit" },
+    ]);
+  },
+);
+
+test("a role without tasks records its cost through the listener's host", async () => {
+  const Scale = agent("scale", { capabilities: { weigh: { input: schema, output: z.string() } } });
+  const roles = [
+    role("packing", { hosts: [Packer], calls: [Scale], publishes: [Orders] }),
+    role("weighing", { hosts: [Scale], models: true }),
+    role("reading", { reads: [Packer], subscribes: [Orders] }),
+  ];
+  await using secured = await startSecured(roles, { protection: "confidential", log: silent });
+  const [packing, weighing, reading] = [
+    await secured.join("p", "packing"),
+    await secured.join("w", "weighing"),
+    await secured.join("r", "reading"),
+  ];
+  await using model = await centModel(weighing);
+  await weighing.host(Scale, { weigh: () => model.ask() });
+  await packing.host(Packer, { pack: (order) => packing.get(Scale).weigh(order) });
+  await packing.publish(Orders, lamp, { id: "o" });
+  await expect.poll(async () => (await explain(reading, "o")).request?.costUsd).toBe(0.01);
 });

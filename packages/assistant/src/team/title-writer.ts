@@ -103,11 +103,12 @@ export class TitleWriter {
     const { thread, turn, command: id, signal } = job;
     const { name } = this.#assistant;
     const step = { graph: ASSISTANT_PREFIX + name, thread, run: turn.id, step: "title" };
-    const title = await runningHandler.within(requestOf(turn)?.budgets ?? [], () =>
+    const { budgets = [], chain } = requestOf(turn) ?? {};
+    const ask = () =>
       runningHandler.forTenant(conversationAt(thread).tenant, () =>
         asStep(step, () => this.#ask(job)),
-      ),
-    );
+      );
+    const title = await runningHandler.within(budgets, ask, undefined, chain?.cascade);
     // This process usually still owns the conversation. A command over the broker needs the right `runs`, which a host may lack.
     try {
       await owner["entitle"]!({ title }, { thread, id, signal, owned: signal });

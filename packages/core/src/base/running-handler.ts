@@ -16,6 +16,8 @@ export interface Cascade {
    * spaces. Each send decodes the lineage, and only a stop needs the single ids.
    */
   readonly members?: string | undefined;
+  /** Set once a handler other than a task has led to the message, so that no ledger lists it. */
+  readonly unlisted?: true;
 }
 
 /** @internal The place of stored work in the chain of messages that has caused it. */

@@ -102,8 +102,8 @@ export function packLineage({ hops, trail, limits, tenant, rounds, cascade }: Li
   const { hops: left = null, until = null } = limits ?? {};
   const fields = [hops, trail, left, until, accounts];
   if (cascade) {
-    const { id, way, members = null } = cascade;
-    const place = [id, way.slice(-MAX_LOOP), members];
+    const { id, way, members = null, unlisted } = cascade;
+    const place = [id, way.slice(-MAX_LOOP), members, ...(unlisted ? [true] : [])];
     return new Uint8Array(encodePayload([...fields, tenant ?? null, rounds ?? 0, place]));
   }
   if (rounds) return new Uint8Array(encodePayload([...fields, tenant ?? null, rounds]));
@@ -160,12 +160,13 @@ export function isCascadeId(id: unknown): id is string {
   return typeof id === "string" && /^[^\s'\p{C}]{1,500}#\d{1,16}@\d{1,16}$/u.test(id);
 }
 
-function readCascade([id, way, members]: unknown[]): Cascade | undefined {
+function readCascade([id, way, members, unlisted]: unknown[]): Cascade | undefined {
   if (!isCascadeId(id) || !Array.isArray(way)) return undefined;
   return {
     id,
     way: way.slice(-MAX_LOOP).filter(isSubject),
     ...(typeof members === "string" && { members }),
+    ...(unlisted === true && { unlisted }),
   };
 }
 

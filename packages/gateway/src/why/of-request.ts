@@ -53,12 +53,15 @@ async function describe(
   const tasks = all.filter(({ kind }) => kind === "task");
   const times = all.flatMap(({ at }) => at ?? []).toSorted((a, b) => a - b);
   const capabilities = Array.from(
-    Map.groupBy(tasks, ({ name }) => name),
+    Map.groupBy(
+      all.filter(({ kind }) => kind === "task" || kind === "models"),
+      ({ name }) => name,
+    ),
     ([name, same]) => ({
       name,
       states: Array.from(
         Map.groupBy(same, ({ state }) => state),
-        ([state, { length }]) => `${length} ${state}`,
+        ([state, { length }]) => (state ? `${length} ${state}` : "other work"),
       ).join(", "),
       example: (same.find(({ state }) => state === "failed") ?? same[0])?.id,
       ...spendingOf(same),
@@ -68,7 +71,7 @@ async function describe(
     tasks: tasks.filter(({ id }) => id).length,
     events: all.filter(({ kind }) => kind === "event").length,
     ms: (times.at(-1) ?? 0) - (times[0] ?? 0),
-    ...spendingOf(tasks),
+    ...spendingOf(all),
     steps,
     folded: isFolded ? capabilities : [],
   };
@@ -137,11 +140,15 @@ function* gapsIn(steps: readonly RequestStep[]): Generator<string> {
     ],
     [
       ({ kind }) => kind === "command" || kind === "call",
-      "the model calls and tasks of a command, run or direct call are not measured, and its later events may be missing",
+      "the tasks and later events of a command, run or direct call may not be shown",
+    ],
+    [
+      ({ kind }) => kind === "subscription",
+      "a subscription records neither its outcome nor what it sends",
     ],
     [
       ({ group = [] }) => group.length > 1,
-      "a group and its consequences count once and in full, also in the requests of its other events",
+      "a group and its consequences count once and in full, also in the requests of its other events, except for model calls outside tasks, which count for its first event",
     ],
   ];
   for (const [applies, text] of gaps) {
@@ -149,5 +156,5 @@ function* gapsIn(steps: readonly RequestStep[]): Generator<string> {
     if (names.size > 0) yield `${[...names].join(", ")}: ${text}.`;
   }
   if (steps.length > 1)
-    yield "The cost covers the calls through openModels(). Other clients of models are not measured.";
+    yield "The cost covers the calls through openModels(), which needs fleet: mesh and 0.7.0 outside tasks. Other clients of models are not measured.";
 }

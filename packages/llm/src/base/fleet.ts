@@ -23,6 +23,8 @@ export interface Fleet {
   readonly log?: Log;
   /** The spending limits of the requests that led to the running handler. Absent: there are no such limits. */
   allowances?(): readonly Allowance[];
+  /** @internal Returns the function that records a call's cost for the running cascade. */
+  expenses?(): ((cost: { nanoUsd: number; unpriced: boolean }) => void) | undefined;
   /** The running handler's deadline and signal. Model calls end with the handler and never wait past its deadline. Absent: no limit. */
   handling?(): Handling | undefined;
 }

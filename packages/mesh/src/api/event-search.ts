@@ -1,7 +1,7 @@
 import { toMs } from "@plexus/core";
 import { nowMs } from "../base/clock.ts";
 import { ignoring } from "../base/expected-errors.ts";
-import { findEvents, lacksKeys, selected } from "../durable/causes/find-events.ts";
+import { LEFT_OUT, findEvents, lacksKeys, selected } from "../durable/causes/find-events.ts";
 import { endedGroupOf, taskIdsOf } from "../durable/causes/task-ids.ts";
 import { TopicSearch, type TopicMatches } from "../durable/causes/topic-search.ts";
 import type { StoredSubscription } from "../durable/listeners/status.ts";
@@ -45,7 +45,7 @@ export class EventSearch {
     const left = events.flatMap((one): FoundEvent[] => {
       if (!isUnknown(one)) return [one];
       const name = `${one.agent}.${one.capability} ${one.id}`;
-      if (stopped.has(name)) return [withStop(one)];
+      if (stopped.has(name)) return [{ ...one, outcome: "skipped", reason: LEFT_OUT }];
       return all.reading || handled.has(name) ? [] : [one];
     });
     if (left.length > limit) incomplete.push(`Only the newest ${limit} events are listed.`);
@@ -127,11 +127,6 @@ function eventsOf({ agent, capability, handles }: FoundTask): string[] {
 function stoppedEventsOf(task: FoundTask): string[] {
   const stopped = task.handles?.stopped;
   return stopped ? eventsOf(task).filter((_, at) => stopped.includes(at)) : [];
-}
-
-function withStop(event: FoundEvent): FoundEvent {
-  const reason = "An operator has stopped its cascade, so its group ran without it.";
-  return { ...event, outcome: "skipped", reason };
 }
 
 function isUnknown({ outcome }: FoundEvent): boolean {

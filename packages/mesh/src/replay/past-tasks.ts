@@ -176,7 +176,16 @@ export class PastTasks {
       );
       const outcome = ended.kind === KINDS.error ? { error: fromWireError(value) } : { value };
       const endedAt = result.storedAt;
-      return { is: "ready", id, event, events, records, outcome, attempt, startedAt, endedAt };
+      return {
+        is: "ready",
+        id,
+        ...withoutStopped(event, events),
+        records,
+        outcome,
+        attempt,
+        startedAt,
+        endedAt,
+      };
     } catch (error) {
       return skipped(`the result cannot be read: ${toMeshError(error).message}`);
     }
@@ -185,4 +194,12 @@ export class PastTasks {
   #hasExpired(at: number): boolean {
     return Date.now() - at > this.#keptMs;
   }
+}
+
+/** A group as its handler has got it, without the events of stopped cascades. */
+function withoutStopped({ stopped, ...event }: HandledEvent, all: readonly ReadEvent[]) {
+  if (stopped === undefined) return { event, events: all };
+  const events = all.filter((_, at) => !stopped.includes(at));
+  const ids = events.map(({ id }) => id);
+  return { event: { ...event, id: ids[0] ?? event.id, ids }, events };
 }

@@ -20,6 +20,18 @@ export interface Charge {
   readonly messages: number;
 }
 
+/** A model call of a cascade that `plexus why` may not find in the ledger of a task. */
+export interface Expense {
+  readonly cascade: string;
+  readonly id: string;
+  /** The agent, entity, graph or assistant that has asked the model. */
+  readonly name: string;
+  /** The task whose ledger has the call too. */
+  readonly task?: string | undefined;
+  readonly nanoUsd: number;
+  readonly unpriced: boolean;
+}
+
 /** The options of one message that affect the hop count, tenant and budgets that it carries. */
 export interface Sending {
   /** A budget for everything that the message causes. */
@@ -42,6 +54,12 @@ export interface Dispatched {
 
 /** Decides whether a chain may send another message, and computes the lineage that the message inherits. */
 export interface Chains {
+  readonly tally: {
+    /** Returns the function that records the cost of a handler's model call for its cascade. */
+    expenses(
+      scope: Scope | undefined,
+    ): ((cost: Pick<Expense, "nanoUsd" | "unpriced">) => void) | undefined;
+  };
   readonly cascades: {
     /** Counts an event that a listener has read, and reports its cascade if that keeps looping. */
     arrived(listener: string, cascade: Cascade | undefined): void;

@@ -20,6 +20,8 @@ const OUTCOMES = {
   passed: ["unknown", "Its task has expired, or the listener began after it."],
 } as const;
 
+export const LEFT_OUT = "An operator has stopped its cascade, so its group ran without it.";
+
 type Cause = keyof typeof OUTCOMES;
 
 /**

@@ -18,12 +18,16 @@ import { ifAllowed } from "../../messaging/topics/if-allowed.ts";
 import { keyInSubject, readStored } from "../../messaging/topics/read-stored.ts";
 import type { Topics } from "../../messaging/topics/topics.ts";
 import type { Published } from "../../runtime/sends/task-ledger.ts";
+import { noneWithoutStream } from "../../transport/jetstream/error.ts";
 import type { TaskRouter } from "../isolation/task-router.ts";
 import { idOf } from "../listeners/event-reader.ts";
 import { PositionLog } from "../listeners/position-log.ts";
 import { hashKey } from "../listeners/position.ts";
 import type { StoredSubscription } from "../listeners/status.ts";
 import { positionSubject } from "../listeners/subscription.ts";
+import { cascadeIdOf } from "../listeners/task-lineage.ts";
+import { expensesId, readExpense } from "../flow/expenses.ts";
+import { storedEffects } from "../search/task-causes.ts";
 import type { FoundEvent } from "../search/task-index.ts";
 import { findEvents } from "./find-events.ts";
 import { readTask, type StoredTask } from "./stored-task.ts";
@@ -103,7 +107,8 @@ export class RequestRecords {
     if (message?.sequence !== sequence) return undefined;
     const envelope = ifReadable(() => readStored(topic, message));
     const keyHash = Number(message.header(KEY_HASH)) || undefined;
-    return { ...message, topic, envelope, keyHash, eventId: idOf(message, envelope) };
+    const cascade = cascadeIdOf(name, { message, envelope });
+    return { ...message, topic, envelope, cascade, keyHash, eventId: idOf(message, envelope) };
   }
 
   /** The event that a task of `agent.capability` has handled. The listener may be gone by now. */
@@ -196,6 +201,28 @@ export class RequestRecords {
       if (open[0]?.status.handles?.ids?.includes(event.eventId)) return open;
       return outcomeOf(stored, event) ?? [];
     });
+  }
+
+  /** The model calls of a cascade that are recorded apart from the ledgers of its tasks. */
+  async expenses(cascade: string) {
+    const read = () =>
+      this.#tasks.inAllStreams(
+        async (one) =>
+          (await noneWithoutStream(storedEffects(one, expensesId(cascade), Infinity))) ?? [],
+      );
+    const stored = (await this.read("The cost of model calls outside tasks", read)) ?? [];
+    return stored.flatMap(({ data }) => readExpense(data) ?? []);
+  }
+
+  /** The names of the subscriptions that select an event's subject. */
+  async subscriptions({ topic: { name }, subject }: StoredEvent): Promise<string[]> {
+    const what = `The subscriptions of ${name}`;
+    const all = await this.#once(what, () =>
+      this.read(what, () => this.#topics.named.filters(name)),
+    );
+    return (all ?? []).flatMap((one) =>
+      one.filters.some((filter) => subjectMatches(filter, subject)) ? one.name : [],
+    );
   }
 
   /** @param name the topic or agent that is not asked again if the broker refuses */

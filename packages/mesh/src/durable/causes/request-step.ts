@@ -9,13 +9,15 @@ export type RequestStart =
 
 /** A node in the tree of one event and all that it has caused. */
 export interface RequestStep {
-  readonly kind: "event" | "task" | "command" | "call";
+  readonly kind: "event" | "task" | "command" | "call" | "subscription" | "models";
   /** An event's subject, or `agent.capability`. */
   name: string;
   /** A task's id, or `topic#sequence`. */
   readonly id?: string | undefined;
   /** The id that an event's publisher knows. */
   eventId?: string;
+  /** The id of an event's cascade. */
+  cascade?: string;
   /** The sender or process that has published an event. */
   from?: string | undefined;
   /** The state of a task, or why a step has no record. */
@@ -25,7 +27,7 @@ export interface RequestStep {
   at?: number | undefined;
   input?: unknown;
   attempt?: number;
-  /** The ids of all events of a group. */
+  /** The ids of the events that a group has handled. */
   group?: readonly string[] | undefined;
   ledger?: LedgerState | undefined;
   /** Reads a task's effects and errors, and completes the inputs of the task and its children. */

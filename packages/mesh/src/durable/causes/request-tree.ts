@@ -1,9 +1,11 @@
-import { getOrInsert, mapConcurrently } from "@plexus/core";
+import { getOrInsert, mapConcurrently, cascadeOf } from "@plexus/core";
 import { editedTaskId } from "../../base/event-task-id.ts";
 import { ifReadable } from "../../base/expected-errors.ts";
 import { EXTERNAL_ID, SOURCE, causeOf } from "../../messaging/topics/event-labels.ts";
 import { eventSubject, generatedId } from "../../messaging/topics/read-stored.ts";
+import { TaskLedger } from "../../runtime/sends/task-ledger.ts";
 import { effectsOf } from "../search/task-causes.ts";
+import { LEFT_OUT } from "./find-events.ts";
 import type { RequestRecords, StoredEvent } from "./request-records.ts";
 import type { RequestStart, RequestStep } from "./request-step.ts";
 import { contentsOf, latestLedgerOf, ledgerOf, sendsOf, type StoredTask } from "./stored-task.ts";
@@ -52,7 +54,24 @@ export class RequestTree {
       this.#records.missing.add(
         `Only the nearest ${this.#steps.size} tasks and events were read and added up.`,
       );
+    await this.#addExpenses();
     return focus;
+  }
+
+  /** Adds the model calls that no task of the tree has in its ledger, below their first event. */
+  async #addExpenses(): Promise<void> {
+    const firsts = new Map<string, RequestStep>();
+    for (const step of this.#steps.values())
+      if (step.cascade && !followsEvent(step)) firsts.set(step.cascade, step);
+    await mapConcurrently([...firsts], AT_ONCE, async ([cascade, first]) => {
+      const all = await this.#records.expenses(cascade);
+      const others = all.filter(({ task = "" }) => !this.#steps.get(task)?.ledger);
+      for (const [name, own] of Map.groupBy(others, (one) => one.name)) {
+        const ledger = new TaskLedger();
+        for (const { nanoUsd, unpriced } of own) ledger.charge(nanoUsd, unpriced);
+        link(first, { kind: "models", name, ledger: ledger.state, children: [] });
+      }
+    });
   }
 
   async #start(start: RequestStart): Promise<RequestStep | undefined> {
@@ -84,6 +103,7 @@ export class RequestTree {
         eventId: event.header(EXTERNAL_ID) ?? event.eventId,
         from: event.header(SOURCE) ?? envelope?.sender,
         at: event.storedAt,
+        cascade: event.cascade,
         input: ifReadable(() => envelope?.value),
       },
       { up: () => this.#publisher(step, event), down: () => this.#handlers(step, event) },
@@ -104,12 +124,13 @@ export class RequestTree {
         reason: why && `${why.code}: ${why.message}`,
         at: endedAt,
         attempt,
-        group: handles?.ids,
+        group: handles?.ids?.filter((_, at) => !handles.stopped?.includes(at)),
         ledger: ledgerOf(task),
         details: () => this.#details(step, task),
       },
       {
-        up: () => (handles ? this.#handled(step, handles) : this.#submitter(step, task.parent)),
+        up: () =>
+          handles ? this.#handled(step, handles, step.group) : this.#submitter(step, task.parent),
         down: () => this.#sends(step, task),
       },
     );
@@ -127,8 +148,14 @@ export class RequestTree {
     return step;
   }
 
-  async #handled(step: RequestStep, place: Place): Promise<RequestStep | undefined> {
-    const event = await this.#records.handledBy(step.name, place);
+  async #handled(
+    step: RequestStep,
+    place: Place,
+    group?: readonly string[],
+  ): Promise<RequestStep | undefined> {
+    let event = await this.#records.handledBy(step.name, place);
+    if (event && group?.includes(event.eventId) === false)
+      [event] = await this.#members(event, group);
     return event && link(this.#event(event), step);
   }
 
@@ -154,12 +181,23 @@ export class RequestTree {
   }
 
   async #handlers(step: RequestStep, event: StoredEvent): Promise<void> {
+    for (const name of await this.#records.subscriptions(event)) {
+      link(step, { kind: "subscription", name, children: [] });
+      if (!cascadeOf(event.envelope?.lineage))
+        this.#records.missing.add(
+          `${name}: no listener has led to its event, so its cost is not measured.`,
+        );
+    }
     for (const listener of await this.#records.listeners()) {
       if (listener.topic !== event.topic.name) continue;
       const name = `${listener.agent}.${listener.capability}`;
       const found = await this.#records.handling(listener, event);
       if (Array.isArray(found)) {
-        for (const task of found.map((one) => this.#task(one))) {
+        for (const one of found) {
+          const { ids = [], stopped } = one.status.handles ?? {};
+          const task: RequestStep = stopped?.includes(ids.indexOf(event.eventId))
+            ? { kind: "task", name, state: "skipped", reason: LEFT_OUT, children: [] }
+            : this.#task(one);
           if (!link(step, task) && task.parent !== step)
             step.reason = `${name} has handled it in a group that is shown with another event.`;
         }
@@ -210,6 +248,10 @@ export class RequestTree {
     );
     for (const child of children) link(step, child);
     if (calledAt === undefined) return;
+    if (!handles && !followsEvent(step))
+      records.missing.add(
+        `${step.name}: no event leads to it, so the cost of its commands, runs and calls is not measured.`,
+      );
     for (const event of await records.publishedAfter(calledAt, (cause) => cause.task === id))
       link(calledBy(step, causeOf(event)!.name), this.#event(event));
   }
@@ -235,15 +277,23 @@ export class RequestTree {
 
   async #inputOf({ name, group, parent }: RequestStep, place: Place): Promise<unknown> {
     if (group === undefined) return parent?.input;
-    const { topic } = (await this.#records.handledBy(name, place)) ?? {};
-    if (topic === undefined) return undefined;
-    const events = await this.#records.nearby(topic.name, place.sequence, (head) =>
-      group.includes(head.header("Nats-Msg-Id") ?? generatedId(topic, head)),
-    );
+    const first = await this.#records.handledBy(name, place);
+    if (first === undefined) return undefined;
+    const events = await this.#members(first, group);
     if (events.length < group.length)
       this.#records.missing.add(`The input of ${name} shows only the first events of its group.`);
     return events.map(({ envelope }) => envelope?.value);
   }
+
+  #members({ topic, sequence }: StoredEvent, group: readonly string[]): Promise<StoredEvent[]> {
+    return this.#records.nearby(topic.name, sequence, (head) =>
+      group.includes(head.header("Nats-Msg-Id") ?? generatedId(topic, head)),
+    );
+  }
+}
+
+function followsEvent({ parent }: RequestStep): boolean {
+  return parent !== undefined && (parent.kind === "event" || followsEvent(parent));
 }
 
 /** Adds a child and returns the parent, unless the child has a parent or a cycle would result. */

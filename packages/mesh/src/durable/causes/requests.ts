@@ -1,12 +1,11 @@
 import { MeshError, cascadeOf, isCascadeId, quote } from "@plexus/core";
 import type { Topics } from "../../messaging/topics/topics.ts";
 import type { TaskRouter } from "../isolation/task-router.ts";
-import { RequestRecords, type Listeners, type StoredEvent } from "./request-records.ts";
+import { RequestRecords, type Listeners } from "./request-records.ts";
 import type { RequestStart } from "./request-step.ts";
 import { RequestTree } from "./request-tree.ts";
 import { TopicSearch, type TopicMatches } from "./topic-search.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
-import { cascadeIdOf } from "../listeners/task-lineage.ts";
 
 /** Finds and reads requests, for `plexus why`. A request is an event and all that it has caused. */
 export class Requests {
@@ -43,7 +42,7 @@ export class Requests {
     const ids = new Set<string>();
     for (const { topic, sequence } of events.filter(({ by }) => by === "id")) {
       const event = await records.event(topic, sequence);
-      if (event) ids.add(cascadeOfEvent(event));
+      if (event) ids.add(event.cascade);
     }
     const [id, other] = ids;
     if (other)
@@ -71,12 +70,8 @@ async function cascadeOfTask(records: RequestRecords, first: string): Promise<st
     if (own) return own.id;
     const { agent, capability, handles } = task.status;
     const event = handles && (await records.handledBy(`${agent}.${capability}`, handles));
-    if (event) return cascadeOfEvent(event);
+    if (event) return event.cascade;
     if (task.parent) ids.add(task.parent);
   }
   return undefined;
-}
-
-function cascadeOfEvent(event: StoredEvent): string {
-  return cascadeIdOf(event.topic.name, { message: event, envelope: event.envelope });
 }

@@ -4,6 +4,7 @@ import { nowMs } from "../../base/clock.ts";
 import { unlessConflict } from "../../base/expected-errors.ts";
 import type { Charge } from "../../runtime/message-chains.ts";
 import type { TaskServices } from "../tasks/services.ts";
+import { EXPENSE, storeExpense } from "./expenses.ts";
 
 type Waiting = Charge & PromiseWithResolvers<number>;
 
@@ -29,6 +30,8 @@ export class CallCounts {
 
   /** Resolves with the total that a charge needs. A total above its `calls` is not stored. */
   async add(given: unknown): Promise<number> {
+    const { data: expense } = EXPENSE.safeParse(given);
+    if (expense) return storeExpense(this.#services, expense, nowMs() + PATIENCE_MS).then(() => 0);
     const { data: charge } = CHARGE.safeParse(given); // another process may have sent it
     if (charge === undefined) throw new MeshError("BAD_MESSAGE", "Nothing to count.");
     const one = { ...charge, ...Promise.withResolvers<number>() };

@@ -46,6 +46,14 @@ export class NamedControl implements SubscriptionControl {
     );
   }
 
+  /** The subjects that each subscription of a topic selects. */
+  async filters(topic: string): Promise<{ name: string; filters: string[] }[]> {
+    return (await this.#ask(() => this.#list(topic))).map(({ subscription, consumers }) => ({
+      name: subscription,
+      filters: consumers.map(({ config }) => config.filter_subject ?? ">"),
+    }));
+  }
+
   async stuck(topic: string, subscription: string, limit: number): Promise<StuckKey[]> {
     const stuck: StuckKey[] = [];
     for (const one of (await this.#ask(() => this.#find(topic, subscription))).consumers) {

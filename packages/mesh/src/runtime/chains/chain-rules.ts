@@ -90,7 +90,7 @@ export class MessageChains implements Chains {
     const before = lineageOf(scope);
     const rounds = this.#countRounds(before, target, scope.waitedForModel ? 1 : 0, delayMs);
     const next = this.#follow({ ...before, rounds }, target, depth, scope, delayMs);
-    const cascade = this.#continued(before, delayMs);
+    const cascade = this.#continued(before, scope, delayMs);
     if (!admitted && (next.limits?.until ?? Infinity) <= nowUs())
       throw this.#stop(next.trail, "its request's budget of time is used up");
     if ((own ?? tenant ?? cascade) === undefined && next.trail.length === 0 && rounds === 0)
@@ -102,7 +102,7 @@ export class MessageChains implements Chains {
 
   appended(scope: Scope, journal: string): Uint8Array {
     const before = lineageOf(scope);
-    const cascade = this.#continued(before, 0);
+    const cascade = this.#continued(before, scope, 0);
     // A follower gets every stored event, so a stopped loop of followers has to end at its append.
     const stop = this.#runtime.halts.stopOf(cascade);
     if (stop) throw ofOperation(stop);
@@ -161,12 +161,13 @@ export class MessageChains implements Chains {
   }
 
   /** The cascade of a handler's next message. A group continues its first that is not stopped. */
-  #continued({ cascade }: Lineage, delayMs: number): Cascade | undefined {
+  #continued({ cascade }: Lineage, scope: Scope, delayMs: number): Cascade | undefined {
     if (cascade === undefined || undoing.getStore()) return undefined;
     const { stops } = this.#runtime.halts;
     const members = stops.has(cascade.id) ? cascade.members?.split(" ") : undefined;
     const id = members?.find((one) => !stops.has(one)) ?? cascade.id;
-    const next = { id, way: cascade.way };
+    const unlisted = cascade.unlisted ?? scope.ledger === undefined;
+    const next = { id, way: cascade.way, ...(unlisted && { unlisted }) };
     return delayMs >= MS_PER_HOP ? afterPause(next) : next;
   }
 

@@ -8,19 +8,21 @@ import {
   isToken,
   type Envelope,
   type Account,
+  cascadeOf,
+  tracing,
 } from "@plexus/core";
 import { ignoring } from "../../base/expected-errors.ts";
 import { ask, askAt } from "../control-request.ts";
 import { nowUs } from "../../base/clock.ts";
-import { noteBadMessage, type Runtime } from "../runtime.ts";
+import { newId, noteBadMessage, type Runtime } from "../runtime.ts";
 import { currentScope, type Scope } from "../handler-context.ts";
-import type { Charge } from "../message-chains.ts";
+import type { Chains, Charge, Expense } from "../message-chains.ts";
 
 const ANSWER_MS = 5_000;
 const MAX_COUNTS = 100_000;
 
 /** Charges a count in an agent's streams, and resolves with the total that the messages need. */
-export type StoredCounts = (agent: string, charge: Charge) => Promise<number>;
+export type StoredCounts = (agent: string, charge: Charge | Expense) => Promise<number>;
 
 type CallBudget = Account & { calls: number; counter: string };
 
@@ -78,8 +80,35 @@ export class MessageCounter {
     return anew;
   }
 
+  /** An expense goes to the streams of the cascade's last listener, the same way as a count. */
+  readonly expenses: Chains["tally"]["expenses"] = (scope) => {
+    const cascade = cascadeOf(scope?.lineage);
+    const [agent] = cascade?.way.at(-1)?.split(".") ?? [];
+    if (!scope || !cascade || !agent) return undefined;
+    const task = scope.ledger && scope.id;
+    if (task && !cascade.unlisted) return undefined;
+    const name = scope.agent ?? tracing.step()?.graph ?? "subscribers, followers and jobs";
+    return ({ nanoUsd, unpriced }) => {
+      if (nanoUsd === 0 && !unpriced) return;
+      const expense = {
+        cascade: cascade.id,
+        id: newId(),
+        name,
+        ...(task && { task }),
+        nanoUsd,
+        unpriced,
+      };
+      const warn = (err?: unknown) =>
+        this.#runtime.log.warn(
+          { err, agent, ...expense },
+          "plexus why will lack the cost of a model call",
+        );
+      this.#addStored(agent, expense).then((stored) => stored ?? warn(), warn);
+    };
+  };
+
   /** In a secured mesh only an agent's hosts may write to its streams, so others ask one of them. */
-  async #addStored(agent: string, charge: Charge): Promise<number | undefined> {
+  async #addStored(agent: string, charge: Charge | Expense): Promise<number | undefined> {
     const { trust, halts, directory } = this.#runtime;
     if (trust === undefined || halts.hosts(agent)) {
       const total = await this.#stored(agent, charge).catch(ignoring("UNAUTHORIZED"));
