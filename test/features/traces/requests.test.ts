@@ -1,5 +1,5 @@
 import { createHmac } from "node:crypto";
-import { agent, entity, role, topic } from "@plexus/core";
+import { MeshError, agent, entity, role, topic } from "@plexus/core";
 import { consoleRole, startGateway } from "@plexus/gateway";
 import { explain, type Explanation } from "@plexus/gateway/why";
 import { openModels } from "@plexus/llm";
@@ -357,3 +357,25 @@ test("a role without tasks records its cost through the listener's host", async 
   await packing.publish(Orders, lamp, { id: "o" });
   await expect.poll(async () => (await explain(reading, "o")).request?.costUsd).toBe(0.01);
 });
+
+test.each([1, 20_000])(
+  "a key also finds the error of an ended task, among outputs of %i bytes",
+  async (size) => {
+    await using mesh = await join();
+    await mesh.host(Packer, { pack() {} });
+    await mesh.host(Printer, {
+      label(shop) {
+        if (shop === "north") throw new MeshError("CANCELED", "Shop north has closed.");
+        return "x".repeat(size);
+      },
+    });
+    await mesh.publish(Orders, lamp);
+    await mesh.submit(Printer, "label", "south", { key: "north" });
+    await expect((await mesh.submit(Printer, "label", "north")).result()).rejects.toThrow("closed");
+    await completed(mesh, 2);
+    await using reader = await join({ mesh: mesh.mesh });
+    const found = await reader.tasks.search({ text: "north" });
+    expect(found.counts).toEqual({ completed: 2, canceled: 1 });
+    expect(found.tasks).toEqual((await mesh.tasks.search()).tasks);
+  },
+);

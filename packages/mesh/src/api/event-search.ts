@@ -1,10 +1,8 @@
 import { toMs } from "@plexus/core";
 import { nowMs } from "../base/clock.ts";
 import { ignoring } from "../base/expected-errors.ts";
-import { LEFT_OUT, findEvents, lacksKeys, selected } from "../durable/causes/find-events.ts";
-import { endedGroupOf, taskIdsOf } from "../durable/causes/task-ids.ts";
-import { TopicSearch, type TopicMatches } from "../durable/causes/topic-search.ts";
-import type { StoredSubscription } from "../durable/listeners/status.ts";
+import { LEFT_OUT, findEvents } from "../durable/causes/find-events.ts";
+import { TopicSearch } from "../durable/causes/topic-search.ts";
 import { withinLimits } from "../durable/search/capability-limits.ts";
 import type { FoundTask } from "../durable/search/task-digest.ts";
 import { matcherOf } from "../durable/search/task-filter.ts";
@@ -14,6 +12,7 @@ import {
   type FoundTasks,
   type TaskQuery,
 } from "../durable/search/task-index.ts";
+import { readHeads } from "../messaging/topics/header-scan.ts";
 import type { Session } from "../session.ts";
 import { ListenerControl } from "./listeners.ts";
 
@@ -35,8 +34,11 @@ export class EventSearch {
     const limit = Math.min(query.limit ?? 100, MAX_EVENTS);
     matcherOf(query); // refuses an invalid filter before any topic is read
     // Read the tasks last, so that an event that gets its task meanwhile is not missed.
-    const { events, incomplete, reading, ended } = await this.#events(query, text);
-    query = { ...query, ended };
+    const { events, incomplete, reading } = await this.#events(query, text);
+    const { services } = this.#session.topics;
+    // Roles may create no consumer on the results, and their headers are sealed.
+    if (events.length > 0 && !services.runtime.trust)
+      query = { ...query, heads: (...range) => readHeads(services, ...range) };
     const found = await tasks.search(query);
     const isPaged = found.total > found.tasks.length && events.some(isUnknown);
     const all = isPaged ? await tasks.search({ ...query, offset: 0, limit: Infinity }) : found;
@@ -72,8 +74,6 @@ export class EventSearch {
       reading,
     } = await this.#topics.find(topics, text, isEnough);
     const isId = [...searches.values()].some((one) => one.events.some(({ by }) => by === "id"));
-    const ended: { agent: string; id: string }[] = [];
-    let knowsAllTasks = incomplete.length === 0;
     let events: FoundEvent[] = [];
     const keyGaps: string[] = [];
     for (const listener of listeners) {
@@ -81,42 +81,12 @@ export class EventSearch {
       const name = `${listener.agent}.${listener.capability}`;
       const stored = await control.read(listener.topic, name).catch(ignoring("NO_SUBSCRIPTION"));
       if (stored === undefined || stored.log.copyOf !== undefined) continue;
-      const search = searches.get(listener.topic);
-      const found = findEvents(stored, search, text);
+      const found = findEvents(stored, searches.get(listener.topic), text);
       events = events.concat(found.events);
-      knowsAllTasks &&= isId || (await hasAllKeys(stored, search!));
-      if (knowsAllTasks)
-        for await (const id of tasksOf(stored, search!)) ended.push({ agent: stored.agent, id });
       keyGaps.push(...found.keyGaps);
     }
     if (!isId) incomplete.push(...keyGaps);
-    // Any other text may be part of an error, for which all results have to be read.
-    return {
-      events,
-      incomplete,
-      reading,
-      ended: knowsAllTasks && ended.length > 0 ? ended : undefined,
-    };
-  }
-}
-
-/** True if the topic shows the key of each event whose task may still have a result. */
-async function hasAllKeys(stored: StoredSubscription, search: TopicMatches): Promise<boolean> {
-  if (lacksKeys(stored, search)) return false;
-  if (search.first === 1) return true;
-  const { state } = await stored.tasks.js.info(stored.tasks.store.results);
-  return search.firstAt < Date.parse(state.first_ts);
-}
-
-/** Yields the ids that a listener's tasks for the found events may have. */
-async function* tasksOf(stored: StoredSubscription, search: TopicMatches): AsyncGenerator<string> {
-  const { progress } = stored.position;
-  for (const event of selected(stored, search)) {
-    const ids = taskIdsOf(`${stored.agent}.${stored.capability}`, progress, event);
-    yield* ids;
-    if (event.by !== "id") continue; // a key also finds the first event of each of its groups
-    const results = await Promise.all(ids.map((id) => stored.tasks.store.result(id)));
-    if (!results.some(Boolean)) yield* await endedGroupOf(stored, progress, event);
+    return { events, incomplete, reading };
   }
 }
 

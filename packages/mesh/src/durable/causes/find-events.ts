@@ -63,7 +63,7 @@ export function findEvents(
 }
 
 /** The events with the id or key that the topic still has, and that a listener takes. */
-export function selected(
+function selected(
   { position: { progress } }: StoredSubscription,
   search: Matches | undefined,
 ): EventMatch[] {
@@ -76,7 +76,7 @@ export function selected(
 }
 
 /** True if the topic has events whose keys are in neither their subjects nor their headers. */
-export function lacksKeys({ position }: StoredSubscription, search: Matches | undefined): boolean {
+function lacksKeys({ position }: StoredSubscription, search: Matches | undefined): boolean {
   if (search === undefined || position.progress.hasKeyFunction === false) return false;
   return search.lastUnlabeled >= search.first;
 }

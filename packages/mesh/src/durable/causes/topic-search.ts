@@ -28,9 +28,8 @@ export interface EventMatch extends Omit<EventHead, "header"> {
 export interface TopicMatches {
   readonly topic: Topic;
   readonly events: EventMatch[];
-  /** The sequence and the time of the topic's oldest event. */
+  /** The sequence of the topic's oldest event. */
   first: number;
-  firstAt: number;
   /** The range of sequences that has been searched, and the size of the next range before it. */
   low: number;
   high: number;
@@ -110,7 +109,6 @@ export class TopicSearch {
       topic,
       events: [],
       first: 1,
-      firstAt: 0,
       low: state.last_seq + 1,
       high: state.last_seq,
       span: FIRST_SPAN,
@@ -124,7 +122,6 @@ export class TopicSearch {
       },
     }));
     search.first = Math.max(1, state.first_seq);
-    search.firstAt = state.messages > 0 ? Date.parse(state.first_ts) : Infinity;
     while (search.high < state.last_seq) {
       const last = Math.min(state.last_seq, search.high + widened(Infinity));
       await search.read(search.high + 1, last);

@@ -163,7 +163,7 @@ export class TaskOutcome {
       return;
     }
     const { subjects } = runtime;
-    const headers = resultHeaders(this.#run);
+    const headers = resultHeaders(this.#run, fields);
     if (headers[EVENT] && this.#task) headers[QUEUED] = (this.#task.sentAt / 1_000).toFixed();
     let attempts = 0;
     let isWitnessed = false;

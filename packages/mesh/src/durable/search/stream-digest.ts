@@ -10,6 +10,9 @@ interface Entry {
 
 type Extent = Readonly<Record<"first_seq" | "last_seq" | "messages", number>>;
 
+/** Reads a range of sequences without the large payloads. Returns undefined if it cannot. */
+export type Shortcut = (first: number, last: number) => Promise<StoredMessage[]> | undefined;
+
 /** The approximate limit of entries that are cached per stream. */
 export const MOST_ENTRIES = 250_000;
 /** A cache is dropped after this long without a search. */
@@ -18,6 +21,7 @@ const BATCH = 500;
 /** If more messages than this are new, rebuilding the cache shows the newest ones sooner than catching up would. */
 const MAX_BEHIND = 50_000;
 const WIDER = 4;
+const LARGE_BYTES = 1_500; // at this average size of a message, reading headers first is cheaper
 
 /** Caches a summary of each message in a stream. Reads on demand, newest first, and without a consumer. */
 export class StreamDigest<T extends Entry> {
@@ -34,8 +38,16 @@ export class StreamDigest<T extends Entry> {
   #low = 0;
   #span = BATCH;
   #full = false;
+  #isLarge = false;
+  readonly #shortcut: Shortcut | undefined;
 
-  constructor(js: JetStream, stream: string, digest: (message: StoredMessage) => T | undefined) {
+  constructor(
+    js: JetStream,
+    stream: string,
+    digest: (message: StoredMessage) => T | undefined,
+    shortcut?: Shortcut,
+  ) {
+    this.#shortcut = shortcut;
     this.#js = js;
     this.#stream = stream;
     this.#digest = digest;
@@ -60,6 +72,7 @@ export class StreamDigest<T extends Entry> {
     const info = await noneWithoutStream(this.#js.info(this.#stream));
     const before = this.extent;
     const now = info?.state ?? { first_seq: 1, last_seq: 0, messages: 0 };
+    this.#isLarge = (info?.state.bytes ?? 0) > now.messages * LARGE_BYTES;
     const news = now.last_seq - before.last_seq;
     const history = this.#js.history(this.#stream);
     await history.checking;
@@ -72,16 +85,6 @@ export class StreamDigest<T extends Entry> {
     } else await this.#read(before.last_seq + 1, now.last_seq + 1);
     this.extent = now;
     if (now.first_seq > before.first_seq) this.drop(({ sequence }) => sequence < now.first_seq);
-  }
-
-  /** Replaces the entries by those of some subjects. Use either this or {@link catchUp}. */
-  async readOnly(subjects: readonly string[]): Promise<void> {
-    const entries: T[] = [];
-    for await (const page of this.#js.lastPages(this.#stream, subjects))
-      entries.push(...page.flatMap((message) => this.#digest(message) ?? []));
-    this.entries.clear();
-    for (const entry of entries) this.entries.set(entry.id, entry);
-    this.version++;
   }
 
   /** Reads the next range of older messages. Widens the range where most messages have been deleted. */
@@ -110,8 +113,9 @@ export class StreamDigest<T extends Entry> {
     let count = 0;
     for (let from = start; from < end;) {
       const most = Math.min(BATCH, end - from);
+      const short = this.#isLarge ? await this.#shortcut?.(from, end - 1) : undefined;
       // With a subject filter, the broker would scan all subjects for each batch.
-      const batch = await this.#js.page(this.#stream, ">", from, most);
+      const batch = short ?? (await this.#js.page(this.#stream, ">", from, most));
       for (const message of batch) {
         const entry = message.sequence < end ? this.#digest(message) : undefined;
         if (entry === undefined) continue;
@@ -121,7 +125,7 @@ export class StreamDigest<T extends Entry> {
         this.version++;
       }
       if (this.entries.size > MOST_ENTRIES * 1.1) this.#makeRoom();
-      from = (batch.at(-1)?.sequence ?? end) + 1;
+      from = short ? end : (batch.at(-1)?.sequence ?? end) + 1;
     }
     return count;
   }

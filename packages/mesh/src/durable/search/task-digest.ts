@@ -6,7 +6,8 @@ import { runningTasks, type HostReport } from "../tasks/host-query.ts";
 import { HISTORY, parseHistory, stateAfter } from "../tasks/message.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { endedStatus, queuedStatus, type TaskStatus } from "../tasks/status.ts";
-import { StreamDigest } from "./stream-digest.ts";
+import { readSummaries, type ReadHeads } from "./result-summaries.ts";
+import { StreamDigest, type Shortcut } from "./stream-digest.ts";
 import { taskId } from "../tasks/negative-ack.ts";
 
 /** A task in a search result. Its error has no details, and a long error message is truncated. */
@@ -32,6 +33,8 @@ export class TaskDigest {
   readonly streams: readonly StreamDigest<Entry>[];
   /** The running tasks by id, as last reported by their hosts. */
   working: ReadonlyMap<string, HostReport> = new Map();
+  /** Set if the latest search can read headers alone. */
+  heads: ReadHeads | undefined;
   readonly #services: TaskServices;
   readonly #queued: StreamDigest<Entry>;
   readonly #ended: StreamDigest<Entry>;
@@ -42,15 +45,27 @@ export class TaskDigest {
     this.#services = services;
     const { js, store } = services;
     // The task streams also hold empty internal messages (read barriers, requests for consumers), which fail to parse and are skipped.
-    const digest = (stream: string, read: (message: StoredMessage) => TaskStatus) =>
-      new StreamDigest<Entry>(js, stream, (message) =>
-        ifReadable(() => {
-          const task = Object.assign(read(message), { changedAt: message.storedAt });
-          return { id: task.id, sequence: message.sequence, task };
-        }),
+    const digest = (
+      stream: string,
+      read: (message: StoredMessage) => TaskStatus,
+      shortcut?: Shortcut,
+    ) =>
+      new StreamDigest<Entry>(
+        js,
+        stream,
+        (message) =>
+          ifReadable(() => {
+            const task = Object.assign(read(message), { changedAt: message.storedAt });
+            return { id: task.id, sequence: message.sequence, task };
+          }),
+        shortcut,
       );
     this.#queued = digest(store.tasks, ofQueued);
-    this.#ended = digest(store.results, ofResult);
+    this.#ended = digest(
+      store.results,
+      ofResult,
+      (...range) => this.heads && readSummaries(services, this.heads, ...range),
+    );
     this.#dead = digest(store.dead, (message) => ofLetter(summarize(message)));
     this.streams = [this.#queued, this.#ended, this.#dead];
   }
@@ -60,12 +75,10 @@ export class TaskDigest {
     return this.#dead;
   }
 
-  /** @param ended limits the results that are read to those of these tasks */
-  async catchUp(ended?: readonly string[]): Promise<void> {
+  async catchUp(): Promise<void> {
     // Read the streams in the order in which a task passes through them, so that a task that ends meanwhile is not missed.
     await this.#queued.catchUp();
-    if (ended) await this.#ended.readOnly(ended.map((id) => this.#services.store.endOf(id)));
-    else await this.#ended.catchUp();
+    await this.#ended.catchUp();
     this.#queued.drop((entry) => this.#hasEnded(entry));
     if (this.#queued.entries.size > this.#queued.extent.messages) {
       await this.#queued.reconcile((subject) => taskId({ subject }));

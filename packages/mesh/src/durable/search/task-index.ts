@@ -19,8 +19,7 @@ import { clearStatus, workedOn } from "../tasks/status.ts";
 import { KEEP_MS } from "./stream-digest.ts";
 import { TaskDigest, type FoundTask } from "./task-digest.ts";
 import { matcherOf, type TaskFilter } from "./task-filter.ts";
-import { noneWithoutStream } from "../../transport/jetstream/error.ts";
-import { keyedId } from "../tasks/keyed-task.ts";
+import type { ReadHeads } from "./result-summaries.ts";
 
 /** Options of `mesh.tasks.search`. */
 export interface TaskQuery extends TaskFilter, Pick<ListOptions, "signal" | "onPartial"> {
@@ -32,8 +31,8 @@ export interface TaskQuery extends TaskFilter, Pick<ListOptions, "signal" | "onP
   readonly within?: Duration | undefined;
   /** @internal True to read no topics. */
   readonly onlyTasks?: boolean;
-  /** @internal Reads only the results of these tasks, and of those that have `text` as their key. */
-  readonly ended?: readonly { readonly agent: string; readonly id: string }[] | undefined;
+  /** @internal Lets the search read headers in place of large results. */
+  readonly heads?: ReadHeads;
 }
 
 export type FoundEvent = NonNullable<FoundTasks["events"]>[number];
@@ -206,10 +205,10 @@ export class TaskIndex {
 
   async #read(services: TaskServices, query: TaskQuery, untilMs: number): Promise<Place> {
     const { state, signal } = query;
-    const place = this.#place(services, query.ended && query.text);
-    const ended = await endedIn(services, query);
+    const place = this.#place(services);
     const { digest, inTurn } = place;
-    await inTurn(() => (state === "dead" ? digest.catchUpLetters() : digest.catchUp(ended)));
+    digest.heads = query.heads;
+    await inTurn(() => (state === "dead" ? digest.catchUpLetters() : digest.catchUp()));
     const asked = state === "dead" ? undefined : digest.askHosts();
     const streams = streamsFor(digest, query);
     while (streams.some((one) => one.reading)) {
@@ -222,9 +221,8 @@ export class TaskIndex {
     return place;
   }
 
-  /** @param text set if the cache has only the results for this text */
-  #place(services: TaskServices, text = ""): Place {
-    const name = `${services.store.results} ${text}`;
+  #place(services: TaskServices): Place {
+    const name = services.store.results;
     const place = getOrInsert(this.#places, name, () => {
       const expiry = setTimeout(() => this.#places.delete(name), KEEP_MS).unref();
       const { runtime } = services;
@@ -243,18 +241,6 @@ export class TaskIndex {
 
 export function canceledSearch({ reason }: AbortSignal): MeshError {
   return canceledError("No longer searching tasks.", { cause: reason });
-}
-
-async function endedIn({ store, runtime }: TaskServices, { ended, text = "" }: TaskQuery) {
-  if (ended === undefined) return undefined;
-  const lanes = (await noneWithoutStream(store.lanes())) ?? [];
-  const keyed = lanes.flatMap(({ agent, capability }) =>
-    [agent, "*"].map((whose) => keyedId(whose, capability, text)),
-  );
-  const own = ended.filter(({ agent }) => agent === (runtime.subjects.owner ?? agent));
-  // A handler may have used the id of its task as that of an event.
-  const named = lanes.length > 0 && /^\w{26}$/.test(text) ? [text] : [];
-  return [...new Set([...keyed, ...named, ...own.map(({ id }) => id)])];
 }
 
 function streamsFor(digest: TaskDigest, { state }: TaskFilter): TaskDigest["streams"] {
