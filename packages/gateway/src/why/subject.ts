@@ -114,7 +114,7 @@ async function searchTasks(mesh: Mesh, text: string, briefly: boolean): Promise<
     limit: 10_000,
     within: briefly ? 200 : undefined,
     onlyTasks: true,
-    ended: PART.test(text) && text.length < 26 ? undefined : [],
+    byKey: !PART.test(text) || text.length === 26,
   });
   return tasks
     .filter((task) => hasTaskKey(task, text) || isPart(text, task.id))

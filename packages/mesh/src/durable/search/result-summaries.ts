@@ -7,7 +7,7 @@ export type ReadHeads = (
   source: { readonly stream: string; readonly subject: string },
   first: number,
   last: number,
-) => Promise<Omit<StoredMessage, "data">[]>;
+) => Promise<Omit<StoredMessage, "data" | "time">[]>;
 
 /** Reads a range of results. Any may have the searched error, except those with a summary. */
 export async function readSummaries(
@@ -20,10 +20,18 @@ export async function readSummaries(
   const others: string[] = [];
   for (const head of await read({ stream: store.results, subject: ">" }, first, last)) {
     const { subject, sequence, storedAt } = head;
+    const time = new Date(storedAt).toISOString();
     const summary = head.header(SUMMARY);
     const header = (name: string) => head.header(name);
     if (summary)
-      results.push({ subject, sequence, storedAt, header, data: Buffer.from(summary, "base64") });
+      results.push({
+        subject,
+        sequence,
+        storedAt,
+        time,
+        header,
+        data: Buffer.from(summary, "base64"),
+      });
     else others.push(subject);
   }
   for await (const page of js.lastPages(store.results, others)) results.push(...page);

@@ -109,6 +109,17 @@ export class StreamDigest<T extends Entry> {
     }
   }
 
+  /** Returns how many of the messages could be read. */
+  add(messages: readonly StoredMessage[]): number {
+    const entries = messages.flatMap((message) => this.#digest(message) ?? []);
+    for (const entry of entries) {
+      if ((this.entries.get(entry.id)?.sequence ?? 0) > entry.sequence) continue;
+      this.entries.set(entry.id, entry);
+      this.version++;
+    }
+    return entries.length;
+  }
+
   async #read(start: number, end: number): Promise<number> {
     let count = 0;
     for (let from = start; from < end;) {
@@ -116,14 +127,7 @@ export class StreamDigest<T extends Entry> {
       const short = this.#isLarge ? await this.#shortcut?.(from, end - 1) : undefined;
       // With a subject filter, the broker would scan all subjects for each batch.
       const batch = short ?? (await this.#js.page(this.#stream, ">", from, most));
-      for (const message of batch) {
-        const entry = message.sequence < end ? this.#digest(message) : undefined;
-        if (entry === undefined) continue;
-        count++;
-        if ((this.entries.get(entry.id)?.sequence ?? 0) > entry.sequence) continue;
-        this.entries.set(entry.id, entry);
-        this.version++;
-      }
+      count += this.add(batch.filter(({ sequence }) => sequence < end));
       if (this.entries.size > MOST_ENTRIES * 1.1) this.#makeRoom();
       from = short ? end : (batch.at(-1)?.sequence ?? end) + 1;
     }

@@ -8,6 +8,8 @@ import type { TaskServices } from "../tasks/services.ts";
 import { endedStatus, queuedStatus, type TaskStatus } from "../tasks/status.ts";
 import { readSummaries, type ReadHeads } from "./result-summaries.ts";
 import { StreamDigest, type Shortcut } from "./stream-digest.ts";
+import { keyedId } from "../tasks/keyed-task.ts";
+import { noneWithoutStream } from "../../transport/jetstream/error.ts";
 import { taskId } from "../tasks/negative-ack.ts";
 
 /** A task in a search result. Its error has no details, and a long error message is truncated. */
@@ -73,6 +75,21 @@ export class TaskDigest {
   /** The cached dead letters. {@link catchUpLetters} updates them without reading the other streams. */
   get letters(): StreamDigest<Entry> {
     return this.#dead;
+  }
+
+  get withoutResults(): StreamDigest<Entry>[] {
+    return [this.#queued, this.#dead];
+  }
+
+  /** Reads the results of the tasks that have a key, whose ids follow from it. */
+  async readResultsOf(key: string): Promise<void> {
+    const { js, store } = this.#services;
+    const lanes = (await noneWithoutStream(store.lanes())) ?? [];
+    const subjects = lanes.flatMap(({ agent, capability }) =>
+      [agent, "*"].map((whose) => store.endOf(keyedId(whose, capability, key))),
+    );
+    for await (const page of js.lastPages(store.results, [...new Set(subjects)]))
+      this.#ended.add(page);
   }
 
   async catchUp(): Promise<void> {

@@ -31,6 +31,8 @@ export interface TaskQuery extends TaskFilter, Pick<ListOptions, "signal" | "onP
   readonly within?: Duration | undefined;
   /** @internal True to read no topics. */
   readonly onlyTasks?: boolean;
+  /** @internal True to read no earlier results, except those of the tasks with the key `text`. */
+  readonly byKey?: boolean;
   /** @internal Lets the search read headers in place of large results. */
   readonly heads?: ReadHeads;
 }
@@ -209,6 +211,7 @@ export class TaskIndex {
     const { digest, inTurn } = place;
     digest.heads = query.heads;
     await inTurn(() => (state === "dead" ? digest.catchUpLetters() : digest.catchUp()));
+    if (query.byKey) await inTurn(() => digest.readResultsOf(query.text ?? ""));
     const asked = state === "dead" ? undefined : digest.askHosts();
     const streams = streamsFor(digest, query);
     while (streams.some((one) => one.reading)) {
@@ -243,7 +246,8 @@ export function canceledSearch({ reason }: AbortSignal): MeshError {
   return canceledError("No longer searching tasks.", { cause: reason });
 }
 
-function streamsFor(digest: TaskDigest, { state }: TaskFilter): TaskDigest["streams"] {
+function streamsFor(digest: TaskDigest, { state, byKey }: TaskQuery): TaskDigest["streams"] {
+  if (byKey) return digest.withoutResults;
   return state === "dead" ? [digest.letters] : digest.streams;
 }
 
