@@ -1,4 +1,4 @@
-import { EffectSweep } from "../transport/stores/effect-sweep.ts";
+import { EffectSweep } from "../durable/values/effect-sweep.ts";
 import { removeAge } from "../transport/stores/task-retention.ts";
 import { belongsTo } from "../transport/streams/mesh-streams.ts";
 import { ageMsOf, giveAge, whoseAge } from "../transport/streams/stream-age.ts";

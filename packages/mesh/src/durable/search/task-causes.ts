@@ -6,6 +6,7 @@ import { NOTE } from "../tasks/negative-ack.ts";
 import { readResult } from "../tasks/message.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import type { TaskServices } from "../tasks/services.ts";
+import { inWrittenOrder } from "../values/moved-effects.ts";
 import { contentOf, effectOwner } from "../tasks/large-values.ts";
 
 /** The trace and parent of a task. Available even if the trace was not sampled. */
@@ -76,5 +77,5 @@ export async function storedEffects(services: TaskServices, id: string, most: nu
     if (page.length === 0) break;
     stored.push(...page);
   }
-  return stored;
+  return inWrittenOrder(stored);
 }

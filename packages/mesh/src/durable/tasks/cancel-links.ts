@@ -5,7 +5,6 @@ import { ifReadable, unlessConflict } from "../../base/expected-errors.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { currentScope } from "../../runtime/handler-context.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
-import { sparedSubject } from "../../transport/stores/effect-sweep.ts";
 import { keyedId } from "./keyed-task.ts";
 import { NOTE } from "./negative-ack.ts";
 import type { TaskServices } from "./services.ts";
@@ -15,6 +14,11 @@ export type CancelLink = `run-${string}` | `child-${string}` | `question-${strin
 
 const NOTHING = new Uint8Array(0);
 const CHILD = /^child-(?<id>[0-9A-Z]{26})(?:-(?<owner>.+))?$/;
+
+/** The subject, in the task queue, of the marker that exempts a task from its parent's cancellation. */
+export function sparedSubject(root: string, task: string): string {
+  return `${root}.task.barrier.spared-${task}`;
+}
 
 export function childLink({ runtime }: TaskServices, id: string): CancelLink {
   const { owner } = runtime.subjects;

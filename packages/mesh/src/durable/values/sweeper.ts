@@ -4,7 +4,7 @@ import { sweep } from "../../data/blobs/sweep.ts";
 import { HistoryEvidence } from "../../transport/jetstream/history-evidence.ts";
 import type { StoredObject } from "../../transport/stores/object-bucket.ts";
 import type { TaskServices } from "../tasks/services.ts";
-import { EffectSweep } from "../../transport/stores/effect-sweep.ts";
+import { EffectSweep } from "./effect-sweep.ts";
 
 type Place = readonly [stream: string, subject: string];
 

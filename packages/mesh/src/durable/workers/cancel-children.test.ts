@@ -4,7 +4,7 @@ import { z } from "zod";
 import { fired, gate, useMeshes } from "../../../../../test/support/mesh.ts";
 import type { Mesh } from "../../mesh.ts";
 import { sessionOf } from "../../session-of.ts";
-import { EffectSweep } from "../../transport/stores/effect-sweep.ts";
+import { EffectSweep } from "../values/effect-sweep.ts";
 import type { TaskHandle } from "../tasks/handle.ts";
 
 const meshes = useMeshes();

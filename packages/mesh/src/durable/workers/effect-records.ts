@@ -23,6 +23,7 @@ import { isReference } from "../../data/blobs/reference.ts";
 import { effectOwner } from "../tasks/large-values.ts";
 import { NOTE } from "../tasks/negative-ack.ts";
 import type { TaskServices } from "../tasks/services.ts";
+import { asFirstWritten, inWrittenOrder } from "../values/moved-effects.ts";
 import type { TaskRoom } from "./task-room.ts";
 import type { TaskOwnership } from "../ownership/task-ownership.ts";
 import { LEDGER, type TaskLedger } from "../../runtime/sends/task-ledger.ts";
@@ -92,8 +93,7 @@ export class EffectRecords {
     const all = await js.subjects(store.effects, runtime.subjects.effect(id, "*"));
     const effects = all.filter((one) => !one.startsWith(runtime.subjects.effect(id, NOTE)));
     const stored = (await Array.fromAsync(js.lastPages(store.effects, effects))).flat();
-    stored.sort((a, b) => a.sequence - b.sequence);
-    return Array.fromAsync(stored, ({ data }) => records.#read(data));
+    return Array.fromAsync(inWrittenOrder(stored), ({ data }) => records.#read(data));
   }
 
   get owner(): object {
@@ -245,18 +245,20 @@ export class EffectRecords {
     const { js, store, runtime } = this.#services;
     const all = runtime.subjects.effect(this.#task.id, "*");
     const notes = runtime.subjects.effect(this.#task.id, NOTE); // the prefix of delivery markers, which are not effects
-    const records: EffectRecord[] = [];
+    const stored: StoredMessage[] = [];
     // A batch may come from a stale replica, so ask the leader whether more records follow.
     for (let from = 1, next; (next = await js.next(store.effects, all, from));) {
       const batch = js.batch(store.effects, all, next.sequence + 1, BATCH);
       // A user without the right to direct reads gets each record from the leader.
       const more = (await batch.catch(ignoring("UNAUTHORIZED"))) ?? [];
-      for (const one of [next, ...more]) {
-        from = one.sequence + 1;
-        if (one.subject.startsWith(notes) || this.#isLeftOver(one)) continue;
-        records.push(await this.#read(one.data));
-        this.#execution.ledger?.merge(one.header(LEDGER));
-      }
+      stored.push(next, ...more);
+      from = (more.at(-1) ?? next).sequence + 1;
+    }
+    const records: EffectRecord[] = [];
+    for (const one of inWrittenOrder(stored)) {
+      if (one.subject.startsWith(notes) || this.#isLeftOver(one)) continue;
+      records.push(await this.#read(one.data));
+      this.#execution.ledger?.merge(one.header(LEDGER));
     }
     return records;
   }
@@ -264,14 +266,15 @@ export class EffectRecords {
   /**
    * Detects an effect of an earlier task with this id. A key whose result has expired reuses the id, maybe before the effects are swept.
    */
-  #isLeftOver({ storedAt }: StoredMessage): boolean {
+  #isLeftOver(record: StoredMessage): boolean {
+    const { storedAt } = asFirstWritten(record);
     const { resultsMs } = this.#services.store;
     return resultsMs > 0 && this.#execution.submittedAt - storedAt > resultsMs * EXPIRED_SHARE;
   }
 
   /** Returns the subject of an effect's record. @param leftOver an expired task's record that occupies the subject tried before */
   #subject(name: string, leftOver?: StoredMessage): string {
-    const free = name + this.#suffix + (leftOver ? `@${leftOver.sequence}` : "");
+    const free = name + this.#suffix + (leftOver ? `@${asFirstWritten(leftOver).sequence}` : "");
     return this.#services.runtime.subjects.effect(this.#task.id, escapeKey(free));
   }
 

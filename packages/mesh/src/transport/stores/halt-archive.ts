@@ -2,7 +2,7 @@ import { isNoStream } from "../jetstream/error.ts";
 import type { JetStream } from "../jetstream/jetstream.ts";
 import type { Link } from "../connection/link.ts";
 import { Streams } from "../streams/streams.ts";
-import { queueConfig } from "./task-store.ts";
+import { queueConfig } from "./task-streams.ts";
 import { createSubjects } from "@plexus/core";
 
 /** The copy of the halt record in one on-disk stream. */

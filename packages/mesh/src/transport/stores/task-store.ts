@@ -1,7 +1,6 @@
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import {
-  DiscardPolicy,
   RetentionPolicy,
   type ConsumerInfo,
   type StreamConfig,
@@ -18,6 +17,7 @@ import { GroupCommit, allowBatches } from "../streams/group-commit.ts";
 import { QueueCapacity, watermarksOf, type Queued } from "../streams/queue-capacity.ts";
 import { tryUpdate } from "../streams/streams.ts";
 import { isPool, laneConfig, laneName, laneOf, type TaskLane } from "./task-lane.ts";
+import { FIRST_ONLY, queueConfig } from "./task-streams.ts";
 import { LaneListing } from "./lane-listing.ts";
 import { ObjectBucket } from "./object-bucket.ts";
 import { LazyStore, unlessUnprovided } from "./lazy-store.ts";
@@ -67,6 +67,8 @@ export class TaskStore extends LazyStore {
   resultsMs = 0;
   /** False if the queue is from an earlier release, and this user may not allow atomic batches on it. */
   takesBatches = true;
+  /** False if the stream of effects is from an earlier release, and this user may not change it. */
+  replacesEffects = false;
   /** The bytes of the queue that new tasks may fill. */
   capacity = Infinity;
   readonly #link: Link;
@@ -334,25 +336,20 @@ export class TaskStore extends LazyStore {
     const { root } = this.#subjects;
     const { resultsMs, deadLettersMs } = this.#retention;
     const limits = { retention: RetentionPolicy.Limits };
-    // Each subject refuses all messages after its first. That costs the broker less than an expectation header, and binds every writer.
-    const firstOnly = {
-      max_msgs_per_subject: 1,
-      discard: DiscardPolicy.New,
-      discard_new_per_subject: true,
-    };
     const [{ config }, results, effects, dead] = await Promise.all([
       this.streams.make({ ...queueConfig(this.#subjects), ...markedIf(moving) }),
-      this.#makeAs(firstOnly, {
+      this.#makeAs(FIRST_ONLY, {
         ...limits,
         name: this.results,
         allow_atomic: true,
         subjects: [`${root}.done.>`, ...(this.isolated ? [this.#subjects.canceled("*")] : [])],
         max_age: resultsMs * NS_PER_MS,
       }),
-      this.#makeAs(firstOnly, {
+      this.#makeAs(FIRST_ONLY, {
         ...limits,
         name: this.effects,
         allow_atomic: true,
+        allow_rollup_hdrs: true,
         subjects: [`${root}.effect.>`],
       }),
       this.streams.make({
@@ -365,6 +362,9 @@ export class TaskStore extends LazyStore {
     for (const one of [results, effects]) await allowBatches(this.#link, one.config);
     this.takesBatches =
       config.allow_atomic || (await tryUpdate(this.#link, this.tasks, { allow_atomic: true }));
+    this.replacesEffects =
+      effects.config.allow_rollup_hdrs ||
+      (await tryUpdate(this.#link, this.effects, { allow_rollup_hdrs: true }));
     this.resultsMs = await this.#retention.settle({ results, effects, deadLetters: dead });
     this.objects.followRetention(this.resultsMs);
     const { max_bytes: limit } = config;
@@ -384,16 +384,4 @@ export class TaskStore extends LazyStore {
       await this.streams.update(config.name, settings);
     return made;
   }
-}
-
-/** The stream in which a mesh's tasks wait. */
-export function queueConfig(subjects: Subjects): Partial<StreamConfig> & { name: string } {
-  return {
-    name: subjects.stream("tasks"),
-    subjects: [`${subjects.root}.task.>`],
-    retention: RetentionPolicy.Workqueue,
-    allow_msg_schedules: true,
-    allow_atomic: true, // listeners store their tasks and their position together
-    ...(subjects.owner === undefined ? {} : { allow_msg_ttl: true }),
-  };
 }
