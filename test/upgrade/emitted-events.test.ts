@@ -101,6 +101,29 @@ describe("emitted events are stored once and in order", { timeout: 120_000 }, ()
   });
 });
 
+test.skipIf(!hasRelease).for<[string, Build]>([
+  ["0.6.0", SIXTH_RELEASE],
+  ["today", "current"],
+])(
+  "a host of %s that finds a packed outbox publishes nothing",
+  { timeout: 120_000 },
+  async ([, build]) => {
+    const mesh = await meshes.join();
+    const [Letters, Copies] = ["letters", "copies"].map((name) =>
+      topic(name, { schema: z.string(), durable: true }),
+    );
+    await using first = start(meshes, "current", "copier", "dies");
+    await first.waitForLine("ready", 60_000);
+    await mesh.publish(Letters!, "letter".repeat(400));
+    await first.exited;
+    const completed = async () => (await mesh.tasks.search({ state: "completed" })).total;
+    expect(await completed()).toBe(0);
+    await using _ = start(meshes, build, "copier");
+    await expect.poll(completed, { timeout: 60_000 }).toBe(1);
+    expect(await storedValues(mesh, Copies!)).toHaveLength(1);
+  },
+);
+
 test.skipIf(!hasRelease).for<[string, Build, Build]>([
   ["0.5.0 to today", FIFTH_RELEASE, "current"],
   ["today to 0.5.0", "current", FIFTH_RELEASE],

@@ -18,6 +18,7 @@ import { contentOf, resultOwner } from "../durable/tasks/large-values.ts";
 import { QUEUED, eventOf, readResult } from "../durable/tasks/message.ts";
 import { EffectRecords } from "../durable/workers/effect-records.ts";
 import { IN_PARTS } from "../durable/workers/group-parts.ts";
+import { unpacked } from "../durable/workers/task-outbox.ts";
 import type { HandledEvent } from "../messaging/calls/listener-context.ts";
 import { isExpiryMarker } from "../messaging/topics/read-stored.ts";
 import type { Session } from "../session.ts";
@@ -160,12 +161,12 @@ export class PastTasks {
     const ended = readResult(result);
     if (!queuedAt || !event) return skipped(NOT_LOGGED, ended.kind !== KINDS.error);
     const { id, seq: attempt } = ended;
-    const records = await EffectRecords.ofEnded(tasks, id).catch((cause: unknown) => {
+    const stored = await EffectRecords.ofEnded(tasks, id).catch((cause: unknown) => {
       if (!isMeshError(cause, "UNAUTHORIZED")) throw cause;
       const text = `A replay needs ${contract.name} in this role's reads and its topic in subscribes. Then run plexus auth push.`;
       throw new MeshError("UNAUTHORIZED", text, { cause });
     });
-    if (records.some(({ name }) => name === IN_PARTS))
+    if (stored.some(({ name }) => name === IN_PARTS))
       return skipped("the group was retried in smaller parts");
     // Effects expire before their result. The retry of a dead letter uses those of the first task.
     const startedAt = ended.parents?.some(isEventTask) ? storedAt : queuedAt;
@@ -175,6 +176,7 @@ export class PastTasks {
         await contentOf(tasks, contract.name, resultOwner(id), ended.payload),
       );
       const outcome = ended.kind === KINDS.error ? { error: fromWireError(value) } : { value };
+      const records = stored.map((one) => unpacked(one, events[0].envelope?.payload));
       const endedAt = result.storedAt;
       return {
         is: "ready",

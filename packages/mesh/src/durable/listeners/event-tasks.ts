@@ -10,6 +10,7 @@ import {
 import { nowUs } from "../../base/clock.ts";
 import { eventTaskId } from "../../base/event-task-id.ts";
 import type { HandledEvent } from "../../messaging/calls/listener-context.ts";
+import { isWorthPacking } from "../../runtime/sends/packed-events.ts";
 import { envelopeBytes } from "../../runtime/stored-envelope.ts";
 import type { Outgoing } from "../../transport/jetstream/jetstream.ts";
 import {
@@ -28,6 +29,7 @@ import {
   RECHECK,
   TURN,
   UNREADABLE,
+  VERBATIM,
 } from "../tasks/message.ts";
 import { openLane } from "../tasks/open-lane.ts";
 import { OWN_LANE, TaskPlacement } from "../tasks/placement.ts";
@@ -134,6 +136,7 @@ export class EventTasks {
     const headers = {
       [EVENT]: described,
       ...(links.length > 1 && { [LINKS]: links.join(" ") }),
+      ...(envelope && !anew && !blob && isWorthPacking(input.length) && { [VERBATIM]: "1" }),
       [TURN]: isDebounced ? DEBOUNCED : "1",
       ...(problem !== undefined && { [UNREADABLE]: problem }),
       ...(terms.recheck && { [RECHECK]: "1" }),

@@ -53,17 +53,15 @@ export class PinnedEffects implements WorkEffects {
       throw error;
     }
     this.pin();
-    const { client } = records.services.runtime;
     const recording = {
       ...attempt,
-      instance: client,
       submittedAt: 0, // no other work has this id, so no record is left over from any
       repeated,
       owner: records,
       key,
       record: <T>(_stream: string, write: () => Promise<T>) => this.write(write),
     };
-    return new EffectRecords(records.services, recording, { id, sender: client });
+    return new EffectRecords(records.services, recording, { id });
   }
 
   /** Keeps the records until {@link unpin}. Nothing waits, because a sweep deletes only old ones. */

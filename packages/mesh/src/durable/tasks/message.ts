@@ -29,6 +29,7 @@ export const INPUT = "Plexus-Input"; // the fingerprint of the input, for a task
 export const START = "Plexus-Start"; // the submitted `delay` or `at`, for a task with a key
 export const FLOW = "Plexus-Flow"; // the flow key and arrival time of a task that flow control has held back
 export const EVENT = "Plexus-Event"; // JSON of the event that the task handles
+export const VERBATIM = "Plexus-Verbatim"; // present if the input has the very bytes of its event
 export const LINKS = "Plexus-Links"; // the recorded traceparents of a group's events
 export const QUEUED = "Plexus-Queued"; // on an event's result: when its task was made, in ms
 /** On a result with a large output: its envelope without the output, for searches. */

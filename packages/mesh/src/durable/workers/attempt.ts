@@ -9,7 +9,7 @@ import {
 import { nowMs } from "../../base/clock.ts";
 import { invalidOutput } from "../../messaging/calls/handler-success.ts";
 import type { Served } from "../../messaging/calls/served-call.ts";
-import { deadlineOf } from "../tasks/message.ts";
+import { VERBATIM, deadlineOf } from "../tasks/message.ts";
 import type { GroupPart } from "./group-parts.ts";
 import type { EndingOwner } from "../outcomes/ending-run.ts";
 import { TaskScope, type Execution } from "./scope.ts";
@@ -31,7 +31,7 @@ export class Attempt {
   readonly #owner: EndingOwner;
   readonly #served: Served;
   readonly #execution: Execution;
-  readonly #sentAt: number;
+  readonly #envelope: Envelope;
   readonly #forgettable: boolean;
 
   constructor(
@@ -54,7 +54,7 @@ export class Attempt {
     this.#owner = owner;
     this.#served = served;
     this.#execution = execution;
-    this.#sentAt = envelope.sentAt;
+    this.#envelope = envelope;
     this.#forgettable = execution.key !== undefined;
   }
 
@@ -71,7 +71,9 @@ export class Attempt {
         if (events === undefined || "error" in outcome) return outcome;
         outbox = await this.#store(outcome.value, events);
       }
-      return { value: await outbox.publish(this.#owner.services.runtime.emitted, scope) };
+      const value = await outbox.publish(this.#owner.services.runtime.emitted, scope);
+      if (this.#execution.delivered.header(VERBATIM)) outbox.pack(this.#envelope.payload);
+      return { value };
     } catch (error) {
       return { error: toMeshError(error) };
     }
@@ -81,7 +83,9 @@ export class Attempt {
   #store(value: unknown, events: readonly EmittedEvent[]): Promise<TaskOutbox> {
     const { scope } = this;
     // A key whose result has expired gives its id to a new task, maybe within the topic's deduplication window.
-    const prefix = emitPrefix(scope.event ? scope.context.id : `${scope.id}.${this.#sentAt}`);
+    const prefix = emitPrefix(
+      scope.event ? scope.context.id : `${scope.id}.${this.#envelope.sentAt}`,
+    );
     return this.#execution.ownership.effect(() => {
       if (scope.canceled) throw scope.canceled;
       return TaskOutbox.store(scope.records, prefix, value, events);

@@ -23,7 +23,7 @@ import { isReference } from "../../data/blobs/reference.ts";
 import { effectOwner } from "../tasks/large-values.ts";
 import { NOTE } from "../tasks/negative-ack.ts";
 import type { TaskServices } from "../tasks/services.ts";
-import { asFirstWritten, inWrittenOrder } from "../values/moved-effects.ts";
+import { REPLACE, asFirstWritten, inWrittenOrder } from "../values/moved-effects.ts";
 import type { TaskRoom } from "./task-room.ts";
 import type { TaskOwnership } from "../ownership/task-ownership.ts";
 import { LEDGER, type TaskLedger } from "../../runtime/sends/task-ledger.ts";
@@ -37,7 +37,6 @@ export interface Recording {
   readonly attempt: number;
   /** The number of the last attempt that ended with an error, or 0 if none did. */
   readonly lastFailed: number;
-  readonly instance: string;
   /** When the task was submitted: milliseconds since the epoch. */
   readonly submittedAt: number;
   /** True if an earlier execution may have recorded effects. */
@@ -54,7 +53,6 @@ export interface Recording {
 
 interface Task {
   readonly id: string;
-  readonly sender: string;
 }
 
 const BATCH = 256;
@@ -88,7 +86,7 @@ export class EffectRecords {
    */
   static async ofEnded(services: TaskServices, id: string): Promise<EffectRecord[]> {
     const reader = { submittedAt: 0 } as Recording; // a read needs no more of an execution
-    const records = new EffectRecords(services, reader, { id, sender: "" });
+    const records = new EffectRecords(services, reader, { id });
     const { js, store, runtime } = services;
     const all = await js.subjects(store.effects, runtime.subjects.effect(id, "*"));
     const effects = all.filter((one) => !one.startsWith(runtime.subjects.effect(id, NOTE)));
@@ -148,6 +146,16 @@ export class EffectRecords {
   /** Records a value that has no place in the order of a replay. Resolves with the first value that any execution has recorded. */
   keepFirst(id: string, value: unknown): Promise<unknown> {
     return this.carryOut({ id, run: async () => value });
+  }
+
+  /** Replaces a record by one that serves an execution equally, so nobody waits for the write. */
+  replace(name: string, value: unknown): void {
+    const { store, runtime } = this.#services;
+    if (!store.replacesEffects) return;
+    const headers = { ...REPLACE, ...this.#ledgerHeader() };
+    store.effectWrites
+      .publish(this.#subject(name), this.#encode(name, encodePayload(value)), { headers })
+      .catch((err: unknown) => runtime.log.debug({ err }, "a record keeps its first form"));
   }
 
   /** Runs the effect and records its result. Resolves with the first result that any execution has recorded. */
@@ -279,11 +287,13 @@ export class EffectRecords {
   }
 
   #encode(name: string, encoded: Uint8Array, origin?: EffectOrigin): Uint8Array {
-    const { instance, attempt, key } = this.#execution;
-    const task = { id: this.#task.id, client: this.#task.sender, name: name + this.#suffix };
-    const result = envelopeBytes(resultFields(task, instance, { encoded }, attempt, 0, key));
+    const { attempt, key } = this.#execution;
+    // No release reads the ids in these envelopes, and the subject names the task.
+    const unnamed = { id: "", client: "", name: "" };
+    const named = { ...unnamed, name: name + this.#suffix };
+    const result = envelopeBytes(resultFields(named, "", { encoded }, attempt, 0, key));
     if (origin === undefined) return result;
-    const beside = envelopeBytes(resultFields(task, instance, { value: origin }, attempt));
+    const beside = envelopeBytes(resultFields(unnamed, "", { value: origin }, attempt));
     return Buffer.concat([result, beside]);
   }
 

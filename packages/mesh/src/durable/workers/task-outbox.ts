@@ -8,11 +8,14 @@ import {
 } from "@plexus/core";
 import { resumeInScope, type Scope } from "../../runtime/handler-context.ts";
 import type { Emitted, EmittedEvent, EmittedEvents } from "../../runtime/sends/emitted-event.ts";
+import { packEvents, unpackEvents } from "../../runtime/sends/packed-events.ts";
 import type { EffectRecords } from "./effect-records.ts";
 
 /** The last record of an execution whose handler has succeeded and has emitted events. */
 interface Success extends Emitted {
   readonly output: Uint8Array;
+  /** The events after their publication. `events` is then empty, so no release publishes any. */
+  readonly packed?: Uint8Array;
 }
 
 /** Releases since 0.5.0 hide records with the prefix of follow-ups from the lists of effects. */
@@ -22,6 +25,15 @@ const PUBLISHED = `${SUCCESS} `;
 /** The events that a task has emitted. */
 export function emittedIn(records: readonly EffectRecord[]): readonly EmittedEvent[] | undefined {
   return (records.find(({ name }) => name === SUCCESS)?.value() as Success | undefined)?.events;
+}
+
+/** Restores a packed outbox. Returns any other record as it is. @param input the task's event */
+export function unpacked(record: EffectRecord, input: Uint8Array | undefined): EffectRecord {
+  if (record.name !== SUCCESS) return record;
+  const { packed, ...success } = record.value() as Success;
+  if (packed === undefined) return record;
+  const events = unpackEvents(packed, input);
+  return { ...record, value: () => ({ ...success, events }) };
 }
 
 /**
@@ -77,6 +89,13 @@ export class TaskOutbox {
       throw error;
     }
     return decodePayload(this.#success.output);
+  }
+
+  /** Shrinks the record once its events are published, because only a replay reads them then. */
+  pack(input: Uint8Array): void {
+    const { events, output } = this.#success;
+    const packed = packEvents(events, input, output.length);
+    if (packed) this.#records.replace(SUCCESS, { events: [], output, packed });
   }
 
   #publishedBefore(): number[] {

@@ -1,4 +1,3 @@
-import { isObject } from "@plexus/core";
 import { ifReadable } from "../../base/expected-errors.ts";
 
 /** The header with a task's ledger, on its effects, its retries, its dead letter and its result. */
@@ -27,6 +26,21 @@ export interface LedgerState {
   entries?: number;
 }
 
+/** The header is a JSON array: these frequent fields by position, then an object of the others. */
+const COLUMNS = ["version", "modelCalls", "nanoUsd", "published"] as const;
+
+function toRow({ version, modelCalls, nanoUsd, published, ...others }: LedgerState): unknown[] {
+  const row = [version, modelCalls, nanoUsd, published];
+  if (Object.keys(others).length > 0) return [...row, others];
+  return row.slice(0, row.findLastIndex((one) => one !== undefined) + 1);
+}
+
+function fromRow(row: readonly unknown[]): LedgerState {
+  const fields = COLUMNS.map((name, index) => [name, row[index] ?? undefined]);
+  const present = fields.filter(([, value]) => value !== undefined);
+  return { ...Object.fromEntries(present), ...(row[COLUMNS.length] as LedgerState) };
+}
+
 /**
  * Adds up what all executions of a task have spent and sent, for `plexus why`. It travels as a
  * header of records that are written anyway, so it costs no write of its own.
@@ -51,8 +65,8 @@ export class TaskLedger {
   /** Takes over the sums of a stored copy if that is newer, and its sends in any case. */
   merge(header: string | undefined): void {
     const copy = header && ifReadable((): unknown => JSON.parse(header));
-    if (!isObject(copy)) return;
-    const { sent, ...sums } = copy as LedgerState;
+    if (!Array.isArray(copy)) return;
+    const { sent, ...sums } = fromRow(copy);
     if (Array.isArray(sent)) for (const one of sent) this.#sent.set(String(one), one);
     if ((sums.version ?? 0) >= this.version) this.#state = { ...this.#state, ...sums };
   }
@@ -88,7 +102,7 @@ export class TaskLedger {
   format(maxBytes: number): string {
     const { state } = this;
     for (;;) {
-      const text = JSON.stringify(state);
+      const text = JSON.stringify(toRow(state));
       const { sent = [], published = [] } = state;
       const listed = sent.length + published.length;
       if (text.length <= maxBytes || listed === 0) return text;

@@ -141,8 +141,8 @@ class Taking {
       }
       for (const { config, state } of extended) {
         const isBusy = state.last_seq !== this.#taken.get(config.name)?.saved.state.last_seq;
-        if (tried.missedIn.includes(config.name) || (isBusy && !config.discard_new_per_subject))
-          await feeds.open(config);
+        const replaces = config.allow_rollup_hdrs || !config.discard_new_per_subject;
+        if (tried.missedIn.includes(config.name) || (isBusy && replaces)) await feeds.open(config);
       }
     }
   }
