@@ -32,6 +32,7 @@ import { takeover } from "./takeover.ts";
 import { trading } from "./trading.ts";
 import { lists } from "./lists.ts";
 import { live } from "./live.ts";
+import { longRun } from "./long-run.ts";
 import { workspace } from "./workspace.ts";
 import { youngHeap } from "./young-heap.ts";
 
@@ -60,6 +61,7 @@ const benches: Record<string, Bench> = {
   growth,
   replay,
   retention,
+  "long-run": longRun,
   start,
   takeover,
 };
