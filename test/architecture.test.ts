@@ -214,6 +214,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
       "durable/workers",
       "durable/tasks",
       "messaging/topics",
+      "durable/values",
       "trust/audit",
       "durable/questions",
       "durable/threads",
@@ -231,8 +232,9 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
       "transport/diagnosis",
       ...MESH_BASE,
     ],
-    "durable/values": ["durable/tasks", "data/blobs", ...MESH_BASE],
+    "durable/values": ["durable/tasks", "data/blobs", "transport/streams", ...MESH_BASE],
     "durable/search": [
+      "durable/values",
       "durable/dead-letters",
       "durable/tenants",
       "durable/tasks",

@@ -1,7 +1,7 @@
 // The figures of "Disk and memory for listeners" in docs/operating/capacity.md. Change both together.
-const BYTES = { event: 400, result: 450, effect: 150, outbox: 450, subject: 300 };
-const BROKER_MB = 100;
-const HOST_MB = 150;
+const BYTES = { event: 400, result: 450, effect: 150, outbox: 450, subject: 400 };
+const BROKER_MB = 150;
+const HOST_MB = 200;
 
 /** What the page predicts for the chain, whose topics and results have the same short retention. */
 export function predicted(rate: number, keepMs: number) {

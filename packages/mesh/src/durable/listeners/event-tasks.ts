@@ -133,10 +133,12 @@ export class EventTasks {
     await blob?.keep();
     const priority = isMalformed(terms.key) ? "high" : "normal";
     const lane = await this.#lane(blob ? largeLane(priority) : priority, key, envelope);
+    // The bytes of a JSON event depend on the schema that reads it, which a replay may have changed.
+    const isVerbatim = !anew && !blob && on.topic.subject === undefined;
     const headers = {
       [EVENT]: described,
       ...(links.length > 1 && { [LINKS]: links.join(" ") }),
-      ...(envelope && !anew && !blob && isWorthPacking(input.length) && { [VERBATIM]: "1" }),
+      ...(envelope && isVerbatim && isWorthPacking(input.length) && { [VERBATIM]: "1" }),
       [TURN]: isDebounced ? DEBOUNCED : "1",
       ...(problem !== undefined && { [UNREADABLE]: problem }),
       ...(terms.recheck && { [RECHECK]: "1" }),
