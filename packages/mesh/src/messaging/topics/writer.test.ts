@@ -1,10 +1,11 @@
 import { jetstreamManager } from "@nats-io/jetstream";
 import { topic, type MeshError } from "@plexus/core";
 import { startBroker } from "@plexus/testing";
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
 import { silent, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
 import { connect, type Mesh } from "../../mesh.ts";
+import { WritePace } from "../../transport/streams/write-pace.ts";
 
 const meshes = useMeshes();
 const Notes = topic("notes.{to}", {
@@ -78,6 +79,19 @@ test("an event on a forbidden subject fails alone, wherever it stands", async ()
   }
   expect((await stored(mesh)).join("")).toBe("ababab");
 });
+
+test("events of a batch that has filled the broker are not reported as refused", async () => {
+  onTestFinished(() => void vi.restoreAllMocks());
+  vi.spyOn(WritePace.prototype, "pays").mockReturnValue(true);
+  vi.spyOn(WritePace.prototype, "takeProbe").mockReturnValue(0);
+  await using broker = await startBroker({ config: { jetstream: { max_file_store: 50_000 } } });
+  await using mesh = await connect({ servers: broker.url, log: silent });
+  const texts = upTo(20).map(() => "x".repeat(5_000));
+  const fates = await together(mesh, texts);
+  expect(fates.at(-1)).toBe("TIMEOUT");
+  expect(fates).not.toContain("LIMIT_EXCEEDED");
+  expect(await together(mesh, ["later"])).toEqual(["LIMIT_EXCEEDED"]);
+}, 60_000);
 
 test("a burst to a broker that flushes each write is stored in order, and repeated ids once", async () => {
   await using broker = await startBroker({ config: { jetstream: { sync_interval: "always" } } });

@@ -3,6 +3,7 @@ import {
   ChurnSet,
   MeshError,
   backoffMs,
+  isMeshError,
   ofOperation,
   overloaded,
   toMeshError,
@@ -36,6 +37,8 @@ interface Entry extends Outgoing {
   writing: boolean;
   /** True if an earlier write has an unknown outcome, so that the event may already be stored. */
   doubtful: boolean;
+  /** True after an unanswered batch. A broker that filled up within it finishes it when it starts. */
+  staged?: boolean;
 }
 
 export const HEADER_BYTES = 500; // an upper bound for the headers that are added to an event
@@ -205,6 +208,7 @@ export class TopicWriter {
     try {
       if (await disk.hasRoom()) return await this.#storeAtomically(entries);
     } catch (error) {
+      if (isMeshError(error, "TIMEOUT")) for (const entry of entries) entry.staged = true;
       // One duplicate makes the broker refuse a batch, whereas an ordered write skips it.
       if (isTransientWriteError(error)) throw error;
     }
@@ -241,7 +245,8 @@ export class TopicWriter {
         );
       } catch (error) {
         if (isTransientWriteError(error)) throw error;
-        this.#settle(entry, toMeshError(error));
+        entry.failure = toMeshError(error);
+        this.#settle(entry, entry.staged ? this.#outOfTime(entry) : entry.failure);
       }
     }
   }
