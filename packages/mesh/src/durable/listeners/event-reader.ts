@@ -53,6 +53,30 @@ export function idOf(message: Kept, envelope: Envelope | undefined): string {
   return (message.header("Nats-Msg-Id") || (envelope?.id ?? "")).slice(0, MAX_TEXT);
 }
 
+/** A class, because V8 makes an object literal with a getter slow to create and to collect. */
+class DecodedEvent implements ReadEvent {
+  readonly message;
+  readonly id;
+  readonly externalId;
+  readonly envelope;
+  readonly key;
+  readonly problem;
+
+  constructor(stored: Kept, envelope?: Envelope, key?: string, problem?: string) {
+    const { subject, sequence, storedAt, data } = stored;
+    this.message = { subject, sequence, storedAt, data };
+    this.id = idOf(stored, envelope);
+    this.externalId = stored.header(EXTERNAL_ID)?.slice(0, MAX_TEXT);
+    this.envelope = envelope;
+    this.key = key;
+    this.problem = problem;
+  }
+
+  get value(): unknown {
+    return this.envelope && decodeCopy(this.envelope.payload);
+  }
+}
+
 /** Fetches and decodes a subscription's events, and finds their keys. */
 export class EventReader {
   /** Set when the topic has lost its events after this sequence. */
@@ -164,17 +188,7 @@ export class EventReader {
       if (!envelope || this.accepts(decodeCopy(envelope.payload)))
         problem = text.replaceAll(/\s+/g, " ").slice(0, MAX_TEXT);
     }
-    return {
-      message: { subject, sequence, storedAt, data },
-      id: idOf(stored, envelope),
-      externalId: stored.header(EXTERNAL_ID)?.slice(0, MAX_TEXT),
-      envelope,
-      key,
-      problem,
-      get value() {
-        return envelope && decodeCopy(envelope.payload);
-      },
-    };
+    return new DecodedEvent(stored, envelope, key, problem);
   }
 
   accepts(value: unknown): boolean {
