@@ -1,6 +1,9 @@
 import { headers as newHeaders, type Msg, type MsgHdrs } from "@nats-io/transport-node";
 import type { Headers, RawMessage } from "./link-types.ts";
 
+const NAME = /^[!-9;-~]+$/;
+const LINE_BREAK = /[\r\n]/;
+
 /** A received message. The client decodes its subject, reply and headers only when they are accessed. */
 export class Incoming implements RawMessage {
   readonly data: Uint8Array;
@@ -29,8 +32,22 @@ export class Incoming implements RawMessage {
   }
 }
 
-/** Headers for a publish. Throws for a name or value that is not allowed. */
+/**
+ * Headers for a publish. Throws for a name or value that is not allowed. The client only calls
+ * their `encode`, and its own class searches all earlier names for each new one.
+ */
 export function outgoingHeaders(headers: Readonly<Record<string, string>>): MsgHdrs {
+  let lines = "";
+  for (const name in headers) {
+    const value = headers[name]!;
+    if (!NAME.test(name) || LINE_BREAK.test(value)) return checkedByClient(headers);
+    lines += `${name}: ${value.trim()}\r\n`;
+  }
+  const bytes = Buffer.from(lines && `NATS/1.0\r\n${lines}\r\n`);
+  return { encode: () => bytes } as unknown as MsgHdrs;
+}
+
+function checkedByClient(headers: Readonly<Record<string, string>>): MsgHdrs {
   const all = newHeaders();
   for (const name in headers) all.append(name, headers[name]!);
   return all;
