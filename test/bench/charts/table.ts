@@ -1,6 +1,5 @@
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
-import { CEILING } from "../ceiling/figures.ts";
 import { rateOf } from "../durable/work.ts";
 import { type Medians, readRecord, RECORDS, rounded } from "../records.ts";
 import { SCALE_OUT } from "../scale-out/figures.ts";
@@ -34,15 +33,12 @@ export function withTables(page: string, folder = RECORDS): string {
   return replaceTables(page, [...tables, ["## Recorded runs", runs(folder)]]);
 }
 
-/** The page on capacity, with its tables made of the records of `scale-out` and `ceiling`. */
+/** The page on capacity, with its tables made of the record of `scale-out`. */
 export function withCapacity(page: string): string {
-  const record = readRecord("ceiling", RECORDS)!;
   const scaleOut = readRecord("scale-out", RECORDS);
   return replaceTables(page, [
     ["## More brokers", scaleOut ? clusters(scaleOut) : unrecorded("scale-out")],
     ["## One listener", scaleOut ? oneListener(scaleOut) : unrecorded("scale-out")],
-    ["## The ceiling of assistants", ceilings(record)],
-    ["### 10 million conversations on 200 hosts", needs(record)],
   ]);
 }
 
@@ -87,33 +83,6 @@ function oneListener(record: Medians): Rows {
       `${rounded(ms)} ms`,
       `${rounded(1_000 / ms, 2)}/s`,
     ],
-  ];
-}
-
-function ceilings({ median, contenders }: Medians): Rows {
-  const columns = [CEILING.one, CEILING.assistant, CEILING.journal];
-  const rows = contenders.map((one) =>
-    [one].concat(columns.map((name) => `${rounded(median(name, one), 2)} turns/s`)),
-  );
-  return [["brokers", ...columns], ...rows];
-}
-
-function needs({ median, contenders }: Medians): Rows {
-  const of = (name: string): number => median(name, contenders[0]!);
-  const stored = (name: string) => [
-    name,
-    `${rounded(of(name), 2)} bytes`,
-    `${rounded((of(name) * 1e7) / 1e9, 2)} GB for 10 million`,
-  ];
-  const cpu = (name: string) => [
-    name,
-    `${rounded(of(name))} ms`,
-    `${rounded(of(name))} cores for 1,000 turns/s`,
-  ];
-  return [
-    ["cost", "measured", "calculated"],
-    ...[CEILING.disk, CEILING.memory].map(stored),
-    ...[CEILING.brokerCpu, CEILING.hostCpu].map(cpu),
   ];
 }
 
