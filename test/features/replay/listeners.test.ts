@@ -8,7 +8,7 @@ import { afterAll, expect, test } from "vitest";
 import type { EventFinding } from "../../../packages/cli/src/replay/event-findings.ts";
 import type { EventReport } from "../../../packages/cli/src/replay/event-report.ts";
 import { plexus } from "../../support/cli.ts";
-import { meshName, silent, upTo, useMeshes } from "../../support/mesh.ts";
+import { gate, meshName, silent, upTo, useMeshes } from "../../support/mesh.ts";
 import { startSecured } from "../../support/secured.ts";
 import { sized } from "../../support/size.ts";
 import { Issue, Issues, Sorted, Triage, hostTriage } from "./triage.ts";
@@ -199,4 +199,25 @@ test("a role that only reads can replay", SLOW, async () => {
     spentUsd: 0,
     counts: { same: ISSUES },
   });
+});
+
+test("a group is replayed without the event that a stop has taken out", SLOW, async () => {
+  const mesh = await meshes.join();
+  for (const id of ["x", "y"]) await mesh.publish(Issues, { issue: "1", text: id }, { id });
+  const refused = gate();
+  const first = await mesh.host(Triage, {
+    async sort() {
+      await mesh.halt(Triage, { finish: true });
+      refused.open();
+      throw new Error("Not yet.");
+    },
+  });
+  await refused.opened;
+  await first.drain();
+  await mesh.tasks.stopCascade("x");
+  await using _ = await hostTriage(mesh);
+  await mesh.resume(Triage);
+  const ended = async () => (await mesh.tasks.search({ state: "completed" })).tasks;
+  await expect.poll(ended).toMatchObject([{ handles: { stopped: [0] } }]);
+  expect(await replay({})).toMatchObject({ code: 0, counts: { same: 1 } });
 });
