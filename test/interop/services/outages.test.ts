@@ -257,3 +257,25 @@ test("a caller's timeout names the absent agent, and wait: 0 fails the task", as
   );
   await expect(hasty.result()).rejects.toMatchObject({ code: "NO_AGENT" });
 });
+
+test("a waiting node's tries do not use up a budget of calls", async () => {
+  const [mesh, service] = [await meshes.join(), carrier(7)];
+  const retry = { ...QUICK, attempts: 1, wait: "1m" } as const;
+  const graph = new StateGraph(Parcel.shape)
+    .addNode(
+      "quote",
+      (parcel) =>
+        mesh
+          .get(Rates)
+          .quote(parcel)
+          .then(() => ({})),
+      { retry },
+    )
+    .addEdge(START, "quote")
+    .addEdge("quote", END)
+    .compile();
+  await mesh.host(Rates, { quote: service.book });
+  await mesh.host(depot(), { ship: async (parcel) => void (await graph.invoke(parcel)) });
+  await mesh.publish(Parcels, { id: "a" }, { budget: { calls: 1 } });
+  await expect.poll(() => service.booked).toBe(1);
+});

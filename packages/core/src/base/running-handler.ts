@@ -85,6 +85,8 @@ export const runningHandler = {
     work(),
   /** @internal Runs a compensation, whose messages are delivered even if its cascade is stopped. */
   undoing: <T>(work: () => T): T => work(),
+  /** @internal Runs a postponed node again, with a count of its own for its calls. */
+  repeating: <T>(work: () => T): T => work(),
   /** @internal The running task's account of what its model calls cost. */
   ledger: (): { charge(nanoUsd: number, unpriced: boolean): void } | undefined => undefined,
   /** The tenant that the handler works for, if any. */

@@ -281,8 +281,7 @@ export class Driver {
     const { client } = this.#host;
     const { task } = located;
     const attempt = { plan, thread: this.#thread, run, id, task, client, children, execution };
-    const stops = task.undoes === undefined ? this.#handover?.stops : undefined;
-    const outcome = forRequest(stops, this, () => tracedStep(attempt));
+    const outcome = forRequest(this.#handover?.stops, this, task, () => tracedStep(attempt));
     if (located.plan.nodes.get(task.node)?.compensate) stoppedNodes.began(task, outcome);
     const uncount = outcome instanceof Promise && this.#host.oversight?.count();
     if (uncount) void outcome.then(uncount);

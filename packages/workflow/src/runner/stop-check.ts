@@ -1,6 +1,6 @@
 import { canceledError, runningHandler, type ThreadHandover } from "@plexus/core";
 import type { RunEvent } from "../model/event.ts";
-import type { RunState } from "../model/run.ts";
+import type { RunState, Task } from "../model/run.ts";
 
 /** Resolves to the reason why a run must stop, or to undefined if the run may continue. */
 export type StopCheck = () => Promise<string | undefined>;
@@ -34,11 +34,12 @@ export function cancelingIfStopped(stops: Stops, driver: Cancelable) {
 }
 
 /** Executes a node within its request's budgets and cascade. A stop meanwhile cancels the run. */
-export function forRequest<T>(stops: Stops, driver: Cancelable, step: () => T): T {
+export function forRequest<T>(stops: Stops, driver: Cancelable, task: Task, node: () => T): T {
+  const step = task.refusedSince === undefined ? node : () => runningHandler.repeating(node);
   const request = requestOf(driver.run);
   if (request === undefined) return step();
   const outcome = runningHandler.within(request.budgets, step, undefined, request.cascade);
-  if (stops && request.cascade && outcome instanceof Promise) {
+  if (stops && request.cascade && !task.undoes && outcome instanceof Promise) {
     const ignore = stops.watch(() => {
       const stop = stops.stopOf(requestOf(driver.run)?.cascade);
       if (stop && driver.active) driver.take({ type: "cancel", reason: stop.message });

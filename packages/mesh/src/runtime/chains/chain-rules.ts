@@ -23,7 +23,7 @@ import { FREE_HOPS, currentTenant, namedTenant, type Scope } from "../handler-co
 import { fromEnvironment } from "../../base/environment.ts";
 import type { Chains, Dispatched, Sending } from "../message-chains.ts";
 import { allowancesOf, limitsOf, lineageOf } from "./budget.ts";
-import type { Runtime } from "../runtime.ts";
+import { newId, type Runtime } from "../runtime.ts";
 import { MessageCounter, storedCountOf, type StoredCounts } from "./message-counter.ts";
 import { CascadeWatch } from "./cascade-watch.ts";
 
@@ -42,6 +42,9 @@ const LOG_AGAIN_MS = 10_000;
 
 const undoing = new AsyncLocalStorage<true>();
 runningHandler.undoing = (work) => undoing.run(true, work);
+/** Like `Scope.repeat`, for the nodes of a run, which share one scope. */
+const repeating = new AsyncLocalStorage<string>();
+runningHandler.repeating = (work) => repeating.run(newId(), work);
 
 /** Passes lineage and budgets from each handled message to the messages that it causes, and stops runaway chains. */
 export class MessageChains implements Chains {
@@ -228,7 +231,8 @@ export class MessageChains implements Chains {
    * them, have a count of their own. Other messages outlive the try, and use the request's count.
    */
   #withRepeat(limits: Limits, caller: Scope | undefined): Limits {
-    const own = caller?.repeat ? ([this.tally.subject, caller.repeat] as const) : undefined;
+    const id = repeating.getStore() ?? caller?.repeat;
+    const own = id ? ([this.tally.subject, id] as const) : undefined;
     const accounts = Array.from(limits.accounts, (one) => ({
       ...one,
       repeat: caller && (own ?? one.repeat),
