@@ -140,7 +140,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The broker refuses writes, because its storage is full."
-          action: "Run the prune that `plexus doctor` suggests, or raise the broker's max_file_store or the account's max_file. The hosts continue by themselves."
+          action: "Run the prune that `plexus doctor` suggests, or raise the broker's max_file_store or the account's max_file. A cluster of full brokers needs the higher max_file_store first. The hosts continue by themselves."
           runbook: docs/operating/backup.md#a-full-store
 
       - alert: PlexusStoreFull

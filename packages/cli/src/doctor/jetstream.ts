@@ -6,6 +6,7 @@ import type { JetStreamSettings } from "./settings.ts";
 
 const SKEW_MS = 100;
 const REPLICAS = 3;
+const IF_FULL = " Full servers elect no leader either: raise max_file_store, and restart them.";
 const UNFINISHED_PRUNE: Check = {
   check: "audit trail",
   status: "warn",
@@ -81,7 +82,7 @@ function replicaCheck(
       check,
       status: down.length === 0 ? "warn" : "fail",
       detail: `too few that are up to date: ${streams.join(", ")}${count}${outage}`,
-      remedy: "Start the servers that are missing. Processes of the mesh then raise the replicas.",
+      remedy: `Start the servers that are missing. Processes of the mesh then raise the replicas.${down.length === 0 ? "" : IF_FULL}`,
     };
   }
   if (servers !== undefined && servers < REPLICAS) {

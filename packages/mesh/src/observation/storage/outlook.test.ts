@@ -62,3 +62,9 @@ test("the suggested ages lie within the data, and small streams are spared", () 
   expect(outlook(Infinity, [stream()]).command).toBe("plexus prune --topics 24h");
   expect(outlook(2, [stream({ flags: undefined })])).not.toHaveProperty("command");
 });
+
+test("a full cluster is told to raise its limit before it prunes", () => {
+  const store = { title: "The store", setting: "max_file_store", streams: [stream()], share: 1 };
+  expect(outlookOf({ ...store, losesLeaders: true }, DAY).advice).toMatch(/^A cluster cannot/);
+  expect(outlookOf(store, DAY).advice).not.toContain("cluster");
+});

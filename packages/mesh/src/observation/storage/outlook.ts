@@ -17,6 +17,8 @@ export interface Store {
   readonly streams: readonly StoredStream[];
   /** The used fraction of the limit, or 0 if the limit is unknown. */
   readonly share: number;
+  /** True for the limit of a cluster's brokers, at which nats-server gives up leading streams. */
+  readonly losesLeaders?: boolean;
 }
 
 /** What `plexus doctor` and the console say about a store. */
@@ -36,6 +38,8 @@ const FULL = 0.95;
 const NAMED = 3;
 const MOST_PRUNED = 12;
 const PRUNED_SHARE = 0.9;
+const OF_CLUSTER =
+  "A cluster cannot prune once it refuses writes: then first raise max_file_store on each broker, and restart it. ";
 const AGES = { s: 1_000, m: 60_000, h: HOUR_MS, d: 24 * HOUR_MS };
 const SIZES = { bytes: 1, KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30, TiB: 2 ** 40 };
 
@@ -75,7 +79,7 @@ export function outlookOf(store: Store, ageMs: number): StorageOutlook {
   const stays = /--(results|dead-letters) /.test(flags)
     ? " An age for results or dead letters holds until a prune sets another."
     : "";
-  const advice = `To mend it for good, raise ${setting}, or shorten the retention, such as the keep of topics. To free room now, prune the older half of the largest streams.${stays}`;
+  const advice = `${store.losesLeaders ? OF_CLUSTER : ""}To mend it for good, raise ${setting}, or shorten the retention, such as the keep of topics. To free room now, prune the older half of the largest streams.${stays}`;
   return { state, detail, advice, command };
 }
 

@@ -56,7 +56,14 @@ export function storageReader(mesh: Mesh, limit?: number) {
     );
     const [ofBroker] = await broker.use(all);
     const used = ofBroker?.share ?? Number(await hostsLackRoom(mesh));
-    let whole: Store = { title: "The store", setting: "max_file_store", streams, share: used };
+    const losesLeaders = all.some(({ config }) => config.num_replicas > 1);
+    let whole: Store = {
+      title: "The store",
+      setting: "max_file_store",
+      streams,
+      share: used,
+      losesLeaders,
+    };
     const sized: Store[] = [];
     for (const { store, share } of await storeUse(services.runtime.link, own)) {
       const one = streams.find(({ name }) => name === store);
@@ -129,7 +136,8 @@ async function recentWrites(services: TopicServices, info: StreamInfo, keepMs: n
     const count = first ? Math.min(messages, last - first.sequence + 1) : 0;
     return { bytes: (count * bytes) / messages, ms: DAY_MS };
   };
-  return (await ifAllowed(services, `STREAM.MSG.GET.${name}`, today)) ?? average;
+  const asked = ifAllowed(services, `STREAM.MSG.GET.${name}`, today);
+  return (await asked.catch(ignoring("NOT_CONNECTED", "TIMEOUT"))) ?? average; // it has no leader
 }
 
 function flagsOf(mesh: string, { config }: StreamInfo): StoredStream["flags"] {
