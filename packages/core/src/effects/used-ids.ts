@@ -2,6 +2,7 @@ import { BoundedMap } from "../base/bounded.ts";
 import { getOrInsert } from "../base/objects.ts";
 import { runningHandler } from "../base/running-handler.ts";
 import { currentStep } from "../resilience/work-end.ts";
+import { decodeCopy, encodePayload } from "../wire/codec.ts";
 import { fingerprint } from "../wire/fingerprint.ts";
 import { warnOnce } from "./warn-once.ts";
 
@@ -16,8 +17,11 @@ interface IdUse {
 }
 
 const REMEMBERED = 10_000;
-/** For each execution, the fingerprint of the value that it has first sent with each id. */
-const executions = new WeakMap<object, BoundedMap<string, string>>();
+/** A value as it was sent: its fingerprint, or its bytes. */
+type Sent = string | Uint8Array;
+
+/** For each execution, the value that it has first sent with each id. */
+const executions = new WeakMap<object, BoundedMap<string, Sent>>();
 
 /**
  * Warns, once for each operation, if one execution of a handler or node sends two values with one
@@ -31,13 +35,28 @@ export function watchId<T>(
   if (id === undefined || log === undefined) return sending;
   const execution = currentStep.execution() ?? runningHandler.identity();
   if (execution === undefined) return sending;
-  const print = fingerprint(value);
+  // Most executions send once, and a copy costs a fraction of a fingerprint. Later values are
+  // hashed at once, which bounds the memory.
+  const sent = executions.has(execution) ? fingerprint(value) : copyOf(value);
   const used = getOrInsert(executions, execution, () => new BoundedMap(REMEMBERED));
   return sending.then((result) => {
-    if (getOrInsert(used, JSON.stringify([name, target, id]), () => print) !== print) {
+    const first = getOrInsert(used, JSON.stringify([name, target, id]), () => sent);
+    if (first !== sent && fingerprintOf(first) !== fingerprintOf(sent)) {
       const text = `A handler has used one id for two values of "${name}", so only the first takes effect. Add what tells them apart: { id: \`\${context.id}:name:\${item.id}\` }.`;
       warnOnce({ owner: log, warn: (line) => log.warn({}, line) }, text);
     }
     return result;
   });
+}
+
+function copyOf(value: unknown): Sent {
+  try {
+    return new Uint8Array(encodePayload(value));
+  } catch {
+    return fingerprint(value);
+  }
+}
+
+function fingerprintOf(sent: Sent): string {
+  return typeof sent === "string" ? sent : fingerprint(decodeCopy(sent));
 }
