@@ -241,6 +241,8 @@ test("any delay between any two processes leaves the books as they must be", asy
   for (const [position, proxy] of [...seats.proxies.values()].entries())
     proxy.delay(position % 3, ((position * 7) % 5) * 2);
   const outcome = await seats.run();
+  const reversion = seats.desk.progress().seats.find(({ role }) => role === "reversion")!;
+  expect(reversion.counts["batches"]).toBeGreaterThan(0);
   const { report, closing, fills, orders } = expected(plan);
   expect(outcome).toMatchObject({
     lost: 0,

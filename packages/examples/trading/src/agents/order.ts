@@ -3,11 +3,13 @@ import {
   LARGE_ORDER,
   type OrderAnswer,
   OrderDesk,
+  type PlacedOrder,
   Portfolio,
   Risk,
 } from "../contracts/contracts.ts";
 import { bookKey, type Order } from "../strategies/decision.ts";
 import { fill } from "../books/fill.ts";
+import type { Review } from "../books/large-order.ts";
 import type { LargeOrder } from "../contracts/large-order-graph.ts";
 import { nowMicros } from "../base/micros.ts";
 import { isVotedDownOn } from "./order-vote.ts";
@@ -17,7 +19,7 @@ import { troubled } from "./trouble.ts";
 import { warmUp } from "./warm-up.ts";
 import { ending, proposal } from "../books/order-story.ts";
 
-/** Maximum number of orders in flight per process. */
+/** Maximum number of tasks in flight per process. */
 const CONCURRENCY = 256;
 /** The lease on a large order's run. If the owner dies, another process takes the run over after this time. */
 const LEASE = "2s";
@@ -98,34 +100,42 @@ export function openOrder(station: Station): Part {
     };
   }
 
+  async function serve(
+    { order, dueAt, sentAt, review }: PlacedOrder & { review?: Review | undefined },
+    signal: AbortSignal,
+  ): Promise<OrderAnswer> {
+    if (order.account === undefined) {
+      hops.orders.observe(since(sentAt));
+      executed.value += 1;
+    }
+    station.inflight.value += 1;
+    try {
+      if (review !== undefined) {
+        return await (await (large ??= openLarge())).see({ order, review }, signal);
+      }
+      const answer = await troubled(station.trouble, () => execute(order, signal));
+      if (answer.status === "filled") hops.total.observe(since(dueAt));
+      return answer;
+    } catch (error) {
+      if (!isMeshError(error) || !PASSING.has(error.code)) throw error;
+      throw new MeshError(error.code, error.message, { cause: error, retryable: true });
+    } finally {
+      station.inflight.value -= 1;
+    }
+  }
+
   return {
     host: () =>
       mesh.host(
         OrderDesk,
         {
           status: () => station.status(),
-          async execute({ order, dueAt, sentAt, review }, { signal }) {
-            if (order.account === undefined) {
-              hops.orders.observe(since(sentAt));
-              executed.value += 1;
-            }
-            station.inflight.value += 1;
-            try {
-              if (review !== undefined) {
-                return told(
-                  order,
-                  await (await (large ??= openLarge())).see({ order, review }, signal),
-                );
-              }
-              const answer = await troubled(station.trouble, () => execute(order, signal));
-              if (answer.status === "filled") hops.total.observe(since(dueAt));
-              return told(order, answer);
-            } catch (error) {
-              if (!isMeshError(error) || !PASSING.has(error.code)) throw error;
-              throw new MeshError(error.code, error.message, { cause: error, retryable: true });
-            } finally {
-              station.inflight.value -= 1;
-            }
+          execute: async (placed, { signal }) => told(placed.order, await serve(placed, signal)),
+          async executeBatch(orders, { signal }) {
+            const answers = orders.map(
+              async (one) => [one.order.id, await serve(one, signal)] as const,
+            );
+            return Object.fromEntries(await Promise.all(answers));
           },
         },
         { concurrency: CONCURRENCY },

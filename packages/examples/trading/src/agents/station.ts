@@ -85,6 +85,11 @@ export class Station {
     return counter(this.#received, hop, this.#before?.received[hop]);
   }
 
+  /** Like {@link tally}, for what is not a received message. */
+  continuedCount(name: string): Counter {
+    return counter(this.#counts, name, this.#before?.counts[name]);
+  }
+
   latency(hop: string): Latency {
     return getOrInsert(this.#latencies, hop, () => new Latency());
   }

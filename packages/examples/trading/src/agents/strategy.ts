@@ -1,5 +1,6 @@
+import { AsyncLocalStorage } from "node:async_hooks";
 import { randomBytes } from "node:crypto";
-import { OrderDesk } from "../contracts/contracts.ts";
+import { OrderDesk, type PlacedOrder } from "../contracts/contracts.ts";
 import { type Order, type StrategyName, toOrder } from "../strategies/decision.ts";
 import { EventTimeJoin, type JoinedInput } from "../analysis/event-time-join.ts";
 import { forClient } from "../books/client-order.ts";
@@ -19,6 +20,7 @@ import {
 import { type Arrival, follow } from "./follow.ts";
 import { Inflow } from "./inflow.ts";
 import { Ahead } from "./ahead.ts";
+import { OrderBatches } from "./order-batches.ts";
 import type { Part } from "./part.ts";
 import { since, type Station } from "./station.ts";
 
@@ -29,13 +31,19 @@ const ANSWER_WITHIN = "10m";
 
 /**
  * Decides on the signals of this replica's shards and submits orders, sequentially within each book. A restarted strategy repeats all
- * decisions and submits the same orders with the same idempotency keys, so the strategy gets the recorded answers.
+ * decisions and uses the same idempotency keys for its tasks, so it gets the recorded answers.
  */
 export function openStrategy(station: Station, name: StrategyName): Part {
   const { mesh, seat } = station;
   const join = new EventTimeJoin<SignalEvent>();
   const strategy = createStrategy(strategies[name], defaultRiskLimits.capitalCents);
   let largeOrders: LargeOrders | undefined;
+  let sharesTasks = false;
+  // A batch serves many signals, so it is submitted outside the trace of any one of them.
+  const batches = new OrderBatches(
+    station.continuedCount("batches"),
+    AsyncLocalStorage.bind(submitBatch),
+  );
   let owesClient = false;
   const lanes = new Ahead(MAX_PENDING, (error) => station.fail(error));
   const decisions = {
@@ -51,6 +59,20 @@ export function openStrategy(station: Station, name: StrategyName): Part {
   const toDecision = station.latency("decision");
   const toAnswer = station.latency("answers");
 
+  async function submitAlone(placed: PlacedOrder, review: Review | undefined) {
+    const input = { ...placed, ...(review && { review }) };
+    // `anyInput`, because a restarted strategy resubmits the same order with a different timestamp.
+    const options = { key: placed.order.id, anyInput: true };
+    const task = await mesh.submit(OrderDesk, "execute", input, options);
+    return task.result({ timeout: ANSWER_WITHIN });
+  }
+
+  async function submitBatch(number: number, orders: PlacedOrder[]) {
+    const options = { key: `${station.name}:${number}`, anyInput: true };
+    const task = await mesh.submit(OrderDesk, "executeBatch", orders, options);
+    return task.result({ timeout: ANSWER_WITHIN });
+  }
+
   async function submit(
     order: Order,
     review: Review | undefined,
@@ -59,11 +81,10 @@ export function openStrategy(station: Station, name: StrategyName): Part {
   ): Promise<void> {
     if (station.isLeaving) return;
     const sentAt = nowMicros();
-    const input = { order, dueAt, sentAt, ...(review && { review }) };
-    // `anyInput`, because a restarted strategy resubmits the same order with a different timestamp.
-    const options = { key: order.id, anyInput: true };
-    const task = await mesh.submit(OrderDesk, "execute", input, options);
-    const answer = await task.result({ timeout: ANSWER_WITHIN });
+    const placed = { order, dueAt, sentAt };
+    // A large order may wait for a person, which must hold up no other book.
+    const isBatched = sharesTasks && review === undefined;
+    const answer = await (isBatched ? batches.place(placed) : submitAlone(placed, review));
     if (isNew) toAnswer.observe(since(sentAt));
     station.inflight.value = lanes.pending - 1;
     if (answer.status === "rejected") {
@@ -130,7 +151,14 @@ export function openStrategy(station: Station, name: StrategyName): Part {
   }
 
   return {
-    async prepare({ replicas, shards, largeOrders: limits, clientOrder = false }) {
+    async prepare({
+      replicas,
+      shards,
+      largeOrders: limits,
+      clientOrder = false,
+      batchOrders = false,
+    }) {
+      sharesTasks = batchOrders;
       owesClient = clientOrder && name === "trend" && seat.index === 0;
       largeOrders = limits;
       const own = shardsOf(seat, shards);

@@ -39,7 +39,17 @@ export type OrderAnswer = z.infer<typeof OrderAnswer>;
 /** Explanatory fields in an order's answer, for `plexus why`: the broker keeps the answer, but not the order. */
 const story = { why: z.array(z.string()).optional(), summary: z.string().optional() };
 
-/** An order is a task, its id the key: however often it is submitted and executed, one answer is recorded. */
+/** An order with the times when its bar was due and when it was placed, to time every hop. */
+const PlacedOrder = z.object({ order: Order, dueAt: Micros, sentAt: Micros });
+export type PlacedOrder = z.infer<typeof PlacedOrder>;
+
+const durable = {
+  ackWait: "1s",
+  deliveries: 100,
+  retry: { attempts: 100, first: "100ms", max: "2s" },
+} as const;
+
+/** Orders are tasks with keys: however often one is submitted and run, one answer is recorded. */
 export const OrderDesk = agent("order", {
   description: "Has orders judged by risk, executes them at the close and has them booked",
   version: "0.1.0",
@@ -47,14 +57,15 @@ export const OrderDesk = agent("order", {
     status,
     execute: {
       description: "Sees an order through to its answer",
-      // When the bar was due and when the order was submitted, so that every hop can be timed.
-      input: z.object({ order: Order, dueAt: Micros, sentAt: Micros, review: Review.optional() }),
+      input: PlacedOrder.extend({ review: Review.optional() }),
       output: z.discriminatedUnion("status", [Filled.extend(story), Rejected.extend(story)]),
-      durable: {
-        ackWait: "1s",
-        deliveries: 100,
-        retry: { attempts: 100, first: "100ms", max: "2s" },
-      },
+      durable,
+    },
+    executeBatch: {
+      description: "Sees orders of different books through, and answers by their ids",
+      input: z.array(PlacedOrder),
+      output: z.record(z.string(), OrderAnswer),
+      durable,
     },
   },
 });

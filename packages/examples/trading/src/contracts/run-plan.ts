@@ -42,6 +42,11 @@ export const RunPlan = z.object({
   largeOrders: LargeOrders.optional(),
   /** The trend strategy also proposes one large order for a client. The run does not wait for its approval. */
   clientOrder: z.boolean().optional(),
+  /**
+   * Whether a strategy's waiting orders share a task. It holds for the whole run, because a
+   * restarted strategy finds its answers by the tasks' keys. A desk before 0.7.0 never sets it.
+   */
+  batchOrders: z.boolean().optional(),
   /** The number of shards into which the symbols are divided. */
   shards: z.int().min(1).max(MAX_SHARDS),
 });
@@ -66,7 +71,8 @@ export function planRun(
   const { modelWithinMs = MODEL_WITHIN_MS } = run;
   const replicas = replicasOf(run.replicas);
   const shards = shardsFor(SHARDED.map((role) => replicas[role]));
-  return { ...run, replicas, modelWithinMs, shards };
+  // The six real symbols have too few orders to share tasks, and `plexus why` explains each.
+  return { batchOrders: run.symbols > 0, ...run, replicas, modelWithinMs, shards };
 }
 
 /** Batching window in ms: how long the first bar of an event may wait for the last one. */

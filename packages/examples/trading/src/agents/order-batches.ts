@@ -1,0 +1,72 @@
+import { setImmediate } from "node:timers/promises";
+import { mapConcurrently } from "@plexus/core";
+import type { OrderAnswer, PlacedOrder } from "../contracts/contracts.ts";
+import type { Counter } from "./station.ts";
+
+/** The limit keeps a task and its result far below the broker's message size. */
+const MAX_ORDERS = 128;
+/** How many of its predecessor's batches a restarted strategy reads concurrently. */
+const READS = 64;
+
+/** Stores a batch unless its number is taken. Resolves to the stored one's answers, by order id. */
+type Submit = (number: number, orders: PlacedOrder[]) => Promise<Record<string, OrderAnswer>>;
+type Waiting = PromiseWithResolvers<OrderAnswer> & { readonly placed: PlacedOrder };
+
+/**
+ * Submits a strategy's waiting orders in numbered batches, one batch at a time.
+ *
+ * A restarted strategy counts from 0 again, so it has the answers to all its predecessor's batches
+ * before it stores a new one. Timing decided which orders those held. An answer may therefore
+ * arrive before its order is placed again, and an order waits until some batch has answered it.
+ */
+export class OrderBatches {
+  readonly #answered: Counter;
+  readonly #submit: Submit;
+  readonly #waiting = new Map<string, Waiting>();
+  readonly #earlyAnswers = new Map<string, OrderAnswer>();
+  #next = 0;
+  #isSubmitting = false;
+
+  /** @param answered counts the answered batches across restarts, and may lag behind after one */
+  constructor(answered: Counter, submit: Submit) {
+    this.#answered = answered;
+    this.#submit = submit;
+  }
+
+  /** A batch's orders run concurrently, so await the answer before placing the book's next one. */
+  async place(placed: PlacedOrder): Promise<OrderAnswer> {
+    const { id } = placed.order;
+    const early = this.#earlyAnswers.get(id);
+    this.#earlyAnswers.delete(id);
+    if (early !== undefined) return early;
+    const answer = Promise.withResolvers<OrderAnswer>();
+    this.#waiting.set(id, { ...answer, placed });
+    if (!this.#isSubmitting) void this.#submitWaiting();
+    return answer.promise;
+  }
+
+  async #submitWaiting(): Promise<void> {
+    this.#isSubmitting = true;
+    try {
+      const unread = Array.from({ length: this.#answered.value - this.#next });
+      await mapConcurrently(unread, READS, () => this.#submitNext([]));
+      while (this.#waiting.size > 0) {
+        await setImmediate(); // the books that were just answered place their next orders
+        const oldest = this.#waiting.values().take(MAX_ORDERS);
+        await this.#submitNext(Array.from(oldest, ({ placed }) => placed));
+        this.#answered.value = this.#next;
+      }
+      this.#isSubmitting = false;
+    } catch (error) {
+      // No batch may follow one whose answers are unknown. The next process reads them.
+      for (const { reject } of this.#waiting.values()) reject(error);
+    }
+  }
+
+  async #submitNext(orders: PlacedOrder[]): Promise<void> {
+    for (const [id, answer] of Object.entries(await this.#submit(this.#next++, orders))) {
+      this.#waiting.get(id)?.resolve(answer);
+      if (!this.#waiting.delete(id)) this.#earlyAnswers.set(id, answer);
+    }
+  }
+}
