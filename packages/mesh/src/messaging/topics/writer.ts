@@ -198,7 +198,8 @@ export class TopicWriter {
     const disk = BrokerDisk.of(runtime.link);
     if (disk === undefined) return this.#storeInOrder(entries);
     const pace = disk.paceOf(this.topic.name);
-    const areSlow = pace.pays(entries.length) && disk.pace.pays(entries.length);
+    const { length } = entries;
+    const areSlow = disk.pace.surelyPays(length) || (pace.pays(length) && disk.pace.pays(length));
     if (store.prefersOrdered(this.topic, areSlow)) return this.#storeInOrder(entries, pace);
     const probed = pace.takeProbe(nowMs());
     if (probed > 0) {

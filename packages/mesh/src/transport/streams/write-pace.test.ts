@@ -18,6 +18,10 @@ test("the slower the disk, the fewer writes are worth a batch", () => {
   expect([4, 0.2, 0.02].map((ms) => fewest(paceOf(ms)))).toEqual([8, 32, undefined]);
 });
 
+test("a busy process batches for a fast disk too, although it sees each answer late", () => {
+  expect([0.12, 0.01].map((ms) => paceOf(ms, 9).pays(16))).toEqual([true, false]);
+});
+
 test("writes do not wait a long round trip to save a few short flushes", () => {
   expect(paceOf(0.2, 30).pays(64)).toBe(false);
 });
