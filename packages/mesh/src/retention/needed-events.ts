@@ -60,7 +60,10 @@ export async function neededEvents(pass: Pass, topic: string, stream: string): P
     needs.push({ by: `a dead letter of ${by}`, from: await oldestGivenUp(pass, queues, named) });
   }
   for (const one of others) {
-    const by = CURSOR.test(one.name) ? "a running reader" : `consumer ${one.name}`;
+    const isCursor = CURSOR.test(one.name);
+    // A restarted cluster revives abandoned cursors at their start, where no reader pulls them.
+    if (isCursor && one.delivered.consumer_seq + one.num_waiting === 0) continue;
+    const by = isCursor ? "a running reader" : `consumer ${one.name}`;
     needs.push({ by, from: await unread(unacknowledgedFrom(one), one.config.filter_subject) });
   }
   return needs;
