@@ -65,6 +65,19 @@ test.each([0, 1, 2])(
   },
 );
 
+test.each([0, 1, 2])("event %i of an atomic batch is too large, and fails alone", async (at) => {
+  onTestFinished(() => void vi.restoreAllMocks());
+  vi.spyOn(WritePace.prototype, "pays").mockReturnValue(true);
+  vi.spyOn(WritePace.prototype, "takeProbe").mockReturnValue(0);
+  const mesh = await meshes.join();
+  await stored(mesh);
+  await change({ max_msg_size: 1_000 });
+  expect(await together(mesh, ["a", "b"].toSpliced(at, 0, "x".repeat(2_000)))).toEqual(
+    ["stored", "stored"].toSpliced(at, 0, "MESSAGE_TOO_LARGE"),
+  );
+  expect(await stored(mesh)).toEqual(["a", "b"]);
+});
+
 test("an event on a forbidden subject fails alone, wherever it stands", async () => {
   const clerk = { user: "clerk", password: "x" };
   const permissions = { publish: { deny: upTo(3).map((at) => `plexus.evt.notes.${at}`) } };

@@ -47,6 +47,7 @@ const MAX_BATCH_BYTES = 1024 * 1024;
 const MAX_QUEUED_BYTES = 64 * 1024 * 1024;
 const MAX_NUMBERED = 65_536; // the most subjects whose event numbers are tracked; beyond that, numbering restarts
 const SWEEP_MS = 50; // the least time between two sweeps, so a timeout may be this late
+const INCOMPLETE_BATCH = 10_176;
 const BACKOFF = { firstMs: 50, maxMs: 1_000 };
 
 /**
@@ -171,6 +172,8 @@ export class TopicWriter {
         // The broker refuses a batch as a whole, usually because part of it is already stored. Then store the events one by one.
         if (!isTransientWriteError(error)) singly = true;
         else await this.#failed(left, error, backoffMs(BACKOFF, attempt));
+        // A stream drops an event above its max_msg_size, so that batch would never be complete.
+        if (attempt > 1 && toMeshError(error).details === INCOMPLETE_BATCH) singly = true;
       }
     }
   }
