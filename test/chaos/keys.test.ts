@@ -43,7 +43,7 @@ describe.for([
     "in the form %s have no wrong result and no stop",
     SLOW,
     async (form) => {
-      expect(await run(name, form, Math.ceil(count / 4))).toMatchObject(FLAWLESS);
+      expect(await run(name, form, Math.ceil(count / sized(10, 4)))).toMatchObject(FLAWLESS);
     },
   );
 });

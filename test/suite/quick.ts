@@ -39,5 +39,5 @@ export const QUICK = [
   "test/features/traces/traces.test.ts",
 ];
 
-/** These need no broker but compute for minutes, so only `npm test -- --all` runs them. */
+/** These need no broker but compute for long, so only `npm test -- --all` runs them. */
 export const SLOW_UNITS = ["packages/core/src/guessing/tests/shapes.test.ts"];

@@ -32,7 +32,7 @@ function needsStrictReplay({ pool, mark, delaysBefore, asks }: Schedule) {
 test(
   "no item of a pool in a node gets the result, the key or the answer of another",
   async () => {
-    const all = schedules(sized(96, 2_000)).filter((one) => !needsStrictReplay(one));
+    const all = schedules(sized(32, 2_000)).filter((one) => !needsStrictReplay(one));
     const tally = await tryPools(all, asNode);
     expect(tally.wrong).toEqual([]);
     expect(Math.min(tally.kills, tally.answers, tally.stopped)).toBeGreaterThan(0);
@@ -66,7 +66,7 @@ test(
 test(
   "a pool without plain I/O swaps nothing when one of its items asks or fails",
   async () => {
-    const unmarked = schedules(sized(256, 4_000)).filter(({ mark }) => mark === "nothing");
+    const unmarked = schedules(sized(64, 4_000)).filter(({ mark }) => mark === "nothing");
     const tally = await tryPools(changed(unmarked, NO_IO), asNode);
     expect(tally.wrong).toEqual([]);
     expect(tally.answers).toBeGreaterThan(0);
@@ -78,7 +78,7 @@ test.for([
   ["has no plain I/O", NO_IO],
   ["has one worker", { size: 1 }],
 ] as const)("a pool that %s needs no input", { timeout: SLOW }, async ([, change]) => {
-  const unmarked = schedules(sized(128, 1_000)).filter(({ mark }) => mark === "nothing");
+  const unmarked = schedules(sized(32, 1_000)).filter(({ mark }) => mark === "nothing");
   const all = changed(unmarked, { ...change, asks: "never" });
   expect(await tryPools(all, asNode)).toMatchObject({ wrong: [], stopped: 0 });
 });
@@ -97,7 +97,7 @@ test(
   "a strict replay stops a library's pool without inputs before such a cache swaps its items",
   async () => {
     vi.stubEnv("PLEXUS_STRICT_REPLAY", "1");
-    const all = schedules(sized(192, 3_000)).filter(
+    const all = schedules(sized(64, 3_000)).filter(
       ({ mark, pool }) => mark === "nothing" && pool.startsWith("p-"),
     );
     const tally = await tryPools(changed(all, { hits: "random" }), asNode);
@@ -111,9 +111,8 @@ test(
 test(
   "hand-written workers with a name for each item complete when a cache moves their items",
   async () => {
-    const moving = [205, 877, 11_085, 11_757, 11_789, 17_261, 20_525, 20_685, 22_509, 33_389].map(
-      scheduleOf,
-    );
+    const further = [11_085, 11_757, 11_789, 17_261, 20_525, 20_685, 22_509, 33_389];
+    const moving = [205, 877, ...sized([], further)].map(scheduleOf);
     expect((await tryPools(changed(moving, { hits: "random" }), asNode)).wrong).toEqual([]);
   },
   SLOW,
@@ -122,7 +121,7 @@ test(
 test(
   "a library's pool without inputs stops before a swap if its retry finds a warm cache",
   async () => {
-    const all = schedules(sized(192, 3_000)).filter(
+    const all = schedules(sized(64, 3_000)).filter(
       ({ mark, pool }) => mark === "nothing" && pool !== "workers",
     );
     const tally = await tryPools(changed(all, { hits: "replays" }), asNode);

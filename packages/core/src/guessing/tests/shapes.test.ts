@@ -3,6 +3,8 @@ import { sized } from "../../../../../test/support/size.ts";
 import { programs, runProgram, type Program } from "../../../../../test/chaos/replay/shapes.ts";
 
 const SEEDS = sized(1, 3);
+/** A prime that divides neither the number of bodies nor that of triggers, so all of them occur. */
+const STRIDE = sized(23, 1);
 const SLOW = { timeout: 600_000 };
 const FLAWLESS = { wrong: [], stopped: [], warned: [] };
 
@@ -19,7 +21,7 @@ afterEach(() => {
 /** Runs the chosen programs on the manual clock. Returns those that used a wrong record, that stopped with advice, and that were warned. */
 async function tryPrograms(
   mark: Program["mark"],
-  isChosen: (program: Program) => boolean,
+  isChosen: (program: Program, index: number) => boolean,
   seeds = SEEDS,
 ) {
   const [wrong, stopped, warned]: [string[], string[], string[]] = [[], [], []];
@@ -41,6 +43,9 @@ async function tryPrograms(
   }
   return { wrong, stopped, warned };
 }
+
+/** Chooses a sample of all programs in the short form, and every program at the full size. */
+const isSampled = (_: Program, index: number) => index % STRIDE === 0;
 
 const matching = (pattern: RegExp) => (one: Program) => pattern.test(Object.values(one).join("/"));
 
@@ -69,20 +74,20 @@ function needsStrictReplay({ shape, body, trigger }: Program): boolean {
 }
 
 test("every program completes with its own results if it states inputs", SLOW, async () => {
-  expect(await tryPrograms("input", () => true)).toEqual(FLAWLESS);
+  expect(await tryPrograms("input", isSampled)).toEqual(FLAWLESS);
 });
 
 test("every program completes with its own results if no items share a name", SLOW, async () => {
   // With one worker, nothing shows whether two items share the login, or each has its own under one name.
   const sharesName = matching(/^(oneWorker|serialQueue|raisedQueue)\/login.*oneAsksFirst/);
-  const outcome = await tryPrograms("name", (one) => !sharesName(one));
+  const outcome = await tryPrograms("name", (one, at) => isSampled(one, at) && !sharesName(one));
   expect(outcome).toEqual(FLAWLESS);
 });
 
 test("items that share a name stop before they use a wrong record", SLOW, async () => {
   const outcome = await tryPrograms(
     "nothing",
-    (one) => !needsInput(one) && !needsStrictReplay(one),
+    (one, at) => isSampled(one, at) && !needsInput(one) && !needsStrictReplay(one),
   );
   expect(outcome.wrong).toEqual([]);
 });
@@ -102,10 +107,11 @@ test("a strict replay also stops the programs that look like correct ones", SLOW
 
 test("where inputs are demanded, no program that shares a name completes", SLOW, async () => {
   vi.stubEnv("PLEXUS_STRICT_REPLAY", "inputs");
-  const { stopped } = await tryPrograms("nothing", () => true);
-  expect(stopped).toHaveLength(SEEDS * programs("nothing", 0).length);
+  const { stopped } = await tryPrograms("nothing", isSampled);
+  expect(stopped).toHaveLength(SEEDS * programs("nothing", 0).filter(isSampled).length);
+  const isChosen = (one: Program, at: number) => isSampled(one, at) && one.shape === "workers";
   for (const mark of ["input", "name"] as const)
-    expect(await tryPrograms(mark, ({ shape }) => shape === "workers")).toEqual(FLAWLESS);
+    expect(await tryPrograms(mark, isChosen)).toEqual(FLAWLESS);
 });
 
 test.for(["pLimit", "pQueue"])(
@@ -114,7 +120,7 @@ test.for(["pLimit", "pQueue"])(
   async (pool) => {
     const isChosen = ({ shape, body }: Program) =>
       shape === pool && body === "charge io ask charge";
-    expect((await tryPrograms("nothing", isChosen, 20)).wrong).toEqual([]);
+    expect((await tryPrograms("nothing", isChosen, sized(5, 20))).wrong).toEqual([]);
   },
 );
 
@@ -152,7 +158,7 @@ test("a pool whose items have their own names replays without a pause", SLOW, as
 
 test("a strict replay stops a pool with a cache before it uses a wrong record", SLOW, async () => {
   vi.stubEnv("PLEXUS_STRICT_REPLAY", "1");
-  const outcome = await tryPrograms("nothing", matching(/^p[A-Z]\w+\/cache/), sized(40, 150));
+  const outcome = await tryPrograms("nothing", matching(/^p[A-Z]\w+\/cache/), sized(5, 150));
   expect(outcome.wrong).toEqual([]);
 });
 
