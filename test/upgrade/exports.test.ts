@@ -1,4 +1,5 @@
 import { readFileSync } from "node:fs";
+import { createRequire } from "node:module";
 import { join } from "node:path";
 import { ERROR_CODES } from "@plexus/core";
 import { describe, expect, test } from "vitest";
@@ -56,10 +57,11 @@ describe.skipIf(!hasRelease).each(RELEASES)("what %s exported is exported today"
     expect(count).toBeGreaterThan(300);
   });
 
-  test("with the same error codes", async () => {
-    const released = (await import(
-      join(releasedBuild(commit), "packages", "core", "dist", "index.js")
-    )) as typeof import("@plexus/core");
+  test("with the same error codes", () => {
+    // Node loads the release, because vitest would first transform each of its files.
+    const released = createRequire(import.meta.url)(
+      join(releasedBuild(commit), "packages", "core", "dist", "index.js"),
+    ) as typeof import("@plexus/core");
     expect(retryable(ERROR_CODES)).toMatchObject(retryable(released.ERROR_CODES));
   });
 });
