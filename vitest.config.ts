@@ -56,14 +56,12 @@ const setupFiles = ["test/support/seed.ts", "test/suite/undo.ts", "test/suite/bu
  * The first two leave time for the linter, and for building images and earlier releases.
  */
 const phases: NonNullable<TestProjectInlineConfiguration["test"]>[][] = [
-  [
-    { name: "frameworks", include: [frameworks], setupFiles, maxWorkers: 10, isolate: true },
-    { name: "waiting", include: waiting, setupFiles, maxWorkers: 10 },
-  ],
+  [{ name: "waiting", include: waiting, setupFiles, maxWorkers: 10 }],
   [{ name: "packages", include: besideSources, exclude: elsewhere, setupFiles, maxWorkers: 6 }],
   // They start no process, and many compute without a pause: no test of a broker runs beside them.
   [{ name: "units", include: brokerless, exclude: waiting, setupFiles }],
   [
+    { name: "frameworks", include: [frameworks], setupFiles, maxWorkers: 4, isolate: true },
     {
       name: "mesh",
       include: [acrossPackages],

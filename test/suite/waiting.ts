@@ -5,7 +5,10 @@ import { globSync } from "node:fs";
  * They run many at a time, and beside nothing that keeps the processors busy. A file with a load, or with many processes, does not belong here.
  */
 export const WAITING = [
+  "assistant/job-endings",
+  "guessing/tests/pools",
   "threads/threads",
+  "host-renewal",
   "e2e/graphs",
   "e2e/graph-handover",
   "lease-faults",
@@ -16,12 +19,8 @@ export const WAITING = [
   "late-hosts",
   "second-delivery",
   "suspects/bystanders",
-  "guessing/tests/pools",
   "assistant/conversations",
   "assistant/handoffs",
-  "assistant/job-endings",
-  "assistant/secured-teams",
-  "assistant/secured-stops",
   "assistant/teams",
   "assistant/deploys",
   "assistant/elections",
@@ -44,7 +43,6 @@ export const WAITING = [
   "leaf-node",
   "e2e/graphs-misuse",
   "neighbour-watch",
-  "host-renewal",
   "e2e/graph-task-cancel",
   "e2e/host-killed",
   "failing-owners",
