@@ -111,7 +111,13 @@ export function userPermissions(
 
 /** Drops the subjects that a wider subject covers, because a user's JWT must fit into the broker's `max_control_line`. */
 function fewest(subjects: readonly string[]): string[] {
-  return subjects.filter((one) => !subjects.some((other) => other !== one && includes(other, one)));
+  // Comparing the text before the first wildcard rules out most pairs without splitting them.
+  const patterns = subjects.map((wide) => ({ wide, start: wide.split(/[*>]/, 1)[0]! }));
+  const isCovered = (one: string) =>
+    patterns.some(
+      ({ wide, start }) => wide !== one && one.startsWith(start) && includes(wide, one),
+    );
+  return subjects.filter((one) => !isCovered(one));
 }
 
 function includes(wide: string, narrow: string): boolean {
