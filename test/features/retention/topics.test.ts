@@ -186,3 +186,14 @@ test("the prune that doctor suggests frees a full broker, and work goes on", asy
   await expect.poll(() => scan().then(() => true), PATIENT).toBe(true);
   await expect.poll(() => handled, PATIENT).toBe(sent);
 });
+
+test("the suggested prune spares the gateway's records of tasks", async () => {
+  await using broker = await startBroker();
+  await using mesh = await connect({ servers: broker.url, http: false, log: silent });
+  const text = "x".repeat(50_000);
+  const task = { owner: "ann", id: "a", agent: "ocr", capability: "read", createdAt: 0 };
+  await mesh.publish(TaskRecords, { ...task, meta: { text } });
+  await mesh.publish(topic("scans", { schema: z.string(), durable: true }), text);
+  const { command } = await storageReader(mesh, 100_000)();
+  expect(command).toMatch(/^plexus prune --topics 'scans=\w+'$/);
+});

@@ -1,11 +1,8 @@
 import { MeshError } from "@plexus/core";
-import type { TopicInfo } from "../transport/stores/topic-status.ts";
+import { GATEWAY_TASKS, type TopicInfo } from "../transport/stores/topic-status.ts";
 import { neededEvents } from "./needed-events.ts";
 import type { Pass, Tally } from "./pass.ts";
 import { ageOf, type Retention } from "./policy.ts";
-
-/** A gateway looks up in this topic who owns a task, long after the event was stored. */
-const GATEWAY_TASKS = "gateway-tasks.{owner}.{id}";
 
 /** The age of a topic's events. An age for all leaves out the topics that others look after. */
 export function ageOfTopic(ages: Retention["topics"], { topic, stream }: TopicInfo) {

@@ -7,6 +7,7 @@ import { BrokerStore } from "../../transport/diagnosis/broker-store.ts";
 import { storeUse } from "../../transport/diagnosis/store-use.ts";
 import { listAll, type StreamInfo } from "../../transport/jetstream/broker-api.ts";
 import { HistoryEvidence } from "../../transport/jetstream/history-evidence.ts";
+import { GATEWAY_TASKS } from "../../transport/stores/topic-status.ts";
 import { TOPIC } from "../../transport/stores/topic-store.ts";
 import { belongsTo } from "../../transport/streams/mesh-streams.ts";
 import { ageMsOf } from "../../transport/streams/stream-age.ts";
@@ -142,6 +143,7 @@ async function recentWrites(services: TopicServices, info: StreamInfo, keepMs: n
 
 function flagsOf(mesh: string, { config }: StreamInfo): StoredStream["flags"] {
   const topic = config.metadata?.[TOPIC];
+  if (topic === GATEWAY_TASKS) return undefined; // callers would lose access to their open tasks
   if (topic !== undefined) return (age) => `--topics '${topic}=${age}'`;
   const [kind = "", journal] = config.name
     .slice(mesh.length + 1)

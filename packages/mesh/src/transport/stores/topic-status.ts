@@ -5,6 +5,9 @@ import { Streams } from "../streams/streams.ts";
 import { placeOf } from "./topic-place.ts";
 import { PARTITIONS, TOPIC, type TopicStore } from "./topic-store.ts";
 
+/** A gateway looks up in this topic who owns a task, long after the event was stored. */
+export const GATEWAY_TASKS = "gateway-tasks.{owner}.{id}";
+
 /** A durable topic as the broker describes it. For a topic over an existing stream, the figures are those of that whole stream. */
 export interface TopicInfo extends OutsideTopic {
   readonly topic: string;
