@@ -49,7 +49,7 @@ async function openShop(mesh: Mesh) {
       await sleep(20);
       purge.mockClear();
       await Promise.all(
-        upTo(sweepers).map(() => new EffectSweep(js, store.effects, runtime.link.clustered).run(1)),
+        upTo(sweepers).map(() => new EffectSweep(js, store.effects, runtime).run(1)),
       );
       expect((await js.info(store.effects)).state.messages).toBe(6);
       expect(await kept()).toEqual(before);

@@ -12,6 +12,7 @@ export const HOST_FEATURES = [
   "tenant-pools", // finds the tasks of tenants that have no consumer, and lets idle consumers of tenants be deleted
   "listener-turns", // gives a retried event its key's turn, and skips the events that an operator has chosen
   "group-parts", // continues a retried group of `gather` after the parts that are handled
+  "moved-effects", // dates and orders the effects that a sweep has moved by their first write
   "call-counts", // charges a budget of calls at the broker for a role that may not
   "cascades", // passes on the first event of a cascade, and obeys a stop
 ] as const;

@@ -28,7 +28,7 @@ export async function limitAge(
     const { link } = pass.runtime;
     if (!pass.dryRun && !(await removeAge(link, info)))
       tally.problem = "The broker has refused to remove the stream's age.";
-    Object.assign(tally, await new EffectSweep(pass.js, stream, link.clustered).run(ageMs, pass));
+    Object.assign(tally, await new EffectSweep(pass.js, stream, pass.runtime).run(ageMs, pass));
     return;
   }
   if (ageMsOf(info) === ageMs && whoseAge(info) === "prune") return;

@@ -26,8 +26,8 @@ async function letters(mesh: Mesh, count: number) {
 
 /** Sweeps as if all records were old, and returns how many remain. */
 async function sweep(mesh: Mesh): Promise<number> {
-  const { js, store } = sessionOf(mesh).tasks.services(undefined);
-  await new EffectSweep(js, store.effects, false).run(1);
+  const { js, store, runtime } = sessionOf(mesh).tasks.services(undefined);
+  await new EffectSweep(js, store.effects, runtime).run(1);
   return (await js.info(store.effects)).state.messages;
 }
 

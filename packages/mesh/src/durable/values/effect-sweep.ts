@@ -1,4 +1,5 @@
 import { isMeshError, isSealed } from "@plexus/core";
+import type { Runtime } from "../../runtime/runtime.ts";
 import { HistoryEvidence } from "../../transport/jetstream/history-evidence.ts";
 import type { JetStream } from "../../transport/jetstream/jetstream.ts";
 import type { Link } from "../../transport/connection/link.ts";
@@ -48,14 +49,14 @@ function rootOf(effects: { readonly config: { readonly subjects: readonly string
 export class EffectSweep {
   readonly #js: JetStream;
   readonly #streams: Record<"tasks" | "dead" | "effects", string>;
-  readonly #clustered: boolean;
+  readonly #runtime: Runtime;
 
   /** @param effects the name of a stream of effects, shared or of an isolated agent */
-  constructor(js: JetStream, effects: string, clustered: boolean) {
+  constructor(js: JetStream, effects: string, runtime: Runtime) {
     const named = (kind: string) => effects.replace(/effects(?=~|$)/, kind);
     this.#streams = { tasks: named("tasks"), dead: named("dead"), effects };
     this.#js = js;
-    this.#clustered = clustered;
+    this.#runtime = runtime;
   }
 
   /** Sweeps with the current max age of the results stream, and updates the store's `resultsMs`. */
@@ -130,6 +131,9 @@ export class EffectSweep {
   /** Returns false if a record must stay, as in a full store, or without the right to sign it. */
   async #move(filters: string[], signal: AbortSignal | undefined): Promise<boolean> {
     const { effects } = this.#streams;
+    // An earlier release would take the moved records of an expired key for its next task's own.
+    for (const { info } of this.#runtime.directory.peers())
+      if (info.features && !info.features.includes("moved-effects")) return false;
     // Once a mesh signs its records, it refuses the copies of a process without an identity.
     const newest = await this.#js.last(effects, ">");
     if (newest === undefined || isSealed(newest.data)) return false;
@@ -198,7 +202,8 @@ export class EffectSweep {
     let isWhole = true;
     for (const { stream, filter, idAt } of [...places, ...places]) {
       const subjects = await this.#js.subjects(stream, filter);
-      if (this.#clustered) await new HistoryEvidence(this.#js, stream).assertMajority();
+      if (this.#runtime.link.clustered)
+        await new HistoryEvidence(this.#js, stream).assertMajority();
       isWhole &&= subjects.length < PAGE;
       for (const subject of subjects) live.add(subject.slice(root.length).split(".")[idAt]!);
     }

@@ -24,7 +24,7 @@ export class Sweeper {
   constructor(services: TaskServices) {
     const { js, store, runtime } = services;
     this.#services = services;
-    this.#effects = new EffectSweep(js, store.effects, runtime.link.clustered);
+    this.#effects = new EffectSweep(js, store.effects, runtime);
     this.#later();
   }
 

@@ -92,7 +92,7 @@ test("a shared child stays for longer than results are kept, and its marker goes
   const shared = await mesh.submit(Scout, "search", 0, { key: "shared" });
   const { js, store, runtime } = sessionOf(mesh).tasks.services(undefined);
   const afterSweep = async (stream: string) => {
-    await new EffectSweep(js, store.effects, false).runFor(runtime.link, store);
+    await new EffectSweep(js, store.effects, runtime).runFor(runtime.link, store);
     return (await js.info(stream)).state.messages;
   };
   await expect.poll(() => afterSweep(store.results), SOON).toBe(0);
