@@ -52,7 +52,7 @@ export class OrderBatches {
       await mapConcurrently(unread, READS, () => this.#submitNext([]));
       while (this.#waiting.size > 0) {
         await setImmediate(); // the books that were just answered place their next orders
-        const oldest = this.#waiting.values().take(MAX_ORDERS);
+        const oldest = [...this.#waiting.values()].slice(0, MAX_ORDERS);
         await this.#submitNext(Array.from(oldest, ({ placed }) => placed));
         this.#answered.value = this.#next;
       }
