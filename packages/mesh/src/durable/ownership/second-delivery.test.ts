@@ -45,9 +45,14 @@ async function nextRelease(act: () => Promise<unknown>) {
 test.each(["before", "after"])(
   "a host that starts %s a consumer is lost leaves a running task to its host",
   async (when) => {
-    const { began, door, task, store, help } = await firing();
+    const { second, began, door, task, store, help } = await firing();
+    const lane = () => servicesOf(second).js.api(`CONSUMER.INFO.${store.tasks}.${LANE}`, {});
     await nextRelease(async () => {
-      if (when === "before") await help();
+      if (when === "before") {
+        await help();
+        // The broker may drop a poll that arrives during the deletion, which then has to expire.
+        await expect.poll(lane).toMatchObject({ num_waiting: 1 });
+      }
       await store.removeLane(LANE);
       if (when === "after") await help();
     });

@@ -297,7 +297,10 @@ export class Feed {
     const now = nowMs();
     this.#failingSinceMs ??= now;
     this.#holdUntilMs = now + HOLD_MS;
-    if (!this.#link.clustered || now - this.#failingSinceMs > ELECTION_MS) return this.#on.lost();
+    if (!this.#link.clustered || now - this.#failingSinceMs > ELECTION_MS) {
+      this.withdraw(); // a consumer that is being deleted may drop a poll without an answer
+      return this.#on.lost();
+    }
     this.#on.unanswered?.();
     setTimeout(() => {
       this.#holdUntilMs = -Infinity;
