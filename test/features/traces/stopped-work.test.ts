@@ -49,9 +49,9 @@ test.each(["call", "append"])("a follower gets a stopped event, but its %s ends"
   await light(mesh, append);
   await mesh.tasks.stopCascade("sparks#1");
   await using _ = await diary.follow(async ({ data }) => {
-    if (data < 0) return void caused.push(data);
-    if (seen.push(data) === 1) throw new Error("The database is away.");
-    await (kind === "call" ? mesh.get(Bell).ring(-data) : append(-data));
+    if (data < 0) caused.push(data);
+    else if (seen.push(data) === 1) throw new Error("The database is away.");
+    else await (kind === "call" ? mesh.get(Bell).ring(-data) : append(-data));
   });
   await expect.poll(() => caused).toEqual([-2]);
   expect(seen).toEqual([1, 1, 2]);
@@ -83,7 +83,7 @@ async function busyCook(background: boolean) {
   const [began, ended] = [gate(), gate()];
   const run = (_: unknown, { signal }: RunContext) => (
     began.open(),
-    fired(signal).then(ended.open)
+    fired(signal).then(() => ended.open())
   );
   const tools = [tool("stir", { description: "Stirs", input: z.object({}), background, run })];
   const { mesh } = await rig.host(assistant("cook", { tools }));

@@ -177,8 +177,7 @@ export async function obeyingCallers(
   const { state, turn, effects, inheritsInput } = context;
   const { caller } = state;
   const abort = (reason: MeshError) => effects.abort(reason);
-  using watches = new DisposableStack();
-  watches.use(onCascadeStop(mesh, () => cascadesOf(turn), abort));
+  using _ = onCascadeStop(mesh, () => cascadesOf(turn), abort);
   if (caller === undefined) return await run();
   const names = [...caller.chain, ...(caller.speakers ?? [])];
   while (haltOf(mesh, names) && !effects.signal.aborted) {
@@ -186,14 +185,15 @@ export async function obeyingCallers(
       haltsOf(mesh).passed(ASSISTANT_PREFIX + name, "", effects.signal);
     await effects.resumable(() => Promise.all(names.map(passed)));
   }
-  watches.use(onHalt(mesh, names, abort));
   const labels = caller.labels ? labelsOf(context) : [];
   const calledOff = onCalledOff(mesh, labels, names, () => effects.abort(CALLED_OFF));
+  const halts = onHalt(mesh, names, abort);
   try {
     if ((turn.resumed ?? turn.postponed ?? inheritsInput) && !turn.ending)
       await confirmWanted(mesh, context);
     return await run();
   } finally {
     calledOff[Symbol.dispose]();
+    halts[Symbol.dispose]();
   }
 }
