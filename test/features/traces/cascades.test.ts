@@ -273,12 +273,27 @@ test("each event of a group brings its listener's budget", async () => {
   await expect.poll(() => grown).toHaveLength(5);
 });
 
+test("without a listener's budget, a group has only that of its oldest event", async () => {
+  const [mesh, seen] = [await meshes.join(), [] as number[][]];
+  for (const n of upTo(3)) await mesh.publish(Seeds, n, { budget: { calls: 2 } });
+  await mesh.publish(Seeds, 3);
+  const reap = { on: { topic: Seeds, from: "all", gather: true } } as const;
+  await mesh.host(agent("reaper", { capabilities: { reap } }), {
+    reap(all, context) {
+      seen.push(all);
+      for (const n of all) context.emit(Seeds, n);
+    },
+  });
+  await counts(mesh).toHaveProperty("dead");
+  expect(seen).toEqual([[0, 1, 2, 3]]);
+});
+
 test("a group gets the budgets of all its events, and a loop does not renew them", async () => {
   const mesh = await meshes.join();
   const seen: number[][] = [];
   for (const n of upTo(3)) await mesh.publish(Seeds, n, { budget: { calls: 2 } });
   await mesh.publish(Seeds, -1);
-  const reap = { on: { topic: Seeds, from: "all", gather: true } } as const;
+  const reap = { on: { topic: Seeds, from: "all", gather: true, budget: { hops: 9 } } } as const;
   await mesh.host(agent("reaper", { capabilities: { reap } }), {
     reap(all, context) {
       seen.push(all);

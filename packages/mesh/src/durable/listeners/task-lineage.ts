@@ -7,6 +7,7 @@ import {
   type Account,
   type Limits,
 } from "@plexus/core";
+import { isEventTask } from "../../base/event-task-id.ts";
 import { limitsOf } from "../../runtime/chains/budget.ts";
 import type { ListenerSubscription } from "./subscription.ts";
 
@@ -41,8 +42,9 @@ export function taskLineage(
     ...before,
     cascade: { ...before.cascade, id: ids[0]!, way: [...others, name], members },
   };
+  const payers = hasListenerBudget(on, events[0]!) ? events : events.slice(0, 1);
   const limits = pooled(
-    events.map((event, at) => limitsFor(on, event, at ? `${task}-${at}` : task)),
+    payers.map((event, at) => limitsFor(on, event, at ? `${task}-${at}` : task)),
     task,
   );
   if (limits === undefined) return packLineage(lineage);
@@ -56,12 +58,21 @@ export function taskLineage(
  */
 export function budgetKindOf(on: Listened, event: PlacedEvent): string {
   const limits = limitsFor(on, event, "own");
-  if (limits === undefined) return "";
+  if (limits === undefined || !hasListenerBudget(on, event)) return "";
   const { trail } = lineageOf(event);
   if (trail.slice(0, -1).includes(trail.at(-1)!))
     return JSON.stringify([lineageOf(event).limits?.hops, limits.accounts.map(({ id }) => id)]);
   const amounts = AMOUNTS.map((name) => least(limits.accounts, name) < Infinity);
   return [limits.hops !== undefined, limits.until !== undefined, ...amounts].join();
+}
+
+/**
+ * True if this listener or an earlier one sets a `budget`, whose account is named after its task.
+ * Otherwise a group has only its oldest event's budget, as programs of 0.6.0 expect.
+ */
+function hasListenerBudget({ budget }: Listened, event: PlacedEvent): boolean {
+  const { accounts = [] } = lineageOf(event).limits ?? {};
+  return budget !== undefined || accounts.some(({ id }) => isEventTask(id));
 }
 
 function lineageOf({ envelope }: PlacedEvent): Lineage {
