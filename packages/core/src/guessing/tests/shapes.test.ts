@@ -14,6 +14,7 @@ beforeEach(() => {
   });
 });
 afterEach(() => {
+  vi.restoreAllMocks(); // later, restoring a spy on a fake timer would put that fake back
   vi.useRealTimers();
   vi.unstubAllEnvs();
 });
@@ -153,7 +154,6 @@ test("a pool whose items have their own names replays without a pause", SLOW, as
   const ticks = vi.spyOn(globalThis, "setInterval");
   await tryPrograms("name", matching(/^(p[A-Z]\w+|oneWorker)\/charge\/nothing/));
   expect(ticks).not.toHaveBeenCalled();
-  ticks.mockRestore();
 });
 
 test("a strict replay stops a pool with a cache before it uses a wrong record", SLOW, async () => {
