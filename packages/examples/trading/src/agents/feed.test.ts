@@ -24,7 +24,7 @@ test("a feed continues after the last stored bar, whatever the size of the earli
     failed: (error: unknown) => errors.push(error),
   };
   const feed = openFeed(new Station(mesh, { role: "index", index: 0, of: 1 }, options), "index");
-  const plan = planRun({ symbols: 1, seed: 1, rate: 500, bars: 23 });
+  const plan = planRun({ symbols: 1, seed: 1, rate: 250, bars: 23 });
   const instrument = feedSchedule(loadDataset(), plan).instruments[0]!;
   for (const number of upTo(3)) {
     const bars = [{ ...instrument.bar(number), dueAt: 0 }];

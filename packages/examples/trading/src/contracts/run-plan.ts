@@ -76,7 +76,7 @@ export function planRun(
 }
 
 /** Batching window in ms: how long the first bar of an event may wait for the last one. */
-const TOGETHER_MS = 10;
+const TOGETHER_MS = 20;
 /** The limit keeps an event far below the broker's message size. */
 const MOST_TOGETHER = 1_000;
 
