@@ -116,7 +116,7 @@ test.each([true, false])(
 
 test("a stop ends the job of a turn that has ended", async () => {
   const { mesh, began, ended, chat } = await busyCook(true);
-  await light(mesh, async (n) => chat.send("Cook.", { id: `m${n}` }));
+  await light(mesh, (n) => chat.send("Cook.", { id: `m${n}` }).result);
   await began.opened;
   await mesh.tasks.stopCascade("sparks#1");
   await ended.opened;
