@@ -55,20 +55,6 @@ export function useConcerns(
   return [
     concern({ title: "Open questions" }, questions),
     concern(
-      { title: "Filling stores", advice, command },
-      { ...storage, data: storage.data && (advice ? [detail] : []) },
-      () => <p>{detail}</p>,
-    ),
-    concern(
-      {
-        title: "Cascades",
-        advice: "These events have caused a loop in the last 15 minutes.",
-        command: "plexus task cancel --cascade <event>",
-      },
-      useData("attention/cascades", {}, SLOW_MS),
-      (rows) => <CascadeTable rows={rows} />,
-    ),
-    concern(
       {
         title: "Dead letters",
         advice:
@@ -114,6 +100,20 @@ export function useConcerns(
           ]}
         />
       ),
+    ),
+    concern(
+      { title: "Filling stores", advice, command },
+      { ...storage, data: storage.data && (advice ? [detail] : []) },
+      () => <p>{detail}</p>,
+    ),
+    concern(
+      {
+        title: "Cascades",
+        advice: "These events have caused a loop in the last 15 minutes.",
+        command: "plexus task cancel --cascade <event>",
+      },
+      useData("attention/cascades", {}, SLOW_MS),
+      (rows) => <CascadeTable rows={rows} />,
     ),
     concern(
       {

@@ -90,7 +90,7 @@ export function attentionPage(openConsole: OpenConsole): void {
   it("does not call a mesh healthy that it cannot reach", async () => {
     await t.broker.kill();
     await t.page.reload();
-    await t.page.getByText(/Not checked: open questions, filling stores, .*dead letters/).waitFor();
+    await see("Not checked: open questions, dead letters");
     expect(await t.page.getByText("Nothing needs you now").count()).toBe(0);
     await t.broker.restart();
   });
