@@ -47,12 +47,10 @@ test.each(["before", "after"])(
   async (when) => {
     const { second, began, door, task, store, help } = await firing();
     const lane = () => servicesOf(second).js.api(`CONSUMER.INFO.${store.tasks}.${LANE}`, {});
+    // The broker may drop a poll that arrives during the deletion, which then has to expire.
+    const polled = () => expect.poll(lane).toMatchObject({ num_waiting: 1 });
     await nextRelease(async () => {
-      if (when === "before") {
-        await help();
-        // The broker may drop a poll that arrives during the deletion, which then has to expire.
-        await expect.poll(lane).toMatchObject({ num_waiting: 1 });
-      }
+      if (when === "before") await help().then(polled);
       await store.removeLane(LANE);
       if (when === "after") await help();
     });
