@@ -11,7 +11,7 @@ import { canRetry } from "../model/task.ts";
 /** Where a handler's next `invoke` arrives: at this run, on a new thread, or after this run. */
 export type Repeat = "same-run" | "new-thread" | "next-run";
 
-/** What the error of a failed run tells its caller about an outage. */
+/** The outage that a failed run's caller may wait for, or advice if it may not wait. */
 export interface OutageNotice {
   readonly outage?: object;
   readonly advice?: string;

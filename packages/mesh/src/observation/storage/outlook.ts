@@ -21,7 +21,7 @@ export interface Store {
   readonly losesLeaders?: boolean;
 }
 
-/** What `plexus doctor` and the console say about a store. */
+/** The report on a store, for `plexus doctor` and the console. */
 export interface StorageOutlook {
   readonly state: "fine" | "filling" | "full";
   readonly detail: string;

@@ -120,7 +120,7 @@ async function measure(
   };
 }
 
-/** What a stream has gained in the last day, or else in the time that its messages cover. */
+/** A stream's growth in the last day, or else in the time that its messages cover. */
 async function recentWrites(services: TopicServices, info: StreamInfo, keepMs: number) {
   const { name } = info.config;
   const { bytes, messages, last_seq: last, first_ts: firstTime } = info.state;

@@ -11,7 +11,7 @@ const ROOM_MS = 1_000;
 const FLUSHES_EACH = /^2\.(\d|1[0-4]|15\.0)\b/;
 const DISKS = new WeakMap<object, BrokerDisk>();
 
-/** What a process knows of its broker's disk, from connecting until it connects again. */
+/** The measured speed and free room of the broker's disk, kept until the process reconnects. */
 export class BrokerDisk {
   /** The pace of results, effects and commands. */
   readonly pace = new WritePace();
