@@ -1,5 +1,6 @@
 import { createHmac } from "node:crypto";
-import { MeshError, agent, entity, role, topic } from "@plexus/core";
+import { assistant, conversation, serve } from "@plexus/assistant";
+import { MeshError, agent, entity, journal, role, topic } from "@plexus/core";
 import { consoleRole, startGateway } from "@plexus/gateway";
 import { explain, type Explanation } from "@plexus/gateway/why";
 import { openModels } from "@plexus/llm";
@@ -51,10 +52,14 @@ async function centModel(mesh: Mesh) {
     default: { deployments: [{ ...deployment(server), price: { input: 10, output: 0 } }] },
   };
   const models = await openModels({ fleet: mesh, groups });
+  const prepare = () =>
+    server.next({ kind: "reply", text: "Yes.", usage: { inputTokens: 1_000, outputTokens: 1 } });
   return {
     server,
+    models,
+    prepare,
     async ask() {
-      server.next({ kind: "reply", text: "Yes.", usage: { inputTokens: 1_000, outputTokens: 1 } });
+      prepare();
       return (await models.generate("any", "Well?")).text;
     },
     [Symbol.asyncDispose]: () =>
@@ -139,6 +144,27 @@ test("the cost of an effect outlives the host that has paid it", async () => {
   await host(() => model.ask());
   await completed(mesh, 1);
   expect((await explain(mesh, "o")).request!.costUsd).toBe(0.02);
+});
+
+test("a retried dead letter keeps its cost, and says that it has failed before", async () => {
+  await using mesh = await join();
+  await using model = await centModel(mesh);
+  await mesh.host(Packer, {
+    async pack() {
+      await model.ask();
+      if (model.server.count < 3) throw new MeshError("INVALID_OUTPUT", "No box fits.");
+    },
+  });
+  await mesh.publish(Orders, lamp, { id: "o" });
+  for (const _ of upTo(2)) {
+    await expect.poll(() => mesh.tasks.list({ state: "failed" })).toHaveLength(1);
+    await mesh.deadLetters.retry((await mesh.deadLetters.list())[0]!.id);
+  }
+  await completed(mesh, 1);
+  expect((await explain(mesh, "o")).request!.steps[1]).toMatchObject({
+    costUsd: 0.03,
+    notes: ["retried after 2 dead letters (INVALID_OUTPUT)"],
+  });
 });
 
 test("each event of a group leads to its task, also in its trace", async () => {
@@ -338,6 +364,29 @@ test.each([false, true])(
   },
 );
 
+test("a request's cost has the model calls of turns and followers, until it expires", async () => {
+  await using mesh = await join();
+  await using model = await centModel(mesh);
+  await serve(mesh, assistant("clerk", {}), { llm: model.models });
+  const diary = mesh.journal(journal("diary", { events: { packed: z.string() } }));
+  await using _ = await diary.follow(async () => void (await model.ask()));
+  await mesh.host(Packer, {
+    async pack({ item }, { id }) {
+      model.prepare();
+      await conversation(mesh, "clerk", "c", { user: "ann" }).send(item, { id }).result;
+      await diary.append("k", { type: "packed", data: item }, { id });
+    },
+  });
+  for (const id of ["o", "p"]) await mesh.publish(Orders, lamp, { id });
+  await completed(mesh, 2);
+  const request = (id: string) => expect.poll(async () => (await explain(mesh, id)).request);
+  for (const id of ["o", "p"]) await request(id).toMatchObject({ modelCalls: 2, costUsd: 0.02 });
+  expect(model.server.count).toBe(4);
+
+  const pruned = () => mesh.prune({ results: "1s" }).then(() => explain(mesh, "o"));
+  await expect.poll(pruned).toMatchObject({ request: { modelCalls: 0 } });
+});
+
 test("a role without tasks records its cost through the listener's host", async () => {
   const Scale = agent("scale", { capabilities: { weigh: { input: schema, output: z.string() } } });
   const roles = [
@@ -358,7 +407,7 @@ test("a role without tasks records its cost through the listener's host", async 
   await expect.poll(async () => (await explain(reading, "o")).request?.costUsd).toBe(0.01);
 });
 
-test.each([1, 20_000])(
+test.each([1, 200_000])(
   "a key also finds the error of an ended task, among outputs of %i bytes",
   async (size) => {
     await using mesh = await join();

@@ -94,9 +94,12 @@ async function describeStep(mesh: Mesh, step: RequestStep, found: Findings) {
   own.attempts(details?.history ?? []);
   if (details && id) await found.read("Questions to people", () => ofQuestions(mesh, id, own));
   for (const line of own.missing) found.missing.add(line);
+  const [letters, code] = step.ledger?.deadLetters ?? [];
   const notes = [
     !step.parent && from && `${eventId} from ${from}`,
     group.length > 1 && `a group of ${group.length} events`,
+    letters &&
+      `retried after ${letters > 1 ? `${letters} dead letters` : "a dead letter"} (${code})`,
     attempt > 1 && `attempt ${attempt}`,
     step.reason,
   ].filter((note) => typeof note === "string");

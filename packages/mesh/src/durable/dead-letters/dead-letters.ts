@@ -16,6 +16,7 @@ import { checkListOptions, type ListOptions } from "../tasks/list-options.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { newest } from "../../transport/jetstream/newest-messages.ts";
 import { newId } from "../../runtime/runtime.ts";
+import { LEDGER, TaskLedger } from "../../runtime/sends/task-ledger.ts";
 import type { TaskHandle } from "../tasks/handle.ts";
 import {
   ABOUT,
@@ -107,7 +108,7 @@ export class StoredLetters {
     if (runtime.domains.split) throw runtime.domains.split;
     const handle = this.#open(id);
     const letter = await this.#find(id);
-    const { agent, capability, about } = summarize(letter);
+    const { agent, capability, about, reason } = summarize(letter);
     const own = runtime.subjects.dead(agent, capability, id);
     if (await this.#stillQueued(id)) throw queuedAlready(id);
     const result = await store.result(id);
@@ -158,7 +159,10 @@ export class StoredLetters {
       );
     } else {
       const bytes = Uint8Array.from(firstAttempt(letter));
-      await this.#queue(id, origin, bytes, headersOf(letter, ...KEPT_HEADERS, ABOUT));
+      const kept = headersOf(letter, ...KEPT_HEADERS, ABOUT);
+      const ledger = new TaskLedger(kept[LEDGER]);
+      ledger.retried(reason);
+      await this.#queue(id, origin, bytes, { ...kept, [LEDGER]: ledger.format(Infinity) });
     }
     announceQueued(this.#services, queue);
     runtime.audit?.record({

@@ -18,6 +18,8 @@ export interface LedgerState {
   unpriced?: true;
   /** Set if an execution may have ended without storing its ledger. */
   interrupted?: true;
+  /** How often the task was a dead letter before, and the error code of the last one. */
+  deadLetters?: [count: number, code: string];
   published?: Published[];
   sent?: Sent[];
   /** The time of the first command or call, in ms since the epoch. */
@@ -73,6 +75,12 @@ export class TaskLedger {
 
   interrupted(): void {
     this.#state.interrupted = true;
+  }
+
+  /** Notes a retry of the task's dead letter, which deletes the history of its attempts. */
+  retried(code: string): void {
+    const state = this.#change();
+    state.deadLetters = [(state.deadLetters?.[0] ?? 0) + 1, code];
   }
 
   charge(nanoUsd: number, unpriced: boolean): void {
