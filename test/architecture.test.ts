@@ -234,6 +234,8 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     ],
     "durable/values": ["durable/tasks", "data/blobs", "transport/streams", ...MESH_BASE],
     "durable/search": [
+      "durable/outcomes",
+      "messaging/topics",
       "durable/values",
       "durable/dead-letters",
       "durable/tenants",

@@ -12,7 +12,6 @@ import {
   type FoundTasks,
   type TaskQuery,
 } from "../durable/search/task-index.ts";
-import { readHeads } from "../messaging/topics/header-scan.ts";
 import type { Session } from "../session.ts";
 import { ListenerControl } from "./listeners.ts";
 
@@ -35,10 +34,6 @@ export class EventSearch {
     matcherOf(query); // refuses an invalid filter before any topic is read
     // Read the tasks last, so that an event that gets its task meanwhile is not missed.
     const { events, incomplete, reading } = await this.#events(query, text);
-    const { services } = this.#session.topics;
-    // Roles may create no consumer on the results, and their headers are sealed.
-    if (events.length > 0 && !services.runtime.trust)
-      query = { ...query, heads: (...range) => readHeads(services, ...range) };
     const found = await tasks.search(query);
     const isPaged = found.total > found.tasks.length && events.some(isUnknown);
     const all = isPaged ? await tasks.search({ ...query, offset: 0, limit: Infinity }) : found;

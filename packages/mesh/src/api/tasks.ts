@@ -50,8 +50,8 @@ export class MeshTasks {
 
   /**
    * Finds tasks and dead letters by id, key, error text and state, and the events of listeners by
-   * id or key. Reads no payloads of events. It reads the status of all stored tasks, and caches
-   * that for two minutes.
+   * id or key. Skips the payloads of events, and large outputs. It reads the status of all stored
+   * tasks, and caches that for two minutes.
    */
   async search(query: TaskQuery = {}): Promise<FoundTasks> {
     const { text, state, onlyTasks } = query;

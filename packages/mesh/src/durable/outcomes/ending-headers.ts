@@ -1,17 +1,9 @@
-import { KINDS, type EnvelopeFields } from "@plexus/core";
+import type { EnvelopeFields } from "@plexus/core";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
 import { LEDGER, type TaskLedger } from "../../runtime/sends/task-ledger.ts";
-import { envelopeBytes } from "../../runtime/stored-envelope.ts";
-import {
-  EVENT,
-  HISTORY,
-  INPUT,
-  KEPT_HEADERS,
-  SUMMARY,
-  eventOf,
-  headersOf,
-} from "../tasks/message.ts";
+import { EVENT, HISTORY, INPUT, KEPT_HEADERS, eventOf, headersOf } from "../tasks/message.ts";
 import type { TaskServices } from "../tasks/services.ts";
+import { summaryHeaders } from "./result-summary.ts";
 
 interface Run {
   readonly owner: { readonly services: TaskServices };
@@ -22,7 +14,6 @@ interface Run {
 
 // The broker allows 64 kB of headers, of which the ids of a group may take half.
 const LEDGER_BYTES = { least: 256, most: 16 * 1024 };
-const SUMMARIZED_BYTES = 1_024;
 const SPARE_SHARE = 1 / 32;
 
 /** The headers that an execution passes on to the next attempt, or to a dead letter. */
@@ -34,18 +25,7 @@ export function resultHeaders(run: Run, result: EnvelopeFields): Record<string, 
   const { delivered, stoppedEvents: stopped } = run;
   const headers = headersOf(delivered, INPUT, EVENT, HISTORY);
   if (stopped) headers[EVENT] = JSON.stringify({ ...eventOf(delivered), stopped });
-  const { link, trust } = run.owner.services.runtime;
-  const { length } = result.payload;
-  const isLarge = length > SUMMARIZED_BYTES && length < link.maxPayload / 2;
-  if (isLarge && result.kind === KINDS.response && !trust) {
-    const summary = envelopeBytes({
-      ...result,
-      trace: undefined,
-      parents: undefined,
-      payload: new Uint8Array(0),
-    });
-    headers[SUMMARY] = Buffer.from(summary).toString("base64");
-  }
+  Object.assign(headers, summaryHeaders(run.owner.services.runtime, result, headers[EVENT]));
   return withLedger(run, headers);
 }
 

@@ -1,39 +1,63 @@
+import { isMeshError } from "@plexus/core";
+import { scanHeads } from "../../messaging/topics/header-scan.ts";
+import { StoreClient } from "../../runtime/store-client.ts";
+import { refusedAmong } from "../../transport/connection/permission-probe.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
-import { SUMMARY } from "../tasks/message.ts";
+import { CursorStore } from "../../transport/stores/cursor-store.ts";
+import { fromSummary } from "../outcomes/result-summary.ts";
 import type { TaskServices } from "../tasks/services.ts";
 
-/** Reads the subjects and headers in a range of a stream. */
-export type ReadHeads = (
-  source: { readonly stream: string; readonly subject: string },
-  first: number,
-  last: number,
-) => Promise<Omit<StoredMessage, "data" | "time">[]>;
+const PATIENCE_MS = 5_000;
 
-/** Reads a range of results. Any may have the searched error, except those with a summary. */
-export async function readSummaries(
-  { js, store }: TaskServices,
-  read: ReadHeads,
-  first: number,
-  last: number,
-): Promise<StoredMessage[]> {
-  const results: StoredMessage[] = [];
-  const others: string[] = [];
-  for (const head of await read({ stream: store.results, subject: ">" }, first, last)) {
-    const { subject, sequence, storedAt } = head;
-    const time = new Date(storedAt).toISOString();
-    const summary = head.header(SUMMARY);
-    const header = (name: string) => head.header(name);
-    if (summary)
-      results.push({
-        subject,
-        sequence,
-        storedAt,
-        time,
-        header,
-        data: Buffer.from(summary, "base64"),
-      });
-    else others.push(subject);
+/** Reads results without their large outputs, through a consumer that delivers only headers. */
+export class ResultSummaries {
+  readonly #services: TaskServices;
+  /** False if this user may have no such consumer, or if the broker has failed to provide one. */
+  #isAvailable: boolean | undefined;
+
+  constructor(services: TaskServices) {
+    this.#services = services;
   }
-  for await (const page of js.lastPages(store.results, others)) results.push(...page);
-  return results;
+
+  /** Returns undefined if the caller has to read the whole results. */
+  async read(first: number, last: number): Promise<StoredMessage[] | undefined> {
+    const { runtime, js, store } = this.#services;
+    const heads = await this.#heads(first, last);
+    if (heads === undefined) return undefined;
+    const results: StoredMessage[] = [];
+    const others: string[] = [];
+    for (const head of heads) {
+      const summary = fromSummary(runtime, head);
+      if (summary) results.push(summary);
+      else others.push(head.subject);
+    }
+    for await (const page of js.lastPages(store.results, others)) results.push(...page);
+    return results;
+  }
+
+  async #heads(first: number, last: number) {
+    const { runtime, js, store } = this.#services;
+    this.#isAvailable ??= await this.#mayConsume();
+    if (!this.#isAvailable) return undefined;
+    const options = { patienceMs: PATIENCE_MS };
+    const cursors = new StoreClient(runtime, js, new CursorStore(runtime.link), options);
+    const source = { stream: store.results, subject: `${runtime.subjects.root}.>` };
+    try {
+      return await scanHeads(cursors, source, first, last, PATIENCE_MS);
+    } catch (error) {
+      if (!isMeshError(error)) throw error;
+      runtime.log.debug({ err: error }, "a search reads whole results in place of their headers");
+      this.#isAvailable = false;
+      return undefined;
+    }
+  }
+
+  /** Tests the right, so that its lack is neither logged nor audited as a denial. */
+  async #mayConsume(): Promise<boolean> {
+    const { runtime, store } = this.#services;
+    const { link } = runtime;
+    const pull = [`${link.api}.CONSUMER.MSG.NEXT.${store.results}.none`];
+    const refused = await link.refusals.trying(pull, () => refusedAmong(link, pull));
+    return refused.size === 0;
+  }
 }

@@ -11,7 +11,7 @@ interface Entry {
 type Extent = Readonly<Record<"first_seq" | "last_seq" | "messages", number>>;
 
 /** Reads a range of sequences without the large payloads. Returns undefined if it cannot. */
-export type Shortcut = (first: number, last: number) => Promise<StoredMessage[]> | undefined;
+export type Shortcut = (first: number, last: number) => Promise<StoredMessage[] | undefined>;
 
 /** The approximate limit of entries that are cached per stream. */
 export const MOST_ENTRIES = 250_000;
@@ -22,6 +22,7 @@ const BATCH = 500;
 const MAX_BEHIND = 50_000;
 const WIDER = 4;
 const LARGE_BYTES = 1_500; // at this average size of a message, reading headers first is cheaper
+const LARGE_RANGE_BYTES = 64 * 1024; // a smaller range is not worth the shortcut's consumer
 
 /** Caches a summary of each message in a stream. Reads on demand, newest first, and without a consumer. */
 export class StreamDigest<T extends Entry> {
@@ -38,7 +39,7 @@ export class StreamDigest<T extends Entry> {
   #low = 0;
   #span = BATCH;
   #full = false;
-  #isLarge = false;
+  #averageBytes = 0;
   readonly #shortcut: Shortcut | undefined;
 
   constructor(
@@ -72,7 +73,7 @@ export class StreamDigest<T extends Entry> {
     const info = await noneWithoutStream(this.#js.info(this.#stream));
     const before = this.extent;
     const now = info?.state ?? { first_seq: 1, last_seq: 0, messages: 0 };
-    this.#isLarge = (info?.state.bytes ?? 0) > now.messages * LARGE_BYTES;
+    this.#averageBytes = (info?.state.bytes ?? 0) / Math.max(1, now.messages);
     const news = now.last_seq - before.last_seq;
     const history = this.#js.history(this.#stream);
     await history.checking;
@@ -124,7 +125,8 @@ export class StreamDigest<T extends Entry> {
     let count = 0;
     for (let from = start; from < end;) {
       const most = Math.min(BATCH, end - from);
-      const short = this.#isLarge ? await this.#shortcut?.(from, end - 1) : undefined;
+      const isLarge = this.#averageBytes > Math.max(LARGE_BYTES, LARGE_RANGE_BYTES / most);
+      const short = isLarge ? await this.#shortcut?.(from, end - 1) : undefined;
       // With a subject filter, the broker would scan all subjects for each batch.
       const batch = short ?? (await this.#js.page(this.#stream, ">", from, most));
       count += this.add(batch.filter(({ sequence }) => sequence < end));

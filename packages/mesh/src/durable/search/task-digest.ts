@@ -6,7 +6,7 @@ import { runningTasks, type HostReport } from "../tasks/host-query.ts";
 import { HISTORY, parseHistory, stateAfter } from "../tasks/message.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { endedStatus, queuedStatus, type TaskStatus } from "../tasks/status.ts";
-import { readSummaries, type ReadHeads } from "./result-summaries.ts";
+import { ResultSummaries } from "./result-summaries.ts";
 import { StreamDigest, type Shortcut } from "./stream-digest.ts";
 import { keyedId } from "../tasks/keyed-task.ts";
 import { noneWithoutStream } from "../../transport/jetstream/error.ts";
@@ -35,8 +35,6 @@ export class TaskDigest {
   readonly streams: readonly StreamDigest<Entry>[];
   /** The running tasks by id, as last reported by their hosts. */
   working: ReadonlyMap<string, HostReport> = new Map();
-  /** Set if the latest search can read headers alone. */
-  heads: ReadHeads | undefined;
   readonly #services: TaskServices;
   readonly #queued: StreamDigest<Entry>;
   readonly #ended: StreamDigest<Entry>;
@@ -63,11 +61,8 @@ export class TaskDigest {
         shortcut,
       );
     this.#queued = digest(store.tasks, ofQueued);
-    this.#ended = digest(
-      store.results,
-      ofResult,
-      (...range) => this.heads && readSummaries(services, this.heads, ...range),
-    );
+    const summaries = new ResultSummaries(services);
+    this.#ended = digest(store.results, ofResult, (...range) => summaries.read(...range));
     this.#dead = digest(store.dead, (message) => ofLetter(summarize(message)));
     this.streams = [this.#queued, this.#ended, this.#dead];
   }

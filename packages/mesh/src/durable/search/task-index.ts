@@ -19,7 +19,6 @@ import { clearStatus, workedOn } from "../tasks/status.ts";
 import { KEEP_MS } from "./stream-digest.ts";
 import { TaskDigest, type FoundTask } from "./task-digest.ts";
 import { matcherOf, type TaskFilter } from "./task-filter.ts";
-import type { ReadHeads } from "./result-summaries.ts";
 
 /** Options of `mesh.tasks.search`. */
 export interface TaskQuery extends TaskFilter, Pick<ListOptions, "signal" | "onPartial"> {
@@ -33,8 +32,6 @@ export interface TaskQuery extends TaskFilter, Pick<ListOptions, "signal" | "onP
   readonly onlyTasks?: boolean;
   /** @internal True to read no earlier results, except those of the tasks with the key `text`. */
   readonly byKey?: boolean;
-  /** @internal Lets the search read headers in place of large results. */
-  readonly heads?: ReadHeads;
 }
 
 export type FoundEvent = NonNullable<FoundTasks["events"]>[number];
@@ -209,7 +206,6 @@ export class TaskIndex {
     const { state, signal } = query;
     const place = this.#place(services);
     const { digest, inTurn } = place;
-    digest.heads = query.heads;
     await inTurn(() => (state === "dead" ? digest.catchUpLetters() : digest.catchUp()));
     if (query.byKey) await inTurn(() => digest.readResultsOf(query.text ?? ""));
     const asked = state === "dead" ? undefined : digest.askHosts();

@@ -32,8 +32,6 @@ export const EVENT = "Plexus-Event"; // JSON of the event that the task handles
 export const VERBATIM = "Plexus-Verbatim"; // present if the input has the very bytes of its event
 export const LINKS = "Plexus-Links"; // the recorded traceparents of a group's events
 export const QUEUED = "Plexus-Queued"; // on an event's result: when its task was made, in ms
-/** On a result with a large output: its envelope without the output, for searches. */
-export const SUMMARY = "Plexus-Summary";
 export const UNREADABLE = "Plexus-Unreadable"; // why the task's event cannot be read; dropped once the event or a corrected input can be read
 export const TURN = "Plexus-Turn"; // present if a dispatcher has given the task its key's turn; a dead letter does not keep it
 export const DEBOUNCED = "debounced"; // the value of that header if the dispatcher has also applied the flow's debounce

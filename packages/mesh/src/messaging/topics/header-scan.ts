@@ -1,4 +1,6 @@
 import { MeshError, isMeshError, settledWithin } from "@plexus/core";
+import type { StoreClient } from "../../runtime/store-client.ts";
+import type { CursorStore } from "../../transport/stores/cursor-store.ts";
 import { StreamCursor } from "../../runtime/stream-cursor.ts";
 import type { Kept } from "../../transport/connection/guard.ts";
 import { isExpiryMarker } from "./read-stored.ts";
@@ -18,18 +20,16 @@ const PATIENCE_MS = 60_000;
 const WIDER = 4;
 const MAX_SPAN = 32_000;
 
-/** Reads the subjects and headers of the events in a range of sequences, oldest first. */
-export async function readHeads(
-  services: TopicServices,
+/** Reads the subjects and headers in a range of a stream through a consumer, oldest first. */
+export async function scanHeads(
+  services: StoreClient<CursorStore>,
   { stream, subject }: EventSource,
   first: number,
   last: number,
+  patienceMs = PATIENCE_MS,
 ): Promise<EventHead[]> {
   const heads: EventHead[] = [];
   if (last < first) return heads;
-  const keep = (event: Kept): void => {
-    if (event.sequence <= last && !isExpiryMarker(event)) heads.push(event);
-  };
   const { promise, resolve, reject } = Promise.withResolvers<void>();
   const cursor: StreamCursor = new StreamCursor(
     services,
@@ -39,7 +39,7 @@ export async function readHeads(
       caughtUp: resolve,
       failed: reject,
       take(delivery) {
-        keep(delivery);
+        if (delivery.sequence <= last && !isExpiryMarker(delivery)) heads.push(delivery);
         if (delivery.sequence >= last) resolve();
         else cursor.release(delivery);
       },
@@ -48,20 +48,33 @@ export async function readHeads(
   );
   cursor.open().catch(reject);
   try {
-    if (!(await settledWithin(promise, PATIENCE_MS)))
-      throw new MeshError("TIMEOUT", `Stream ${stream} has not sent its events in time.`);
+    if (!(await settledWithin(promise, patienceMs)))
+      throw new MeshError("TIMEOUT", `Stream ${stream} has not sent its headers in time.`);
     await promise;
+  } finally {
+    await cursor.end();
+  }
+  return heads;
+}
+
+/** Reads the subjects and headers of the events in a range of sequences, oldest first. */
+export async function readHeads(
+  services: TopicServices,
+  source: EventSource,
+  first: number,
+  last: number,
+): Promise<EventHead[]> {
+  try {
+    return await scanHeads(services, source, first, last);
   } catch (error) {
     // A role with `where` may create no such consumer, and an account may have none to spare.
     if (!isMeshError(error, "UNAUTHORIZED") && !isMeshError(error, "LIMIT_EXCEEDED")) throw error;
-    heads.length = 0;
-    for (let from = first; from <= last;) {
-      const event = await services.js.next(stream, subject, from);
-      if (event) keep(event);
-      from = (event?.sequence ?? last) + 1;
-    }
-  } finally {
-    await cursor.end();
+  }
+  const heads: EventHead[] = [];
+  for (let from = first; from <= last;) {
+    const event = await services.js.next(source.stream, source.subject, from);
+    if (event && event.sequence <= last && !isExpiryMarker(event)) heads.push(event);
+    from = (event?.sequence ?? last) + 1;
   }
   return heads;
 }

@@ -154,6 +154,7 @@ const RULES: Readonly<Record<Right, Rule>> = {
   deadLetters(allow, grant) {
     const { root, stream } = allow.subjectsOf(grant.name);
     submit(allow, grant);
+    scanResults(allow, grant);
     allow.request("STREAM.PURGE", stream("dead"), stream("results"));
     allow.publish(`${root}.dead.${grant.name}.>`, `${root}.dead.barrier.*`);
   },
@@ -228,6 +229,12 @@ function readTasks(allow: AllowedSubjects, { name }: Grant): void {
   allow.publish(`${root}.ctl.task.find`);
   allow.subscribe(`${root}.ctl.tasks.*`, `${root}.ctl.results.*`, `${root}.ctl.recorded.>`);
   allow.subscribe(`${root}.ctl.task.cancel`);
+}
+
+/** Lets a search read the headers of results, which only a consumer delivers without the outputs. */
+function scanResults(allow: AllowedSubjects, { name, letters }: Grant): void {
+  const { root, stream } = allow.subjectsOf(name);
+  if (!letters) allow.consume(stream("results"), `${root}.>`);
 }
 
 function submit(allow: AllowedSubjects, grant: Grant): void {
@@ -323,6 +330,7 @@ function read(allow: AllowedSubjects, grant: Grant): void {
   if (kind === "bucket") allow.watchedBucket(name);
   else if (kind === "agent") {
     readTasks(allow, grant);
+    scanResults(allow, grant);
     if (grant.replays) allow.read(allow.subjectsOf(name).stream("effects"));
   } else if (kind === "state") {
     allow.read(`${mesh}-state-${name}`);
