@@ -484,12 +484,13 @@ export type { ConversationAddress, ConversationOwner } from "./conversations/add
 export { ASSISTANT_PREFIX, assistantContract, assistantOf } from "./conversations/contract.ts";
 // oxfmt-ignore
 export type {
-  AnswerEntry, ConversationCall, ConversationEntry, DeletedEntry, MessageContext, MessageEntry, OpenQuestion,
+  AnswerEntry, ConversationCall, DeletedEntry, MessageContext, MessageEntry, OpenQuestion,
   QuestionEntry, RegenerateEntry, ReplyEntry, SteerEntry, ToolResultEntry, TurnCost, TurnEndEntry,
-  ReportEntry, TurnStartEntry, TurnStatus, VisibleEntry, WhileBusy, WithdrawalEntry,
+  ReportEntry, TurnStartEntry, TurnStatus, WhileBusy, WithdrawalEntry,
   RewindEntry,
   HeldText, LeftOut, SettledQuestion,
 } from "./conversations/entry.ts";
+export type { ConversationEntry, VisibleEntry } from "./conversations/log-record.ts";
 export type {
   AskingAssistant,
   HandoffEntry,

@@ -1,10 +1,10 @@
-import { jsonDigest, MeshError, isMeshError, runningHandler, tracing } from "@plexus/core";
+import { jsonDigest, MeshError, isMeshError } from "@plexus/core";
 import type { z } from "zod";
 import type { Models, ModelsOptions, ObjectOptions } from "./models-api.ts";
 import { interception, namesMcpServers } from "./call-interceptor.ts";
 import { ofFinalAnswers } from "./answers/check.ts";
 import { CheckedRoute } from "./routing/checked-route.ts";
-import { CallTime, outageWarner } from "./base/call-time.ts";
+import { outageWarner } from "./base/call-time.ts";
 import { quoteOf, type Quote } from "./routing/quote.ts";
 import { AnswerStream } from "./routing/answer-stream.ts";
 import {
@@ -28,7 +28,7 @@ import { OpenGroups } from "./routing/open-groups.ts";
 import { groupsOf } from "./routing/environment.ts";
 import { Failure } from "./base/failure.ts";
 import { newMember, type Fleet } from "./base/fleet.ts";
-import { checkGroups, timeoutOf, type Group } from "./routing/group.ts";
+import { checkGroups, type Group } from "./routing/group.ts";
 import { Health } from "./routing/health.ts";
 import { LlmMetrics } from "./routing/metrics.ts";
 import { localFleet } from "./base/local-fleet.ts";
@@ -38,13 +38,13 @@ import { sorted } from "./answers/misplaced.ts";
 import { ownPrices } from "./providers/own-prices.ts";
 import { routesOf } from "./routing/routes-option.ts";
 import { OutageWaits } from "./resilience/outage-waits.ts";
-import { Route, type Call, type Check } from "./routing/route.ts";
+import { Route, type Check } from "./routing/route.ts";
 import { JsonForm, repairRequest } from "./answers/structured.ts";
-import { CallCost, UsageMeter } from "./routing/metering.ts";
+import { UsageMeter } from "./routing/metering.ts";
 import { runTools, type LoopAnswer, type LoopAsk, type LoopOptions } from "./tools/loop.ts";
 import { idleBudgets } from "./spending/idle-budgets.ts";
 import { UsageLedger } from "./spending/usage-ledger.ts";
-import { beginModelSpan } from "./routing/model-span.ts";
+import { beginCall, type CallServices, type OpenCall } from "./begin-call.ts";
 
 export type { Models, ModelsOptions, ObjectOptions };
 
@@ -88,7 +88,7 @@ class OpenModels implements Models {
   readonly #log: Log;
   readonly #usage: UsageLedger;
   readonly #calls: CallLog | undefined;
-  readonly #refusals: Refusals;
+  readonly #services: CallServices;
   readonly #cache: Cache;
   readonly #metrics: LlmMetrics;
   readonly #route: CheckedRoute;
@@ -107,7 +107,7 @@ class OpenModels implements Models {
     checkBudgets(options.budgets ?? {});
     checkNumber("INVALID_CONTRACT", "maxTokens", maxTokens, "a whole number, 1 or more");
     this.#calls = openCallLog(fleet, log, options.calls);
-    this.#refusals = new Refusals(budgetBucket(fleet));
+    const refusals = new Refusals(budgetBucket(fleet));
     const metrics = new LlmMetrics(fleet);
     this.#metrics = metrics;
     for (const text of idleBudgets(options.budgets ?? {})) log.warn({}, text);
@@ -147,6 +147,15 @@ class OpenModels implements Models {
       onOutage,
     });
     this.#route = new CheckedRoute({ route, groups, metrics, usage });
+    const { signal: closing } = this.#closing;
+    this.#services = {
+      fleet,
+      groups: this.#groups,
+      metrics,
+      calls: this.#calls,
+      refusals,
+      closing,
+    };
   }
 
   async open(): Promise<void> {
@@ -340,59 +349,11 @@ class OpenModels implements Models {
     return jsonDigest({ models, request, ...(cacheScope !== undefined && { cacheScope }) });
   }
 
-  #call(
-    route: string,
-    group: Group,
-    request: ModelRequest,
-    options: CallOptions,
-  ): { call: Call; end: (answer: Answer | undefined, error?: unknown) => void } {
+  #call(route: string, group: Group, request: ModelRequest, options: CallOptions): OpenCall {
     if (interception.current && namesMcpServers(request, this.#groups.reachable(group)))
       interception.current.refuseMcpServers();
     options = interception.current?.options(this.quote(route, ONE_TOKEN), options) ?? options;
-    const { timeout, wait, agent = route, run, confirm = false, idempotencyKey } = options;
-    const { tenant = runningHandler.tenant() } = options;
-    const handling = this.#fleet.handling?.();
-    const time = new CallTime({
-      ...timeoutOf(timeout, group, this.#groups.strong(group)),
-      wait,
-      handlerMs: handling?.leftMs ?? Infinity,
-    });
-    const signals = [time.signal, this.#closing.signal];
-    if (handling) signals.push(handling.signal);
-    const step = tracing.attempt();
-    const call: Call = {
-      signal: AbortSignal.any(options.signal ? [options.signal, ...signals] : signals),
-      time,
-      scope: {
-        agent,
-        ...(tenant === undefined ? {} : { tenant }),
-        ...(run === undefined ? {} : { run }),
-        ...(options.budget && { budget: options.budget }),
-        ...(options.reserve && { reserve: options.reserve }),
-      },
-      cost: new CallCost(),
-      confirm,
-      thread: step && `${step.graph}\0${step.thread}`,
-      ...(idempotencyKey === undefined ? {} : { idempotencyKey }),
-    };
-    const { client } = this.#fleet;
-    const endSpan = beginModelSpan(client, agent, group, this.#groups.deployments, request.embed);
-    const [ledger, recordExpense] = [runningHandler.ledger(), this.#fleet.expenses?.()];
-    const logEnd = this.#calls?.begin(agent, group.name, request, call.cost);
-    return {
-      call,
-      end: (answer, error) => {
-        time.end();
-        const code = isMeshError(error) ? error.code : "AGENT_FAILED";
-        this.#metrics.call(group.name, answer ? "ok" : code);
-        endSpan?.(answer, error);
-        logEnd?.(answer, error);
-        if (error) void this.#refusals.note(error);
-        ledger?.charge(call.cost.nanoUsd, call.cost.unpriced);
-        recordExpense?.(call.cost);
-        options.onCharge?.(call.cost.charge);
-      },
-    };
+    return beginCall(this.#services, route, group, request, options);
   }
 }
 

@@ -1,5 +1,3 @@
-import { randomUUID } from "node:crypto";
-import { setTimeout as sleep } from "node:timers/promises";
 import {
   RetentionPolicy,
   type ConsumerInfo,
@@ -8,7 +6,6 @@ import {
 } from "@nats-io/jetstream";
 import { MeshError, type ResolvedDurability, type Subjects, createSubjects } from "@plexus/core";
 import { ignoring } from "../../base/expected-errors.ts";
-import { nowMs } from "../../base/clock.ts";
 import { BrokerClock } from "../jetstream/broker-clock.ts";
 import type { Expectation, JetStream } from "../jetstream/jetstream.ts";
 import type { StoredMessage } from "../jetstream/stored-message.ts";
@@ -18,6 +15,7 @@ import { QueueCapacity, watermarksOf, type Queued } from "../streams/queue-capac
 import { tryUpdate } from "../streams/streams.ts";
 import { isPool, laneConfig, laneName, laneOf, type TaskLane } from "./task-lane.ts";
 import { FIRST_ONLY, queueConfig } from "./task-streams.ts";
+import { consistentRead } from "./consistent-read.ts";
 import { LaneListing } from "./lane-listing.ts";
 import { ObjectBucket } from "./object-bucket.ts";
 import { LazyStore, unlessUnprovided } from "./lazy-store.ts";
@@ -25,13 +23,6 @@ import { isDecidedConflict, isNoConsumer, noneWithoutStream } from "../jetstream
 import { assertMoved, markedIf, unmark } from "../streams/move-mark.ts";
 
 const NS_PER_MS = 1_000_000;
-const LAG_MS = 10; // pause before asking a lagging replica again
-const LAGGING_MS = 5_000; // time allowed for a broker that hung to catch up
-const CLEARING_MS = 60_000; // an election takes 4 to 9 s, and a busy machine may need several
-const CLEAR_AGAIN_MS = 500;
-/** The subject token of the marker messages (barriers) that consistent reads write to the task streams. No task has such a subject. */
-const BARRIER = "barrier";
-const EXPIRING = { headers: { "Nats-TTL": "15s" } };
 const NOTHING = new Uint8Array(0);
 
 /** A task as the broker holds it: its result once it has one, and until then its queued message. */
@@ -229,41 +220,11 @@ export class TaskStore extends LazyStore {
     return noneWithoutStream(this.#js.last(this.tasks, this.#queuedAt(task)));
   }
 
-  /**
-   * A strongly consistent read of a subject's last message. In a cluster it first writes a barrier, which a majority confirms, so a replica
-   * that has the barrier has every earlier confirmed write. Rejects with `TIMEOUT` or `NOT_CONNECTED` if none catches up.
-   */
-  async certainly(stream: string, subject: string): Promise<StoredMessage | undefined> {
-    if (!this.#link.clustered) return this.#js.last(stream, subject);
-    const [covered = ""] = (await this.#js.info(stream)).config.subjects;
-    const barrier = covered.replace(">", `${BARRIER}.${randomUUID()}`);
-    const expires = this.isolated && stream === this.tasks; // a role that only reads may not purge the barrier
-    try {
-      const sequence = await this.#js.publish(barrier, NOTHING, expires ? EXPIRING : {});
-      for (const giveUpAt = nowMs() + LAGGING_MS; nowMs() < giveUpAt;) {
-        // The loop repeats only if the answering replica is behind.
-        const found = await this.#js.lastOf(stream, [subject, barrier]);
-        if (found.some((message) => message.sequence === sequence)) {
-          return found.findLast((message) => message.sequence !== sequence);
-        }
-        await sleep(LAG_MS);
-      }
-      throw new MeshError("TIMEOUT", `No broker has caught up with stream ${stream}.`);
-    } finally {
-      if (stream === this.tasks && !expires) void this.#clear(barrier); // the other streams expire their barriers by age
-    }
-  }
-
-  /** Removes a consistent read's marker message from the task stream, retrying while the stream has no leader. */
-  async #clear(barrier: string): Promise<void> {
-    for (const giveUpAt = nowMs() + CLEARING_MS; nowMs() < giveUpAt && !this.#link.closed;) {
-      try {
-        await this.#js.purge(this.tasks, barrier);
-        return;
-      } catch {
-        await sleep(CLEAR_AGAIN_MS, undefined, { ref: false });
-      }
-    }
+  /** A strongly consistent read of a subject's last message: see {@link consistentRead}. */
+  certainly(stream: string, subject: string): Promise<StoredMessage | undefined> {
+    const inQueue = this.isolated ? "ttl" : "purge"; // a role that only reads may not purge
+    const removal = stream === this.tasks ? inQueue : "max-age";
+    return consistentRead(this.#link, this.#js, { stream, subject, removal });
   }
 
   /** True if the queue has a size limit, so that a retry may find no room. */
