@@ -74,17 +74,23 @@ async function capped(site: Site, isolated: boolean): Promise<Measurement[]> {
   ];
 }
 
-/** The first host dispatches. It has one slot, so that the second runs nearly all handlers. */
+/** A hash of the instances' random ids chooses the dispatcher, so half of all pairs of hosts fit. */
 async function oneListener(site: Site): Promise<Measurement[]> {
+  for (let pair = 0; ; pair++) {
+    const figures = await pairOfHosts({ ...site, namespace: `${site.namespace}-${pair}` });
+    if (figures) return figures;
+  }
+}
+
+/** The first host must dispatch. It has one slot, so that the second runs nearly all handlers. */
+async function pairOfHosts(site: Site): Promise<Measurement[] | undefined> {
   await using dispatcher = Remote.start<Listeners>("listeners");
   await using worker = Remote.start<Listeners>("listeners");
   await dispatcher.ask("host", site, 1, false, 1);
   await dispatcher.ask("begin", 4);
-  // A hash of the instances' random ids chooses the dispatcher, so half of these attempts succeed.
-  do {
-    await worker.ask("host", site, 1, false, 256);
-    await worker.ask("handle", 20);
-  } while (await worker.ask("drainIfDispatching"));
+  await worker.ask("host", site, 1, false, 256);
+  await worker.ask("handle", 20);
+  if (await worker.ask("isDispatching")) return undefined;
   await worker.ask("begin", KEYS_OF_ONE);
   await sleep(WARM_MS);
   const { figures, rates, hostCores } = await measure(site, [dispatcher, worker]);

@@ -1,6 +1,6 @@
 import { EventEmitter, on } from "node:events";
 import { agent, topic } from "@plexus/core";
-import { connect, type Hosted, type Mesh } from "@plexus/mesh";
+import { connect, type Mesh } from "@plexus/mesh";
 import { z } from "zod";
 import { sleep } from "../clock.ts";
 import type { Place } from "../contenders/contender.ts";
@@ -10,7 +10,7 @@ const Order = z.object({ customer: z.string(), text: z.string() });
 const TEXT = "x".repeat(300);
 
 const hosted: { handled: number; readonly due: EventEmitter }[] = [];
-let last: { readonly mesh: Mesh; readonly instance: Hosted };
+let last: Mesh;
 
 /** Hosts a listener with a topic and a connection of its own. Each handled event is replaced. */
 async function listen(place: Place, name: string, isolated: boolean, taskConcurrency: number) {
@@ -19,7 +19,7 @@ async function listen(place: Place, name: string, isolated: boolean, taskConcurr
   const Orders = topic(`${name}.{customer}`, { schema: Order, durable: true });
   const listener = { handled: 0, due: new EventEmitter() };
   hosted.push(listener);
-  const instance = await mesh.host(
+  await mesh.host(
     agent(name, { capabilities: { sort: { on: Orders } } }),
     {
       async sort({ customer }, context) {
@@ -30,7 +30,7 @@ async function listen(place: Place, name: string, isolated: boolean, taskConcurr
     },
     { taskConcurrency },
   );
-  last = { mesh, instance };
+  last = mesh;
   // This loop publishes outside the handler, so that an event is not a follow-up of the last one.
   // A failed publication ends the process, and with it the sample.
   void (async () => {
@@ -56,13 +56,9 @@ const listeners = {
   async begin(keys: number) {
     for (const { due } of hosted) for (let key = 0; key < keys; key++) due.emit("key", `c${key}`);
   },
-  /** Drains the last instance if it has dispatched events, and says whether it had. */
-  async drainIfDispatching() {
-    const metrics = await last.mesh.metrics.metrics();
-    if (!/^plexus_events_received_total\{.*\} [1-9]/m.test(metrics)) return false;
-    await last.instance.drain();
-    hosted.pop();
-    return true;
+  /** True if the last instance has dispatched events. */
+  async isDispatching() {
+    return /^plexus_events_received_total\{.*\} [1-9]/m.test(await last.metrics.metrics());
   },
   /** Resolves when each listener has handled so many events. */
   async handle(events: number) {
