@@ -1,7 +1,7 @@
 import type { ConversationEntry, ThreadCall } from "@plexus/core";
 import type { OwnedLog } from "../../packages/assistant/src/host/owned-log.ts";
 import * as decide from "../../packages/assistant/src/jobs/decisions.ts";
-import type { NewJob } from "../../packages/assistant/src/log/job-commands.ts";
+import type { NewJob } from "../../packages/assistant/src/log/protocol/job-commands.ts";
 import type { JobRecord } from "../../packages/assistant/src/log/jobs.ts";
 import { apply } from "../../packages/assistant/src/log/state.ts";
 import { fold, start } from "./entries.ts";

@@ -9,8 +9,8 @@ import type {
   CommandInput,
   CommandOutput,
   ConversationCommands,
-} from "../../packages/assistant/src/log/commands.ts";
-import type { Frame } from "../../packages/assistant/src/log/frames.ts";
+} from "../../packages/assistant/src/log/protocol/commands.ts";
+import type { Frame } from "../../packages/assistant/src/log/protocol/frames.ts";
 import type { ConversationState } from "../../packages/assistant/src/log/state.ts";
 import { readToolList } from "../../packages/assistant/src/tool-list.ts";
 import { runTurn } from "../../packages/assistant/src/turn/turn.ts";

@@ -13,7 +13,7 @@ import {
 import type { MemoryContract, ModelSpec } from "@plexus/llm";
 import type { z } from "zod";
 import { checkJobOptions, type AssistantJobs } from "./job-options.ts";
-import { WHILE_BUSY } from "./log/command-inputs.ts";
+import { WHILE_BUSY } from "./log/protocol/command-inputs.ts";
 import type { ModelSettings } from "./log/definition.ts";
 import type { AssistantShow } from "./log/shown.ts";
 import {

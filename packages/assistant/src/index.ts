@@ -10,7 +10,7 @@ export type { AssistantBudget, AssistantCheck, AssistantChecks, CheckVerdict } f
 export type { AssistantTitle } from "./options.ts";
 export type { ModelSettings } from "./log/definition.ts";
 export type { ToolApproval, ToolApprovalStatus } from "./stream-text-options.ts";
-export type { ConversationMetadata } from "./log/detail-inputs.ts";
+export type { ConversationMetadata } from "./log/protocol/detail-inputs.ts";
 export type { ConversationDetails, Feedback } from "./client/details.ts";
 export type { AssistantShow } from "./log/shown.ts";
 export type { AiSdkTool } from "./ai-sdk/definition.ts";

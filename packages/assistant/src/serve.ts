@@ -18,7 +18,7 @@ import { JobHost } from "./jobs/host.ts";
 import { noteServed } from "./jobs/placement.ts";
 import { closingJobs } from "./jobs/remote-work.ts";
 import { reviewer } from "./jobs/review.ts";
-import { framesTopic } from "./log/frames.ts";
+import { framesTopic } from "./log/protocol/frames.ts";
 import { shownBy } from "./log/shown.ts";
 import { hasCalledOff } from "./team/callers.ts";
 import { takeCancelRequests } from "./team/cancel-requests.ts";

@@ -348,7 +348,7 @@ export {
   runningWaiters,
   silence,
   type Waiter,
-} from "./base/silence.ts";
+} from "./base/ambient/silence.ts";
 export { WorkEnd, currentStep, type WorkExecution } from "./resilience/work-end.ts";
 export { WorkTimeout, enclosingTimeouts } from "./resilience/work-timeout.ts";
 export {
@@ -356,9 +356,9 @@ export {
   type ModelBudgets,
   type RunChild,
   type RunningRun,
-} from "./base/running-handler.ts";
+} from "./base/ambient/running-handler.ts";
 export { omissible, type Omissible } from "./base/omissible.ts";
-export { tracedTool } from "./base/traced-tool.ts";
+export { tracedTool } from "./base/ambient/traced-tool.ts";
 export { unlimitedFetch } from "./base/unlimited-fetch.ts";
 export {
   inSpan,
@@ -368,7 +368,7 @@ export {
   type OpenSpan,
   type SpanAttributes,
   type SpanStart,
-} from "./base/tracing.ts";
+} from "./base/ambient/tracing.ts";
 export { rejectAtCaller } from "./base/caller-stack.ts";
 export { checkAuditEvent, timedEvent } from "./contracts/audit-event.ts";
 export type { AuditEvent, TimedEvent } from "./contracts/audit-event.ts";

@@ -49,7 +49,7 @@ export type { CallLogOptions } from "./calls/call-log.ts";
 export { readModelCalls, type ModelCallFilter } from "./calls/read-calls.ts";
 export { MODEL_CALLS, type ModelCall } from "./calls/record.ts";
 export type { RedactionRule } from "./calls/redaction.ts";
-export type { Prices } from "./providers/own-prices.ts";
+export type { Prices } from "./providers/prices/own-prices.ts";
 export { WaitingCap, type Reserve } from "./spending/waiting-cap.ts";
 export { isExhausted } from "./spending/exhaustion.ts";
 export { closeBreaker, readHealth } from "./routing/health.ts";

@@ -8,7 +8,7 @@ import type { Log } from "./base/log.ts";
 import type { Usage } from "./base/model.ts";
 import type { OwnLimits } from "./routing/open-groups.ts";
 import type { CallLogOptions, CallsOfThread } from "./calls/call-log.ts";
-import type { Prices } from "./providers/own-prices.ts";
+import type { Prices } from "./providers/prices/own-prices.ts";
 import type { AnswerStream } from "./routing/answer-stream.ts";
 import type { GroupOptions } from "./routing/group.ts";
 import type { ModelSpec } from "./routing/model-names.ts";

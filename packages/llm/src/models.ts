@@ -35,7 +35,7 @@ import { localFleet } from "./base/local-fleet.ts";
 import { silentLog, type Log } from "./base/log.ts";
 import type { ModelReply, ModelRequest } from "./base/model.ts";
 import { sorted } from "./answers/misplaced.ts";
-import { ownPrices } from "./providers/own-prices.ts";
+import { ownPrices } from "./providers/prices/own-prices.ts";
 import { routesOf } from "./routing/routes-option.ts";
 import { OutageWaits } from "./resilience/outage-waits.ts";
 import { Route, type Check } from "./routing/route.ts";

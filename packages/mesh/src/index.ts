@@ -61,8 +61,8 @@ export type {
 } from "./transport/diagnosis/broker-probe.ts";
 export type { BrokerUser } from "./transport/diagnosis/broker-questions.ts";
 export type { Account } from "./transport/streams/account.ts";
-export { permissionTable } from "./transport/connection/permissions.ts";
-export type { Activity, Permission, PermissionScope } from "./transport/connection/permissions.ts";
+export { permissionTable } from "./transport/permissions/permissions.ts";
+export type { Activity, Permission, PermissionScope } from "./transport/permissions/permissions.ts";
 export { orphanedBytes } from "./transport/streams/orphans.ts";
 export { shortStreams } from "./transport/streams/short-streams.ts";
 export type { ShortStream } from "./transport/streams/replicas.ts";
@@ -70,7 +70,7 @@ export { shutdownSignal } from "./hosting/shutdown-signal.ts";
 export type { Call, Client, ClientOptions } from "./messaging/calls/client.ts";
 export type { CallOptions } from "./messaging/calls/route.ts";
 export { FIGURE_ORDERS, greatestFirst } from "./observation/figures/order.ts";
-export type { WorkKind } from "./base/activity.ts";
+export type { WorkKind } from "./base/metrics/activity.ts";
 export type { FiguresOptions } from "./api/agents.ts";
 export type {
   AgentFigures,
@@ -158,7 +158,7 @@ export type {
   WriteStateOptions,
 } from "./data/state/shared-state.ts";
 export type { ReadStateOptions } from "./data/state/reads.ts";
-export type { Meter } from "./base/meter.ts";
+export type { Meter } from "./base/metrics/meter.ts";
 export type { Lease, LeaseOptions } from "./data/leases/lease.ts";
 export type { Lock, LockInfo, LockOptions } from "./data/leases/locks.ts";
 export type { LockWaiter } from "./data/leases/lock-queue.ts";
@@ -175,8 +175,8 @@ export type {
 export type { CommandOptions } from "./durable/entities/command-route.ts";
 export type { EntityContext } from "./durable/entities/command-scope.ts";
 export type { ShardInfo } from "./data/partitions/shards.ts";
-export type { Obstacle } from "./transport/connection/active-refusals.ts";
-export { whatStops } from "./runtime/stopped-hosts.ts";
+export type { Obstacle } from "./transport/permissions/active-refusals.ts";
+export { whatStops } from "./runtime/control/stopped-hosts.ts";
 export type { InstanceInfo, MembershipChange } from "./runtime/directory.ts";
 export type { HttpOptions } from "./hosting/health-server.ts";
 export type { TappedMessage } from "./runtime/tap.ts";
@@ -267,7 +267,7 @@ export type {
 } from "./durable/questions/question.ts";
 export { choicesOf, type QuestionChoice } from "./durable/questions/choices.ts";
 export { localPerson } from "./durable/questions/local-person.ts";
-export { acknowledgmentsV2, flowControlV2 } from "./transport/connection/permissions.ts";
+export { acknowledgmentsV2, flowControlV2 } from "./transport/permissions/permissions.ts";
 export { eventFromJson } from "./messaging/topics/json-event.ts";
 export type { EmitOptions } from "./base/context.ts";
 export type { HandledEvent, ListenerContext } from "./messaging/calls/listener-context.ts";

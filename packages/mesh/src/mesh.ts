@@ -52,7 +52,7 @@ import type { JournalCatalog } from "./data/journals/transfer.ts";
 import type { Lease, LeaseOptions } from "./data/leases/lease.ts";
 import type { Lock, LockInfo, LockOptions } from "./data/leases/locks.ts";
 import type { Logger } from "./base/log.ts";
-import { createMeter, type Meter } from "./base/meter.ts";
+import { createMeter, type Meter } from "./base/metrics/meter.ts";
 import type { AnyHandler } from "./messaging/calls/served-call.ts";
 import type { Wanted } from "./durable/tasks/offers.ts";
 import type { Projection, ProjectionSpec } from "./data/journals/projection.ts";

@@ -1,6 +1,6 @@
 import { MeshError, canonicalJson, errorText, toJson, type MessageContext } from "@plexus/core";
 import { resultOfGenerator, type JsonSchema, type Tool, type ToolContext } from "@plexus/llm";
-import type { BindableTool, CallSite } from "../turn/bound-tool.ts";
+import type { BindableTool, CallSite } from "../turn/tools/bound-tool.ts";
 import {
   providerOf,
   type AiSdkTool,

@@ -14,7 +14,7 @@ import type { Log } from "@plexus/llm";
 import type { Mesh } from "@plexus/mesh";
 import type { Assistant } from "../assistant.ts";
 import { importedEntries } from "../formats/import.ts";
-import { INPUTS, parse } from "../log/command-inputs.ts";
+import { INPUTS, parse } from "../log/protocol/command-inputs.ts";
 import type { HostAccess } from "../host/conversation-host.ts";
 import type { OwnedLog } from "../host/owned-log.ts";
 import { COPIED, COPYING, type Origin } from "../log/copy.ts";

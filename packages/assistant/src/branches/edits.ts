@@ -8,12 +8,12 @@ import {
 import type { Assistant } from "../assistant.ts";
 import { findOnAnyBranch } from "../client/backwards.ts";
 import { decisions } from "../host/commands.ts";
-import { INPUTS, parse } from "../log/command-inputs.ts";
+import { INPUTS, parse } from "../log/protocol/command-inputs.ts";
 import type { HostAccess } from "../host/conversation-host.ts";
 import { stopIfOvertaken } from "../host/delayed-inputs.ts";
 import type { OwnedLog } from "../host/owned-log.ts";
 import { rewindReceipt } from "../log/branch.ts";
-import type { Taken } from "../log/commands.ts";
+import type { Taken } from "../log/protocol/commands.ts";
 import { digestOf, type ConversationState } from "../log/state.ts";
 import { firstAskedBy } from "./colleagues.ts";
 import { cutBefore, cutBehind, findAnswer, findMessage } from "./cut.ts";

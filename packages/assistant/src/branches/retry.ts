@@ -5,9 +5,9 @@ import type { HostAccess } from "../host/conversation-host.ts";
 import { withCallsReopened } from "../host/open-calls.ts";
 import { resuming, resumptionOf, resumptionOfCalls } from "../host/resumption.ts";
 import { WITHHELD } from "../log/branch.ts";
-import { INPUTS, parse } from "../log/command-inputs.ts";
+import { INPUTS, parse } from "../log/protocol/command-inputs.ts";
 import { ownJobs } from "../log/jobs.ts";
-import { postponedCalls } from "../turn/postponed-calls.ts";
+import { postponedCalls } from "../turn/tools/postponed-calls.ts";
 import { stateAt } from "./cut.ts";
 
 /** The command `retry`, which takes up the work of a dead letter. It does nothing if that work was deleted, abandoned or done since. */

@@ -17,13 +17,13 @@ import {
 } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import type { Assistant } from "../assistant.ts";
-import type { GivenAnswer } from "../log/commands.ts";
+import type { GivenAnswer } from "../log/protocol/commands.ts";
 import {
   DETAIL_INPUTS,
   checkDetail,
   metadataInput,
   type ConversationMetadata,
-} from "../log/detail-inputs.ts";
+} from "../log/protocol/detail-inputs.ts";
 import { contextIn } from "../log/message-context.ts";
 import {
   assertOptions,

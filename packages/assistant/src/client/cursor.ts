@@ -7,8 +7,8 @@ import {
   type VisibleEntry,
 } from "@plexus/core";
 import type { Recorded } from "@plexus/workflow";
-import type { Draft } from "../log/commands.ts";
-import { piecesIn } from "../log/draft-pieces.ts";
+import type { Draft } from "../log/protocol/commands.ts";
+import { piecesIn } from "../log/protocol/draft-pieces.ts";
 import type { ConversationEvent } from "./events.ts";
 
 const POSITION = /^(\d{1,15})(?:\.([1-9]\d{0,9})\.([\da-z]{1,7}))?$/;

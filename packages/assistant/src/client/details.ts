@@ -1,5 +1,5 @@
 import type { ErrorCode, Rating, WaitReason } from "@plexus/core";
-import type { ConversationMetadata } from "../log/detail-inputs.ts";
+import type { ConversationMetadata } from "../log/protocol/detail-inputs.ts";
 import { detailsOf } from "../log/details.ts";
 import { readState } from "../log/state.ts";
 import type { Source } from "./source.ts";

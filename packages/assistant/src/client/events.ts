@@ -1,5 +1,5 @@
 import type { DataPart, PartPiece, TurnEndEntry, VisibleEntry } from "@plexus/core";
-import type { Progress } from "../log/frames.ts";
+import type { Progress } from "../log/protocol/frames.ts";
 
 /** The next piece of the model's streamed text. The pieces since the last `reply` add up to the `text` of the next `reply`. */
 export interface TextPiece {

@@ -4,7 +4,7 @@ import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import * as log from "../../../../test/support/entries.ts";
 import { sized } from "../../../../test/support/size.ts";
-import { visible } from "../log/frames.ts";
+import { visible } from "../log/protocol/frames.ts";
 import { readPage, readRest, type HistoryPage } from "./history.ts";
 
 const { anyLog, fold, numbered, message, start, reply, end } = log;

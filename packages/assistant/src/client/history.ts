@@ -13,7 +13,7 @@ import {
 import { decodeEvents, type Recorded } from "@plexus/workflow";
 import { Abandoned } from "../log/branch.ts";
 import { isUnfinished } from "../log/copy.ts";
-import { visible } from "../log/frames.ts";
+import { visible } from "../log/protocol/frames.ts";
 import { readState } from "../log/state.ts";
 import { branchBackwards, entriesAt } from "./backwards.ts";
 import { Cursor } from "./cursor.ts";

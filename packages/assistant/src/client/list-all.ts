@@ -11,8 +11,8 @@ import {
 import type { ListedThread, Mesh } from "@plexus/mesh";
 import { z } from "zod";
 import type { Assistant } from "../assistant.ts";
-import { parse } from "../log/command-inputs.ts";
-import type { ConversationMetadata } from "../log/detail-inputs.ts";
+import { parse } from "../log/protocol/command-inputs.ts";
+import type { ConversationMetadata } from "../log/protocol/detail-inputs.ts";
 import type { TurnEnding } from "../log/details.ts";
 import { flagsOf, indexing, overviewOf, ratingFilters, type Overview } from "../log/overview.ts";
 import { readState } from "../log/state.ts";

@@ -8,7 +8,7 @@ import {
 } from "@plexus/core";
 import type { Mesh, ThreadSummary } from "@plexus/mesh";
 import type { Assistant } from "../assistant.ts";
-import type { ConversationMetadata } from "../log/detail-inputs.ts";
+import type { ConversationMetadata } from "../log/protocol/detail-inputs.ts";
 import { detailsOf } from "../log/details.ts";
 import { indexing } from "../log/overview.ts";
 import { isBusy, readState } from "../log/state.ts";

@@ -1,5 +1,5 @@
 import { MeshError, quote, toJson } from "@plexus/core";
-import type { GivenAnswer } from "../log/commands.ts";
+import type { GivenAnswer } from "../log/protocol/commands.ts";
 
 /** The answer to a call of a tool that the user answers: a value of its output schema, or why there is none. */
 export type OutputAnswer<Value = unknown> =

@@ -1,5 +1,5 @@
 import { MeshError } from "@plexus/core";
-import { progressKey, type Progress } from "../log/frames.ts";
+import { progressKey, type Progress } from "../log/protocol/frames.ts";
 
 const MIB = 1024 * 1024;
 /** The size of the queue in the process that runs a tool. */

@@ -5,7 +5,7 @@ import { end, message, note, reply, start } from "../../../../test/support/entri
 import { MemoryLog } from "../../../../test/support/memory-log.ts";
 import { useMeshes } from "../../../../test/support/mesh.ts";
 import { OwnedLog } from "../host/owned-log.ts";
-import type { Frame } from "../log/frames.ts";
+import type { Frame } from "../log/protocol/frames.ts";
 import { Cursor } from "./cursor.ts";
 import { Reader, type Reading } from "./reader.ts";
 import { Source } from "./source.ts";

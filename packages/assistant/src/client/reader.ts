@@ -1,8 +1,13 @@
 import { MeshError, isTransient, onAbort, type DataPart, type VisibleEntry } from "@plexus/core";
 import { onClose } from "@plexus/mesh";
 import type { Recorded } from "@plexus/workflow";
-import { extend } from "../log/draft-pieces.ts";
-import { progressKey, type Frame, type ProgressFrame, type TextFrame } from "../log/frames.ts";
+import { extend } from "../log/protocol/draft-pieces.ts";
+import {
+  progressKey,
+  type Frame,
+  type ProgressFrame,
+  type TextFrame,
+} from "../log/protocol/frames.ts";
 import { MAX_UNSENT_BYTES, PartQueue } from "./part-queue.ts";
 import type { Cursor } from "./cursor.ts";
 import type { ConversationEvent } from "./events.ts";

@@ -1,6 +1,6 @@
 import { randomUUID } from "node:crypto";
 import { ChurnSet, commandId, newTicket, runningHandler } from "@plexus/core";
-import type { Taken } from "../log/commands.ts";
+import type { Taken } from "../log/protocol/commands.ts";
 import type { Source } from "./source.ts";
 import { TurnStream } from "./turn-stream.ts";
 

@@ -6,8 +6,8 @@ import {
   type CommandInput,
   type CommandOutput,
   type ConversationCommands,
-} from "../log/commands.ts";
-import { framesTopic, type Frame } from "../log/frames.ts";
+} from "../log/protocol/commands.ts";
+import { framesTopic, type Frame } from "../log/protocol/frames.ts";
 import type { ConversationEvent } from "./events.ts";
 
 /** Filters the events and errors that a client returns to its caller. */

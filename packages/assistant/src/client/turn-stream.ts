@@ -6,7 +6,7 @@ import {
   runningWaiters,
   type Restore,
 } from "@plexus/core";
-import type { Taken } from "../log/commands.ts";
+import type { Taken } from "../log/protocol/commands.ts";
 import { Cursor } from "./cursor.ts";
 import type { ConversationEvent, EventOf } from "./events.ts";
 import { Reader } from "./reader.ts";

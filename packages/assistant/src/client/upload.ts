@@ -1,6 +1,6 @@
 import { raceSignal } from "@plexus/core";
 import { assertMessageFits, sizeOfMessage } from "../files/limits.ts";
-import type { CommandInput, Taken } from "../log/commands.ts";
+import type { CommandInput, Taken } from "../log/protocol/commands.ts";
 import type { Source, CommandOptions } from "./source.ts";
 import { UploadQueue } from "./upload-queue.ts";
 

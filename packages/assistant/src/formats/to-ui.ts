@@ -1,5 +1,5 @@
 import { outputText, type Attachment, type MessageEntry } from "@plexus/core";
-import { plainParts } from "../log/draft-pieces.ts";
+import { plainParts } from "../log/protocol/draft-pieces.ts";
 import { urlOf, type Call, type Json, type NeutralMessage, type Step } from "./neutral-message.ts";
 import { checkMark } from "./check-marks.ts";
 

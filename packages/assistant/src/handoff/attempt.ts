@@ -13,11 +13,11 @@ import { Effects } from "../host/effects.ts";
 import { closeOpenCalls, pauseOf } from "../host/open-calls.ts";
 import type { OwnedLog } from "../host/owned-log.ts";
 import { execute, type Admit } from "../host/turn-attempt.ts";
-import type { SpeakRequest, SpeakResult } from "../log/commands.ts";
+import type { SpeakRequest, SpeakResult } from "../log/protocol/commands.ts";
 import { isEnding } from "../log/deferred.ts";
 import type { Shown } from "../log/shown.ts";
 import { lacksRight } from "../team/rights-check.ts";
-import type { RunTurn } from "../turn/context.ts";
+import type { RunTurn } from "../turn/context/context.ts";
 import { RemoteLog, isUnreachable } from "./remote-log.ts";
 
 /** The assistant that this process serves, in its role as the speaker in other assistants' conversations. */

@@ -9,7 +9,7 @@ import {
 import type { Mesh } from "@plexus/mesh";
 import type { Assistant } from "../assistant.ts";
 import { Source } from "../client/source.ts";
-import type { SpeakResult } from "../log/commands.ts";
+import type { SpeakResult } from "../log/protocol/commands.ts";
 import { isEnding, owes } from "../log/deferred.ts";
 import { openCalls } from "../log/transcript.ts";
 import { chosenBudget } from "../team/chosen.ts";
@@ -17,8 +17,8 @@ import { lacksRight } from "../team/rights-check.ts";
 import { isCanceled } from "../team/waiting.ts";
 import { colleaguesOf, mayUse } from "../team/work-below.ts";
 import { budgetsOf, declareLimit } from "../turn/budget.ts";
-import type { TurnContext, TurnOutcome } from "../turn/context.ts";
-import { valuesOfTurn } from "../turn/turn-values.ts";
+import type { TurnContext, TurnOutcome } from "../turn/context/context.ts";
+import { valuesOfTurn } from "../turn/context/turn-values.ts";
 import { POLL_MS } from "./runner.ts";
 import { isUnreachable } from "./remote-log.ts";
 

@@ -5,8 +5,8 @@ import { obeyingCallers } from "../team/callers.ts";
 import { withPerson } from "../team/person.ts";
 import { report } from "../team/report.ts";
 import type { TurnExecutor } from "../team/turn-executor.ts";
-import type { TurnContext, TurnOutcome } from "../turn/context.ts";
-import { renewContext } from "../turn/renewed-context.ts";
+import type { TurnContext, TurnOutcome } from "../turn/context/context.ts";
+import { renewContext } from "../turn/context/renewed-context.ts";
 import { delegate } from "./delegate.ts";
 
 /** Executes a turn of one of an assistant's own conversations: in this process, or after a hand-off on a host of the speaker. */

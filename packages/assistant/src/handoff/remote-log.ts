@@ -4,9 +4,9 @@ import { MeshError, isTransient, retrying, sleep, type ConversationEntry } from 
 import type { Source } from "../client/source.ts";
 import { readHostState } from "../files/fold.ts";
 import type { EffectLog } from "../host/effects.ts";
-import type { CommandInput, Relayed, TurnPart } from "../log/commands.ts";
-import { addPiece, batchOf, type DraftWriter } from "../log/draft-pieces.ts";
-import { progressKey, type Progress } from "../log/frames.ts";
+import type { CommandInput, Relayed, TurnPart } from "../log/protocol/commands.ts";
+import { addPiece, batchOf, type DraftWriter } from "../log/protocol/draft-pieces.ts";
+import { progressKey, type Progress } from "../log/protocol/frames.ts";
 import { PartQueue, queueIsFull } from "../client/part-queue.ts";
 import { stamped, type Shown } from "../log/shown.ts";
 import { apply, type ConversationState } from "../log/state.ts";

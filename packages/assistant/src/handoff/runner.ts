@@ -9,7 +9,7 @@ import {
 } from "@plexus/core";
 import { OpenThreads } from "@plexus/workflow";
 import { OwnedLog } from "../host/owned-log.ts";
-import type { SpeakRequest, SpeakResult } from "../log/commands.ts";
+import type { SpeakRequest, SpeakResult } from "../log/protocol/commands.ts";
 import { HandoffAttempt, type SpeakerSetup } from "./attempt.ts";
 
 /** Long-poll time in ms: `speak` responds after this time even if the work is still running. */

@@ -1,5 +1,5 @@
 import { isMeshError, toMeshError, type ThreadCall } from "@plexus/core";
-import type { CommandInput, Taken } from "../log/commands.ts";
+import type { CommandInput, Taken } from "../log/protocol/commands.ts";
 import type { ConversationState } from "../log/state.ts";
 
 type Answer = Pick<

@@ -7,12 +7,12 @@ import {
   type ThreadCall,
 } from "@plexus/core";
 import type { Assistant } from "../assistant.ts";
-import type { CheckOutput, CommandInput, GivenAnswer, Taken } from "../log/commands.ts";
+import type { CheckOutput, CommandInput, GivenAnswer, Taken } from "../log/protocol/commands.ts";
 import { contextIn } from "../log/message-context.ts";
 import type { ConversationState } from "../log/state.ts";
-import { valuesOf } from "../turn/turn-values.ts";
+import { valuesOf } from "../turn/context/turn-values.ts";
 import { withAnswerAudit } from "./answer-audit.ts";
-import { INPUTS, parse } from "../log/command-inputs.ts";
+import { INPUTS, parse } from "../log/protocol/command-inputs.ts";
 import type { OwnedLog } from "./owned-log.ts";
 
 type Answer = GivenAnswer & CommandInput<"answer"> & Pick<CommandInput<"answerAll">, "quiet">;

@@ -1,7 +1,7 @@
 import type { ConversationEntry } from "@plexus/core";
 import { beforeEach, describe, expect, it, vi } from "vitest";
 import { reply } from "../../../../test/support/entries.ts";
-import type { Frame } from "../log/frames.ts";
+import type { Frame } from "../log/protocol/frames.ts";
 import { Broadcast } from "./broadcast.ts";
 
 const NOTE = { type: "note", value: 1 } as const;

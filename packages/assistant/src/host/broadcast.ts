@@ -1,9 +1,9 @@
 import { randomInt } from "node:crypto";
 import type { ConversationEntry, VisibleEntry } from "@plexus/core";
 import type { Recorded } from "@plexus/workflow";
-import type { Draft, DraftRest } from "../log/commands.ts";
-import { addPiece, batchOf, extend, type DraftWriter } from "../log/draft-pieces.ts";
-import { visible, type Frame } from "../log/frames.ts";
+import type { Draft, DraftRest } from "../log/protocol/commands.ts";
+import { addPiece, batchOf, extend, type DraftWriter } from "../log/protocol/draft-pieces.ts";
+import { visible, type Frame } from "../log/protocol/frames.ts";
 import { LiveProgress } from "./progress.ts";
 
 /** Streamed text that arrives within this many ms of the last published update is batched into the next update. */

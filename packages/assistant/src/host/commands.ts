@@ -15,16 +15,16 @@ import type {
   ConversationCommands,
   DetailCommands,
   Taken,
-} from "../log/commands.ts";
+} from "../log/protocol/commands.ts";
 import { detailsOf } from "../log/details.ts";
-import type { JobCommands } from "../log/job-commands.ts";
+import type { JobCommands } from "../log/protocol/job-commands.ts";
 import { leftByJobs, type JobRecord } from "../log/jobs.ts";
 import type { Input } from "../log/running-turn.ts";
 import { contextIn } from "../log/message-context.ts";
 import { digestOf, isReused, lastContextOf, stopReceipt } from "../log/state.ts";
-import { admitContext } from "../turn/turn-values.ts";
+import { admitContext } from "../turn/context/turn-values.ts";
 import { assertCanRun, takeAnswers } from "./answers.ts";
-import { INPUTS, parse } from "../log/command-inputs.ts";
+import { INPUTS, parse } from "../log/protocol/command-inputs.ts";
 import { stopJobs } from "./job-endings.ts";
 import type { OwnedLog } from "./owned-log.ts";
 import { relay } from "./relay.ts";

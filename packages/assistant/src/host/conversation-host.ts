@@ -19,12 +19,12 @@ import {
   type SpeakRequest,
   type SpeakResult,
   type Taken,
-} from "../log/commands.ts";
+} from "../log/protocol/commands.ts";
 import { assertCopyComplete } from "../log/copy.ts";
-import type { Frame } from "../log/frames.ts";
+import type { Frame } from "../log/protocol/frames.ts";
 import { contextIn } from "../log/message-context.ts";
 import { shownBy, type Shown } from "../log/shown.ts";
-import type { AfterTurn, RunTurn } from "../turn/context.ts";
+import type { AfterTurn, RunTurn } from "../turn/context/context.ts";
 import { withAnswerAudit } from "./answer-audit.ts";
 import { answerAll } from "./answers.ts";
 import type { BroadcastObserver } from "./broadcast.ts";
@@ -38,7 +38,7 @@ import {
 } from "./delayed-inputs.ts";
 import { deleteConversation, type DeletionParts } from "./deletion.ts";
 import { detailCommands } from "./detail-commands.ts";
-import { INPUTS, parse, type InputOf } from "../log/command-inputs.ts";
+import { INPUTS, parse, type InputOf } from "../log/protocol/command-inputs.ts";
 import { OwnedLog } from "./owned-log.ts";
 import { indexing } from "../log/overview.ts";
 import { RecentStates } from "./recent-states.ts";

@@ -5,7 +5,7 @@ import type { MemoryTurns } from "../../../../test/support/memory-turns.ts";
 import { SCENARIOS, outlineOf, type Scenario } from "../../../../test/support/turn-scenarios.ts";
 import { WatchedShop, type Execution } from "../../../../test/support/watched-shop.ts";
 import { PAUSE } from "../log/deferred.ts";
-import { visible } from "../log/frames.ts";
+import { visible } from "../log/protocol/frames.ts";
 
 /** Called before and after each write, and as each model call, tool, rule or check begins. */
 type Interruption = (chat: MemoryTurns, point?: WritePoint) => unknown;

@@ -1,6 +1,6 @@
 import { canceledError, type DelayedCommand, type ThreadCall } from "@plexus/core";
-import { INPUTS, parse, type InputOf } from "../log/command-inputs.ts";
-import { STOPPABLE, type CommandInput } from "../log/commands.ts";
+import { INPUTS, parse, type InputOf } from "../log/protocol/command-inputs.ts";
+import { STOPPABLE, type CommandInput } from "../log/protocol/commands.ts";
 import type { Input } from "../log/running-turn.ts";
 import { stopReceipt } from "../log/state.ts";
 import type { OwnedLog } from "./owned-log.ts";

@@ -6,7 +6,7 @@ import {
   type ThreadKeeper,
 } from "@plexus/core";
 import { entriesBackwards } from "../client/backwards.ts";
-import { DETAIL_INPUTS, checkDetail } from "../log/detail-inputs.ts";
+import { DETAIL_INPUTS, checkDetail } from "../log/protocol/detail-inputs.ts";
 import { detailsNote, detailsOf } from "../log/details.ts";
 import type { OwnedLog } from "./owned-log.ts";
 

@@ -11,7 +11,7 @@ import { offerResult, type Takeover } from "@plexus/workflow";
 import { PAUSE, isEnding, pauseEffect } from "../log/deferred.ts";
 import type { RunningTurn } from "../log/running-turn.ts";
 import { openCalls, recordOf } from "../log/transcript.ts";
-import type { TurnEffects } from "../turn/context.ts";
+import type { TurnEffects } from "../turn/context/context.ts";
 import { pauseOf } from "./open-calls.ts";
 import type { OwnedLog } from "./owned-log.ts";
 import type { Note } from "../log/notes.ts";

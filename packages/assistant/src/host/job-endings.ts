@@ -6,7 +6,7 @@ import {
   type SettledQuestion,
   type TurnCost,
 } from "@plexus/core";
-import type { JobOutcome } from "../log/job-commands.ts";
+import type { JobOutcome } from "../log/protocol/job-commands.ts";
 import { MAX_BATCH, effectOf, endingOf, resultsText } from "../log/job-words.ts";
 import {
   hasEnded,

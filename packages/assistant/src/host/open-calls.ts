@@ -8,13 +8,13 @@ import {
   writtenOff,
   type AnswerInput,
 } from "../log/deferred.ts";
-import { postponedCalls, type PostponedCall } from "../turn/postponed-calls.ts";
+import { postponedCalls, type PostponedCall } from "../turn/tools/postponed-calls.ts";
 import type { RunningTurn } from "../log/running-turn.ts";
 import type { ConversationState } from "../log/state.ts";
 import { openCalls } from "../log/transcript.ts";
-import { questionId } from "../turn/call-key.ts";
-import type { TurnOutcome } from "../turn/context.ts";
-import { isContextMismatch } from "../turn/turn-values.ts";
+import { questionId } from "../turn/tools/call-key.ts";
+import type { TurnOutcome } from "../turn/context/context.ts";
+import { isContextMismatch } from "../turn/context/turn-values.ts";
 import { resumptionOfCalls } from "./resumption.ts";
 
 const STILL_POSTPONED =

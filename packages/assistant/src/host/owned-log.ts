@@ -10,7 +10,7 @@ import { RunLog, acquireThread } from "@plexus/workflow";
 import { applyWithReferences, readHostState } from "../files/fold.ts";
 import { encodeState } from "../files/snapshot.ts";
 import { TurnFiles } from "../files/turn-files.ts";
-import type { Frame } from "../log/frames.ts";
+import type { Frame } from "../log/protocol/frames.ts";
 import { overviewOf } from "../log/overview.ts";
 import { DEFAULT_SHOWN, stamped, type Shown } from "../log/shown.ts";
 import { isBusy, threadStateOf, type ConversationState } from "../log/state.ts";

@@ -1,4 +1,4 @@
-import { progressKey, type Progress, type ProgressFrame } from "../log/frames.ts";
+import { progressKey, type Progress, type ProgressFrame } from "../log/protocol/frames.ts";
 import { PartQueue, isReplaceable, queueIsFull } from "../client/part-queue.ts";
 
 /** Progress values that arrive within this many ms of the last published update replace each other, and only the newest is sent. */

@@ -1,4 +1,4 @@
-import type { CommandInput, Relayed } from "../log/commands.ts";
+import type { CommandInput, Relayed } from "../log/protocol/commands.ts";
 import { steers } from "../log/running-turn.ts";
 import { DEFAULT_SHOWN } from "../log/shown.ts";
 import { openCalls, recordOf } from "../log/transcript.ts";

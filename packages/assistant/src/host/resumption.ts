@@ -7,12 +7,12 @@ import {
   type TurnRequest,
 } from "@plexus/core";
 import { contextOfTurn } from "../log/message-context.ts";
-import type { PostponedCall } from "../turn/postponed-calls.ts";
+import type { PostponedCall } from "../turn/tools/postponed-calls.ts";
 import { firstPart, requestOf, type RunningTurn } from "../log/running-turn.ts";
 import type { ConversationState } from "../log/state.ts";
 import { admittedText, openingOf } from "../log/transcript.ts";
 import { isAwaited } from "../log/unattended.ts";
-import type { TurnContext } from "../turn/context.ts";
+import type { TurnContext } from "../turn/context/context.ts";
 import { FREE } from "../turn/turn-end.ts";
 
 const INTERRUPTED =

@@ -16,11 +16,16 @@ import {
 import { Takeover } from "@plexus/workflow";
 import { answeredTogether, continuedBy } from "../log/continuation.ts";
 import { isEnding, owes, possiblyBegun } from "../log/deferred.ts";
-import { postponedCalls } from "../turn/postponed-calls.ts";
+import { postponedCalls } from "../turn/tools/postponed-calls.ts";
 import { answersIn, newsIn } from "../log/relayed.ts";
 import { idsOf, type Input, type RunningTurn } from "../log/running-turn.ts";
 import type { ConversationState } from "../log/state.ts";
-import { nextSpeaker, type RunTurn, type TurnContext, type TurnOutcome } from "../turn/context.ts";
+import {
+  nextSpeaker,
+  type RunTurn,
+  type TurnContext,
+  type TurnOutcome,
+} from "../turn/context/context.ts";
 import { endOf } from "../turn/turn-end.ts";
 import { addStops } from "./commands.ts";
 import { wasStopped } from "./delayed-inputs.ts";

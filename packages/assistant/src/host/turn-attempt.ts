@@ -1,6 +1,6 @@
 import { MeshError, executeAttempt, type AttemptFailure, type Permit } from "@plexus/core";
 import { isEnding } from "../log/deferred.ts";
-import type { RunTurn, TurnContext, TurnOutcome } from "../turn/context.ts";
+import type { RunTurn, TurnContext, TurnOutcome } from "../turn/context/context.ts";
 import type { Effects } from "./effects.ts";
 
 /** Asks for the permission to execute a turn whose current step has lost this many processes. */

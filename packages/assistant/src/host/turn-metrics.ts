@@ -2,8 +2,8 @@ import type { ConversationEntry } from "@plexus/core";
 import type { Recorded } from "@plexus/workflow";
 import { isWrittenOff } from "../log/deferred.ts";
 import { endingOf } from "../log/details.ts";
-import type { Served } from "../turn/setting.ts";
-import { reportToolFailure } from "../turn/tool-outcomes.ts";
+import type { Served } from "../turn/context/setting.ts";
+import { reportToolFailure } from "../turn/tools/tool-outcomes.ts";
 import type { BroadcastObserver } from "./broadcast.ts";
 
 const OUTCOMES = ["completed", "blocked", "stopped", "replaced", "failed"];

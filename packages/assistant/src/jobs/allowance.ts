@@ -2,10 +2,10 @@ import { isMeshError, type AskingAssistant, type TurnRequest } from "@plexus/cor
 import type { Mesh } from "@plexus/mesh";
 import type { Assistant } from "../assistant.ts";
 import { JOB_DEFAULTS } from "../job-options.ts";
-import type { NewJob } from "../log/job-commands.ts";
+import type { NewJob } from "../log/protocol/job-commands.ts";
 import { ownJobs } from "../log/jobs.ts";
 import { requestOf } from "../log/running-turn.ts";
-import type { TurnContext } from "../turn/context.ts";
+import type { TurnContext } from "../turn/context/context.ts";
 
 /** The broker forgets the count of a tree that has started no job for this long. */
 const COUNT_TTL = "6h";

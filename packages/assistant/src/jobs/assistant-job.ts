@@ -7,7 +7,7 @@ import {
 } from "@plexus/core";
 import type { ConversationEvent } from "../client/events.ts";
 import type { Source } from "../client/source.ts";
-import type { JobOutcome } from "../log/job-commands.ts";
+import type { JobOutcome } from "../log/protocol/job-commands.ts";
 import type { JobRecord } from "../log/jobs.ts";
 import { contextIn } from "../log/message-context.ts";
 import { readState, threadStateOf } from "../log/state.ts";

@@ -1,6 +1,6 @@
 import type { QuestionEntry, ReportEntry, TurnCost } from "@plexus/core";
 import type { ConversationEvent, EventOf } from "../client/events.ts";
-import type { JobOutcome, JobUpdate } from "../log/job-commands.ts";
+import type { JobOutcome, JobUpdate } from "../log/protocol/job-commands.ts";
 import { excerptOf } from "../log/job-words.ts";
 import { hasEnded } from "../log/jobs.ts";
 import { shownCall } from "../log/transcript.ts";

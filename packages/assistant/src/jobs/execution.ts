@@ -12,7 +12,7 @@ import {
 import type { Mesh, TaskContext } from "@plexus/mesh";
 import type { Assistant } from "../assistant.ts";
 import { Source } from "../client/source.ts";
-import type { JobOutcome } from "../log/job-commands.ts";
+import type { JobOutcome } from "../log/protocol/job-commands.ts";
 import { remoteWorkOf, type JobRecord } from "../log/jobs.ts";
 import { REMOVED_MS, lookPause } from "../log/review-time.ts";
 import { readState } from "../log/state.ts";
@@ -20,7 +20,7 @@ import { haltOf, onCascadeStop, onHalt } from "../team/callers.ts";
 import { onCalledOff } from "../team/labels.ts";
 import { lacksRight } from "../team/rights-check.ts";
 import { endRemoteWork } from "../team/work-below.ts";
-import { evalLimitsOf } from "../turn/setting.ts";
+import { evalLimitsOf } from "../turn/context/setting.ts";
 import { followAssistant } from "./assistant-job.ts";
 import { runJobCall } from "./job-call.ts";
 import { JobLink, isPermanent, postponement } from "./link.ts";

@@ -16,7 +16,7 @@ import { Source } from "../client/source.ts";
 import { JOB_DEFAULTS } from "../job-options.ts";
 import { lacksRight } from "../team/rights-check.ts";
 import { submitFor } from "../team/safeguards.ts";
-import type { TurnContext } from "../turn/context.ts";
+import type { TurnContext } from "../turn/context/context.ts";
 import { backgroundOf } from "./background.ts";
 import { JobExecution, RemovedAssistant } from "./execution.ts";
 import { isPermanent, postponement } from "./link.ts";

@@ -2,8 +2,12 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { MeshError, canceledError, isMeshError, sleep, type Job } from "@plexus/core";
 import type { ConversationEvent } from "../client/events.ts";
 import type { Source } from "../client/source.ts";
-import type { CommandInput, CommandOutput, ConversationCommands } from "../log/commands.ts";
-import type { JobUpdate } from "../log/job-commands.ts";
+import type {
+  CommandInput,
+  CommandOutput,
+  ConversationCommands,
+} from "../log/protocol/commands.ts";
+import type { JobUpdate } from "../log/protocol/job-commands.ts";
 import { hasEnded, type JobRecord } from "../log/jobs.ts";
 import { partitionsHere } from "./placement.ts";
 import { WakeSignal } from "./watch.ts";

@@ -1,6 +1,6 @@
 import { BatchQueue, MeshError } from "@plexus/core";
 import type { Source } from "../client/source.ts";
-import type { NewJob } from "../log/job-commands.ts";
+import type { NewJob } from "../log/protocol/job-commands.ts";
 import { LIMIT_REACHED } from "../log/wake-ups.ts";
 import { UserFacingError } from "../user-facing-error.ts";
 import type { JobAllowance } from "./allowance.ts";

@@ -1,7 +1,7 @@
 import { forModel, type Job, type JobWork } from "@plexus/core";
-import type { JobOutcome } from "../log/job-commands.ts";
+import type { JobOutcome } from "../log/protocol/job-commands.ts";
 import { MAX_RESULT, effectOf } from "../log/job-words.ts";
-import type { CallResult } from "../turn/run-call.ts";
+import type { CallResult } from "../turn/tools/run-call.ts";
 
 /**
  * Stores a job's outcome in the parent conversation. Resolves to false if the job has unread follow-up messages, and must continue.

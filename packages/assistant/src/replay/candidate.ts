@@ -11,11 +11,11 @@ import { LiveAgent } from "../team/live-agent.ts";
 import { Team } from "../team/team.ts";
 import { withToolApproval } from "../team/tool-approval.ts";
 import { readToolList, type AgentAsTools, type AssistantTool } from "../tool-list.ts";
-import type { TurnContext } from "../turn/context.ts";
+import type { TurnContext } from "../turn/context/context.ts";
 import { bodyOf, recordedTool, traitsOf } from "../turn/definition.ts";
 import { instructionsOf } from "../turn/loop.ts";
-import { withCatalog, type TurnSetting } from "../turn/setting.ts";
-import { valuesOf } from "../turn/turn-values.ts";
+import { withCatalog, type TurnSetting } from "../turn/context/setting.ts";
+import { valuesOf } from "../turn/context/turn-values.ts";
 import { inertTool, type Described, type RecordedPart } from "./prompts.ts";
 
 /** Opens a model until `opened` is disposed. */

@@ -24,14 +24,14 @@ import {
   replyEffect,
   resultOf,
 } from "../log/transcript.ts";
-import type { BindableTool } from "../turn/bound-tool.ts";
-import type { TurnContext } from "../turn/context.ts";
+import type { BindableTool } from "../turn/tools/bound-tool.ts";
+import type { TurnContext } from "../turn/context/context.ts";
 import { rankKey } from "../turn/definition.ts";
 import { runLoop } from "../turn/loop.ts";
 import { askWithSchema, repairOf } from "../turn/output.ts";
 import { PromptSearch } from "../turn/prompt-search.ts";
 import { askOf, withBytes } from "../turn/reply.ts";
-import type { TurnSetting } from "../turn/setting.ts";
+import type { TurnSetting } from "../turn/context/setting.ts";
 import { steering } from "../turn/steering.ts";
 import { memoryNamed } from "./recording.ts";
 

@@ -3,8 +3,8 @@ import { MeshError, didYouMean, quote } from "@plexus/core";
 import { tool } from "@plexus/llm";
 import { z } from "zod";
 import { LOAD_SKILL, loadReceipt } from "../log/skills.ts";
-import type { BindableTool } from "../turn/bound-tool.ts";
-import type { OfferedSkills } from "../turn/setting.ts";
+import type { BindableTool } from "../turn/tools/bound-tool.ts";
+import type { OfferedSkills } from "../turn/context/setting.ts";
 import type { Skill } from "./folder.ts";
 
 const READ_FILE = "read_skill_file";

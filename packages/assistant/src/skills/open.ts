@@ -4,7 +4,7 @@ import type { Assistant } from "../assistant.ts";
 import { MAX_SKILLS } from "../log/skills.ts";
 import { listOf } from "../options.ts";
 import { readToolList } from "../tool-list.ts";
-import type { OfferedSkills } from "../turn/setting.ts";
+import type { OfferedSkills } from "../turn/context/setting.ts";
 import { SkillFolder, type Skill } from "./folder.ts";
 import { locate } from "./location.ts";
 import { offerOf } from "./offer.ts";

@@ -10,13 +10,13 @@ import {
 } from "@plexus/core";
 import { PartnerRights, haltsOf, type Mesh } from "@plexus/mesh";
 import { Source } from "../client/source.ts";
-import type { InputOf } from "../log/command-inputs.ts";
+import type { InputOf } from "../log/protocol/command-inputs.ts";
 import { isEnding } from "../log/deferred.ts";
 import { hasEnded, ownJobs } from "../log/jobs.ts";
 import { firstPart, type RunningTurn } from "../log/running-turn.ts";
 import { readState } from "../log/state.ts";
 import { cascadesOf } from "../log/unattended.ts";
-import type { TurnContext, TurnOutcome } from "../turn/context.ts";
+import type { TurnContext, TurnOutcome } from "../turn/context/context.ts";
 import { labelsOf, onCalledOff } from "./labels.ts";
 import { CALLED_OFF } from "./waiting.ts";
 

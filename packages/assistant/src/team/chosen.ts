@@ -5,8 +5,8 @@ import { CHOICE, CHOICE_EFFECT, type Choice } from "../log/choice.ts";
 import { recordOf } from "../log/transcript.ts";
 import { assertBudgets, asserterFor, listOf, type AssistantBudget } from "../options.ts";
 import { isToolClient, type AssistantTool, type ToolClient } from "../tool-list.ts";
-import type { TurnContext } from "../turn/context.ts";
-import { callOption, type OptionSite } from "../turn/setting.ts";
+import type { TurnContext } from "../turn/context/context.ts";
+import { callOption, type OptionSite } from "../turn/context/setting.ts";
 
 /** The turn for which the functions of a definition are called. */
 export interface ChoiceContext extends Pick<TurnContext, "thread" | "turn" | "effects"> {

@@ -17,7 +17,7 @@ import { contextOfTurn } from "../log/message-context.ts";
 import { relayedQuestion } from "../log/relayed.ts";
 import type { AssistantAsTool } from "../tool-list.ts";
 import { budgetsOf } from "../turn/budget.ts";
-import type { TurnContext } from "../turn/context.ts";
+import type { TurnContext } from "../turn/context/context.ts";
 import { FREE, plus } from "../turn/turn-end.ts";
 import { callersOf } from "./callers.ts";
 import type { TeamTool } from "./capabilities.ts";

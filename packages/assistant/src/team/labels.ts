@@ -2,7 +2,7 @@ import { createHash } from "node:crypto";
 import { ASSISTANT_PREFIX } from "@plexus/core";
 import { PartnerRights, type Mesh } from "@plexus/mesh";
 import { firstPart } from "../log/running-turn.ts";
-import type { TurnContext } from "../turn/context.ts";
+import type { TurnContext } from "../turn/context/context.ts";
 
 /* A role cannot read the log of a colleague's colleague. The work below that one carries labels, so that a caller can still address it. */
 

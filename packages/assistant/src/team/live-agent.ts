@@ -3,7 +3,7 @@ import { agentTools, type Tool } from "@plexus/llm";
 import type { Mesh } from "@plexus/mesh";
 import type { AgentAsTools } from "../tool-list.ts";
 import { openCalls } from "../log/transcript.ts";
-import type { TurnContext } from "../turn/context.ts";
+import type { TurnContext } from "../turn/context/context.ts";
 
 /** Time in ms that a turn waits for an agent that has not been seen yet. After one such wait times out, later turns skip the wait. */
 const FIRST_WAIT_MS = 3_000;

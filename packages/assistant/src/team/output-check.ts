@@ -3,11 +3,11 @@ import type { Mesh } from "@plexus/mesh";
 import { sdkTool } from "../ai-sdk/tool.ts";
 import type { Assistant } from "../assistant.ts";
 import { Source } from "../client/source.ts";
-import type { CheckOutput } from "../log/commands.ts";
+import type { CheckOutput } from "../log/protocol/commands.ts";
 import { readToolList } from "../tool-list.ts";
-import { functionBounds } from "../turn/setting.ts";
-import { valuesOf } from "../turn/turn-values.ts";
-import { readOutput } from "../turn/user-calls.ts";
+import { functionBounds } from "../turn/context/setting.ts";
+import { valuesOf } from "../turn/context/turn-values.ts";
+import { readOutput } from "../turn/tools/user-calls.ts";
 import { chosenTools } from "./chosen.ts";
 
 /**

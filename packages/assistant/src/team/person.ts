@@ -1,7 +1,7 @@
 import { ASSISTANT_PREFIX, personGroup, personOfThread, type OwnedThread } from "@plexus/core";
 import { PartnerRights, type Mesh } from "@plexus/mesh";
 import type { Assistant } from "../assistant.ts";
-import type { TurnContext } from "../turn/context.ts";
+import type { TurnContext } from "../turn/context/context.ts";
 import { checkPersonalKeys } from "./safeguards.ts";
 
 /** Adds `about` to the context of a turn if its conversation is forgettable, or works for a forgettable one. */

@@ -9,10 +9,10 @@ import {
 import type { Mesh } from "@plexus/mesh";
 import { Source } from "../client/source.ts";
 import { isEnding, lateResults, outcomeOf } from "../log/deferred.ts";
-import { shownQuestion } from "../log/frames.ts";
+import { shownQuestion } from "../log/protocol/frames.ts";
 import { contextOfTurn } from "../log/message-context.ts";
 import { firstPart, requestOf, type RunningTurn } from "../log/running-turn.ts";
-import { nextSpeaker, type TurnContext, type TurnOutcome } from "../turn/context.ts";
+import { nextSpeaker, type TurnContext, type TurnOutcome } from "../turn/context/context.ts";
 import { mayPostpone } from "../turn/postponement.ts";
 import { FREE, endOf, plus } from "../turn/turn-end.ts";
 import { lacksRight } from "./rights-check.ts";

@@ -1,7 +1,7 @@
 // Passes a conversation's protection and its person on to the colleagues, speakers and tasks that work for it.
 import { ASSISTANT_PREFIX, MeshError, assistantOf, isMeshError, type Agent } from "@plexus/core";
 import { PartnerRights, type Mesh, type SubmitOptions, type TaskHandle } from "@plexus/mesh";
-import type { TurnContext } from "../turn/context.ts";
+import type { TurnContext } from "../turn/context/context.ts";
 
 /** The conversation for which work is passed on. */
 export type Origin = Pick<TurnContext, "home" | "thread" | "about">;

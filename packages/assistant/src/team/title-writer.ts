@@ -13,12 +13,12 @@ import type { Mesh } from "@plexus/mesh";
 import { asStep } from "@plexus/workflow";
 import type { Assistant } from "../assistant.ts";
 import { Source } from "../client/source.ts";
-import { MAX_TITLE_LENGTH, titleLine } from "../log/detail-inputs.ts";
+import { MAX_TITLE_LENGTH, titleLine } from "../log/protocol/detail-inputs.ts";
 import { detailsNote, detailsOf } from "../log/details.ts";
 import { firstPart, requestOf, type RunningTurn } from "../log/running-turn.ts";
 import { isNote } from "../log/transcript.ts";
 import { budgetsOf } from "../turn/budget.ts";
-import type { AfterTurn } from "../turn/context.ts";
+import type { AfterTurn } from "../turn/context/context.ts";
 import { recordedChoice } from "./chosen.ts";
 import type { TurnExecutor } from "./turn-executor.ts";
 

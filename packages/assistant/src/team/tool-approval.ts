@@ -6,7 +6,7 @@ import type { Assistant } from "../assistant.ts";
 import { asserterFor } from "../options.ts";
 import { STATUS_RULE, readStatus } from "../stream-text-options.ts";
 import { readHandoffs, readToolList, transferTool, type ToolList } from "../tool-list.ts";
-import type { BindableTool, CallSite } from "../turn/bound-tool.ts";
+import type { BindableTool, CallSite } from "../turn/tools/bound-tool.ts";
 
 /** The status or the function that `toolApproval` has for a tool. */
 export function approvalRuleOf({ toolApproval = {} }: Assistant, tool: string) {

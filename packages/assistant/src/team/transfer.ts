@@ -4,7 +4,7 @@ import type { Mesh } from "@plexus/mesh";
 import { z } from "zod";
 import { Source } from "../client/source.ts";
 import { transferTool, type AssistantAsTool } from "../tool-list.ts";
-import type { TurnContext } from "../turn/context.ts";
+import type { TurnContext } from "../turn/context/context.ts";
 import type { TeamTool } from "./capabilities.ts";
 import { assertOwnerRight } from "./rights-check.ts";
 import { assertProtected } from "./safeguards.ts";

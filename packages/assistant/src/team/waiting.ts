@@ -1,6 +1,6 @@
 import { canceledError, keepWaiting, settledWithin } from "@plexus/core";
 import { isEnding } from "../log/deferred.ts";
-import type { TurnContext } from "../turn/context.ts";
+import type { TurnContext } from "../turn/context/context.ts";
 
 /** Time in ms that a turn which ends early waits for other processes to acknowledge a cancellation. */
 const CANCEL_WAIT_MS = 5_000;

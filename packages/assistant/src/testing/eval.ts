@@ -8,7 +8,7 @@ import type { Assistant } from "../assistant.ts";
 import type { Conversation } from "../client/conversation.ts";
 import { assertOptions } from "../client/copies.ts";
 import { serve, type ServeOptions, type ServedAssistant } from "../serve.ts";
-import type { EvalLimits } from "../turn/setting.ts";
+import type { EvalLimits } from "../turn/context/setting.ts";
 import type { EvalOptions } from "./eval-options.ts";
 import { lastAnswerOf } from "./last-answer.ts";
 import { Stubs } from "./stubs.ts";

@@ -2,8 +2,8 @@ import { isDeepStrictEqual } from "node:util";
 import { MeshError, didYouMean, outputText, quote, toJson, type LoopMemory } from "@plexus/core";
 import type { Memory, Tool } from "@plexus/llm";
 import { readToolList } from "../tool-list.ts";
-import type { BindableTool, CallSite } from "../turn/bound-tool.ts";
-import type { Served } from "../turn/setting.ts";
+import type { BindableTool, CallSite } from "../turn/tools/bound-tool.ts";
+import type { Served } from "../turn/context/setting.ts";
 import type { EvalOptions, RecordedCall } from "./eval-options.ts";
 
 type Run = Tool["run"];

@@ -7,8 +7,8 @@ import {
 } from "@plexus/core";
 import { budgetBucket, declareBudget, type NamedBudget } from "@plexus/llm";
 import { listOf, type AssistantBudget } from "../options.ts";
-import type { TurnContext } from "./context.ts";
-import { evalLimitsOf, type Served } from "./setting.ts";
+import type { TurnContext } from "./context/context.ts";
+import { evalLimitsOf, type Served } from "./context/setting.ts";
 
 type Charged = Pick<TurnContext, "home" | "thread" | "turn" | "state" | "budgets"> &
   Pick<Served, "mesh" | "assistant">;

@@ -21,10 +21,10 @@ import {
 import { listOf } from "../options.ts";
 import { keepOutput, objectIn } from "./output.ts";
 import { onlyChecked } from "./reply-parts.ts";
-import type { TurnSetting } from "./setting.ts";
+import type { TurnSetting } from "./context/setting.ts";
 import { FREE } from "./turn-end.ts";
-import { judge, type Judgement } from "./verdict.ts";
-import { withGates } from "./call-gates.ts";
+import { judge, type Judgement } from "./context/verdict.ts";
+import { withGates } from "./tools/call-gates.ts";
 
 const HELD = "A person has to look at this first. The answer will follow here.";
 const REFUSED = "This was not approved, so it cannot be answered.";

@@ -13,9 +13,9 @@ import {
 import { settingsOf } from "../prompt/model-settings.ts";
 import { VERSION_RULE, asserterFor, isVersion } from "../options.ts";
 import { readHandoffs } from "../tool-list.ts";
-import type { BindableTool } from "./bound-tool.ts";
-import type { TurnContext } from "./context.ts";
-import { callOption, withCatalog, type OfferedSkills, type Served } from "./setting.ts";
+import type { BindableTool } from "./tools/bound-tool.ts";
+import type { TurnContext } from "./context/context.ts";
+import { callOption, withCatalog, type OfferedSkills, type Served } from "./context/setting.ts";
 
 /** As much of a turn's definition as has been resolved. */
 type Resolved = Pick<Served, "assistant"> &

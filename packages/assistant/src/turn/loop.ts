@@ -14,21 +14,21 @@ import { toolChoiceOf } from "../prompt/model-settings.ts";
 import { openingOf, recordOf, replyEffect } from "../log/transcript.ts";
 import { asserterFor } from "../options.ts";
 import { readHandoffs, transferTool } from "../tool-list.ts";
-import type { BindableTool } from "./bound-tool.ts";
-import { StepCalls } from "./calls.ts";
+import type { BindableTool } from "./tools/bound-tool.ts";
+import { StepCalls } from "./tools/calls.ts";
 import { checkedReply, holdsReplies, publishReply, releasedReply } from "./checks.ts";
-import { nextSpeaker } from "./context.ts";
+import { nextSpeaker } from "./context/context.ts";
 import type { DefinitionRecorder } from "./definition.ts";
 import { memoryOfTurn } from "./memory.ts";
 import { PromptSearch, type StepCall } from "./prompt-search.ts";
 import { askForDraft, askForReply, callOptions } from "./reply.ts";
-import { limitsOf } from "./run-call.ts";
-import { callOption, withCatalog, type TurnSetting } from "./setting.ts";
+import { limitsOf } from "./tools/run-call.ts";
+import { callOption, withCatalog, type TurnSetting } from "./context/setting.ts";
 import { steering } from "./steering.ts";
 import { summarizer, summaryOptions, notifyOfSummary } from "./summary.ts";
-import { waitsForUser } from "./user-calls.ts";
+import { waitsForUser } from "./tools/user-calls.ts";
 import { AS_JOB } from "../log/job-words.ts";
-import { withGates } from "./call-gates.ts";
+import { withGates } from "./tools/call-gates.ts";
 
 const MAX_STEPS = 20;
 

@@ -1,6 +1,6 @@
 import { errorText, isMeshError, jsonDigest, type LoopMemory } from "@plexus/core";
 import type { Facts } from "@plexus/llm";
-import type { TurnSetting } from "./setting.ts";
+import type { TurnSetting } from "./context/setting.ts";
 
 /** The longest id that a memory takes. */
 const MAX_ID = 500;

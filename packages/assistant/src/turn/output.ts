@@ -1,7 +1,7 @@
 import { MeshError, type ReplyEntry } from "@plexus/core";
 import type { Answer, Ask, JsonForm, JsonSchema } from "@plexus/llm";
 import { OUTPUT, OUTPUT_EFFECT } from "../log/transcript.ts";
-import type { TurnSetting } from "./setting.ts";
+import type { TurnSetting } from "./context/setting.ts";
 
 /**
  * Asks the model for one step of a turn that must end with an object, with one repair attempt. The last answer counts, and all are paid

@@ -32,7 +32,7 @@ import { refusalIn, type Refusal } from "../prompt/refusal.ts";
 import { fitWithSkills, skillTokens } from "../prompt/skills.ts";
 import { labelled } from "./reply-parts.ts";
 import type { ModelStep } from "./reply.ts";
-import type { TurnSetting } from "./setting.ts";
+import type { TurnSetting } from "./context/setting.ts";
 import { summaryOptions } from "./summary.ts";
 import { noteOf } from "../log/notes.ts";
 

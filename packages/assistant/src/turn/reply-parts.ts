@@ -1,9 +1,9 @@
 import type { CallIds, PartPiece, ReplyEntry, ReplyPart, ToolLabels } from "@plexus/core";
 import type { Answer, ToolSpec } from "@plexus/llm";
-import { plainParts, type DraftWriter } from "../log/draft-pieces.ts";
-import type { BindableTool } from "./bound-tool.ts";
+import { plainParts, type DraftWriter } from "../log/protocol/draft-pieces.ts";
+import type { BindableTool } from "./tools/bound-tool.ts";
 import { toolChoiceOf } from "../prompt/model-settings.ts";
-import type { TurnSetting } from "./setting.ts";
+import type { TurnSetting } from "./context/setting.ts";
 
 /** The warnings that were logged, for each model layer. */
 const warned = new WeakMap<object, Set<string>>();

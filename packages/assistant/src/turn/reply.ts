@@ -6,7 +6,7 @@ import { isUnattended } from "../log/unattended.ts";
 import { budgetsOf } from "./budget.ts";
 import { askForObject } from "./output.ts";
 import { StepIds, draftWriter, partsOfAnswer, withDefinitions } from "./reply-parts.ts";
-import type { TurnSetting } from "./setting.ts";
+import type { TurnSetting } from "./context/setting.ts";
 import { costOf, plus } from "./turn-end.ts";
 import { withQuotedFiles } from "../log/user-text.ts";
 

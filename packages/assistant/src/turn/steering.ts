@@ -1,7 +1,7 @@
 import { steers } from "../log/running-turn.ts";
 import { admittedText, draftEffect, recordOf, replyEffect } from "../log/transcript.ts";
 import { admitSteering, isAdmitted } from "./checks.ts";
-import type { TurnSetting } from "./setting.ts";
+import type { TurnSetting } from "./context/setting.ts";
 import { userText } from "../log/user-text.ts";
 
 /** Returns the texts of the messages that steer the turn before a step. A `steer` entry is recorded only if there are any. */

@@ -3,7 +3,7 @@ import type { Assistant } from "../assistant.ts";
 import { refusalIn } from "../prompt/refusal.ts";
 import { roomForFiles } from "../files/room.ts";
 import { askOf, callOptions, withBytes } from "./reply.ts";
-import type { TurnSetting } from "./setting.ts";
+import type { TurnSetting } from "./context/setting.ts";
 import { costOf } from "./turn-end.ts";
 import { noteOf } from "../log/notes.ts";
 

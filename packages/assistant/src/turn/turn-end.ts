@@ -6,16 +6,16 @@ import type {
   TurnEndEntry,
 } from "@plexus/core";
 import type { Answer } from "@plexus/llm";
-import type { Draft } from "../log/commands.ts";
+import type { Draft } from "../log/protocol/commands.ts";
 import { outcomeNotice } from "../log/deferred.ts";
 import { definitionOfTurn } from "../log/definition.ts";
-import { partsOfDraft } from "../log/draft-pieces.ts";
-import { shownQuestion } from "../log/frames.ts";
+import { partsOfDraft } from "../log/protocol/draft-pieces.ts";
+import { shownQuestion } from "../log/protocol/frames.ts";
 import { firstPart, idsOf, type RunningTurn } from "../log/running-turn.ts";
 import type { ConversationState } from "../log/state.ts";
 import { OUTPUT, OUTPUT_EFFECT, draftEffect, recordOf } from "../log/transcript.ts";
 import { limitNotice } from "../log/wake-ups.ts";
-import type { TurnOutcome } from "./context.ts";
+import type { TurnOutcome } from "./context/context.ts";
 
 /** The cost of an entry that needed no model call. */
 export const FREE = { inputTokens: 0, outputTokens: 0, costUsd: 0 };

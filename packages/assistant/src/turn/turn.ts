@@ -11,14 +11,14 @@ import { asStep } from "@plexus/workflow";
 import { requestOf } from "../log/running-turn.ts";
 import { cascadesOf, isUnattended } from "../log/unattended.ts";
 import { declareLimit } from "./budget.ts";
-import { settleOwedCalls } from "./calls.ts";
+import { settleOwedCalls } from "./tools/calls.ts";
 import { admitInputs } from "./checks.ts";
-import type { TurnContext, TurnOutcome } from "./context.ts";
+import type { TurnContext, TurnOutcome } from "./context/context.ts";
 import { DefinitionRecorder } from "./definition.ts";
 import { runLoop } from "./loop.ts";
-import { admitReasons } from "./reason.ts";
-import { evalLimitsOf, type Served, type TurnSetting } from "./setting.ts";
-import { needsNoReply } from "./user-calls.ts";
+import { admitReasons } from "./tools/reason.ts";
+import { evalLimitsOf, type Served, type TurnSetting } from "./context/setting.ts";
+import { needsNoReply } from "./tools/user-calls.ts";
 
 /** Executes a turn for the tenant, within the budgets and in the trace of the request that has caused it, in whichever process. */
 export async function runTurn(served: Served, context: TurnContext): Promise<TurnOutcome> {

@@ -3,7 +3,7 @@ import type { Mesh } from "@plexus/mesh";
 import type { Assistant } from "../assistant.ts";
 import type { Conversation } from "../client/conversation.ts";
 import type { ConversationEvent } from "../client/events.ts";
-import { DETAIL_INPUTS, checkDetail } from "../log/detail-inputs.ts";
+import { DETAIL_INPUTS, checkDetail } from "../log/protocol/detail-inputs.ts";
 import { customerConversation, customerConversations } from "./customer-conversation.ts";
 import type { MessageMetadata } from "./message-metadata.ts";
 import { doubtsOf } from "./ui-doubts.ts";

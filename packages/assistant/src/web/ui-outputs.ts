@@ -2,7 +2,7 @@ import { MeshError, isMeshError, onAbort, quote } from "@plexus/core";
 import type { Conversation } from "../client/conversation.ts";
 import type { ConversationEvent, EventOf } from "../client/events.ts";
 import { givenOutput } from "../client/output-answer.ts";
-import type { GivenAnswer } from "../log/commands.ts";
+import type { GivenAnswer } from "../log/protocol/commands.ts";
 import type { ShownResponse } from "./ui-chunks.ts";
 import { backwards } from "./ui-history.ts";
 import type { Approval, PostedOutput } from "./ui-request.ts";

@@ -1,5 +1,5 @@
 import type { PartPiece, ReplyEntry, ReplyPart, SourcePart, ToolLabels } from "@plexus/core";
-import { plainParts } from "../log/draft-pieces.ts";
+import { plainParts } from "../log/protocol/draft-pieces.ts";
 
 /** The chunks of the AI SDK's UI message stream for the parts of a reply, other than finished calls and their results. */
 export type PartChunk =

@@ -1,4 +1,4 @@
-import type { ChainPlace, ModelBudgets } from "../base/running-handler.ts";
+import type { ChainPlace, ModelBudgets } from "../base/ambient/running-handler.ts";
 
 /** @internal The limits and the trace that a turn or a job inherits from the request that caused it. */
 export interface TurnRequest {

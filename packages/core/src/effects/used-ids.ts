@@ -1,6 +1,6 @@
 import { BoundedMap } from "../base/bounded.ts";
 import { getOrInsert } from "../base/objects.ts";
-import { runningHandler } from "../base/running-handler.ts";
+import { runningHandler } from "../base/ambient/running-handler.ts";
 import { currentStep } from "../resilience/work-end.ts";
 import { decodeCopy, encodePayload } from "../wire/codec.ts";
 import { fingerprint } from "../wire/fingerprint.ts";

@@ -1,7 +1,7 @@
 import { toMs, type Duration } from "../base/duration.ts";
 import { MeshError, isMeshError } from "../base/errors.ts";
 import { warnOnce } from "../base/warn-once.ts";
-import { runningHandler } from "../base/running-handler.ts";
+import { runningHandler } from "../base/ambient/running-handler.ts";
 import { jsonDigest } from "../json/canonical-json.ts";
 import { postponement } from "../resilience/postponement.ts";
 import { detailsOf, pushbackOf, statedWaitOf } from "../resilience/pushback.ts";

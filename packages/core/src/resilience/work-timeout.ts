@@ -1,7 +1,7 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { MAX_TIMER_MS } from "../base/duration.ts";
 import type { MeshError } from "../base/errors.ts";
-import { runningHandler } from "../base/running-handler.ts";
+import { runningHandler } from "../base/ambient/running-handler.ts";
 
 const enclosing = new AsyncLocalStorage<{ handler: unknown; timeouts: WorkTimeout[] }>();
 

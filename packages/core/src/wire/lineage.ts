@@ -1,5 +1,5 @@
 import { decodePayload, encodePayload } from "./codec.ts";
-import type { Cascade } from "../base/running-handler.ts";
+import type { Cascade } from "../base/ambient/running-handler.ts";
 import { isSubject, isToken } from "../base/token.ts";
 
 export type { Cascade };

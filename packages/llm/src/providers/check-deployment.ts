@@ -1,5 +1,5 @@
 import { quote } from "@plexus/core";
-import { checkPrice } from "./own-prices.ts";
+import { checkPrice } from "./prices/own-prices.ts";
 import { checkNumber } from "../base/check-number.ts";
 import type { DeploymentSpec } from "./families/deployment-spec.ts";
 import { PROVIDERS, wireOf } from "./families/table.ts";

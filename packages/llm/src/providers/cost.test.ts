@@ -2,7 +2,7 @@ import type { ModelServer, StubReply } from "@plexus/testing";
 import { beforeEach, describe, expect, test } from "vitest";
 import { countingFleet, deployment, useModels } from "../../../../test/support/models.ts";
 import type { DeploymentSpec } from "./families/deployment-spec.ts";
-import { pricing } from "./price.ts";
+import { pricing } from "./prices/price.ts";
 
 const models = useModels();
 let server: ModelServer;

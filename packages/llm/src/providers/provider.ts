@@ -38,7 +38,7 @@ import { PartReader, parsedInput } from "./events/part-reader.ts";
 import { toCallOptions } from "./prompt.ts";
 import { toFailure, type FailureContext } from "./failure.ts";
 import { openModel } from "./open.ts";
-import { billing, type Billing } from "./bill.ts";
+import { billing, type Billing } from "./prices/bill.ts";
 import { UNNAMED_END, readStream, readWhole, saysEnd, type RawReply } from "./stream.ts";
 import type { RequestRules, Wire } from "./families/family.ts";
 import { familyOf } from "./families/table.ts";

@@ -1,6 +1,6 @@
 import type { LanguageModelV4Source, LanguageModelV4Usage } from "@ai-sdk/provider";
 import { holdsError } from "../base/error-body.ts";
-import { BillingDetails } from "./billing-details.ts";
+import { BillingDetails } from "./prices/billing-details.ts";
 
 type Block = Record<string, unknown>;
 

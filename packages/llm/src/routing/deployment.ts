@@ -8,7 +8,7 @@ import { echoes } from "../base/echo.ts";
 import { Failure, STOPPED_READING } from "../base/failure.ts";
 import { guardedStream } from "../resilience/guarded-stream.ts";
 import type { AttemptOptions, Model, ModelPart, ModelReply, ModelRequest } from "../base/model.ts";
-import { pricing, type Pricing } from "../providers/price.ts";
+import { pricing, type Pricing } from "../providers/prices/price.ts";
 import { bindsThinking } from "../providers/history/signed-thinking.ts";
 import { cacheRuleOf, type PromptCache } from "../providers/history/cache-rules.ts";
 import { familyOf } from "../providers/families/table.ts";

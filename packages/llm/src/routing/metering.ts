@@ -15,10 +15,10 @@ import { Failure, STOPPED_READING } from "../base/failure.ts";
 import type { LlmMetrics } from "./metrics.ts";
 import type { AnswerPart, ModelPart, ModelReply, ModelRequest, Usage } from "../base/model.ts";
 import { NO_USAGE, addUsage } from "../base/usage.ts";
-import { unpricedError } from "../providers/own-prices.ts";
+import { unpricedError } from "../providers/prices/own-prices.ts";
 import { fileTokens } from "../providers/files/file-tokens.ts";
 import { writeFactor } from "../providers/history/cache-marks.ts";
-import { upperBound } from "../providers/price.ts";
+import { upperBound } from "../providers/prices/price.ts";
 import { extentOf } from "./request-extent.ts";
 import type { UsageLedger } from "../spending/usage-ledger.ts";
 

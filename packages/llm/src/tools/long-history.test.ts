@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import { z } from "zod";
 import { deployment, useModels } from "../../../../test/support/models.ts";
 import type { Message, ToolCall } from "../base/model.ts";
-import { upperBound } from "../providers/price.ts";
+import { upperBound } from "../providers/prices/price.ts";
 import { tool } from "./tool.ts";
 
 const models = useModels();

@@ -12,18 +12,18 @@ import { openStream } from "../messaging/calls/client.ts";
 import type { CallOptions } from "../messaging/calls/route.ts";
 import type { MeshStream, StreamOptions } from "../messaging/calls/stream-call.ts";
 import { callOnce } from "../messaging/calls/unary-call.ts";
-import type { FigurePeriod } from "../base/tally.ts";
+import type { FigurePeriod } from "../base/metrics/tally.ts";
 import type { MeshFigures } from "../observation/figures/figures.ts";
 import { takeReadings } from "../observation/figures/readings.ts";
 import { summarize } from "../observation/figures/summary.ts";
 import type { InstanceReport } from "../runtime/membership/instance-report.ts";
 import { waitForAgent, type WaitForOptions } from "../runtime/membership/wait-for.ts";
 import type { ShardInfo } from "../data/partitions/shards.ts";
-import { ask } from "../runtime/control-request.ts";
+import { ask } from "../runtime/control/control-request.ts";
 import type { InstanceInfo, MembershipChange } from "../runtime/directory.ts";
 import type { Session } from "../session.ts";
 import type { Balance } from "../durable/search/balance.ts";
-import { askGuarded } from "../runtime/guarded-verbs.ts";
+import { askGuarded } from "../runtime/control/guarded-verbs.ts";
 
 /** A contract, or its name. */
 export type Named = Agent | Entity | string;

@@ -17,7 +17,7 @@ import type { EntityState } from "../durable/entities/history.ts";
 import { readRecords, type Asking } from "../data/journals/record-reader.ts";
 import { clearCommand, readCommand } from "../data/partitions/record.ts";
 import { layoutKey } from "../data/partitions/shard-record.ts";
-import { askGuarded } from "../runtime/guarded-verbs.ts";
+import { askGuarded } from "../runtime/control/guarded-verbs.ts";
 import { validateKey } from "../base/key.ts";
 import type { Session } from "../session.ts";
 import { isOfAssistant, partitionsIn } from "../data/partitions/layout.ts";

@@ -5,7 +5,7 @@ import { orderStop } from "../runtime/halts/requests.ts";
 import { readEnvelope } from "../runtime/stored-envelope.ts";
 import type { Session } from "../session.ts";
 import { noneWithoutStream } from "../transport/jetstream/error.ts";
-import { addressOf, type TaskAddress } from "../transport/stores/task-lane.ts";
+import { addressOf, type TaskAddress } from "../transport/tasks/task-lane.ts";
 
 const AT_ONCE = 8;
 

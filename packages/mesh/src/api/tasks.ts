@@ -22,7 +22,7 @@ import {
   type RecordedEffect,
   type TaskOrigin,
 } from "../durable/search/task-causes.ts";
-import type { OpenWork } from "../base/metrics.ts";
+import type { OpenWork } from "../base/metrics/metrics.ts";
 import { EventSearch } from "./event-search.ts";
 import { ListenerControl } from "./listeners.ts";
 import { Requests } from "../durable/causes/requests.ts";

@@ -1,9 +1,9 @@
 import { memoryBudget } from "@plexus/core";
 import type { Directory } from "../runtime/directory.ts";
 import type { HostedEntity } from "../data/partitions/partition-host.ts";
-import type { CellFamily } from "../base/histogram.ts";
+import type { CellFamily } from "../base/metrics/histogram.ts";
 import type { HostedAgent } from "../messaging/calls/hosted-agent.ts";
-import type { Metrics } from "../base/metrics.ts";
+import type { Metrics } from "../base/metrics/metrics.ts";
 
 /** The process state from which the gauges are set at each scrape. */
 export interface Gauged {

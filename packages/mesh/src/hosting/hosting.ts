@@ -1,6 +1,6 @@
 import { hostname } from "node:os";
 import { MeshError, onAbort, type Agent, type Entity, type ThreadKeeper } from "@plexus/core";
-import { ask } from "../runtime/control-request.ts";
+import { ask } from "../runtime/control/control-request.ts";
 import type { CommandHandler } from "../durable/entities/command-execution.ts";
 import type { InstanceInfo } from "../runtime/directory.ts";
 import type { HostedEntity } from "../data/partitions/partition-host.ts";
@@ -20,7 +20,7 @@ import { MicroFace } from "./micro.ts";
 import { serveObservability, type ObservabilityServer, type HttpOptions } from "./health-server.ts";
 import type { AnyHandler } from "../messaging/calls/served-call.ts";
 import type { Entities } from "../durable/entities/entities.ts";
-import type { Metrics } from "../base/metrics.ts";
+import type { Metrics } from "../base/metrics/metrics.ts";
 import type { Stalls } from "../base/stalls.ts";
 import type { Lifelines } from "../runtime/membership/lifelines.ts";
 import { assertRecordFits } from "../runtime/membership/record.ts";

@@ -1,6 +1,6 @@
 import type { Agent, Capability } from "@plexus/core";
 import type { InstanceInfo } from "../runtime/directory.ts";
-import type { RequestMetrics } from "../base/metrics.ts";
+import type { RequestMetrics } from "../base/metrics/metrics.ts";
 import type { LinkSubscription } from "../transport/connection/link.ts";
 import type { Runtime } from "../runtime/runtime.ts";
 

@@ -1,5 +1,5 @@
 import { Registry, type OpenMetricsContentType } from "prom-client";
-import { ScrapedHistogram } from "../base/histogram.ts";
+import { ScrapedHistogram } from "../base/metrics/histogram.ts";
 
 /** True once a sampled trace has left an exemplar, which only OpenMetrics can carry. */
 export function hasExemplars(registry: Registry): boolean {

@@ -15,7 +15,7 @@ import type { Runtime } from "../runtime/runtime.ts";
 import { listAll, type ConsumerInfo } from "../transport/jetstream/broker-api.ts";
 import { HistoryEvidence } from "../transport/jetstream/history-evidence.ts";
 import { CURSOR } from "../transport/stores/cursor-store.ts";
-import { PINNED, addressOf } from "../transport/stores/task-lane.ts";
+import { PINNED, addressOf } from "../transport/tasks/task-lane.ts";
 import type { Pass } from "./pass.ts";
 
 /** A subscriber, and the sequence from which it needs a topic's events. Infinity for none. */

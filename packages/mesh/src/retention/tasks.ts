@@ -1,5 +1,5 @@
 import { EffectSweep } from "../durable/values/effect-sweep.ts";
-import { removeAge } from "../transport/stores/task-retention.ts";
+import { removeAge } from "../transport/tasks/task-retention.ts";
 import { belongsTo } from "../transport/streams/mesh-streams.ts";
 import { ageMsOf, giveAge, whoseAge } from "../transport/streams/stream-age.ts";
 import type { Pass, Tally } from "./pass.ts";

@@ -8,7 +8,7 @@ import {
   type Canary,
   type RingMember,
 } from "@plexus/core";
-import { CANARY_POOL, POOL, isPool } from "../transport/stores/task-lane.ts";
+import { CANARY_POOL, POOL, isPool } from "../transport/tasks/task-lane.ts";
 import type { Directory, InstanceInfo, Peer } from "./directory.ts";
 import type { CanaryOrder, Halts } from "./halts.ts";
 

@@ -1,6 +1,6 @@
 import { peakEwma, type Located, type MeshError, type Locality } from "@plexus/core";
 import type { HostFeature } from "../base/host-features.ts";
-import type { Obstacle } from "../transport/connection/active-refusals.ts";
+import type { Obstacle } from "../transport/permissions/active-refusals.ts";
 import type { CapabilityBreakers } from "./capability-breakers.ts";
 
 /** The registry record of one agent instance. */

@@ -3,7 +3,7 @@ import { nowMs } from "../base/clock.ts";
 import type { Directory, InstanceInfo, Peer } from "./directory.ts";
 import { CapabilityBreakers } from "./capability-breakers.ts";
 import type { Logger } from "../base/log.ts";
-import type { Metrics } from "../base/metrics.ts";
+import type { Metrics } from "../base/metrics/metrics.ts";
 
 /** The outcome of a call: an error code, or a valid answer that took the usual time ("ok") or longer ("slow"). */
 export type CallOutcome = ErrorCode | "ok" | "slow";

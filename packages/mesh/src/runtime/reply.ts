@@ -8,7 +8,7 @@ import {
   type WireError,
 } from "@plexus/core";
 import { nowUs } from "../base/clock.ts";
-import type { Tally } from "../base/tally.ts";
+import type { Tally } from "../base/metrics/tally.ts";
 import { assertTransferable } from "./outbox.ts";
 import type { Runtime } from "./runtime.ts";
 

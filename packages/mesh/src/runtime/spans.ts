@@ -1,8 +1,8 @@
 import type { OpenSpan } from "@plexus/core";
-import type { HistogramCell } from "../base/histogram.ts";
+import type { HistogramCell } from "../base/metrics/histogram.ts";
 import type { Logger } from "../base/log.ts";
 import type { Scope } from "./handler-context.ts";
-import type { RequestMetrics } from "../base/metrics.ts";
+import type { RequestMetrics } from "../base/metrics/metrics.ts";
 
 /** The kind of work that a span describes. A `run` is a command to a graph. */
 export type Work = "call" | "task" | "event" | "command" | "run";

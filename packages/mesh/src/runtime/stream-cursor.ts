@@ -1,10 +1,10 @@
 import { MeshError, toMeshError } from "@plexus/core";
 import { assertCanFetch } from "../transport/connection/permission-probe.ts";
-import { Backlog } from "../transport/jetstream/backlog.ts";
-import type { Delivery } from "../transport/jetstream/delivery.ts";
+import { Backlog } from "../transport/pulling/backlog.ts";
+import type { Delivery } from "../transport/pulling/delivery.ts";
 import { HistoryEvidence, type Mark, type Place } from "../transport/jetstream/history-evidence.ts";
-import type { ConsumerAddress } from "../transport/jetstream/pull-requests.ts";
-import { ContinuousPull } from "../transport/jetstream/continuous-pull.ts";
+import type { ConsumerAddress } from "../transport/pulling/pull-requests.ts";
+import { ContinuousPull } from "../transport/pulling/continuous-pull.ts";
 import type { CursorStore, From } from "../transport/stores/cursor-store.ts";
 import type { StoreClient } from "./store-client.ts";
 

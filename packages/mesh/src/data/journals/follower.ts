@@ -18,7 +18,7 @@ import {
 } from "./event-attempts.ts";
 import { clearEventsOf } from "./record.ts";
 import type { JournalServices } from "./services.ts";
-import type { Delivery } from "../../transport/jetstream/delivery.ts";
+import type { Delivery } from "../../transport/pulling/delivery.ts";
 import { StreamCursor, type CursorSource } from "../../runtime/stream-cursor.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
 import { milestone } from "./milestone.ts";

@@ -1,6 +1,6 @@
 import { MAX_TIMER_MS, MeshError, canceledError, escapeKey, onAbort, toMs } from "@plexus/core";
 import { ElectionCandidate, type ElectOptions, type Election } from "./election.ts";
-import { fastCounter, fastGauge, type Cell } from "../../base/histogram.ts";
+import { fastCounter, fastGauge, type Cell } from "../../base/metrics/histogram.ts";
 import {
   HeldLease,
   type Lease,

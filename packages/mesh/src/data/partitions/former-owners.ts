@@ -1,7 +1,7 @@
 import { getOrInsert, isMeshError, onAbort, type Entity } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
-import { sendControl } from "../../runtime/control-message.ts";
-import { ask } from "../../runtime/control-request.ts";
+import { sendControl } from "../../runtime/control/control-message.ts";
+import { ask } from "../../runtime/control/control-request.ts";
 import { newId, type Runtime } from "../../runtime/runtime.ts";
 import { ENDED, type Executor } from "./local-work.ts";
 

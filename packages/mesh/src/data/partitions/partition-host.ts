@@ -17,8 +17,8 @@ import {
 } from "@plexus/core";
 import { renewalOf } from "../../runtime/chains/renewal.ts";
 import { sendAnswer, type Answer } from "../../runtime/reply.ts";
-import { Activity } from "../../base/activity.ts";
-import type { Busy } from "../../base/local-figures.ts";
+import { Activity } from "../../base/metrics/activity.ts";
+import type { Busy } from "../../base/metrics/local-figures.ts";
 import { drainLimits, watchForBroker, type DrainLimits } from "../../base/drain-limits.ts";
 import { AdmissionQueue } from "./admission-queue.ts";
 import { FormerOwners } from "./former-owners.ts";
@@ -37,7 +37,7 @@ import type {
   KeyPlace,
 } from "./hosted-partition.ts";
 import { requestReport, type InstanceReport } from "../../runtime/membership/instance-report.ts";
-import type { RequestMetrics } from "../../base/metrics.ts";
+import type { RequestMetrics } from "../../base/metrics/metrics.ts";
 import type { HostRenewal } from "./host-renewal.ts";
 import type { LinkSubscription } from "../../transport/connection/link.ts";
 import { OwnerHealth } from "./owner-health.ts";
@@ -47,7 +47,7 @@ import { ShardDriver, type ShardWork } from "./shard-driver.ts";
 import { PartitionSet, reading } from "./partition-set.ts";
 import { answerState } from "./state-answer.ts";
 import { fetchRequest } from "./large-request.ts";
-import { GuardedVerbs, obeyDrain } from "../../runtime/guarded-verbs.ts";
+import { GuardedVerbs, obeyDrain } from "../../runtime/control/guarded-verbs.ts";
 
 interface ServedCommand {
   readonly name: string;

@@ -1,5 +1,5 @@
 import { backoffMs, retrying } from "@plexus/core";
-import type { Cell } from "../../base/histogram.ts";
+import type { Cell } from "../../base/metrics/histogram.ts";
 import type { StateStore } from "../../transport/stores/state-store.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { isTransientWriteError, untilAdmitted } from "../../runtime/retry-until-decided.ts";

@@ -1,7 +1,7 @@
 import type { StateParts } from "./parts.ts";
 import { MeshError, type State } from "@plexus/core";
 import type { z } from "zod";
-import { fastCounter, type CellFamily } from "../../base/histogram.ts";
+import { fastCounter, type CellFamily } from "../../base/metrics/histogram.ts";
 
 import { StateStore } from "../../transport/stores/state-store.ts";
 import type { Runtime } from "../../runtime/runtime.ts";

@@ -30,7 +30,7 @@ import { OWN_LANE } from "../tasks/placement.ts";
 import { inWords, keyOf } from "../../runtime/encrypted-task.ts";
 import type { NewBlob } from "../../data/blobs/blob.ts";
 import { isReference } from "../../data/blobs/reference.ts";
-import { priorityOf, addressOf } from "../../transport/stores/task-lane.ts";
+import { priorityOf, addressOf } from "../../transport/tasks/task-lane.ts";
 import { contentOf, inputOwner, taskWithInput } from "../tasks/large-values.ts";
 import type { HandledEvent } from "../../messaging/calls/listener-context.ts";
 import type { TaskServices } from "../tasks/services.ts";

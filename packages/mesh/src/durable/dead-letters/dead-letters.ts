@@ -32,7 +32,7 @@ import {
 import type { TaskServices } from "../tasks/services.ts";
 import { noneWithoutStream } from "../../transport/jetstream/error.ts";
 import type { NewBlob } from "../../data/blobs/blob.ts";
-import { largeLane, addressOf } from "../../transport/stores/task-lane.ts";
+import { largeLane, addressOf } from "../../transport/tasks/task-lane.ts";
 import { dropInput } from "../tasks/large-values.ts";
 import { announceQueued, openLane } from "../tasks/open-lane.ts";
 import { inWords } from "../../runtime/encrypted-task.ts";

@@ -1,6 +1,6 @@
 import { stackOf, withRootCause, type MeshError } from "@plexus/core";
 import { encryptText } from "../../runtime/encrypted-task.ts";
-import { addressOf } from "../../transport/stores/task-lane.ts";
+import { addressOf } from "../../transport/tasks/task-lane.ts";
 import {
   HISTORY,
   MESSAGE,

@@ -2,7 +2,7 @@ import { DEFAULT_TENANT, KINDS, type Envelope, type MeshError } from "@plexus/co
 import { nowUs } from "../../base/clock.ts";
 import { unlessConflict } from "../../base/expected-errors.ts";
 import { envelopeBytes } from "../../runtime/stored-envelope.ts";
-import type { TaskLane } from "../../transport/stores/task-lane.ts";
+import type { TaskLane } from "../../transport/tasks/task-lane.ts";
 import { taskWithInput } from "../tasks/large-values.ts";
 import { resultFields, type Encodable, type FailedAttempt } from "../tasks/message.ts";
 import type { TaskServices } from "../tasks/services.ts";

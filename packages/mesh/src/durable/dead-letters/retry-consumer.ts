@@ -2,8 +2,8 @@ import { ignoring, resolveDurability } from "@plexus/core";
 import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import type { LinkSubscription } from "../../transport/connection/link.ts";
 import { noneWithoutStream } from "../../transport/jetstream/error.ts";
-import type { ConsumerAddress } from "../../transport/jetstream/pull-requests.ts";
-import { laneName, type TaskLane } from "../../transport/stores/task-lane.ts";
+import type { ConsumerAddress } from "../../transport/pulling/pull-requests.ts";
+import { laneName, type TaskLane } from "../../transport/tasks/task-lane.ts";
 import type { TaskServices } from "../tasks/services.ts";
 
 /** The host that executes the retries of one lane. */

@@ -13,10 +13,10 @@ import {
 import type { FailedWork, Failure, WorkOwner } from "../../base/failed-work.ts";
 import { isRefusal, logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
-import { ContinuousPull } from "../../transport/jetstream/continuous-pull.ts";
-import { ACK, type Delivery } from "../../transport/jetstream/delivery.ts";
+import { ContinuousPull } from "../../transport/pulling/continuous-pull.ts";
+import { ACK, type Delivery } from "../../transport/pulling/delivery.ts";
 import { isNoStream } from "../../transport/jetstream/error.ts";
-import type { ConsumerAddress } from "../../transport/jetstream/pull-requests.ts";
+import type { ConsumerAddress } from "../../transport/pulling/pull-requests.ts";
 import { keyedId } from "../tasks/keyed-task.ts";
 import { contentOf, inputOwner } from "../tasks/large-values.ts";
 import { ABOUT, headersOf, type Encodable, type FailedAttempt } from "../tasks/message.ts";

@@ -2,7 +2,7 @@ import { decodePayload, describeEntity, isTransient, type AgentDescription } fro
 import { ifReadable } from "../../base/expected-errors.ts";
 import type { Arrived } from "../../data/partitions/command.ts";
 import type { PartitionContext } from "../../data/partitions/hosted-partition.ts";
-import { ask } from "../../runtime/control-request.ts";
+import { ask } from "../../runtime/control/control-request.ts";
 import type { Peer } from "../../runtime/directory.ts";
 
 const ANSWER_MS = 1_000;

@@ -22,7 +22,7 @@ import {
 import { nowMs, nowUs } from "../../base/clock.ts";
 import { currentScope, type Scope, outgoingTrace } from "../../runtime/handler-context.ts";
 import { depthBelow } from "../../runtime/chains/chain-rules.ts";
-import { sendControl } from "../../runtime/control-message.ts";
+import { sendControl } from "../../runtime/control/control-message.ts";
 import { WAS_READ, commandPayload, type SentCommand } from "../../data/partitions/command.ts";
 import { explain } from "../../base/schema-issues.ts";
 import type { Pending } from "../../runtime/inbox.ts";

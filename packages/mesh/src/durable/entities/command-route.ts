@@ -1,6 +1,6 @@
 import type { Duration } from "@plexus/core";
 import type { z } from "zod";
-import type { RequestMetrics } from "../../base/metrics.ts";
+import type { RequestMetrics } from "../../base/metrics/metrics.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 
 /** Options of one direct command. */

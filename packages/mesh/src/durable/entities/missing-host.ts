@@ -1,5 +1,5 @@
 import { MeshError, didYouMean } from "@plexus/core";
-import { allStopped, whyGone } from "../../runtime/stopped-hosts.ts";
+import { allStopped, whyGone } from "../../runtime/control/stopped-hosts.ts";
 import type { EntityRoute } from "./command-route.ts";
 
 /** The error of a command that no host has received. */

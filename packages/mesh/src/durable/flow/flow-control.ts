@@ -8,13 +8,13 @@ import {
 } from "@plexus/core";
 import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import { brokerTime } from "../../transport/jetstream/broker-time.ts";
-import type { Delivery } from "../../transport/jetstream/delivery.ts";
+import type { Delivery } from "../../transport/pulling/delivery.ts";
 import {
   isOfTenant,
   parkedLane,
   addressOf,
   type TaskAddress,
-} from "../../transport/stores/task-lane.ts";
+} from "../../transport/tasks/task-lane.ts";
 import {
   DEBOUNCED,
   FLOW,

@@ -7,7 +7,7 @@ import {
   type Envelope,
   type ResolvedDurability,
 } from "@plexus/core";
-import type { Delivery } from "../../transport/jetstream/delivery.ts";
+import type { Delivery } from "../../transport/pulling/delivery.ts";
 import { FLOW } from "../tasks/message.ts";
 import { tenantOfTask } from "../tasks/tenant.ts";
 import type { Arrival, Rule } from "./slots.ts";

@@ -2,7 +2,7 @@ import { getOrInsert, type ResolvedDurability } from "@plexus/core";
 import { unlessConflict } from "../../base/expected-errors.ts";
 import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
-import { parkedAt, addressOf } from "../../transport/stores/task-lane.ts";
+import { parkedAt, addressOf } from "../../transport/tasks/task-lane.ts";
 import type { Cancellation } from "../tasks/cancellation.ts";
 import { finalState, readResult } from "../tasks/message.ts";
 import { taskId } from "../tasks/negative-ack.ts";

@@ -1,5 +1,5 @@
 import { nowMs } from "../../base/clock.ts";
-import { parkedAt } from "../../transport/stores/task-lane.ts";
+import { parkedAt } from "../../transport/tasks/task-lane.ts";
 import type { Keys } from "./keys.ts";
 import { readRecord, type KeyAddress } from "./record.ts";
 

@@ -6,7 +6,7 @@ import { TrustedMesh } from "../../../../../test/support/trusted.ts";
 import type { Mesh } from "../../mesh.ts";
 import { sessionOf } from "../../session-of.ts";
 import { probeBroker } from "../../transport/diagnosis/broker-probe.ts";
-import { ask, askAt } from "../../runtime/control-request.ts";
+import { ask, askAt } from "../../runtime/control/control-request.ts";
 import { envelopeBytes } from "../../runtime/stored-envelope.ts";
 import { resultFields } from "../tasks/message.ts";
 

@@ -13,7 +13,7 @@ import {
   parkedAt,
   unpooled,
   type LanePriority,
-} from "../../transport/stores/task-lane.ts";
+} from "../../transport/tasks/task-lane.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
 import { LETTER, originOf } from "../dead-letters/dead-letter.ts";
 import {

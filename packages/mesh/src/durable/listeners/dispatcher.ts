@@ -5,7 +5,7 @@ import { isExpiryMarker } from "../../messaging/topics/read-stored.ts";
 import { newId } from "../../runtime/runtime.ts";
 import { StreamCursor } from "../../runtime/stream-cursor.ts";
 import { ticker } from "../../transport/connection/ticker.ts";
-import type { Delivery } from "../../transport/jetstream/delivery.ts";
+import type { Delivery } from "../../transport/pulling/delivery.ts";
 import { HistoryEvidence } from "../../transport/jetstream/history-evidence.ts";
 import type { Outgoing } from "../../transport/jetstream/jetstream.ts";
 import { sharedInfo } from "../../transport/jetstream/shared-info.ts";

@@ -19,7 +19,7 @@ import {
   largeLane,
   type LanePriority,
   type TaskLane,
-} from "../../transport/stores/task-lane.ts";
+} from "../../transport/tasks/task-lane.ts";
 import { taskWithInput } from "../tasks/large-values.ts";
 import {
   DEBOUNCED,

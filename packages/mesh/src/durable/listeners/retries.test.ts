@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { z } from "zod";
 import { gate, inTurn, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
 import type { Mesh } from "../../mesh.ts";
-import type { Delivery } from "../../transport/jetstream/delivery.ts";
+import type { Delivery } from "../../transport/pulling/delivery.ts";
 import { EVENT, RECHECK, TURN } from "../tasks/message.ts";
 import { mayBeCopy } from "../ownership/copies.ts";
 import { sessions } from "../../session-of.ts";

@@ -9,7 +9,7 @@ import {
   isLargeLane,
   isOfTenant,
   type TaskLane,
-} from "../../transport/stores/task-lane.ts";
+} from "../../transport/tasks/task-lane.ts";
 import { recordCanceled } from "../tasks/cancellation.ts";
 import { EVENT, FLOW, TURN, UNREADABLE, eventOf, lacksTurn, taskFields } from "../tasks/message.ts";
 import { announceQueued, openLane } from "../tasks/open-lane.ts";

@@ -3,7 +3,7 @@ import { ifAllowed } from "../../messaging/topics/if-allowed.ts";
 import type { TopicServices } from "../../messaging/topics/services.ts";
 import { noneWithoutStream } from "../../transport/jetstream/error.ts";
 import { HistoryEvidence } from "../../transport/jetstream/history-evidence.ts";
-import { AWAITS_TURN, addressOf } from "../../transport/stores/task-lane.ts";
+import { AWAITS_TURN, addressOf } from "../../transport/tasks/task-lane.ts";
 import type { TopicLag } from "../../transport/stores/topic-status.ts";
 import { ASKING, runningTasks } from "../tasks/host-query.ts";
 import type { TaskServices } from "../tasks/services.ts";

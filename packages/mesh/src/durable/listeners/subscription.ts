@@ -10,7 +10,7 @@ import {
 import type { TopicServices } from "../../messaging/topics/services.ts";
 import type { InstanceInfo, Peer } from "../../runtime/directory.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
-import { addressOf } from "../../transport/stores/task-lane.ts";
+import { addressOf } from "../../transport/tasks/task-lane.ts";
 import type { TaskServices } from "../tasks/services.ts";
 
 /** The subscription of one listening capability, as its host knows it. */

@@ -2,7 +2,7 @@ import { MeshError, mapConcurrently, raceSignal } from "@plexus/core";
 import { isEventTask } from "../../base/event-task-id.ts";
 import { ownerOf } from "../../runtime/isolation.ts";
 import type { Peer } from "../../runtime/directory.ts";
-import { addressOf } from "../../transport/stores/task-lane.ts";
+import { addressOf } from "../../transport/tasks/task-lane.ts";
 import { runningTasks } from "../tasks/host-query.ts";
 import { PositionLog } from "./position-log.ts";
 import type { Position } from "./position.ts";

@@ -1,4 +1,4 @@
-import { addressOf } from "../../transport/stores/task-lane.ts";
+import { addressOf } from "../../transport/tasks/task-lane.ts";
 import type { TaskServices } from "../tasks/services.ts";
 
 /** Lists the subjects of a capability's queued messages. A task that is being moved has two. */

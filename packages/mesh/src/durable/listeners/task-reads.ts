@@ -3,7 +3,7 @@ import { ifReadable, ignoring } from "../../base/expected-errors.ts";
 import { ifAllowed } from "../../messaging/topics/if-allowed.ts";
 import { HistoryEvidence } from "../../transport/jetstream/history-evidence.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
-import { AWAITS_TURN, addressOf } from "../../transport/stores/task-lane.ts";
+import { AWAITS_TURN, addressOf } from "../../transport/tasks/task-lane.ts";
 import { successorId } from "../dead-letters/dead-letter.ts";
 import { findLetter } from "../dead-letters/dead-letters.ts";
 import { readResult } from "../tasks/message.ts";

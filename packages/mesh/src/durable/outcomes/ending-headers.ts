@@ -1,5 +1,5 @@
 import type { EnvelopeFields } from "@plexus/core";
-import type { Delivery } from "../../transport/jetstream/delivery.ts";
+import type { Delivery } from "../../transport/pulling/delivery.ts";
 import { LEDGER, type TaskLedger } from "../../runtime/sends/task-ledger.ts";
 import { EVENT, HISTORY, INPUT, KEPT_HEADERS, eventOf, headersOf } from "../tasks/message.ts";
 import type { TaskServices } from "../tasks/services.ts";

@@ -1,9 +1,9 @@
-import type { TaskMetrics } from "../../base/metrics.ts";
+import type { TaskMetrics } from "../../base/metrics/metrics.ts";
 import type { TaskServices } from "../tasks/services.ts";
-import type { Delivery } from "../../transport/jetstream/delivery.ts";
+import type { Delivery } from "../../transport/pulling/delivery.ts";
 import type { TaskNotification } from "../tasks/message.ts";
-import type { TaskAddress } from "../../transport/stores/task-lane.ts";
-import type { Work } from "../../base/activity.ts";
+import type { TaskAddress } from "../../transport/tasks/task-lane.ts";
+import type { Work } from "../../base/metrics/activity.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
 import type { TaskOwnership } from "../ownership/task-ownership.ts";
 import type { TaskLedger } from "../../runtime/sends/task-ledger.ts";

@@ -18,7 +18,7 @@ import {
   type FailedAttempt,
 } from "../tasks/message.ts";
 import { envelopeBytes } from "../../runtime/stored-envelope.ts";
-import { addressOf, isLargeLane, type TaskLane } from "../../transport/stores/task-lane.ts";
+import { addressOf, isLargeLane, type TaskLane } from "../../transport/tasks/task-lane.ts";
 import { openLane } from "../tasks/open-lane.ts";
 import { supersede } from "../tasks/requeue.ts";
 import { OWN_LANE, requeueSubject } from "../tasks/placement.ts";

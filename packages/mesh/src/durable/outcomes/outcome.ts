@@ -27,7 +27,7 @@ import {
   type FailedAttempt,
 } from "../tasks/message.ts";
 import { envelopeBytes } from "../../runtime/stored-envelope.ts";
-import { isLargeLane, unpooled } from "../../transport/stores/task-lane.ts";
+import { isLargeLane, unpooled } from "../../transport/tasks/task-lane.ts";
 import { NewBlob, dropBlob } from "../../data/blobs/blob.ts";
 import { wrapResult } from "../tasks/large-result.ts";
 import { dropInput, resultOwner } from "../tasks/large-values.ts";

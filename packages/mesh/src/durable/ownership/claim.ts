@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 import { settledWithin, sleep } from "@plexus/core";
-import { WORKING, type Delivery } from "../../transport/jetstream/delivery.ts";
+import { WORKING, type Delivery } from "../../transport/pulling/delivery.ts";
 import type { WorkerPeers } from "./worker-peers.ts";
 import { taskId } from "../tasks/negative-ack.ts";
 import type { TaskServices } from "../tasks/services.ts";

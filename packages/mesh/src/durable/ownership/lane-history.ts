@@ -2,7 +2,7 @@ import { BoundedMap } from "@plexus/core";
 import { z } from "zod";
 import { nowMs } from "../../base/clock.ts";
 import { TOLERATED_MS } from "../../transport/jetstream/broker-clock.ts";
-import type { Delivery } from "../../transport/jetstream/delivery.ts";
+import type { Delivery } from "../../transport/pulling/delivery.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import type { WorkerPeers } from "./worker-peers.ts";
 

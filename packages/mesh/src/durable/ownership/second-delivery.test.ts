@@ -5,7 +5,7 @@ import { z } from "zod";
 import { gate, metric, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
 import type { Mesh } from "../../mesh.ts";
 import { sessionOf } from "../../session-of.ts";
-import { laneName } from "../../transport/stores/task-lane.ts";
+import { laneName } from "../../transport/tasks/task-lane.ts";
 import { TaskWorker } from "../workers/worker.ts";
 import { WorkerPeers } from "./worker-peers.ts";
 

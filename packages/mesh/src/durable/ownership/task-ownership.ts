@@ -8,7 +8,7 @@ import {
   type MeshError,
 } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
-import { WORKING, type Delivery } from "../../transport/jetstream/delivery.ts";
+import { WORKING, type Delivery } from "../../transport/pulling/delivery.ts";
 import { noteRepeat } from "../../runtime/repeats.ts";
 import { SUSPECT_FROM } from "../../runtime/suspects/quarantine.ts";
 import { Claim, type Verdict } from "./claim.ts";
@@ -30,7 +30,7 @@ import {
 } from "../tasks/negative-ack.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import type { ExecutionRank } from "../tasks/host-query.ts";
-import { poolAt, type TaskAddress } from "../../transport/stores/task-lane.ts";
+import { poolAt, type TaskAddress } from "../../transport/tasks/task-lane.ts";
 import type { MovedTasks } from "../tenants/moved-tasks.ts";
 import { dropOriginal } from "../tenants/pool.ts";
 import { allPool } from "../tenants/retirement.ts";

@@ -1,6 +1,6 @@
 import { BoundedMap, isMeshError, settledWithin, sleep } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
-import { ask } from "../../runtime/control-request.ts";
+import { ask } from "../../runtime/control/control-request.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { queryHosts, type HostReport } from "../tasks/host-query.ts";
 

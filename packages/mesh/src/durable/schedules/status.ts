@@ -1,6 +1,6 @@
 import { GRAPH_PREFIX, didYouMean } from "@plexus/core";
 import type { InstanceInfo } from "../../runtime/directory.ts";
-import { allStopped } from "../../runtime/stopped-hosts.ts";
+import { allStopped } from "../../runtime/control/stopped-hosts.ts";
 import { Reference } from "../../data/blobs/reference.ts";
 import { agentOf } from "./definition.ts";
 import type { Schedule, ScheduleRecord } from "./schedule.ts";

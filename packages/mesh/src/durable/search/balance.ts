@@ -1,7 +1,7 @@
 import { isMeshError } from "@plexus/core";
 import type { InstanceReport } from "../../runtime/membership/instance-report.ts";
-import { isPool, laneName, priorityOf, type TaskLane } from "../../transport/stores/task-lane.ts";
-import type { TaskStore } from "../../transport/stores/task-store.ts";
+import { isPool, laneName, priorityOf, type TaskLane } from "../../transport/tasks/task-lane.ts";
+import type { TaskStore } from "../../transport/tasks/task-store.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { scanQueues } from "../tenants/scan.ts";
 import { OWN_LANE } from "../tasks/placement.ts";

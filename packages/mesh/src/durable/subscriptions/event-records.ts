@@ -9,7 +9,7 @@ import { keyedId } from "../tasks/keyed-task.ts";
 import { formatHistory, parseHistory, type FailedAttempt } from "../tasks/message.ts";
 import { NOTE, taskId } from "../tasks/negative-ack.ts";
 import type { TaskServices } from "../tasks/services.ts";
-import { PINNED } from "../../transport/stores/task-lane.ts";
+import { PINNED } from "../../transport/tasks/task-lane.ts";
 
 /** The record of an open event that the members of a subscription share. */
 export interface EventNote {

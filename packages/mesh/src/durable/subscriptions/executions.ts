@@ -1,5 +1,5 @@
 import { ChurnSet, canceledError, type Topic, type MeshError } from "@plexus/core";
-import type { Cell } from "../../base/histogram.ts";
+import type { Cell } from "../../base/metrics/histogram.ts";
 import type { TopicServices } from "../../messaging/topics/services.ts";
 import type {
   NamedEventHandler,

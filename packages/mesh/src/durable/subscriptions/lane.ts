@@ -4,9 +4,9 @@ import { HANDLED, HandledRanges } from "../../messaging/topics/handled-ranges.ts
 import { isExpiryMarker } from "../../messaging/topics/read-stored.ts";
 import type { TopicServices } from "../../messaging/topics/services.ts";
 import type { ConsumerInfo } from "../../transport/jetstream/broker-api.ts";
-import { ContinuousPull } from "../../transport/jetstream/continuous-pull.ts";
-import type { Delivery } from "../../transport/jetstream/delivery.ts";
-import type { ConsumerAddress } from "../../transport/jetstream/pull-requests.ts";
+import { ContinuousPull } from "../../transport/pulling/continuous-pull.ts";
+import type { Delivery } from "../../transport/pulling/delivery.ts";
+import type { ConsumerAddress } from "../../transport/pulling/pull-requests.ts";
 import { EPOCH } from "../../transport/stores/topic-store.ts";
 import { RETRIES, type OpenEvent } from "./open-event.ts";
 

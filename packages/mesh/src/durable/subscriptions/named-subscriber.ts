@@ -8,7 +8,7 @@ import {
   type Topic,
 } from "@plexus/core";
 import { drainLimits, watchForBroker, type DrainLimits } from "../../base/drain-limits.ts";
-import type { Cell } from "../../base/histogram.ts";
+import type { Cell } from "../../base/metrics/histogram.ts";
 import { countEvents } from "../../messaging/topics/event-count.ts";
 import { READY } from "../../messaging/topics/publisher.ts";
 import type { TopicServices } from "../../messaging/topics/services.ts";
@@ -19,8 +19,8 @@ import type {
 import type { Subscription } from "../../messaging/topics/subscriber.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { assertCanFetch } from "../../transport/connection/permission-probe.ts";
-import type { Delivery } from "../../transport/jetstream/delivery.ts";
-import type { ConsumerAddress } from "../../transport/jetstream/pull-requests.ts";
+import type { Delivery } from "../../transport/pulling/delivery.ts";
+import type { ConsumerAddress } from "../../transport/pulling/pull-requests.ts";
 import type { From } from "../../transport/stores/cursor-store.ts";
 import type { RetryConsumer } from "../dead-letters/retry-consumer.ts";
 import { EventLetters } from "./event-letters.ts";

@@ -1,6 +1,6 @@
 import { settledWithin, type Permit, type Waiting } from "@plexus/core";
 import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
-import type { Delivery } from "../../transport/jetstream/delivery.ts";
+import type { Delivery } from "../../transport/pulling/delivery.ts";
 import type { FailedAttempt } from "../tasks/message.ts";
 import { taskId } from "../tasks/negative-ack.ts";
 import type { EventRecords } from "./event-records.ts";

@@ -1,6 +1,6 @@
 import { backoffMs, runningHandler, tracing } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
-import { sendTaskControl } from "../../runtime/control-message.ts";
+import { sendTaskControl } from "../../runtime/control/control-message.ts";
 import { currentScope } from "../../runtime/handler-context.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 

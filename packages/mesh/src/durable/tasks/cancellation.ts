@@ -11,7 +11,7 @@ import {
 } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
-import { sendTaskControl } from "../../runtime/control-message.ts";
+import { sendTaskControl } from "../../runtime/control/control-message.ts";
 import { runInScope } from "../../runtime/handler-context.ts";
 import { envelopeBytes, readEnvelope, submitterOf } from "../../runtime/stored-envelope.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
@@ -27,7 +27,7 @@ import {
   type CancelLink,
 } from "./cancel-links.ts";
 import { noTask } from "./watch.ts";
-import { addressOf } from "../../transport/stores/task-lane.ts";
+import { addressOf } from "../../transport/tasks/task-lane.ts";
 import { LEDGER } from "../../runtime/sends/task-ledger.ts";
 
 /** Gives access to the child tasks and workflow runs that are canceled with a task. */

@@ -22,7 +22,7 @@ import { notifyAwaitedByRun, notifyHeldLimits } from "./awaited-by.ts";
 import type { Cancellation } from "./cancellation.ts";
 import { readBlob } from "../../data/blobs/blob.ts";
 import { isReference } from "../../data/blobs/reference.ts";
-import { isLargeLane, addressOf } from "../../transport/stores/task-lane.ts";
+import { isLargeLane, addressOf } from "../../transport/tasks/task-lane.ts";
 import { resultOwner, noHostForLarge } from "./large-values.ts";
 import { childLink, linkToRun } from "./cancel-links.ts";
 import type { StalledHosts } from "./stalled.ts";

@@ -7,7 +7,7 @@ import {
 } from "@plexus/core";
 import type { Pending } from "../../runtime/inbox.ts";
 import { newId, type Runtime } from "../../runtime/runtime.ts";
-import { controlFields } from "../../runtime/control-message.ts";
+import { controlFields } from "../../runtime/control/control-message.ts";
 import { currentScope } from "../../runtime/handler-context.ts";
 import { nowMs } from "../../base/clock.ts";
 

@@ -8,7 +8,7 @@ import { clearBytes } from "../../runtime/encrypted-task.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
-import { isLargeLane } from "../../transport/stores/task-lane.ts";
+import { isLargeLane } from "../../transport/tasks/task-lane.ts";
 import { HEADER_ROOM, ORIGIN } from "./message.ts";
 import type { TaskServices } from "./services.ts";
 

@@ -17,7 +17,7 @@ import { envelopeBytes, readEnvelope } from "../../runtime/stored-envelope.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
 import { encryptOutcome } from "../../runtime/encrypted-task.ts";
 import type { HandledEvent } from "../../messaging/calls/listener-context.ts";
-import { RECHECK } from "../../transport/stores/task-lane.ts";
+import { RECHECK } from "../../transport/tasks/task-lane.ts";
 import { unwrapResult } from "./large-result.ts";
 import { LEDGER } from "../../runtime/sends/task-ledger.ts";
 

@@ -1,5 +1,5 @@
 import { backoffMs, settledWithin, type NextAttempt, type RepeatCause } from "@plexus/core";
-import type { Delivery } from "../../transport/jetstream/delivery.ts";
+import type { Delivery } from "../../transport/pulling/delivery.ts";
 import type { TaskServices } from "./services.ts";
 
 const NAK = Buffer.from("-NAK");

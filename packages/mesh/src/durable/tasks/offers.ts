@@ -1,5 +1,5 @@
 import { MeshError, didYouMean, token, type Agent } from "@plexus/core";
-import { ask } from "../../runtime/control-request.ts";
+import { ask } from "../../runtime/control/control-request.ts";
 import { nowMs } from "../../base/clock.ts";
 import type { InstanceReport } from "../../runtime/membership/instance-report.ts";
 import { assertValidNeeds, meets, pickOffer, type Needs, type Offer } from "./offer.ts";

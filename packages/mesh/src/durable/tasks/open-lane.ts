@@ -9,8 +9,8 @@ import {
   isOfTenant,
   laneName,
   type TaskLane,
-} from "../../transport/stores/task-lane.ts";
-import { sendTaskControl } from "../../runtime/control-message.ts";
+} from "../../transport/tasks/task-lane.ts";
+import { sendTaskControl } from "../../runtime/control/control-message.ts";
 import { newId } from "../../runtime/runtime.ts";
 import { OWN_LANE } from "./placement.ts";
 import type { TaskServices } from "./services.ts";

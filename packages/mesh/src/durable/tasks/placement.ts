@@ -7,10 +7,10 @@ import {
 } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { InstanceChoice } from "../../messaging/calls/instance-choice.ts";
-import { sendTaskControl } from "../../runtime/control-message.ts";
+import { sendTaskControl } from "../../runtime/control/control-message.ts";
 import type { Peer } from "../../runtime/directory.ts";
 import { newId, type Runtime } from "../../runtime/runtime.ts";
-import type { TaskAddress } from "../../transport/stores/task-lane.ts";
+import type { TaskAddress } from "../../transport/tasks/task-lane.ts";
 
 interface Placed {
   readonly peer: Peer;

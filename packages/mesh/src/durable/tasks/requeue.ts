@@ -9,7 +9,7 @@ import { COPY_OF, RECHECK, carriedHeaders, finalState, readResult, headersOf } f
 import { taskId } from "./negative-ack.ts";
 import type { TaskServices } from "./services.ts";
 import { awaitsInput } from "./status.ts";
-import { addressOf, poolAt } from "../../transport/stores/task-lane.ts";
+import { addressOf, poolAt } from "../../transport/tasks/task-lane.ts";
 
 const WAKE_MS = 30_000;
 

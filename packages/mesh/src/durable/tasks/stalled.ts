@@ -1,8 +1,8 @@
 import { MeshError, fromWireError, type WireError } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
-import { laneName, addressOf, type TaskLane } from "../../transport/stores/task-lane.ts";
+import { laneName, addressOf, type TaskLane } from "../../transport/tasks/task-lane.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
-import { allStopped } from "../../runtime/stopped-hosts.ts";
+import { allStopped } from "../../runtime/control/stopped-hosts.ts";
 import { queryHosts } from "./host-query.ts";
 
 /** The payload of a `find` request that only stalled hosts answer. */

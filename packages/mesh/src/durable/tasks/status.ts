@@ -1,6 +1,6 @@
 import { KINDS, fromWireError, type TaskState, type WireError } from "@plexus/core";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
-import { AWAITS_TURN, parkedAt, addressOf } from "../../transport/stores/task-lane.ts";
+import { AWAITS_TURN, parkedAt, addressOf } from "../../transport/tasks/task-lane.ts";
 import { HISTORY, finalState, handlesOf, parseHistory, readResult } from "./message.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
 import type { HandledEvent } from "../../messaging/calls/listener-context.ts";

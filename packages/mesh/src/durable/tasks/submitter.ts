@@ -23,7 +23,7 @@ import type { Peer } from "../../runtime/directory.ts";
 import { currentOfKey, assertSameInput, keyedId } from "./keyed-task.ts";
 import { brokerTime } from "../../transport/jetstream/broker-time.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
-import { laneTenant, largeLane } from "../../transport/stores/task-lane.ts";
+import { laneTenant, largeLane } from "../../transport/tasks/task-lane.ts";
 import { newId } from "../../runtime/runtime.ts";
 import {
   INPUT,

@@ -22,10 +22,10 @@ import type { TaskServices } from "./services.ts";
 import type { StalledHosts } from "./stalled.ts";
 import { isDueLater } from "./status.ts";
 import type { InstanceInfo } from "../../runtime/directory.ts";
-import { obstaclesOf } from "../../runtime/stopped-hosts.ts";
+import { obstaclesOf } from "../../runtime/control/stopped-hosts.ts";
 import { visitFrame } from "../../runtime/visit-frame.ts";
 import { subscribeWithRetry } from "../../transport/connection/retrying-subscription.ts";
-import { addressOf } from "../../transport/stores/task-lane.ts";
+import { addressOf } from "../../transport/tasks/task-lane.ts";
 
 interface Watched {
   readonly listeners: Set<TaskListener>;

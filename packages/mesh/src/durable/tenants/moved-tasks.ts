@@ -1,4 +1,4 @@
-import type { Delivery } from "../../transport/jetstream/delivery.ts";
+import type { Delivery } from "../../transport/pulling/delivery.ts";
 import { taskId } from "../tasks/negative-ack.ts";
 import type { TaskServices } from "../tasks/services.ts";
 

@@ -1,5 +1,5 @@
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
-import { addressOf, laneName, unpooled, type TaskLane } from "../../transport/stores/task-lane.ts";
+import { addressOf, laneName, unpooled, type TaskLane } from "../../transport/tasks/task-lane.ts";
 import { COPY_OF, DUE, RECHECK, carriedHeaders } from "../tasks/message.ts";
 import { supersede } from "../tasks/requeue.ts";
 import type { TaskServices } from "../tasks/services.ts";

@@ -1,8 +1,8 @@
 import { mapConcurrently, sleep } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
-import { sendTaskControl } from "../../runtime/control-message.ts";
+import { sendTaskControl } from "../../runtime/control/control-message.ts";
 import { newId } from "../../runtime/runtime.ts";
-import { isOfTenant, isPool, laneName, type TaskLane } from "../../transport/stores/task-lane.ts";
+import { isOfTenant, isPool, laneName, type TaskLane } from "../../transport/tasks/task-lane.ts";
 import { taskId } from "../tasks/negative-ack.ts";
 import { poolsTenants } from "../tasks/open-lane.ts";
 import type { TaskServices } from "../tasks/services.ts";

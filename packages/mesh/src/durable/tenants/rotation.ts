@@ -1,5 +1,5 @@
 import { isMeshError, mapConcurrently, sleep } from "@plexus/core";
-import { sendTaskControl } from "../../runtime/control-message.ts";
+import { sendTaskControl } from "../../runtime/control/control-message.ts";
 import { newId } from "../../runtime/runtime.ts";
 import { isConsumerLimit } from "../../transport/jetstream/error.ts";
 import {
@@ -7,7 +7,7 @@ import {
   isOfTenant,
   laneName,
   type TaskLane,
-} from "../../transport/stores/task-lane.ts";
+} from "../../transport/tasks/task-lane.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { countPooled, moveToPool } from "./pool.ts";
 import { allPool } from "./retirement.ts";

@@ -6,7 +6,7 @@ import {
   laneName,
   poolAt,
   type TaskLane,
-} from "../../transport/stores/task-lane.ts";
+} from "../../transport/tasks/task-lane.ts";
 import type { TaskServices } from "../tasks/services.ts";
 
 /** The queues of an agent's tenants, counted from the subjects of its tasks. */

@@ -1,6 +1,6 @@
 import { mapConcurrently, type ResolvedDurability } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
-import { sendTaskControl } from "../../runtime/control-message.ts";
+import { sendTaskControl } from "../../runtime/control/control-message.ts";
 import { newId } from "../../runtime/runtime.ts";
 import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import { ticker } from "../../transport/connection/ticker.ts";
@@ -15,7 +15,7 @@ import {
   laneName,
   laneOf,
   type TaskLane,
-} from "../../transport/stores/task-lane.ts";
+} from "../../transport/tasks/task-lane.ts";
 import { poolsTenants } from "../tasks/open-lane.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { mayRetire, retire } from "./retirement.ts";

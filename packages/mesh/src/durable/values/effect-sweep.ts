@@ -5,8 +5,8 @@ import type { JetStream } from "../../transport/jetstream/jetstream.ts";
 import type { Link } from "../../transport/connection/link.ts";
 import { ageMsOf } from "../../transport/streams/stream-age.ts";
 import { Streams } from "../../transport/streams/streams.ts";
-import { removeAge } from "../../transport/stores/task-retention.ts";
-import type { TaskStore } from "../../transport/stores/task-store.ts";
+import { removeAge } from "../../transport/tasks/task-retention.ts";
+import type { TaskStore } from "../../transport/tasks/task-store.ts";
 import { sparedSubject } from "../tasks/cancel-links.ts";
 import { moveEffects, recordsUpTo } from "./moved-effects.ts";
 

@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { nowMs } from "../../base/clock.ts";
-import { parkedAt } from "../../transport/stores/task-lane.ts";
+import { parkedAt } from "../../transport/tasks/task-lane.ts";
 import { MAX_REPEAT_MS } from "../tasks/awaited-by.ts";
 import { validateTaskId } from "../tasks/handle.ts";
 import type { RunReport } from "../tasks/host-query.ts";

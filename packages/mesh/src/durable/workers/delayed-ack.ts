@@ -1,4 +1,4 @@
-import { ACK, type Delivery } from "../../transport/jetstream/delivery.ts";
+import { ACK, type Delivery } from "../../transport/pulling/delivery.ts";
 import type { Link } from "../../transport/connection/link.ts";
 
 const HOLD_MS = 20;

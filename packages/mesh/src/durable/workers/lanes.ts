@@ -8,7 +8,7 @@ import {
 } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { isConsumerLimit, isNoStream } from "../../transport/jetstream/error.ts";
-import type { Puller } from "../../transport/jetstream/puller.ts";
+import type { Puller } from "../../transport/pulling/puller.ts";
 import {
   POOL_DEPTH,
   isLargeLane,
@@ -21,7 +21,7 @@ import {
   poolAt,
   priorityOf,
   type TaskLane,
-} from "../../transport/stores/task-lane.ts";
+} from "../../transport/tasks/task-lane.ts";
 import type { InstanceInfo } from "../../runtime/directory.ts";
 import type { Pulling } from "./pull-breaker.ts";
 import { OWN_LANE } from "../tasks/placement.ts";

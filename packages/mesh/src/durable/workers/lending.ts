@@ -8,7 +8,7 @@ import {
   priorityOf,
   addressOf,
   type TaskLane,
-} from "../../transport/stores/task-lane.ts";
+} from "../../transport/tasks/task-lane.ts";
 import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import type { Lanes } from "./lanes.ts";
 import { moveQueued } from "../tasks/requeue.ts";

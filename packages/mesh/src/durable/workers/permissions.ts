@@ -1,6 +1,6 @@
 import { DEFAULT_TENANT } from "@plexus/core";
 import { assertCanFetch, assertCanPublish } from "../../transport/connection/permission-probe.ts";
-import { laneName } from "../../transport/stores/task-lane.ts";
+import { laneName } from "../../transport/tasks/task-lane.ts";
 import type { TaskServices } from "../tasks/services.ts";
 
 const UNUSED = "none"; // no task has this id

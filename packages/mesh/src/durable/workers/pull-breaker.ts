@@ -1,5 +1,5 @@
 import { nowMs } from "../../base/clock.ts";
-import type { TaskLane } from "../../transport/stores/task-lane.ts";
+import type { TaskLane } from "../../transport/tasks/task-lane.ts";
 import type { LocalFaults } from "../../runtime/membership/local-faults.ts";
 import { OWN_LANE } from "../tasks/placement.ts";
 

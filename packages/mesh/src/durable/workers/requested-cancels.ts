@@ -7,7 +7,7 @@ import {
   type CancelHandler,
 } from "../../runtime/halts/cancel-requests.ts";
 import { MAX_CANCELS, digestOf, readPendingCancels } from "../../runtime/halts/pending-cancels.ts";
-import type { Delivery } from "../../transport/jetstream/delivery.ts";
+import type { Delivery } from "../../transport/pulling/delivery.ts";
 import { LeaseStore } from "../../transport/stores/lease-store.ts";
 import type { Cancellation } from "../tasks/cancellation.ts";
 import { validateTaskId } from "../tasks/handle.ts";

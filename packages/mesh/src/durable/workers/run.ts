@@ -14,7 +14,7 @@ import {
   type AttemptedWork,
 } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
-import type { Delivery } from "../../transport/jetstream/delivery.ts";
+import type { Delivery } from "../../transport/pulling/delivery.ts";
 import type { Served } from "../../messaging/calls/served-call.ts";
 import { Attempt, onlyFollows } from "./attempt.ts";
 import type { EffectRecords } from "./effect-records.ts";
@@ -32,7 +32,7 @@ import { Slot, type Slots } from "./slot.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
 import { awaitedQuestion } from "../../runtime/attempts/person-waits.ts";
 import { QUARANTINED } from "../../runtime/suspects/quarantine.ts";
-import { addressOf, type TaskAddress } from "../../transport/stores/task-lane.ts";
+import { addressOf, type TaskAddress } from "../../transport/tasks/task-lane.ts";
 import { TASK_GATES, type GatedRun, type GateOwner } from "./gates.ts";
 import { LEDGER, TaskLedger } from "../../runtime/sends/task-ledger.ts";
 

@@ -18,7 +18,7 @@ import type { CancelLink } from "../tasks/cancel-links.ts";
 import { recordedEffects, stopBranches } from "./recorded-effects.ts";
 import { EffectRecords, type Recording } from "./effect-records.ts";
 import type { HandledEvent } from "../../messaging/calls/listener-context.ts";
-import type { Delivery } from "../../transport/jetstream/delivery.ts";
+import type { Delivery } from "../../transport/pulling/delivery.ts";
 import {
   LINKS,
   eventOf,

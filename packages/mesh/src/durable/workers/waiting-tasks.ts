@@ -1,4 +1,4 @@
-import type { Puller } from "../../transport/jetstream/puller.ts";
+import type { Puller } from "../../transport/pulling/puller.ts";
 import type { Lanes } from "./lanes.ts";
 import { Lending, type Lender } from "./lending.ts";
 import type { Slot, Slots } from "./slot.ts";

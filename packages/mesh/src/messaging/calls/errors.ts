@@ -1,6 +1,6 @@
 import { MeshError, canceledError, didYouMean } from "@plexus/core";
 import { lackingRight } from "../../transport/connection/permission-probe.ts";
-import { whyGone } from "../../runtime/stopped-hosts.ts";
+import { whyGone } from "../../runtime/control/stopped-hosts.ts";
 import type { Route } from "./route.ts";
 
 /** The `reason` under which a retry after a loss is counted. */

@@ -1,7 +1,7 @@
 import { KINDS, MeshError, fromWireError, mayTryElsewhere, onAbort } from "@plexus/core";
 import type { AttemptOutcome, Envelope, Heritage, Kind } from "@plexus/core";
 import { nowMs, nowUs } from "../../base/clock.ts";
-import { sendControl } from "../../runtime/control-message.ts";
+import { sendControl } from "../../runtime/control/control-message.ts";
 import type { Peer } from "../../runtime/directory.ts";
 import type { CallOutcome } from "../../runtime/health.ts";
 import type { Pending } from "../../runtime/inbox.ts";

@@ -18,8 +18,8 @@ import {
 import { ifReadable } from "../../base/expected-errors.ts";
 import { sendAnswer } from "../../runtime/reply.ts";
 import { CallerQueue, type WaitingCall } from "./caller-queue.ts";
-import { Activity } from "../../base/activity.ts";
-import type { Busy } from "../../base/local-figures.ts";
+import { Activity } from "../../base/metrics/activity.ts";
+import type { Busy } from "../../base/metrics/local-figures.ts";
 import { nowMs, nowUs } from "../../base/clock.ts";
 import type { HostOptions, Presence } from "./host-options.ts";
 import { finishCalls, shuttingDown } from "./finish-calls.ts";
@@ -27,7 +27,7 @@ import { CanceledHandlers } from "./canceled-handlers.ts";
 import type { InstanceInfo } from "../../runtime/directory.ts";
 import { routeTimeoutMs } from "./route.ts";
 import { drainLimits, type DrainLimits } from "../../base/drain-limits.ts";
-import type { Cell, HistogramCell } from "../../base/histogram.ts";
+import type { Cell, HistogramCell } from "../../base/metrics/histogram.ts";
 import { requestReport, type InstanceReport } from "../../runtime/membership/instance-report.ts";
 import { subscribeWithRetry } from "../../transport/connection/retrying-subscription.ts";
 import type { LinkSubscription } from "../../transport/connection/link.ts";
@@ -36,7 +36,7 @@ import { noteBadMessage, type Runtime } from "../../runtime/runtime.ts";
 import { RunningCalls } from "./running-calls.ts";
 import { ServedCall, type AnyHandler, type Served } from "./served-call.ts";
 import type { Answered, CallOwner } from "./call-owner.ts";
-import { GuardedVerbs, obeyDrain } from "../../runtime/guarded-verbs.ts";
+import { GuardedVerbs, obeyDrain } from "../../runtime/control/guarded-verbs.ts";
 
 const CLUSTER_LINGER_MS = 300;
 

@@ -6,7 +6,7 @@ import {
   type Placement,
   type PlacementSpec,
 } from "@plexus/core";
-import type { Cell } from "../../base/histogram.ts";
+import type { Cell } from "../../base/metrics/histogram.ts";
 import type { Sides } from "../../runtime/canaries.ts";
 import type { Peer } from "../../runtime/directory.ts";
 import type { Runtime } from "../../runtime/runtime.ts";

@@ -12,7 +12,7 @@ import {
 } from "@plexus/core";
 import type { InstanceChoice } from "./instance-choice.ts";
 import type { Peer } from "../../runtime/directory.ts";
-import type { RequestMetrics } from "../../base/metrics.ts";
+import type { RequestMetrics } from "../../base/metrics/metrics.ts";
 import type { Budget } from "../../runtime/message-chains.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 

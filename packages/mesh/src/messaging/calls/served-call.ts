@@ -14,11 +14,11 @@ import {
 import type { WaitingCall } from "./caller-queue.ts";
 import { nowMs, nowUs } from "../../base/clock.ts";
 import { Scope, runInScope, type Context } from "../../runtime/handler-context.ts";
-import { controlFields } from "../../runtime/control-message.ts";
+import { controlFields } from "../../runtime/control/control-message.ts";
 import { lacksField, warnOfDropped } from "../../base/dropped-fields.ts";
 import { explain } from "../../base/schema-issues.ts";
-import type { Tally } from "../../base/tally.ts";
-import type { RequestMetrics } from "../../base/metrics.ts";
+import type { Tally } from "../../base/metrics/tally.ts";
+import type { RequestMetrics } from "../../base/metrics/metrics.ts";
 import { roomForRequest } from "../../runtime/parts/room.ts";
 import { pullRequest } from "../../runtime/parts/incoming-transfers.ts";
 import { renewalOf } from "../../runtime/chains/renewal.ts";

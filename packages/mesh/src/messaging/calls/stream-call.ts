@@ -12,7 +12,7 @@ import {
   type Kind,
 } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
-import { sendControl } from "../../runtime/control-message.ts";
+import { sendControl } from "../../runtime/control/control-message.ts";
 import { Exchange } from "./exchange.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { isRenewal } from "../../runtime/chains/renewal.ts";

@@ -1,5 +1,5 @@
 import { canceledError } from "@plexus/core";
-import { ask } from "../../runtime/control-request.ts";
+import { ask } from "../../runtime/control/control-request.ts";
 import { nowMs } from "../../base/clock.ts";
 import type { HostedAgent } from "./hosted-agent.ts";
 import type { AwaitedProcess, Runtime } from "../../runtime/runtime.ts";

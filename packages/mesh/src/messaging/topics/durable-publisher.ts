@@ -24,7 +24,7 @@ import { nowMs, nowUs } from "../../base/clock.ts";
 import { HEADER_ID } from "../../base/event-task-id.ts";
 import { eventFields, eventPayload, type PublishOptions } from "./publisher.ts";
 import { currentScope } from "../../runtime/handler-context.ts";
-import type { Cell } from "../../base/histogram.ts";
+import type { Cell } from "../../base/metrics/histogram.ts";
 import type { Outgoing } from "../../transport/jetstream/jetstream.ts";
 import { storedIds } from "../../transport/jetstream/stored-ids.ts";
 import type { TopicStore } from "../../transport/stores/topic-store.ts";

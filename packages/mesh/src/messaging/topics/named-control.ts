@@ -2,7 +2,7 @@ import { MeshError, settledWithin, unescapeKey, type From } from "@plexus/core";
 import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import { getMessage, type ConsumerInfo } from "../../transport/jetstream/broker-api.ts";
 import { brokerTime } from "../../transport/jetstream/broker-time.ts";
-import { pullSubject } from "../../transport/jetstream/pull-requests.ts";
+import { pullSubject } from "../../transport/pulling/pull-requests.ts";
 import { NS_PER_MS } from "../../transport/stores/cursor-store.ts";
 import type { TopicLag, TopicStatus } from "../../transport/stores/topic-status.ts";
 import {

@@ -18,7 +18,7 @@ import { refusal } from "../../runtime/chains/chain-rules.ts";
 import { unheard } from "../../runtime/chains/chain-rules.ts";
 import { nowUs } from "../../base/clock.ts";
 import { currentScope, outgoingTrace } from "../../runtime/handler-context.ts";
-import { type Cell } from "../../base/histogram.ts";
+import { type Cell } from "../../base/metrics/histogram.ts";
 import { type Budget } from "../../runtime/message-chains.ts";
 import { newId } from "../../runtime/runtime.ts";
 import { type Runtime } from "../../runtime/runtime.ts";

@@ -12,7 +12,7 @@ import {
 } from "@plexus/core";
 import { runInScope } from "../../runtime/handler-context.ts";
 import { eventValue, type Subscription } from "./subscriber.ts";
-import type { Delivery } from "../../transport/jetstream/delivery.ts";
+import type { Delivery } from "../../transport/pulling/delivery.ts";
 import { noteBadMessage, type Runtime } from "../../runtime/runtime.ts";
 import { StreamCursor } from "../../runtime/stream-cursor.ts";
 import { StoredEvent, type ReplayOptions, type StoredEventContext } from "./stored-event.ts";

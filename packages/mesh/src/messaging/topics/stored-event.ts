@@ -3,7 +3,7 @@ import type { z } from "zod";
 import { Scope, type TaskContext } from "../../runtime/handler-context.ts";
 import type { EventContext, SubscribeOptions } from "./subscriber.ts";
 import type { Logger } from "../../base/log.ts";
-import type { Delivery } from "../../transport/jetstream/delivery.ts";
+import type { Delivery } from "../../transport/pulling/delivery.ts";
 import type { From } from "../../transport/stores/cursor-store.ts";
 
 /** The context argument of a handler in a named subscription or a replay. */

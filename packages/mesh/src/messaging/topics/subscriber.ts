@@ -23,7 +23,7 @@ import type { z } from "zod";
 import { nowUs } from "../../base/clock.ts";
 import { Scope, runInScope, type Context } from "../../runtime/handler-context.ts";
 import { explain } from "../../base/schema-issues.ts";
-import type { Cell, HistogramCell } from "../../base/histogram.ts";
+import type { Cell, HistogramCell } from "../../base/metrics/histogram.ts";
 import { askWithheld } from "../../transport/connection/forbidden-subjects.ts";
 import { subscribeWithRetry } from "../../transport/connection/retrying-subscription.ts";
 import type { Headers, LinkSubscription } from "../../transport/connection/link.ts";

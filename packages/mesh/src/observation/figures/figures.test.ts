@@ -4,7 +4,7 @@ import { startProxy } from "@plexus/testing";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
 import { gate, metric, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
-import { SLOTS, SLOT_MS } from "../../base/tally.ts";
+import { SLOTS, SLOT_MS } from "../../base/metrics/tally.ts";
 import type { Mesh } from "../../mesh.ts";
 
 const meshes = useMeshes();

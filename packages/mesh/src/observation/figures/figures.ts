@@ -1,5 +1,5 @@
-import type { WorkKind } from "../../base/activity.ts";
-import type { FigurePeriod } from "../../base/tally.ts";
+import type { WorkKind } from "../../base/metrics/activity.ts";
+import type { FigurePeriod } from "../../base/metrics/tally.ts";
 
 /** Statistics of ended calls, task attempts and commands, as their hosts measured them. */
 export interface WorkFigures {

@@ -1,14 +1,14 @@
 import { isMeshError } from "@plexus/core";
-import type { ActivityReport } from "../../base/activity.ts";
+import type { ActivityReport } from "../../base/metrics/activity.ts";
 import {
   MAX_ASKED,
   type Busy,
   type FiguresAnswer,
   type FiguresQuestion,
-} from "../../base/local-figures.ts";
-import type { FigurePeriod } from "../../base/tally.ts";
+} from "../../base/metrics/local-figures.ts";
+import type { FigurePeriod } from "../../base/metrics/tally.ts";
 import type { InstanceReport } from "../../runtime/membership/instance-report.ts";
-import { ask } from "../../runtime/control-request.ts";
+import { ask } from "../../runtime/control/control-request.ts";
 import type { InstanceInfo } from "../../runtime/directory.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 

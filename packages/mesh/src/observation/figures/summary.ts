@@ -1,5 +1,5 @@
 import { principalNameOf } from "@plexus/core";
-import { addCounts, noCounts, type Counts } from "../../base/tally.ts";
+import { addCounts, noCounts, type Counts } from "../../base/metrics/tally.ts";
 import type { InstanceInfo } from "../../runtime/directory.ts";
 import type {
   AgentFigures,

@@ -2,7 +2,7 @@ import { STORES_LETTERS, isFailedWorkAgent, isToken } from "@plexus/core";
 import { getMessage } from "../../transport/jetstream/broker-api.ts";
 import { nowMs } from "../../base/clock.ts";
 import { noneWithoutStream } from "../../transport/jetstream/error.ts";
-import { LANE_PRIORITIES, PINNED, addressOf, isPool } from "../../transport/stores/task-lane.ts";
+import { LANE_PRIORITIES, PINNED, addressOf, isPool } from "../../transport/tasks/task-lane.ts";
 import { ASKING, runningTasks, type HostReport } from "../../durable/tasks/host-query.ts";
 import type { TaskServices } from "../../durable/tasks/services.ts";
 

@@ -7,7 +7,7 @@ import {
   type SpanStart,
 } from "@plexus/core";
 import { nowUs } from "../../base/clock.ts";
-import type { HistogramCell } from "../../base/histogram.ts";
+import type { HistogramCell } from "../../base/metrics/histogram.ts";
 import { DISCREET, spanIdOf, traceparentOf } from "../../base/traceparent.ts";
 import { runInSpan } from "../../runtime/handler-context.ts";
 import type { SpanRecord } from "./record.ts";

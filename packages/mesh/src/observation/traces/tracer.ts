@@ -6,7 +6,7 @@ import {
   ulidToHex,
   type SpanStart,
 } from "@plexus/core";
-import type { HistogramCell } from "../../base/histogram.ts";
+import type { HistogramCell } from "../../base/metrics/histogram.ts";
 import { DISCREET, UNDECIDED, traceIdOf, traceparentOf } from "../../base/traceparent.ts";
 import {
   currentScope,
@@ -25,7 +25,7 @@ import { Sampler } from "./sampler.ts";
 import { Sdk, hasSdk } from "./sdk.ts";
 import { Span, type Recorder } from "./span.ts";
 import { SpanWriter } from "./writer.ts";
-import type { RequestMetrics } from "../../base/metrics.ts";
+import type { RequestMetrics } from "../../base/metrics/metrics.ts";
 
 const OF_RUNS = GRAPH_STREAMS.slice(0, GRAPH_STREAMS.indexOf("*"));
 

@@ -1,8 +1,8 @@
 import { settledWithin } from "@plexus/core";
 import { ifReadable } from "../../base/expected-errors.ts";
 import { nowMs } from "../../base/clock.ts";
-import type { Cell } from "../../base/histogram.ts";
-import { createMeter } from "../../base/meter.ts";
+import type { Cell } from "../../base/metrics/histogram.ts";
+import { createMeter } from "../../base/metrics/meter.ts";
 import { JetStream } from "../../transport/jetstream/jetstream.ts";
 import type { KeyValueStream } from "../../transport/stores/key-value-stream.ts";
 import { openTraceStore } from "../../transport/stores/trace-store.ts";

@@ -12,7 +12,7 @@ import {
   tracing,
 } from "@plexus/core";
 import { ignoring } from "../../base/expected-errors.ts";
-import { ask, askAt } from "../control-request.ts";
+import { ask, askAt } from "../control/control-request.ts";
 import { nowUs } from "../../base/clock.ts";
 import { newId, noteBadMessage, type Runtime } from "../runtime.ts";
 import { currentScope, type Scope } from "../handler-context.ts";

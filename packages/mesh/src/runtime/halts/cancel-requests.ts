@@ -9,7 +9,7 @@ import {
   type Envelope,
 } from "@plexus/core";
 import { subscribeWithRetry } from "../../transport/connection/retrying-subscription.ts";
-import { askAt } from "../control-request.ts";
+import { askAt } from "../control/control-request.ts";
 import { sendAnswer } from "../reply.ts";
 import type { Runtime } from "../runtime.ts";
 import { visitFrame } from "../visit-frame.ts";

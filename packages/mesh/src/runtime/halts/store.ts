@@ -5,7 +5,7 @@ import { nowMs } from "../../base/clock.ts";
 import { NOTHING_HALTED, decodeHalts, encodeHalts, following, type HaltRecord } from "./record.ts";
 import type { Halts, Orders } from "../halts.ts";
 import type { Logger } from "../../base/log.ts";
-import type { HaltArchive } from "../../transport/stores/halt-archive.ts";
+import type { HaltArchive } from "../../transport/tasks/halt-archive.ts";
 import type { RegistryChange, RegistryStore } from "../../transport/stores/registry-store.ts";
 import { isTransientWriteError } from "../retry-until-decided.ts";
 

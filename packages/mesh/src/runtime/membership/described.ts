@@ -1,5 +1,5 @@
 import type { CapabilityDescription } from "@plexus/core";
-import { ask } from "../control-request.ts";
+import { ask } from "../control/control-request.ts";
 import type { Runtime } from "../runtime.ts";
 import type { InstanceReport } from "./instance-report.ts";
 

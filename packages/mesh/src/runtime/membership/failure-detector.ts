@@ -1,7 +1,7 @@
 import { isMeshError } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { refusedAmong } from "../../transport/connection/permission-probe.ts";
-import { ask } from "../control-request.ts";
+import { ask } from "../control/control-request.ts";
 import type { InstanceInfo } from "../directory.ts";
 import type { AwaitedProcess, Liveness, Runtime } from "../runtime.ts";
 import type { InstanceReport } from "./instance-report.ts";

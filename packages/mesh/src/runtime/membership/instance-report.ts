@@ -1,6 +1,6 @@
 import type { describeAgent } from "@plexus/core";
 import type { InstanceInfo } from "../directory.ts";
-import type { RequestMetrics, TaskMetrics } from "../../base/metrics.ts";
+import type { RequestMetrics, TaskMetrics } from "../../base/metrics/metrics.ts";
 import type { ReportedCascade } from "../message-chains.ts";
 
 /** An instance's answer to a `describe` request: its registry record plus live details. */

@@ -1,6 +1,6 @@
 import type { InstanceInfo } from "../directory.ts";
 import type { Runtime } from "../runtime.ts";
-import { obstacleError, obstaclesOf } from "../stopped-hosts.ts";
+import { obstacleError, obstaclesOf } from "../control/stopped-hosts.ts";
 import { recordFits } from "./record.ts";
 
 const GATHER_MS = 20;

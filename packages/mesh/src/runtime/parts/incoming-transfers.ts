@@ -7,7 +7,7 @@ import {
   type Envelope,
   type Room,
 } from "@plexus/core";
-import { controlFields } from "../control-message.ts";
+import { controlFields } from "../control/control-message.ts";
 import type { IncomingTransfers, Runtime, TransferReceiver } from "../runtime.ts";
 
 /** A sender's silence is counted in ticks of this length, not in time: chunks that arrived while this process was paused are unread. */

@@ -9,7 +9,7 @@ import {
 import { MeshError, createSubjects, isMeshError, raceSignal, sleep } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { getMessage, listAll } from "../jetstream/broker-api.ts";
-import { denialIn, unauthorized } from "../connection/denial.ts";
+import { denialIn, unauthorized } from "../permissions/denial.ts";
 import { Link, type LinkOptions } from "../connection/link.ts";
 import { apiAnswer } from "../jetstream/error.ts";
 import { assertJetStream } from "../jetstream/require-jetstream.ts";

@@ -1,7 +1,7 @@
 import { MsgHdrsImpl, headers as newHeaders } from "@nats-io/transport-node";
 import { FIRST_STORED, isMeshError, isSealed } from "@plexus/core";
 import { isEventTask } from "../../base/event-task-id.ts";
-import { RECHECK } from "../stores/task-lane.ts";
+import { RECHECK } from "../tasks/task-lane.ts";
 import { readTailFile, type Manifest, type Restored, type TailMessage } from "./folder.ts";
 import { kindOf, overwrites, type Kind } from "./order.ts";
 import { MESSAGE_ID, rememberIds, resetConsumers, trimLog } from "./restored-log.ts";

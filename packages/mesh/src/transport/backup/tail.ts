@@ -2,8 +2,8 @@ import { RetentionPolicy, type ConsumerInfo, type StreamConfig } from "@nats-io/
 import type { MsgHdrs } from "@nats-io/transport-node";
 import { MeshError, raceSignal } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
-import type { Delivery } from "../jetstream/delivery.ts";
-import { PullRequests } from "../jetstream/pull-requests.ts";
+import type { Delivery } from "../pulling/delivery.ts";
+import { PullRequests } from "../pulling/pull-requests.ts";
 import { direct } from "../jetstream/stored-message.ts";
 import type { TailMessage, Write } from "./folder.ts";
 import { SILENCE_MS, stoppedSending, type BackupConnection } from "./backup-connection.ts";

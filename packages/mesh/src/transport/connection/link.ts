@@ -15,7 +15,7 @@ import { ASK_USER, Renewal, type RenewalEvents } from "./renewal.ts";
 import { LameDuck, type LameDuckEvents } from "./lame-duck.ts";
 import { PauseDetector } from "./pause-detector.ts";
 import { Outage } from "./outage.ts";
-import { Refusals, type Interest } from "./refusals.ts";
+import { Refusals, type Interest } from "../permissions/refusals.ts";
 import type {
   LinkEvents,
   LinkSubscription,

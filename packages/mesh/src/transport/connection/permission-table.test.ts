@@ -5,7 +5,7 @@ import { expect, test, vi } from "vitest";
 import { z } from "zod";
 import { TaskReads } from "../../durable/listeners/task-reads.ts";
 import { connect, type Mesh } from "../../mesh.ts";
-import { permissionTable, type Activity } from "./permissions.ts";
+import { permissionTable, type Activity } from "../permissions/permissions.ts";
 import { probeBroker } from "../diagnosis/broker-probe.ts";
 import { silent } from "../../../../../test/support/mesh.ts";
 

@@ -1,7 +1,7 @@
 import type { NatsConnection } from "@nats-io/transport-node";
 import { MeshError, backoffMs } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
-import { denialIn, unauthorized } from "./denial.ts";
+import { denialIn, unauthorized } from "../permissions/denial.ts";
 import type { Dialer } from "./dialer.ts";
 
 /** Events about the lifetime of a process's credentials. Times are milliseconds since the epoch. */

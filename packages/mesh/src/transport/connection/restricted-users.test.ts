@@ -5,7 +5,7 @@ import { z } from "zod";
 import { Account, hostAccounts } from "../../../../../test/support/account.ts";
 import { silent } from "../../../../../test/support/mesh.ts";
 import { connect, type Mesh } from "../../mesh.ts";
-import { permissionTable, type Activity } from "./permissions.ts";
+import { permissionTable, type Activity } from "../permissions/permissions.ts";
 
 const number = z.number();
 const Desk = agent("desk", {

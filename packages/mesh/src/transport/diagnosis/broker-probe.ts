@@ -14,13 +14,13 @@ import {
   type BrokerUser,
   type Clock,
 } from "./broker-questions.ts";
-import { denialIn, unauthorized } from "../connection/denial.ts";
+import { denialIn, unauthorized } from "../permissions/denial.ts";
 import { Dialer } from "../connection/dialer.ts";
 import type { Contact } from "../connection/first-contact.ts";
 import { mayBeTransient } from "../jetstream/error.ts";
 import { Link, type LinkOptions } from "../connection/link.ts";
 import { tryPermissions } from "./permission-probe.ts";
-import type { Permission } from "../connection/permissions.ts";
+import type { Permission } from "../permissions/permissions.ts";
 import { managerOf } from "../streams/streams.ts";
 import { withUnmovedWork } from "../streams/unmoved-work.ts";
 

@@ -1,7 +1,7 @@
 import { RPC_QUEUE } from "@plexus/core";
 import { isMissing } from "../streams/account.ts";
 import type { Link } from "../connection/link.ts";
-import { permissionTable, type Permission } from "../connection/permissions.ts";
+import { permissionTable, type Permission } from "../permissions/permissions.ts";
 import { refusedAmong } from "../connection/permission-probe.ts";
 
 const UNUSED = "plexus-nobody"; // no agent, stream or key has this name

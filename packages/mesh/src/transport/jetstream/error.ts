@@ -1,7 +1,7 @@
 import { JetStreamApiError, type ApiError } from "@nats-io/jetstream";
 import { MeshError, isMeshError, toMeshError } from "@plexus/core";
 import { ifReadable, ignoring } from "../../base/expected-errors.ts";
-import { denialIn, unauthorized } from "../connection/denial.ts";
+import { denialIn, unauthorized } from "../permissions/denial.ts";
 import { remedyFor } from "./limits.ts";
 import { classifyApiError } from "./verdict.ts";
 

@@ -4,7 +4,7 @@ import { MeshError, type From } from "@plexus/core";
 import type { Link } from "../connection/link.ts";
 import { brokerTime } from "../jetstream/broker-time.ts";
 import type { Mark, Place } from "../jetstream/history-evidence.ts";
-import type { ConsumerAddress } from "../jetstream/pull-requests.ts";
+import type { ConsumerAddress } from "../pulling/pull-requests.ts";
 import { restoresIn } from "../streams/restore-mark.ts";
 import { Streams } from "../streams/streams.ts";
 

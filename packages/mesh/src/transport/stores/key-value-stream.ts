@@ -5,7 +5,7 @@ import {
   type StreamConfig,
   type StreamInfo,
 } from "@nats-io/jetstream";
-import { isUnprovisioned } from "../connection/denial.ts";
+import { isUnprovisioned } from "../permissions/denial.ts";
 import { MeshError, isMeshError, isTransient, sleep } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import type { StreamHistory } from "../jetstream/history.ts";

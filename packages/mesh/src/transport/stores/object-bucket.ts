@@ -1,6 +1,6 @@
 import { DiscardPolicy, jetstream, type StreamInfo } from "@nats-io/jetstream";
 import { MeshError, STREAM_FULL, isMeshError, type Subjects } from "@plexus/core";
-import { denialIn } from "../connection/denial.ts";
+import { denialIn } from "../permissions/denial.ts";
 import type { Link } from "../connection/link.ts";
 import { apiError, noneWithoutStream, refusalIn, unknownOutcome } from "../jetstream/error.ts";
 import type { JetStream } from "../jetstream/jetstream.ts";

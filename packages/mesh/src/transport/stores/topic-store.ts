@@ -21,7 +21,7 @@ import {
   type Topic,
 } from "@plexus/core";
 import type { Link } from "../connection/link.ts";
-import type { ConsumerAddress } from "../jetstream/pull-requests.ts";
+import type { ConsumerAddress } from "../pulling/pull-requests.ts";
 import { streamProblems, takesAll, type Concern } from "../streams/existing-stream.ts";
 import { restoresIn } from "../streams/restore-mark.ts";
 import { CursorStore, NS_PER_MS, type From } from "./cursor-store.ts";

@@ -1,6 +1,6 @@
 import type { StreamInfo } from "@nats-io/jetstream";
 import { isMeshError, type Subjects } from "@plexus/core";
-import type { CellFamily } from "../../base/histogram.ts";
+import type { CellFamily } from "../../base/metrics/histogram.ts";
 import type { Logger } from "../../base/log.ts";
 import type { Link, LinkSubscription } from "../connection/link.ts";
 import { UNCUT, isBeingPruned } from "./audit-prune.ts";

@@ -19,7 +19,7 @@ import {
 } from "../jetstream/error.ts";
 import { LeaderChanges } from "../jetstream/leader-changes.ts";
 import { ReplicaReads } from "../jetstream/replica-reads.ts";
-import { denialIn } from "../connection/denial.ts";
+import { denialIn } from "../permissions/denial.ts";
 import type { Link } from "../connection/link.ts";
 import { adjustConsumerConfig, adjustStreamConfig, refusing } from "./adjust-config.ts";
 import { MANY_CONSUMERS, withinAccountLimit } from "./consumer-limit.ts";

@@ -1,5 +1,5 @@
 import { MeshError, onAbort, type AuditRecord } from "@plexus/core";
-import type { Delivery } from "../../transport/jetstream/delivery.ts";
+import type { Delivery } from "../../transport/pulling/delivery.ts";
 import type { From } from "../../transport/stores/cursor-store.ts";
 import { StreamCursor, type CursorEvents } from "../../runtime/stream-cursor.ts";
 import type { AuditServices } from "./services.ts";

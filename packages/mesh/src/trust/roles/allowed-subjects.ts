@@ -1,5 +1,5 @@
 import { createSubjects, isIsolated, type Isolation, type Subjects } from "@plexus/core";
-import { acknowledgmentsV2 } from "../../transport/connection/permissions.ts";
+import { acknowledgmentsV2 } from "../../transport/permissions/permissions.ts";
 import { valueBucket } from "../../transport/streams/mesh-streams.ts";
 
 /** Collects the subjects of one role. */

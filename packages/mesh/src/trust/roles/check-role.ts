@@ -1,7 +1,7 @@
 import { demandRole, lineOf, raceSignal, MeshError, subjectMatches, type Role } from "@plexus/core";
 import type { Mesh } from "../../mesh.ts";
 import { sessionOf } from "../../session-of.ts";
-import { inDomain } from "../../transport/connection/permissions.ts";
+import { inDomain } from "../../transport/permissions/permissions.ts";
 import { exampleOf, isHarmless, trySubjects } from "../../transport/diagnosis/permission-probe.ts";
 import { AllowedSubjects } from "./allowed-subjects.ts";
 import { permissionsOf, type RoleScope } from "./permissions-of.ts";

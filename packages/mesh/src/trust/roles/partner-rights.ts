@@ -15,7 +15,7 @@ import {
 } from "../../runtime/halts/cancel-requests.ts";
 import { PendingCancels } from "../../runtime/halts/pending-cancels.ts";
 import { sessionOf } from "../../session-of.ts";
-import { inDomain } from "../../transport/connection/permissions.ts";
+import { inDomain } from "../../transport/permissions/permissions.ts";
 import { exampleOf, trySubjects } from "../../transport/diagnosis/permission-probe.ts";
 import { AllowedSubjects } from "./allowed-subjects.ts";
 import { permit } from "./rights.ts";

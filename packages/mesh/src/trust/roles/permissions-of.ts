@@ -1,5 +1,5 @@
 import { ADMIN, demandRole, token, type Isolation, type Role } from "@plexus/core";
-import { inDomain } from "../../transport/connection/permissions.ts";
+import { inDomain } from "../../transport/permissions/permissions.ts";
 import { isolationFrom } from "../../runtime/isolation.ts";
 import { AllowedSubjects } from "./allowed-subjects.ts";
 import { permit, join } from "./rights.ts";

@@ -13,8 +13,8 @@ import {
   type Operation,
   type Right,
 } from "@plexus/core";
-import { WORKSPACE_QUERIES } from "../../transport/connection/missing-right.ts";
-import { flowControlV2 } from "../../transport/connection/permissions.ts";
+import { WORKSPACE_QUERIES } from "../../transport/permissions/missing-right.ts";
+import { flowControlV2 } from "../../transport/permissions/permissions.ts";
 import type { AllowedSubjects } from "./allowed-subjects.ts";
 
 type Rule = (allow: AllowedSubjects, grant: Grant) => void;

@@ -1,0 +1,100 @@
+import {
+  MeshError,
+  WAIT_DETAILS,
+  declareOutage,
+  outageOf,
+  runningHandler,
+  toMeshError,
+  withTimeout,
+} from "@plexus/core";
+import { z } from "zod";
+import type { AssistantCheck } from "../../options.ts";
+import { functionBounds, type TurnSetting } from "./setting.ts";
+import { noteOf } from "../../log/notes.ts";
+
+const verdictSchema = z.union([
+  z.literal([true, undefined]).transform(() => null),
+  z.strictObject({ block: z.string() }),
+  z.strictObject({ rewrite: z.string() }),
+  z.strictObject({ ask: z.string(), say: z.string().optional() }),
+]);
+
+/** The place where checks run. Outside a turn, its `effects` record nothing. */
+export interface CheckSite extends Pick<
+  TurnSetting,
+  "mesh" | "assistant" | "thread" | "conversation" | "values"
+> {
+  readonly effects: Pick<TurnSetting["effects"], "record" | "signal">;
+}
+
+/** The combined verdict of all checks on a text. */
+export interface Judgement {
+  /** The text after the checks' rewrites. */
+  readonly text: string;
+  readonly block?: string;
+  readonly ask?: string;
+  readonly say?: string | undefined;
+}
+
+/**
+ * Runs checks in order, each as an effect, until a check blocks. After a check that asks for approval the later checks still run, so that
+ * an approval does not skip them. Rejects if a check fails.
+ * @param name distinguishes the checked texts of one turn
+ */
+export async function judge<Subject extends { readonly text: string }>(
+  setting: CheckSite,
+  checks: readonly AssistantCheck<Subject>[],
+  subject: Subject,
+  name: string,
+): Promise<Judgement> {
+  let judgement: Judgement = { text: subject.text };
+  for (const [index, check] of checks.entries()) {
+    const { text } = judgement;
+    const { value } = await setting.effects.record(`check.${index}.${name}`, async () =>
+      noteOf(await verdictOf(setting, check, { ...subject, text })),
+    );
+    if (value === null) continue;
+    if ("block" in value) return { text, block: value.block };
+    judgement =
+      "rewrite" in value ? { ...judgement, text: value.rewrite } : { ...value, ...judgement };
+  }
+  return judgement;
+}
+
+async function verdictOf<Subject>(
+  setting: CheckSite,
+  check: AssistantCheck<Subject>,
+  subject: Subject,
+): Promise<z.output<typeof verdictSchema>> {
+  const { assistant, conversation, effects, mesh, thread, values } = setting;
+  const bounds = { what: "The check", ...functionBounds(setting) };
+  try {
+    const given = await withTimeout(
+      (signal) => check(subject, { conversation, signal, ...values }),
+      bounds,
+    );
+    const verdict = verdictSchema.safeParse(given);
+    if (verdict.success) return verdict.data;
+    throw new TypeError("A check returns nothing, true, { block }, { rewrite } or { ask, say }.");
+  } catch (err) {
+    effects.signal.throwIfAborted();
+    // Only log the check's error: it may quote the text, and readers get the turn's error.
+    const text = `A check of ${assistant.name} has failed, so nothing was let through.`;
+    mesh.log.warn({ err, assistant: assistant.name, conversation: thread }, text);
+    throw failureOf(toMeshError(err), `${text} The log of its host says why.`);
+  }
+}
+
+/** The error of a turn whose check has failed. For an unattended turn it keeps what decides between a wait and another attempt. */
+function failureOf(thrown: MeshError, text: string): MeshError {
+  if (!runningHandler.inUnattendedStep()) return new MeshError("AGENT_FAILED", text);
+  const { code, retryable, details } = thrown;
+  const kept = Object.entries(details ?? {}).filter(([field]) => WAIT_DETAILS.has(field));
+  const failure = new MeshError(code, text, {
+    retryable: retryable || code === "AGENT_FAILED",
+    details: typeof details === "number" ? details : Object.fromEntries(kept),
+  });
+  const outage = outageOf(thrown);
+  if (outage) declareOutage(failure, outage);
+  return failure;
+}
