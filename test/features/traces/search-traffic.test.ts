@@ -22,7 +22,7 @@ async function fill(mesh: Mesh): Promise<void> {
   await mesh.host(Reader, {
     read(owner) {
       if (owner === "late") throw new MeshError("CANCELED", "It is a copy from owner-7.");
-      return "x".repeat(OUTPUT_BYTES);
+      return "x".repeat(owner === "owner-0" ? 1_000_000 : OUTPUT_BYTES);
     },
   });
   for (const n of upTo(OUTPUTS)) await mesh.publish(Scans, `owner-${n}`);

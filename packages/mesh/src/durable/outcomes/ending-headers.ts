@@ -31,7 +31,7 @@ export function resultHeaders(run: Run, result: EnvelopeFields): Record<string, 
 
 /** An event's task gets even an empty ledger, which tells it from a task of an earlier release. */
 function withLedger({ owner, delivered, ledger }: Run, headers: Record<string, string>) {
-  if (ledger.version === 0 && !headers[EVENT]) return headers;
+  if (ledger.isEmpty && !headers[EVENT]) return headers;
   const spare = (owner.services.runtime.link.maxPayload - delivered.data.length) * SPARE_SHARE;
   const { least, most } = LEDGER_BYTES;
   headers[LEDGER] = ledger.format(Math.max(least, Math.min(most, spare)));

@@ -4,7 +4,7 @@ import type { Runtime } from "../../runtime/runtime.ts";
 import { envelopeBytes } from "../../runtime/stored-envelope.ts";
 import type { Kept } from "../../transport/connection/guard.ts";
 import { opened, type StoredMessage } from "../../transport/jetstream/stored-message.ts";
-import { EVENT } from "../tasks/message.ts";
+import { EVENT, HEADER_ROOM } from "../tasks/message.ts";
 
 /** The result's envelope without its output, in base64. */
 const SUMMARY = "Plexus-Summary";
@@ -13,7 +13,7 @@ const SEALED_SUMMARY = "Sealed-Summary";
 /** The body of that seal is no envelope, so nobody can pass the seal off as the result. */
 const NO_ENVELOPE = Uint8Array.of(0);
 /** A summary is stored only if the output is several times as large. */
-const LEAST_BYTES = { plain: 1_024, sealed: 4_096 };
+const LEAST_BYTES = { plain: 1_024, sealed: 2_048 };
 const SEALED_GROWTH = 4;
 
 /** @param event the result's header {@link EVENT}, if it has one */
@@ -27,8 +27,9 @@ export function summaryHeaders(
   const least = guard
     ? LEAST_BYTES.sealed + SEALED_GROWTH * (event?.length ?? 0)
     : LEAST_BYTES.plain;
-  if (result.kind !== KINDS.response || length <= least || length >= maxPayload / 2)
-    return undefined;
+  if (result.kind !== KINDS.response || length <= least) return undefined;
+  // A summary must not push a result over the limit of a message.
+  if (length + least + HEADER_ROOM > maxPayload) return undefined;
   const status = { ...result, trace: undefined, parents: undefined, payload: new Uint8Array(0) };
   const summary = { [SUMMARY]: base64(envelopeBytes(status)) };
   if (guard === undefined) return summary;

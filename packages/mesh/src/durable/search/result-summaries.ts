@@ -1,4 +1,5 @@
 import { isMeshError } from "@plexus/core";
+import { nowMs } from "../../base/clock.ts";
 import { scanHeads } from "../../messaging/topics/header-scan.ts";
 import { StoreClient } from "../../runtime/store-client.ts";
 import { refusedAmong } from "../../transport/connection/permission-probe.ts";
@@ -8,20 +9,31 @@ import { fromSummary } from "../outcomes/result-summary.ts";
 import type { TaskServices } from "../tasks/services.ts";
 
 const PATIENCE_MS = 5_000;
+const PAUSE_MS = 30_000; // after a failure of the consumer, searches read whole results for this long
+/** Results of a smaller average size seldom have a summary, so they would be read twice. */
+const LEAST_AVERAGE_BYTES = { plain: 1_500, sealed: 4_000 };
+const LEAST_RANGE_BYTES = 64 * 1024; // a smaller range is not worth a consumer
 
 /** Reads results without their large outputs, through a consumer that delivers only headers. */
 export class ResultSummaries {
   readonly #services: TaskServices;
-  /** False if this user may have no such consumer, or if the broker has failed to provide one. */
-  #isAvailable: boolean | undefined;
+  #isAllowed: boolean | undefined;
+  #pausedUntilMs = -Infinity;
 
   constructor(services: TaskServices) {
     this.#services = services;
   }
 
   /** Returns undefined if the caller has to read the whole results. */
-  async read(first: number, last: number): Promise<StoredMessage[] | undefined> {
+  async read(
+    first: number,
+    last: number,
+    averageBytes: number,
+  ): Promise<StoredMessage[] | undefined> {
     const { runtime, js, store } = this.#services;
+    if (averageBytes < LEAST_AVERAGE_BYTES[runtime.link.guard ? "sealed" : "plain"])
+      return undefined;
+    if (averageBytes * (last - first + 1) < LEAST_RANGE_BYTES) return undefined;
     const heads = await this.#heads(first, last);
     if (heads === undefined) return undefined;
     const results: StoredMessage[] = [];
@@ -37,8 +49,8 @@ export class ResultSummaries {
 
   async #heads(first: number, last: number) {
     const { runtime, js, store } = this.#services;
-    this.#isAvailable ??= await this.#mayConsume();
-    if (!this.#isAvailable) return undefined;
+    this.#isAllowed ??= await this.#mayConsume();
+    if (!this.#isAllowed || nowMs() < this.#pausedUntilMs) return undefined;
     const options = { patienceMs: PATIENCE_MS };
     const cursors = new StoreClient(runtime, js, new CursorStore(runtime.link), options);
     const source = { stream: store.results, subject: `${runtime.subjects.root}.>` };
@@ -47,7 +59,7 @@ export class ResultSummaries {
     } catch (error) {
       if (!isMeshError(error)) throw error;
       runtime.log.debug({ err: error }, "a search reads whole results in place of their headers");
-      this.#isAvailable = false;
+      this.#pausedUntilMs = nowMs() + PAUSE_MS;
       return undefined;
     }
   }

@@ -11,7 +11,11 @@ interface Entry {
 type Extent = Readonly<Record<"first_seq" | "last_seq" | "messages", number>>;
 
 /** Reads a range of sequences without the large payloads. Returns undefined if it cannot. */
-export type Shortcut = (first: number, last: number) => Promise<StoredMessage[] | undefined>;
+export type Shortcut = (
+  first: number,
+  last: number,
+  averageBytes: number,
+) => Promise<StoredMessage[] | undefined>;
 
 /** The approximate limit of entries that are cached per stream. */
 export const MOST_ENTRIES = 250_000;
@@ -21,8 +25,6 @@ const BATCH = 500;
 /** If more messages than this are new, rebuilding the cache shows the newest ones sooner than catching up would. */
 const MAX_BEHIND = 50_000;
 const WIDER = 4;
-const LARGE_BYTES = 1_500; // at this average size of a message, reading headers first is cheaper
-const LARGE_RANGE_BYTES = 64 * 1024; // a smaller range is not worth the shortcut's consumer
 
 /** Caches a summary of each message in a stream. Reads on demand, newest first, and without a consumer. */
 export class StreamDigest<T extends Entry> {
@@ -125,13 +127,13 @@ export class StreamDigest<T extends Entry> {
     let count = 0;
     for (let from = start; from < end;) {
       const most = Math.min(BATCH, end - from);
-      const isLarge = this.#averageBytes > Math.max(LARGE_BYTES, LARGE_RANGE_BYTES / most);
-      const short = isLarge ? await this.#shortcut?.(from, end - 1) : undefined;
+      const last = Math.min(end, from + WIDER * BATCH) - 1;
+      const short = await this.#shortcut?.(from, last, this.#averageBytes);
       // With a subject filter, the broker would scan all subjects for each batch.
       const batch = short ?? (await this.#js.page(this.#stream, ">", from, most));
       count += this.add(batch.filter(({ sequence }) => sequence < end));
       if (this.entries.size > MOST_ENTRIES * 1.1) this.#makeRoom();
-      from = short ? end : (batch.at(-1)?.sequence ?? end) + 1;
+      from = (short ? last : (batch.at(-1)?.sequence ?? end)) + 1;
     }
     return count;
   }

@@ -60,6 +60,14 @@ export class TaskLedger {
     return this.#state.version ?? 0;
   }
 
+  get isEmpty(): boolean {
+    return this.version === 0 && this.#letterCount === 0;
+  }
+
+  get #letterCount(): number {
+    return this.#state.deadLetters?.[0] ?? 0;
+  }
+
   get state(): LedgerState {
     return { ...this.#state, ...(this.#sent.size > 0 && { sent: [...this.#sent.values()] }) };
   }
@@ -68,7 +76,9 @@ export class TaskLedger {
   merge(header: string | undefined): void {
     const copy = header && ifReadable((): unknown => JSON.parse(header));
     if (!Array.isArray(copy)) return;
-    const { sent, ...sums } = fromRow(copy);
+    const { sent, deadLetters, ...sums } = fromRow(copy);
+    if (Array.isArray(deadLetters) && deadLetters[0] > this.#letterCount)
+      this.#state.deadLetters = deadLetters;
     if (Array.isArray(sent)) for (const one of sent) this.#sent.set(String(one), one);
     if ((sums.version ?? 0) >= this.version) this.#state = { ...this.#state, ...sums };
   }
@@ -79,8 +89,8 @@ export class TaskLedger {
 
   /** Notes a retry of the task's dead letter, which deletes the history of its attempts. */
   retried(code: string): void {
-    const state = this.#change();
-    state.deadLetters = [(state.deadLetters?.[0] ?? 0) + 1, code];
+    // The version stays, because an effect may have newer sums than the dead letter.
+    this.#state.deadLetters = [this.#letterCount + 1, code];
   }
 
   charge(nanoUsd: number, unpriced: boolean): void {

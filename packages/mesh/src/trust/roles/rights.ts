@@ -154,7 +154,6 @@ const RULES: Readonly<Record<Right, Rule>> = {
   deadLetters(allow, grant) {
     const { root, stream } = allow.subjectsOf(grant.name);
     submit(allow, grant);
-    scanResults(allow, grant);
     allow.request("STREAM.PURGE", stream("dead"), stream("results"));
     allow.publish(`${root}.dead.${grant.name}.>`, `${root}.dead.barrier.*`);
   },
@@ -231,10 +230,14 @@ function readTasks(allow: AllowedSubjects, { name }: Grant): void {
   allow.subscribe(`${root}.ctl.task.cancel`);
 }
 
-/** Lets a search read the headers of results, which only a consumer delivers without the outputs. */
-function scanResults(allow: AllowedSubjects, { name, letters }: Grant): void {
+/**
+ * Lets a search read the headers of results, which only a consumer delivers without the outputs.
+ * A search works without this, so `checkRole` accepts a broker with the permissions of 0.6.0.
+ */
+export function permitScans(allow: AllowedSubjects, { right, kind, name, letters }: Grant): void {
+  if (kind !== "agent" || letters) return;
   const { root, stream } = allow.subjectsOf(name);
-  if (!letters) allow.consume(stream("results"), `${root}.>`);
+  if (right === "reads" || right === "deadLetters") allow.consume(stream("results"), `${root}.>`);
 }
 
 function submit(allow: AllowedSubjects, grant: Grant): void {
@@ -330,7 +333,6 @@ function read(allow: AllowedSubjects, grant: Grant): void {
   if (kind === "bucket") allow.watchedBucket(name);
   else if (kind === "agent") {
     readTasks(allow, grant);
-    scanResults(allow, grant);
     if (grant.replays) allow.read(allow.subjectsOf(name).stream("effects"));
   } else if (kind === "state") {
     allow.read(`${mesh}-state-${name}`);
