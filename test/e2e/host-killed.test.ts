@@ -39,7 +39,7 @@ test("calls in flight at a host that is killed: the others fail with AGENT_LOST 
   for (const outcome of await settled) {
     expect(outcome).toMatchObject({ reason: { code: "AGENT_LOST", retryable: false } });
   }
-  expect(performance.now() - killed).toBeLessThan(4_000); // two probes of 250 ms, where the timeout is 30 s
+  expect(performance.now() - killed).toBeLessThan(3_000); // two probes of 250 ms, where the timeout is 30 s
   await expect(mesh.get(Worker).hold(0)).rejects.toMatchObject({ code: "NO_AGENT" });
 });
 

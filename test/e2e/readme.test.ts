@@ -86,6 +86,22 @@ it("the README's agents pass on a ticket that the model finds urgent", async () 
   expect(host.stderr()).toBe("");
 });
 
+it("the README's agents finish the ticket that they are reading when SIGTERM comes", async () => {
+  await using broker = await startBroker();
+  await using provider = await startModelServer();
+  provider.next({ kind: "reply", text: "No.", latencyMs: 1_500 });
+  const model = { PLEXUS_LLM_BASE_URL: provider.url, PLEXUS_LLM_MODEL: "stub" };
+  const env = { PLEXUS_SERVERS: broker.url, ...model };
+  await using host = spawnNode(join(folder, "triage.ts"), { env });
+  await expect.poll(() => provider.count, { timeout: 60_000 }).toBe(1);
+
+  process.kill(host.pid, "SIGTERM");
+
+  expect((await host.exited).code).toBe(0);
+  await using mesh = await connect({ servers: broker.url, http: false });
+  expect(await mesh.tasks.list()).toMatchObject([{ state: "completed", attempt: 1 }]);
+});
+
 it("the README's assistant has at most 15 lines and five names of Plexus, and refunds once a person has allowed it", async () => {
   const program = join(folder, "support.ts");
   const text = readFileSync(program, "utf8");
