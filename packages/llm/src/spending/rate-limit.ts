@@ -26,6 +26,7 @@ interface Waiter {
 const UNLIMITED: Rate = { perMinute: Infinity, burst: Infinity };
 /** Waiting calls are served in batches worth this much refill time, because each write loses a little refill: see {@link View}. */
 const BATCH_MS = 100;
+const RECHECK_MS = 250; // a call that ends may give back tokens before the refill is due
 const NOTHING_SAID_MS = 50;
 
 /**
@@ -105,17 +106,25 @@ export class RateLimit {
         const now = performance.now();
         const levels = this.#levels(now);
         this.#dismiss(levels, now);
-        const batch = this.#queue.slice(0, Math.floor(this.#batch));
+        const batch = this.#nextBatch();
         const wait = this.#waitMs(levels, batch.length, tokensOf(batch));
         // Serve the batch if its permits are available, or else sleep until they are.
         if (batch.length > 0 && wait === 0) await this.#serve(batch, levels, now);
-        else if (batch.length > 0) await sleep(Math.ceil(wait));
+        else if (batch.length > 0) await sleep(Math.ceil(Math.min(wait, RECHECK_MS)));
       }
     } catch (error) {
       for (const { reject } of this.#queue.splice(0)) reject(error);
     } finally {
       this.#pumping = false;
     }
+  }
+
+  /** The first waiting call, and those after it that fit into a batch's requests and tokens. */
+  #nextBatch(): Waiter[] {
+    const batch = this.#queue.slice(0, Math.floor(this.#batch));
+    let left = (this.#tokens.perMinute * BATCH_MS) / 60_000;
+    const end = batch.findIndex(({ tokens }) => (left -= tokens) < 0);
+    return end < 0 ? batch : batch.slice(0, Math.max(1, end));
   }
 
   /** Turns away the waiting calls that would time out before their turn. */
