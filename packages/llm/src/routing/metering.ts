@@ -343,7 +343,7 @@ class MeteredAttempt {
     const known = usage === undefined ? 0 : (told ?? pricing(usage));
     const [cost, unpriced] = [known ?? 0, known === undefined || unsure === true];
     const tokens = usage === undefined ? 0 : usage.inputTokens + usage.outputTokens;
-    rateLimit?.correct(this.#estimate, tokens);
+    rateLimit?.correct(this.#call.cost, this.#estimate, tokens);
     ledger.add(
       { agent: this.#call.scope.agent ?? "-", model: id, ok: outcome === "ok", unpriced },
       cost,

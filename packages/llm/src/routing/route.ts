@@ -170,7 +170,7 @@ export class Route {
         const { time, signal } = call;
         const patienceMs = alternatives ? 0 : time.durable ? Infinity : time.leftMs;
         const tokens = this.#parts.meter.estimate(request);
-        const take = () => limit.take(tokens, patienceMs, signal);
+        const take = () => limit.take(call.cost, tokens, patienceMs, signal);
         if (!(await time.withBrokerRetry(take, signal, this.#parts.onOutage))) {
           candidates.pass(deployment, "limited");
           return false;

@@ -1,11 +1,14 @@
 import { isMeshError, onAbort, sleep } from "@plexus/core";
 import type { Bucket } from "../base/fleet.ts";
 import { levelAt, perMinute, waitMs, type Rate } from "./token-bucket.ts";
+import { fullForMs, tokensIn, windowAfter, withTokens, type TokenWindow } from "./token-window.ts";
 
 /** The fleet's record of a deployment's rate limits: the permits that remained when the record was written. */
 interface Levels {
   readonly requests: number;
   readonly tokens: number;
+  /** Bounds a batch, which may overdraw the bucket of tokens. Releases before 0.7.0 drop it. */
+  readonly window?: TokenWindow;
 }
 
 interface View {
@@ -17,6 +20,7 @@ interface View {
 
 /** A call that waits for a permit. */
 interface Waiter {
+  readonly call: object;
   readonly tokens: number;
   readonly untilMs: number;
   readonly resolve: (taken: boolean) => void;
@@ -45,6 +49,10 @@ export class RateLimit {
   #pumping = false;
   /** Estimated minus actual tokens of finished calls, which the next write applies. */
   #correction = 0;
+  /** The same for each slot of the window. */
+  readonly #refunds = new Map<number, number>();
+  /** The slot in which each running call has started, and its tokens there. */
+  readonly #slots = new WeakMap<object, { slot: number; tokens: number }>();
 
   constructor(bucket: Bucket, key: string, limits: { rpm?: number; tpm?: number }) {
     this.#bucket = bucket;
@@ -72,13 +80,19 @@ export class RateLimit {
   /**
    * Takes a permit for a call of `tokens` tokens, waiting if necessary. Resolves with false if none will be free within `patienceMs`.
    * Rejects with the signal's reason, or if the broker is unreachable.
+   * @param call an object that identifies the call for {@link correct}
    */
-  async take(tokens: number, patienceMs: number, signal: AbortSignal): Promise<boolean> {
+  async take(
+    call: object,
+    tokens: number,
+    patienceMs: number,
+    signal: AbortSignal,
+  ): Promise<boolean> {
     if (patienceMs === 0 && this.#queue.length > 0) return false;
     signal.throwIfAborted();
     const untilMs = performance.now() + patienceMs;
     const { promise, resolve, reject } = Promise.withResolvers<boolean>();
-    const waiter = { tokens, untilMs, resolve, reject };
+    const waiter = { call, tokens, untilMs, resolve, reject };
     const abort = (): void => {
       this.#queue = this.#queue.filter((one) => one !== waiter);
       reject(signal.reason as Error);
@@ -90,8 +104,18 @@ export class RateLimit {
   }
 
   /** Corrects the estimate that was passed to {@link take} with the call's actual token count. */
-  correct(estimated: number, actual: number): void {
-    if (this.#tokens !== UNLIMITED) this.#correction += estimated - actual;
+  correct(call: object, estimated: number, actual: number): void {
+    if (this.#tokens === UNLIMITED) return;
+    this.#correction += estimated - actual;
+    const taken = this.#slots.get(call);
+    this.#slots.delete(call);
+    if (taken) this.#refund(taken.slot, taken.tokens - actual);
+  }
+
+  #refund(slot: number, tokens: number): void {
+    const sum = (this.#refunds.get(slot) ?? 0) + tokens;
+    if (sum === 0) this.#refunds.delete(slot);
+    else this.#refunds.set(slot, sum);
   }
 
   close(): void {
@@ -105,11 +129,13 @@ export class RateLimit {
       while (this.#queue.length > 0) {
         const now = performance.now();
         const levels = this.#levels(now);
-        this.#dismiss(levels, now);
-        const batch = this.#nextBatch();
-        const wait = this.#waitMs(levels, batch.length, tokensOf(batch));
+        const fullMs = fullForMs(levels.window, this.#tokens.perMinute);
+        this.#dismiss(levels, fullMs, now);
+        const batch = this.#queue.slice(0, Math.floor(this.#batch));
+        const wait = Math.max(fullMs, this.#waitMs(levels, batch.length, tokensOf(batch)));
         // Serve the batch if its permits are available, or else sleep until they are.
-        if (batch.length > 0 && wait === 0) await this.#serve(batch, levels, now);
+        if (batch.length > 0 && wait === 0)
+          await this.#serve(this.#fitting(batch, levels.window), levels, now);
         else if (batch.length > 0) await sleep(Math.ceil(Math.min(wait, RECHECK_MS)));
       }
     } catch (error) {
@@ -119,20 +145,19 @@ export class RateLimit {
     }
   }
 
-  /** The first waiting call, and those after it that fit into a batch's requests and tokens. */
-  #nextBatch(): Waiter[] {
-    const batch = this.#queue.slice(0, Math.floor(this.#batch));
-    let left = (this.#tokens.perMinute * BATCH_MS) / 60_000;
-    const end = batch.findIndex(({ tokens }) => (left -= tokens) < 0);
-    return end < 0 ? batch : batch.slice(0, Math.max(1, end));
+  /** Cuts a batch after the call that fills the minute. */
+  #fitting(batch: Waiter[], window: TokenWindow): Waiter[] {
+    let left = this.#tokens.perMinute - tokensIn(window);
+    const last = batch.findIndex(({ tokens }) => (left -= tokens) <= 0);
+    return last < 0 ? batch : batch.slice(0, last + 1);
   }
 
   /** Turns away the waiting calls that would time out before their turn. */
-  #dismiss(levels: Levels, nowMs: number): void {
+  #dismiss(levels: Levels, fullMs: number, nowMs: number): void {
     const ahead: Waiter[] = [];
     let tokens = 0;
     for (const waiter of this.#queue) {
-      const wait = this.#waitMs(levels, ahead.length + 1, tokens + waiter.tokens);
+      const wait = Math.max(fullMs, this.#waitMs(levels, ahead.length + 1, tokens + waiter.tokens));
       if (wait > 0 && nowMs + wait > waiter.untilMs) waiter.resolve(false);
       else {
         ahead.push(waiter);
@@ -149,14 +174,22 @@ export class RateLimit {
     );
   }
 
-  async #serve(batch: readonly Waiter[], levels: Levels, nowMs: number): Promise<void> {
-    const correction = this.#correction;
+  async #serve(batch: readonly Waiter[], levels: Required<Levels>, nowMs: number): Promise<void> {
+    const [correction, refunds] = [this.#correction, [...this.#refunds]];
     const tokens = tokensOf(batch);
-    const left = { requests: levels.requests - batch.length, tokens: levels.tokens - tokens };
     const revision = this.#view?.revision ?? 0;
+    const window = this.#tokens === UNLIMITED ? [] : withTokens(levels.window, tokens, revision);
+    const [slot = revision] = window.at(-1) ?? [];
+    const left = {
+      requests: levels.requests - batch.length,
+      tokens: levels.tokens - tokens,
+      window,
+    };
     try {
       const written = await this.#bucket.put(this.#key, left, { revision });
       this.#correction -= correction;
+      for (const [id, refund] of refunds) this.#refund(id, -refund);
+      for (const one of batch) this.#slots.set(one.call, { slot, tokens: one.tokens });
       this.#see(left, written, nowMs);
       this.#queue = this.#queue.filter((one) => !batch.includes(one));
       for (const { resolve } of batch) resolve(true);
@@ -178,14 +211,16 @@ export class RateLimit {
     if (revision > (this.#view?.revision ?? 0)) this.#view = { levels, revision, atMs };
   }
 
-  #levels(nowMs: number): Levels {
+  #levels(nowMs: number): Required<Levels> {
     const view = this.#view;
-    if (view === undefined) return { requests: this.#requests.burst, tokens: this.#tokens.burst };
+    if (view === undefined)
+      return { requests: this.#requests.burst, tokens: this.#tokens.burst, window: [] };
     const { levels, atMs } = view;
     const tokens = levels.tokens + this.#correction;
     return {
       requests: levelAt(this.#requests, { level: levels.requests, atMs }, nowMs),
       tokens: levelAt(this.#tokens, { level: tokens, atMs }, nowMs),
+      window: windowAfter(levels.window ?? [], Math.max(0, nowMs - atMs), this.#refunds),
     };
   }
 }
