@@ -129,6 +129,10 @@ export class StreamDigest<T extends Entry> {
       const most = Math.min(BATCH, end - from);
       const last = Math.min(end, from + WIDER * BATCH) - 1;
       const short = await this.#shortcut?.(from, last, this.#averageBytes);
+      if (short?.length === 0) {
+        from = (await this.#js.next(this.#stream, ">", last + 1))?.sequence ?? end; // skip the gap
+        continue;
+      }
       // With a subject filter, the broker would scan all subjects for each batch.
       const batch = short ?? (await this.#js.page(this.#stream, ">", from, most));
       count += this.add(batch.filter(({ sequence }) => sequence < end));
