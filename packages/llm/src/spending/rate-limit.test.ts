@@ -41,7 +41,7 @@ test.each([
 });
 
 test("calls with high estimates run side by side, and reuse the tokens that others have left", async () => {
-  const starts = (await caller({ tpm: 30_000 }))(20, 4_200, 300);
+  const starts = (await caller({ tpm: 30_000 }))(20, 4_200, 300, 30_000);
   await vi.advanceTimersByTimeAsync(4 * LATENCY_MS);
   expect(starts).toHaveLength(20);
 });

@@ -23,6 +23,8 @@ interface Waiter {
   readonly call: object;
   readonly tokens: number;
   readonly untilMs: number;
+  /** Set once the call has had its turn, and only the estimates of other calls have kept it back. */
+  awaitsRefunds?: true;
   readonly resolve: (taken: boolean) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -149,7 +151,9 @@ export class RateLimit {
   #fitting(batch: Waiter[], window: TokenWindow): Waiter[] {
     let left = this.#tokens.perMinute - tokensIn(window);
     const last = batch.findIndex(({ tokens }) => (left -= tokens) <= 0);
-    return last < 0 ? batch : batch.slice(0, last + 1);
+    if (last < 0) return batch;
+    for (const waiter of batch.slice(last + 1)) waiter.awaitsRefunds = true;
+    return batch.slice(0, last + 1);
   }
 
   /** Turns away the waiting calls that would time out before their turn. */
@@ -157,7 +161,10 @@ export class RateLimit {
     const ahead: Waiter[] = [];
     let tokens = 0;
     for (const waiter of this.#queue) {
-      const wait = Math.max(fullMs, this.#waitMs(levels, ahead.length + 1, tokens + waiter.tokens));
+      const refillMs = this.#waitMs(levels, ahead.length + 1, tokens + waiter.tokens);
+      // Refunds cannot be predicted, so a call that they may admit waits for all of its time.
+      const nextLookMs = Math.min(RECHECK_MS, Math.max(fullMs, refillMs));
+      const wait = waiter.awaitsRefunds ? nextLookMs : Math.max(nextLookMs, refillMs);
       if (wait > 0 && nowMs + wait > waiter.untilMs) waiter.resolve(false);
       else {
         ahead.push(waiter);

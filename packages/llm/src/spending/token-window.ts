@@ -25,7 +25,7 @@ export function windowAfter(
 export function withTokens(window: TokenWindow, tokens: number, newId: number): TokenWindow {
   const [id, ageMs, earlier] = window.at(-1) ?? [newId, 0, 0];
   if (ageMs >= 0) return [...window, [newId, -SLOT_MS, tokens]];
-  return window.with(-1, [id, ageMs, earlier + tokens]);
+  return [...window.slice(0, -1), [id, ageMs, earlier + tokens]];
 }
 
 export function tokensIn(window: TokenWindow): number {
