@@ -20,7 +20,7 @@ const TABLES: Record<string, readonly [bench: string, rows: (record: Medians) =>
   "## Long conversations": ["conversations", long],
   "## The trading demo": ["trading", trading],
   "## Events by key": ["events", events],
-  "## Slow disks": ["disks", disks],
+  "## Slow disks": ["events", disks],
   "## Calls": ["rpc", calls],
 };
 
