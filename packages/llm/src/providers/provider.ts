@@ -53,6 +53,7 @@ import { EVENT_STREAM } from "./stream-fetch.ts";
 import { ApiChoice } from "./wires/api-choice.ts";
 import type { OpenModel } from "./wires/open-model.ts";
 import { withProviderOptions } from "./wires/provider-options.ts";
+import { wellFormed } from "./wires/well-formed.ts";
 
 /** How often one attempt may adjust its request after the model rejects it. */
 const MAX_CHANGES = 8;
@@ -115,7 +116,7 @@ export function providerModel(spec: DeploymentSpec): Model {
           );
         const own = selected?.options ?? relayedCall(request, options, to);
         const send = () =>
-          call(model, withProviderOptions(own, request.providerOptions, spec, wire));
+          call(model, wellFormed(withProviderOptions(own, request.providerOptions, spec, wire)));
         const result = await (mine === rules ? send() : changed.run(mine, send));
         if (!echoed) apis.answered(tried);
         rules = forAll ?? rules;
@@ -206,7 +207,7 @@ export function providerModel(spec: DeploymentSpec): Model {
         const wire = apis.usual === "responses" ? "openai" : apis.usual;
         const model = await load(wire);
         const doEmbed: OpenModel["doEmbed"] = (own) =>
-          model.doEmbed(withProviderOptions(own, request.providerOptions, spec, wire));
+          model.doEmbed(wellFormed(withProviderOptions(own, request.providerOptions, spec, wire)));
         return embedOnce({ doEmbed }, spec, request, options, context);
       }
       const result = await ask(toSent(request, "whole"), options, (model, own) =>

@@ -21,6 +21,7 @@ import { UNNAMED_END, readStream, readWhole, type RawReply } from "./stream.ts";
 import { EVENT_STREAM } from "./stream-fetch.ts";
 import type { OpenModel } from "./wires/open-model.ts";
 import { openSdkModel } from "./wires/sdk-model.ts";
+import { wellFormed } from "./wires/well-formed.ts";
 
 type Call<T> = (model: OpenModel, options: LanguageModelV4CallOptions) => PromiseLike<T>;
 
@@ -48,7 +49,7 @@ export async function ownCall<T>(
   const limit = maxTokens !== undefined && { maxOutputTokens: maxTokens };
   const options = { ...optionsOf(relay!), ...limit, abortSignal: signal };
   try {
-    return await call(openSdkModel(model, { model: model.modelId }), options);
+    return await call(openSdkModel(model, { model: model.modelId }), wellFormed(options));
   } catch (error) {
     throw toFailure(error, context);
   }
