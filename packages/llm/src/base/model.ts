@@ -222,6 +222,8 @@ export interface AttemptOptions {
   readonly idempotencyKey?: string;
   /** The caller uses only the end of the stream, so the request is built as for a non-streamed answer. */
   readonly whole?: boolean;
+  /** @internal With `whole`: called if the server has answered with one JSON body all the same. */
+  readonly onNoStream?: () => void;
 }
 
 /** One model at one provider. Each method makes one attempt and throws on failure. The route decides whether to retry. */

@@ -49,7 +49,7 @@ import { ownCall, relayedCall, withRelay } from "./relay.ts";
 import { rulesAfter, rulesOf } from "./request-rules.ts";
 import { sectionsOf } from "./sections.ts";
 import { readAnswer, readCalls, toSent, type SentRequest } from "./sent-request.ts";
-import { EVENT_STREAM } from "./stream-fetch.ts";
+import { EVENT_STREAM, wholeAnswers } from "./stream-fetch.ts";
 import { ApiChoice } from "./wires/api-choice.ts";
 import type { OpenModel } from "./wires/open-model.ts";
 import { withProviderOptions } from "./wires/provider-options.ts";
@@ -227,6 +227,8 @@ export function providerModel(spec: DeploymentSpec): Model {
     async *stream(request, options) {
       const isEvents = spec.sdkModel === undefined && apis.usual !== "bedrock";
       const shortcut = new Shortcut(options.signal);
+      const kept: { response?: Response } = {};
+      if (options.whole) wholeAnswers.set(options.signal, kept);
       const { stream, response, wire, asked } = await ask(
         toSent(request, options.whole ? "whole" : "pieces"),
         options,
@@ -237,6 +239,15 @@ export function providerModel(spec: DeploymentSpec): Model {
             headers: { ...own.headers, ...(isEvents && { accept: EVENT_STREAM }) },
           }),
       );
+      // A model object has read the body itself, so only then the server is asked a second time.
+      const isJson = response?.headers?.["content-type"]?.startsWith("application/json");
+      if (options.whole && (spec.sdkModel ? isJson : kept.response)) {
+        stream.cancel().catch(() => undefined);
+        const reply = await whole.generate(request, options);
+        options.onNoStream?.();
+        yield { type: "end", reply };
+        return;
+      }
       const end = (raw: RawReply): ModelReply => {
         const reply = toReply(request, { ...raw, headers: response?.headers, asked }, wire);
         return options.whole ? asWhole(request, reply, raw.content) : reply;

@@ -10,11 +10,19 @@ import { fetchWithoutTimeouts } from "./wires/fetch-without-timeouts.ts";
 export const EVENT_STREAM = "text/event-stream";
 
 /**
+ * The attempts that take a whole answer in place of a stream, by their signal. Once an attempt has
+ * a `response`, its next request gets that one, and is not sent.
+ */
+export const wholeAnswers = new WeakMap<AbortSignal, { response?: Response }>();
+
+/**
  * `fetch` for a provider's API. A streaming request may get status 200 with a plain JSON error or an HTML page. That body is turned into
  * the stream's only event, because the SDK reads nothing but events.
  */
 export const streamFetch: typeof fetch = async (input, init) => {
-  const response = await fetchWithoutTimeouts(input, init);
+  const kept = init?.signal && wholeAnswers.get(init.signal);
+  if (kept?.response) wholeAnswers.delete(init!.signal!);
+  const response = kept?.response ?? (await fetchWithoutTimeouts(input, init));
   const wanted = new Headers(init?.headers).get("accept") === EVENT_STREAM;
   const given = response.headers.get("content-type") ?? "";
   const isPage = given.startsWith("text/html");
@@ -29,8 +37,10 @@ export const streamFetch: typeof fetch = async (input, init) => {
   }
   const text = await response.text();
   const body = isPage ? text : tryParseJson(text);
-  const event = isPage || holdsError(body) ? eventText({ data: JSON.stringify(body) }) : text;
-  return new Response(event, { status, headers });
+  if (isPage || holdsError(body))
+    return new Response(eventText({ data: JSON.stringify(body) }), { status, headers });
+  if (kept && body !== undefined) kept.response = new Response(text, { status, headers });
+  return new Response(text, { status, headers });
 };
 
 /** Repairs the tool calls of a non-streamed body. The body stays a stream, so that the library reports a break as a break mid-answer. */

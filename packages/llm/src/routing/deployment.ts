@@ -294,7 +294,9 @@ export class Deployment implements Candidate {
     let refusedStream = false;
     if (this.#silencePolicy.streams(request, options.isWatched)) {
       try {
-        for await (const part of this.#pieces(request, { ...options, whole: true }, time)) {
+        const onNoStream = () => this.#silencePolicy.cannotStream();
+        const asStream = { ...options, whole: true, onNoStream };
+        for await (const part of this.#pieces(request, asStream, time)) {
           if (part.type === "end") return part.reply;
           options.onMade?.(part);
         }

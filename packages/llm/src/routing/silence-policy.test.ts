@@ -1,3 +1,4 @@
+import { createOpenAICompatible } from "@ai-sdk/openai-compatible";
 import { silence } from "@plexus/core";
 import { startModelServer, type ModelServer, type StubBehaviour } from "@plexus/testing";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
@@ -33,6 +34,31 @@ const slowly = (...events: unknown[]): StubBehaviour => ({
 });
 const letters = (text: string) =>
   slowly(...Array.from(text, (one) => piece(one)), piece("", "stop"));
+
+const usage = { input_tokens: 3, output_tokens: 1 };
+const chat = { choices: [{ message: { content: "whole" }, finish_reason: "stop" }] };
+const content = [{ type: "output_text", text: "whole", annotations: [] }];
+const WHOLE: Record<string, { body: object; spec?: Partial<DeploymentSpec> }> = {
+  "chat completions": { body: chat, spec: {} },
+  "a model object": { body: chat },
+  responses: {
+    body: { id: "r", output: [{ type: "message", role: "assistant", id: "m", content }], usage },
+    spec: { provider: "openai", api: "responses" },
+  },
+  anthropic: {
+    body: {
+      type: "message",
+      content: [{ type: "text", text: "whole" }],
+      stop_reason: "end_turn",
+      usage,
+    },
+    spec: { provider: "anthropic" },
+  },
+  google: {
+    body: { candidates: [{ content: { parts: [{ text: "whole" }] }, finishReason: "STOP" }] },
+    spec: { provider: "google" },
+  },
+};
 
 describe.concurrent("without a timeout", () => {
   test("a model that thinks is asked once, however long it is silent", async () => {
@@ -70,6 +96,23 @@ describe.concurrent("without a timeout", () => {
     expect(await ask()).toMatchObject({ object: [4], attempts: 2 });
     expect(await ask()).toMatchObject({ object: [4], attempts: 1 });
   });
+
+  test.each(Object.entries(WHOLE))(
+    "a slow server of %s that ignores `stream` is understood, and not asked for one again",
+    async (name, { body, spec }) => {
+      await using server = await startModelServer();
+      const sdkModel = createOpenAICompatible({ name: "own", baseURL: server.url })("plain");
+      await using llm = await open(spec ? at(server, "plain", spec) : { model: "m", sdkModel });
+      server.next({ kind: "reply", latencyMs: 0.6 * SILENCE_MS });
+      await llm.generate("a", "A long one.");
+      const before = server.count;
+      server.always({ kind: "exact", body, headers: { "content-type": "application/json" } });
+      for (const prompt of ["One.", "Two."])
+        expect(await llm.generate("a", prompt)).toMatchObject({ text: "whole", attempts: 1 });
+      const asked = server.calls.slice(before).map(({ stream }) => stream);
+      expect(asked).toEqual(name === "a model object" ? [true, false, false] : [true, false]);
+    },
+  );
 
   test("a silent provider is given up after two silences", async () => {
     await using server = await startModelServer();
