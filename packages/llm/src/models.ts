@@ -269,8 +269,8 @@ class OpenModels implements Models {
   async [Symbol.asyncDispose](): Promise<void> {
     this.#closing.abort(new Failure("aborted", "the model layer is closing."));
     await Promise.allSettled(this.#running);
-    this.#groups.close();
     await Promise.allSettled([
+      this.#groups.close(),
       this.#cache.settle(),
       this.#budgets.close(),
       this.#usage.flush(),

@@ -257,7 +257,6 @@ export class Deployment implements Candidate {
   dispose(): void {
     this.breaker.dispose();
     this.gate.dispose();
-    this.rateLimit?.close();
   }
 
   /** Returns the attempt's failure. If it is unclear whether the request or the deployment is at fault, a probe decides first. */

@@ -6,6 +6,7 @@ import { NOTHING, nanoUsd, plus, share, smaller, usd, type Amount } from "../bas
 import { attachedTokens } from "../base/attachments.ts";
 import type { BudgetScope } from "../spending/budget-limits.ts";
 import type { Budgets } from "../spending/budgets.ts";
+import type { Estimate } from "../spending/rate-limit.ts";
 import type { Reservation } from "../spending/reservation.ts";
 import type { CallTime } from "../base/call-time.ts";
 import type { AttemptContext, Deployment } from "./deployment.ts";
@@ -100,10 +101,7 @@ const BYTES_PER_TOKEN = 4; // assumed if the provider reports no token count
 
 /** Estimates a request's input tokens from average ratios. */
 export function guessInput(request: ModelRequest): number {
-  return guessFrom(upperBound(request, 0), request);
-}
-
-function guessFrom(bound: Usage, request: ModelRequest): number {
+  const bound = upperBound(request, 0);
   return Math.ceil(bound.inputTokens / BYTES_PER_TOKEN) + attachedTokens(request.messages);
 }
 
@@ -122,8 +120,10 @@ export class UsageMeter {
   }
 
   /** Estimates a request's tokens for the rate limit. If the answer is longer, the count is corrected afterwards. */
-  estimate(request: ModelRequest): number {
-    return guessInput(request) + (this.maxTokens(request) ?? LEAST_OUTPUT);
+  estimate(request: ModelRequest, { scope }: MeteredCall): Estimate {
+    const [input, output] = [guessInput(request), this.maxTokens(request)];
+    if (output !== undefined) return { input, output };
+    return { input, output: LEAST_OUTPUT, agent: scope.agent ?? "-" };
   }
 
   async generate(
@@ -228,8 +228,7 @@ export class UsageMeter {
     if (!reservation) return this.#open(deployment, { ...asked, promptCache: false }, call);
     const maxTokens = reservation.tokens ?? named ?? (output.told ? most : undefined);
     const request = maxTokens === undefined ? asked : { ...asked, maxTokens };
-    const estimate = guessFrom(text, asked) + (named ?? LEAST_OUTPUT);
-    const terms = { reservation, lowers: named === undefined, estimate };
+    const terms = { reservation, lowers: named === undefined };
     return new MeteredAttempt(this.#parts, deployment, request, call, terms);
   }
 
@@ -277,8 +276,6 @@ class MeteredAttempt {
   readonly #deployment: Deployment;
   readonly #call: MeteredCall;
   readonly #reservation: Reservation;
-  /** The token estimate that was taken from the rate limit. */
-  readonly #estimate: number;
   readonly #startedMs = performance.now();
   /** True if the call was aborted before this attempt began, so that nothing is sent. */
   readonly #unsent: boolean;
@@ -293,13 +290,12 @@ class MeteredAttempt {
     deployment: Deployment,
     request: ModelRequest,
     call: MeteredCall,
-    terms: { reservation: Reservation; lowers: boolean; estimate: number },
+    terms: { reservation: Reservation; lowers: boolean },
   ) {
     this.#parts = parts;
     this.#deployment = deployment;
     this.#call = call;
     this.#reservation = terms.reservation;
-    this.#estimate = terms.estimate;
     this.request = request;
     const { signal, idempotencyKey } = call;
     this.#unsent = signal.aborted;
@@ -343,7 +339,7 @@ class MeteredAttempt {
     const known = usage === undefined ? 0 : (told ?? pricing(usage));
     const [cost, unpriced] = [known ?? 0, known === undefined || unsure === true];
     const tokens = usage === undefined ? 0 : usage.inputTokens + usage.outputTokens;
-    rateLimit?.correct(this.#call.cost, this.#estimate, tokens);
+    rateLimit?.settle(this.#call.cost, usage, outcome === "ok");
     ledger.add(
       { agent: this.#call.scope.agent ?? "-", model: id, ok: outcome === "ok", unpriced },
       cost,

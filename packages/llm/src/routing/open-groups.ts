@@ -121,8 +121,9 @@ export class OpenGroups {
     return Promise.all(waiting.map((one) => this.#unready.get(one) ?? this.#begin(one)));
   }
 
-  close(): void {
+  async close(): Promise<void> {
     for (const deployment of this.deployments) deployment.dispose();
+    await Promise.all(this.deployments.map(async ({ rateLimit }) => rateLimit?.close()));
   }
 
   /**

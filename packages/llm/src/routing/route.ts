@@ -35,6 +35,11 @@ export interface RouteParts {
 
 const LOCKED_MS = 60_000; // how long a deployment is skipped when an operator must change the key, pay, or name another model
 
+/** A budget, a breaker or a full queue may refuse a call that has already reserved its tokens. */
+function refundIfUnsent({ rateLimit }: Deployment, call: Call): Disposable | undefined {
+  return rateLimit && { [Symbol.dispose]: () => rateLimit.settle(call.cost) };
+}
+
 /** Routes a call to a deployment that answers it. All retries and fallbacks happen here. */
 export class Route {
   readonly #parts: RouteParts;
@@ -53,6 +58,7 @@ export class Route {
     const candidates = this.#candidates(group, request, call);
     for (let next = candidates.next(); next !== undefined; next = candidates.next()) {
       // Deployments are tried one after the other.
+      using _ = refundIfUnsent(next.deployment, call);
       if (!(await this.#admit(next, candidates, request, call))) continue;
       try {
         const reply = await this.#hedged(
@@ -81,6 +87,7 @@ export class Route {
     let hasPieces = false;
     for (let next = candidates.next(); next !== undefined; next = candidates.next()) {
       // Deployments are tried one after the other.
+      using _ = refundIfUnsent(next.deployment, call);
       if (!(await this.#admit(next, candidates, request, call))) continue;
       const { deployment, alternatives } = next;
       let shown = false;
@@ -169,8 +176,8 @@ export class Route {
       if (limit !== undefined) {
         const { time, signal } = call;
         const patienceMs = alternatives ? 0 : time.durable ? Infinity : time.leftMs;
-        const tokens = this.#parts.meter.estimate(request);
-        const take = () => limit.take(call.cost, tokens, patienceMs, signal);
+        const estimate = this.#parts.meter.estimate(request, call);
+        const take = () => limit.take(call.cost, estimate, patienceMs, signal);
         if (!(await time.withBrokerRetry(take, signal, this.#parts.onOutage))) {
           candidates.pass(deployment, "limited");
           return false;

@@ -1,7 +1,18 @@
-import { isMeshError, onAbort, sleep } from "@plexus/core";
+import { isMeshError, onAbort, settledWithin, sleep } from "@plexus/core";
 import type { Bucket } from "../base/fleet.ts";
+import type { Usage } from "../base/model.ts";
+import { RecentAnswers } from "./recent-answers.ts";
 import { levelAt, perMinute, waitMs, type Rate } from "./token-bucket.ts";
-import { fullForMs, tokensIn, windowAfter, withTokens, type TokenWindow } from "./token-window.ts";
+import {
+  NO_SHARE,
+  fullForMs,
+  hasRunningCalls,
+  tokensIn,
+  windowAfter,
+  withCalls,
+  type Share,
+  type TokenWindow,
+} from "./token-window.ts";
 
 /** The fleet's record of a deployment's rate limits: the permits that remained when the record was written. */
 interface Levels {
@@ -18,13 +29,26 @@ interface View {
   readonly atMs: number;
 }
 
+/** The most tokens that a call is expected to use. */
+export interface Estimate {
+  readonly input: number;
+  readonly output: number;
+  /** Set if the call states no `maxTokens`. This agent's recent answers then lower `output`. */
+  readonly agent?: string;
+}
+
+/** What a running call has reserved. */
+interface Permit {
+  readonly slot: number;
+  readonly tokens: number;
+  readonly agent: string | undefined;
+}
+
 /** A call that waits for a permit. */
 interface Waiter {
   readonly call: object;
-  readonly tokens: number;
+  readonly estimate: Estimate;
   readonly untilMs: number;
-  /** Set once the call has had its turn, and only the estimates of other calls have kept it back. */
-  awaitsRefunds?: true;
   readonly resolve: (taken: boolean) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -33,6 +57,8 @@ const UNLIMITED: Rate = { perMinute: Infinity, burst: Infinity };
 /** Waiting calls are served in batches worth this much refill time, because each write loses a little refill: see {@link View}. */
 const BATCH_MS = 100;
 const RECHECK_MS = 250; // a call that ends may give back tokens before the refill is due
+const REFUND_MS = 250; // a busy process writes sooner, and so needs no write for its refunds alone
+const CLOSE_MS = 1_000;
 const NOTHING_SAID_MS = 50;
 
 /**
@@ -48,13 +74,15 @@ export class RateLimit {
   #view: View | undefined;
   #stop: (() => void) | undefined;
   #queue: Waiter[] = [];
-  #pumping = false;
+  #pumping: Promise<void> | undefined;
+  #refundTimer: NodeJS.Timeout | undefined;
+  #isRefundDue = false;
   /** Estimated minus actual tokens of finished calls, which the next write applies. */
   #correction = 0;
   /** The same for each slot of the window. */
-  readonly #refunds = new Map<number, number>();
-  /** The slot in which each running call has started, and its tokens there. */
-  readonly #slots = new WeakMap<object, { slot: number; tokens: number }>();
+  readonly #refunds = new Map<number, Share>();
+  readonly #permits = new WeakMap<object, Permit>();
+  readonly #answers = new RecentAnswers();
 
   constructor(bucket: Bucket, key: string, limits: { rpm?: number; tpm?: number }) {
     this.#bucket = bucket;
@@ -80,13 +108,13 @@ export class RateLimit {
   }
 
   /**
-   * Takes a permit for a call of `tokens` tokens, waiting if necessary. Resolves with false if none will be free within `patienceMs`.
+   * Takes a permit for a call, waiting if necessary. Resolves with false if none will be free within `patienceMs`.
    * Rejects with the signal's reason, or if the broker is unreachable.
-   * @param call an object that identifies the call for {@link correct}
+   * @param call an object that identifies the call for {@link settle}
    */
   async take(
     call: object,
-    tokens: number,
+    estimate: Estimate,
     patienceMs: number,
     signal: AbortSignal,
   ): Promise<boolean> {
@@ -94,81 +122,119 @@ export class RateLimit {
     signal.throwIfAborted();
     const untilMs = performance.now() + patienceMs;
     const { promise, resolve, reject } = Promise.withResolvers<boolean>();
-    const waiter = { call, tokens, untilMs, resolve, reject };
+    const waiter = { call, estimate, untilMs, resolve, reject };
     const abort = (): void => {
       this.#queue = this.#queue.filter((one) => one !== waiter);
       reject(signal.reason as Error);
     };
     const stop = onAbort(signal, abort);
     this.#queue.push(waiter);
-    if (!this.#pumping) void this.#pump();
+    this.#wake();
     return promise.finally(stop);
   }
 
-  /** Corrects the estimate that was passed to {@link take} with the call's actual token count. */
-  correct(call: object, estimated: number, actual: number): void {
-    if (this.#tokens === UNLIMITED) return;
-    this.#correction += estimated - actual;
-    const taken = this.#slots.get(call);
-    this.#slots.delete(call);
-    if (taken) this.#refund(taken.slot, taken.tokens - actual);
+  /**
+   * Replaces what a call has reserved with what it has used. A request without a permit, such as a
+   * probe or a repair, is counted afterwards.
+   * @param isAnswer false if the model has not finished its answer
+   */
+  settle(call: object, usage?: Usage, isAnswer = false): void {
+    const permit = this.#permits.get(call);
+    this.#permits.delete(call);
+    if (this.#tokens === UNLIMITED || (permit ?? usage) === undefined) return;
+    if (usage && isAnswer && permit?.agent !== undefined)
+      this.#answers.add(permit.agent, usage.outputTokens);
+    const tokens = (permit?.tokens ?? 0) - (usage ? usage.inputTokens + usage.outputTokens : 0);
+    this.#correction += tokens;
+    const slot = permit?.slot ?? this.#view?.levels.window?.at(-1)?.[0];
+    if (slot !== undefined) this.#refund(slot, { calls: permit ? 1 : 0, tokens });
+    this.#refundTimer ??= setTimeout(() => this.#writeRefunds(), REFUND_MS).unref();
   }
 
-  #refund(slot: number, tokens: number): void {
-    const sum = (this.#refunds.get(slot) ?? 0) + tokens;
-    if (sum === 0) this.#refunds.delete(slot);
+  #refund(slot: number, added: Share): void {
+    const before = this.#refunds.get(slot) ?? NO_SHARE;
+    const sum = { calls: before.calls + added.calls, tokens: before.tokens + added.tokens };
+    if (sum.calls === 0 && sum.tokens === 0) this.#refunds.delete(slot);
     else this.#refunds.set(slot, sum);
   }
 
-  close(): void {
+  /** Other processes may be waiting for the tokens, although this one makes no further call. */
+  #writeRefunds(): void {
+    clearTimeout(this.#refundTimer);
+    this.#refundTimer = undefined;
+    this.#isRefundDue = this.#refunds.size > 0;
+    this.#wake();
+  }
+
+  /** Gives the unused tokens back, if the broker answers in time. */
+  async close(): Promise<void> {
+    this.#writeRefunds();
+    if (this.#pumping) await settledWithin(this.#pumping, CLOSE_MS);
     this.#stop?.();
   }
 
-  /** Serves the waiting calls in order until the queue is empty. */
+  #wake(): void {
+    if (this.#queue.length === 0 && !this.#isRefundDue) return;
+    this.#pumping ??= this.#pump().finally(() => {
+      this.#pumping = undefined;
+      this.#wake();
+    });
+  }
+
+  /** Serves the waiting calls in order until the queue is empty, and writes refunds that are due. */
   async #pump(): Promise<void> {
-    this.#pumping = true;
     try {
-      while (this.#queue.length > 0) {
+      while (this.#queue.length > 0 || this.#isRefundDue) {
         const now = performance.now();
         const levels = this.#levels(now);
         const fullMs = fullForMs(levels.window, this.#tokens.perMinute);
         this.#dismiss(levels, fullMs, now);
         const batch = this.#queue.slice(0, Math.floor(this.#batch));
-        const wait = Math.max(fullMs, this.#waitMs(levels, batch.length, tokensOf(batch)));
+        const wait = Math.max(fullMs, this.#waitMs(levels, batch.length, this.#tokensOf(batch)));
         // Serve the batch if its permits are available, or else sleep until they are.
         if (batch.length > 0 && wait === 0)
           await this.#serve(this.#fitting(batch, levels.window), levels, now);
+        else if (this.#isRefundDue) await this.#serve([], levels, now);
         else if (batch.length > 0) await sleep(Math.ceil(Math.min(wait, RECHECK_MS)));
       }
     } catch (error) {
       for (const { reject } of this.#queue.splice(0)) reject(error);
-    } finally {
-      this.#pumping = false;
+      this.#isRefundDue = false; // the next write has the refunds
     }
   }
 
   /** Cuts a batch after the call that fills the minute. */
   #fitting(batch: Waiter[], window: TokenWindow): Waiter[] {
     let left = this.#tokens.perMinute - tokensIn(window);
-    const last = batch.findIndex(({ tokens }) => (left -= tokens) <= 0);
-    if (last < 0) return batch;
-    for (const waiter of batch.slice(last + 1)) waiter.awaitsRefunds = true;
-    return batch.slice(0, last + 1);
+    const last = batch.findIndex((waiter) => (left -= this.#tokensOf([waiter])) <= 0);
+    return last < 0 ? batch : batch.slice(0, last + 1);
+  }
+
+  #tokensOf(waiters: readonly Waiter[]): number {
+    let sum = 0;
+    for (const { estimate } of waiters) {
+      const { input, output, agent } = estimate;
+      sum += input + (agent === undefined ? output : this.#answers.expected(agent, output));
+    }
+    return sum;
   }
 
   /** Turns away the waiting calls that would time out before their turn. */
-  #dismiss(levels: Levels, fullMs: number, nowMs: number): void {
+  #dismiss(levels: Required<Levels>, fullMs: number, nowMs: number): void {
+    const mayRefund = hasRunningCalls(levels.window);
     const ahead: Waiter[] = [];
     let tokens = 0;
     for (const waiter of this.#queue) {
-      const refillMs = this.#waitMs(levels, ahead.length + 1, tokens + waiter.tokens);
+      const own = this.#tokensOf([waiter]);
+      const requestsMs = waitMs(this.#requests, levels.requests, ahead.length + 1);
+      const tokensMs = waitMs(this.#tokens, levels.tokens, tokens + own);
       // Refunds cannot be predicted, so a call that they may admit waits for all of its time.
-      const nextLookMs = Math.min(RECHECK_MS, Math.max(fullMs, refillMs));
-      const wait = waiter.awaitsRefunds ? nextLookMs : Math.max(nextLookMs, refillMs);
+      const nextLookMs = Math.min(RECHECK_MS, Math.max(fullMs, tokensMs));
+      const wait = Math.max(nextLookMs, requestsMs, mayRefund ? 0 : tokensMs);
       if (wait > 0 && nowMs + wait > waiter.untilMs) waiter.resolve(false);
       else {
         ahead.push(waiter);
-        tokens += waiter.tokens;
+        tokens += own;
       }
     }
     this.#queue = ahead;
@@ -183,9 +249,13 @@ export class RateLimit {
 
   async #serve(batch: readonly Waiter[], levels: Required<Levels>, nowMs: number): Promise<void> {
     const [correction, refunds] = [this.#correction, [...this.#refunds]];
-    const tokens = tokensOf(batch);
+    const reserved = batch.map((one) => ({ ...one, tokens: this.#tokensOf([one]) }));
+    const tokens = this.#tokensOf(batch);
     const revision = this.#view?.revision ?? 0;
-    const window = this.#tokens === UNLIMITED ? [] : withTokens(levels.window, tokens, revision);
+    const window =
+      this.#tokens === UNLIMITED
+        ? []
+        : withCalls(levels.window, { calls: batch.length, tokens }, revision);
     const [slot = revision] = window.at(-1) ?? [];
     const left = {
       requests: levels.requests - batch.length,
@@ -195,9 +265,13 @@ export class RateLimit {
     try {
       const written = await this.#bucket.put(this.#key, left, { revision });
       this.#correction -= correction;
-      for (const [id, refund] of refunds) this.#refund(id, -refund);
-      for (const one of batch) this.#slots.set(one.call, { slot, tokens: one.tokens });
+      for (const [id, one] of refunds) this.#refund(id, { calls: -one.calls, tokens: -one.tokens });
+      this.#isRefundDue &&= this.#refunds.size > 0;
+      for (const one of reserved)
+        this.#permits.set(one.call, { slot, tokens: one.tokens, agent: one.estimate.agent });
       this.#see(left, written, nowMs);
+      // A call that was aborted during the write will never use its permit.
+      for (const one of batch) if (!this.#queue.includes(one)) this.settle(one.call);
       this.#queue = this.#queue.filter((one) => !batch.includes(one));
       for (const { resolve } of batch) resolve(true);
     } catch (error) {
@@ -230,10 +304,6 @@ export class RateLimit {
       window: windowAfter(levels.window ?? [], Math.max(0, nowMs - atMs), this.#refunds),
     };
   }
-}
-
-function tokensOf(waiters: readonly Waiter[]): number {
-  return waiters.reduce((sum, waiter) => sum + waiter.tokens, 0);
 }
 
 function part(level: number, { burst }: Rate): number {

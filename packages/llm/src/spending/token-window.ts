@@ -1,8 +1,19 @@
 // A sliding window of the tokens of the last minute. It has ages and no times, because the
 // processes that share it have different clocks.
 
-/** The tokens of the calls that have started within one second. Its age is negative until that ends. */
-type Slot = readonly [id: number, ageMs: number, tokens: number];
+/**
+ * The tokens of the calls that have started within one second, and how many of these calls still
+ * run, which 0.7.0 drops. Its age is negative until that second ends.
+ */
+type Slot = readonly [id: number, ageMs: number, tokens: number, running?: number];
+
+/** A number of calls, and their tokens. */
+export interface Share {
+  readonly calls: number;
+  readonly tokens: number;
+}
+
+export const NO_SHARE: Share = { calls: 0, tokens: 0 };
 
 /** The slots of the last minute, oldest first. */
 export type TokenWindow = readonly Slot[];
@@ -10,22 +21,31 @@ export type TokenWindow = readonly Slot[];
 const MINUTE_MS = 60_000;
 const SLOT_MS = 1_000;
 
-/** The window after some time. @param refunds the unused tokens, by the id of their slot */
+/** The window after some time. @param refunds the ended calls and their unused tokens, by slot */
 export function windowAfter(
   window: TokenWindow,
   elapsedMs: number,
-  refunds: ReadonlyMap<number, number>,
+  refunds: ReadonlyMap<number, Share>,
 ): TokenWindow {
   return window
-    .map(([id, ageMs, tokens]): Slot => [id, ageMs + elapsedMs, tokens - (refunds.get(id) ?? 0)])
+    .map(([id, ageMs, tokens, running = 0]): Slot => {
+      const refund = refunds.get(id) ?? NO_SHARE;
+      return [id, ageMs + elapsedMs, tokens - refund.tokens, running - refund.calls];
+    })
     .filter(([, ageMs]) => ageMs < MINUTE_MS);
 }
 
-/** Adds tokens to the last slot, or to a new one with `newId` if that has ended. */
-export function withTokens(window: TokenWindow, tokens: number, newId: number): TokenWindow {
-  const [id, ageMs, earlier] = window.at(-1) ?? [newId, 0, 0];
-  if (ageMs >= 0) return [...window, [newId, -SLOT_MS, tokens]];
-  return [...window.slice(0, -1), [id, ageMs, earlier + tokens]];
+/** Adds calls to the last slot, or to a new one with `newId` if that has ended. */
+export function withCalls(window: TokenWindow, added: Share, newId: number): TokenWindow {
+  if (added.calls === 0) return window;
+  const [id, ageMs, tokens, running = 0] = window.at(-1) ?? [newId, 0, 0];
+  if (ageMs >= 0) return [...window, [newId, -SLOT_MS, added.tokens, added.calls]];
+  return [...window.slice(0, -1), [id, ageMs, tokens + added.tokens, running + added.calls]];
+}
+
+/** True if a call of the last minute still runs, and so may give tokens back. */
+export function hasRunningCalls(window: TokenWindow): boolean {
+  return window.some(([, , , running = 0]) => running > 0);
 }
 
 export function tokensIn(window: TokenWindow): number {
