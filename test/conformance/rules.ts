@@ -14,6 +14,8 @@ import { survivesEveryCode } from "./error-codes.ts";
 interface Rule {
   readonly when: string;
   readonly work: string;
+  /** An exception that holds for every kind of work. */
+  readonly exception?: string;
   /** True if only the full form has this row. */
   readonly long?: true;
   check(cell: Cell): Promise<void>;
@@ -29,6 +31,8 @@ export const RULES: Readonly<Record<RuleName, Rule>> = {
   outage: {
     when: "A provider is down, or its breaker is open.",
     work: WAITS,
+    exception:
+      "An attempt that its own `timeout` ends is used up, even if a silent provider is the cause. That silence helps to open the breaker.",
     check: (cell) => outlasts(cell, 500, /BREAKER_OPEN|MODEL_FAILED/),
   },
   "rate-limit": {

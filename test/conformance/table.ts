@@ -8,10 +8,11 @@ const titles = (kinds: readonly Kind[]) =>
 /** The list of kinds and the table's rows, as docs/guarantees.md must show them. */
 export function tableLines(): string[] {
   const kinds = Object.values(KINDS);
-  const rows = Object.entries(RULES).map(([rule, { when, work }]) => {
+  const rows = Object.entries(RULES).map(([rule, { when, work, exception }]) => {
     const byReason = Map.groupBy(kinds, ({ column }) => column[rule as RuleName]);
     byReason.delete(true);
     const exceptions = [...byReason].map(([reason, some]) => `_${titles(some)}:_ ${reason}`);
+    if (exception) exceptions.unshift(exception);
     return `| ${when} | ${work} | ${exceptions.join(" ") || "none"} |`;
   });
   const header = "| when this happens | the work | exceptions |";

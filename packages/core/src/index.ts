@@ -350,7 +350,12 @@ export {
   type Waiter,
 } from "./base/ambient/silence.ts";
 export { WorkEnd, currentStep, type WorkExecution } from "./resilience/work-end.ts";
-export { WorkTimeout, enclosingTimeouts } from "./resilience/work-timeout.ts";
+export {
+  WorkTimeout,
+  enclosingTimeouts,
+  expiredAfter,
+  expiredTimeoutMs,
+} from "./resilience/work-timeout.ts";
 export {
   runningHandler,
   type ModelBudgets,

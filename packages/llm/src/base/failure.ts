@@ -108,6 +108,10 @@ export class Failure extends Error {
   readonly ofRequest: boolean;
   /** The media type of an attachment that the model cannot read, if that is the cause. */
   readonly mediaType: string | undefined;
+  /** How long the provider had been silent when the attempt was aborted. */
+  readonly silentMs: number;
+  /** The breaker counts the failure, although its kind is neutral. */
+  readonly counts: boolean;
 
   constructor(kind: FailureKind, message: string, options: FailureOptions = {}) {
     super(message, { cause: options.cause });
@@ -119,6 +123,8 @@ export class Failure extends Error {
     this.otherwise = options.otherwise;
     this.ofRequest = options.ofRequest ?? false;
     this.mediaType = options.mediaType;
+    this.silentMs = options.silentMs ?? 0;
+    this.counts = options.counts ?? false;
     const told = options.retryAfterMs !== undefined && FAILURES[kind].breaker === "failure";
     this.busy = kind === "rateLimit" || told || (options.busy ?? false);
   }

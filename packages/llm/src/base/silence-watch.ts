@@ -43,6 +43,7 @@ export class SilenceWatch implements Listener {
   #heardMs: number | undefined;
   /** True if the last chunk was answer text, so that silence cannot mean that the model is thinking. */
   #writing = false;
+  #isPaused = false;
 
   constructor(timeouts: SilenceTimeouts, signal: AbortSignal, onEnd: (waitedMs: number) => void) {
     this.#timeouts = timeouts;
@@ -55,6 +56,11 @@ export class SilenceWatch implements Listener {
     return this.#timeouts.ms;
   }
 
+  /** How long the attempt has been waiting without a byte from the provider. */
+  get silentMs(): number {
+    return this.#isPaused ? 0 : awakeMs() - (this.#heardMs ?? this.#pieceMs);
+  }
+
   heard(): void {
     this.#heardMs = awakeMs();
   }
@@ -62,11 +68,13 @@ export class SilenceWatch implements Listener {
   /** Called when a chunk arrives. Stops the clock until {@link resume}. */
   pause(isText: boolean): void {
     this.#writing = isText;
+    this.#isPaused = true;
     this.#countdown.pause();
   }
 
   /** Restarts the clock for the next chunk. */
   resume(): void {
+    this.#isPaused = false;
     this.#pieceMs = this.#heardMs = awakeMs();
     if (!this.#shortened) return this.#countdown.resume(true);
     this.#countdown.stop();

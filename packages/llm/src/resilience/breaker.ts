@@ -258,9 +258,8 @@ export class Breaker {
 }
 
 function isNeutralFailure(error: unknown): boolean {
-  return (
-    error instanceof Failure && (error.busy || error.ofRequest || error.rule.breaker === "neutral")
-  );
+  if (!(error instanceof Failure) || error.counts) return false;
+  return error.busy || error.ofRequest || error.rule.breaker === "neutral";
 }
 
 function isOfRequest(error: unknown): boolean {

@@ -24,7 +24,6 @@ export async function* guardedStream(
 ): AsyncGenerator<ModelPart> {
   if (signal.aborted) throw abortFailure(signal);
   const own = new AbortController();
-  const stop = onAbort(signal, () => own.abort(abortFailure(signal)));
   let begun = false;
   const stalled = (ms: number): void =>
     own.abort(
@@ -32,6 +31,7 @@ export async function* guardedStream(
     );
   const parts = open(own.signal)[Symbol.asyncIterator]();
   const silence = new SilenceWatch(timeouts, own.signal, stalled);
+  const stop = onAbort(signal, () => own.abort(abortFailure(signal, silence.silentMs)));
   try {
     for (;;) {
       const next = await raceSignal(parts.next(), own.signal);

@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
-import { Semaphore, overloaded, toTimerMs } from "@plexus/core";
-import { abortFailure, attempt } from "../resilience/attempt.ts";
+import { Semaphore, expiredTimeoutMs, overloaded, toTimerMs } from "@plexus/core";
+import { abortFailure, attempt, unanswered } from "../resilience/attempt.ts";
 import { Breaker } from "../resilience/breaker.ts";
 import type { DeploymentSpec } from "../providers/families/deployment-spec.ts";
 import type { CallTime } from "../base/call-time.ts";
@@ -266,6 +266,10 @@ export class Deployment implements Candidate {
     how: AttemptContext & { origin: Origin; time: CallTime; streams: boolean },
   ): Promise<unknown> {
     if (!(error instanceof Failure)) return error;
+    if (this.#hasHung(error)) {
+      this.troubled(unanswered(Math.round(error.silentMs)), request);
+      return new Failure(error.kind, error.message, { cause: error.cause, counts: true });
+    }
     const { origin, time, streams, signal, onProbe } = how;
     // Skip the probe if it could hang as well and leave the call no time for a fallback.
     const hurried = error.rule.code === "TIMEOUT" && time.leftMs < 2 * this.timeoutMs;
@@ -282,6 +286,16 @@ export class Deployment implements Candidate {
       for await (const part of guardedStream({ timeouts, signal }, open))
         if (part.type === "end") onProbe?.(part.reply);
     });
+  }
+
+  /**
+   * True if the `timeout` of a task or node has cut off a silence that is the deployment's fault:
+   * it took most of that timeout and longer than a usual answer, and no other call was answered.
+   */
+  #hasHung({ cause, silentMs }: Failure): boolean {
+    const timeoutMs = expiredTimeoutMs(cause);
+    if (timeoutMs === undefined || this.gate.unansweredMs < silentMs) return false;
+    return silentMs > Math.max(timeoutMs / 2, this.latencyMs ?? 0);
   }
 
   async #whole(

@@ -6,6 +6,7 @@ import {
   isThenable,
   type NextAttempt,
   WorkTimeout,
+  expiredAfter,
   runningHandler,
 } from "@plexus/core";
 import { parseOrThrow } from "../model/parse.ts";
@@ -224,7 +225,8 @@ export class Execution {
     const late = Promise.withResolvers<never>();
     const timeout = new WorkTimeout(timeoutMs, () => {
       const text = `it has not ended within ${timeoutMs} ms`;
-      const error = timeout.failHostless() ?? new MeshError("TIMEOUT", text);
+      const error =
+        timeout.failHostless() ?? expiredAfter(timeoutMs, new MeshError("TIMEOUT", text));
       this.context.abort(error);
       late.reject(error);
     });

@@ -1,6 +1,7 @@
 import {
   MeshError,
   WorkTimeout,
+  expiredAfter,
   runningHandler,
   toMeshError,
   type WorkOutcome,
@@ -150,6 +151,7 @@ export class Attempt {
     // If the handler only waits for work that continues elsewhere, postpone the task so that it does not use up an attempt.
     const putOff = retryable && onlyFollows(this.#served) && { details: { retryAfterMs: 0 } };
     const text = `${this.#served.name} did not end in time.`;
-    return new MeshError("TIMEOUT", text, { retryable, ...putOff });
+    const error = new MeshError("TIMEOUT", text, { retryable, ...putOff });
+    return retryable ? expiredAfter(this.#served.timeoutMs, error) : error;
   }
 }
