@@ -428,3 +428,16 @@ test.each([1, 200_000])(
     expect(found.tasks).toEqual((await mesh.tasks.search()).tasks);
   },
 );
+
+test("an id that an event and a run share means the run if a graph is named", async () => {
+  await using mesh = await join();
+  const graph = new StateGraph({ item: z.string() }, { name: "wrap" })
+    .addNode("fold", () => ({}))
+    .addEdge(START, "fold")
+    .addEdge("fold", END);
+  await hostGraph(mesh, graph.compile());
+  await mesh.publish(Orders, lamp, { id: "sale-9" });
+  await remoteGraph(mesh, "wrap").invoke({ item: "lamp" }, { thread: "gift", id: "sale-9" });
+  expect(await explain(mesh, "sale-9", { graph: "wrap" })).toMatchObject({ thread: "gift" });
+  expect(await explain(mesh, "sale-9")).toMatchObject({ subject: "Event on orders.north" });
+});

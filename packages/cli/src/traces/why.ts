@@ -22,7 +22,11 @@ const WITH_VALUES = new Set(["causes", "inputs", "steps"]);
 export function whyCommand(): Command {
   return meshCommand("why", "explain an event, task or run: causes, consequences, answers, cost")
     .argument("<id>", "a task's id or key, an event's or a webhook's id, or a run's thread")
-    .option("--graph <name>", "whose thread, if several graphs have one of this name", nameArgument)
+    .option(
+      "--graph <name>",
+      "explain the run of this graph, if the id has several meanings",
+      nameArgument,
+    )
     .addHelpText(
       "after",
       "\nIt needs no trace, and says what was not recorded. Values are shortened without --wide or --json.",

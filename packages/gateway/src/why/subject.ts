@@ -72,14 +72,19 @@ export async function findSubject(
       throw several(id, `task ${ids.slice(0, 5).join(" or ")}: name one`);
   }
   let ofKey: { topic: string; sequence: number }[] = [];
+  const findRun = async (): Promise<Subject> => {
+    const traced = await found.read("Traces", () => inTrace(mesh, id));
+    const run =
+      traced?.place ?? (await found.read("Runs", () => searchThreads(mesh, graphs, id, signal)));
+    return { place: run, task: await taskWith(traced?.task ?? taskOf(run?.thread ?? "")) };
+  };
+  // A run may have the id of the event that has caused it. Whoever names a graph means the run.
+  if (!task && !place && graph) ({ task, place } = await findRun());
   if (!task && !place) {
     const events = await found.read("Topics", () => findEvents(mesh, id, found, signal));
     if (events?.length === 1) return { task, place, event: events[0]! };
     ofKey = events ?? [];
-    const traced = await found.read("Traces", () => inTrace(mesh, id));
-    place =
-      traced?.place ?? (await found.read("Runs", () => searchThreads(mesh, graphs, id, signal)));
-    task = await taskWith(traced?.task ?? taskOf(place?.thread ?? ""));
+    if (!graph) ({ task, place } = await findRun());
   }
   if (task) place ??= await placeOf(taskThread(task.id));
   if (task) place ??= await found.read("Runs", () => threadOfKey(mesh, graphs, task));
