@@ -53,6 +53,23 @@ test("a key whose task no host takes is stuck after a minute", async () => {
   release.open();
 });
 
+test("a key that waits for a place of its flow names the postponed work that holds it", async () => {
+  const mesh = await meshes.join();
+  const route = { on: Scans, durable: { flow: { concurrency: 1 } } };
+  await mesh.host(agent("depot", { capabilities: { route } }), {
+    route() {
+      const details = { retryAfterMs: 60_000 };
+      throw new MeshError("RATE_LIMITED", "The scanner is busy.", { details });
+    },
+  });
+  await publish(mesh, "a");
+  await expect.poll(() => stuck(mesh)).toEqual(["a +0 RATE_LIMITED"]);
+  await publish(mesh, "b");
+  await expect
+    .poll(async () => (await mesh.topics.stuck(Scans, "depot.route"))[1]?.reason?.message)
+    .toMatch(/holds 1 of its 1 places, such as key "a" .* RATE_LIMITED: The scanner is busy/);
+});
+
 test.each(["succeeded", "failed"])(
   "a task that has %s but stays queued frees its key",
   async (how) => {

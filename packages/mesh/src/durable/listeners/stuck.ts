@@ -1,16 +1,19 @@
-import { getOrInsert, mapConcurrently, type Topic } from "@plexus/core";
+import { getOrInsert, mapConcurrently, quote, type Topic } from "@plexus/core";
 import { ifReadable } from "../../base/expected-errors.ts";
 import { ifAllowed } from "../../messaging/topics/if-allowed.ts";
 import { isExpiryMarker } from "../../messaging/topics/read-stored.ts";
 import type { StuckKey } from "../../messaging/topics/subscription-control.ts";
 import { noneWithoutStream } from "../../transport/jetstream/error.ts";
+import { addressOf, parkedAt } from "../../transport/tasks/task-lane.ts";
 import { keyInSubject, readStored } from "../../messaging/topics/read-stored.ts";
 import { summarize } from "../dead-letters/dead-letter.ts";
 import { findLetter } from "../dead-letters/dead-letters.ts";
+import { UNLIMITED } from "../flow/key.ts";
+import { readRecord, type KeyAddress } from "../flow/record.ts";
 import { runningTasks, type RunReport } from "../tasks/host-query.ts";
 import { HISTORY, eventOf, parseHistory } from "../tasks/message.ts";
 import type { TaskServices } from "../tasks/services.ts";
-import { queuedStatus } from "../tasks/status.ts";
+import { isDueLater, queuedStatus } from "../tasks/status.ts";
 import { MAX_TEXT } from "./event-reader.ts";
 import { hashKey, isSelected } from "./position.ts";
 import { openKeys, type KeyStatus, type StoredSubscription } from "./status.ts";
@@ -58,7 +61,9 @@ export async function stuckOf(
     const why = stop ?? ((await tasks.store.result(id)) ? "ended" : "untaken");
     return { key: eventOf(queued)?.key ?? "", ...STALLS[why] };
   };
-  const found = await explained(troubled, limit, (id) => causeOf(tasks, id, running.get(id)));
+  const holders: Holders = new Map();
+  const whyTroubled = (id: string) => causeOf(tasks, id, running.get(id), holders);
+  const found = await explained(troubled, limit, whyTroubled);
   found.push(...(await explained(untaken.slice(0, most), limit - found.length, whyUntaken)));
   // A dispatcher that stores its steps gives a free key its next task at once.
   if (found.length < limit && (stop || isLate(log.changedAt ?? now))) {
@@ -144,6 +149,7 @@ async function causeOf(
   tasks: TaskServices,
   id: string,
   run: RunReport | undefined,
+  holders: Holders,
 ): Promise<Pick<StuckKey, "key" | "state" | "reason"> | undefined> {
   const queued = await tasks.store.queued(id);
   const message = queued ?? (await findLetter(tasks, id));
@@ -156,9 +162,31 @@ async function causeOf(
   const last = parseHistory(queued.header(HISTORY)).at(-1);
   const { code, message: text = "" } = queuedStatus(queued, run).waitsFor ?? last ?? {};
   if (code === undefined) return { key, state: "slow" };
-  const reason = { code, message: text };
+  const flowKey = parkedAt(queued.subject)?.key;
+  const read = () => waitingHolders(tasks, { ...addressOf(queued.subject), key: flowKey! });
+  const held = flowKey === undefined ? "" : await getOrInsert(holders, flowKey, read);
+  const reason = { code, message: text + held };
   if (code === "INPUT_REQUIRED") return { key, state: "input_required", reason };
   return { key, state: last && !last.postponed ? "retrying" : "postponed", reason };
+}
+
+/** The result of {@link waitingHolders} for each flow key. */
+type Holders = Map<string, Promise<string>>;
+
+/** Says which tasks keep a place of a flow key while they wait. Empty if none does. */
+async function waitingHolders(tasks: TaskServices, address: KeyAddress): Promise<string> {
+  const { places } = await readRecord(tasks, address, UNLIMITED);
+  const ids = Object.keys(places.state.holders).slice(0, MAX_READ);
+  const found = await mapConcurrently(ids, READS_AT_ONCE, async (id) => {
+    const queued = await tasks.store.queued(id);
+    const last = queued && isDueLater(queued) && parseHistory(queued.header(HISTORY)).at(-1);
+    return last && last.postponed ? [{ id, key: eventOf(queued)?.key, ...last }] : [];
+  });
+  const postponed = found.flat();
+  if (postponed[0] === undefined) return "";
+  const { id, key, code, message } = postponed[0];
+  const which = key ? `key ${quote(key)} (task ${id})` : `task ${id}`;
+  return ` Postponed work holds ${postponed.length} of its ${ids.length} places, such as ${which}, which waits after ${code}: ${message}`;
 }
 
 export function whyStopped({ tasks, agent, capability, topic }: StoredSubscription) {
