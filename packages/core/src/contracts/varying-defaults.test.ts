@@ -1,5 +1,5 @@
 import { randomUUID } from "node:crypto";
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { z } from "zod";
 import { fillDefaults } from "./varying-defaults.ts";
 
@@ -17,6 +17,8 @@ test.each<[string, z.ZodType]>([
   ["milliseconds", z.string().default(() => Date.now().toString(36))],
   ["seconds", z.number().default(() => Math.floor(Date.now() / 1_000))],
   ["the day", z.string().default(() => new Date().toISOString().slice(0, 10))],
+  ["the weekday", z.number().default(() => new Date().getDay())],
+  ["the hour", z.number().default(() => Math.floor(Date.now() / 3_600_000))],
   ["a prefault", upper.prefault(randomUUID)],
   ["an id inside a prefault", Item.prefault({})],
 ])("%s is stored", (_, field) => {
@@ -44,4 +46,28 @@ test.each<[string, z.ZodType]>([
   ["would choose another option", z.union([z.object({ id: z.string() }), Item])],
 ])("a default that %s is not stored", (_, schema) => {
   expect(fillDefaults(schema, {})).toBeUndefined();
+});
+
+test.each<unknown>([
+  4_000_000_000,
+  "17:30:00",
+  `v${new Date().getFullYear()}`,
+  new Date(),
+  { opens: "08:00:00" },
+  () => new Date(2_000_000_000_000),
+])("the constant %o is not stored, although it looks like a time", (value) => {
+  const before = Date;
+  expect(fillDefaults(z.object({ field: z.unknown().default(value) }), {})).toBeUndefined();
+  expect(Date).toBe(before);
+});
+
+test("a default that changes later is stored from then on", () => {
+  vi.useFakeTimers();
+  let shift = "early";
+  const schema = z.object({ shift: z.string().default(() => shift) });
+  expect(fillDefaults(schema, {})).toBeUndefined();
+  shift = "late";
+  vi.advanceTimersByTime(1_000);
+  expect(fillDefaults(schema, {})?.value).toEqual({ shift: "late" });
+  vi.useRealTimers();
 });

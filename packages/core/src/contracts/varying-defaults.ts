@@ -1,6 +1,6 @@
 import { inspect, isDeepStrictEqual } from "node:util";
 import { z } from "zod";
-import { isObject } from "../base/objects.ts";
+import { getOrInsert, isObject } from "../base/objects.ts";
 import { asRecorded } from "../wire/recorded.ts";
 import { mapParts, type FieldPath } from "./schema-fields.ts";
 
@@ -16,6 +16,15 @@ interface Variation {
   readonly unions: boolean;
 }
 
+type WithDefault = Extract<Definition, { readonly defaultValue: unknown }>;
+
+interface Examined extends Variation {
+  readonly defaults: Set<Definition>;
+  /** The other defaults, each with the text of its value. */
+  readonly constants: Map<WithDefault, string>;
+  checkedMs: number;
+}
+
 /** A schema's input, with the varying defaults of its missing fields. */
 interface Filled {
   readonly value: unknown;
@@ -24,12 +33,19 @@ interface Filled {
 
 const SAMPLES = 20; // a coin gives this many equal results once in 500,000 times
 const MAX_PARTS = 10_000; // a lazy schema may create its parts without end
-const variations = new WeakMap<Schema, Variation>();
+const RECHECK_MS = 1_000;
+const examined = new WeakMap<Schema, Examined>();
 
-/** Examines a schema at the first call, and remembers the result. */
+/** Examines a schema at the first call. A default that changes only later counts from then on. */
 export function variationOf(schema: Schema): Variation {
-  let found = variations.get(schema);
-  if (found === undefined) variations.set(schema, (found = examine(schema)));
+  const found = getOrInsert(examined, schema, () => examine(schema));
+  if (found.constants.size === 0 || performance.now() < found.checkedMs + RECHECK_MS) return found;
+  found.checkedMs = performance.now();
+  for (const [def, first] of found.constants) {
+    if (sample(def) === first) continue;
+    found.constants.delete(def);
+    found.defaults.add(def);
+  }
   return found;
 }
 
@@ -97,24 +113,31 @@ function storedDefault(field: Schema, varying: Variation["defaults"]): unknown {
   }
 }
 
-function examine(schema: Schema): Variation {
+function examine(schema: Schema): Examined {
   const schemas = new Set([schema]);
   for (const one of schemas) {
     if (schemas.size > MAX_PARTS) break;
     for (const part of partsOf(one)) schemas.add(part);
   }
   const all = [...schemas].map(definitionOf);
-  // zod does not tell whether a default is a function, so compare its results.
+  // zod does not tell whether a default is a function, so watch what it does.
   const withDefault = all.filter((def) => "defaultValue" in def);
-  const first = withDefault.map(sample);
-  if (first.length > 0) passMillisecond();
-  const varying = withDefault.filter((def, at) => {
+  const constants = new Map(withDefault.map((def) => [def, sample(def)]));
+  if (constants.size > 0) passMillisecond();
+  const varying = withDefault.filter((def) => {
     const later = Array.from({ length: SAMPLES }, () => sample(def));
-    return later.some((one) => one !== first[at] || mayBeTime(one));
+    return later.some((one) => one !== constants.get(def)) || readsClock(() => sample(def));
   });
+  for (const def of varying) constants.delete(def);
   const transforms = all.some(({ type }) => type === "pipe" || type === "catch");
   const unions = all.some(({ type }) => type === "union");
-  return { defaults: new Set(varying), transforms, unions };
+  return {
+    defaults: new Set(varying),
+    constants,
+    checkedMs: performance.now(),
+    transforms,
+    unions,
+  };
 }
 
 function sample(def: { readonly defaultValue: unknown }): string {
@@ -125,11 +148,29 @@ function sample(def: { readonly defaultValue: unknown }): string {
   }
 }
 
-/** True for a Unix time, a time of day or a near date, which may change too slowly to observe. */
-function mayBeTime(text: string): boolean {
-  const year = new Date().getFullYear();
-  const times = String.raw`\d{10}(000)?|\d+:\d\d:\d\d|(${year - 1}|${year}|${year + 1})(\d{4})?`;
-  return new RegExp(String.raw`(?<!\d)(${times})(?!\d)`).test(text);
+/** True if `run` asks `Date` for the time. A default such as the day changes too slowly to see. */
+function readsClock(run: () => unknown): boolean {
+  const original = Date;
+  let hasRead = false;
+  const watched = new Proxy(original, {
+    apply(target) {
+      hasRead = true;
+      return target();
+    },
+    construct(target, values, newTarget) {
+      hasRead ||= values.length === 0;
+      return Reflect.construct(target, values, newTarget) as object;
+    },
+    get(target, name) {
+      hasRead ||= name === "now";
+      return Reflect.get(target, name) as unknown;
+    },
+  });
+  // `run` is synchronous and does not throw, so no other code sees the proxy.
+  Reflect.set(globalThis, "Date", watched);
+  run();
+  Reflect.set(globalThis, "Date", original);
+  return hasRead;
 }
 
 function partsOf(schema: Schema): Schema[] {
