@@ -151,7 +151,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     conversations: ["contracts", "media", "json", "base", "base/ambient"],
     http: ["json", "base"],
     pbft: ["wire"],
-    loop: ["resilience", "media", "json", "base", "base/ambient"],
+    loop: ["failures", "resilience", "media", "json", "base", "base/ambient"],
     media: ["json", "base"],
     guessing: [
       "guessing/pools",
@@ -169,7 +169,8 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     shards: ["placement", "base"],
     placement: ["base"],
     wire: ["base", "base/ambient"],
-    resilience: ["base", "outages", "base/ambient"],
+    failures: ["resilience", "outages", "base"],
+    resilience: ["base", "base/ambient"],
     json: ["base"],
     audit: ["trust", "contracts", "base"],
     base: ["outages"],

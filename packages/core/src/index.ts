@@ -216,17 +216,17 @@ export {
   mayTryElsewhere,
 } from "./resilience/retry.ts";
 export { MAX_PUSHBACK_MS, pushbackMs, pushbackOf } from "./resilience/pushback.ts";
-export { STORAGE_FULL, STREAM_FULL, asResultOf } from "./resilience/shortage.ts";
+export { STORAGE_FULL, STREAM_FULL, asResultOf } from "./failures/shortage.ts";
 export {
   concludeAttempt,
   countPause,
   decideAttempt,
   logAttempt,
-} from "./resilience/attempt-outcome.ts";
+} from "./failures/attempt-outcome.ts";
 export { watchId } from "./effects/used-ids.ts";
-export { asOwnFailure, isInterruption } from "./resilience/passed-on.ts";
-export { executeAttempt, runAttempt } from "./resilience/attempt-sequence.ts";
-export type { AttemptedWork, Gate, GateResult, Gates } from "./resilience/attempt-sequence.ts";
+export { asOwnFailure, isInterruption } from "./failures/passed-on.ts";
+export { executeAttempt, runAttempt } from "./failures/attempt-sequence.ts";
+export type { AttemptedWork, Gate, GateResult, Gates } from "./failures/attempt-sequence.ts";
 export type {
   AttemptFailure,
   AttemptObserver,
@@ -234,13 +234,16 @@ export type {
   RunningAttempt,
   WorkFacts,
   WorkStorage,
-} from "./resilience/attempt-outcome.ts";
+} from "./failures/attempt-outcome.ts";
 export { declareOutage, outageOf } from "./outages/outage.ts";
-export { postponement } from "./resilience/postponement.ts";
+export { postponement } from "./failures/postponement.ts";
 export type { ResolvedRetry } from "./resilience/retry.ts";
-export { WAIT_DETAILS, waitReasonOf, type WaitReason } from "./resilience/wait-reason.ts";
-export { nextAttempt } from "./resilience/next-attempt.ts";
-export type { NextAttempt, Refusals } from "./resilience/next-attempt.ts";
+export { WAIT_DETAILS, waitReasonOf } from "./failures/classify.ts";
+export type { WaitReason } from "./failures/failure.ts";
+export type { Refusals } from "./failures/history.ts";
+export { patienceOf, type Caller } from "./failures/patience.ts";
+export { nextAttempt } from "./failures/next-attempt.ts";
+export type { NextAttempt } from "./failures/next-attempt.ts";
 export type { Pushback } from "./resilience/pushback.ts";
 export { BatchQueue } from "./resilience/batch-queue.ts";
 export { retrying } from "./resilience/retrying.ts";

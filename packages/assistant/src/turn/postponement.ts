@@ -1,5 +1,6 @@
 import {
   isInterruption,
+  patienceOf,
   resolveRetry,
   waitReasonOf,
   type AttemptFailure,
@@ -42,8 +43,6 @@ export function factsOf(
     attempt: postponed?.attempt ?? 1,
     history: postponed ? [{ code: postponed.code, ...postponed.refusals }] : [],
     // A job would miss its deadline before a budget renews, so its parent gets the error.
-    awaited: caller?.jobDepth !== undefined,
-    hasPatientCaller: true,
-    policy: RETRY,
+    patience: patienceOf(caller?.jobDepth === undefined ? "nobody" : "patient-work", RETRY),
   };
 }

@@ -3,7 +3,7 @@ import { MeshError, isMeshError } from "../base/errors.ts";
 import { warnOnce } from "../base/warn-once.ts";
 import { runningHandler } from "../base/ambient/running-handler.ts";
 import { jsonDigest } from "../json/canonical-json.ts";
-import { postponement } from "../resilience/postponement.ts";
+import { postponement } from "../failures/postponement.ts";
 import { detailsOf, pushbackOf, statedWaitOf } from "../resilience/pushback.ts";
 import { errorText } from "./tool-errors.ts";
 

@@ -2,6 +2,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import {
   isMeshError,
   nextAttempt,
+  patienceOf,
   resolveRetry,
   runningHandler,
   sleep,
@@ -20,7 +21,7 @@ interface UnrepeatableWork {
 }
 
 const running = new AsyncLocalStorage<UnrepeatableWork & { readonly handler: unknown }>();
-const NO_RETRY = resolveRetry({ attempts: 1, max: "5s" });
+const patience = patienceOf("nobody", resolveRetry({ attempts: 1, max: "5s" }));
 
 /** @internal Runs a function whose model calls wait out an open breaker, a rate limit or a renewing budget themselves. */
 export function withOutageWaits<T>(work: UnrepeatableWork, run: () => T): T {
@@ -81,8 +82,8 @@ export class OutageWaits {
 
   async #waitOrThrow(error: unknown): Promise<void> {
     if (!isMeshError(error)) throw error;
-    const failed = { error, accident: false, attempt: 1, history: [{ ...this.#last?.refusals }] };
-    const next = (this.#last = nextAttempt(failed, Infinity, NO_RETRY));
+    const failed = { error, patience, attempt: 1, history: [{ ...this.#last?.refusals }] };
+    const next = (this.#last = nextAttempt(failed));
     if (next === undefined || Date.now() + next.delayMs >= this.#work.endsAt) throw error;
     using _ = { [Symbol.dispose]: this.#work.onWait(next, error) };
     await sleep(next.delayMs, this.#signal);

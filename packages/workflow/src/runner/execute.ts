@@ -4,6 +4,7 @@ import {
   stackOf,
   startReplayed,
   isThenable,
+  type Caller,
   type NextAttempt,
   WorkTimeout,
   expiredAfter,
@@ -96,6 +97,12 @@ export class Execution {
   /** True if no caller waits for the node, nor for the task that its run belongs to. */
   get isPatient(): boolean {
     return this.unattended && (this.#awaitedBy === "nobody" || this.#hasPatientTask);
+  }
+
+  get #caller(): Caller {
+    if (this.#awaitedBy === "nobody") return this.unattended ? "nobody" : "fallback";
+    if (!this.unattended) return "request";
+    return this.#hasPatientTask ? "patient-work" : "submitter";
   }
 
   get #awaitedBy(): ReturnType<Oversight["awaitedBy"]> {
@@ -340,8 +347,7 @@ export class Execution {
     const now = this.#host.now();
     let next: NextAttempt | undefined;
     try {
-      const { unattended, isPatient } = this;
-      const node = { task, policy, unattended, isPatient, awaited: this.#awaitedBy !== "nobody" };
+      const node = { task, policy, caller: this.#caller };
       next = nextOfNode(node, error, described, { now, random: () => this.#host.random() });
     } catch (worse) {
       return this.#failed(worse, undefined);

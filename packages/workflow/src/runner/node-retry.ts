@@ -5,8 +5,10 @@ import {
   mayRetry,
   nextAttempt,
   outageOf,
+  patienceOf,
   resolveRetry,
   waitReasonOf,
+  type Caller,
   type NextAttempt,
 } from "@plexus/core";
 import type { NodePlan } from "../model/plan.ts";
@@ -16,12 +18,7 @@ import type { Task } from "../model/run.ts";
 interface FailedNode {
   readonly task: Task;
   readonly policy: NodePlan["retry"];
-  /** True if no caller needs a quick error. */
-  readonly unattended: boolean;
-  /** True if a caller or a task waits for the run. */
-  readonly awaited: boolean;
-  /** True if another service's outage may delay whatever waits for the run. */
-  readonly isPatient: boolean;
+  readonly caller: Caller;
 }
 
 /** The retry policy of a node that has none. It only sets the pauses of a node that is postponed. */
@@ -34,7 +31,7 @@ export function nextOfNode(
   error: MeshError,
   environment: { readonly now: number; readonly random: () => number },
 ): NextAttempt | undefined {
-  const { task, policy, unattended, awaited, isPatient } = node;
+  const { task, policy, caller } = node;
   const isRepeated = mayRepeat(node, thrown, error);
   if (!isRepeated && !mayBeOutlasted(node, error)) return undefined;
   const { attempt, before = 0, refusedSince: since = environment.now } = task;
@@ -43,11 +40,9 @@ export function nextOfNode(
     accident: isRepeated || mayRetry(thrown),
     attempt: attempt - before,
     history: [{ ...task, postponed: attempt - 1, since }],
-    awaited,
-    hasPatientCaller: isPatient,
-    urgent: !unattended,
+    patience: patienceOf(caller, policy ?? ONE_ATTEMPT),
   };
-  return nextAttempt(failed, Infinity, policy ?? ONE_ATTEMPT, environment);
+  return nextAttempt(failed, environment);
 }
 
 /** The error of a node that has failed for good. The work around it must not wait for its tool again. */
@@ -56,15 +51,17 @@ export function finalError(error: MeshError): MeshError {
   return isPostponement(error) ? new MeshError(code, message, { cause, retryable: false }) : error;
 }
 
-function mayRepeat({ policy, unattended }: FailedNode, thrown: unknown, error: MeshError): boolean {
+function mayRepeat({ policy, caller }: FailedNode, thrown: unknown, error: MeshError): boolean {
   if (isPostponement(error)) return true; // a tool's `wait` holds in any node
   if (policy && policy.when !== mayRetry) return policy.when(thrown);
-  if (unattended && waitReasonOf(error) !== undefined) return true;
+  const isUrgent = caller === "request" || caller === "fallback";
+  if (!isUrgent && waitReasonOf(error) !== undefined) return true;
   // A halted agent has not run the request, so any node can wait for it.
   return policy ? mayRetry(asOwnFailure(thrown)) : error.code === "HALTED";
 }
 
 /** True for another service's outage, unless the node's own `when` has refused it. */
-function mayBeOutlasted({ policy, isPatient }: FailedNode, error: MeshError): boolean {
+function mayBeOutlasted({ policy, caller }: FailedNode, error: MeshError): boolean {
+  const isPatient = caller === "nobody" || caller === "patient-work";
   return (policy ? policy.when === mayRetry : isPatient) && outageOf(error) !== undefined;
 }

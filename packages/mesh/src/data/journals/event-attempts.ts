@@ -1,5 +1,6 @@
 import {
   MAX_DEATHS,
+  patienceOf,
   raceSignal,
   sleep,
   type WorkOutcome,
@@ -175,7 +176,7 @@ export class EventAttempts implements AttemptedWork<boolean> {
       fields: { journal, sequence },
       attempt: this.#attempt,
       history: this.#history,
-      policy: RETRY,
+      patience: patienceOf("nobody", RETRY),
     };
   }
 

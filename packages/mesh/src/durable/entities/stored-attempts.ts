@@ -1,5 +1,6 @@
 import {
   countPause,
+  patienceOf,
   resolveRetry,
   sleep,
   type WorkOutcome,
@@ -120,7 +121,7 @@ export class StoredAttempts implements AttemptedWork<Outcome | undefined> {
       attempt: this.#attempt,
       history: postponed ? [{ code: postponed.cause.code, ...postponed.refusals }] : [],
       waitedFor: postponed?.waitsFor,
-      policy: RETRY,
+      patience: patienceOf("nobody", RETRY),
       leftMs: code === "HALTED" ? Number.MAX_SAFE_INTEGER : Infinity, // a halt may outlast a day
     };
   }

@@ -3,6 +3,7 @@ import {
   encodePayload,
   isMeshError,
   logAttempt,
+  patienceOf,
   resolveRetry,
   type WorkOutcome,
   type Envelope,
@@ -21,8 +22,6 @@ import {
   dueSince,
   parseHistory,
   resultFields,
-  hasPatientCaller,
-  isUnattended,
   type Encodable,
   type FailedAttempt,
 } from "../tasks/message.ts";
@@ -31,7 +30,7 @@ import { isLargeLane, unpooled } from "../../transport/tasks/task-lane.ts";
 import { NewBlob, dropBlob } from "../../data/blobs/blob.ts";
 import { wrapResult } from "../tasks/large-result.ts";
 import { dropInput, resultOwner } from "../tasks/large-values.ts";
-import { policyOf } from "../tasks/retry.ts";
+import { callerOf, policyOf } from "../tasks/retry.ts";
 import { storeLetter } from "../dead-letters/failure.ts";
 import { unlessConflict } from "../../base/expected-errors.ts";
 import { keptHeaders, resultHeaders } from "./ending-headers.ts";
@@ -92,10 +91,8 @@ export class TaskOutcome {
       isQueued: true,
       attempt,
       history: this.history(),
-      awaited: !isUnattended(delivered),
-      hasPatientCaller: hasPatientCaller(delivered),
       answerable: true,
-      policy: policyOf(delivered, this.#policy),
+      patience: patienceOf(callerOf(delivered), policyOf(delivered, this.#policy)),
       leftMs: this.#task ? deadlineOf(this.#task) - nowMs() : 0,
     };
   }

@@ -1,4 +1,4 @@
-import { nextAttempt, toMeshError, type ErrorCode, type MeshError } from "@plexus/core";
+import { nextAttempt, patienceOf, toMeshError, type ErrorCode, type MeshError } from "@plexus/core";
 import type { Definition, Firing, ScheduleRecord } from "./schedule.ts";
 import { lastTime, timeAfter } from "./times.ts";
 
@@ -45,7 +45,10 @@ export async function step(
     const { owed: due } = record;
     const cause = toMeshError(thrown);
     const failed = { error: cause, accident: !OF_INPUT.has(cause.code), attempt: 1, history: [] };
-    if (due !== undefined && !nextAttempt(failed, Infinity, RETRY, { now })) {
+    if (
+      due !== undefined &&
+      !nextAttempt({ ...failed, patience: patienceOf("nobody", RETRY) }, { now })
+    ) {
       if (cause.code !== "FORGOTTEN") await giveUp?.(due, cause);
       return noted({ ...record, owed: undefined, error }, { due, outcome: "failed", error });
     }

@@ -1,5 +1,6 @@
 import {
   MeshError,
+  patienceOf,
   resolveRetry,
   withRootCause,
   type ResolvedRetry,
@@ -70,7 +71,7 @@ export class EventFailures {
       attempt,
       history,
       answerable: true,
-      policy: this.#policy,
+      patience: patienceOf("nobody", this.#policy),
     };
   }
 

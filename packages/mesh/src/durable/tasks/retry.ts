@@ -1,7 +1,13 @@
-import { raceSignal, resolveRetry, type ResolvedRetry, type RetryPolicy } from "@plexus/core";
+import {
+  raceSignal,
+  resolveRetry,
+  type Caller,
+  type ResolvedRetry,
+  type RetryPolicy,
+} from "@plexus/core";
 import { ifReadable } from "../../base/expected-errors.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
-import { HISTORY, RETRY, hasPatientCaller, parseHistory } from "./message.ts";
+import { HISTORY, RETRY, hasPatientCaller, isUnattended, parseHistory } from "./message.ts";
 import type { TaskServices } from "./services.ts";
 import { clearStatus, queuedStatus } from "./status.ts";
 
@@ -15,6 +21,12 @@ export function policyOf(task: Task, ofContract: ResolvedRetry): ResolvedRetry {
   const header = task.header(RETRY);
   if (!header) return ofContract;
   return ifReadable(() => resolveRetry(JSON.parse(header) as RetryPolicy)) ?? ofContract;
+}
+
+/** Returns who may be waiting for a task's result. */
+export function callerOf(task: Task): Caller {
+  if (hasPatientCaller(task)) return "patient-work";
+  return isUnattended(task) ? "nobody" : "submitter";
 }
 
 /** True if a submitted task waits out an outage, because of its policy or of its submitter. */

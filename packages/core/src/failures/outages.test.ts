@@ -4,43 +4,51 @@ import { resolveRetry, type RetryPolicy } from "../contracts/task.ts";
 import { declareOutage } from "../outages/outage.ts";
 import { countPause } from "./attempt-outcome.ts";
 import { nextAttempt, type FailedExecution, type NextAttempt } from "./next-attempt.ts";
+import { patienceOf, type Caller } from "./patience.ts";
 import { postponement } from "./postponement.ts";
 import { RetryPace } from "./retry-pace.ts";
 
 const HOUR = 3_600_000;
+const PATIENT = patienceOf("nobody", resolveRetry());
 const refusal = (status: number, headers = {}) =>
   toMeshError(new Error("no", { cause: new Response(null, { status, headers }) }));
+
+type Facts = Partial<FailedExecution> & { caller?: Caller };
 
 /** Fails one piece of work until it is given up, on a manual clock. */
 function untilGivenUp(
   errorAt: (now: number) => MeshError,
   policy: RetryPolicy = {},
-  facts: Partial<FailedExecution> = {},
+  facts: Facts = {},
 ) {
   const [steps, pace] = [[] as NextAttempt[], new RetryPace()];
+  const patience = patienceOf(facts.caller ?? "nobody", resolveRetry(policy));
   for (let now = 0; ;) {
     const { attempt = 1, refusals = {} } = steps.at(-1) ?? {};
     const failed = { error: errorAt(now), accident: true, attempt, history: [refusals], ...facts };
-    const next = nextAttempt(failed, Infinity, resolveRetry(policy), {
-      now,
-      pace,
-      random: () => 0.5,
-    });
+    const next = nextAttempt(
+      { ...failed, patience },
+      {
+        now,
+        pace,
+        random: () => 0.5,
+      },
+    );
     if (next === undefined) return { steps, hours: Math.round(now / HOUR) };
     steps.push(next);
     now += next.delayMs;
   }
 }
 
-test.each<[RetryPolicy, Partial<FailedExecution>, number]>([
+test.each<[RetryPolicy, Facts, number]>([
   [{}, {}, 24],
   [{ wait: "3d" }, {}, 72],
   [{ wait: 0 }, {}, 0],
   [{ attempts: 5 }, {}, 0],
   [{ attempts: 1, wait: "2h" }, {}, 2],
-  [{}, { awaited: true }, 0],
-  [{}, { awaited: true, hasPatientCaller: true }, 24],
-  [{ wait: "1h" }, { awaited: true }, 1],
+  [{}, { caller: "submitter" }, 0],
+  [{}, { caller: "patient-work" }, 24],
+  [{ wait: "1h" }, { caller: "submitter" }, 1],
   [{}, { accident: false }, 0],
 ])("with %o and %o, work outlasts %i hours of an outage", (policy, facts, hours) => {
   const error = refusal(503);
@@ -83,14 +91,14 @@ test("a breaker's lone failure gets one wait, or the whole wait of its step", ()
   expect(untilGivenUp(() => postponement(error, 2 * HOUR, "pay")!).hours).toBe(2);
   // A node counts its earlier attempts in `postponed`.
   const node = { error, accident: true, attempt: 5, history: [{ postponed: 4, since: 0 }] };
-  expect(nextAttempt(node, Infinity, resolveRetry(), { now: 0 })?.waitsFor).toBe("provider");
+  expect(nextAttempt({ ...node, patience: PATIENT }, { now: 0 })?.waitsFor).toBe("provider");
 });
 
 test("a task's pause for Retry-After is measured as a wait, although it uses an attempt", () => {
   const waiting = vi.fn<() => () => void>(() => () => undefined);
   const observer = { log: { warn: () => undefined }, metrics: { work: { waiting } } };
   const task = { kind: "task", owner: "depot", title: "", fields: {}, isQueued: true };
-  const facts = { ...task, attempt: 1, history: [], policy: resolveRetry() };
+  const facts = { ...task, attempt: 1, history: [], patience: PATIENT };
   const next = { delayMs: HOUR, attempt: 2 };
   countPause(observer, facts, refusal(500), next);
   countPause(observer, facts, refusal(429, { "retry-after": "3600" }), next);

@@ -1,6 +1,8 @@
 import { expect, test } from "vitest";
 import { MeshError, overloaded, toMeshError } from "../base/errors.ts";
-import { nextAttempt, type FailedExecution, type Refusals } from "./next-attempt.ts";
+import { nextAttempt, type FailedExecution } from "./next-attempt.ts";
+import type { Refusals } from "./history.ts";
+import { patienceOf, type Caller } from "./patience.ts";
 import { RetryPace } from "./retry-pace.ts";
 import { STREAM_FULL, asResultOf } from "./shortage.ts";
 
@@ -12,11 +14,11 @@ const limit = (details?: unknown) => new MeshError("LIMIT_EXCEEDED", "no", { det
 const spent = (more = {}) =>
   new MeshError("BUDGET_EXCEEDED", "no", { details: { budget: "mesh", ...more } });
 
-type Given = Partial<FailedExecution> & { leftMs?: number; now?: number; pace?: RetryPace };
+type Given = Partial<FailedExecution> & { caller?: Caller; now?: number; pace?: RetryPace };
 function decide(error: MeshError, given: Given = {}) {
-  const { leftMs = Infinity, now = 0, pace = new RetryPace() } = given;
-  const failed = { error, accident: false, attempt: 1, history: [], ...given };
-  return nextAttempt(failed, leftMs, policy, { now, pace, random: () => 0.5 });
+  const { caller = "nobody", now = 0, pace = new RetryPace() } = given;
+  const failed = { error, patience: patienceOf(caller, policy), attempt: 1, history: [], ...given };
+  return nextAttempt(failed, { now, pace, random: () => 0.5 });
 }
 
 test("a retryable error is tried again until the attempts are used up or the deadline is too near", () => {
@@ -65,8 +67,8 @@ test.each([
 });
 
 test("an absent agent and a full store are ordinary failures for a caller who needs a quick error", () => {
-  expect(decide(absent, { urgent: true })).toEqual({ attempt: 2, delayMs: 100 });
-  expect(decide(limit(STREAM_FULL), { urgent: true })).toBeUndefined();
+  expect(decide(absent, { caller: "request" })).toEqual({ attempt: 2, delayMs: 100 });
+  expect(decide(limit(STREAM_FULL), { caller: "request" })).toBeUndefined();
 });
 
 test("an agent that never comes costs a few hundred executions, and is given up after a day", () => {
@@ -90,8 +92,8 @@ test("a spent budget is final unless it renews in time", () => {
   expect(decide(spent(), { accident: true })).toBeUndefined();
   expect(decide(spent({ renewsAt: DAY, neverFits: true }))).toBeUndefined();
   expect(decide(daily, { leftMs: DAY / 2 })).toBeUndefined();
-  expect(decide(daily, { awaited: true })).toBeUndefined();
-  expect(decide(daily, { awaited: true, leftMs: 2 * DAY })?.waitsFor).toBe("budget");
+  expect(decide(daily, { caller: "submitter" })).toBeUndefined();
+  expect(decide(daily, { caller: "submitter", leftMs: 2 * DAY })?.waitsFor).toBe("budget");
 });
 
 test("an outage is given up after a day, and a wait for a budget is no part of that day", () => {

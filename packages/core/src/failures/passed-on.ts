@@ -1,5 +1,5 @@
 import { MeshError, isOfOperation } from "../base/errors.ts";
-import { detailsOf } from "./pushback.ts";
+import { detailsOf } from "../resilience/pushback.ts";
 
 /**
  * True if an operation was cut short, as by a signal or a drain, so that another attempt can help.

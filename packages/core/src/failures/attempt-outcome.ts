@@ -1,11 +1,10 @@
 import { withRootCause } from "../base/error-cause.ts";
 import type { MeshError } from "../base/errors.ts";
 import { outageOf } from "../outages/outage.ts";
-import type { WorkEnd } from "./work-end.ts";
-import type { Permit } from "./deaths.ts";
+import type { WorkEnd } from "../resilience/work-end.ts";
+import type { Permit } from "../resilience/deaths.ts";
 import { nextAttempt, type FailedExecution, type NextAttempt } from "./next-attempt.ts";
-import type { ResolvedRetry } from "./retry.ts";
-import { outageReason } from "./wait-reason.ts";
+import { outageReason } from "./classify.ts";
 
 /** The error with which an attempt has ended. */
 export interface AttemptFailure {
@@ -39,9 +38,6 @@ export interface WorkFacts extends LoggedWork, Omit<FailedExecution, "error" | "
   /** This and `owner` are the labels of the work's metrics. */
   readonly kind: string;
   readonly owner: string;
-  readonly policy: ResolvedRetry;
-  /** The time until the work's deadline, if it has one. */
-  readonly leftMs?: number;
   /** The reason of the wait before this attempt. A wait for another reason is logged again. */
   readonly waitedFor?: string | undefined;
   /** True if the work waits in a task queue, where its status says why. */
@@ -97,10 +93,9 @@ export function concludeAttempt<End>(
 /** Returns the attempt after a failure, or undefined if the work has failed for good. */
 export function decideAttempt(
   facts: WorkFacts,
-  { error, accident = false, final }: AttemptFailure,
+  { error, accident, final }: AttemptFailure,
 ): NextAttempt | undefined {
-  if (final) return undefined;
-  return nextAttempt({ ...facts, error, accident }, facts.leftMs ?? Infinity, facts.policy);
+  return final ? undefined : nextAttempt({ ...facts, error, accident });
 }
 
 /** Logs and measures the pause before an attempt. A wait is logged once, however long it lasts. */

@@ -7,8 +7,8 @@ import {
   type WorkOutcome,
   type WorkStorage,
 } from "./attempt-outcome.ts";
-import { MAX_DEATHS, type Permit, type StoredWork } from "./deaths.ts";
-import { WorkEnd } from "./work-end.ts";
+import { MAX_DEATHS, type Permit, type StoredWork } from "../resilience/deaths.ts";
+import { WorkEnd } from "../resilience/work-end.ts";
 
 /** A gate lets the work pass (nothing), has disposed of it (`left`), or fails the attempt. */
 export type GateResult = void | "left" | AttemptFailure;

@@ -1,7 +1,7 @@
 import { MeshError, ofOperation } from "../base/errors.ts";
 import { isPlainObject } from "../base/objects.ts";
 import { outageOf } from "../outages/outage.ts";
-import { decisiveError, detailsOf, statedWaitOf } from "./pushback.ts";
+import { decisiveError, detailsOf, statedWaitOf } from "../resilience/pushback.ts";
 
 /** JetStream's error number for a full stream. Plexus's own checks of capacity use it too. */
 export const STREAM_FULL = 10_077;

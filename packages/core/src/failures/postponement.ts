@@ -1,7 +1,7 @@
 import { MeshError, toMeshError } from "../base/errors.ts";
 import { outageOf } from "../outages/outage.ts";
-import { decisiveError, detailsOf, pushbackOf, type StatedWait } from "./pushback.ts";
-import { outageReason, waitReasonOf } from "./wait-reason.ts";
+import { decisiveError, detailsOf, pushbackOf, type StatedWait } from "../resilience/pushback.ts";
+import { outageReason, waitReasonOf } from "./classify.ts";
 
 /**
  * Wraps the error of a step that has its own `wait`, such as a tool. The result postpones the work

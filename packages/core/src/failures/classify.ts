@@ -1,0 +1,114 @@
+import type { ErrorCode, MeshError } from "../base/errors.ts";
+import { outageOf, type Outage } from "../outages/outage.ts";
+import { decisiveError, detailsOf, pushbackOf, statedWaitOf } from "../resilience/pushback.ts";
+import type { Failure, PassingFailure, WaitReason } from "./failure.ts";
+import { shortageOf } from "./shortage.ts";
+
+/** An error, with what only the failed work knows about it. */
+export interface ThrownError {
+  readonly error: MeshError;
+  /** True if the error is retried although it is not `retryable`, as a plain exception is. */
+  readonly accident?: boolean | undefined;
+  /** True if `INPUT_REQUIRED` makes the work wait for a person. No answer can reach other work. */
+  readonly answerable?: boolean | undefined;
+}
+
+/** The fields of an error's details that {@link classify} reads. */
+export const WAIT_DETAILS = new Set([
+  "retryAfterMs",
+  "renewsAt",
+  "neverFits",
+  "broker",
+  "task",
+  "run",
+  "instance",
+  "stops",
+  "hostLost",
+]);
+
+const REASON_OF_PUSHBACK: Partial<Record<ErrorCode, WaitReason>> = {
+  BREAKER_OPEN: "provider",
+  MODEL_FAILED: "provider",
+  TIMEOUT: "provider",
+  RATE_LIMITED: "rate-limit",
+  HALTED: "halt",
+};
+
+const KIND_OF_REASON: Record<WaitReason, PassingFailure["kind"]> = {
+  provider: "refusal",
+  "rate-limit": "refusal",
+  capacity: "refusal",
+  host: "shortage",
+  store: "shortage",
+  halt: "mesh-paused",
+  broker: "mesh-paused",
+  budget: "budget",
+  answer: "question",
+};
+
+const KIND_OF_OUTAGE: Record<Outage["kind"], PassingFailure["kind"]> = {
+  down: "outage",
+  "rate-limit": "outage",
+  trial: "failed-trial",
+  "lone-failure": "lone-failure",
+};
+
+/** Reads what has happened from an error's code, details and causes. */
+export function classify(thrown: ThrownError, now = Date.now()): Failure {
+  const { error, accident = false, answerable } = thrown;
+  const cause = decisiveError(error);
+  const isRetryable = (error.retryable || accident) && !isSpent(cause);
+  const step = statedWaitOf(error);
+  const isAsking = answerable && error.code === "INPUT_REQUIRED";
+  const reason = isAsking ? "answer" : waitReasonOf(error);
+  const kind = reason && kindOf(reason, step?.ms);
+  const facts = { isRetryable, step, isHostLost: Boolean(detailsOf(cause)["hostLost"]) };
+  if (reason && kind) {
+    // The code of a Plexus error decides, whatever its causes or a breaker say.
+    const outage = cause.code === "AGENT_FAILED" ? outageOf(error, now) : undefined;
+    const afterMs = pushbackOf(error)?.afterMs ?? outage?.afterMs;
+    return { ...facts, kind, reason, afterMs, outage, renewsAt: renewalOf(cause) };
+  }
+  const outage = outageOf(error, now);
+  // A called agent's failure is not retried, but its outage is this work's outage too.
+  if (outage && (isRetryable || (outage.received && !isSpent(cause)))) {
+    const named = { kind: KIND_OF_OUTAGE[outage.kind], reason: outageReason(outage) };
+    return { ...facts, ...named, afterMs: outage.afterMs, outage };
+  }
+  return { kind: isRetryable ? "bug" : "final", isRetryable };
+}
+
+/** Returns undefined for the failure of a tool that has `wait: 0`. */
+function kindOf(reason: WaitReason, stepMs: number | undefined) {
+  const kind = KIND_OF_REASON[reason] ?? "refusal"; // a later release may send another reason
+  if (stepMs === undefined || (kind !== "refusal" && kind !== "shortage")) return kind;
+  return stepMs > 0 ? "tool-wait" : undefined;
+}
+
+/** Returns the reason to wait that a Plexus error states. Undefined if waiting cannot help. */
+export function waitReasonOf(error: MeshError): WaitReason | undefined {
+  const stated = statedWaitOf(error);
+  if (stated) return stated.reason as WaitReason;
+  const cause = decisiveError(error);
+  if (cause.code === "NOT_CONNECTED" && cause.retryable) return "broker";
+  if (cause.code === "TIMEOUT" && detailsOf(cause)["broker"] === true) return "broker";
+  if (renewalOf(cause) !== undefined) return "budget";
+  return pushbackOf(cause) ? (REASON_OF_PUSHBACK[cause.code] ?? "capacity") : shortageOf(error);
+}
+
+export function outageReason({ kind }: Outage): WaitReason {
+  return kind === "rate-limit" ? "rate-limit" : "provider";
+}
+
+/** When the budget that has refused a call will cover it again, if it ever will. */
+function renewalOf(error: MeshError): number | undefined {
+  const { renewsAt, neverFits } = detailsOf(error);
+  const renews = error.code === "BUDGET_EXCEEDED" && Number.isFinite(renewsAt) && !neverFits;
+  return renews ? (renewsAt as number) : undefined;
+}
+
+/** True if a budget or the limit of a chain has refused the work, and would refuse it again. */
+function isSpent(error: MeshError): boolean {
+  const { budget, chain } = detailsOf(error);
+  return error.code === "BUDGET_EXCEEDED" && (budget ?? chain) !== undefined;
+}

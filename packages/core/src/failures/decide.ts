@@ -1,0 +1,106 @@
+import { MAX_DEATHS } from "../resilience/deaths.ts";
+import { MAX_PUSHBACK_MS } from "../resilience/pushback.ts";
+import type { Failure, PassingFailure } from "./failure.ts";
+import { countWait, type History, type Refusals } from "./history.ts";
+import type { Patience } from "./patience.ts";
+
+/**
+ * - `give up`: the work becomes a dead letter.
+ * - `retry`: the failure uses an attempt. The work is given up if that was its last one, or if the
+ *   error is not retryable.
+ * - `retry, then wait`: the failure uses an attempt, but the last attempt is repeated like a wait.
+ * - `wait`: the same attempt runs again later, until {@link waitLeftMs} is over.
+ */
+type Action = "give up" | "retry" | "retry, then wait" | "wait";
+
+/**
+ * What follows each kind of failure, for each kind of work. The first column that applies counts:
+ * - `no-wait`: the policy states `wait: 0`.
+ * - `patient`: the policy states another `wait`.
+ * - `urgent`: a node whose caller holds a request open, or that has a fallback.
+ * - `counted`: the policy states `attempts`.
+ * - `awaited`: a task or run that a program has submitted, and may be waiting for.
+ * - `patient`: all other work, such as an event, a schedule's task, and the tasks that they submit.
+ */
+// oxfmt-ignore
+export const ACTIONS: Record<Failure["kind"], Record<Patience["kind"], Action>> = {
+  // A `MeshError` that is not retryable, such as INVALID_INPUT, a call's TIMEOUT or a spent budget.
+  final:          { patient: "give up",          awaited: "give up",          counted: "give up", urgent: "give up", "no-wait": "give up" },
+  // Any other exception, such as a TypeError, or an HTTP status that no other row names.
+  bug:            { patient: "retry",            awaited: "retry",            counted: "retry",   urgent: "retry",   "no-wait": "retry" },
+  // A service states that it takes no requests, as by 429, 502, 503 or a refused connection. Behind
+  // `breaker()`, any other error counts too, if the call before it has failed as well.
+  outage:         { patient: "retry, then wait", awaited: "retry",            counted: "retry",   urgent: "retry",   "no-wait": "retry" },
+  // The call was the trial of a half-open `breaker()`, and has failed.
+  "failed-trial": { patient: "retry, then wait", awaited: "retry, then wait", counted: "retry",   urgent: "retry",   "no-wait": "retry" },
+  // Behind `breaker()`, a call has failed right after another has succeeded. It waits only once.
+  "lone-failure": { patient: "retry, then wait", awaited: "retry",            counted: "retry",   urgent: "retry",   "no-wait": "retry" },
+  // Plexus says "not now": BREAKER_OPEN, RATE_LIMITED, a full host, or `details.retryAfterMs`.
+  refusal:        { patient: "wait",             awaited: "wait",             counted: "wait",    urgent: "wait",    "no-wait": "retry" },
+  // An agent has no host (NO_AGENT, retryable), or the store is full (LIMIT_EXCEEDED, which is not).
+  shortage:       { patient: "wait",             awaited: "wait",             counted: "wait",    urgent: "retry",   "no-wait": "retry" },
+  // A tool that has its own `wait` has met one of the five failures above.
+  "tool-wait":    { patient: "wait",             awaited: "wait",             counted: "wait",    urgent: "wait",    "no-wait": "wait" },
+  // The brokers are away or elect a leader, or an operator has halted an agent.
+  "mesh-paused":  { patient: "wait",             awaited: "wait",             counted: "wait",    urgent: "wait",    "no-wait": "wait" },
+  // A daily or monthly budget is spent. Work that anything waits for needs a later deadline.
+  budget:         { patient: "wait",             awaited: "wait",             counted: "wait",    urgent: "wait",    "no-wait": "wait" },
+  // The work has asked a person, and has left its host until the answer comes.
+  question:       { patient: "wait",             awaited: "wait",             counted: "wait",    urgent: "wait",    "no-wait": "wait" },
+};
+
+/** The work that has failed, at the time `now`. */
+export interface FailedWork extends History {
+  readonly patience: Patience;
+  /** The time until the work's deadline, or Infinity. */
+  readonly leftMs: number;
+  readonly now: number;
+}
+
+export type Verdict =
+  | { readonly kind: "give up" }
+  | { readonly kind: "retry"; readonly afterMs: number }
+  | {
+      readonly kind: "wait";
+      readonly failure: PassingFailure;
+      readonly refusals: Refusals;
+      /** The time after which the wait ends. */
+      readonly leftMs: number;
+    };
+
+const GIVE_UP = { kind: "give up" } as const;
+
+/** Decides whether work that has failed is retried, waits or is given up. */
+export function decide(failure: Failure, work: FailedWork): Verdict {
+  const action = ACTIONS[failure.kind][work.patience.kind];
+  const hasAttempts = work.attempt < work.patience.attempts;
+  if (action === "give up") return GIVE_UP;
+  if (action === "retry")
+    return hasAttempts && failure.isRetryable ? { kind: "retry", afterMs: 0 } : GIVE_UP;
+  const passing = failure as PassingFailure; // the table lets no other failure wait
+  if (action === "retry, then wait" && hasAttempts)
+    return { kind: "retry", afterMs: passing.afterMs ?? 0 };
+  return wait(passing, work);
+}
+
+function wait(failure: PassingFailure, work: FailedWork): Verdict {
+  const refusals = countWait(failure, work, work.now);
+  // The command itself may be crashing its hosts.
+  if ((refusals.hostsLost ?? 0) >= MAX_DEATHS) return GIVE_UP;
+  // The service answers other calls, so a request that fails again after a wait is at fault.
+  if (failure.kind === "lone-failure" && refusals.since < work.now) return GIVE_UP;
+  return { kind: "wait", failure, refusals, leftMs: waitLeftMs(failure, refusals, work) };
+}
+
+/** A wait lasts for the `wait` of its tool or policy, or else until the deadline, or else a day. */
+function waitLeftMs(failure: PassingFailure, { since }: Refusals, work: FailedWork): number {
+  const { patience, leftMs, now } = work;
+  const hasDeadline = leftMs < Infinity;
+  if (failure.kind === "question") return leftMs;
+  if (failure.kind === "budget") return hasDeadline || patience.waitsForBudget ? leftMs : 0;
+  const defaultMs = hasDeadline ? Infinity : MAX_PUSHBACK_MS;
+  const statedMs = failure.step?.ms ?? patience.waitMs ?? defaultMs;
+  // A short `wait` must not let an operator's halt or an election of brokers give work up.
+  const isTooShort = failure.kind === "mesh-paused" && statedMs <= MAX_PUSHBACK_MS;
+  return Math.min(leftMs, since + (isTooShort ? defaultMs : statedMs) - now);
+}

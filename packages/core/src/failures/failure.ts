@@ -1,0 +1,53 @@
+import type { Outage } from "../outages/outage.ts";
+import type { StatedWait } from "../resilience/pushback.ts";
+
+/**
+ * The reason for a postponement. `provider` stands for an open breaker or an outage, `host` for an
+ * agent without a host, `store` for a full store, and `capacity` for any other temporary refusal.
+ */
+export type WaitReason =
+  | "provider"
+  | "rate-limit"
+  | "broker"
+  | "host"
+  | "store"
+  | "budget"
+  | "halt"
+  | "answer"
+  | "capacity";
+
+/** A failure for which no work waits. */
+interface OwnFailure {
+  readonly kind: "final" | "bug";
+  /** False if the error says that another attempt cannot help, or is not safe. */
+  readonly isRetryable: boolean;
+}
+
+/** A failure that time may cure. */
+export interface PassingFailure {
+  readonly kind:
+    | "outage"
+    | "failed-trial"
+    | "lone-failure"
+    | "refusal"
+    | "shortage"
+    | "tool-wait"
+    | "mesh-paused"
+    | "budget"
+    | "question";
+  readonly isRetryable: boolean;
+  readonly reason: WaitReason;
+  /** The pause that was asked for, in ms. */
+  readonly afterMs?: number | undefined;
+  /** The outage of another service that is behind the failure. */
+  readonly outage?: Outage | undefined;
+  /** The `wait` of the tool that has failed, which replaces that of the work. */
+  readonly step?: StatedWait | undefined;
+  /** When the budget renews, in ms since the epoch. */
+  readonly renewsAt?: number | undefined;
+  /** True if a host has vanished while it executed a command of the work. */
+  readonly isHostLost?: boolean;
+}
+
+/** An error, classified by what has happened. The table in `decide.ts` describes each kind. */
+export type Failure = OwnFailure | PassingFailure;
