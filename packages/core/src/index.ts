@@ -235,7 +235,7 @@ export type {
   WorkFacts,
   WorkStorage,
 } from "./failures/attempt-outcome.ts";
-export { declareOutage, outageOf } from "./outages/outage.ts";
+export { declareOutage, isBadRequest, outageOf } from "./outages/outage.ts";
 export { postponement } from "./failures/postponement.ts";
 export type { ResolvedRetry } from "./resilience/retry.ts";
 export { WAIT_DETAILS, waitReasonOf } from "./failures/classify.ts";

@@ -16,6 +16,7 @@ type Fields = Record<string, unknown>;
 
 /** A 500 or a 504 may be the request's own fault, and may have been billed. */
 const UNAVAILABLE: ReadonlySet<unknown> = new Set([502, 503, 529]);
+const BAD_REQUEST: ReadonlySet<unknown> = new Set([400, 413, 422]);
 /** The codes of Node.js and undici for a connection that could not be made. */
 const UNREACHABLE: ReadonlySet<unknown> = new Set([
   "ECONNREFUSED",
@@ -38,19 +39,15 @@ export function declareOutage(error: unknown, outage: Outage): void {
 
 /** Reads an outage from the fields of an error and its causes, and never from a message. */
 export function outageOf(error: unknown, nowMs = Date.now()): Outage | undefined {
-  const errors = [error];
   let byBreaker: Outage | undefined;
   try {
-    for (let i = 0; i < Math.min(errors.length, MAX_ERRORS); i++) {
-      const one = errors[i];
-      if (!isObject(one)) continue;
+    for (const one of chainOf(error)) {
       const ofRun = outageOfRun(one);
       if (ofRun) return ofRun;
       if (isJudged(one)) continue;
       byBreaker ??= declared.get(one);
       const found = received(one["outage"]) ?? refused(one, nowMs) ?? unreachable(one);
       if (found) return byBreaker?.kind === "trial" ? { ...found, kind: "trial" } : found;
-      errors.push(...causesOf(one).filter(isObject));
     }
   } catch {
     // An error whose getters throw states nothing.
@@ -58,10 +55,30 @@ export function outageOf(error: unknown, nowMs = Date.now()): Outage | undefined
   return byBreaker;
 }
 
+/** True if a service has refused the request itself, with a 400, 413 or 422. */
+export function isBadRequest(error: unknown): boolean {
+  try {
+    const hasStatus = [...chainOf(error)].some((one) => BAD_REQUEST.has(statusOf(one)));
+    return hasStatus && outageOf(error) === undefined;
+  } catch {
+    return false; // an error whose getters throw states nothing
+  }
+}
+
 /** Describes a response by its status and host. The rest of its URL may hold a secret. */
 export function describeResponse(status: number, url: unknown): string {
   const host = typeof url === "string" && URL.parse(url)?.host;
   return host ? `HTTP ${status} from ${host}` : `HTTP ${status}`;
+}
+
+/** Yields an error and its causes, the nearest first. */
+function* chainOf(error: unknown): Generator<Fields> {
+  const errors = [error].filter(isObject);
+  for (let i = 0; i < Math.min(errors.length, MAX_ERRORS); i++) {
+    const one = errors[i]!;
+    yield one;
+    if (!isJudged(one)) errors.push(...causesOf(one).filter(isObject));
+  }
 }
 
 /** Besides `cause`, the AI SDK has `lastError`, Stripe `detail`, and Octokit `response`. */
@@ -87,8 +104,12 @@ function outageOfRun({ details }: Fields): Outage | undefined {
   return isOfRun ? received(details["outage"]) : undefined;
 }
 
+function statusOf({ status, statusCode }: Fields): number | undefined {
+  return [status, statusCode].find((one) => typeof one === "number");
+}
+
 function refused(error: Fields, nowMs: number): Outage | undefined {
-  const status = [error["status"], error["statusCode"]].find((one) => typeof one === "number");
+  const status = statusOf(error);
   if (status === undefined) return undefined;
   const response = isObject(error["response"]) ? error["response"] : error;
   const headers = lowerCased(response["headers"] ?? error["headers"] ?? error["responseHeaders"]);

@@ -1,3 +1,4 @@
+import { outageOf } from "@plexus/core";
 import { expect, test } from "vitest";
 import { breaker, type GuardOptions } from "./guard.ts";
 
@@ -71,4 +72,44 @@ test("calls that each outlast the window open it", async () => {
   using pay = breaker(hang, { minimumCalls: 2, window: 500 });
   await pay().catch(pay).catch(String);
   expect(pay.state).toBe("open");
+});
+
+/** A shop that answers with the status that it is given, behind a breaker. */
+function shop(options: GuardOptions<[status: number]> = {}) {
+  const order = breaker(
+    (status: number) => {
+      throw new Error("refused", { cause: new Response(null, { status }) });
+    },
+    { minimumCalls: 2, ...options },
+  );
+  return { order, errorOf: (status: number) => order(status).catch((error: unknown) => error) };
+}
+
+test.each([400, 413, 422])("a %i is no outage, and does not open the breaker", async (status) => {
+  const { order, errorOf } = shop();
+  for (let i = 0; i < 5; i++) {
+    const error = await errorOf(status);
+    expect(error).toMatchObject({ message: "refused" });
+    expect(outageOf(error)).toBeUndefined();
+  }
+  expect(order.state).toBe("closed");
+});
+
+test.each([
+  [404, {}],
+  [422, { isFailure: () => true }],
+])("a %i counts with the options %o", async (status, options) => {
+  const { order, errorOf } = shop(options);
+  await errorOf(status);
+  expect(outageOf(await errorOf(status))).toMatchObject({ kind: "down" });
+  expect(order.state).toBe("open");
+});
+
+test("a trial that the service refuses as a bad request shows that the service is back", async () => {
+  const { order, errorOf } = shop({ reset: 20 });
+  await errorOf(503);
+  await errorOf(503);
+  await expect.poll(() => order.state).toBe("half-open");
+  await errorOf(422);
+  expect(order.state).toBe("closed");
 });

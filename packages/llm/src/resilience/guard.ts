@@ -1,4 +1,11 @@
-import { MeshError, declareOutage, didYouMean, toTimerMs, type Duration } from "@plexus/core";
+import {
+  MeshError,
+  declareOutage,
+  didYouMean,
+  isBadRequest,
+  toTimerMs,
+  type Duration,
+} from "@plexus/core";
 import { Breaker, MINIMUM_CALLS, type BreakerState } from "./breaker.ts";
 import { FailureStreak } from "./failure-streak.ts";
 import { checkNumber } from "../base/check-number.ts";
@@ -16,7 +23,10 @@ export interface GuardOptions<A extends unknown[]> {
   readonly window?: Duration;
   /** How long the breaker refuses calls before it allows one trial call. Default 10 s. */
   readonly reset?: Duration;
-  /** Whether an error counts as a failure of the function. Return false for the caller's own mistakes. Default: every error counts. */
+  /**
+   * Whether an error counts as a failure of the function. Return false for the caller's own mistakes.
+   * Default: every error counts, except an HTTP 400, 413 or 422 that reports no rate limit.
+   */
   readonly isFailure?: (error: unknown, ...args: A) => boolean;
 }
 
@@ -96,11 +106,14 @@ export function breaker<A extends unknown[], R>(
         try {
           return await run(...args);
         } catch (error) {
+          // The service has answered, so opossum must see a success, which also ends a trial.
+          if (isFailure === undefined && isBadRequest(error)) return new UncountedError(error);
           throw isFailure === undefined || isFailure(error, ...args)
             ? error
             : new UncountedError(error);
         }
       });
+      if (result instanceof UncountedError) throw result;
       streak.answered(performance.now());
       return result;
     } catch (error) {
