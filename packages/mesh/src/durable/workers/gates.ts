@@ -3,6 +3,7 @@ import {
   MeshError,
   decodeCopy,
   decodePayload,
+  encodePayload,
   keyBucket,
   toMeshError,
   type AttemptFailure,
@@ -12,6 +13,7 @@ import {
   type GateResult,
   type Gates,
 } from "@plexus/core";
+import { warnOfVaryingInput } from "../../base/varying-values.ts";
 import { nowMs } from "../../base/clock.ts";
 import { isEncrypted, labelOf, type PersonalKey } from "../../base/personal-key.ts";
 import { readBlob } from "../../data/blobs/blob.ts";
@@ -182,6 +184,12 @@ async function fetchInput(run: GatedRun): Promise<void> {
 
 function validateInput(run: GatedRun): Result {
   run.isGroup = hasGroup(run.served, run.delivered, run.input);
+  const { capability, name } = run.served;
+  if (!capability.on) {
+    const { services, agent } = run.owner;
+    const copy = () => decodeCopy(encodePayload(run.input));
+    warnOfVaryingInput(services.runtime.log, `${agent}.${name}`, capability.input, copy);
+  }
   const reading = readTaskInput(run, run.envelope.contentType);
   if (reading.is !== "understood") return passOn(run, reading);
   run.input = reading.input;
