@@ -171,6 +171,7 @@ export {
   loopOf,
   packLineage,
   plainHops,
+  hasCountedCalls,
   readLineage,
 } from "./wire/lineage.ts";
 export { checkBudget } from "./contracts/budget.ts";

@@ -202,3 +202,10 @@ function count(value: unknown): number | undefined {
 function readName(name: unknown): string {
   return typeof name === "string" && PRINTABLE.test(name) ? name.slice(0, MAX_NAME) : "?";
 }
+
+/** True if a message carries a budget of `calls` whose count a handler has begun. */
+export function hasCountedCalls(heritage: Heritage | undefined): boolean {
+  if (typeof heritage !== "object") return false;
+  const accounts = readLineage(heritage).limits?.accounts ?? [];
+  return accounts.some(({ calls, counter }) => calls !== undefined && counter !== undefined);
+}

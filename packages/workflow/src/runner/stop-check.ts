@@ -35,7 +35,8 @@ export function cancelingIfStopped(stops: Stops, driver: Cancelable) {
 
 /** Executes a node within its request's budgets and cascade. A stop meanwhile cancels the run. */
 export function forRequest<T>(stops: Stops, driver: Cancelable, task: Task, node: () => T): T {
-  const step = task.refusedSince === undefined ? node : () => runningHandler.repeating(node);
+  const isRepeat = task.attempt > 1 || task.refusedSince !== undefined;
+  const step = isRepeat ? () => runningHandler.repeating(node) : node;
   const request = requestOf(driver.run);
   if (request === undefined) return step();
   const outcome = runningHandler.within(request.budgets, step, undefined, request.cascade);

@@ -18,6 +18,7 @@ import { isRefusal } from "../../runtime/retry-until-decided.ts";
 import type { ActiveKey, KeyContext } from "./active-key.ts";
 import { SlowCommand, type CommandResult } from "./slow-command.ts";
 import { noteRepeat } from "../../runtime/repeats.ts";
+import { warnOfVaryingInput } from "../../base/varying-values.ts";
 import { nowMs } from "../../base/clock.ts";
 import { CommandScope, type EntityContext } from "./command-scope.ts";
 
@@ -77,6 +78,7 @@ export async function executeOnce(
   if (inherited && "record" in inherited) return answerOf(inherited);
   if (inherited) noteRepeat(context.host.services.runtime, context.entity, inherited.repeat);
   const run = new CommandRun(context, active, arrived, execution);
+  run.wasInterrupted = inherited !== undefined;
   try {
     const outcome = await (isDurable(arrived)
       ? new StoredAttempts(run, arrived, admission).untilRecorded()
@@ -103,6 +105,8 @@ class CommandRun {
   handover: Parameters<SlowCommand["handOver"]>[0] = "left";
   /** False if this host's contract has refused the command. */
   began = false;
+  /** True if a former owner of the key has begun this command. */
+  wasInterrupted = false;
   readonly #arrived: Arrived;
   readonly #execution: Execution;
   #scope: CommandScope | undefined;
@@ -133,7 +137,7 @@ class CommandRun {
       const personalKey = () =>
         active.encrypts ? active.log.personalKey("ensure", active.token) : undefined;
       scope.durable = scope.unattended = true;
-      if (durable.postponed ?? attempt > 1) scope.repeat = newId();
+      if (durable.postponed || attempt > 1 || this.wasInterrupted) scope.repeat = newId();
       scope.recorded = durable.effects.begin(scope, {
         attempt,
         lastFailed: attempt - 1,
@@ -190,6 +194,10 @@ class CommandRun {
       if (lacksField(given, parsed.data)) {
         const parsing = { owner: contract.name, name, schema: spec.input, given };
         warnOfDropped(host.services.runtime.log, parsing, parsed.data);
+      }
+      if (scope.durable) {
+        const copy = () => command.input && decodeCopy(command.input);
+        warnOfVaryingInput(host.services.runtime.log, `${contract.name}.${name}`, spec.input, copy);
       }
       const traced = host.services.runtime.spans?.around(handler, scope, "command", contract, name);
       this.began = true;

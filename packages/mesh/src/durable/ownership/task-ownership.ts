@@ -179,8 +179,8 @@ export class TaskOwnership {
    */
   async #excuse(): Promise<void> {
     const most = await this.#owner.history.mostLosses(this.#run.delivered);
-    const { lost, failed, cause } = this.past;
-    this.past = { lost: Math.min(lost, most), failed, cause: most > 0 ? cause : undefined };
+    const { lost, cause } = this.past;
+    this.past = { ...this.past, lost: Math.min(lost, most), cause: most > 0 ? cause : undefined };
     if (this.past.lost < SUSPECT_FROM) await this.#countDeath(true);
   }
 

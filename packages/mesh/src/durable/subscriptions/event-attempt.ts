@@ -25,7 +25,6 @@ import { newId, noteBadMessage, type Runtime } from "../../runtime/runtime.ts";
 import { nakAfter, type EventFailures } from "./event-failures.ts";
 import type { EventLetters } from "./event-letters.ts";
 import { EventScope, type ReadEvent } from "./event-scope.ts";
-import { wasRefused } from "../tasks/message.ts";
 import { ACK } from "./lane.ts";
 import { RETRIES, type OpenEvent } from "./open-event.ts";
 import { runHandler } from "../../runtime/attempts/run-handler.ts";
@@ -114,7 +113,7 @@ export class EventAttempt implements AttemptedWork {
     this.member.countReceived();
     if (runtime.halts.skips(this.scope, topic.name)) return { value: undefined };
     this.scope.work = attempt;
-    if (wasRefused(this.event.history)) this.scope.repeat = newId();
+    if (this.event.attempt > 1 || this.event.history.length > 0) this.scope.repeat = newId();
     const traced = runtime.spans?.around(handler, this.scope, "event", topic);
     const ending = runHandler(this.scope, traced ?? handler, this.value);
     if (!(ending instanceof Promise)) return this.#handled(ending);

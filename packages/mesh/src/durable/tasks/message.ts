@@ -143,13 +143,6 @@ export interface FailedAttempt {
   readonly outage?: true;
 }
 
-/** True if work has last met an outage, or was postponed for anything but a person's answer. */
-export function wasRefused(history: readonly FailedAttempt[]): boolean {
-  const last = history.at(-1);
-  if (last?.outage) return true;
-  return last?.postponed !== undefined && last.code !== "INPUT_REQUIRED";
-}
-
 const REJECTED = new Set<ErrorCode>(["INVALID_INPUT", "NO_CAPABILITY", "DEADLINE_EXCEEDED"]);
 
 /** Returns the final state of a task from its recorded result. */

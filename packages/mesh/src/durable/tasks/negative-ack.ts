@@ -26,9 +26,11 @@ export interface Past {
   readonly failed: number;
   /** Why the last execution left no result. Undefined if there was no execution, or if it ended cleanly. */
   readonly cause: RepeatCause | undefined;
+  /** True if the handler may have run for an earlier delivery. */
+  readonly began: boolean;
 }
 
-export const NO_PAST: Past = { lost: 0, failed: 0, cause: undefined };
+export const NO_PAST: Past = { lost: 0, failed: 0, cause: undefined, began: false };
 
 const MAX_IDLE_MS = 60_000;
 const NOTE_MS = 250; // how long to wait for a delivery marker's write; after the shortest ackWait another host may have the task
@@ -82,7 +84,7 @@ export async function pastOf(services: TaskServices, delivered: Delivery): Promi
   const { js, store, runtime } = services;
   const all = runtime.subjects.effect(taskId(delivered), "*");
   const notes = new Set(await services.retryUntilDecided(() => js.subjects(store.effects, all)));
-  let { lost, failed, cause } = NO_PAST;
+  let { lost, failed, cause, began } = NO_PAST;
   for (let delivery = 1; delivery < delivered.deliveries; delivery++) {
     const has = (kind: string): boolean =>
       notes.has(noteSubject(services, delivered, kind, delivery));
@@ -96,8 +98,9 @@ export async function pastOf(services: TaskServices, delivered: Delivery): Promi
       if (stage % 2 === 0) lost++;
       cause = "host_lost";
     }
+    began ||= cause !== undefined || has("failed-") || has("stopped-");
   }
-  return { lost, failed, cause };
+  return { lost, failed, cause, began };
 }
 
 /** The id of a task is the last part of its subject. */

@@ -6,6 +6,7 @@ import {
   encodeChecked,
   didYouMean,
   fingerprint,
+  hasCountedCalls,
   keyBucket,
   isMeshError,
   resolveDurability,
@@ -177,7 +178,11 @@ export class TaskSubmitter implements HandleOwner {
       contract.name,
       runtime.directory.candidates(contract.name, name).slice(0, 1),
     );
-    const charged = successor === undefined && runtime.chains.charge(lineage);
+    // An earlier execution of the handler has paid for a task that it has submitted with this key.
+    const mayBePaid = key !== undefined && scope?.repeat !== undefined && hasCountedCalls(lineage);
+    const find = () => services.retryUntilDecided(() => store.find(id), { untilMs });
+    const isPaid = successor !== undefined || (mayBePaid && (await find()) !== undefined);
+    const charged = !isPaid && runtime.chains.charge(lineage);
     if (charged) await charged;
     await services.retryUntilDecided(() => store.open(), { untilMs });
     const recorded =
@@ -268,7 +273,7 @@ export class TaskSubmitter implements HandleOwner {
         throw (await this.stalled.reason(contract.name, name)) ?? error;
       if (!isMeshError(error, "CONFLICT")) throw error;
       // The task is already stored.
-      const found = await services.retryUntilDecided(() => store.find(id), { untilMs });
+      const found = await find();
       if (blob && found && "queued" in found) await dropInputUnless(services, found.queued, bytes);
       if (found) assertSameTerms("result" in found ? found.result : found.queued);
       const first = found && "queued" in found ? parentsOf(found.queued) : [];

@@ -44,7 +44,7 @@ export interface Recording {
   /** The encryption key of the person whom the task is about. */
   readonly key: PersonalKey | undefined;
   /** Absent for an event of a named subscription, which is in no task queue. */
-  readonly ownership?: Pick<TaskOwnership, "doubt" | "effect">;
+  readonly ownership?: Pick<TaskOwnership, "doubt" | "effect" | "past">;
   readonly ledger?: TaskLedger;
   readonly room?: TaskRoom | undefined;
   /** Retries a write until it is stored. While the broker refuses the write, notifies the task's waiters. */

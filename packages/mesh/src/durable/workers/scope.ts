@@ -3,6 +3,7 @@ import {
   type Effects,
   type EffectKey,
   outermostCall,
+  hasCountedCalls,
   warnOnce,
   type Envelope,
   type ResolvedDurability,
@@ -19,14 +20,7 @@ import { recordedEffects, stopBranches } from "./recorded-effects.ts";
 import { EffectRecords, type Recording } from "./effect-records.ts";
 import type { HandledEvent } from "../../messaging/calls/listener-context.ts";
 import type { Delivery } from "../../transport/pulling/delivery.ts";
-import {
-  LINKS,
-  eventOf,
-  isUnattended,
-  HISTORY,
-  parseHistory,
-  wasRefused,
-} from "../tasks/message.ts";
+import { LINKS, eventOf, isUnattended, HISTORY, parseHistory } from "../tasks/message.ts";
 import { waitsOutOutages } from "../tasks/retry.ts";
 import { FollowUps } from "./follow-ups.ts";
 import type { GroupPart } from "./group-parts.ts";
@@ -46,6 +40,17 @@ export interface Execution extends Required<Recording> {
   records: EffectRecords | undefined;
   addCancelLink(link: CancelLink): Promise<void>;
   progress(fraction: number, note: string | undefined): void;
+}
+
+/** True if an earlier execution has charged the count of calls that this one would use. */
+function repeatsCalls(
+  { delivered, ownership, attempt }: Execution,
+  { lineage }: TaskScope,
+): boolean {
+  const last = parseHistory(delivered.header(HISTORY)).at(-1);
+  if (ownership.past.began || last?.outage || last?.postponed) return true;
+  // If the request begins with this task, each attempt begins a new count anyway.
+  return attempt > 1 && hasCountedCalls(lineage);
 }
 
 /** The scope of a handler that executes a task. */
@@ -79,7 +84,7 @@ export class TaskScope extends EmittingScope {
     if (links) this.links = links.split(" ");
     const { delivered, durability } = execution;
     this.unattended = isUnattended(delivered) || waitsOutOutages(delivered, durability.retry);
-    if (wasRefused(parseHistory(delivered.header(HISTORY)))) this.repeat = newId();
+    if (repeatsCalls(execution, this)) this.repeat = newId();
     this.#services = services;
     this.#execution = execution;
     this.#part = part;

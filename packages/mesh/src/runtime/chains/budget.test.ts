@@ -2,7 +2,7 @@ import { agent, topic } from "@plexus/core";
 import { setTimeout as sleep } from "node:timers/promises";
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
-import { metric, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
+import { gate, metric, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
 import type { Mesh } from "../../mesh.ts";
 
 const meshes = useMeshes();
@@ -158,5 +158,63 @@ describe("the budget of a request", () => {
     await expect(mesh.get(Lead).plan(1, { budget })).rejects.toMatchObject({
       code: "INVALID_INPUT",
     });
+  });
+});
+
+describe("a repeated execution", () => {
+  const durable = { retry: { first: "10ms" } } as const;
+  const Scribe = agent("scribe", {
+    capabilities: { begin: { ...number, durable }, copy: { ...number, durable } },
+  });
+
+  /** Hosts a task that makes three calls and submits one task, and then does `last`. */
+  async function scribe(last: (signal: AbortSignal) => unknown) {
+    const mesh = await meshes.join();
+    await mesh.host(Hand, { dig: (n) => n, note: (n) => n });
+    const handlers = {
+      begin: async (n: number) => (await mesh.submit(Scribe, "copy", n, { key: "one" })).result(),
+      async copy(n: number, { signal }: { signal: AbortSignal }) {
+        await mesh.submit(Lead, "work", n, { key: "one" });
+        for (const at of upTo(3)) await mesh.get(Hand).dig(at);
+        await last(signal);
+        return n;
+      },
+    };
+    return { mesh, hosted: await mesh.host(Scribe, handlers, { drainTimeout: "50ms" }) };
+  }
+
+  test("does not spend the budget again after a deploy", async () => {
+    const reached = gate();
+    const old = await scribe((signal) => (reached.open(), sleep(60_000, 0, { signal })));
+    const task = await old.mesh.submit(Scribe, "copy", 1, { budget: { calls: 4 } });
+    await reached.opened;
+    await scribe(() => undefined);
+    await old.hosted.drain();
+    expect(await task.result()).toBe(1);
+  });
+
+  test("does not spend an inherited budget again in a retry", async () => {
+    let failures = 2;
+    const { mesh } = await scribe(() => {
+      if (failures-- > 0) throw new Error("The ink is dry.");
+    });
+    const task = await mesh.submit(Scribe, "begin", 1, { budget: { calls: 5 } });
+    expect(await task.result()).toBe(1);
+  });
+
+  test("is still bounded by the budget", async () => {
+    const mesh = await meshes.join();
+    let calls = 0;
+    await mesh.host(Hand, { dig: () => calls++, note: (n) => n });
+    await mesh.host(Scribe, {
+      begin: async (n) => (await mesh.submit(Scribe, "copy", n)).result(),
+      async copy(n, { attempt }) {
+        if (attempt === 1) throw new Error("The ink is dry.");
+        for (;;) await mesh.get(Hand).dig(n);
+      },
+    });
+    const task = await mesh.submit(Scribe, "begin", 1, { budget: { calls: 4 } });
+    await expect(task.result()).rejects.toMatchObject({ code: "BUDGET_EXCEEDED" });
+    expect(calls).toBe(4);
   });
 });

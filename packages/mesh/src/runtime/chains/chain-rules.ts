@@ -3,6 +3,7 @@ import {
   MeshError,
   bothLimits,
   extendTrail,
+  hasCountedCalls,
   isMeshError,
   loopOf,
   ofOperation,
@@ -117,10 +118,8 @@ export class MessageChains implements Chains {
   }
 
   charge(heritage: Heritage | undefined, messages = 1): Promise<void> | undefined {
-    if (typeof heritage !== "object") return undefined;
-    const lineage = readLineage(heritage);
-    const counted = lineage.limits?.accounts.some(isCounted);
-    return counted ? this.#charge(lineage, messages) : undefined;
+    if (typeof heritage !== "object" || !hasCountedCalls(heritage)) return undefined;
+    return this.#charge(readLineage(heritage), messages);
   }
 
   dispatch(
@@ -227,8 +226,8 @@ export class MessageChains implements Chains {
   }
 
   /**
-   * The tries of a long outage must not use a budget up, so the calls of each, and those below
-   * them, have a count of their own. Other messages outlive the try, and use the request's count.
+   * Counts the calls of each repeated execution, and those below them, separately, so that retries
+   * and deploys cannot exhaust a budget. Other messages outlive it, and use the request's count.
    */
   #withRepeat(limits: Limits, caller: Scope | undefined): Limits {
     const id = repeating.getStore() ?? caller?.repeat;

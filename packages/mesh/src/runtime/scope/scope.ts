@@ -71,7 +71,7 @@ export class Scope implements Omit<TaskContext, "emit"> {
   agent: string | undefined;
   declare waitedForModel?: true; // also set by a wait for another handler that waits for a model
   declare absence?: MeshError; // set by a command that had found no host when time ran out
-  /** Set after an outage or a postponement: the id under which this try's calls are counted. */
+  /** Set in a repeated execution: the id under which its calls are counted. */
   declare repeat?: string;
   declare unattended?: boolean; // true if no caller waits, so that an outage postpones the work
   /** Set in the task of a listener, whose events, tasks and commands take effect once. */
