@@ -29,7 +29,7 @@ import { groupsOf } from "./routing/environment.ts";
 import { Failure } from "./base/failure.ts";
 import { newMember, type Fleet } from "./base/fleet.ts";
 import { checkGroups, type Group } from "./routing/group.ts";
-import { Health } from "./routing/health.ts";
+import { Health } from "./resilience/health.ts";
 import { LlmMetrics } from "./routing/metrics.ts";
 import { localFleet } from "./base/local-fleet.ts";
 import { silentLog, type Log } from "./base/log.ts";
@@ -117,7 +117,6 @@ class OpenModels implements Models {
     this.#groups = new OpenGroups(specs, routesOf(options), {
       fleet,
       health: this.#health,
-      metrics,
       log,
       priced: ownPrices(options.prices),
     });

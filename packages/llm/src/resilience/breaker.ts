@@ -50,6 +50,8 @@ export class Breaker {
   readonly resetMs: number;
   /** How long a call stays in the failure statistics. */
   readonly windowMs: number;
+  /** When the breaker last opened or restarted its reset timer, on the `performance.now()` clock. */
+  openedMs = 0;
   readonly #neutral: (error: unknown) => boolean;
   readonly #opossum: CircuitBreaker<
     [work: () => Promise<unknown>, period: number, key?: string | undefined]
@@ -104,6 +106,7 @@ export class Breaker {
       this.#turn(BUCKETS);
     });
     this.#opossum.on("open", () => {
+      this.openedMs = performance.now();
       this.#only = this.#blamed;
       this.#attribution.opened(this.#only, performance.now());
     });

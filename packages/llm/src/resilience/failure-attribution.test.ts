@@ -3,7 +3,7 @@ import { describe, expect, test } from "vitest";
 import { countingFleet, deployment, useModels } from "../../../../test/support/models.ts";
 import type { Fleet } from "../base/fleet.ts";
 import type { DeploymentSpec } from "../providers/families/deployment-spec.ts";
-import { readHealth } from "../routing/health.ts";
+import { readHealth } from "./health.ts";
 import { FailureAttribution } from "./failure-attribution.ts";
 
 const models = useModels();

@@ -4,7 +4,7 @@ import { backoffMs, raceSignal, type Random } from "@plexus/core";
 const UNTOLD = { firstMs: 500, maxMs: 5_000, factor: 2 };
 /** After a pause one call may pass, and the allowance doubles at this interval until all calls may pass. */
 const DOUBLING_MS = 100;
-const RAMP_MS = 1_000;
+const DOUBLINGS = 10;
 const ROOM_MS = 10; // polling interval while calls wait for a free slot
 
 /** A model call that is queued while the provider's requested pause, or the ramp-up after it, lasts. */
@@ -16,6 +16,7 @@ interface Waiter {
 /** Holds calls back while a provider asks for a pause, then ramps the traffic up gradually. */
 export class PushbackGate {
   readonly #random: Random;
+  readonly #doublingMs: number;
   /** Returns the number of free concurrency slots. The gate releases no more calls than that. */
   readonly #freeSlots: () => number;
   readonly #waiting = new Set<Waiter>();
@@ -25,7 +26,8 @@ export class PushbackGate {
   #answeredMs = -Infinity;
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(room: () => number, random: Random = Math.random) {
+  constructor(room: () => number, random: Random = Math.random, doublingMs = DOUBLING_MS) {
+    this.#doublingMs = doublingMs;
     this.#freeSlots = room;
     this.#random = random;
   }
@@ -42,7 +44,7 @@ export class PushbackGate {
 
   /** Whether a call may pass without waiting. */
   get open(): boolean {
-    return this.#waiting.size === 0 && performance.now() >= this.#resumesMs + RAMP_MS;
+    return this.#waiting.size === 0 && this.#allowed === Infinity;
   }
 
   /**
@@ -116,7 +118,8 @@ export class PushbackGate {
   get #allowed(): number {
     const sinceMs = performance.now() - this.#resumesMs;
     if (sinceMs < 0) return 0;
-    return sinceMs >= RAMP_MS ? Infinity : 2 ** Math.floor(sinceMs / DOUBLING_MS);
+    const doublings = Math.floor(sinceMs / this.#doublingMs);
+    return doublings >= DOUBLINGS ? Infinity : 2 ** doublings;
   }
 
   #release(): void {

@@ -1,5 +1,4 @@
 import { usd } from "../base/amount.ts";
-import type { BreakerState } from "../resilience/breaker.ts";
 import type { CacheOutcome } from "../answers/cache.ts";
 import { FAILURES } from "../base/failure.ts";
 import type { Fleet } from "../base/fleet.ts";
@@ -7,7 +6,6 @@ import type { Usage } from "../base/model.ts";
 import type { SavingsRow } from "../spending/savings.ts";
 
 const SECONDS = [0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 20, 30, 60, 120];
-const STATES: Record<BreakerState, number> = { closed: 0, "half-open": 1, open: 2 };
 /** The outcomes of attempts for which the provider or its account is to blame, and not the request. */
 const OF_PROVIDER = new Set(
   Object.entries(FAILURES)
@@ -28,7 +26,6 @@ export class LlmMetrics {
   readonly #unpriced;
   readonly #cheapFirst;
   readonly #cheapFirstCost;
-  readonly #state;
   readonly #cache;
   readonly #alerts;
 
@@ -78,11 +75,6 @@ export class LlmMetrics {
       "US dollars of these calls: paid, strong_only",
       ["group", "kind"],
     );
-    this.#state = meter.gauge(
-      "plexus_breaker_state",
-      "Of a deployment's breaker: 0 closed, 1 half-open, 2 open",
-      ["model"],
-    );
     this.#cache = meter.counter(
       "plexus_llm_cache_total",
       "Calls that may be cached: hit, miss, shared",
@@ -124,10 +116,6 @@ export class LlmMetrics {
     if (unpricedCalls > 0) return;
     this.#cheapFirstCost.with({ group, kind: "paid" }).value += usd(nanoUsd);
     this.#cheapFirstCost.with({ group, kind: "strong_only" }).value += usd(strongNanoUsd);
-  }
-
-  breaker(model: string, state: BreakerState): void {
-    this.#state.with({ model }).value = STATES[state];
   }
 
   cache(outcome: CacheOutcome): void {

@@ -8,15 +8,13 @@ import { withCachePrices } from "../providers/prices/price.ts";
 import { RateLimit } from "../spending/rate-limit.ts";
 import { Deployment } from "./deployment.ts";
 import { chain, checkGroups, toGroup, type Group, type GroupSpec } from "./group.ts";
-import type { Health } from "./health.ts";
-import type { LlmMetrics } from "./metrics.ts";
+import type { Health } from "../resilience/health.ts";
 import { isModelName, modelNameHint, toDeployment } from "./model-names.ts";
 import { invalid } from "../base/invalid.ts";
 
 interface Parts {
   readonly fleet: Fleet;
   readonly health: Health;
-  readonly metrics: LlmMetrics;
   readonly log: Log;
   /** Adds the price from the user's own price list to a deployment. */
   readonly priced: (spec: DeploymentSpec) => DeploymentSpec;
@@ -165,17 +163,14 @@ export class OpenGroups {
   }
 
   #deploy(spec: DeploymentSpec): Deployment {
-    const { fleet, health, metrics, priced } = this.#parts;
+    const { fleet, health, priced } = this.#parts;
     const deployment = new Deployment(withCachePrices(priced(tidy(spec))));
-    const { id, breaker, sharedKey } = deployment;
     this.deployments.push(deployment);
     this.#unready.set(deployment, undefined);
-    metrics.breaker(id, "closed");
-    breaker.onChange((state) => metrics.breaker(id, state));
     health.add(deployment);
     if (spec.rpm || spec.tpm) {
       const bucket = fleet.bucket("rates", { storage: "memory" });
-      deployment.rateLimit = new RateLimit(bucket, sharedKey, deployment.spec);
+      deployment.rateLimit = new RateLimit(bucket, deployment.sharedKey, deployment.spec);
     }
     return deployment;
   }

@@ -4,7 +4,7 @@ import { Countdown, awakeMs } from "../base/countdown.ts";
 import type { Deployment } from "./deployment.ts";
 import { Failure, TO_MEND } from "../base/failure.ts";
 import { chain, type Group } from "./group.ts";
-import type { Health } from "./health.ts";
+import type { Health } from "../resilience/health.ts";
 import { Candidates, type NextDeployment } from "./candidates.ts";
 import { probed } from "./probe.ts";
 import type { Log } from "../base/log.ts";

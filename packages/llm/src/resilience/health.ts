@@ -1,20 +1,28 @@
 import { isMeshError, oneAtATime, type InTurn } from "@plexus/core";
 import { isBrokerTransient } from "../base/call-time.ts";
 import { TO_MEND, type FailureKind } from "../base/failure.ts";
-import type { Deployment } from "./deployment.ts";
 import type { Bucket, Entry, Fleet } from "../base/fleet.ts";
 import type { Log } from "../base/log.ts";
-import {
-  sharedBreaker,
-  step,
-  type BreakerInput,
-  type SharedState,
-} from "../resilience/shared-breaker.ts";
+import type { Breaker, BreakerState } from "./breaker.ts";
+import type { PushbackGate } from "./pushback-gate.ts";
+import { sharedBreaker, step, type BreakerInput, type SharedState } from "./shared-breaker.ts";
 
-/** The state of a deployment, as shared across the fleet. */
+/** What a fleet shares the health of: a model's deployment, or a service behind `breaker()`. */
+export interface Service {
+  readonly id: string;
+  /** The `id`, a dot, and what tells services with that id apart. The same in every process. */
+  readonly sharedKey: string;
+  readonly breaker: Breaker;
+  readonly gate: PushbackGate;
+  /** Called when an operator has lifted the service's lock. */
+  unlock?(): void;
+}
+
+/** The state of a deployment or of a shared `breaker()`, as the fleet knows it. */
 export interface HealthReport {
+  /** The deployment's id, or the `name` of the `breaker()`. */
   readonly model: string;
-  /** Distinguishes deployments that have the same name and different API keys. */
+  /** Distinguishes deployments with the same name and different API keys. `service` for a `breaker()`. */
   readonly key: string;
   readonly breaker: SharedState["state"];
   /** The process that is making the trial call to see whether the deployment has recovered. */
@@ -25,13 +33,14 @@ export interface HealthReport {
   readonly locked?: string;
 }
 
+const STATES: Record<BreakerState, number> = { closed: 0, "half-open": 1, open: 2 };
 const MAX_COOL_MS = 3_600_000;
 /** A lock is stored among the cool-downs, under its deployment's key with this suffix. So it pauses no other process. */
 const LOCK = /-locked-\w+$/;
 const lockKey = (sharedKey: string, kind: string): string => `${sharedKey}-locked-${kind}`;
 
 interface Shared {
-  readonly deployment: Deployment;
+  readonly service: Service;
   breaker: ReturnType<typeof sharedBreaker>;
   /** True while the fleet's state is applied to the local breaker, so that the change is not published again. */
   applying: boolean;
@@ -41,43 +50,49 @@ interface Shared {
 type Updates = Map<Bucket, (shared: Shared) => void>;
 
 /**
- * Shares the health of deployments across a fleet: open breakers, cool-downs, and which process makes the trial call. Without the broker,
+ * Shares the health of services across a fleet: open breakers, cool-downs, and which process makes the trial call. Without the broker,
  * each process relies on its own observations.
  */
 export class Health {
   readonly #client: string;
   readonly #log: Log;
+  readonly #states;
   readonly #breakers: Bucket;
   readonly #cooling: Bucket;
   readonly #shared = new Map<string, Shared>();
-  /** The latest updates for deployments that this process has not used yet. */
+  /** The latest updates for services that this process has not used yet. */
   readonly #unused = new Map<string, Updates>();
   readonly #stops: (() => void)[] = [];
 
   constructor(fleet: Fleet, log: Log, member: string) {
     this.#client = member;
     this.#log = log;
+    this.#states = fleet.meter.gauge(
+      "plexus_breaker_state",
+      "Of the breaker of a deployment or a shared service: 0 closed, 1 half-open, 2 open",
+      ["model"],
+    );
     ({ breakers: this.#breakers, cooling: this.#cooling } = buckets(fleet));
   }
 
-  /** Starts sharing a deployment's health, and applies the updates already received for it. */
-  add(deployment: Deployment): void {
+  /** Starts sharing a service's health, and applies the updates already received for it. */
+  add(service: Service): void {
     const log = this.#log;
     const shared: Shared = {
-      deployment,
+      service,
       breaker: sharedBreaker(this.#client),
       applying: false,
       inTurn: oneAtATime(),
     };
-    this.#shared.set(deployment.sharedKey, shared);
-    deployment.breaker.onChange((state) => {
+    this.#shared.set(service.sharedKey, shared);
+    const gauge = this.#states.with({ model: service.id });
+    gauge.value = STATES.closed;
+    service.breaker.onChange((state) => {
+      gauge.value = STATES[state];
       if (state !== "half-open")
-        log.warn(
-          { deployment: deployment.id, state },
-          `the breaker of ${deployment.id} is ${state}`,
-        );
+        log.warn({ deployment: service.id, state }, `the breaker of ${service.id} is ${state}`);
       if (shared.applying || state === "half-open") return;
-      const { only } = deployment.breaker;
+      const { only } = service.breaker;
       void this.#enqueueWrite(shared, {
         type: state === "open" ? "opened" : "recovered",
         only,
@@ -85,8 +100,8 @@ export class Health {
         log.warn({ err: error }, "a breaker's state could not be shared"),
       );
     });
-    for (const apply of this.#unused.get(deployment.sharedKey)?.values() ?? []) apply(shared);
-    this.#unused.delete(deployment.sharedKey);
+    for (const apply of this.#unused.get(service.sharedKey)?.values() ?? []) apply(shared);
+    this.#unused.delete(service.sharedKey);
   }
 
   /** Starts watching the shared state. Resolves once the current entries are loaded. */
@@ -97,7 +112,7 @@ export class Health {
         await bucket.watch((entry) => {
           if (LOCK.test(entry.key)) {
             if (entry.value === undefined)
-              this.#shared.get(entry.key.replace(LOCK, ""))?.deployment.unlock();
+              this.#shared.get(entry.key.replace(LOCK, ""))?.service.unlock?.();
             return;
           }
           if (entry.value === undefined) return void this.#unused.get(entry.key)?.delete(bucket);
@@ -114,34 +129,34 @@ export class Health {
       listen(this.#breakers, (shared, { value, revision }) =>
         this.#apply(shared, { type: "seen", record: value as SharedState, revision }),
       ),
-      listen(this.#cooling, ({ deployment }, { value }, ageMs) => {
-        if ((value as number) > ageMs) deployment.gate.pause((value as number) - ageMs);
+      listen(this.#cooling, ({ service }, { value }, ageMs) => {
+        if ((value as number) > ageMs) service.gate.pause((value as number) - ageMs);
       }),
     ]);
   }
 
-  /** Pauses this deployment for `ms` in all processes of the fleet. */
-  coolDown(deployment: Deployment, ms: number): void {
+  /** Pauses this service for `ms` in all processes of the fleet. */
+  coolDown(service: Service, ms: number): void {
     const bounded = Math.min(Math.ceil(ms), MAX_COOL_MS);
-    if (!deployment.gate.pause(bounded)) return;
+    if (!service.gate.pause(bounded)) return;
     this.#cooling
-      .put(deployment.sharedKey, bounded, { ttl: bounded })
+      .put(service.sharedKey, bounded, { ttl: bounded })
       .catch((error: unknown) => this.#log.warn({ err: error }, "a cool-down could not be shared"));
   }
 
-  /** Shows operators that this process skips the deployment for `ms`. */
-  reportLock({ sharedKey }: Deployment, kind: FailureKind, ms: number): void {
+  /** Shows operators that this process skips the service for `ms`. */
+  reportLock({ sharedKey }: Service, kind: FailureKind, ms: number): void {
     this.#cooling
       .put(lockKey(sharedKey, kind), ms, { ttl: ms })
       .catch((error: unknown) => this.#log.info({ err: error }, "a lock could not be reported"));
   }
 
   /** Decides whether this process makes the fleet's one trial call through a half-open breaker. */
-  async mayTry(deployment: Deployment): Promise<boolean> {
-    const shared = this.#shared.get(deployment.sharedKey)!;
+  async mayTry(service: Service): Promise<boolean> {
+    const shared = this.#shared.get(service.sharedKey)!;
     try {
       const accepted = await this.#enqueueWrite(shared, { type: "due" });
-      return accepted && !deployment.breaker.refuses;
+      return accepted && !service.breaker.refuses;
     } catch (error) {
       if (isBrokerTransient(error)) return true;
       throw error;
@@ -150,7 +165,7 @@ export class Health {
 
   /** Stops watching, and resolves when all pending breaker updates are written. */
   async close(): Promise<void> {
-    for (const stop of this.#stops) stop();
+    for (const stop of this.#stops.splice(0)) stop();
     await Promise.all([...this.#shared.values()].map(({ inTurn }) => inTurn(async () => {})));
   }
 
@@ -160,9 +175,10 @@ export class Health {
 
   /** Writes the breaker's next state by compare-and-set. Returns false if no write was needed or another process won. */
   async #write(shared: Shared, input: BreakerInput): Promise<boolean> {
-    const key = shared.deployment.sharedKey;
+    const key = shared.service.sharedKey;
     // The breaker may have left the half-open state while this write was queued.
-    if (input.type === "due" && shared.deployment.breaker.refuses) return false;
+    const { state, refuses } = shared.service.breaker;
+    if (input.type === "due" && (refuses || state === "closed")) return !refuses;
     const { effects } = step(shared.breaker, input);
     for (const effect of effects) {
       if (effect.type !== "write") continue;
@@ -195,7 +211,7 @@ export class Health {
   #apply(shared: Shared, input: BreakerInput): void {
     const { next, effects } = step(shared.breaker, input);
     shared.breaker = next;
-    const { breaker } = shared.deployment;
+    const { breaker } = shared.service;
     shared.applying = true;
     try {
       for (const effect of effects) {
