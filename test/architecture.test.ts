@@ -605,6 +605,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     "providers/families": ["providers/history", "base"],
     "providers/history": ["base"],
     spending: ["base"],
+    services: ["resilience", "base"],
     resilience: ["base"],
     base: [],
     "providers/prices": ["providers/history", "providers/families", "base"],

@@ -281,7 +281,7 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: "Model {{ $labels.model }} fails, and its breaker is open."
+          summary: "The model or service {{ $labels.model }} fails, and its breaker is open."
           action: "Run `plexus llm breakers`, and check the provider's status, your key and your credit. Without a fallback, `plexus queue pause` keeps tasks from failing."
           runbook: docs/guides/circuit-breakers.md#when-a-breaker-opens
 

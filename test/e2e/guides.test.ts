@@ -75,7 +75,7 @@ describe("about models,", () => {
   describePage("docs/guides/workspaces.md", 3, { env });
   describePage("docs/guides/attachments.md", 1, { env });
   // A breaker that opens logs a warning.
-  describePage("docs/guides/circuit-breakers.md", 2, {
+  describePage("docs/guides/circuit-breakers.md", 3, {
     env: () => ({ PLEXUS_LOG_LEVEL: "error" }),
   });
 });

@@ -31,6 +31,7 @@ export const WAITING = [
   "assistant/route-streams",
   "stopped-hosts",
   "services/outages",
+  "services/shared",
   "e2e/leases",
   "jetstream/quorum",
   "entities/entity",

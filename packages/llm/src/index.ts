@@ -1,5 +1,5 @@
-export { breaker } from "./resilience/guard.ts";
-export type { GuardOptions, Guarded } from "./resilience/guard.ts";
+export { breaker } from "./guard.ts";
+export type { GuardOptions, Guarded } from "./guard.ts";
 export type { BreakerState } from "./resilience/breaker.ts";
 export { openModels } from "./models.ts";
 export type { Models, ModelsOptions, ObjectOptions } from "./models.ts";

@@ -9,11 +9,11 @@ const HEADER = ["MODEL", "KEY", "BREAKER", "LEFT ALONE FOR"];
 
 /** `plexus llm breakers` */
 export function llmBreakersCommand(): Command {
-  return meshCommand("breakers", "show which models are blocked by a breaker or a cool-down")
-    .option("--close <model>", "let the agents call this model again now")
+  return meshCommand("breakers", "show which models and services are blocked or paused")
+    .option("--close <model>", "let the agents call this model or service again now")
     .addHelpText(
       "after",
-      "\nLists only models whose breaker has ever opened, or whose provider has just asked for a pause or refused the key, the account or the model. KEY tells API keys apart. With --json: one array.",
+      '\nLists only models and shared services whose breaker has ever opened, or whose provider has just asked for a pause or refused the key, the account or the model. KEY tells API keys apart, and is "service" for a breaker(). With --json: one array.',
     )
     .inspectAction(async (mesh, { close, ...options }: MeshOptions & { close?: string }) => {
       if (close !== undefined) {

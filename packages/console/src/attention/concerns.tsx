@@ -169,7 +169,7 @@ export function useConcerns(
       {
         title: "Open breakers",
         advice:
-          "These models have failed again and again, and get no calls for now. Check the provider and the key.",
+          "These models or services have failed again and again, and get no calls for now. Check the provider and the key.",
         command: "plexus llm breakers",
       },
       useData("models/breakers", { open: true }, SLOW_MS),

@@ -10,11 +10,11 @@ export function BreakerTable({ rows }: { rows: Breakers | Breakers["rows"] }) {
       rowKey={({ model, key }) => model + key}
       empty={
         <Empty title="No breaker has tripped" command="plexus llm test">
-          A model that keeps failing appears here.
+          A model or a shared service that keeps failing appears here.
         </Empty>
       }
       columns={[
-        { title: "Model", cell: ({ model }) => model },
+        { title: "Model or service", cell: ({ model }) => model },
         { title: "Key", wide: true, cell: ({ key }) => <code>{key}</code> },
         {
           title: "Breaker",

@@ -16,6 +16,7 @@ export interface ThrownError {
 /** The fields of an error's details that {@link classify} reads. */
 export const WAIT_DETAILS = new Set([
   "retryAfterMs",
+  "exact",
   "renewsAt",
   "neverFits",
   "broker",
@@ -67,7 +68,8 @@ export function classify(thrown: ThrownError, now = Date.now()): Failure {
     // The code of a Plexus error decides, whatever its causes or a breaker say.
     const outage = cause.code === "AGENT_FAILED" ? outageOf(error, now) : undefined;
     const afterMs = pushbackOf(error)?.afterMs ?? outage?.afterMs;
-    return { ...facts, kind, reason, afterMs, outage, renewsAt: renewalOf(cause) };
+    const isExact = cause.code === "RATE_LIMITED" && detailsOf(cause)["exact"] === true;
+    return { ...facts, kind, reason, afterMs, isExact, outage, renewsAt: renewalOf(cause) };
   }
   const outage = outageOf(error, now);
   // A called agent's failure is not retried, but its outage is this work's outage too.

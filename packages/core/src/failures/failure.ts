@@ -39,6 +39,8 @@ export interface PassingFailure {
   readonly reason: WaitReason;
   /** The pause that was asked for, in ms. */
   readonly afterMs?: number | undefined;
+  /** True if the work has a turn at the end of that pause, as at the limit of a `breaker()`. */
+  readonly isExact?: boolean;
   /** The outage of another service that is behind the failure. */
   readonly outage?: Outage | undefined;
   /** The `wait` of the tool that has failed, which replaces that of the work. */

@@ -12,6 +12,7 @@ const PACED_GROWTH = 8;
 const BATCH_MS = 5_000;
 /** A pause for a host, a store or a service is at least this share of the time waited so far. */
 const SHORTAGE_GROWTH = 0.1;
+const MIN_TURN_MS = 50; // a postponement uses no attempt, so it must not repeat without a pause
 const PAST_MS = 50; // schedule just after the deadline, since a check just before it is cut off
 
 /** The jitter of a pause, and the pace of the process's other retries. */
@@ -28,7 +29,7 @@ export function pause(verdict: Verdict, work: FailedWork, spread: Spread): numbe
   if (verdict.kind === "retry") return beforeRetry(verdict.afterMs, work, spread);
   if (verdict.failure.kind === "question") return untilAnswer(verdict);
   if (verdict.failure.kind === "budget") return untilRenewal(verdict, work, spread);
-  return afterRefusal(verdict, work, spread);
+  return verdict.failure.isExact ? untilTurn(verdict) : afterRefusal(verdict, work, spread);
 }
 
 /** Backs off, and obeys `Retry-After` unless that outlasts the deadline or the policy's `wait`. */
@@ -51,6 +52,12 @@ function untilRenewal(wait: Wait, { now }: FailedWork, spread: Spread): number |
   if (wait.leftMs <= untilMs) return undefined;
   const pollMs = Math.min(backoffMs(BUDGET_POLL, postponed), untilMs);
   return Math.max(pollMs, pacedMs(since, now, untilMs, spread));
+}
+
+/** A shared limit has spaced the turns already, so jitter or back-off would only waste some. */
+function untilTurn({ failure, leftMs }: Wait): number | undefined {
+  const delayMs = Math.max(failure.afterMs ?? 0, MIN_TURN_MS);
+  return delayMs < leftMs ? delayMs : undefined;
 }
 
 function afterRefusal(wait: Wait, work: FailedWork, spread: Spread): number | undefined {

@@ -10,13 +10,19 @@ export interface Outage {
   readonly afterMs?: number;
   /** True if another process has met the outage, and has sent it with its error. */
   readonly received?: true;
+  /** The name of the shared `breaker()` that has declared the outage. */
+  readonly service?: string | undefined;
 }
 
 type Fields = Record<string, unknown>;
 
 /** A 500 or a 504 may be the request's own fault, and may have been billed. */
 const UNAVAILABLE: ReadonlySet<unknown> = new Set([502, 503, 529]);
-const BAD_REQUEST: ReadonlySet<unknown> = new Set([400, 413, 422]);
+const BAD_REQUEST = {
+  content: (status: number) => [400, 413, 422].includes(status),
+  // A refused login and a timeout concern all requests.
+  "any 4xx": (status: number) => status >= 400 && status < 500 && ![401, 407, 408].includes(status),
+};
 /** The codes of Node.js and undici for a connection that could not be made. */
 const UNREACHABLE: ReadonlySet<unknown> = new Set([
   "ECONNREFUSED",
@@ -47,7 +53,7 @@ export function outageOf(error: unknown, nowMs = Date.now()): Outage | undefined
       if (isJudged(one)) continue;
       byBreaker ??= declared.get(one);
       const found = received(one["outage"]) ?? refused(one, nowMs) ?? unreachable(one);
-      if (found) return byBreaker?.kind === "trial" ? { ...found, kind: "trial" } : found;
+      if (found) return behind(byBreaker, found);
     }
   } catch {
     // An error whose getters throw states nothing.
@@ -55,10 +61,16 @@ export function outageOf(error: unknown, nowMs = Date.now()): Outage | undefined
   return byBreaker;
 }
 
-/** True if a service has refused the request itself, with a 400, 413 or 422. */
-export function isBadRequest(error: unknown): boolean {
+/** Adds what a breaker knows to the outage that its function's error states. */
+function behind(breaker: Outage | undefined, stated: Outage): Outage {
+  const text = breaker?.service ? `${breaker.service}: ${stated.text}` : stated.text;
+  return { ...stated, text, kind: breaker?.kind === "trial" ? "trial" : stated.kind };
+}
+
+/** True if a service has refused the request itself, and has not stated a rate limit. */
+export function isBadRequest(error: unknown, statuses: "content" | "any 4xx" = "content"): boolean {
   try {
-    const hasStatus = [...chainOf(error)].some((one) => BAD_REQUEST.has(statusOf(one)));
+    const hasStatus = [...chainOf(error)].some((one) => BAD_REQUEST[statuses](statusOf(one) ?? 0));
     return hasStatus && outageOf(error) === undefined;
   } catch {
     return false; // an error whose getters throw states nothing

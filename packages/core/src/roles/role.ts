@@ -90,7 +90,8 @@ export interface RoleSpec {
   /** The decision topics on which the role may cast ballots in its own name. It cannot read ballots. */
   readonly votes?: readonly (string | (Forgettable & { readonly topic: string }))[];
   /**
-   * Lets the role share the models' breakers, rate limits, budgets, usage and cache. `true` also allows setting and releasing any budget.
+   * Lets the role share breakers and rate limits, also those of `breaker()`, and the models' budgets, usage and cache.
+   * `true` also allows setting and releasing any budget.
    */
   readonly models?: boolean | ModelsRight;
   readonly drains?: readonly Hostable[];

@@ -40,6 +40,7 @@ export function waitingFor<T>(outcome: Promise<T>, task?: string): Promise<T> {
 }
 
 runningHandler.identity = currentScope;
+runningHandler.scope = () => (currentScope()?.ended ? undefined : currentScope());
 runningHandler.ledger = () => currentScope()?.ledger;
 runningHandler.waiting = waitingFor;
 runningHandler.sendsWithoutId = (what, cure) => currentScope()?.sendsWithoutId(what, cure);

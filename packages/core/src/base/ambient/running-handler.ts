@@ -52,6 +52,16 @@ export interface RunningRun {
   heldLimits(): string[];
 }
 
+/** @internal What a wait for a shared service needs of the running handler. */
+interface RunningScope {
+  readonly agent: string | undefined;
+  readonly signal: AbortSignal;
+  readonly timeLeftMs: number | undefined;
+  /** Set if the handler's work runs again after a postponement or an outage. */
+  readonly repeat?: string;
+  readonly pauseTimeout?: () => Disposable;
+}
+
 /** Lets packages that do not import the mesh query the running handler. The mesh replaces these default implementations. */
 export const runningHandler = {
   /** True if the handler is running stored work, such as a task, for which no caller holds a connection open. */
@@ -74,6 +84,8 @@ export const runningHandler = {
   node: (): { renew(): void } | undefined => undefined,
   /** An object that identifies the running handler and renews its default deadline. Undefined if no handler is running. */
   identity: (): { renew(): void } | undefined => undefined,
+  /** @internal Undefined if no handler is running. */
+  scope: (): RunningScope | undefined => undefined,
   /** True if the handler's request limits the money or the tokens that models may use. */
   hasModelBudget: (): boolean => false,
   /** The model budgets of the handler's request, to be recorded with work that outlives the handler. */

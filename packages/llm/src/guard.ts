@@ -3,18 +3,33 @@ import {
   declareOutage,
   didYouMean,
   isBadRequest,
+  isMeshError,
   toTimerMs,
   type Duration,
 } from "@plexus/core";
-import { Breaker, MINIMUM_CALLS, type BreakerState } from "./breaker.ts";
-import { FailureStreak } from "./failure-streak.ts";
-import { checkNumber } from "../base/check-number.ts";
-import { invalid } from "../base/invalid.ts";
+import { checkNumber } from "./base/check-number.ts";
+import type { Fleet } from "./base/fleet.ts";
+import { invalid } from "./base/invalid.ts";
+import { interception } from "./call-interceptor.ts";
+import { Breaker, MINIMUM_CALLS, type BreakerState } from "./resilience/breaker.ts";
+import { FailureStreak } from "./resilience/failure-streak.ts";
+import { SharedService } from "./services/shared-service.ts";
+import { sharingOf } from "./services/sharing-options.ts";
 
 /** When a {@link breaker} opens, and for how long. */
 export interface GuardOptions<A extends unknown[]> {
-  /** The name of the function in error messages. Default: the function's own name. */
+  /** The name of the service in error messages, and in a `fleet`. Default: the function's own name. */
   readonly name?: string;
+  /**
+   * A mesh. All its processes that use this `name` share one breaker, one limit, and the pause
+   * that a 429 asks for. Default: the breaker belongs to this process.
+   */
+  readonly fleet?: Fleet;
+  /**
+   * The most calls in a period, which are spaced evenly. A call waits for a few seconds, and
+   * otherwise rejects with `RATE_LIMITED`, which postpones its work. Default: no limit.
+   */
+  readonly limit?: { readonly requests: number; readonly per: Duration };
   /** The percentage of failed calls above which the breaker opens. Default 50. */
   readonly errorPercent?: number;
   /** The number of calls that the window must hold before the breaker can open. Default 5. */
@@ -26,6 +41,7 @@ export interface GuardOptions<A extends unknown[]> {
   /**
    * Whether an error counts as a failure of the function. Return false for the caller's own mistakes.
    * Default: every error counts, except an HTTP 400, 413 or 422 that reports no rate limit.
+   * With `fleet` or `limit`, a cancellation and all of HTTP 4xx but 401, 407 and 408 do not count.
    */
   readonly isFailure?: (error: unknown, ...args: A) => boolean;
 }
@@ -39,6 +55,8 @@ export interface Guarded<A extends unknown[], R> extends Disposable {
 
 const OPTIONS: readonly string[] = [
   "name",
+  "fleet",
+  "limit",
   "errorPercent",
   "minimumCalls",
   "window",
@@ -81,6 +99,7 @@ export function breaker<A extends unknown[], R>(
   if (windowMs < MIN_WINDOW_MS) {
     throw invalid(`window must be ${MIN_WINDOW_MS} ms or more.`);
   }
+  const sharing = sharingOf(options);
   const own = new Breaker(name, {
     windowMs,
     resetMs,
@@ -88,14 +107,26 @@ export function breaker<A extends unknown[], R>(
     ...(minimumCalls === undefined ? {} : { minimumCalls }),
     isNeutral: (error) => error instanceof UncountedError,
   });
-  let openedMs = 0;
+  // A program that `plexus replay` tries must not change the limit of the running ones.
+  const apart = interception.current && { fleet: interception.current.fleet };
+  const service = sharing && new SharedService(name, own, { ...sharing, ...apart });
   const streak = new FailureStreak(minimumCalls ?? MINIMUM_CALLS, windowMs);
   own.onChange((state) => {
-    if (state === "open") openedMs = performance.now();
+    if (state === "closed") streak.answered(performance.now());
   });
+  /** Returns the error with which the service has answered, and throws the others. */
+  const sorted = (error: unknown, args: A): UncountedError => {
+    const isLimited = service?.heed(error);
+    if (isFailure) throw isFailure(error, ...args) ? error : new UncountedError(error);
+    // opossum must see a success, which also ends a trial.
+    if (isLimited || isBadRequest(error, service ? "any 4xx" : "content"))
+      return new UncountedError(error);
+    throw service && isCancellation(error) ? new UncountedError(error) : error;
+  };
   const guarded = async (...args: A): Promise<R> => {
-    if (own.refuses) {
-      const retryAfterMs = Math.max(0, Math.ceil(openedMs + resetMs - performance.now()));
+    const isAdmitted = service ? await service.admit() : true;
+    if (!isAdmitted || own.refuses) {
+      const retryAfterMs = Math.max(0, Math.ceil(own.openedMs + resetMs - performance.now()));
       const text = `${name} is not called: its breaker is ${own.state}, as too many calls have failed.`;
       throw new MeshError("BREAKER_OPEN", text, { details: { retryAfterMs } });
     }
@@ -106,14 +137,11 @@ export function breaker<A extends unknown[], R>(
         try {
           return await run(...args);
         } catch (error) {
-          // The service has answered, so opossum must see a success, which also ends a trial.
-          if (isFailure === undefined && isBadRequest(error)) return new UncountedError(error);
-          throw isFailure === undefined || isFailure(error, ...args)
-            ? error
-            : new UncountedError(error);
+          return sorted(error, args);
         }
       });
       if (result instanceof UncountedError) throw result;
+      service?.answered(result);
       streak.answered(performance.now());
       return result;
     } catch (error) {
@@ -124,14 +152,23 @@ export function breaker<A extends unknown[], R>(
       const isLone = streak.isEmpty && own.state === "closed";
       if (streak.failed(startedMs, performance.now()) && own.state === "closed") own.open();
       const kind = isLone ? "lone-failure" : "down";
-      declareOutage(error, { text: `${name} is failing`, kind: isTrial ? "trial" : kind });
+      const text = `${name} is failing`;
+      declareOutage(error, { text, kind: isTrial ? "trial" : kind, service: service?.id });
       throw error;
     }
   };
+  const dispose = (): void => {
+    service?.dispose();
+    own.dispose();
+  };
   return Object.defineProperties(guarded, {
     state: { get: () => own.state },
-    [Symbol.dispose]: { value: () => own.dispose() },
+    [Symbol.dispose]: { value: dispose },
   }) as Guarded<A, R>;
+}
+
+function isCancellation(error: unknown): boolean {
+  return isMeshError(error, "CANCELED") || (error as Error | undefined)?.name === "AbortError";
 }
 
 /** Wraps an error that the breaker must not count as a failure. */

@@ -1,5 +1,6 @@
 import { outageOf } from "@plexus/core";
 import { expect, test } from "vitest";
+import { localFleet } from "./base/local-fleet.ts";
 import { breaker, type GuardOptions } from "./guard.ts";
 
 /** A bank that works or not, behind a breaker. */
@@ -112,4 +113,24 @@ test("a trial that the service refuses as a bad request shows that the service i
   await expect.poll(() => order.state).toBe("half-open");
   await errorOf(422);
   expect(order.state).toBe("closed");
+});
+
+test.each([
+  [{ fleet: localFleet(), name: "" }, "needs the name by which all processes know the service"],
+  [{ fleet: null }, "fleet must be a mesh"],
+  [{ limit: 5 }, 'it must look like { requests: 5, per: "1s" }'],
+  [{ limit: { requests: 5 } }, "it must look like"],
+  [{ limit: { requests: 5, per: "1s", burst: 2 } }, "it must look like"],
+  [{ limit: { requests: 0.5, per: "1s" } }, "limit.requests is 0.5"],
+  [{ limit: { requests: 5, per: 0 } }, "limit.per is 0"],
+])("a fleet or a limit that cannot work is refused: %#", (options, text) => {
+  expect(() => bank(options as GuardOptions<[number]>)).toThrow(text);
+});
+
+test("a limit without a fleet holds for its function", async () => {
+  const { state, pay } = bank({ limit: { requests: 1, per: "1m" } });
+  using _ = pay;
+  await pay(1);
+  await expect(pay(1)).rejects.toMatchObject({ code: "RATE_LIMITED", retryable: true });
+  expect(state.asked).toBe(1);
 });

@@ -1,0 +1,195 @@
+import { isMeshError, onAbort } from "@plexus/core";
+import { isBrokerTransient } from "../base/call-time.ts";
+import type { Bucket, Entry } from "../base/fleet.ts";
+import { book, toleranceMs } from "./timetable.ts";
+import type { Booking, Claim, Limit, Timetable } from "./timetable.ts";
+
+/** The fleet's record of a service's limit. */
+interface SharedRecord extends Timetable {
+  /** The writer's clock. Readers advance theirs to it, so the fleet's clock is the fastest one. */
+  atMs: number;
+  /** The processes that use the service, each with the limit that it states. */
+  readonly members: Map<string, { readonly limit?: Limit | undefined; readonly untilMs: number }>;
+}
+
+interface Parts {
+  readonly bucket: Bucket;
+  readonly key: string;
+  readonly member: string;
+  /** The limit that this process states. */
+  readonly limit: Limit | undefined;
+  /** How much longer the service has asked to be left alone. */
+  pausedMs(): number;
+  /** Called after a write that has found another limit than this process's. */
+  onOtherLimit(other: Limit): void;
+}
+
+/** A call that waits for its booking. */
+interface Waiter extends Claim {
+  readonly resolve: (booking: Booking) => void;
+  readonly reject: (error: unknown) => void;
+}
+
+/** A process's limit holds for this long after its last write, so that a deploy can raise it. */
+export const MEMBERSHIP_MS = 60_000;
+/** After a write has failed, the process books without the broker for this long. */
+const ALONE_MS = 2_000;
+const MIN_ROUND_MS = 50; // calls that ask again share a write
+
+/**
+ * Keeps a service's {@link Timetable} at the broker, and changes it by compare-and-set. One write
+ * books all calls that wait in this process. Without the broker, each process keeps to its equal
+ * share of the limit.
+ */
+export class SharedLimit {
+  readonly #parts: Parts;
+  readonly #waiting = new Set<Waiter>();
+  #record: SharedRecord = { atMs: 0, freeMs: 0, lanes: new Map(), members: new Map() };
+  #revision = 0;
+  /** The fleet's clock minus this process's monotonic clock. */
+  #offsetMs = Date.now() - performance.now();
+  /** How long the last write took, if that would have made a request miss its place. */
+  #slowMs = 0;
+  #aloneUntilMs = 0;
+  #round: "idle" | "running" | "running, and wanted again" = "idle";
+  #timer: NodeJS.Timeout | undefined;
+
+  constructor(parts: Parts) {
+    this.#parts = parts;
+  }
+
+  /** Follows the record. Resolves with a function that stops that. */
+  watch(): Promise<() => void> {
+    return this.#parts.bucket.watch((entry) => this.#see(entry), this.#parts.key);
+  }
+
+  /** The lowest limit that a process states. */
+  get limit(): Limit | undefined {
+    return lowest([this.#parts.limit, ...limitsIn(this.#record)]);
+  }
+
+  /** The time on the fleet's clock. */
+  get nowMs(): number {
+    return performance.now() + this.#offsetMs;
+  }
+
+  /** True if a request would be sent too long after its place, as when the process has stalled. */
+  isMissed({ atMs }: Booking): boolean {
+    return this.nowMs - atMs > toleranceMs(intervalOf(this.limit));
+  }
+
+  /** Resolves with a place or a refusal. Rejects with the signal's reason, or a broker's refusal. */
+  ask(claim: Claim, signal: AbortSignal): Promise<Booking> {
+    const { promise, resolve, reject } = Promise.withResolvers<Booking>();
+    const waiter = { ...claim, resolve, reject };
+    this.#waiting.add(waiter);
+    const stop = onAbort(signal, () => {
+      this.#waiting.delete(waiter);
+      reject(signal.reason as Error);
+    });
+    void this.update();
+    return promise.finally(stop);
+  }
+
+  /** Books the waiting calls, and states this process's limit. */
+  async update(): Promise<void> {
+    const wasIdle = this.#round === "idle";
+    this.#round = "running, and wanted again";
+    if (!wasIdle) return;
+    clearTimeout(this.#timer);
+    let againMs = Infinity;
+    while (this.#round !== "running") {
+      this.#round = "running";
+      const waiters = [...this.#waiting];
+      try {
+        againMs = this.#settle(waiters, await this.#book(waiters));
+      } catch (error) {
+        for (const waiter of waiters) if (this.#waiting.delete(waiter)) waiter.reject(error);
+      }
+    }
+    this.#round = "idle";
+    if (this.#waiting.size > 0)
+      this.#timer = setTimeout(() => void this.update(), Math.max(MIN_ROUND_MS, againMs));
+  }
+
+  /** Returns the time until the first of the remaining calls is to ask again. */
+  #settle(waiters: readonly Waiter[], bookings: readonly Booking[]): number {
+    let againMs = Infinity;
+    for (const [index, waiter] of waiters.entries()) {
+      const booking = bookings[index]!;
+      if (booking.kind === "ask-again") againMs = Math.min(againMs, booking.atMs - this.nowMs);
+      else if (this.#waiting.delete(waiter)) waiter.resolve(booking);
+    }
+    return againMs;
+  }
+
+  async #book(claims: readonly Claim[]): Promise<Booking[]> {
+    while (performance.now() >= this.#aloneUntilMs) {
+      try {
+        const bookings = await this.#write(claims);
+        if (bookings) return bookings;
+      } catch (error) {
+        if (!isBrokerTransient(error)) throw error;
+        this.#aloneUntilMs = performance.now() + ALONE_MS;
+      }
+    }
+    const intervalMs = intervalOf(this.limit) * Math.max(1, this.#record.members.size);
+    return this.#bookIn(this.#record, claims, intervalMs);
+  }
+
+  /** Returns undefined if another process has written first. */
+  async #write(claims: readonly Claim[]): Promise<Booking[] | undefined> {
+    const { bucket, key, member, limit } = this.#parts;
+    const [record, revision] = [structuredClone(this.#record), this.#revision];
+    const nowMs = (record.atMs = this.nowMs);
+    record.members.set(member, { limit, untilMs: nowMs + MEMBERSHIP_MS });
+    for (const [one, { untilMs }] of record.members)
+      if (untilMs < nowMs) record.members.delete(one);
+    const limits = limitsIn(record);
+    const intervalMs = intervalOf(lowest(limits));
+    const bookings = this.#bookIn(record, claims, intervalMs);
+    const beganMs = performance.now();
+    try {
+      this.#see({ key, value: record, revision: await bucket.put(key, record, { revision }) });
+    } catch (error) {
+      if (!isMeshError(error, "CONFLICT")) throw error;
+      if (this.#revision !== revision) return undefined; // the watch has delivered that write
+      this.#revision = 0;
+      this.#see(await bucket.get(key));
+      return undefined;
+    }
+    const tookMs = performance.now() - beganMs;
+    this.#slowMs = tookMs > toleranceMs(intervalMs) / 2 ? tookMs : 0;
+    const other = lowest(limits.filter((one) => intervalOf(one) !== intervalOf(limit)));
+    if (other) this.#parts.onOtherLimit(other);
+    return bookings;
+  }
+
+  #bookIn(table: Timetable, claims: readonly Claim[], intervalMs: number): Booking[] {
+    const { nowMs } = this;
+    const fromMs = nowMs + Math.max(this.#parts.pausedMs(), this.#slowMs);
+    return book(table, claims, { nowMs, fromMs, intervalMs });
+  }
+
+  #see(entry: Entry | undefined): void {
+    // The broker has lost its in-memory bucket. The next write restores this process's copy.
+    if (entry?.value === undefined) this.#revision = 0;
+    else if (entry.revision > this.#revision) {
+      this.#revision = entry.revision;
+      this.#record = entry.value as SharedRecord;
+      this.#offsetMs = Math.max(this.#offsetMs, this.#record.atMs - performance.now());
+    }
+  }
+}
+
+function limitsIn({ members }: SharedRecord): (Limit | undefined)[] {
+  return Array.from(members.values(), ({ limit }) => limit);
+}
+
+function lowest(limits: readonly (Limit | undefined)[]): Limit | undefined {
+  return limits.reduce((low, one) => (intervalOf(one) > intervalOf(low) ? one : low), undefined);
+}
+
+function intervalOf(limit: Limit | undefined): number {
+  return limit ? limit.perMs / limit.requests : 0;
+}
