@@ -89,15 +89,18 @@ export async function replacedConsumers({
 
 /**
  * Finds where a new subscription begins: at `from`, or where the named subscription that it replaces has stopped.
+ * @param isStreamNew true if the topic's stream was created while the listener ran, which then needs all of its events
  * @param assertNeeded ends the wait for the named subscription's running handlers by throwing
  */
 export async function firstProgress(
   subscription: ListenerSubscription,
   origin: Origin,
+  isStreamNew: boolean,
   assertNeeded: () => Promise<void>,
 ): Promise<Progress> {
   const { topics, on, name } = subscription;
-  const { replaces, from = "new" } = on;
+  const { replaces } = on;
+  const from = isStreamNew ? "all" : (on.from ?? "new");
   const startingAt = async (start: From): Promise<Progress> => {
     const read = await sequenceBefore(topics, origin.stream, start);
     const { last_seq: last, last_ts: time } = (await topics.js.info(origin.stream)).state;

@@ -34,6 +34,8 @@ export class Listener {
   #unwatch: (() => void) | undefined;
   /** The hosts' filters when the term began. */
   #filters = "";
+  /** When the topic's stream was created, as the broker reported it when this instance began to listen. */
+  #born: string | undefined;
   readonly #warned = new Set<string>();
   #isClosed = false;
 
@@ -50,6 +52,7 @@ export class Listener {
     await topics
       .retryUntilDecided(async () => {
         await topics.store.open(topic);
+        this.#born ??= await this.#streamBorn();
         topics.store.warnOfSettings(
           topic,
           "listener",
@@ -187,7 +190,8 @@ export class Listener {
     const hasKeyFunction = this.#subscription.on.topic.key !== undefined;
     const origin = { ...(await originOf(this.#subscription, stored?.progress)), hasKeyFunction };
     if (stored?.progress.stream !== origin.stream) {
-      const progress = await firstProgress(this.#subscription, origin, async () => {
+      const isStreamNew = (await this.#streamBorn()) !== this.#born;
+      const progress = await firstProgress(this.#subscription, origin, isStreamNew, async () => {
         signal?.throwIfAborted();
         if (await log.hasChanged()) throw new MeshError("CONFLICT", "Another host was faster.");
       });
@@ -203,6 +207,11 @@ export class Listener {
       stored.apply(change);
     }
     return stored;
+  }
+
+  async #streamBorn(): Promise<string> {
+    const { topics, on } = this.#subscription;
+    return (await topics.js.info(topics.store.source(on.topic).stream)).created;
   }
 
   #newLog(): PositionLog {

@@ -58,8 +58,10 @@ export class NamedSubscriber implements Subscription, LaneOwner {
   #intake: Intake | undefined;
   #ignoreHalts: (() => void) | undefined;
   #beats: NodeJS.Timeout | undefined;
+  /** When the topic's stream was created, as the broker last reported it. */
+  #born: string | undefined;
   /** A copy of the position in an existing stream, whose owner or limits can delete the consumer. */
-  #position: { readonly born: string; doneUpTo: number } | undefined;
+  #position: { doneUpTo: number } | undefined;
   /** The events that have outlasted their stream. Their sequences mean nothing in the new one. */
   readonly #outdated = new WeakSet<OpenEvent>();
   #recovering = false;
@@ -256,8 +258,7 @@ export class NamedSubscriber implements Subscription, LaneOwner {
   async #make(): Promise<ConsumerAddress[]> {
     const { store } = this.#services;
     await store.open(this.#topic);
-    const { stream } = this.#topic;
-    const born = stream && (await store.extent(stream)).born;
+    const { born } = await store.extent(store.source(this.#topic).stream);
     const addresses = await store.subscription(
       this.#topic,
       this.#name,
@@ -265,13 +266,14 @@ export class NamedSubscriber implements Subscription, LaneOwner {
       this.#where ?? {},
       this.#ackWaitMs,
     );
-    if (born) {
+    if (this.#topic.stream) {
       const { doneUpTo, isNew } = addresses[0]!;
       if (isNew && !this.#position) await this.#warnIfRecreated(born, doneUpTo);
-      if (born !== this.#position?.born)
+      if (born !== this.#born)
         for (const event of this.#lanes[0]?.events ?? []) this.#outdated.add(event);
-      this.#position = { born, doneUpTo };
+      this.#position = { doneUpTo };
     }
+    this.#born = born;
     await assertCanFetch(this.#runtime.link, addresses, true);
     await this.#retries.repair();
     return addresses;
@@ -292,10 +294,10 @@ export class NamedSubscriber implements Subscription, LaneOwner {
     this.#runtime.log.warn({ topic, subscription, events }, text);
   }
 
-  /** Where a missing consumer starts. @param born when the existing stream was created */
-  #startIn(born: string | undefined): From {
-    if (this.#position === undefined) return this.#from;
-    return born === this.#position.born ? { sequence: this.#position.doneUpTo + 1 } : "all";
+  /** Where a missing consumer starts. @param born when the topic's stream was created */
+  #startIn(born: string): From {
+    if (this.#born !== undefined && born !== this.#born) return "all";
+    return this.#position ? { sequence: this.#position.doneUpTo + 1 } : this.#from;
   }
 
   /** Recovers from a consumer that does not answer: recreates missing consumers, and pulls again. */
