@@ -150,6 +150,20 @@ describe.concurrent("a schedule", () => {
       .toMatchObject({ state: "failing", problem: expect.stringContaining("topic"), fired: 0 });
   });
 
+  test("is failing while no host offers its capability", async ({ expect }) => {
+    await using mesh = await join();
+    const former = await mesh.host(Jobs, { run() {} });
+    await mesh.schedules.set("s", { ...TARGET, every: "1h" });
+    await mesh.host(agent("jobs", { capabilities: { other: capabilities.run } }), { other() {} });
+    await expect.poll(stateOf(mesh), PATIENT).toBe("active");
+    await former.drain();
+    await expect
+      .poll(() => mesh.schedules.get("s"), PATIENT)
+      .toMatchObject({ state: "failing", problem: expect.stringContaining("offers run") });
+    await hostJobs(mesh);
+    await expect.poll(stateOf(mesh), PATIENT).toBe("active");
+  });
+
   test("that is wrong is refused at once", async ({ expect }) => {
     await using mesh = await join();
     await mesh.host(

@@ -12,7 +12,10 @@ interface Circumstances {
   /** True if a process is firing the schedules of this agent. */
   readonly attended: boolean;
   /** The live instances of the mesh. A host without Plexus lacks `obeysPauses`. */
-  readonly live: readonly Pick<InstanceInfo, "agent" | "instance" | "obeysPauses" | "obstacles">[];
+  readonly live: readonly Pick<
+    InstanceInfo,
+    "agent" | "instance" | "capabilities" | "obeysPauses" | "obstacles"
+  >[];
   readonly secured: boolean;
 }
 
@@ -51,6 +54,8 @@ function stateOf(
     return { state: "unattended", problem: whyUnattended(record, what, around) };
   if (error !== undefined) return { state: "failing", problem: error };
   if (!open) return { state: "done" };
+  const unoffered = whyUnoffered(record, around);
+  if (unoffered) return { state: "failing", problem: unoffered };
   if (record.waiting) return { state: "waiting" };
   if (lateMs <= record.graceMs) return { state: "active" };
   // Only the process that fires the schedules runs into a broker refusal, so a report from a single host is enough.
@@ -60,6 +65,15 @@ function stateOf(
     .find(Boolean);
   const why = refusal?.message ?? `Run \`plexus doctor\`, and read the logs of ${what}.`;
   return { state: "late", problem: `It is ${Math.round(lateMs / 1_000)} s behind. ${why}` };
+}
+
+/** Explains that the agent has hosts, of which none offers the schedule's capability. Otherwise undefined. */
+function whyUnoffered({ name, target }: ScheduleRecord, { live }: Circumstances) {
+  if ("graph" in target) return undefined;
+  const hosts = live.filter(({ agent }) => agent === target.agent);
+  const offered = hosts.flatMap(({ capabilities }) => capabilities);
+  if (hosts.length === 0 || offered.includes(target.capability)) return undefined;
+  return `No host of agent ${target.agent} offers ${target.capability}, so its tasks only wait. Deploy that capability, or run \`plexus schedule rm ${name}\`.`;
 }
 
 function whyUnattended(
