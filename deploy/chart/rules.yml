@@ -50,22 +50,71 @@ groups:
             sum by (mesh, agent, side) (rate(plexus_requests_total{outcome!~"ok|INVALID_INPUT|UNAUTHORIZED|CANCELED|CONFLICT|HALTED|INPUT_REQUIRED"}[6h]))
             / sum by (mesh, agent, side) (rate(plexus_requests_total[6h]))
           )
-      # increase() alone misses a counter that appears with its first count, as after the start of a host.
+      # increase() misses a counter that appears with its first count. So the rules that add up counts take a counter whole if it
+      # was absent when their window began, or if its process has started since. A failed scrape is no such absence.
+      - record: instance:plexus_target:unscraped_5m
+        expr: |
+          group by (mesh, job, instance) (up unless up offset 5m == 1)
+      - record: instance:plexus_target:restarted_5m
+        expr: |
+          group by (mesh, job, instance) (process_start_time_seconds != last_over_time(process_start_time_seconds[1h] offset 5m))
+      - record: instance:plexus_target:unscraped_15m
+        expr: |
+          group by (mesh, job, instance) (up unless up offset 15m == 1)
+      - record: instance:plexus_target:restarted_15m
+        expr: |
+          group by (mesh, job, instance) (process_start_time_seconds != last_over_time(process_start_time_seconds[1h] offset 15m))
+      - record: instance:plexus_target:unscraped_30m
+        expr: |
+          group by (mesh, job, instance) (up unless up offset 30m == 1)
+      - record: instance:plexus_target:restarted_30m
+        expr: |
+          group by (mesh, job, instance) (process_start_time_seconds != last_over_time(process_start_time_seconds[1h] offset 30m))
       - record: assistant:plexus_assistant_turns:increase_5m
         expr: |
-          sum by (mesh, assistant, outcome) ((plexus_assistant_turns_total unless last_over_time(plexus_assistant_turns_total[1h] offset 5m)) or increase(plexus_assistant_turns_total[5m]))
+          sum by (mesh, assistant, outcome) (
+            plexus_assistant_turns_total unless (
+              (plexus_assistant_turns_total offset 5m or last_over_time(plexus_assistant_turns_total[1h] offset 5m) and on (mesh, job, instance) instance:plexus_target:unscraped_5m)
+              unless on (mesh, job, instance) instance:plexus_target:restarted_5m
+            )
+            or increase(plexus_assistant_turns_total[5m])
+          )
       - record: assistant:plexus_assistant_turns:increase_30m
         expr: |
-          sum by (mesh, assistant, outcome) ((plexus_assistant_turns_total unless last_over_time(plexus_assistant_turns_total[1h] offset 30m)) or increase(plexus_assistant_turns_total[30m]))
+          sum by (mesh, assistant, outcome) (
+            plexus_assistant_turns_total unless (
+              (plexus_assistant_turns_total offset 30m or last_over_time(plexus_assistant_turns_total[1h] offset 30m) and on (mesh, job, instance) instance:plexus_target:unscraped_30m)
+              unless on (mesh, job, instance) instance:plexus_target:restarted_30m
+            )
+            or increase(plexus_assistant_turns_total[30m])
+          )
       - record: tool:plexus_assistant_tool_calls:increase_5m
         expr: |
-          sum by (mesh, assistant, tool, outcome) ((plexus_assistant_tool_calls_total unless last_over_time(plexus_assistant_tool_calls_total[1h] offset 5m)) or increase(plexus_assistant_tool_calls_total[5m]))
+          sum by (mesh, assistant, tool, outcome) (
+            plexus_assistant_tool_calls_total unless (
+              (plexus_assistant_tool_calls_total offset 5m or last_over_time(plexus_assistant_tool_calls_total[1h] offset 5m) and on (mesh, job, instance) instance:plexus_target:unscraped_5m)
+              unless on (mesh, job, instance) instance:plexus_target:restarted_5m
+            )
+            or increase(plexus_assistant_tool_calls_total[5m])
+          )
       - record: model:plexus_llm_attempts:increase_5m
         expr: |
-          sum by (mesh, model, outcome) ((plexus_llm_attempts_total unless last_over_time(plexus_llm_attempts_total[1h] offset 5m)) or increase(plexus_llm_attempts_total[5m]))
+          sum by (mesh, model, outcome) (
+            plexus_llm_attempts_total unless (
+              (plexus_llm_attempts_total offset 5m or last_over_time(plexus_llm_attempts_total[1h] offset 5m) and on (mesh, job, instance) instance:plexus_target:unscraped_5m)
+              unless on (mesh, job, instance) instance:plexus_target:restarted_5m
+            )
+            or increase(plexus_llm_attempts_total[5m])
+          )
       - record: model:plexus_llm_attempts:increase_15m
         expr: |
-          sum by (mesh, model, outcome) ((plexus_llm_attempts_total unless last_over_time(plexus_llm_attempts_total[1h] offset 15m)) or increase(plexus_llm_attempts_total[15m]))
+          sum by (mesh, model, outcome) (
+            plexus_llm_attempts_total unless (
+              (plexus_llm_attempts_total offset 15m or last_over_time(plexus_llm_attempts_total[1h] offset 15m) and on (mesh, job, instance) instance:plexus_target:unscraped_15m)
+              unless on (mesh, job, instance) instance:plexus_target:restarted_15m
+            )
+            or increase(plexus_llm_attempts_total[15m])
+          )
       # The history stands in for a monitor that has restarted. An agent with a queue has PlexusQueueWithoutHost instead.
       - record: agent:plexus_agent_hosts:unexpected_zero
         expr: |
@@ -136,7 +185,13 @@ groups:
 
       - alert: PlexusWritesRefused
         expr: |
-          sum by (mesh) ((plexus_writes_refused_total unless last_over_time(plexus_writes_refused_total[1h] offset 15m)) or increase(plexus_writes_refused_total[15m])) > 0
+          sum by (mesh) (
+            plexus_writes_refused_total unless (
+              (plexus_writes_refused_total offset 15m or last_over_time(plexus_writes_refused_total[1h] offset 15m) and on (mesh, job, instance) instance:plexus_target:unscraped_15m)
+              unless on (mesh, job, instance) instance:plexus_target:restarted_15m
+            )
+            or increase(plexus_writes_refused_total[15m])
+          ) > 0
         labels: { severity: critical }
         annotations:
           summary: "The broker refuses writes, because its storage is full."
@@ -173,10 +228,15 @@ groups:
           action: "Set a retention, and run `plexus prune` regularly."
           runbook: docs/operating/backup.md#retention
 
-      # increase() alone misses a counter that appears with its first count.
       - alert: PlexusDeadLetters
         expr: |
-          sum by (mesh, agent) ((plexus_task_dead_letters_total unless last_over_time(plexus_task_dead_letters_total[1h] offset 15m)) or increase(plexus_task_dead_letters_total[15m])) > 0
+          sum by (mesh, agent) (
+            plexus_task_dead_letters_total unless (
+              (plexus_task_dead_letters_total offset 15m or last_over_time(plexus_task_dead_letters_total[1h] offset 15m) and on (mesh, job, instance) instance:plexus_target:unscraped_15m)
+              unless on (mesh, job, instance) instance:plexus_target:restarted_15m
+            )
+            or increase(plexus_task_dead_letters_total[15m])
+          ) > 0
         labels: { severity: warning }
         annotations:
           summary: "Work of {{ $labels.agent }} has failed for good."
@@ -287,7 +347,13 @@ groups:
 
       - alert: PlexusModelBudgetLow
         expr: |
-          sum by (mesh, threshold) ((plexus_llm_budget_alerts_total unless last_over_time(plexus_llm_budget_alerts_total[1h] offset 15m)) or increase(plexus_llm_budget_alerts_total[15m])) > 0
+          sum by (mesh, threshold) (
+            plexus_llm_budget_alerts_total unless (
+              (plexus_llm_budget_alerts_total offset 15m or last_over_time(plexus_llm_budget_alerts_total[1h] offset 15m) and on (mesh, job, instance) instance:plexus_target:unscraped_15m)
+              unless on (mesh, job, instance) instance:plexus_target:restarted_15m
+            )
+            or increase(plexus_llm_budget_alerts_total[15m])
+          ) > 0
         labels: { severity: warning }
         annotations:
           summary: "A budget for models has crossed its threshold {{ $labels.threshold }}."
@@ -296,7 +362,13 @@ groups:
 
       - alert: PlexusWorkRepeated
         expr: |
-          sum by (mesh, agent, kind, cause) ((plexus_repeats_total unless last_over_time(plexus_repeats_total[1h] offset 15m)) or increase(plexus_repeats_total[15m])) > 0
+          sum by (mesh, agent, kind, cause) (
+            plexus_repeats_total unless (
+              (plexus_repeats_total offset 15m or last_over_time(plexus_repeats_total[1h] offset 15m) and on (mesh, job, instance) instance:plexus_target:unscraped_15m)
+              unless on (mesh, job, instance) instance:plexus_target:restarted_15m
+            )
+            or increase(plexus_repeats_total[15m])
+          ) > 0
         labels: { severity: warning }
         annotations:
           summary: "Work of {{ $labels.agent }} ({{ $labels.kind }}) was executed again, and may have been paid twice: {{ $labels.cause }}."
@@ -305,7 +377,13 @@ groups:
 
       - alert: PlexusLoopStopped
         expr: |
-          sum by (mesh, loop) ((plexus_cascades_stopped_total unless last_over_time(plexus_cascades_stopped_total[1h] offset 15m)) or increase(plexus_cascades_stopped_total[15m])) > 0
+          sum by (mesh, loop) (
+            plexus_cascades_stopped_total unless (
+              (plexus_cascades_stopped_total offset 15m or last_over_time(plexus_cascades_stopped_total[1h] offset 15m) and on (mesh, job, instance) instance:plexus_target:unscraped_15m)
+              unless on (mesh, job, instance) instance:plexus_target:restarted_15m
+            )
+            or increase(plexus_cascades_stopped_total[15m])
+          ) > 0
         labels: { severity: warning }
         annotations:
           summary: "Agents trigger each other without end: {{ $labels.loop }}."
@@ -314,7 +392,13 @@ groups:
 
       - alert: PlexusLoopGoesOn
         expr: |
-          sum by (mesh, loop) ((plexus_slow_loops_total unless last_over_time(plexus_slow_loops_total[1h] offset 15m)) or increase(plexus_slow_loops_total[15m])) > 0
+          sum by (mesh, loop) (
+            plexus_slow_loops_total unless (
+              (plexus_slow_loops_total offset 15m or last_over_time(plexus_slow_loops_total[1h] offset 15m) and on (mesh, job, instance) instance:plexus_target:unscraped_15m)
+              unless on (mesh, job, instance) instance:plexus_target:restarted_15m
+            )
+            or increase(plexus_slow_loops_total[15m])
+          ) > 0
         labels: { severity: warning }
         annotations:
           summary: 'A cascade or a slow cycle keeps starting itself again: {{ $labels.loop }}.{{ with printf "plexus_cascade_info{mesh=%q,loop=%q}" $labels.mesh $labels.loop | query }} Its first event is {{ . | first | label "event" }}.{{ end }}'
@@ -397,8 +481,20 @@ groups:
 
       - alert: PlexusEventsLost
         expr: |
-          sum by (mesh, topic) ((plexus_events_given_up_total unless last_over_time(plexus_events_given_up_total[1h] offset 15m)) or increase(plexus_events_given_up_total[15m])) > 0
-          or sum by (mesh, topic) ((plexus_events_lost_total unless last_over_time(plexus_events_lost_total[1h] offset 15m)) or increase(plexus_events_lost_total[15m])) > 0
+          sum by (mesh, topic) (
+            plexus_events_given_up_total unless (
+              (plexus_events_given_up_total offset 15m or last_over_time(plexus_events_given_up_total[1h] offset 15m) and on (mesh, job, instance) instance:plexus_target:unscraped_15m)
+              unless on (mesh, job, instance) instance:plexus_target:restarted_15m
+            )
+            or increase(plexus_events_given_up_total[15m])
+          ) > 0
+          or sum by (mesh, topic) (
+            plexus_events_lost_total unless (
+              (plexus_events_lost_total offset 15m or last_over_time(plexus_events_lost_total[1h] offset 15m) and on (mesh, job, instance) instance:plexus_target:unscraped_15m)
+              unless on (mesh, job, instance) instance:plexus_target:restarted_15m
+            )
+            or increase(plexus_events_lost_total[15m])
+          ) > 0
         labels: { severity: warning }
         annotations:
           summary: "Events of {{ $labels.topic }} were not handled."
@@ -407,7 +503,13 @@ groups:
 
       - alert: PlexusWebhooksRefused
         expr: |
-          sum by (mesh, sender, outcome) ((plexus_gateway_deliveries_total{outcome=~"refused|unread|failed"} unless last_over_time(plexus_gateway_deliveries_total[1h] offset 15m)) or increase(plexus_gateway_deliveries_total{outcome=~"refused|unread|failed"}[15m])) > 0
+          sum by (mesh, sender, outcome) (
+            plexus_gateway_deliveries_total{outcome=~"refused|unread|failed"} unless (
+              (plexus_gateway_deliveries_total offset 15m or last_over_time(plexus_gateway_deliveries_total[1h] offset 15m) and on (mesh, job, instance) instance:plexus_target:unscraped_15m)
+              unless on (mesh, job, instance) instance:plexus_target:restarted_15m
+            )
+            or increase(plexus_gateway_deliveries_total{outcome=~"refused|unread|failed"}[15m])
+          ) > 0
         labels: { severity: warning }
         annotations:
           summary: "The gateway has not accepted webhooks of {{ $labels.sender }}: {{ $labels.outcome }}."
@@ -519,9 +621,16 @@ groups:
           action: "Start it. If you have retired it, silence this alert for six hours."
           runbook: docs/operating/monitoring.md#health-probes-and-metrics
 
+      # A deploy may give a new container the address of a removed one, but not its hostname. A process before 0.8.0 reports no
+      # hostname, so its start counts unless its address has left Prometheus' targets before.
       - alert: PlexusRestartsOften
         expr: |
-          max by (mesh, job, instance) (changes(process_start_time_seconds[30m])) >= 3
+          (
+            max by (mesh, job, instance) (changes(plexus_process_start_time_seconds[30m]))
+            or max by (mesh, job, instance) (changes(process_start_time_seconds[30m]))
+              - max by (mesh, job, instance) (count_over_time((up offset 1m unless up)[30m:1m]))
+            or max by (mesh, job, instance) (changes(process_start_time_seconds[30m]))
+          ) >= 3
           and on (mesh, job, instance) last_over_time(instance:plexus_target:up[10m])
         labels: { severity: critical }
         annotations:

@@ -74,3 +74,63 @@ tests:
           - { labels: '{alertname="PlexusWritesRefused",mesh="a"}', value: 1 }
           - { labels: '{alertname="PlexusStoreFull",mesh="a"}', value: 1 }
           - { labels: '{alertname="PlexusMonitorDown",mesh="b"}', value: 1 }
+
+  - name: a container that restarts, but not deploys whose containers get one address
+    interval: 1m
+    input_series:
+      - { series: 'up{mesh="m",job="loops"}', values: 1 stale 1 stale 1 stale 1 1 }
+      - series: 'plexus_process_start_time_seconds{mesh="m",job="loops",hostname="a"}'
+        values: 1 stale 2 stale 3 stale 4 4
+      - { series: 'up{mesh="m",job="new"}', values: 1+0x7 }
+      - { series: 'process_start_time_seconds{mesh="m",job="new"}', values: 1 1 2 2 3 3 4 4 }
+      - {
+          series: 'plexus_process_start_time_seconds{mesh="m",job="new",hostname="a"}',
+          values: 1 1 stale,
+        }
+      - {
+          series: 'plexus_process_start_time_seconds{mesh="m",job="new",hostname="b"}',
+          values: _ _ 2 2 stale,
+        }
+      - {
+          series: 'plexus_process_start_time_seconds{mesh="m",job="new",hostname="c"}',
+          values: _x4 3 3 stale,
+        }
+      - {
+          series: 'plexus_process_start_time_seconds{mesh="m",job="new",hostname="d"}',
+          values: _x6 4 4,
+        }
+      - { series: 'up{mesh="m",job="old"}', values: 1 stale 1 stale 1 stale 1 1 }
+      - {
+          series: 'process_start_time_seconds{mesh="m",job="old"}',
+          values: 1 stale 2 stale 3 stale 4 4,
+        }
+      - { series: plexus_monitor_up, values: 1+0x7 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 7m
+        exp_samples:
+          [{ labels: '{alertname="PlexusRestartsOften",mesh="m",job="loops"}', value: 1 }]
+
+  - name: the first failure after a restart, however soon, but no old one after failed scrapes
+    interval: 1m
+    input_series:
+      - { series: 'up{job="later"}', values: 1+0x70 }
+      - {
+          series: 'plexus_repeats_total{job="later",agent="later"}',
+          values: 1+0x24 stale _x19 1+0x25,
+        }
+      - { series: 'up{job="soon"}', values: 1+0x70 }
+      - { series: 'process_start_time_seconds{job="soon"}', values: 1+0x44 2+0x25 }
+      - { series: 'plexus_repeats_total{job="soon",agent="soon"}', values: 1+0x70 }
+      - { series: 'up{job="gap"}', values: 1+0x29 0+0x9 1+0x30 }
+      - { series: 'process_start_time_seconds{job="gap"}', values: 1+0x29 stale _x9 1+0x30 }
+      - { series: 'plexus_repeats_total{job="gap",agent="gap"}', values: 1+0x29 stale _x9 1+0x30 }
+      - { series: plexus_monitor_up, values: 1+0x70 }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 44m, exp_samples: [] }
+      - expr: *firing
+        eval_time: 50m
+        exp_samples:
+          - { labels: '{alertname="PlexusWorkRepeated",agent="later"}', value: 1 }
+          - { labels: '{alertname="PlexusWorkRepeated",agent="soon"}', value: 1 }
+      - { expr: *firing, eval_time: 65m, exp_samples: [] }

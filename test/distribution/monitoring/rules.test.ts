@@ -203,6 +203,7 @@ function unknownIn(
   return [...bare.matchAll(/\b([A-Za-z][\w:]*)(\{[^}]*\})?/g)].flatMap(
     ([, name = "", matchers = ""], at) => {
       if (WORDS.has(name)) return [];
+      if (/^instance:plexus_target:\w+_\d+m$/.test(name)) return known.has(name) ? [] : [name]; // joined by target
       const used = at === 0 ? [...shown, ...grouped] : grouped; // a result has the labels of its first operand
       const labels = known.get(name)?.concat(added);
       return labels

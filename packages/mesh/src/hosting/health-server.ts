@@ -1,7 +1,7 @@
 import type { Server, ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { hostname } from "node:os";
-import { collectDefaultMetrics, Registry } from "prom-client";
+import { collectDefaultMetrics, Gauge, Registry } from "prom-client";
 import { MeshError } from "@plexus/core";
 import { hasExemplars, openMetrics } from "./open-metrics.ts";
 
@@ -74,6 +74,12 @@ function ofProcess(): Registry {
   if (processMetrics === undefined) {
     processMetrics = new Registry();
     collectDefaultMetrics({ register: processMetrics });
+    new Gauge({
+      name: "plexus_process_start_time_seconds",
+      help: "When the process started, by the name of its container or machine",
+      labelNames: ["hostname"],
+      registers: [processMetrics],
+    }).set({ hostname: hostname() }, Math.round(Date.now() / 1_000 - process.uptime()));
   }
   return processMetrics;
 }
