@@ -154,7 +154,13 @@ export class Hosting {
     const begin = async (): Promise<void> => {
       host.entered = true;
       if (tasks === undefined) return;
-      host.tasks = await tasks.work({ ...work, held: context.lifelines.tasksOf(info.instance) });
+      host.tasks = await tasks.work({
+        ...work,
+        held: context.lifelines.tasksOf(info.instance),
+        drained: async (agoMs) => {
+          if (host.draining) await context.registry.reportDrained(info, agoMs);
+        },
+      });
       if (host.draining) await host.tasks.drain(); // a drain that began meanwhile has missed this worker
       for (const listener of listeners) await listener.open();
     };

@@ -1,4 +1,4 @@
-import { peakEwma, type Located, type MeshError, type Locality } from "@plexus/core";
+import { BoundedMap, peakEwma, type Located, type MeshError, type Locality } from "@plexus/core";
 import type { HostFeature } from "../base/host-features.ts";
 import type { Obstacle } from "../transport/permissions/active-refusals.ts";
 import type { CapabilityBreakers } from "./capability-breakers.ts";
@@ -82,6 +82,7 @@ export type MembershipChange =
   | { readonly type: "left"; readonly instance: InstanceInfo };
 
 const OTHERS_FADE_MS = 1_000;
+const MAX_DRAINED = 1_000;
 
 /** A live instance as callers see it, with the load and latency figures that placement uses. */
 export class Peer implements Located {
@@ -152,6 +153,8 @@ export class Directory {
   blindness: MeshError | undefined;
   /** For each agent, the instance whose registry record disappeared most recently. */
   readonly departed = new Map<string, string>();
+  /** The instances that have drained and hold no task, with the broker's time at which each stopped fetching. */
+  readonly drained = new BoundedMap<string, { agent: string; at: number }>(MAX_DRAINED);
 
   constructor(now: () => number) {
     this.#now = now;

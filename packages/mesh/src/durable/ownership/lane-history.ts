@@ -121,12 +121,18 @@ export class LaneHistory {
     return storedAt > watch.countedAfter ? "new" : "passed";
   }
 
-  /** The most hosts that can have been lost with a task. Call it after the peers were asked. */
-  async mostLosses({ consumer, sequence, storedAt }: Delivery): Promise<number> {
+  /**
+   * The most hosts that can have been lost with a task. Call it after the peers were asked.
+   * @param unreturned the task's deliveries that no host has returned
+   */
+  async mostLosses({ consumer, sequence, storedAt }: Delivery, unreturned: number) {
     const storedMs = storedAt - (await this.#clockOffset());
     const { sinceMs, firstSequence } = this.#watches.get(consumer) ?? this.watch(consumer);
-    if (storedMs < sinceMs && sequence < firstSequence) return Infinity;
-    return this.#peers.lossesSince(storedMs - TOLERATED_MS);
+    const seen = this.#peers.lossesSince(storedMs - TOLERATED_MS);
+    if (storedMs >= sinceMs || sequence >= firstSequence) return seen;
+    // This host is too new to have seen every loss, so only a drain excuses a delivery.
+    const withdrawals = this.#peers.withdrawalsAround(storedAt);
+    return withdrawals === 0 ? Infinity : Math.max(seen, unreturned - withdrawals);
   }
 
   async #ask(consumer: string): Promise<Taken[]> {

@@ -102,6 +102,11 @@ export class TaskOwnership {
       owner.lanes.contested.has(run.address.id);
   }
 
+  /** True while an effect has started and is not recorded yet. */
+  get isInEffect(): boolean {
+    return (this.#gate?.underway ?? 0) > 0;
+  }
+
   get standing(): ExecutionRank {
     return this.#claim.standing;
   }
@@ -178,8 +183,8 @@ export class TaskOwnership {
    * request that was just withdrawn, or store the marker of a returned delivery late.
    */
   async #excuse(): Promise<void> {
-    const most = await this.#owner.history.mostLosses(this.#run.delivered);
     const { lost, cause } = this.past;
+    const most = await this.#owner.history.mostLosses(this.#run.delivered, Math.max(1, lost));
     this.past = { ...this.past, lost: Math.min(lost, most), cause: most > 0 ? cause : undefined };
     if (this.past.lost < SUSPECT_FROM) await this.#countDeath(true);
   }

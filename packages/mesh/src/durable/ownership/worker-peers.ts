@@ -14,6 +14,10 @@ const REMEMBER_MS = 600_000; // an instance leaves the registry first, and may t
 const RETURN_MS = 5_000;
 /** The time that peers get to respond after this process has stalled, since the whole machine may have stalled. */
 const WAKE_MS = 1_000;
+/** The time that a cluster may take to replicate a delivery, which it sends only afterwards. */
+const IN_TRANSIT_MS = 1_000;
+/** A broker that accepts leaf nodes still delivers to a withdrawn pull for 2 s. */
+const KEPT_PULL_MS = 2_000 + IN_TRANSIT_MS;
 const MAX_PEERS = 1_000;
 const NO_ANSWER = Symbol("no answer");
 
@@ -94,7 +98,16 @@ export class WorkerPeers {
 
   /** Counts what may have cost a task its execution since a time on the monotonic clock. */
   lossesSince(sinceMs: number): number {
-    return [...this.#losses.values()].filter((atMs) => atMs >= sinceMs).length;
+    const { drained } = this.#runtime.directory;
+    const lost = [...this.#losses.keys()].filter((one) => drained.get(one) === undefined);
+    return lost.filter((one) => this.#losses.get(one)! >= sinceMs).length;
+  }
+
+  /** Counts the drained peers whose withdrawn pull may have swallowed a task that was stored at this time. */
+  withdrawalsAround(storedAt: number): number {
+    const around = (at: number) => storedAt > at - IN_TRANSIT_MS && storedAt < at + KEPT_PULL_MS;
+    const drains = [...this.#runtime.directory.drained.values()];
+    return drains.filter(({ agent, at }) => agent === this.#agent && around(at)).length;
   }
 
   /** @param what an instance, or a delivery that this worker has abandoned */

@@ -170,6 +170,13 @@ export class TaskRun implements AttemptedWork, Execution, GatedRun, HeldRun {
     return this.#scope?.receiving === true;
   }
 
+  /** True if the handler waits for other tasks, and another host would pay for nothing again. */
+  get onlyWaits(): boolean {
+    return (
+      this.slot.awaitsOnlyTasks && !this.ownership.isInEffect && !this.#scope?.hasUnrecordedAnswer
+    );
+  }
+
   cancel(reason: MeshError): void {
     this.canceled ??= reason;
     if (!this.#began) this.permit?.end();

@@ -68,6 +68,8 @@ export class TaskScope extends EmittingScope {
   #ending: Promise<void> | undefined;
   /** The hosted capability, if it listens. */
   #listener: { readonly name: string } | undefined;
+  /** True once the handler has waited for a model outside an effect, which a repeat would pay again. */
+  hasUnrecordedAnswer = false;
 
   constructor(
     services: TaskServices,
@@ -146,6 +148,13 @@ export class TaskScope extends EmittingScope {
 
   override heldLimits(): string[] {
     return this.executesTask ? this.#execution.owner.chains.labelsOf(this.id) : [];
+  }
+
+  override renew(): void {
+    super.renew();
+    // A child that waits for a model renews its waiting parent too.
+    if (this.effectKey === undefined && !this.#execution.slot.vacated)
+      this.hasUnrecordedAnswer = true;
   }
 
   override waiting<T>(outcome: Promise<T>, task?: string): Promise<T> {

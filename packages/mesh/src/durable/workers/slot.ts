@@ -45,6 +45,12 @@ export class Slot {
     return this.#state === "vacated";
   }
 
+  /** True if the handler has given up its slot, and each of its open waits is for a task. */
+  get awaitsOnlyTasks(): boolean {
+    const waits = [...(this.#waits ?? [])];
+    return this.vacated && waits.length > 0 && waits.every(({ task }) => task !== undefined);
+  }
+
   get over(): boolean {
     return this.#state === "over";
   }

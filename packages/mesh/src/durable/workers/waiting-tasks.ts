@@ -1,3 +1,4 @@
+import type { MeshError } from "@plexus/core";
 import type { Puller } from "../../transport/pulling/puller.ts";
 import type { Lanes } from "./lanes.ts";
 import { Lending, type Lender } from "./lending.ts";
@@ -6,6 +7,29 @@ import type { Slot, Slots } from "./slot.ts";
 /** The most handlers per capability that may wait on an instance, unless it has more slots. Each costs memory and heartbeats. */
 const MAX_WAITING = 1_000;
 const ROOM_AGAIN = 0.9;
+const LOOK_MS = 500;
+
+/** The parts of a task's execution that {@link handBackParents} uses. */
+interface Parent {
+  readonly onlyWaits: boolean;
+  readonly ownership: { handBack(reason: MeshError, why: "stopped"): void };
+}
+
+/**
+ * Returns a draining worker's tasks to the queue once all of them only wait for other tasks, which
+ * may need a host that takes work. Two looks in a row let the result of the last child arrive.
+ * @returns a function that stops looking
+ */
+export function handBackParents(runs: { values(): Iterable<Parent> }, reason: MeshError) {
+  let haveWaited = false;
+  const timer = setInterval(() => {
+    const all = [...runs.values()];
+    const wait = all.every(({ onlyWaits }) => onlyWaits);
+    if (wait && haveWaited) for (const { ownership } of all) ownership.handBack(reason, "stopped");
+    haveWaited = wait;
+  }, LOOK_MS);
+  return () => clearInterval(timer);
+}
 
 /** Tracks a worker's waiting executions, which hold no slot. When a capability has too many, the worker stops pulling its tasks. */
 export class WaitingTasks implements Slots {

@@ -7,6 +7,7 @@ import {
   settledWithin,
   type Agent,
 } from "@plexus/core";
+import { nowMs } from "../../base/clock.ts";
 import { watchForBroker, type DrainLimits } from "../../base/drain-limits.ts";
 import { Throttle } from "../../base/throttle.ts";
 import { NAK_LATER, giveBack, taskId } from "../tasks/negative-ack.ts";
@@ -33,7 +34,7 @@ import { RequestedCancels } from "./requested-cancels.ts";
 import { SchemaMatcher } from "./schema-matcher.ts";
 import { StartAnnouncer } from "./start-announcer.ts";
 import { DeadlockDetector } from "./deadlock-detector.ts";
-import { WaitingTasks } from "./waiting-tasks.ts";
+import { WaitingTasks, handBackParents } from "./waiting-tasks.ts";
 import type { Activity, Work } from "../../base/metrics/activity.ts";
 import type { InstanceInfo } from "../../runtime/directory.ts";
 import type { HeldTasks } from "../../runtime/runtime.ts";
@@ -51,6 +52,8 @@ export interface TaskHost {
   readonly activity: Activity;
   readonly drainLimits: DrainLimits;
   readonly held: HeldTasks | undefined;
+  /** Called when a drain has returned every task. @param agoMs how long ago it stopped fetching */
+  drained(agoMs: number): Promise<void>;
 }
 
 const onRefresh = ticker(10_000); // discovers the task queues whose announcement was missed
@@ -296,16 +299,19 @@ export class TaskWorker implements RunOwner {
     this.tenants.close();
     this.slots.lending.close();
     await this.#puller.stop();
+    const stoppedMs = nowMs();
     const { workMs, effectsMs } = this.#host.drainLimits;
     const reached = watchForBroker(this.services.runtime.link, workMs);
     const reason = canceledError("The instance is shutting down.");
     for (const { ownership, permit, room } of this.runs.values())
       if (permit?.pending ?? room?.pending) ownership.handBack(reason, "stopped");
+    const stopWatching = handBackParents(this.runs, reason);
     await this.#settled(workMs);
     if (effectsMs > workMs && reached()) {
       for (const run of this.runs.values()) run.ownership.handOn(reason, run.receiving);
       await this.#settled(effectsMs - workMs);
     }
+    stopWatching();
     for (const run of this.runs.values()) run.ownership.handBack(reason, "drain_timeout");
     await this.#settled(HAND_BACK_MS);
     await settledWithin(this.flow.close(), HAND_BACK_MS);
@@ -316,6 +322,8 @@ export class TaskWorker implements RunOwner {
     this.#membershipChanged.cancel();
     this.#unwatch?.();
     this.#announcer.close();
+    if (this.runs.size === 0 && this.services.runtime.link.connected)
+      await this.#host.drained(nowMs() - stoppedMs);
   }
 
   /** Recreates the task queues' consumers after one has disappeared, because a process deleted it or the broker lost it. */

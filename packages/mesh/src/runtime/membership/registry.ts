@@ -169,6 +169,14 @@ export class Registry {
     await removed;
   }
 
+  /** Tells all processes that an instance which has left holds no task. @param agoMs how long ago it stopped fetching tasks */
+  async reportDrained(info: InstanceInfo, agoMs: number): Promise<void> {
+    const marked = this.#store.markDrained(registryKey(info), agoMs).catch((err: unknown) => {
+      this.#log.debug({ err, instance: info.instance }, "drain not reported");
+    });
+    await settledWithin(marked, LATE_MS);
+  }
+
   /**
    * Removes an instance that the broker reports as disconnected from the registry, so that all processes learn of it. If the instance
    * reconnects, it registers itself again.
@@ -286,6 +294,11 @@ export class Registry {
     if (change.type !== "put") {
       this.#directory.remember(change.key.slice(0, dot));
       this.#directory.departed.set(change.key.slice(0, dot), instance);
+      if (change.drainedAt !== undefined)
+        this.#directory.drained.set(instance, {
+          agent: change.key.slice(0, dot),
+          at: change.drainedAt,
+        });
       // A paused process may see its own record expire, and a disconnected process may find that it was expelled.
       if (this.#own.has(change.key)) this.#own.rewrite(change.key); // register the instance again at once
       else if (change.type === "died") this.#detector.died(change.key.slice(0, dot), instance);

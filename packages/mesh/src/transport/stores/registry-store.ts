@@ -45,10 +45,13 @@ export type RegistryChange =
       readonly type: "removed" | "expired" | "died";
       readonly key: string;
       readonly revision: number;
+      /** Set if the instance has drained and holds no task: when it stopped fetching, by the broker's clock. */
+      readonly drainedAt?: number;
     };
 
 const MARKER_TTL_MS = 60_000; // how long a deletion stays visible to watchers that were away
 const DIED = "Plexus-Died";
+const DRAINED = "Plexus-Drained";
 const ANCHOR = "Plexus-Anchor";
 const HEARTBEAT = "Plexus-Heartbeat";
 const API_TIMEOUT_MS = 5_000;
@@ -170,8 +173,17 @@ export class RegistryStore {
   }
 
   /** Removes a record if it still has this revision, or unconditionally if no revision is given. */
-  async remove(key: string, revision?: number, why?: "died"): Promise<void> {
-    const headers = { "Nats-Rollup": "sub", ...(why && { [DIED]: "1" }) };
+  remove(key: string, revision?: number, why?: "died"): Promise<void> {
+    return this.#remove(key, revision, why && { [DIED]: "1" });
+  }
+
+  /** Adds to the removal of a record that its instance has drained. @param agoMs how long ago it stopped fetching tasks */
+  markDrained(key: string, agoMs: number): Promise<void> {
+    return this.#remove(key, undefined, { [DRAINED]: String(Math.round(agoMs)) });
+  }
+
+  async #remove(key: string, revision?: number, marks?: Record<string, string>): Promise<void> {
+    const headers = { "Nats-Rollup": "sub", ...marks };
     const options = { revision, ttlMs: MARKER_TTL_MS, timeoutMs: API_TIMEOUT_MS, headers };
     await outageAsNotConnected(this.#values.write(key, undefined, options));
   }
@@ -269,7 +281,7 @@ function newestRevision({ state, ts }: StreamInfo): number {
   return state.messages > 0 && ageMs < MARKER_TTL_MS - API_TIMEOUT_MS ? state.last_seq : 0;
 }
 
-function changeOf({ data, seq: revision, headers }: JsMsg, key: string): RegistryChange {
+function changeOf({ data, seq: revision, headers, time }: JsMsg, key: string): RegistryChange {
   const expired = headers?.get("Nats-Marker-Reason") === "MaxAge";
   const operation = expired ? "PURGE" : headers?.get("KV-Operation") || "PUT";
   if (operation === "PUT") {
@@ -280,5 +292,7 @@ function changeOf({ data, seq: revision, headers }: JsMsg, key: string): Registr
     return anchor ? { ...put, anchor } : put;
   }
   if (headers?.get(DIED)) return { type: "died", key, revision };
+  const agoMs = headers?.get(DRAINED);
+  if (agoMs) return { type: "removed", key, revision, drainedAt: time.getTime() - Number(agoMs) };
   return { type: operation === "DEL" ? "removed" : "expired", key, revision };
 }
