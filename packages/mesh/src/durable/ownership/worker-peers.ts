@@ -41,7 +41,7 @@ export class WorkerPeers {
   readonly #silent = new Map<string, number>();
   /** When each instance has last answered a ping. */
   readonly #heard = new BoundedMap<string, number>(MAX_PEERS);
-  /** When each instance has last left the registry or missed a ping, unless it has answered since. */
+  /** When each instance has last missed a ping, unless it has answered since. */
   readonly #losses = new BoundedMap<string, number>(MAX_PEERS);
   /** Until this time, peers may still be returning to a single broker that has restarted. */
   #returnedAtMs = -Infinity;
@@ -136,9 +136,7 @@ export class WorkerPeers {
   left(instance: string): void {
     const now = nowMs();
     for (const [one, since] of this.#left) if (now - since > REMEMBER_MS) this.#left.delete(one);
-    if (instance === this.#instance) return;
-    this.#left.set(instance, now);
-    this.noteLoss(instance);
+    if (instance !== this.#instance) this.#left.set(instance, now);
   }
 
   /** Finds the instances that have ended, so that no task waits for them after an outage. */
