@@ -93,13 +93,13 @@ export class WorkerPeers {
   /** True if a silent peer may have hung for so long that the broker redelivers its tasks. */
   get mayAnyHang(): boolean {
     const heardMs = (instance: string): number => this.#heard.get(instance) ?? -Infinity;
-    return [...this.#silent.keys()].some((one) => nowMs() - heardMs(one) > this.lapseMs);
+    const silent = [...this.#silent.keys()].filter((one) => !this.#hasDrained(one));
+    return silent.some((one) => nowMs() - heardMs(one) > this.lapseMs);
   }
 
   /** Counts what may have cost a task its execution since a time on the monotonic clock. */
   lossesSince(sinceMs: number): number {
-    const { drained } = this.#runtime.directory;
-    const lost = [...this.#losses.keys()].filter((one) => drained.get(one) === undefined);
+    const lost = [...this.#losses.keys()].filter((one) => !this.#hasDrained(one));
     return lost.filter((one) => this.#losses.get(one)! >= sinceMs).length;
   }
 
@@ -142,7 +142,7 @@ export class WorkerPeers {
   /** Finds the instances that have ended, so that no task waits for them after an outage. */
   forgetDrained(): void {
     for (const one of this.#left.keys()) {
-      if (this.#runtime.directory.get(one)) this.#left.delete(one);
+      if (this.#runtime.directory.get(one) || this.#hasDrained(one)) this.#left.delete(one);
       else if (!this.#silent.has(one)) void this.#ping(one, 0);
     }
   }
@@ -199,7 +199,12 @@ export class WorkerPeers {
 
   #all(): string[] {
     const listed = this.#runtime.directory.instancesOf(this.#agent).map(({ id }) => id);
-    return [...new Set([...listed, ...this.#left.keys()])].filter((id) => id !== this.#instance);
+    const all = [...new Set([...listed, ...this.#left.keys()])];
+    return all.filter((id) => id !== this.#instance && !this.#hasDrained(id));
+  }
+
+  #hasDrained(instance: string): boolean {
+    return this.#runtime.directory.drained.get(instance) !== undefined;
   }
 
   async #ping(instance: string, patienceMs: number, consumer?: string): Promise<unknown> {
@@ -221,8 +226,11 @@ export class WorkerPeers {
         if (owed === undefined || !isMeshError(error, "TIMEOUT")) this.#silent.delete(instance);
       },
     );
-    const waitMs = Math.max(this.answerMs, since + patienceMs - nowMs());
-    if (!(await settledWithin(answered, waitMs))) await this.readArrivals();
+    // A cluster drops a ping without a word if the instance ends its drain at that moment.
+    let isSettled = await settledWithin(answered, this.answerMs);
+    while (!isSettled && nowMs() < since + patienceMs && !this.#hasDrained(instance))
+      isSettled = await settledWithin(answered, this.answerMs);
+    if (!isSettled) await this.readArrivals();
     if (answer === NO_ANSWER) this.noteLoss(instance);
     return answer;
   }
