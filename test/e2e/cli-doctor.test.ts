@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { setTimeout } from "node:timers/promises";
 import { jetstreamManager } from "@nats-io/jetstream";
 import { connect as connectNats } from "@nats-io/transport-node";
-import { MeshError, agent } from "@plexus/core";
+import { MeshError, agent, role, topic } from "@plexus/core";
 import { connect } from "@plexus/mesh";
 import { startBroker, startCluster, startProxy, type Broker } from "@plexus/testing";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
@@ -14,6 +14,7 @@ import { createAuthority } from "../support/certificates.ts";
 import { plexus } from "../support/cli.ts";
 import { silent } from "../support/mesh.ts";
 import { createOperator } from "../support/operator.ts";
+import { startSecured } from "../support/secured.ts";
 
 interface Check {
   readonly check: string;
@@ -328,4 +329,32 @@ test("dead letters are a warning, with their causes and the command that retries
   expect((await plexus(["dlq", "ls", "--server", own.url])).stdout).toContain("conversation c2: ");
   await plexus([...remedy!.split("run: plexus ")[1]!.split(" "), "--server", own.url]);
   await expect.poll(() => retried.toSorted((a, b) => a - b)).toEqual([1, 2]);
+});
+
+test("under a role, it runs the checks that the role allows, and names the others", async () => {
+  const Claims = topic("claims", { schema: z.string(), durable: true });
+  const Adjuster = agent("adjuster", { capabilities: { settle: { on: Claims } } });
+  await using secured = await startSecured(
+    [
+      role("adjuster", { hosts: [Adjuster] }),
+      role("operator", { operates: ["inspect"], reads: [Adjuster] }),
+      role("clerk", { publishes: [Claims] }),
+    ],
+    { log: silent },
+  );
+  await (await secured.admin.host(Adjuster, { settle() {} })).drain();
+  await secured.admin.publish(Claims, "hail");
+  const as = async (name: string) =>
+    (await examine(secured.brokers[0]!, "--creds", await secured.issue(name, name))).checks;
+  const unchecked = { status: "unknown", detail: expect.stringMatching(/^Not checked\./) };
+  expect(await as("operator")).toMatchObject({
+    store: { status: "ok" },
+    listeners: { status: "warn", detail: expect.stringContaining("adjuster.settle has 1 open") },
+    "other agents": unchecked,
+  });
+  expect(await as("clerk")).toMatchObject({
+    store: unchecked,
+    listeners: unchecked,
+    "dead letters, listeners": unchecked,
+  });
 });

@@ -62,7 +62,7 @@ export async function brokerChecks(options: DoctorOptions): Promise<BrokerChecks
       ...acknowledgmentChecks(report, identity?.role),
       ...(await credentialChecks(report)),
       ...(identity ? [] : inboxChecks(inboxPrefix, mesh)),
-      ...(await hostChecks(report, options, settings?.max_storage)),
+      ...(await hostChecks(report, options, settings?.max_storage, identity?.role)),
       ...jetstreamChecks(report, mesh, settings, short),
       ...(await storeChecks(report, mesh, access)),
     ],

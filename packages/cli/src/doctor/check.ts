@@ -1,3 +1,4 @@
+import { toMeshError } from "@plexus/core";
 import type { MeshOptions } from "../arguments/mesh-options.ts";
 
 /** The result of one check of `plexus doctor`. */
@@ -19,7 +20,16 @@ export interface BrokerChecks {
   readonly checks: readonly Check[];
 }
 
+export const NEEDS_INSPECT =
+  'Give the role operates: ["inspect"], or allow the user to publish on $JS.API.STREAM.LIST.';
+
 /** The result of a check that passes if `isOk`, and otherwise warns and names its remedy. */
 export function okOrWarn(check: string, isOk: boolean, detail: string, remedy: string): Check {
   return isOk ? { check, status: "ok", detail } : { check, status: "warn", detail, remedy };
+}
+
+/** The result of a check that could not be made, as for a missing right. */
+export function notChecked(check: string, why: unknown): Check {
+  const reason = typeof why === "string" ? why : toMeshError(why).message;
+  return { check, status: "unknown", detail: `Not checked. ${reason}` };
 }

@@ -1,24 +1,28 @@
-import { isMeshError, raceSignal, toMeshError } from "@plexus/core";
+import { isMeshError, raceSignal } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
-import type { Check } from "./check.ts";
+import { notChecked, type Check } from "./check.ts";
 
 const check = "dead letters";
 const MOST_READ = 1_000;
 const MOST_NAMED = 5;
 const WITHIN_MS = 3_000;
 
-/** Warns of work that has failed for good, with its most frequent causes. Says nothing to a user who may not read dead letters. */
+/** Warns of work that has failed for good, with its most frequent causes. */
 export async function deadLetterChecks(mesh: Mesh): Promise<Check[]> {
   const signal = AbortSignal.timeout(WITHIN_MS);
+  const partial: Check[] = [];
+  const onPartial = (agents: readonly string[]): void => {
+    const why = `This user may read the dead letters and listeners only of ${agents.join(", ")}.`;
+    partial.push(notChecked("other agents", why));
+  };
   let letters;
   try {
-    letters = await raceSignal(mesh.tasks.deadLetters.list({ limit: MOST_READ, signal }), signal);
+    letters = await raceSignal(mesh.tasks.deadLetters.list({ limit: MOST_READ, signal, onPartial }), signal);
   } catch (error) {
-    if (isMeshError(error, "UNAUTHORIZED")) return [];
-    const detail = `They were not counted. ${toMeshError(error).message}`;
-    return [{ check, status: "unknown", detail }];
+    // The list of listeners leaves out, without an error, the agents whose tasks are refused.
+    return [notChecked(isMeshError(error, "UNAUTHORIZED") ? `${check}, listeners` : check, error)];
   }
-  if (letters.length === 0) return [];
+  if (letters.length === 0) return partial;
   const causes = [
     ...Map.groupBy(letters, (one) => `${one.agent}.${one.capability} (${one.reason})`),
   ]
@@ -33,5 +37,6 @@ export async function deadLetterChecks(mesh: Mesh): Promise<Check[]> {
       remedy:
         "Read the errors with plexus dlq ls. Mend their cause, and run: plexus dlq retry --all --yes",
     },
+    ...partial,
   ];
 }

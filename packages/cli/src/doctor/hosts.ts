@@ -1,6 +1,6 @@
-import { isMeshError } from "@plexus/core";
+import { isMeshError, toMeshError } from "@plexus/core";
 import { whatStops, type BrokerReport, type CanaryStatus, type InstanceInfo } from "@plexus/mesh";
-import type { Check, DoctorOptions } from "./check.ts";
+import { notChecked, type Check, type DoctorOptions } from "./check.ts";
 import { deadLetterChecks } from "./dead-letters.ts";
 import { listenerChecks } from "./listeners.ts";
 import { runChecks } from "./runs.ts";
@@ -10,6 +10,7 @@ import { joinMesh } from "../arguments/mesh-options.ts";
 const MOST_NAMED = 10;
 const STALL_REMEDY =
   "Remove the cause, and the host continues by itself. If the broker is healthy and has room, restart the host.";
+const OF_MESH = "Its hosts, waiting runs, dead letters, listeners and store need a member of the mesh.";
 const quiet = (): void => undefined;
 
 /** Reports the running hosts' refusals by the broker and stalls, which each publishes in the registry, and runs they cannot continue. */
@@ -17,9 +18,12 @@ export async function hostChecks(
   { permissions, jetstream }: BrokerReport,
   options: DoctorOptions,
   storeLimit: number | undefined,
+  role: string | undefined,
 ): Promise<Check[]> {
   const { publish, subscribe } = permissions.find(({ activity }) => activity === "join")!;
-  if ("why" in jetstream || publish.length + subscribe.length > 0) return [];
+  // A role joins with narrower subjects than those that were tried.
+  const isRefused = role === undefined && publish.length + subscribe.length > 0;
+  if ("why" in jetstream || isRefused) return [notChecked("mesh", OF_MESH)];
   const joined = await joinMesh({ timeout: 2_000, ...options }, quiet, quiet).catch(refusalChecks);
   if (Array.isArray(joined)) return joined;
   await using mesh = joined;
@@ -56,9 +60,10 @@ function canaryChecks({ agent, version, share, by, instances, ignored }: CanaryS
   ];
 }
 
-/** Reports a join that failed because a restore is in progress. Other checks report the other causes. */
+/** Reports a join that has failed, which is a problem if a restore is in progress. */
 function refusalChecks(error: unknown): Check[] {
-  if (!isMeshError(error) || error.details !== "restoring") return [];
+  if (!isMeshError(error) || error.details !== "restoring")
+    return [notChecked("mesh", `${OF_MESH} ${toMeshError(error).message}`)];
   return [{ check: "restore", status: "fail", detail: error.message }];
 }
 

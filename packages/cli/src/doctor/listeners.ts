@@ -1,25 +1,28 @@
-import { isMeshError, raceSignal, toMeshError } from "@plexus/core";
+import { raceSignal } from "@plexus/core";
 import type { Mesh, TopicLag } from "@plexus/mesh";
 import { plural, shellWord } from "../terminal/output.ts";
-import type { Check } from "./check.ts";
+import { notChecked, type Check } from "./check.ts";
 
 const check = "listeners";
 const MOST_NAMED = 10;
 const WITHIN_MS = 3_000;
 
-/** Warns of listeners that have open events and no host. Says nothing to a user who may not list topics. */
+/** Warns of listeners that have open events and no host. */
 export async function listenerChecks(mesh: Mesh): Promise<Check[]> {
-  const read = async () =>
-    (
-      await Promise.all((await mesh.topics.list()).map(({ topic }) => mesh.topics.lag(topic)))
-    ).flat();
+  const unchecked: Check[] = [];
+  const read = async () => {
+    const lagOf = ({ topic }: { topic: string }) =>
+      mesh.topics.lag(topic).catch((error: unknown) => {
+        unchecked.push(notChecked(`listeners of ${topic}`, error));
+        return [];
+      });
+    return (await Promise.all((await mesh.topics.list()).map(lagOf))).flat();
+  };
   let lags;
   try {
     lags = await raceSignal(read(), AbortSignal.timeout(WITHIN_MS));
   } catch (error) {
-    if (isMeshError(error, "UNAUTHORIZED")) return [];
-    const detail = `Their open events were not counted. ${toMeshError(error).message}`;
-    return [{ check, status: "unknown", detail }];
+    return [notChecked(check, error)];
   }
   const hosted = new Set(
     mesh
@@ -35,7 +38,8 @@ export async function listenerChecks(mesh: Mesh): Promise<Check[]> {
     )
     .filter(({ topic, subscription }) => !hosted.has(`${topic} ${subscription}`))
     .slice(0, MOST_NAMED)
-    .map(orphanCheck);
+    .map(orphanCheck)
+    .concat(unchecked.slice(0, MOST_NAMED));
 }
 
 function orphanCheck({ topic, subscription, pending, ackPending }: TopicLag): Check {

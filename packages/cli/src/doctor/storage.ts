@@ -1,6 +1,6 @@
-import { isMeshError, raceSignal, toMeshError } from "@plexus/core";
+import { isMeshError, raceSignal } from "@plexus/core";
 import { storageReader, type Mesh } from "@plexus/mesh";
-import type { Check } from "./check.ts";
+import { NEEDS_INSPECT, notChecked, type Check } from "./check.ts";
 
 const check = "store";
 const WITHIN_MS = 6_000;
@@ -15,8 +15,7 @@ export async function storageChecks(mesh: Mesh, limit: number | undefined): Prom
     const remedy = command ? `${lead} This asks before it deletes: ${command}` : advice;
     return [{ check, status: advice ? "warn" : "ok", detail, ...(remedy && { remedy }) }];
   } catch (error) {
-    if (isMeshError(error, "UNAUTHORIZED")) return [];
-    const detail = `It was not measured. ${toMeshError(error).message}`;
-    return [{ check, status: "unknown", detail }];
+    const unknown = notChecked(check, error);
+    return [isMeshError(error, "UNAUTHORIZED") ? { ...unknown, remedy: NEEDS_INSPECT } : unknown];
   }
 }
