@@ -1,6 +1,7 @@
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { testedVersion } from "@plexus/local";
 import { startBroker, type BrokerConfig } from "@plexus/testing";
 import { afterEach, expect, onTestFinished, test, vi } from "vitest";
 import { parse } from "yaml";
@@ -24,6 +25,10 @@ test("the brokers of the chart flush each write", async () => {
     nats: { config: { jetstream: { merge: BrokerConfig } } };
   };
   expect(await flushing({ jetstream: nats.config.jetstream.merge })).toBe("always");
+});
+
+test("the chart runs the broker that is tested", () => {
+  expect(read("deploy/chart/values.yaml")).toContain(`{ tag: ${testedVersion}-alpine }`);
 });
 
 test.each([

@@ -10,6 +10,11 @@ const FAULTS = [
     fault: "has published security advisories (advisories.nats.io, 2026-20 to 2026-28)",
   },
   { fixedIn: "2.14.5", fault: "can stop all writes to a stream on disk" },
+  // Pull requests 8475 and 8629 of nats-server. 2.15.1 is the first version that was seen to flush.
+  {
+    fixedIn: "2.15.1",
+    fault: "may rewrite stored messages without a flush, so that a power failure loses them",
+  },
 ];
 
 /** Checks that this version of nats-server is supported, and has no known faults. */
