@@ -131,6 +131,7 @@ nats:
     jetstream:
       enabled: true
       # The size is also each broker's max_file_store, unless you set maxSize. The monitor measures its use.
+      # With --secure, `plexus auth push` limits the account to 80% of it, so that a full mesh can be pruned.
       # With the default retention and the memory below, it carries 3 events of 2 kB a second through
       # four listeners, or 1 if each has subjects of its own. See docs/operating/capacity.md.
       fileStore: { pvc: { size: 20Gi } }

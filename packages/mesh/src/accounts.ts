@@ -2,3 +2,4 @@
 export { NO_LIMITS, credentialsText, issuedAt, signJwt } from "./transport/accounts/jwt.ts";
 export { SystemAccount } from "./transport/accounts/system-account.ts";
 export { createSeed, readSeed } from "./transport/connection/nkey.ts";
+export { parseSize } from "./transport/diagnosis/size.ts";

@@ -1,9 +1,11 @@
 import { isDeepStrictEqual } from "node:util";
 import { defined, toMs, type Duration } from "@plexus/core";
+import { parseSize } from "@plexus/mesh/accounts";
 import type { AuthorityPolicy, State } from "@plexus/ops";
 import { InvalidArgumentError, Option, type Command } from "commander";
 import { durationArgument, nameArgument } from "../arguments/mesh-options.ts";
 import { timeArgument } from "../arguments/time-argument.ts";
+import { formatBytes } from "../terminal/bytes.ts";
 import { UsageError } from "../terminal/exit-codes.ts";
 import { withHints } from "../terminal/failure.ts";
 import { print, printJson } from "../terminal/output.ts";
@@ -40,7 +42,8 @@ export function policyCommand(): Command {
         );
       }
       // A policy change needs the broker: processes that had not heard of it would store data that readers then refuse.
-      if (before.servers) {
+      // A new limit must not wait for streams, since it may be the way out of a full account.
+      if (before.servers && Object.keys(policy).some((key) => key !== "maxFile")) {
         await using steward = stewardOf(authority, options);
         await steward.prepare(policy).catch((error: unknown) => {
           throw withHints(explained(authority, error), ["The policy is as it was."]);
@@ -78,6 +81,11 @@ export function withPolicy(command: Command): Command {
       "--unsigned-until <time>",
       "accept unsigned data stored before this time: now, never, or a time",
       untilArgument,
+    )
+    .option(
+      "--max-file <size>",
+      "what the account may store, with each replica: 48Gi, none, or auto for 80% of a cluster's room; at first: auto",
+      maxFileArgument,
     );
 }
 
@@ -86,12 +94,13 @@ export function policyFrom({
   isolated,
   clockSkew,
   unsignedUntil,
+  maxFile,
 }: PolicyOptions): AuthorityPolicy {
   const skewMs = clockSkew === undefined ? undefined : toMs(clockSkew);
-  return defined({ protection, isolated, skewMs, unsignedUntil });
+  return defined({ protection, isolated, skewMs, unsignedUntil, maxFile });
 }
 
-export function policyFacts({ trust }: State) {
+export function policyFacts({ trust, operator }: State) {
   const { mesh, isolated, skewMs, epochs, rules } = trust.directory;
   const { protection, scopes } = trust.policy;
   return {
@@ -102,6 +111,7 @@ export function policyFacts({ trust }: State) {
     skewMs,
     unsignedUntil: rules["*"]!.since,
     epoch: epochs.length - 1,
+    ...defined({ maxFile: operator?.maxFile }),
   };
 }
 
@@ -116,10 +126,23 @@ export function policyText(state: State): string {
     ...Object.entries(scopes).map(
       ([scope, level]) => `The contract of ${scope} asks for ${level}.`,
     ),
+    ...limitText(state),
     ...(unsignedUntil > 0
       ? [`What is stored before ${new Date(unsignedUntil).toISOString()} needs no signature.`]
       : []),
   ].join("\n");
+}
+
+function limitText({ operator }: State): string[] {
+  if (operator?.maxFile === "auto") return ["In a cluster, the account may fill 80% of the brokers."];
+  const bytes = operator?.maxFile;
+  return typeof bytes === "number" ? [`The account may store ${formatBytes(bytes)}.`] : [];
+}
+
+function maxFileArgument(text: string): AuthorityPolicy["maxFile"] {
+  const value = text === "auto" || text === "none" ? text : parseSize(text);
+  if (value === undefined) throw new InvalidArgumentError("Use a size such as 48Gi, auto or none.");
+  return value;
 }
 
 function endsIsolation(before: AuthorityPolicy["isolated"], now = before): boolean {

@@ -1,6 +1,6 @@
 import type { JetStreamReport } from "@plexus/mesh";
 import { formatBytes } from "../terminal/bytes.ts";
-import { okOrWarn, type Check } from "./check.ts";
+import { notChecked, okOrWarn, type Check } from "./check.ts";
 
 /** The streams of a mesh, by the feature that needs them. Each bucket, shared state, journal and durable topic adds one more. */
 const STREAMS = {
@@ -47,6 +47,26 @@ export function accountChecks(
     consumerCheck(account.maxConsumers, apiLevel, use),
     ...full,
   ];
+}
+
+/** Checks that a cluster's account is full before its brokers are, which then could not prune. */
+export function accountLimitChecks(
+  { account, servers }: JetStreamReport,
+  ofBroker: number | undefined,
+): Check[] {
+  if (account === undefined || servers === 1) return [];
+  const check = "account limit";
+  const { limit } = account.file;
+  if (limit < Infinity && ofBroker === undefined)
+    return [notChecked(check, "Name the brokers' monitoring endpoint with --monitor.")];
+  const room = account.copies * (ofBroker ?? Infinity);
+  const detail =
+    limit < room
+      ? `${formatBytes(limit)}, so the account is full before the brokers are`
+      : "none below the brokers' own, and a cluster of full brokers cannot prune";
+  const size = ofBroker === undefined ? "" : ` (${Math.floor(0.8 * room)})`;
+  const remedy = `With an authority, run plexus auth policy --max-file auto. Otherwise set max_file of a named account to 80 % of ${account.copies} times max_file_store${size}.`;
+  return [okOrWarn(check, limit < room, detail, remedy)];
 }
 
 type Account = NonNullable<JetStreamReport["account"]>;

@@ -1,6 +1,6 @@
 import type { BrokerReport, JetStreamReport, ShortStream } from "@plexus/mesh";
 import { okOrWarn, type Check } from "./check.ts";
-import { accountChecks } from "./account.ts";
+import { accountChecks, accountLimitChecks } from "./account.ts";
 import { durabilityCheck } from "./durability.ts";
 import type { JetStreamSettings } from "./settings.ts";
 
@@ -54,6 +54,7 @@ export function jetstreamChecks(
     })),
     ...(jetstream.unfinishedPrune ? [UNFINISHED_PRUNE] : []),
     ...(report.cluster === undefined ? [] : [replicaCheck(jetstream.servers, short)]),
+    ...(report.cluster === undefined ? [] : accountLimitChecks(jetstream, settings?.max_storage)),
     skewCheck(jetstream),
     durabilityCheck(report, jetstream, settings),
   ];

@@ -15,14 +15,18 @@ import {
 } from "@plexus/core";
 import { renderConfig, localUser, type BrokerConfig } from "@plexus/local";
 import { createSeed } from "@plexus/mesh/accounts";
+import { checkMaxFile } from "./account-limit.ts";
 import { brokerConfig, newOperator } from "./claims.ts";
 import { FILES, Folder } from "./folder.ts";
 import { renewable, revoke, writeCredentials } from "./principals.ts";
 import { addKey, dropOldKeys, nameOf, type Key } from "./rotation.ts";
-import { OWN_PRINCIPAL, invalid, principalIn, roleIn, statusOf, type State } from "./state.ts";
+import { OWN_PRINCIPAL, invalid, principalIn, roleIn, statusOf, type MaxFile, type State } from "./state.ts";
 
 /** The trust settings that apply to the whole mesh. */
-export type AuthorityPolicy = Omit<TrustSettings, "roles" | "scopes">;
+export type AuthorityPolicy = Omit<TrustSettings, "roles" | "scopes"> & {
+  /** The account's `max_file`. At first `"auto"`, which each push sets below the limits of a cluster's brokers. */
+  readonly maxFile?: MaxFile;
+};
 
 export interface InitOptions extends AuthorityPolicy {
   readonly mesh: string;
@@ -71,6 +75,7 @@ export class Authority {
       changes: [],
       inForce: false,
     };
+    putMaxFile(state, policy.maxFile ?? (external ? undefined : "auto"));
     putRoles(state, [ADMIN, ...roles]);
     const folder = new Folder(path);
     folder.prepare();
@@ -131,6 +136,7 @@ export class Authority {
   setPolicy(policy: AuthorityPolicy, overlapMs?: number): Promise<void> {
     return this.#change((state) => {
       const { isolated, mesh } = state.trust.directory;
+      putMaxFile(state, policy.maxFile);
       state.trust.configure(policy, overlapMs);
       // Reissue the credentials, because each process reads the mesh's isolation layout from its credentials file.
       if (!isDeepStrictEqual(isolated, state.trust.directory.isolated))
@@ -215,6 +221,12 @@ function admit(
   });
   writeCredentials(folder, state, principal);
   return path;
+}
+
+function putMaxFile({ operator }: State, maxFile: MaxFile | undefined): void {
+  if (maxFile === undefined) return;
+  if (!operator) throw invalid("The broker's accounts are managed elsewhere. Set max_file there.");
+  operator.maxFile = checkMaxFile(maxFile);
 }
 
 function putRoles(state: State, roles: readonly Role[]): RoleChange[] {

@@ -63,7 +63,8 @@ export function systemJwt({ keys, system, jwt }: Operator): string {
   );
 }
 
-export function accountJwt(state: State, { keys, account, sentAt }: Operator): string {
+export function accountJwt(state: State, operator: Operator): string {
+  const { keys, account, sentAt, limitBytes: disk_storage = -1 } = operator;
   const signing_keys = state.roles.flatMap(({ role, seeds }) => {
     const template = { ...userPermissions(state, role, ANY_PRINCIPAL), ...NO_LIMITS.user };
     return seeds.map((seed) => ({
@@ -78,7 +79,7 @@ export function accountJwt(state: State, { keys, account, sentAt }: Operator): s
     { sub: account, name: state.trust.directory.mesh, iat: sentAt },
     {
       type: "account",
-      limits: { ...NO_LIMITS.account, ...NO_LIMITS.storage, disallow_bearer: true },
+      limits: { ...NO_LIMITS.account, ...NO_LIMITS.storage, disk_storage, disallow_bearer: true },
       signing_keys,
       revocations: Object.fromEntries(state.revoked.map(({ key }) => [key, END_OF_TIME_S])),
     },

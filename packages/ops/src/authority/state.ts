@@ -3,6 +3,9 @@ import { MeshError, didYouMean, quote, type Role, type TrustAuthority } from "@p
 /** The principal as which the authority itself joins the mesh. */
 export const OWN_PRINCIPAL = "authority";
 
+/** What the mesh's account may store: bytes with each replica counted, four fifths of a cluster's room, or no limit. */
+export type MaxFile = number | "auto" | "none";
+
 /** The whole state of an authority, including secret keys. Lists of keys are ordered oldest first. */
 export interface State {
   readonly format: 1;
@@ -33,6 +36,10 @@ export interface Operator {
   readonly account: string;
   /** The `iat` of the mesh's account JWT that this authority last sent. */
   sentAt: number;
+  /** Absent in an authority from before 0.8.0, which has no limit. */
+  maxFile?: MaxFile;
+  /** The limit in bytes that `maxFile` has come to at the last push. */
+  limitBytes?: number | undefined;
   /** The directory in which each server stores the accounts. */
   readonly resolverDir: string;
 }

@@ -9,6 +9,7 @@ import {
   type Mesh,
 } from "@plexus/mesh";
 import { SystemAccount, issuedAt } from "@plexus/mesh/accounts";
+import { accountLimit } from "./account-limit.ts";
 import type { Authority, AuthorityPolicy } from "./authority.ts";
 import {
   accountJwt,
@@ -151,6 +152,7 @@ export class Steward implements AsyncDisposable {
         "Another copy of this authority has changed the broker since. Use that copy; `plexus auth push --force` undoes its changes, revocations included.";
       throw new MeshError("CONFLICT", text, { retryable: false });
     }
+    operator.limitBytes = await accountLimit(system, operator.maxFile);
     if (stored !== accountJwt(state, operator)) {
       operator.sentAt = Math.max(laterThan(stored), operator.sentAt + 1);
       this.#authority.folder.save(state);

@@ -9,6 +9,10 @@ interface Answer<T> {
 }
 
 interface Varz {
+  readonly jetstream?: {
+    readonly config?: { readonly max_storage: number };
+    readonly meta?: { readonly cluster_size: number };
+  };
   readonly trusted_operators_claim?: { nats?: { signing_keys?: string[] } }[];
 }
 
@@ -62,6 +66,16 @@ export class SystemAccount implements AsyncDisposable {
         (data?.trusted_operators_claim ?? []).flatMap(({ nats }) => nats?.signing_keys ?? []),
       ]),
     );
+  }
+
+  /** The number of servers that store streams, and the smallest `max_file_store` of those that answer. */
+  async stores(): Promise<{ servers: number; leastBytes: number }> {
+    const answers = await this.#askAll<Varz>("$SYS.REQ.SERVER.PING.VARZ", "");
+    const stores = answers.flatMap(({ data }) => (data?.jetstream?.config ? data.jetstream : []));
+    return {
+      servers: Math.max(stores.length, ...stores.map(({ meta }) => meta?.cluster_size ?? 0)),
+      leastBytes: Math.min(...stores.map(({ config }) => config!.max_storage)),
+    };
   }
 
   [Symbol.asyncDispose](): Promise<void> {

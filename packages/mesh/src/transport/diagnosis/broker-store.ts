@@ -1,6 +1,7 @@
 import { StorageType, type StreamInfo } from "@nats-io/jetstream";
 import { fromEnvironment, wrongVariable } from "../../base/environment.ts";
 import type { Logger } from "../../base/log.ts";
+import { parseSize } from "./size.ts";
 import type { StoreUse } from "./store-use.ts";
 
 const VARIABLE = "PLEXUS_MAX_FILE_STORE";
@@ -23,7 +24,8 @@ export class BrokerStore {
     const text = fromEnvironment(VARIABLE);
     if (text === undefined || text === "-1") return; // with -1, a broker chooses its own limit
     if (/^https?:/.test(text) && URL.canParse(text)) this.#settingsUrl = new URL("/varz", text);
-    else this.#limit = bytesOf(text);
+    else if (parseSize(text)) this.#limit = parseSize(text)!;
+    else throw wrongVariable(VARIABLE, text, "a size such as 20Gi, or a URL such as http://nats:8222");
   }
 
   /** Returns one row, or none while the limit is unknown. @param streams all streams of the account, including those of other meshes */
@@ -53,13 +55,4 @@ export class BrokerStore {
       this.#hasWarned = true;
     }
   }
-}
-
-/** Reads a size as nats-server does: `G` is a power of 1000, and `GB`, `Gi` and `GiB` are powers of 1024. */
-function bytesOf(text: string): number {
-  const [, count, unit, binary] =
-    /^([1-9]\d*)(?:([kmgtp])(b|ib?)?)?$/.exec(text.toLowerCase()) ?? [];
-  if (count === undefined)
-    throw wrongVariable(VARIABLE, text, "a size such as 20Gi, or a URL such as http://nats:8222");
-  return Number(count) * (binary ? 1_024 : 1_000) ** (unit ? "kmgtp".indexOf(unit) + 1 : 0);
 }
