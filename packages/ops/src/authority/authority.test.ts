@@ -1,4 +1,6 @@
 import {
+  chmodSync,
+  chownSync,
   cpSync,
   mkdtempSync,
   readFileSync,
@@ -37,6 +39,17 @@ describe("an authority's folder", () => {
     expect(open.filter((file) => file !== "broker.conf")).toEqual([]);
     expect(readFileSync(folder.pathOf("broker.conf"), "utf8")).not.toMatch(/\bS[A-Z2-7]{57}\b/);
     expect(readFileSync(folder.pathOf(".gitignore"), "utf8")).toBe("*\n");
+  });
+
+  test("renews credentials with the owner and the mode that their file has", async () => {
+    const authority = await init("access");
+    const file = await authority.issue("worker", "idle");
+    if (process.getuid?.() === 0) chownSync(file, 1234, 2345);
+    chmodSync(file, 0o640);
+    const { uid, gid, mode, ino } = statSync(file);
+    await authority.issue("worker", "idle");
+    expect(statSync(file)).toMatchObject({ uid, gid, mode });
+    expect(statSync(file).ino).not.toBe(ino);
   });
 
   test("is made once, and not among other files", async () => {

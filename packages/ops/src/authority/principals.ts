@@ -1,4 +1,4 @@
-import { readFileSync, statSync } from "node:fs";
+import { chmodSync, chownSync, readFileSync, statSync, type Stats } from "node:fs";
 import { newUser, publicKeyOf } from "./claims.ts";
 import type { Folder } from "./folder.ts";
 import {
@@ -17,11 +17,27 @@ const PASSING_MS = 600_000;
 /** Issues additional credentials for a principal. Saves the state before the file appears, so that every credential can be revoked. */
 export function writeCredentials(folder: Folder, state: State, principal: PrincipalEntry): void {
   const { name, role, expiresAt, file } = principal;
-  assertReplaceable(folder.pathOf(file));
+  const replaced = replaceableAt(folder.pathOf(file));
   const { login, text } = newCredentials(state, name, role, expiresAt);
   principal.logins = [...principal.logins.filter(isRecent), login];
   principal.due = false;
-  folder.write(file, text, { before: () => folder.save(state) });
+  const before = (draft: string): void => {
+    if (replaced) keepAccess(draft, replaced, file);
+    folder.save(state);
+  };
+  folder.write(file, text, { before });
+}
+
+/** Gives new credentials the owner and mode of the former ones, which a process of another user may be reading. */
+function keepAccess(draft: string, { uid, gid, mode }: Stats, file: string): void {
+  const own = statSync(draft);
+  try {
+    if (own.uid !== uid || own.gid !== gid) chownSync(draft, uid, gid);
+    chmodSync(draft, mode & 0o777);
+  } catch {
+    const text = `This user may not give ${file} back to its owner. Run: chown ${uid}:${gid} and chmod ${(mode & 0o777).toString(8)} on it.`;
+    process.emitWarning(text, "PlexusWarning");
+  }
 }
 
 /** Short-lived credentials that never leave this process. */
@@ -71,10 +87,12 @@ function isRecent({ expiresAt = Infinity }: Login): boolean {
   return expiresAt + KEEP_EXPIRED_MS > Date.now();
 }
 
-function assertReplaceable(path: string): void {
+/** The credentials file at a path, if there is one. Throws `INVALID_INPUT` if something else is there. */
+function replaceableAt(path: string): Stats | undefined {
   const found = statSync(path, { throwIfNoEntry: false });
-  if (found === undefined) return;
-  if (found.isFile() && /^$|-BEGIN PLEXUS IDENTITY-/.test(readFileSync(path, "utf8"))) return;
+  // The mode of an empty file, such as one of `touch`, was not chosen for a secret.
+  if (found === undefined || (found.isFile() && found.size === 0)) return undefined;
+  if (found.isFile() && readFileSync(path, "utf8").includes("-BEGIN PLEXUS IDENTITY-")) return found;
   throw invalid(
     `${path} exists and holds no credentials of Plexus. Remove it, or name another file.`,
   );
