@@ -17,7 +17,7 @@ export { AUTOSCALER, Records, describePin } from "./scaling/records.ts";
 export { simulate } from "./scaling/simulation.ts";
 export type { AuthorityPolicy, InitOptions, IssueOptions } from "./authority/authority.ts";
 export type { Key } from "./authority/rotation.ts";
-export type { PrincipalEntry, State } from "./authority/state.ts";
+export type { MaxFile, PrincipalEntry, State } from "./authority/state.ts";
 export type { Pushed, StewardOptions } from "./authority/steward.ts";
 export type { AutoscalerOptions, ScalingEvent } from "./scaling/autoscaler.ts";
 export type { Driver, Replicas } from "./scaling/drivers/driver.ts";

@@ -134,7 +134,8 @@ export function policyText(state: State): string {
 }
 
 function limitText({ operator }: State): string[] {
-  if (operator?.maxFile === "auto") return ["In a cluster, the account may fill 80% of the brokers."];
+  if (operator?.maxFile === "auto")
+    return ["In a cluster, the account may fill 80% of the brokers."];
   const bytes = operator?.maxFile;
   return typeof bytes === "number" ? [`The account may store ${formatBytes(bytes)}.`] : [];
 }

@@ -17,7 +17,10 @@ export async function deadLetterChecks(mesh: Mesh): Promise<Check[]> {
   };
   let letters;
   try {
-    letters = await raceSignal(mesh.tasks.deadLetters.list({ limit: MOST_READ, signal, onPartial }), signal);
+    letters = await raceSignal(
+      mesh.tasks.deadLetters.list({ limit: MOST_READ, signal, onPartial }),
+      signal,
+    );
   } catch (error) {
     // The list of listeners leaves out, without an error, the agents whose tasks are refused.
     return [notChecked(isMeshError(error, "UNAUTHORIZED") ? `${check}, listeners` : check, error)];

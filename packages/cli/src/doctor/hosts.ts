@@ -10,7 +10,8 @@ import { joinMesh } from "../arguments/mesh-options.ts";
 const MOST_NAMED = 10;
 const STALL_REMEDY =
   "Remove the cause, and the host continues by itself. If the broker is healthy and has room, restart the host.";
-const OF_MESH = "Its hosts, waiting runs, dead letters, listeners and store need a member of the mesh.";
+const OF_MESH =
+  "Its hosts, waiting runs, dead letters, listeners and store need a member of the mesh.";
 const quiet = (): void => undefined;
 
 /** Reports the running hosts' refusals by the broker and stalls, which each publishes in the registry, and runs they cannot continue. */

@@ -13,10 +13,13 @@ test.each([
   [3, 7, 7],
   [3, "none", undefined],
   [3, undefined, undefined],
-] as const)("%d brokers of 1000 bytes with %s get the limit %s", async (servers, maxFile, limit) => {
-  const stores = async () => ({ servers, leastBytes: 1_000 });
-  expect(await accountLimit({ stores }, maxFile)).toBe(limit);
-});
+] as const)(
+  "%d brokers of 1000 bytes with %s get the limit %s",
+  async (servers, maxFile, limit) => {
+    const stores = async () => ({ servers, leastBytes: 1_000 });
+    expect(await accountLimit({ stores }, maxFile)).toBe(limit);
+  },
+);
 
 test("a cluster of a new authority refuses writes while it can still prune", async () => {
   const config = { jetstream: { max_file_store: 10 * 2 ** 20 } };

@@ -20,7 +20,15 @@ import { brokerConfig, newOperator } from "./claims.ts";
 import { FILES, Folder } from "./folder.ts";
 import { renewable, revoke, writeCredentials } from "./principals.ts";
 import { addKey, dropOldKeys, nameOf, type Key } from "./rotation.ts";
-import { OWN_PRINCIPAL, invalid, principalIn, roleIn, statusOf, type MaxFile, type State } from "./state.ts";
+import {
+  OWN_PRINCIPAL,
+  invalid,
+  principalIn,
+  roleIn,
+  statusOf,
+  type MaxFile,
+  type State,
+} from "./state.ts";
 
 /** The trust settings that apply to the whole mesh. */
 export type AuthorityPolicy = Omit<TrustSettings, "roles" | "scopes"> & {

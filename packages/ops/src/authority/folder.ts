@@ -93,7 +93,11 @@ export class Folder {
    * Writes a file atomically: readers see the old or the new contents, even after a crash.
    * @param before runs once the contents are on disk, before a reader can see them
    */
-  write(file: string, text: string, { mode = 0o600, before = (_draft: string): void => undefined } = {}): void {
+  write(
+    file: string,
+    text: string,
+    { mode = 0o600, before = (_draft: string): void => undefined } = {},
+  ): void {
     const path = this.pathOf(file);
     const draft = join(dirname(path), `.${randomUUID()}.draft`);
     mkdirSync(dirname(path), { recursive: true, mode: 0o700 });

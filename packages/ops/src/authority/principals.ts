@@ -92,7 +92,8 @@ function replaceableAt(path: string): Stats | undefined {
   const found = statSync(path, { throwIfNoEntry: false });
   // The mode of an empty file, such as one of `touch`, was not chosen for a secret.
   if (found === undefined || (found.isFile() && found.size === 0)) return undefined;
-  if (found.isFile() && readFileSync(path, "utf8").includes("-BEGIN PLEXUS IDENTITY-")) return found;
+  if (found.isFile() && readFileSync(path, "utf8").includes("-BEGIN PLEXUS IDENTITY-"))
+    return found;
   throw invalid(
     `${path} exists and holds no credentials of Plexus. Remove it, or name another file.`,
   );

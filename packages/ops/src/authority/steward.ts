@@ -152,12 +152,12 @@ export class Steward implements AsyncDisposable {
         "Another copy of this authority has changed the broker since. Use that copy; `plexus auth push --force` undoes its changes, revocations included.";
       throw new MeshError("CONFLICT", text, { retryable: false });
     }
+    await system.update(systemJwt(operator));
     operator.limitBytes = await accountLimit(system, operator.maxFile);
     if (stored !== accountJwt(state, operator)) {
       operator.sentAt = Math.max(laterThan(stored), operator.sentAt + 1);
       this.#authority.folder.save(state);
     }
-    await system.update(systemJwt(operator));
     const servers = await system.update(accountJwt(state, operator));
     // Make the servers load the account now. They load it on first use, and report that it has no JetStream in the meantime.
     await system.users(operator.account);

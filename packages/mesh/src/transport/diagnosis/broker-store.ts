@@ -25,7 +25,8 @@ export class BrokerStore {
     if (text === undefined || text === "-1") return; // with -1, a broker chooses its own limit
     if (/^https?:/.test(text) && URL.canParse(text)) this.#settingsUrl = new URL("/varz", text);
     else if (parseSize(text)) this.#limit = parseSize(text)!;
-    else throw wrongVariable(VARIABLE, text, "a size such as 20Gi, or a URL such as http://nats:8222");
+    else
+      throw wrongVariable(VARIABLE, text, "a size such as 20Gi, or a URL such as http://nats:8222");
   }
 
   /** Returns one row, or none while the limit is unknown. @param streams all streams of the account, including those of other meshes */
