@@ -154,13 +154,9 @@ export class Hosting {
     const begin = async (): Promise<void> => {
       host.entered = true;
       if (tasks === undefined) return;
-      host.tasks = await tasks.work({
-        ...work,
-        held: context.lifelines.tasksOf(info.instance),
-        drained: async (agoMs) => {
-          if (host.draining) await context.registry.reportDrained(info, agoMs);
-        },
-      });
+      const held = context.lifelines.tasksOf(info.instance);
+      const drained = (ms: number) => host.draining && context.registry.reportDrained(info, ms);
+      host.tasks = await tasks.work({ ...work, held, drained });
       if (host.draining) await host.tasks.drain(); // a drain that began meanwhile has missed this worker
       for (const listener of listeners) await listener.open();
     };

@@ -53,7 +53,7 @@ export interface TaskHost {
   readonly drainLimits: DrainLimits;
   readonly held: HeldTasks | undefined;
   /** Called when a drain has returned every task. @param agoMs how long ago it stopped fetching */
-  drained(agoMs: number): Promise<void>;
+  drained(agoMs: number): Promise<void> | false;
 }
 
 const onRefresh = ticker(10_000); // discovers the task queues whose announcement was missed
