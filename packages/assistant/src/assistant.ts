@@ -1,6 +1,7 @@
 import {
   assistantContract,
   checkPromptOptions,
+  declaredTools,
   didYouMean,
   isToken,
   type ConversationAddress,
@@ -260,7 +261,9 @@ export function assistant<
     "tools is a list such as [lookup, refund], a record of tools, or a function that returns one.",
   );
   checkJobOptions(name, spec);
-  const hasJobs = hasBackground(readToolList(name, tools)) || spec.reminders;
+  const list = readToolList(name, tools);
+  for (const own of list.own) declaredTools.approvals.delete(own.name);
+  const hasJobs = hasBackground(list) || spec.reminders;
   const { version } = spec;
   assert(
     version === undefined || typeof version === "function" || isVersion(version),
