@@ -70,6 +70,8 @@ export const RULES: Readonly<Record<RuleName, Rule>> = {
   election: {
     when: "The brokers elect a leader.",
     work: "waits, and repeats no model call",
+    exception:
+      "An operation that may have taken effect, and that has no id or key, fails the work if Plexus cannot learn its outcome in time.",
     long: true,
     async check(cell) {
       await cell.host("a", { hasty: true, budgets: { mesh: { usd: 100 } } });

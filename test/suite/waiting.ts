@@ -34,6 +34,8 @@ export const WAITING = [
   "services/shared",
   "e2e/leases",
   "jetstream/quorum",
+  "e2e/hanging-brokers",
+  "e2e/silent-models",
   "entities/entity",
   "agents/search",
   "streams/replicas",

@@ -4,12 +4,13 @@ import {
   canceledError,
   onAbort,
   raceSignal,
+  runningHandler,
   toMs,
   type Duration,
 } from "@plexus/core";
 import { nowMs } from "../base/clock.ts";
 import type { Quorum } from "../transport/jetstream/quorum.ts";
-import type { Scope } from "./handler-context.ts";
+import { currentScope, type Scope } from "./handler-context.ts";
 
 /** The timeout and abort signal of an operation. */
 export interface DeadlineOptions {
@@ -20,30 +21,48 @@ export interface DeadlineOptions {
 
 const DEFAULT_MS = 30_000; // a cluster that has lost a broker may need 10 s to elect new leaders
 
-/** The time limit of one operation across all its attempts. Its `signal` fires on timeout or abort. Disposing clears the timer. */
+const OF_BROKER = { broker: true };
+
+/** Returns a test of whether the calling code is stored work that is still being executed. */
+export function storedWork(): () => boolean {
+  const [scope, run] = [currentScope(), runningHandler.run()];
+  if (runningHandler.inUnattendedStep()) return () => !run?.signal.aborted;
+  return () => scope?.durable === true && !scope.ended && !scope.canceled;
+}
+
+/**
+ * The time limit of an operation that waits for the broker, across all its attempts. Its `signal`
+ * fires on timeout or abort. Its timeouts postpone stored work. Disposing clears the timer.
+ */
 export class Deadline implements Disposable {
   /** The deadline in monotonic ms. */
   readonly untilMs: number;
+  /** True while the broker may have a write of the operation that it has not confirmed. */
+  isInDoubt = false;
   readonly #what: string;
   readonly #quorum: Quorum;
-  readonly #watch: Disposable | undefined;
+  readonly #isRepeatable: boolean;
   readonly #ended = new AbortController();
-  readonly #timer: NodeJS.Timeout;
   readonly #ignoreCaller: () => void;
+  #watch: Disposable | undefined;
+  #timer: NodeJS.Timeout | undefined;
 
-  constructor(what: string, { timeout, signal }: DeadlineOptions, quorum: Quorum) {
+  /**
+   * @param isRepeatable false if a write would count twice when its work runs again. Stored work
+   *   then outlasts an outage beyond the default timeout, to learn the outcome of that write.
+   */
+  constructor(
+    what: string,
+    { timeout, signal }: DeadlineOptions,
+    quorum: Quorum,
+    isRepeatable = true,
+  ) {
     const ms = timeout === undefined ? DEFAULT_MS : Math.min(toMs(timeout), MAX_TIMER_MS);
     this.#what = what;
     this.#quorum = quorum;
-    this.#watch = quorum.watch(ms);
+    this.#isRepeatable = isRepeatable;
     this.untilMs = nowMs() + ms;
-    this.#timer = setTimeout(
-      () =>
-        this.#ended.abort(
-          new MeshError("TIMEOUT", `${what}: no answer within ${ms} ms.${quorum.reason}`),
-        ),
-      ms,
-    );
+    this.#start(ms, isRepeatable || timeout !== undefined ? undefined : storedWork());
     this.#ignoreCaller = onAbort(signal, () => {
       const text = `${what}: the caller gave up.`;
       this.#ended.abort(canceledError(text, { cause: signal?.reason }));
@@ -67,7 +86,19 @@ export class Deadline implements Disposable {
   /** The error for a write that may or may not have been applied. */
   unknownOutcome(): MeshError {
     const text = `${this.#what}: it may or may not be written.${this.#quorum.reason}`;
-    return new MeshError("TIMEOUT", text, { cause: this.signal.reason });
+    const details = this.#isRepeatable ? OF_BROKER : undefined;
+    return new MeshError("TIMEOUT", text, { cause: this.signal.reason, details });
+  }
+
+  #start(ms: number, mayOutlast: (() => boolean) | undefined): void {
+    this.#watch = this.#quorum.watch(ms);
+    this.#timer = setTimeout(() => {
+      this.#watch?.[Symbol.dispose]();
+      if (this.isInDoubt && this.#quorum.isLacking && mayOutlast?.())
+        return this.#start(ms, mayOutlast);
+      const text = `${this.#what}: no answer within ${ms} ms.${this.#quorum.reason}`;
+      this.#ended.abort(new MeshError("TIMEOUT", text, { details: OF_BROKER }));
+    }, ms);
   }
 
   [Symbol.dispose](): void {

@@ -6,6 +6,7 @@ import {
   isMeshError,
   onAbort,
   raceSignal,
+  runningHandler,
   sleep,
   toMs,
   type Write,
@@ -90,12 +91,14 @@ async function runOnce<T>(
 /** Asks the owner for the version that an attempt starts from. Rejects with `TIMEOUT` or `CANCELED`. */
 async function begin(
   reader: WorkspaceReader,
-  { timeout = TIMEOUT, signal }: TransactOptions,
+  { timeout, signal }: TransactOptions,
 ): ReturnType<WorkspaceReader["stat"]> {
-  const ms = Math.min(toMs(timeout), MAX_TIMER_MS);
+  const ms = Math.min(toMs(timeout ?? TIMEOUT), MAX_TIMER_MS);
   const over = new AbortController();
   const late = new MeshError("TIMEOUT", `A transaction: no answer within ${ms} ms.`);
-  const timer = setTimeout(() => over.abort(late), ms);
+  // In stored work, the command's own default timeout outlasts an outage of the brokers.
+  const isPatient = timeout === undefined && (runningHandler.inTask() || runningHandler.inNode());
+  const timer = isPatient ? undefined : setTimeout(() => over.abort(late), ms);
   const stop = onAbort(signal, () => {
     const text = "A transaction: the caller gave up.";
     over.abort(canceledError(text, { cause: signal?.reason }));

@@ -106,14 +106,16 @@ export abstract class RunningProjection {
   ): Promise<void> {
     if (sequence <= this.#reached) return;
     if (this.#failure) throw this.#failure;
-    const name = this.#spec.name;
+    const { name, journals } = this.#spec;
+    const { quorum } = journals.services.runtime;
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     const waiter = { sequence, catchesUp: timeoutMs === undefined, resolve, reject };
     this.#waiting.add(waiter);
     const late = (): void => {
       const text = `Projection ${name} is at ${this.#reached}, not at ${sequence}, after ${timeoutMs} ms.`;
-      reject(new MeshError("TIMEOUT", text));
+      reject(quorum.timeoutError(text));
     };
+    using _ = timeoutMs === undefined ? undefined : quorum.watch(timeoutMs);
     const timer = timeoutMs === undefined ? undefined : setTimeout(late, timeoutMs);
     const ignore = onAbort(signal, () =>
       reject(canceledError(`No longer waiting for ${name}.`, { cause: signal?.reason })),

@@ -222,7 +222,8 @@ export class Leases implements LeaseContext {
     const code = view.revision !== undefined && link.connected ? "TIMEOUT" : "NOT_CONNECTED";
     if (code === "TIMEOUT" && !view.failure && !quorum.reason) return notObtained(code, name, view);
     const text = `Lease ${name}: the broker could not be asked within ${waitMs} ms.${quorum.reason}`;
-    return new MeshError(code, text, { cause: view.failure, retryable: true });
+    const details = code === "TIMEOUT" && quorum.isLacking ? { broker: true } : undefined;
+    return new MeshError(code, text, { cause: view.failure, retryable: true, details });
   }
 }
 

@@ -97,8 +97,9 @@ export class Locks {
     } catch (error) {
       if (error !== deadline.signal.reason || signal.aborted) throw error;
       // The wait in the queue timed out. Name the holder in the error, if the broker answers quickly.
-      const isKnown = await inTime(view.refresh());
-      throw isKnown && view.record !== undefined ? notObtained("TIMEOUT", name, view) : error;
+      if (!(await inTime(view.refresh())) || this.#runtime.quorum.reason) throw error;
+      if (view.record !== undefined) throw notObtained("TIMEOUT", name, view);
+      throw new MeshError("TIMEOUT", (error as Error).message); // the broker is not at fault
     } finally {
       await inTime(place.leave());
     }

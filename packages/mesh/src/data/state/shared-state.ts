@@ -93,6 +93,9 @@ export interface SharedState<S extends z.ZodType> {
   ): Promise<() => void>;
 }
 
+/** A write that depends on the key's value must be made only once. */
+type WriteKind = "once" | "repeatable";
+
 /** One process's access to a shared state. */
 export class StateAccess implements SharedState<z.ZodType> {
   readonly #contract: State;
@@ -119,7 +122,7 @@ export class StateAccess implements SharedState<z.ZodType> {
     options: WriteStateOptions = {},
   ): Promise<StateEntry<unknown>> {
     this.#assertValidValue(value);
-    return (await this.update(key, () => value, options))!;
+    return (await this.#update(key, () => value, options, "repeatable"))!;
   }
 
   async compareAndSwap(
@@ -133,7 +136,7 @@ export class StateAccess implements SharedState<z.ZodType> {
     if (!Number.isSafeInteger(revision) || revision < 0) {
       throw new MeshError("INVALID_INPUT", `${revision} is not a revision.`);
     }
-    return this.#writing(key, options, async (deadline, writer) => {
+    return this.#writing(key, options, "once", async (deadline, writer) => {
       const base = await this.#expect(key, revision, deadline, writer);
       const attempt =
         presentRevision(base) === revision
@@ -149,7 +152,16 @@ export class StateAccess implements SharedState<z.ZodType> {
     change: (value: unknown) => unknown,
     options: WriteStateOptions = {},
   ): Promise<StateEntry<unknown> | undefined> {
-    return this.#writing(key, options, async (deadline, writer) => {
+    return this.#update(key, change, options, "once");
+  }
+
+  #update(
+    key: string,
+    change: (value: unknown) => unknown,
+    options: WriteStateOptions,
+    kind: WriteKind,
+  ): Promise<StateEntry<unknown> | undefined> {
+    return this.#writing(key, options, kind, async (deadline, writer) => {
       let base = this.#parts.replica.get(key) ?? (await writer.read(key, deadline));
       for (let attempt = 1; ; attempt++) {
         // The loop repeats only if another process wrote first.
@@ -186,7 +198,7 @@ export class StateAccess implements SharedState<z.ZodType> {
     const note = (value: unknown): undefined => {
       present = value !== undefined;
     };
-    await this.update(key, note, options);
+    await this.#update(key, note, options, "repeatable");
     return present;
   }
 
@@ -219,10 +231,12 @@ export class StateAccess implements SharedState<z.ZodType> {
   #writing<T>(
     key: string,
     options: WriteStateOptions,
+    kind: WriteKind,
     work: (deadline: Deadline, writer: StateWriter) => Promise<T>,
   ): Promise<T> {
     const { writer, quorum } = this.#parts;
-    const deadline = new Deadline(`State ${this.#contract.name}, key ${key}`, options, quorum);
+    const what = `State ${this.#contract.name}, key ${key}`;
+    const deadline = new Deadline(what, options, quorum, kind === "repeatable");
     const done = writer.inTurn(key, async () => {
       const { checking } = this.#parts.store.history;
       if (checking) await deadline.race(checking); // the state's local copy may hold writes that the broker has lost

@@ -95,6 +95,7 @@ export class StateWriter {
       past: carriedOver(base, client),
     };
     const attempt = await this.#land(record, base?.revision ?? 0, deadline);
+    deadline.isInDoubt = false;
     this.#options.ended(attempt);
     return attempt;
   }
@@ -120,6 +121,7 @@ export class StateWriter {
       if (deadline.signal.aborted)
         throw doubtful ? deadline.unknownOutcome() : deadline.signal.reason;
       try {
+        deadline.isInDoubt = true;
         const revision = await deadline.race(this.#store.write(record, expected));
         return landed(record, revision);
       } catch (error) {
@@ -135,6 +137,7 @@ export class StateWriter {
         }
         if (!isTransientWriteError(error) || this.#runtime.link.closed) throw error;
         doubtful ||= !isUnsent(error);
+        deadline.isInDoubt = doubtful;
         await untilConnected(this.#runtime, PAUSE_MS);
         const { refusal } = this.#runtime.link;
         if (refusal) throw doubtful ? deadline.unknownOutcome() : refusal;

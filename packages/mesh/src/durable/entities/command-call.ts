@@ -19,6 +19,7 @@ import {
   type OpenSpan,
   validate,
 } from "@plexus/core";
+import { storedWork } from "../../runtime/deadline.ts";
 import { nowMs, nowUs } from "../../base/clock.ts";
 import { currentScope, type Scope, outgoingTrace } from "../../runtime/handler-context.ts";
 import { depthBelow } from "../../runtime/chains/chain-rules.ts";
@@ -62,6 +63,8 @@ export class EntityCall implements Pending {
   readonly #limitMs: number;
   readonly #tools = enclosingWaiter();
   readonly #inUnattendedStep = runningHandler.inUnattendedStep();
+  readonly #isStored = storedWork();
+  #hasOutlasted = false;
   readonly #scope: Scope | undefined;
   readonly #span: OpenSpan | undefined;
   readonly #trace: string;
@@ -171,7 +174,8 @@ export class EntityCall implements Pending {
       if (envelope.kind === KINDS.error) {
         const error = fromWireError(value);
         if (error.code === "OVERLOADED" && this.#options.isLastTry?.()) this.#abandon();
-        if (isMoved(error)) this.#turnedAway(error);
+        const isOfEarlierSend = this.#hasOutlasted && error.code === "DEADLINE_EXCEEDED";
+        if (isMoved(error) || isOfEarlierSend) this.#turnedAway(error);
         else this.#fail(error);
         return;
       }
@@ -221,21 +225,28 @@ export class EntityCall implements Pending {
       if (this.#finalDeadlineMs - nowMs() < LAST_MS) runtime.quorum.check();
       if (!this.#delivery.arrived) warnOfNoHost(this.#route);
     }
+    if (nowMs() >= this.#finalDeadlineMs && runtime.quorum.isLacking) this.#outlast();
     if (nowMs() < this.#finalDeadlineMs) return this.#send();
     // Only an upload waits without a reply. A silent owner may have queued any other command, which a cancel must still find.
     if (this.#offer && this.#options.isLastTry?.()) this.#abandon();
     else sendControl(runtime, this.#partition, "cancel", this.id);
     const waited = Math.round(this.#finalDeadlineMs - this.#startedMs);
+    const isUnsent = !this.#delivery.arrived && !this.#delivery.mayBeArriving;
+    const retryable =
+      this.#isRepeatable || (isUnsent && !this.#route.makesOwnIds && this.#isStored());
     if (!runtime.link.connected) {
-      this.#fail(
-        new MeshError("NOT_CONNECTED", `${this.#what}: no broker for ${waited} ms.`, {
-          retryable: false,
-        }),
-      );
-    } else {
-      const text = `${this.#what} did not answer within ${waited} ms.${runtime.quorum.reason}`;
-      this.#fail(this.#reportAbsence(waited) ?? new MeshError("TIMEOUT", text));
+      const text = `${this.#what}: no broker for ${waited} ms.`;
+      return this.#fail(new MeshError("NOT_CONNECTED", text, { retryable }));
     }
+    const text = `${this.#what} did not answer within ${waited} ms.`;
+    this.#fail(this.#reportAbsence(waited) ?? runtime.quorum.timeoutError(text, retryable));
+  }
+
+  /** Stored work restarts a default timeout, because its next execution might use another id. */
+  #outlast(): void {
+    if ((this.#options.timeout ?? this.#route.timeoutMs) !== undefined || !this.#isStored()) return;
+    this.#hasOutlasted = true;
+    this.#finalDeadlineMs = Math.min(nowMs() + silence.ms, this.#scope?.deadlineMs ?? Infinity);
   }
 
   failIfHostless(): MeshError | undefined {

@@ -91,9 +91,18 @@ export class Handle implements TaskHandle {
   /** The task's capability, or undefined if this process does not have the contract. */
   readonly #capability: Capability | undefined;
   #fresh: boolean;
+  /** True if the code that has submitted the task would submit another one if it ran again. */
+  readonly #isUnkeyed: boolean;
 
   /** @param fresh whether the task was just submitted, so that there is no need to look up its result yet */
-  constructor(owner: HandleOwner, id: string, fresh: boolean, capability?: Capability) {
+  constructor(
+    owner: HandleOwner,
+    id: string,
+    fresh: boolean,
+    capability?: Capability,
+    isUnkeyed = false,
+  ) {
+    this.#isUnkeyed = isUnkeyed;
     this.#capability = capability;
     this.#owner = owner;
     this.id = id;
@@ -198,7 +207,7 @@ export class Handle implements TaskHandle {
     const stopRenewing = renewWhileReceiving(services.runtime, this.id);
     const end = (): void => {
       stopRenewing?.();
-      checking?.[Symbol.dispose]();
+      checking[Symbol.dispose]();
       clearTimeout(timer);
       signal?.removeEventListener("abort", abort);
       unbind?.();
@@ -222,10 +231,11 @@ export class Handle implements TaskHandle {
         }),
       );
     const timer = setTimeout(() => {
-      const text = `No result of task ${this.id} has come within ${waitMs} ms. The task continues unless it has ended.${quorum.reason}`;
+      const text = `No result of task ${this.id} has come within ${waitMs} ms. The task continues unless it has ended.`;
+      const { message, details } = quorum.timeoutError(text, !this.#isUnkeyed);
       end();
       void absentAgentOf(services, this.id).then((why) =>
-        listener.unknown(new MeshError("TIMEOUT", text + why)),
+        listener.unknown(new MeshError("TIMEOUT", message + why, { details })),
       );
     }, waitMs);
     const fresh = this.#fresh;

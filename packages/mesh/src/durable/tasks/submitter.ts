@@ -158,7 +158,7 @@ export class TaskSubmitter implements HandleOwner {
         details: { id: found?.id ?? id },
       });
       currentScope()?.ledger?.sent("task", task.name, found?.id ?? id);
-      const handle = new Handle(this, found?.id ?? id, !found, capability);
+      const handle = new Handle(this, found?.id ?? id, !found, capability, key === undefined);
       if (found) handle.found = found.result ? finalState(readResult(found.result)) : "open";
       return handle;
     };

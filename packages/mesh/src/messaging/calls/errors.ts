@@ -77,3 +77,17 @@ export function noBrokerError({ agent, name }: Route, waitedMs: number): MeshErr
     `${agent}.${name}: no broker for ${waitedMs} ms; it was not sent.`,
   );
 }
+
+/** Checks the broker shortly before a call's timeout, until the returned function is called. */
+export function watchBroker({ runtime }: Route, timeoutMs: number): () => void {
+  const watch = runtime.quorum.watch(timeoutMs);
+  return () => watch[Symbol.dispose]();
+}
+
+/** The timeout of a call. Only an idempotent call may be made again after a broker's outage. */
+export function unanswered(route: Route, waitedMs: number, isHurried: boolean): MeshError {
+  const { agent, name, capability, runtime } = route;
+  const why = isHurried ? ": the handler that calls it has no more time" : "";
+  const text = `${agent}.${name} did not answer within ${waitedMs} ms${why}.`;
+  return runtime.quorum.timeoutError(text, capability.idempotent === true);
+}

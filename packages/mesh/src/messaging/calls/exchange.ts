@@ -7,7 +7,7 @@ import type { CallOutcome } from "../../runtime/health.ts";
 import type { Pending } from "../../runtime/inbox.ts";
 import { isRenewal } from "../../runtime/chains/renewal.ts";
 import { LOST_REASONS, canceledCall, lostError, noBrokerError } from "./errors.ts";
-import { noInstance, whyUnsent } from "./errors.ts";
+import { noInstance, unanswered, watchBroker, whyUnsent } from "./errors.ts";
 import { whenInstanceReturns } from "./instance-return.ts";
 import { CallRequest } from "./request.ts";
 import { badAnswer, checkOutput, mayDoBetter, type CallOptions, type Route } from "./route.ts";
@@ -77,6 +77,8 @@ export abstract class Exchange implements Pending {
   depart(lineage: Heritage | undefined): void {
     if (this.settled) return;
     this.request.lineage = lineage;
+    if (this.route.capability.idempotent && this.request.scope?.durable)
+      this.onSettled(watchBroker(this.route, this.#dueMs - nowMs()));
     if (this.#dueMs <= this.startedMs) this.timeout();
     else this.#attempt();
   }
@@ -240,9 +242,7 @@ export abstract class Exchange implements Pending {
 
   /** The error for a request that reached its deadline or its idle timeout. */
   protected timeoutError(waitedMs: number): MeshError {
-    const { agent, name } = this.route;
-    const why = this.request.hurried ? ": the handler that calls it has no more time" : "";
-    return new MeshError("TIMEOUT", `${agent}.${name} did not answer within ${waitedMs} ms${why}.`);
+    return unanswered(this.route, waitedMs, this.request.hurried);
   }
 
   /** Checks the final answer; may be refined by streams. */
