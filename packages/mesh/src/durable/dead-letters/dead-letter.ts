@@ -20,11 +20,12 @@ import {
   STACK,
   handlesOf,
   parseHistory,
+  measuredDeadlineOf,
   taskFields,
   type FailedAttempt,
 } from "../tasks/message.ts";
 import { envelopeBytes, lastingLineage, readEnvelope } from "../../runtime/stored-envelope.ts";
-import { nowUs } from "../../base/clock.ts";
+import { nowMs, nowUs } from "../../base/clock.ts";
 import { keyedId } from "../tasks/keyed-task.ts";
 import { OWN_LANE } from "../tasks/placement.ts";
 import { inWords, keyOf } from "../../runtime/encrypted-task.ts";
@@ -184,17 +185,16 @@ function contents(
 }
 
 /** Builds the message with which a dead letter is queued again. Drops an expired deadline, since a retry asks for the work anyway. */
-export function firstAttempt(letter: StoredMessage): Uint8Array {
+export async function firstAttempt(
+  letter: StoredMessage,
+  { store }: TaskServices,
+): Promise<Uint8Array> {
   const envelope = ifReadable(() => readEnvelope(letter.data));
   if (envelope === undefined) return letter.data; // requeue it unchanged: a newer release may be able to read it
-  const late = envelope.deadline !== undefined && envelope.deadline <= Date.now() * 1_000;
+  const late = (await measuredDeadlineOf(letter, store.clock)) <= nowMs();
   const deadline = late ? undefined : envelope.deadline;
-  return envelopeBytes({
-    ...taskFields(envelope),
-    deadline,
-    lineage: lastingLineage(envelope),
-    seq: 1,
-  });
+  const fields = { ...taskFields(envelope), deadline, lineage: lastingLineage(envelope), seq: 1 };
+  return Uint8Array.from(envelopeBytes(fields));
 }
 
 /** The id of the task that replaces a dead letter with another input. It is deterministic, so that repeating the retry is idempotent. */
@@ -216,7 +216,7 @@ export async function successorOf(
       "INVALID_INPUT",
       `Dead letter ${failed} is a ${capability}, which cannot be retried with another input.`,
     );
-  const task = readEnvelope(Uint8Array.from(firstAttempt(letter)));
+  const task = readEnvelope(await firstAttempt(letter, services));
   const key = isEncrypted(task.payload) ? await keyOf(keys, agent, task.payload) : undefined;
   const id = isEventTask(failed) ? editedTaskId(failed) : successorId(letter);
   const fields = { ...taskFields(task), id, parents: [failed], sentAt: nowUs(), seq: 1 };

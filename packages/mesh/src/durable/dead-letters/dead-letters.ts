@@ -25,6 +25,7 @@ import {
   KEPT_HEADERS,
   RETRY,
   UNATTENDED,
+  DEADLINE,
   finalState,
   readResult,
   headersOf,
@@ -129,6 +130,7 @@ export class StoredLetters {
       typeof edit === "object" && "input" in edit
         ? await successorOf(this.#services, letter, edit.input)
         : undefined;
+    const bytes = await firstAttempt(letter, this.#services);
     // A named subscription has one queue for retries of all sizes.
     const queue = next?.blob && !isTopicAgent(agent) ? await this.#keep(next.blob, origin) : origin;
     await store.assertCapacity((next?.bytes ?? letter.data).length); // check for room before changing the dead letter
@@ -154,11 +156,10 @@ export class StoredLetters {
         next.id,
         subject,
         next.bytes,
-        headersOf(letter, RETRY, EVENT, UNATTENDED),
+        headersOf(letter, RETRY, DEADLINE, EVENT, UNATTENDED),
         next.blob,
       );
     } else {
-      const bytes = Uint8Array.from(firstAttempt(letter));
       const kept = headersOf(letter, ...KEPT_HEADERS, ABOUT);
       const ledger = new TaskLedger(kept[LEDGER]);
       ledger.retried(reason);

@@ -152,8 +152,9 @@ export class FlowControl {
     else if (verdict.is === "run" && !perAttempt) this.#lending.add(run, address);
     if (verdict.is === "dropped" || verdict.is === "run") return true;
 
-    const now = await this.#owner.services.store.clock.now();
-    const lateAt = now + deadlineOf(task) - nowMs() + 50;
+    const { clock } = this.#owner.services.store;
+    const now = await clock.now();
+    const lateAt = now + deadlineOf(task, run.delivered, clock) - nowMs() + 50;
     if (verdict.is === "later") {
       const { at, stage } = verdict;
       await this.#putOff(run, "retry", Math.min(at, lateAt), { ...ticket, stage });

@@ -80,7 +80,7 @@ export class TaskOutcome {
   }
 
   facts(): WorkFacts {
-    const { attempt, delivered, address, key } = this.#run;
+    const { attempt, delivered, address, key, owner } = this.#run;
     const { agent, capability, id } = address;
     return {
       kind: "task",
@@ -93,7 +93,9 @@ export class TaskOutcome {
       history: this.history(),
       answerable: true,
       patience: patienceOf(callerOf(delivered), policyOf(delivered, this.#policy)),
-      leftMs: this.#task ? deadlineOf(this.#task) - nowMs() : 0,
+      leftMs: this.#task
+        ? deadlineOf(this.#task, delivered, owner.services.store.clock) - nowMs()
+        : 0,
     };
   }
 

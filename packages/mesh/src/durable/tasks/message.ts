@@ -17,6 +17,7 @@ import { envelopeBytes, readEnvelope } from "../../runtime/stored-envelope.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
 import { encryptOutcome } from "../../runtime/encrypted-task.ts";
 import type { HandledEvent } from "../../messaging/calls/listener-context.ts";
+import type { BrokerClock } from "../../transport/jetstream/broker-clock.ts";
 import { RECHECK } from "../../transport/tasks/task-lane.ts";
 import { unwrapResult } from "./large-result.ts";
 import { LEDGER } from "../../runtime/sends/task-ledger.ts";
@@ -27,6 +28,7 @@ export const STACK = "Plexus-Stack"; // JSON of the last failure's stack trace, 
 export const RETRY = "Plexus-Retry"; // JSON of a retry policy that replaces the contract's
 export const INPUT = "Plexus-Input"; // the fingerprint of the input, for a task with a key
 export const START = "Plexus-Start"; // the submitted `delay` or `at`, for a task with a key
+export const DEADLINE = "Plexus-Deadline"; // the deadline in ms by the broker's clock
 export const FLOW = "Plexus-Flow"; // the flow key and arrival time of a task that flow control has held back
 export const EVENT = "Plexus-Event"; // JSON of the event that the task handles
 export const VERBATIM = "Plexus-Verbatim"; // present if the input has the very bytes of its event
@@ -43,6 +45,7 @@ export const ON_BEHALF_OF = "Plexus-On-Behalf-Of"; // the agents whose hosts may
 /** The headers that a task keeps through its attempts and as a dead letter. */
 export const KEPT_HEADERS = [
   RETRY,
+  DEADLINE,
   INPUT,
   EVENT,
   UNREADABLE,
@@ -232,7 +235,32 @@ export function taskFields(task: Envelope): EnvelopeFields {
   return { kind, id, sender, recipient, name, sentAt, deadline, parents, trace, ...content };
 }
 
-/** Returns a task's deadline on this process's monotonic clock, or Infinity if the task has no deadline. */
-export function deadlineOf({ deadline }: Envelope): number {
-  return deadline === undefined ? Infinity : nowMs() + (deadline - nowUs()) / 1_000;
+/**
+ * Returns a task's deadline on this process's monotonic clock, or Infinity if it has none. The
+ * clocks of submitter and host are compared only if one of them has not learned the broker's.
+ */
+export function deadlineOf(
+  { deadline }: Envelope,
+  task: Pick<StoredMessage, "header">,
+  { aheadMs }: BrokerClock,
+): number {
+  if (deadline === undefined) return Infinity;
+  const byBroker = Number(task.header(DEADLINE));
+  const endsAt = byBroker && aheadMs !== undefined ? byBroker - aheadMs : deadline / 1_000;
+  return nowMs() + endsAt - nowUs() / 1_000;
+}
+
+/** Like {@link deadlineOf}, but first measures the broker's clock if that is due. */
+export async function measuredDeadlineOf(task: StoredMessage, clock: BrokerClock): Promise<number> {
+  if (task.header(DEADLINE)) await clock.now();
+  return deadlineOf(readEnvelope(task.data), task, clock);
+}
+
+/** Returns the header by which a host can judge a new task's deadline without this process's clock. */
+export async function deadlineHeader(bytes: Uint8Array, clock: BrokerClock) {
+  const endsAt = readEnvelope(bytes).deadline! / 1_000;
+  await clock.now();
+  return clock.aheadMs === undefined
+    ? {}
+    : { [DEADLINE]: String(Math.ceil(endsAt + clock.aheadMs)) };
 }

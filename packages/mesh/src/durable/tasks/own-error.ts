@@ -2,6 +2,7 @@ import { MeshError, asOwnFailure, keyBucket, type Envelope } from "@plexus/core"
 import { nowMs } from "../../base/clock.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
 import { unlessForgotten } from "../../runtime/personal-keys.ts";
+import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { deadlineOf } from "./message.ts";
 import type { TaskServices } from "./services.ts";
 
@@ -11,6 +12,7 @@ const DEADLINE_SKEW_MS = 100;
 interface FailedRun {
   readonly owner: { readonly services: TaskServices; readonly agent: string };
   readonly envelope: Envelope;
+  readonly delivered: Pick<StoredMessage, "header">;
   readonly key: PersonalKey | undefined;
   readonly canceled: MeshError | undefined;
 }
@@ -28,7 +30,8 @@ export async function ownError(run: FailedRun, error: MeshError): Promise<MeshEr
     const bucket = keyBucket("agent", owner.agent);
     await unlessForgotten(services.runtime.personalKeys.reread(bucket, key.token));
   }
-  if (isLate(error) && deadlineOf(envelope) - nowMs() > DEADLINE_SKEW_MS) {
+  const deadlineMs = deadlineOf(envelope, run.delivered, services.store.clock);
+  if (isLate(error) && deadlineMs - nowMs() > DEADLINE_SKEW_MS) {
     const { code, message, cause, retryable, stack } = error;
     const early = new MeshError(code, message, { cause, retryable, details: { late: false } });
     return Object.assign(early, { stack });

@@ -33,6 +33,7 @@ import {
   RECHECK,
   RETRY,
   START,
+  deadlineHeader,
   UNATTENDED,
   BY_PARENT,
   finalState,
@@ -224,7 +225,10 @@ export class TaskSubmitter implements HandleOwner {
     const target = subjects.task(contract.name, name, lanePriority, own, id);
     const subject =
       due === undefined ? target : subjects.task(contract.name, name, "retry", own, id);
-    const headers: Record<string, string> = {};
+    const hasDeadline = options.deadline !== undefined;
+    const headers: Record<string, string> = hasDeadline
+      ? await deadlineHeader(bytes, store.clock)
+      : {};
     if (due !== undefined) {
       const aheadMs = options.delay === undefined ? 0 : (await store.clock.now()) - Date.now();
       headers["Nats-Schedule"] = `@at ${brokerTime(due + aheadMs)}`;
@@ -247,7 +251,8 @@ export class TaskSubmitter implements HandleOwner {
       again = true;
       // The first write of an unkeyed task cannot be a duplicate. Other writes are conditional, and make the host check for a result.
       if (!repeated) {
-        const isPlain = due === undefined && !headers[RETRY] && !headers[UNATTENDED];
+        const isPlain =
+          due === undefined && !hasDeadline && !headers[RETRY] && !headers[UNATTENDED];
         return store.enqueue(
           isPlain ? { subject, data: bytes } : { subject, data: bytes, headers },
         );

@@ -14,7 +14,7 @@ import { ifReadable } from "../../base/expected-errors.ts";
 import type { LinkSubscription } from "../../transport/connection/link.ts";
 import { nowMs } from "../../base/clock.ts";
 import type { TaskListener } from "./events.ts";
-import { UNRECORDED, deadlineOf, readResult } from "./message.ts";
+import { UNRECORDED, measuredDeadlineOf, readResult } from "./message.ts";
 import { readEnvelope, submitterOf } from "../../runtime/stored-envelope.ts";
 import { unwrapResult } from "./large-result.ts";
 import { TaskNotificationFeed } from "./notifications.ts";
@@ -276,7 +276,7 @@ export class TaskWatch {
         return;
       }
       const { queued } = found;
-      watched.untilMs = deadlineOf(readEnvelope(queued.data)) + GRACE_MS;
+      watched.untilMs = (await measuredDeadlineOf(queued, store.clock)) + GRACE_MS;
       const { agent, capability } = addressOf(queued.subject);
       const why = isDueLater(queued)
         ? undefined

@@ -47,7 +47,7 @@ export class Attempt {
       services,
       execution,
       envelope,
-      deadlineOf(envelope),
+      deadlineOf(envelope, execution.delivered, services.store.clock),
       services.runtime.log,
       part,
     );

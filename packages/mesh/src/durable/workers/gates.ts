@@ -23,7 +23,7 @@ import { forgotten } from "../../runtime/personal-keys.ts";
 import { readEnvelope, submitterOf } from "../../runtime/stored-envelope.ts";
 import type { FlowControl } from "../flow/flow-control.ts";
 import { inputOwner } from "../tasks/large-values.ts";
-import { UNREADABLE, deadlineOf, eventOf } from "../tasks/message.ts";
+import { DEADLINE, UNREADABLE, deadlineOf, eventOf } from "../tasks/message.ts";
 import { mayBeCopy } from "../ownership/copies.ts";
 import { EffectRecords } from "./effect-records.ts";
 import type { EndingOwner, EndingRun } from "../outcomes/ending-run.ts";
@@ -82,6 +82,7 @@ export const TASK_GATES: Gates<GatedRun> = {
   prepare: [
     obeyStop,
     orGiveUp(reserveMemory),
+    measureClock,
     checkDeadline,
     orGiveUp(decodeInput),
     orGiveUp(validateInput),
@@ -157,8 +158,14 @@ function reserveMemory(run: GatedRun): Result {
   return run.room.reserve(run.payload);
 }
 
-function checkDeadline({ envelope }: GatedRun): Result {
-  if (deadlineOf(envelope) > nowMs()) return undefined;
+function measureClock({ delivered, owner }: GatedRun): Result {
+  return delivered.header(DEADLINE)
+    ? owner.services.store.clock.now().then(() => undefined)
+    : undefined;
+}
+
+function checkDeadline({ envelope, delivered, owner }: GatedRun): Result {
+  if (deadlineOf(envelope, delivered, owner.services.store.clock) > nowMs()) return undefined;
   return final(new MeshError("DEADLINE_EXCEEDED", "The deadline passed in the queue."));
 }
 

@@ -1,7 +1,6 @@
 import { nowMs } from "../../base/clock.ts";
-import { readEnvelope } from "../../runtime/stored-envelope.ts";
 import { reasonOf } from "../tasks/cancellation.ts";
-import { deadlineOf } from "../tasks/message.ts";
+import { measuredDeadlineOf } from "../tasks/message.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { clearStatus, endedStatus } from "../tasks/status.ts";
 import { isLate } from "../tasks/own-error.ts";
@@ -21,7 +20,7 @@ export function stopCheck(id: string, seek: () => Promise<TaskServices | undefin
     const { store, runtime } = services;
     deadline ??= services
       .retryUntilDecided(() => store.queued(id))
-      .then((queued) => (queued ? deadlineOf(readEnvelope(queued.data)) : Infinity));
+      .then((queued) => (queued ? measuredDeadlineOf(queued, store.clock) : Infinity));
     const deadlineMs = await deadline; // read the queue first: a task that has left it already has a result
     const result = await services.retryUntilDecided(() => store.result(id));
     const status = result && (await clearStatus(runtime.personalKeys, endedStatus(result)));

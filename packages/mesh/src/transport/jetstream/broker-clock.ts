@@ -27,6 +27,11 @@ export class BrokerClock {
     });
   }
 
+  /** How far the broker's clock is ahead of this process's. Undefined until it has been measured. */
+  get aheadMs(): number | undefined {
+    return this.#measuredMs === -Infinity ? undefined : this.#aheadMs;
+  }
+
   /** The broker's time in milliseconds since the epoch. If the broker does not answer, the last measured offset is used. */
   async now(): Promise<number> {
     const set = Math.abs(Date.now() - nowMs() - this.#originMs) > TOLERATED_MS;
