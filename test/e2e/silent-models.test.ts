@@ -10,7 +10,7 @@ import { deployment, useModels } from "../support/models.ts";
 const meshes = useMeshes();
 const models = useModels();
 const TEXTS = ["one", "two", "three", "four", "five", "six"];
-const TIMEOUT_MS = 1_500;
+const TIMEOUT_MS = 4_000;
 const once = { attempts: 1, wait: 0 };
 
 type Ask = (llm: Models, text: string) => Promise<unknown>;
@@ -18,16 +18,18 @@ const generate: Ask = (llm, text) => llm.generate("clerk", text);
 const stream: Ask = (llm, text) => llm.stream("clerk", text).answer;
 
 /** A model that never answers, and a task with a `timeout` that asks it. */
-async function start(ask: Ask) {
+async function start(ask: Ask, timeout = TIMEOUT_MS) {
   const [server, mesh] = await Promise.all([models.server(), meshes.join()]);
-  const groups = { default: { deployments: [deployment(server, { breaker: { reset: "1m" } })] } };
+  const groups = {
+    default: { deployments: [deployment(server, { breaker: { reset: "1m", errorPercent: 10 } })] },
+  };
   const llm = await models.open({ fleet: mesh, groups });
   server.always({ kind: "stall" });
   const file = {
     input: z.string(),
     output: z.void(),
     durable: { retry: once },
-    timeout: TIMEOUT_MS,
+    timeout,
   } as const;
   const Clerk = agent("clerk", { capabilities: { file } });
   await mesh.host(Clerk, { file: async (text) => void (await ask(llm, text)) });
@@ -69,7 +71,7 @@ test("so does a silence that a node's timeout cuts off", async () => {
     .addNode(
       "ask",
       async ({ text }, { signal }) => void (await site.llm.generate("clerk", text, { signal })),
-      { timeout: 500, retry: once },
+      { timeout: TIMEOUT_MS, retry: once },
     )
     .addEdge(START, "ask")
     .addEdge("ask", END)
@@ -79,16 +81,15 @@ test("so does a silence that a node's timeout cuts off", async () => {
 });
 
 test("calls that begin shortly before the timeout leave the breaker closed", async () => {
-  const site = await start((llm, text) => sleep(0.8 * TIMEOUT_MS).then(() => generate(llm, text)));
+  const site = await start((llm, text) => sleep(800).then(() => generate(llm, text)), 1_000);
   await site.timeOutAll();
   expect(await site.otherCall()).toBe("Here.");
 });
 
 test("canceled tasks leave the breaker closed", async () => {
-  const site = await start(generate);
+  const site = await start(generate, 60_000);
   const tasks = await site.submitAll();
   await expect.poll(() => site.server.calls.length).toBe(TEXTS.length);
-  await sleep(0.6 * TIMEOUT_MS);
   await Promise.all(tasks.map((task) => task.cancel()));
   await Promise.allSettled(tasks.map((task) => task.result()));
   expect(await site.otherCall()).toBe("Here.");
@@ -104,8 +105,8 @@ test("a model that answers another call meanwhile keeps its breaker closed", asy
 });
 
 test("a timeout that is shorter than the model's usual answers leaves the breaker closed", async () => {
-  const site = await start(generate);
-  site.server.next({ kind: "reply", latencyMs: 1.5 * TIMEOUT_MS });
+  const site = await start(generate, 500);
+  site.server.next({ kind: "reply", latencyMs: 2_000 });
   await generate(site.llm, "Take your time.");
   await site.timeOutAll();
   expect(await site.otherCall()).toBe("Here.");
