@@ -53,7 +53,7 @@ const ERRORS = {
 };
 
 /** The flags with which 0.7.0 described each caller. */
-const FLAGS: Record<today.Caller, object> = {
+const FLAGS: Partial<Record<today.Caller, object>> = {
   nobody: {},
   "patient-work": { awaited: true, hasPatientCaller: true },
   submitter: { awaited: true },

@@ -15,7 +15,7 @@ export {
   type Gather,
   type Listening,
 } from "./contracts/listener.ts";
-export { commandTimeoutMs, describeEntity, entity } from "./contracts/entity.ts";
+export { commandRetry, commandTimeoutMs, describeEntity, entity } from "./contracts/entity.ts";
 export type { Command, Entity, Folds } from "./contracts/entity.ts";
 export { isTopicAgent, topicAgent } from "./contracts/topic-agent.ts";
 export { journal } from "./contracts/journal.ts";
@@ -47,6 +47,7 @@ export {
   isMeshError,
   isOfOperation,
   ofOperation,
+  unsafeCalls,
   overloaded,
   quote,
   toMeshError,
@@ -242,7 +243,8 @@ export type { ResolvedRetry } from "./resilience/retry.ts";
 export { WAIT_DETAILS, waitReasonOf } from "./failures/classify.ts";
 export type { WaitReason } from "./failures/failure.ts";
 export type { Refusals } from "./failures/history.ts";
-export { patienceOf, type Caller } from "./failures/patience.ts";
+export { patienceOf, type Caller, type Patience } from "./failures/patience.ts";
+export { warnOfRepeat } from "./failures/repeat-warnings.ts";
 export { nextAttempt } from "./failures/next-attempt.ts";
 export type { NextAttempt } from "./failures/next-attempt.ts";
 export type { Pushback } from "./resilience/pushback.ts";

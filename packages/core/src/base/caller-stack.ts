@@ -1,4 +1,4 @@
-import { MeshError, ofOperation } from "./errors.ts";
+import { MeshError, ofOperation, unsafeCalls } from "./errors.ts";
 
 /**
  * Returns a promise that rejects with the error, with a stack trace that shows the functions awaiting it. Resolve the caller's promise with
@@ -10,5 +10,7 @@ export async function rejectAtCaller(reason: unknown): Promise<never> {
   await Promise.resolve().then(() => undefined); // wait until the caller's promise has adopted this one
   const error = new MeshError(code, message, { cause, retryable, details }); // a copy, as several calls may share one error
   Error.captureStackTrace(error, rejectAtCaller);
+  const capability = unsafeCalls.get(reason);
+  if (capability) unsafeCalls.set(error, capability);
   throw ofOperation(error);
 }

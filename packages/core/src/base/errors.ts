@@ -183,6 +183,9 @@ export function isOfOperation(error: unknown): error is MeshError {
   return isMeshError(error) && operationErrors.has(error);
 }
 
+/** The errors of calls that may have run and are not idempotent, with the capability's name. */
+export const unsafeCalls = new WeakMap<MeshError, string>();
+
 /** Creates the `CANCELED` error of an operation. See {@link ofOperation}. */
 export function canceledError(message: string, options?: MeshErrorOptions): MeshError {
   return ofOperation(new MeshError("CANCELED", message, options));

@@ -6,6 +6,8 @@ import { protectionIn, type Protected } from "./protection.ts";
 import { MeshError, quote } from "../base/errors.ts";
 import { DEFAULT_PARTITIONS } from "../placement/partition.ts";
 import { schemasOf, type EventSchemas } from "./journal.ts";
+import { resolveRetry, type RetryPolicy } from "./task.ts";
+import type { ResolvedRetry } from "../resilience/retry.ts";
 import { isSchema, notSchema } from "./schema.ts";
 import { EventTypes, type EventSpec } from "./versioned-event.ts";
 import { forgettableOf, type Forgettable } from "./forgettable.ts";
@@ -19,6 +21,8 @@ export interface Command {
   readonly readOnly?: boolean;
   /** The timeout of calls that do not set their own. Default 30 s. */
   readonly timeout?: Duration;
+  /** How the command is retried if it was stored with `send`. Default: the entity's `retry`. */
+  readonly retry?: RetryPolicy;
 }
 
 type Schemas = Readonly<Record<string, z.ZodType>>;
@@ -49,6 +53,8 @@ export interface Entity<
   readonly partitions: number;
   /** The duration of a partition's lease in ms: how long the partition stays without an owner after its owner has died. */
   readonly leaseMs: number;
+  /** The retry policy of the stored commands that have none of their own. */
+  readonly retry?: RetryPolicy;
   readonly state: State;
   /** The current schema of each event type. */
   readonly events: Events;
@@ -97,6 +103,8 @@ export function entity<
       partitions?: number;
       /** How long an unresponsive owner keeps its partitions. At least 500 ms. Default 5 s. */
       lease?: Duration;
+      /** How stored commands are retried. With `attempts: 1`, a service's error is their result. */
+      retry?: RetryPolicy;
       state: State;
       initial: z.input<State> | ((key: string) => z.input<State>);
       /** The schema of each event; `{ version, schema, upcast }` for one whose shape has changed since it was first recorded. */
@@ -116,6 +124,7 @@ export function entity<
   );
   const leaseMs = toMs(spec.lease ?? "5s");
   assert(leaseMs >= MIN_LEASE_MS, `lease must be at least ${MIN_LEASE_MS} ms`);
+  for (const { retry } of [spec, ...Object.values(commands)]) resolveRetry(retry);
   assert(isSchema(state), `state ${notSchema(state)}`);
   const types = new EventTypes(`Entity ${name}`, events);
   for (const event of Object.keys(events)) {
@@ -139,6 +148,7 @@ export function entity<
     version,
     partitions,
     leaseMs,
+    ...(spec.retry && { retry: spec.retry }),
     state,
     events: schemasOf(events),
     types,
@@ -164,7 +174,8 @@ function asAgent(
 ): ReturnType<typeof agent> {
   const capabilities: Record<string, Command & { idempotent: true }> = {};
   for (const [command, spec] of Object.entries(commands)) {
-    capabilities[command] = { ...spec, idempotent: true };
+    const { retry: _, ...capability } = { ...spec };
+    capabilities[command] = { ...capability, idempotent: true };
   }
   return agent(name, {
     ...(description === undefined ? {} : { description }),
@@ -176,4 +187,9 @@ function asAgent(
 /** Returns the default timeout of a command, in ms. */
 export function commandTimeoutMs({ timeout = "30s" }: Command): number {
   return toMs(timeout);
+}
+
+/** Returns the retry policy of a stored command, which the contract may no longer have. */
+export function commandRetry({ commands, retry }: Entity, name: string): ResolvedRetry {
+  return resolveRetry(commands[name]?.retry ?? retry);
 }

@@ -5,6 +5,7 @@ import type { WorkEnd } from "../resilience/work-end.ts";
 import type { Permit } from "../resilience/deaths.ts";
 import { nextAttempt, type FailedExecution, type NextAttempt } from "./next-attempt.ts";
 import { outageReason } from "./classify.ts";
+import { warnOfRepeat, type RepeatedWork } from "./repeat-warnings.ts";
 
 /** The error with which an attempt has ended. */
 export interface AttemptFailure {
@@ -42,6 +43,9 @@ export interface WorkFacts extends LoggedWork, Omit<FailedExecution, "error" | "
   readonly waitedFor?: string | undefined;
   /** True if the work waits in a task queue, where its status says why. */
   readonly isQueued?: boolean;
+  readonly attemptReadAs?: RepeatedWork["attemptReadAs"];
+  /** Names the handler in warnings, if `owner` has several. */
+  readonly handler?: string;
 }
 
 /** How a kind of work stores the end of an attempt. */
@@ -109,6 +113,7 @@ export function countPause(
   const { kind, owner, isQueued, waitedFor = waitsFor } = facts;
   const beginsWait = refusals?.postponed === 1 || waitedFor !== waitsFor;
   const outage = outageOf(error);
+  warnOfRepeat(facts.handler ?? owner, facts, error, next);
   // The name of an agent or the address of a service may be misspelled.
   const isLogged = !isQueued || waitsFor === "host" || outage !== undefined;
   if (waitsFor === undefined || (beginsWait && isLogged)) logAttempt(log, facts, error, next);

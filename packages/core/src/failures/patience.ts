@@ -19,6 +19,8 @@ const CALLERS = {
   "patient-work": { kind: "patient", waitsForBudget: false },
   /** A program has submitted the work, and may be waiting for its result. */
   submitter: { kind: "awaited", waitsForBudget: false },
+  /** A node belongs to the run of a task that states `wait: 0`. */
+  "no-wait-task": { kind: "no-wait", waitsForBudget: false },
   /** A caller holds a request open for a node, or awaits a node that has a fallback. */
   request: { kind: "urgent", waitsForBudget: false },
   /** Nobody waits for a node, but its fallback or its subgraph deals with its failures. */
@@ -37,5 +39,6 @@ export function patienceOf(caller: Caller, policy: ResolvedRetry): Patience {
 
 function statedKind(ofCaller: Patience["kind"], policy: ResolvedRetry): Patience["kind"] {
   if (policy.waitMs !== undefined) return policy.waitMs > 0 ? "patient" : "no-wait";
-  return policy.statesAttempts && ofCaller !== "urgent" ? "counted" : ofCaller;
+  if (ofCaller === "urgent" || ofCaller === "no-wait") return ofCaller;
+  return policy.statesAttempts ? "counted" : ofCaller;
 }

@@ -84,7 +84,7 @@ export class ReplayScope extends EmittingScope {
     return envelope && tenantOfTask(envelope, DEFAULT_TENANT);
   }
 
-  override get attempt(): number {
+  override get attemptNumber(): number {
     return this.#task.attempt;
   }
 

@@ -150,6 +150,7 @@ export class Machine {
     if (budgets) run.spending = { run: id, budgets, ...(cascade && { cascade }) };
     if (event.tenant !== undefined) run.tenant = { run: id, name: event.tenant };
     if (event.patient) run.patient = id;
+    if (event.noWait) run.noWait = id;
     if (print !== undefined) run.input = { run: id, print };
     this.#guard(() => {
       mergeStep(this.plan, run, [{ from: "the input", writes }]);

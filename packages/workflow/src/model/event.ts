@@ -50,6 +50,8 @@ export type RunEvent = (
       readonly cascade?: Cascade;
       /** Set if the run's task waits out the outages of other services. */
       readonly patient?: true;
+      /** Set if the run's task states `wait: 0`. */
+      readonly noWait?: true;
       /** The tenant on whose behalf the run executes. */
       readonly tenant?: string;
     }

@@ -248,6 +248,8 @@ export interface RunState {
   };
   /** The id of the run, if its task waits out the outages of other services. */
   patient?: string;
+  /** The id of the run, if its task states `wait: 0`. */
+  noWait?: string;
   /** The tenant on whose behalf the named run was started. */
   tenant?: { readonly run: string; readonly name: string };
   /** Set while the run is paused at a breakpoint, before the current step has started. */

@@ -42,6 +42,7 @@ export interface GraphCommands {
       readonly busy?: BusyPolicy;
       readonly strays?: InvokeOptions["strays"];
       readonly patient?: InvokeOptions["patient"];
+      readonly noWait?: InvokeOptions["noWait"];
     };
   answer: Waits &
     BreakpointOptions &

@@ -70,8 +70,8 @@ export class GraphOwner implements ThreadKeeper {
     this.#broadcasts = new Broadcasts(mesh, FORGET_MS, this.#maxBytes);
     this.#pending = new PendingCalls(this.#graph.plan, this.#broadcasts);
     const handlers: { readonly [K in keyof GraphCommands]: Handler<K> } = {
-      invoke: ({ input, busy, strays, patient, ...waits }, call) => {
-        const options = { ...breakpointsIn(waits), ...(busy && { busy }), strays, patient };
+      invoke: ({ input, busy, strays, patient, noWait, ...waits }, call) => {
+        const options = { ...breakpointsIn(waits), ...(busy && { busy }), strays, patient, noWait };
         const begin = (runOptions: InvokeOptions) =>
           this.#graph.invoke(input, { ...runOptions, ...options });
         return this.#follow(call, waits, this.#delayed.admitted(call, begin), input).catch(

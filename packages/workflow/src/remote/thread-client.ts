@@ -293,8 +293,9 @@ function isOutageError(error: unknown, wasConnected: boolean | undefined): boole
   return wasConnected === false && isMeshError(error, "NO_AGENT");
 }
 
-function callerOf(thread: string): { caller?: "none"; patient?: true } {
+function callerOf(thread: string): { caller?: "none"; patient?: true; noWait?: true } {
   if (!runningHandler.inTask() || taskOf(thread) === undefined) return {};
+  if (runningHandler.statedPatience() === "no-wait") return { caller: "none", noWait: true };
   return { caller: "none", ...(runningHandler.isPatient() && { patient: true }) };
 }
 

@@ -16,6 +16,7 @@ import {
 } from "@plexus/core";
 import type { Effect, RunEvent } from "../model/event.ts";
 import { untimedWaits } from "./added-timeouts.ts";
+import { callerOfTask } from "./node-retry.ts";
 import { Execution, type Host } from "./execute.ts";
 import { EventQueue } from "./event-queue.ts";
 import type { Noted, ExecutionServices } from "./execution-context.ts";
@@ -240,8 +241,8 @@ export class Driver {
       run: ({ workEnd }: RunningAttempt) => {
         const check = cancelingIfStopped(this.#handover?.stops, this) ?? this.#wanted;
         const wanted = located!.task.undoes === undefined ? check : undefined;
-        const hasPatientTask = this.run.patient === this.run.run;
-        const services = { ...this.#services(id, located!, workEnd), hasPatientTask };
+        const taskCaller = callerOfTask(this.run);
+        const services = { ...this.#services(id, located!, workEnd), taskCaller };
         execution = new Execution(id, located!, this.#host, services, wanted);
         return this.#run(id, located!, execution);
       },

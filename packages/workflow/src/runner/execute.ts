@@ -9,6 +9,7 @@ import {
   WorkTimeout,
   expiredAfter,
   runningHandler,
+  patienceOf,
 } from "@plexus/core";
 import { parseOrThrow } from "../model/parse.ts";
 import { checkInput, outputOf, route, startView } from "./input-output.ts";
@@ -63,7 +64,8 @@ export class Execution {
   readonly #located: Located;
   readonly #host: Host;
   readonly #wanted: (() => Promise<void>) | undefined;
-  readonly #hasPatientTask: boolean;
+  /** Who waits for the node if its run belongs to a task. */
+  readonly #taskCaller: Caller;
   #pause: NextAttempt | undefined;
 
   /** @param wanted is awaited before the attempt and before each of its effects, and rejects if the run must stop */
@@ -71,12 +73,12 @@ export class Execution {
     id: string,
     located: Located,
     host: Host,
-    around: ExecutionServices & { readonly hasPatientTask?: boolean },
+    around: ExecutionServices & { readonly taskCaller?: Caller },
     wanted?: () => Promise<void>,
   ) {
     this.#wanted = wanted;
     const stored = () => Promise.resolve(around.stored()).then(wanted);
-    this.#hasPatientTask = around.hasPatientTask === true;
+    this.#taskCaller = around.taskCaller ?? "submitter";
     this.#id = id;
     this.#located = located;
     this.#host = host;
@@ -94,15 +96,20 @@ export class Execution {
     return this.#awaitedBy !== "caller" && !node?.tolerance && !node?.nested;
   }
 
-  /** True if no caller waits for the node, nor for the task that its run belongs to. */
+  /** True if no caller waits for the node or for its run's task, and its policy lets it wait. */
   get isPatient(): boolean {
-    return this.unattended && (this.#awaitedBy === "nobody" || this.#hasPatientTask);
+    const caller = this.#caller;
+    if (caller !== "nobody" && caller !== "patient-work") return false;
+    const policy = this.#located.plan.nodes.get(this.#located.task.node)?.retry;
+    return policy === undefined || patienceOf(caller, policy).kind === "patient";
   }
 
   get #caller(): Caller {
     if (this.#awaitedBy === "nobody") return this.unattended ? "nobody" : "fallback";
     if (!this.unattended) return "request";
-    return this.#hasPatientTask ? "patient-work" : "submitter";
+    // A compensation that gives up would leave the run's work half undone.
+    const isSpared = this.#taskCaller === "no-wait-task" && this.#located.task.undoes !== undefined;
+    return isSpared ? "submitter" : this.#taskCaller;
   }
 
   get #awaitedBy(): ReturnType<Oversight["awaitedBy"]> {

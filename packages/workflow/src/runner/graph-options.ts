@@ -57,6 +57,8 @@ export interface InvokeOptions extends BreakpointOptions {
   readonly strays?: readonly string[] | undefined;
   /** @internal For graph hosts: the run's task waits out the outages of other services. */
   readonly patient?: true | undefined;
+  /** @internal For graph hosts: the run's task states `wait: 0`. */
+  readonly noWait?: true | undefined;
   /** @internal For graph hosts: set if the caller repeats the call after an outage. */
   readonly repeat?: Repeat | undefined;
   /** @internal For graph hosts: receives all events of the run during this call. Users call `stream` instead. */

@@ -8,11 +8,12 @@ import {
   patienceOf,
   resolveRetry,
   waitReasonOf,
+  warnOfRepeat,
   type Caller,
   type NextAttempt,
 } from "@plexus/core";
 import type { NodePlan } from "../model/plan.ts";
-import type { Task } from "../model/run.ts";
+import type { RunState, Task } from "../model/run.ts";
 
 /** A node whose attempt has failed. */
 interface FailedNode {
@@ -42,7 +43,15 @@ export function nextOfNode(
     history: [{ ...task, postponed: attempt - 1, since }],
     patience: patienceOf(caller, policy ?? ONE_ATTEMPT),
   };
-  return nextAttempt(failed, environment);
+  const next = nextAttempt(failed, environment);
+  if (next) warnOfRepeat(`Node ${task.node}`, failed, error, next);
+  return next;
+}
+
+/** Who waits for the nodes of a run, if that run belongs to a task. */
+export function callerOfTask({ run, patient, noWait }: RunState): Caller {
+  if (noWait === run) return "no-wait-task";
+  return patient === run ? "patient-work" : "submitter";
 }
 
 /** The error of a node that has failed for good. The work around it must not wait for its tool again. */

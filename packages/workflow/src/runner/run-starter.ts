@@ -140,6 +140,7 @@ export class RunStarter {
         ...(cascade && { budgets, cascade }),
         ...(tenant !== undefined && { tenant }),
         ...(options.patient && { patient: options.patient }),
+        ...(options.noWait && { noWait: options.noWait }),
         ...(breakpoints && { breakpoints }),
       } as const;
       takeWithListener(driver, options, () => {

@@ -72,8 +72,12 @@ export const runningHandler = {
   inUnattendedStep: (): boolean | undefined => undefined,
   /** True if the running node or turn waits out an outage. Undefined outside of one. */
   inPatientStep: (): boolean | undefined => undefined,
-  /** True if no caller waits for the running work, or for the work that has submitted it. */
-  isPatient: (): boolean => runningHandler.inPatientStep() ?? runningHandler.inUnattendedHandler(),
+  /** The kind of `Patience` that the handler's retry policy states, or else `patient`. */
+  statedPatience: (): string => "patient",
+  /** True if the running work waits out an outage, so that the work which it awaits may too. */
+  isPatient: (): boolean =>
+    runningHandler.inPatientStep() ??
+    (runningHandler.inUnattendedHandler() && runningHandler.statedPatience() === "patient"),
   /** True inside a node of a graph. The graph runner implements this. */
   inNode: (): boolean => false,
   /** The run of the current node, unless the node has since called another handler. The graph runner implements this. */

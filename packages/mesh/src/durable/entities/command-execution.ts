@@ -13,6 +13,8 @@ import {
   type WorkOutcome,
   type RecordedEvent,
   type RunningAttempt,
+  commandRetry,
+  patienceOf,
 } from "@plexus/core";
 import { isRefusal } from "../../runtime/retry-until-decided.ts";
 import type { ActiveKey, KeyContext } from "./active-key.ts";
@@ -137,6 +139,7 @@ class CommandRun {
       const personalKey = () =>
         active.encrypts ? active.log.personalKey("ensure", active.token) : undefined;
       scope.durable = scope.unattended = true;
+      scope.patience = patienceOf("nobody", commandRetry(context.host.contract, name));
       if (durable.postponed || attempt > 1 || this.wasInterrupted) scope.repeat = newId();
       scope.recorded = durable.effects.begin(scope, {
         attempt,

@@ -1,7 +1,7 @@
 import {
   countPause,
   patienceOf,
-  resolveRetry,
+  commandRetry,
   sleep,
   type WorkOutcome,
   type MeshError,
@@ -21,7 +21,6 @@ import type { ActiveKey, KeyContext } from "./active-key.ts";
 import { isRejection, type CommandLetters } from "./command-letters.ts";
 import type { OpenCommand, Postponement } from "./postponed-commands.ts";
 
-const RETRY = resolveRetry();
 const OTHER_HOST_MS = 2_000;
 /** A longer pause comes from a service's `Retry-After`, and must not hold up the partition. */
 const MAX_HELD_MS = 2_000;
@@ -110,18 +109,19 @@ export class StoredAttempts implements AttemptedWork<Outcome | undefined> {
   }
 
   facts({ code }: MeshError): WorkFacts {
-    const { entity } = this.#run.context;
+    const { entity, host } = this.#run.context;
     const { name, command, postponed } = this.#command;
     return {
       kind: "command",
       owner: entity,
+      handler: `${entity}.${name}`,
       title: `command ${command.id} of ${entity}.${name}`,
       fields: { entity, command: name, id: command.id },
       isPersonal: this.#run.active.encrypts,
       attempt: this.#attempt,
       history: postponed ? [{ code: postponed.cause.code, ...postponed.refusals }] : [],
       waitedFor: postponed?.waitsFor,
-      patience: patienceOf("nobody", RETRY),
+      patience: patienceOf("nobody", commandRetry(host.contract, name)),
       leftMs: code === "HALTED" ? Number.MAX_SAFE_INTEGER : Infinity, // a halt may outlast a day
     };
   }

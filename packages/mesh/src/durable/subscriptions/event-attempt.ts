@@ -113,6 +113,7 @@ export class EventAttempt implements AttemptedWork {
     this.member.countReceived();
     if (runtime.halts.skips(this.scope, topic.name)) return { value: undefined };
     this.scope.work = attempt;
+    this.scope.patience = this.member.failures.patience;
     if (this.event.attempt > 1 || this.event.history.length > 0) this.scope.repeat = newId();
     const traced = runtime.spans?.around(handler, this.scope, "event", topic);
     const ending = runHandler(this.scope, traced ?? handler, this.value);
@@ -140,7 +141,8 @@ export class EventAttempt implements AttemptedWork {
   }
 
   facts(): WorkFacts {
-    return this.member.failures.facts(this.event);
+    const attemptReadAs = (this.scope as EventScope | undefined)?.attemptReadAs;
+    return { ...this.member.failures.facts(this.event), attemptReadAs };
   }
 
   async complete(): Promise<void> {

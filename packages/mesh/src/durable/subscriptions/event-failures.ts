@@ -3,7 +3,7 @@ import {
   patienceOf,
   resolveRetry,
   withRootCause,
-  type ResolvedRetry,
+  type Patience,
   type Refusals,
   type Topic,
   type WorkFacts,
@@ -24,7 +24,7 @@ export class EventFailures {
   readonly #letters: EventLetters;
   readonly #topic: Topic;
   readonly #subscription: string;
-  readonly #policy: ResolvedRetry;
+  readonly patience: Patience;
   #givenUp = 0;
 
   constructor(
@@ -49,11 +49,11 @@ export class EventFailures {
     this.#topic = topic;
     this.#subscription = name;
     this.maxDeliveries = maxDeliveries;
-    this.#policy = {
+    this.patience = patienceOf("nobody", {
       ...resolveRetry({ first, max, ...(wait !== undefined && { wait }) }),
       attempts: maxDeliveries,
       statesAttempts: options.maxDeliveries !== undefined,
-    };
+    });
   }
 
   /** The number of events that this member has given up. */
@@ -71,7 +71,7 @@ export class EventFailures {
       attempt,
       history,
       answerable: true,
-      patience: patienceOf("nobody", this.#policy),
+      patience: this.patience,
     };
   }
 

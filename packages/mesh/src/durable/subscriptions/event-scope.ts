@@ -31,6 +31,7 @@ export class EventScope extends StoredEvent<EventMessage> implements NamedEventC
   }
 
   override get deliveries(): number {
+    this.attemptReadAs = "context.deliveries";
     return this.#event.attempt;
   }
 

@@ -250,7 +250,8 @@ export class TaskRun implements AttemptedWork, Execution, GatedRun, HeldRun {
   }
 
   facts(): WorkFacts {
-    return this.ending.facts();
+    const handler = `${this.owner.agent}.${this.address.capability}`;
+    return { ...this.ending.facts(), handler, attemptReadAs: this.#scope?.attemptReadAs };
   }
 
   isResult(error: MeshError): boolean {

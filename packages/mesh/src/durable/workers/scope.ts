@@ -3,6 +3,7 @@ import {
   type Effects,
   type EffectKey,
   outermostCall,
+  patienceOf,
   hasCountedCalls,
   warnOnce,
   type Envelope,
@@ -21,7 +22,7 @@ import { EffectRecords, type Recording } from "./effect-records.ts";
 import type { HandledEvent } from "../../messaging/calls/listener-context.ts";
 import type { Delivery } from "../../transport/pulling/delivery.ts";
 import { LINKS, eventOf, isUnattended, HISTORY, parseHistory } from "../tasks/message.ts";
-import { waitsOutOutages } from "../tasks/retry.ts";
+import { policyOf, waitsOutOutages } from "../tasks/retry.ts";
 import { FollowUps } from "./follow-ups.ts";
 import type { GroupPart } from "./group-parts.ts";
 import type { Slot } from "./slot.ts";
@@ -86,6 +87,7 @@ export class TaskScope extends EmittingScope {
     if (links) this.links = links.split(" ");
     const { delivered, durability } = execution;
     this.unattended = isUnattended(delivered) || waitsOutOutages(delivered, durability.retry);
+    this.patience = patienceOf("nobody", policyOf(delivered, durability.retry));
     if (repeatsCalls(execution, this)) this.repeat = newId();
     this.#services = services;
     this.#execution = execution;
@@ -130,7 +132,7 @@ export class TaskScope extends EmittingScope {
     return this.#services.runtime.spans?.keeping(super.log, this) ?? super.log;
   }
 
-  override get attempt(): number {
+  override get attemptNumber(): number {
     return this.#execution.attempt;
   }
 

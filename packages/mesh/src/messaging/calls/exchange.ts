@@ -1,4 +1,11 @@
-import { KINDS, MeshError, fromWireError, mayTryElsewhere, onAbort } from "@plexus/core";
+import {
+  KINDS,
+  MeshError,
+  fromWireError,
+  mayTryElsewhere,
+  unsafeCalls,
+  onAbort,
+} from "@plexus/core";
 import type { AttemptOutcome, Envelope, Heritage, Kind } from "@plexus/core";
 import { nowMs, nowUs } from "../../base/clock.ts";
 import { sendControl } from "../../runtime/control/control-message.ts";
@@ -382,6 +389,8 @@ export abstract class Exchange implements Pending {
 
   #finish(error: MeshError): void {
     if (this.settled) return;
+    const { agent, name, capability } = this.route;
+    if (this.#sentMs > 0 && !capability.idempotent) unsafeCalls.set(error, `${agent}.${name}`);
     this.request.failed(error);
     this.#settle();
     this.fail(error);

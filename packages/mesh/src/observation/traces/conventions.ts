@@ -43,7 +43,7 @@ export function handling(
     attributes["gen_ai.conversation.id"] = scope.recipient;
     attributes["plexus.threads"] = contract.name;
   }
-  if (work === "task") attributes["plexus.attempt"] = scope.attempt;
+  if (work === "task") attributes["plexus.attempt"] = scope.attemptNumber;
   const kind = work === "task" || work === "event" ? "consumer" : "server";
   return { name: `${operation} ${to}`, kind, attributes, input, links: scope.links };
 }

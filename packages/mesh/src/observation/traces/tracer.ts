@@ -130,7 +130,7 @@ export class Tracer implements Spans, Recorder {
     return keeping(log, (said) => {
       const scope = own ?? currentScope();
       const { discreet, ...step } = tracing.attempt() ?? { discreet: false };
-      const task = scope?.executesTask && { task: scope.id, attempt: scope.attempt };
+      const task = scope?.executesTask && { task: scope.id, attempt: scope.attemptNumber };
       const place = { ...task, ...step };
       // In a secured mesh every span has the no-content flag (`DISCREET`), so there the flag does not indicate personal data.
       const below = !this.#secured && outgoingTrace(scope)?.endsWith(DISCREET);

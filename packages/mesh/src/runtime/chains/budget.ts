@@ -26,6 +26,7 @@ export interface Allowance {
 }
 
 runningHandler.inUnattendedHandler = () => currentScope()?.unattended === true;
+runningHandler.statedPatience = () => currentScope()?.patience?.kind ?? "patient";
 runningHandler.inTask = () => currentScope()?.durable === true;
 runningHandler.hasModelBudget = () => allowancesOf(currentScope()).length > 0;
 runningHandler.modelBudgets = () =>

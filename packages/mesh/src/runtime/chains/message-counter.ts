@@ -30,7 +30,7 @@ type CallBudget = Account & { calls: number; counter: string };
 export function storedCountOf({ id, calls }: Account, scope: Scope): Account["stored"] {
   const agent = agentOfTask(scope);
   if (agent === undefined || calls === undefined) return undefined;
-  return [agent, keyOf(`${id} ${scope.id} ${scope.attempt}`)];
+  return [agent, keyOf(`${id} ${scope.id} ${scope.attemptNumber}`)];
 }
 
 function agentOfTask(scope: Scope | undefined): string | undefined {

@@ -14,6 +14,7 @@ import {
   type Effects,
   type RunningAttempt,
   plainHops,
+  type Patience,
 } from "@plexus/core";
 import { nowMs, nowUs } from "../../base/clock.ts";
 import type { Context, TaskContext } from "../../base/context.ts";
@@ -73,6 +74,10 @@ export class Scope implements Omit<TaskContext, "emit"> {
   declare absence?: MeshError; // set by a command that had found no host when time ran out
   /** Set in a repeated execution: the id under which its calls are counted. */
   declare repeat?: string;
+  /** Set once the handler has read its attempt, as for a fallback in the last one. */
+  declare attemptReadAs?: string;
+  /** What the retry policy of accepted work states, whoever waits for that work. */
+  declare patience?: Patience;
   declare unattended?: boolean; // true if no caller waits, so that an outage postpones the work
   /** Set in the task of a listener, whose events, tasks and commands take effect once. */
   declare once?: Once | undefined;
@@ -163,6 +168,12 @@ export class Scope implements Omit<TaskContext, "emit"> {
   }
 
   get attempt(): number {
+    this.attemptReadAs = "context.attempt";
+    return this.attemptNumber;
+  }
+
+  /** The attempt, for Plexus's own use. */
+  get attemptNumber(): number {
     return 1;
   }
 
