@@ -51,6 +51,7 @@ export class SharedLimit {
   /** How long the last write took, if that would have made a request miss its place. */
   #slowMs = 0;
   #aloneUntilMs = 0;
+  #hasLeft = false;
   #round: "idle" | "running" | "running, and wanted again" = "idle";
   #timer: NodeJS.Timeout | undefined;
 
@@ -112,6 +113,12 @@ export class SharedLimit {
       this.#timer = setTimeout(() => void this.update(), Math.max(MIN_ROUND_MS, againMs));
   }
 
+  /** Withdraws this process's limit. If that write fails, the membership expires. */
+  leave(): void {
+    this.#hasLeft = true;
+    if (this.#record.members.has(this.#parts.member)) void this.update();
+  }
+
   /** Returns the time until the first of the remaining calls is to ask again. */
   #settle(waiters: readonly Waiter[], bookings: readonly Booking[]): number {
     let againMs = Infinity;
@@ -142,7 +149,7 @@ export class SharedLimit {
     const { bucket, key, member, limit } = this.#parts;
     const [record, revision] = [structuredClone(this.#record), this.#revision];
     const nowMs = (record.atMs = this.nowMs);
-    record.members.set(member, { limit, untilMs: nowMs + MEMBERSHIP_MS });
+    record.members.set(member, { limit, untilMs: this.#hasLeft ? 0 : nowMs + MEMBERSHIP_MS });
     for (const [one, { untilMs }] of record.members)
       if (untilMs < nowMs) record.members.delete(one);
     const limits = limitsIn(record);
@@ -161,7 +168,7 @@ export class SharedLimit {
     const tookMs = performance.now() - beganMs;
     this.#slowMs = tookMs > toleranceMs(intervalMs) / 2 ? tookMs : 0;
     const other = lowest(limits.filter((one) => intervalOf(one) !== intervalOf(limit)));
-    if (other) this.#parts.onOtherLimit(other);
+    if (other && !this.#hasLeft) this.#parts.onOtherLimit(other);
     return bookings;
   }
 

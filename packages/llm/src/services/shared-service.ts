@@ -96,6 +96,7 @@ export class SharedService implements Service {
     clearInterval(this.#timer);
     this.#closing.abort(canceledError(`The breaker of ${this.id} is disposed.`));
     this.gate.dispose();
+    this.#limit.leave();
     this.#stop();
   }
 

@@ -24,6 +24,8 @@ interface Lane {
 export interface Timetable {
   /** The first place that is not booked. */
   freeMs: number;
+  /** The time between two places at the last booking. */
+  intervalMs?: number;
   readonly lanes: Map<string, Lane>;
 }
 
@@ -72,6 +74,12 @@ export function book(table: Timetable, claims: readonly Claim[], moment: Moment)
 }
 
 function forgetPast(table: Timetable, { nowMs, fromMs, intervalMs }: Moment): void {
+  if (intervalMs < (table.intervalMs ?? 0)) {
+    // The limit was raised, so only the places of calls that wait in place still hold.
+    table.freeMs = Math.min(table.freeMs, nowMs + BOOKS_AHEAD_MS.stays);
+    table.lanes.clear();
+  }
+  table.intervalMs = intervalMs;
   // A place has gone unused, so whatever backlog was announced is not returning.
   if (table.freeMs + toleranceMs(intervalMs) < nowMs) table.lanes.clear();
   for (const [name, lane] of table.lanes) {
