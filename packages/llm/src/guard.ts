@@ -167,8 +167,9 @@ export function breaker<A extends unknown[], R>(
   }) as Guarded<A, R>;
 }
 
+/** True if the work was canceled. Any other abort may be a timeout, which counts. */
 function isCancellation(error: unknown): boolean {
-  return isMeshError(error, "CANCELED") || (error as Error | undefined)?.name === "AbortError";
+  return [error, (error as Error | undefined)?.cause].some((one) => isMeshError(one, "CANCELED"));
 }
 
 /** Wraps an error that the breaker must not count as a failure. */

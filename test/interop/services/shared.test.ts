@@ -6,16 +6,16 @@ import { expect, onTestFinished, test } from "vitest";
 import { z } from "zod";
 import { metric, silent, upTo, useMeshes } from "../../support/mesh.ts";
 import { startSecured } from "../../support/secured.ts";
-import { startApi } from "./stand-in.ts";
+import { startApi, type callerOf } from "./stand-in.ts";
 
 const meshes = useMeshes();
 const Jobs = topic("jobs.{id}", { schema: z.object({ id: z.string() }), durable: true });
 const Worker = agent("worker", { capabilities: { work: { on: Jobs } } });
 const HOURLY = { requests: 1, per: "1h" } as const;
 
-type Options = NonNullable<Parameters<typeof breaker<[string], string>>[1]>;
+type Options = NonNullable<Parameters<typeof breaker<[string, AbortSignal?], string>>[1]>;
 
-function crm(api: { call: (path: string) => Promise<string> }, fleet: Mesh, options: Options = {}) {
+function crm(api: { call: ReturnType<typeof callerOf> }, fleet: Mesh, options: Options = {}) {
   const shared = breaker(api.call, { fleet, name: "crm", ...options });
   onTestFinished(() => shared[Symbol.dispose]());
   return shared;
@@ -99,6 +99,16 @@ test("processes that disagree keep to the lowest limit, and warn", async () => {
   ]);
 });
 
+test("a limit ends with the breaker that has stated it", async () => {
+  using api = await startApi();
+  const low = crm(api, await meshes.join(), { limit: HOURLY });
+  const high = crm(api, await meshes.join(), { limit: { requests: 100, per: "1s" } });
+  await low("a");
+  await expect.poll(() => codeOf(high("b"))).toBe("RATE_LIMITED");
+  low[Symbol.dispose]();
+  await expect.poll(() => codeOf(high("c"))).toBe("ok");
+});
+
 test("work that waits long holds no slot, uses no attempt, and names the service", async () => {
   using api = await startApi();
   const mesh = await meshes.join();
@@ -129,34 +139,40 @@ test("an attempt with many calls makes each once, and its timeout stands still m
   expect(api.requests).toHaveLength(45);
 });
 
-test("a waiting tool whose first answer is a 504 waits, and its model reads a 404", async () => {
-  using api = await startApi();
-  await using model = await startModelServer();
-  const mesh = await meshes.join();
-  await using llm = await openModels({ fleet: mesh, model: { model: "m", baseUrl: model.url } });
-  model.always(({ messages }) => {
-    const { role: from, text } = messages.at(-1)!;
-    return { kind: "reply", ...(from === "tool" ? { text } : { toolCalls: [find(text)] }) };
-  });
-  const call = crm(api, mesh);
-  const input = z.object({ id: z.string() });
-  const tools = [tool("find", { description: "F", input, wait: "1d", run: ({ id }) => call(id) })];
-  const replies: string[] = [];
-  await mesh.host(Worker, {
-    async work({ id }, context) {
-      const options = { effects: context, key: ["ask"] } as const;
-      replies.push((await llm.run("a", { prompt: id, tools }, options)).text);
-    },
-  });
-  api.answer = () => 504;
-  await mesh.publish(Jobs, { id: "a" });
-  await expect
-    .poll(() => mesh.topics.stuck(Jobs, "worker.work"))
-    .toMatchObject([{ reason: { message: expect.stringContaining("crm") as string } }]);
-  api.answer = () => 404;
-  await expect.poll(() => replies, { timeout: 30_000 }).toEqual([expect.stringContaining("words")]);
-  expect(api.requests.at(-1)!.status).toBe(404);
-});
+test.each([504, "silence"] as const)(
+  "a waiting tool whose first answer is %s waits, and its model reads a 404",
+  async (first) => {
+    using api = await startApi();
+    await using model = await startModelServer();
+    const mesh = await meshes.join();
+    await using llm = await openModels({ fleet: mesh, model: { model: "m", baseUrl: model.url } });
+    model.always(({ messages }) => {
+      const { role: from, text } = messages.at(-1)!;
+      return { kind: "reply", ...(from === "tool" ? { text } : { toolCalls: [find(text)] }) };
+    });
+    const call = crm(api, mesh);
+    const input = z.object({ id: z.string() });
+    const spec = { description: "Finds", input, wait: "1d", timeout: "2s" } as const;
+    const tools = [tool("find", { ...spec, run: ({ id }, { signal }) => call(id, signal) })];
+    const replies: string[] = [];
+    await mesh.host(Worker, {
+      async work({ id }, context) {
+        const options = { effects: context, key: ["ask"] } as const;
+        replies.push((await llm.run("a", { prompt: id, tools }, options)).text);
+      },
+    });
+    api.answer = () => first;
+    await mesh.publish(Jobs, { id: "a" });
+    await expect
+      .poll(() => mesh.topics.stuck(Jobs, "worker.work"), { timeout: 30_000 })
+      .toMatchObject([{ reason: { message: expect.stringContaining("crm") as string } }]);
+    api.answer = () => 404;
+    await expect
+      .poll(() => replies, { timeout: 30_000 })
+      .toEqual([expect.stringContaining("words")]);
+    expect(api.requests.at(-1)!.status).toBe(404);
+  },
+);
 
 function find(id: string) {
   return { name: "find", input: { id } };

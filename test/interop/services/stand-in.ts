@@ -3,14 +3,16 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 
 /** The status of an answer, and the seconds of its `Retry-After`. */
-type Answer = number | readonly [status: number, retryAfter: number];
+type Answer = number | "silence" | readonly [status: number, retryAfter: number];
 
 /** An API that notes when each request arrives. */
 export async function startApi() {
   const requests: { readonly path: string; readonly atMs: number; readonly status: number }[] = [];
   const server = createServer(({ url }, response) => {
     const path = url!.slice(1);
-    const [status, retryAfter] = [api.answer(path)].flat() as [number, number?];
+    const answer = api.answer(path);
+    if (answer === "silence") return;
+    const [status, retryAfter] = [answer].flat() as [number, number?];
     requests.push({ path, atMs: performance.now(), status });
     response.writeHead(status, retryAfter ? { "retry-after": `${retryAfter}` } : {}).end("words");
   });
@@ -35,8 +37,8 @@ export async function startApi() {
 }
 
 export function callerOf(url: string) {
-  return async (path: string): Promise<string> => {
-    const response = await fetch(`${url}/${path}`);
+  return async (path: string, signal?: AbortSignal): Promise<string> => {
+    const response = await fetch(`${url}/${path}`, { signal: signal ?? null });
     const body = await response.text();
     if (!response.ok) throw new Error(body, { cause: response });
     return body;

@@ -1,3 +1,4 @@
+import { setImmediate as nextTurn } from "node:timers/promises";
 import { types } from "node:util";
 import { onAbort, raceSignal } from "../base/abort.ts";
 import { toMs, toTimerMs, type Duration } from "../base/duration.ts";
@@ -162,6 +163,8 @@ export async function callTool(
     return { id, name, output: outputJson(output ?? null) };
   } catch (error) {
     if (limits.signal?.aborted) throw error;
+    // The timeout has also aborted the tool's request. Let a `breaker()` around it judge that error.
+    if (late.signal.aborted && tool.wait !== undefined) await nextTurn();
     const postponed = toolPostponement(tool, key, error, limits.postponable);
     if (postponed) throw postponed;
     onError?.(error);
