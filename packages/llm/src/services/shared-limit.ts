@@ -32,7 +32,7 @@ interface Waiter extends Claim {
 
 /** A process's limit holds for this long after its last write, so that a deploy can raise it. */
 export const MEMBERSHIP_MS = 60_000;
-/** After a write has failed, the process books without the broker for this long. */
+/** After a write has failed, the process books without the broker for at least this long. */
 const ALONE_MS = 2_000;
 const MIN_ROUND_MS = 50; // calls that ask again share a write
 
@@ -132,12 +132,15 @@ export class SharedLimit {
 
   async #book(claims: readonly Claim[]): Promise<Booking[]> {
     while (performance.now() >= this.#aloneUntilMs) {
+      const beganMs = performance.now();
       try {
         const bookings = await this.#write(claims);
         if (bookings) return bookings;
       } catch (error) {
         if (!isBrokerTransient(error)) throw error;
-        this.#aloneUntilMs = performance.now() + ALONE_MS;
+        // A broker that hangs must not keep the calls waiting for most of the time.
+        const nowMs = performance.now();
+        this.#aloneUntilMs = nowMs + Math.max(ALONE_MS, 3 * (nowMs - beganMs));
       }
     }
     const intervalMs = intervalOf(this.limit) * Math.max(1, this.#record.members.size);
