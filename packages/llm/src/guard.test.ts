@@ -1,3 +1,4 @@
+import { nextAttempt, patienceOf, resolveRetry, type MeshError } from "@plexus/core";
 import { outageOf } from "@plexus/core";
 import { expect, test } from "vitest";
 import { localFleet } from "./base/local-fleet.ts";
@@ -133,4 +134,16 @@ test("a limit without a fleet holds for its function", async () => {
   await pay(1);
   await expect(pay(1)).rejects.toMatchObject({ code: "RATE_LIMITED", retryable: true });
   expect(state.asked).toBe(1);
+});
+
+test("work that a limit postpones returns at its turn, however often it has waited", async () => {
+  const { pay } = bank({ limit: { requests: 1, per: "1m" } });
+  using _ = pay;
+  await pay(1);
+  const error = (await pay(1).catch((thrown: unknown) => thrown)) as MeshError;
+  const history = [{ postponed: 20, since: Date.now() }];
+  const patience = patienceOf("nobody", resolveRetry({}));
+  const { retryAfterMs } = error.details as { retryAfterMs: number };
+  const next = nextAttempt({ error, patience, attempt: 1, history });
+  expect(next).toMatchObject({ attempt: 1, delayMs: retryAfterMs, waitsFor: "rate-limit" });
 });
