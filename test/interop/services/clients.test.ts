@@ -63,7 +63,7 @@ async function errorOf(client: Client, status: number | "closed" | "reset", head
 }
 
 describe.each(Object.entries<Client>(CLIENTS))("an error of %s", (_, client) => {
-  test.each([429, 502, 503, 529])(
+  test.each([429, 502, 503, 521, 522, 523, 529, 530])(
     "states HTTP %i and its pause, also in another process",
     async (status) => {
       const error = await errorOf(client, status, { "Retry-After": "7" });

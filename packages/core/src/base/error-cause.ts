@@ -1,5 +1,6 @@
 import { types } from "node:util";
-import { describeResponse, outageOf, type Outage } from "../outages/outage.ts";
+import { outageOf, type Outage } from "../outages/outage.ts";
+import { describeResponse } from "../outages/read-signs.ts";
 import { truncate } from "./truncate.ts";
 import { withoutSecrets } from "./secrets.ts";
 

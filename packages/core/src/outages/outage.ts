@@ -1,4 +1,4 @@
-import { resetMs, retryAfterMs, type ResponseHeaders } from "./retry-after.ts";
+import { isObject, membersOf, readSigns, statusOf, type Fields } from "./read-signs.ts";
 
 /** An error's statement that a service takes no requests for now. */
 export interface Outage {
@@ -14,24 +14,6 @@ export interface Outage {
   readonly service?: string | undefined;
 }
 
-type Fields = Record<string, unknown>;
-
-/** A 500 or a 504 may be the request's own fault, and may have been billed. */
-const UNAVAILABLE: ReadonlySet<unknown> = new Set([502, 503, 529]);
-const BAD_REQUEST = {
-  content: (status: number) => [400, 413, 422].includes(status),
-  // A refused login and a timeout concern all requests.
-  "any 4xx": (status: number) => status >= 400 && status < 500 && ![401, 407, 408].includes(status),
-};
-/** The codes of Node.js and undici for a connection that could not be made. */
-const UNREACHABLE: ReadonlySet<unknown> = new Set([
-  "ECONNREFUSED",
-  "ENOTFOUND",
-  "EAI_AGAIN",
-  "EHOSTUNREACH",
-  "ENETUNREACH",
-  "UND_ERR_CONNECT_TIMEOUT",
-]);
 const KINDS = ["down", "rate-limit", "trial", "lone-failure"] as const;
 const MAX_ERRORS = 24;
 const MAX_TEXT = 100;
@@ -52,7 +34,7 @@ export function outageOf(error: unknown, nowMs = Date.now()): Outage | undefined
       if (ofRun) return ofRun;
       if (isJudged(one)) continue;
       byBreaker ??= declared.get(one);
-      const found = received(one["outage"]) ?? refused(one, nowMs) ?? unreachable(one);
+      const found = received(one["outage"]) ?? stated(one, nowMs);
       if (found) return behind(byBreaker, found);
     }
   } catch {
@@ -62,25 +44,26 @@ export function outageOf(error: unknown, nowMs = Date.now()): Outage | undefined
 }
 
 /** Adds what a breaker knows to the outage that its function's error states. */
-function behind(breaker: Outage | undefined, stated: Outage): Outage {
-  const text = breaker?.service ? `${breaker.service}: ${stated.text}` : stated.text;
-  return { ...stated, text, kind: breaker?.kind === "trial" ? "trial" : stated.kind };
+function behind(breaker: Outage | undefined, own: Outage): Outage {
+  const text = breaker?.service ? `${breaker.service}: ${own.text}` : own.text;
+  return { ...own, text, kind: breaker?.kind === "trial" ? "trial" : own.kind };
 }
 
 /** True if a service has refused the request itself, and has not stated a rate limit. */
 export function isBadRequest(error: unknown, statuses: "content" | "any 4xx" = "content"): boolean {
+  const refuses = (one: Fields) =>
+    readSigns(one, 0)?.kind === "bad-request" || (statuses === "any 4xx" && isOwn4xx(one));
   try {
-    const hasStatus = [...chainOf(error)].some((one) => BAD_REQUEST[statuses](statusOf(one) ?? 0));
-    return hasStatus && outageOf(error) === undefined;
+    return [...chainOf(error)].some(refuses) && outageOf(error) === undefined;
   } catch {
     return false; // an error whose getters throw states nothing
   }
 }
 
-/** Describes a response by its status and host. The rest of its URL may hold a secret. */
-export function describeResponse(status: number, url: unknown): string {
-  const host = typeof url === "string" && URL.parse(url)?.host;
-  return host ? `HTTP ${status} from ${host}` : `HTTP ${status}`;
+/** A refused login and a timeout concern all requests, so they are not a request's own fault. */
+function isOwn4xx(error: Fields): boolean {
+  const status = statusOf(error) ?? 0;
+  return status >= 400 && status < 500 && ![401, 407, 408].includes(status);
 }
 
 /** Yields an error and its causes, the nearest first. */
@@ -93,11 +76,10 @@ function* chainOf(error: unknown): Generator<Fields> {
   }
 }
 
-/** Besides `cause`, the AI SDK has `lastError`, Stripe `detail`, and Octokit `response`. */
-function causesOf({ cause, lastError, detail, response, errors }: Fields): unknown[] {
+/** Besides `cause`, the AI SDK has `lastError`, Stripe `detail`, and Slack `original`. */
+function causesOf({ cause, lastError, detail, original, response, errors }: Fields): unknown[] {
   if (lastError) return [lastError];
-  const members: unknown[] = Array.isArray(errors) ? errors.slice(0, MAX_ERRORS) : [];
-  return [cause, detail, response, ...members];
+  return [cause, detail, original, response, ...membersOf(errors)];
 }
 
 /**
@@ -116,31 +98,10 @@ function outageOfRun({ details }: Fields): Outage | undefined {
   return isOfRun ? received(details["outage"]) : undefined;
 }
 
-function statusOf({ status, statusCode }: Fields): number | undefined {
-  return [status, statusCode].find((one) => typeof one === "number");
-}
-
-function refused(error: Fields, nowMs: number): Outage | undefined {
-  const status = statusOf(error);
-  if (status === undefined) return undefined;
-  const response = isObject(error["response"]) ? error["response"] : error;
-  const headers = lowerCased(response["headers"] ?? error["headers"] ?? error["responseHeaders"]);
-  const toldMs = retryAfterMs(headers, nowMs);
-  // GitHub reports a rate limit as 403, with one of these two headers.
-  const isUsedUp = headers["x-ratelimit-remaining"] === "0";
-  const isLimit = status === 429 || (status === 403 && (isUsedUp || toldMs !== undefined));
-  if (!isLimit && !UNAVAILABLE.has(status)) return undefined;
-  const afterMs = toldMs ?? (isUsedUp ? resetMs(headers, nowMs) : undefined);
-  return {
-    text: describeResponse(status, response["url"]),
-    kind: isLimit ? "rate-limit" : "down",
-    ...(afterMs !== undefined && { afterMs: Math.ceil(afterMs) }),
-  };
-}
-
-function unreachable({ code, syscall }: Fields): Outage | undefined {
-  const isUnreachable = UNREACHABLE.has(code) || (code === "ETIMEDOUT" && syscall === "connect");
-  return isUnreachable ? { text: code as string, kind: "down" } : undefined;
+function stated(error: Fields, nowMs: number): Outage | undefined {
+  const found = readSigns(error, nowMs);
+  if (found?.kind !== "down" && found?.kind !== "rate-limit") return undefined;
+  return { ...found, kind: found.kind };
 }
 
 function received(sent: unknown): Outage | undefined {
@@ -150,17 +111,4 @@ function received(sent: unknown): Outage | undefined {
   if (kind === undefined || typeof text !== "string") return undefined;
   const pause = Number.isFinite(afterMs) && { afterMs: Math.max(0, afterMs as number) };
   return { text: text.slice(0, MAX_TEXT), kind, ...pause, received: true };
-}
-
-function lowerCased(headers: unknown): ResponseHeaders {
-  if (!isObject(headers)) return {};
-  const entries =
-    Symbol.iterator in headers
-      ? [...(headers as Iterable<[string, unknown]>)]
-      : Object.entries(headers);
-  return Object.fromEntries(entries.map(([name, value]) => [name.toLowerCase(), String(value)]));
-}
-
-function isObject(value: unknown): value is Fields {
-  return typeof value === "object" && value !== null;
 }

@@ -1,0 +1,75 @@
+/**
+ * What an error says about a service:
+ * - `down` and `rate-limit`: it takes no requests for now.
+ * - `unclear`: the service has failed, or the request has. The request may have taken effect.
+ * - `bad-request`: it works, and has refused this request.
+ */
+export type Meaning = "down" | "rate-limit" | "unclear" | "bad-request";
+
+/** A field matches one of the listed values, a pattern, or with `true` any value. */
+type Expected = readonly (string | number)[] | RegExp | true;
+
+/**
+ * The fields of an error by their paths, all of which must match. `*` is any member of a list.
+ * `status` and `headers` are those of the HTTP response, wherever the client keeps them.
+ */
+export type Sign = readonly [Meaning, Readonly<Record<string, Expected>>];
+
+const AWS_THROTTLING =
+  /Throttl|^(ProvisionedThroughputExceededException|RequestLimitExceeded|BandwidthLimitExceeded|TooManyRequestsException|SlowDown)$/;
+const GOOGLE_LIMITS = [
+  "rateLimitExceeded",
+  "userRateLimitExceeded",
+  "sharingRateLimitExceeded",
+  "dailyLimitExceeded",
+];
+
+/** The errors of other clients. The first row that matches counts, and none reads a `message`. */
+// oxfmt-ignore
+export const SIGNS: readonly Sign[] = [
+  // HTTP. 529 is Anthropic's overload. 521 to 523 and 530 are Cloudflare's, which reaches no origin.
+  ["rate-limit",  { status: [429] }],
+  ["down",        { status: [502, 503, 521, 522, 523, 529, 530] }],
+  // GitHub, over REST and GraphQL
+  ["rate-limit",  { status: [403], "headers.x-ratelimit-remaining": ["0"] }],
+  ["rate-limit",  { status: [403], "headers.retry-after": true }],
+  ["rate-limit",  { status: [403], "headers.retry-after-ms": true }],
+  ["rate-limit",  { status: [403], "response.data.documentation_url": /secondary-rate-limits/ }],
+  ["rate-limit",  { name: ["GraphqlResponseError"], "errors.*.type": ["RATE_LIMITED"] }],
+  // Google
+  ["rate-limit",  { status: [403], "response.data.error.errors.*.reason": GOOGLE_LIMITS }],
+  // AWS, many of whose services throttle with a 400
+  ["rate-limit",  { name: AWS_THROTTLING, $metadata: true }],
+  // gRPC: RESOURCE_EXHAUSTED, which also refuses a message that is too large, and UNAVAILABLE
+  ["bad-request", { code: [8], metadata: true, details: /larger than max/ }],
+  ["rate-limit",  { code: [8], metadata: true }],
+  ["down",        { code: [14], metadata: true }],
+  // Slack
+  ["rate-limit",  { code: ["slack_webapi_rate_limited_error"] }],
+  ["rate-limit",  { "data.error": ["ratelimited"], code: ["slack_webapi_platform_error"] }],
+  ["down",        { "data.error": ["service_unavailable"], code: ["slack_webapi_platform_error"] }],
+  // Anthropic, inside a stream that has begun with a 200
+  ["down",        { "error.error.type": ["overloaded_error"] }],
+  ["rate-limit",  { "error.error.type": ["rate_limit_error"] }],
+  // PostgreSQL starts, stops or has too many connections. MySQL has too many connections.
+  ["down",        { code: ["57P03", "53300"], severity: true }],
+  ["down",        { code: ["ER_CON_COUNT_ERROR", "ER_TOO_MANY_USER_CONNECTIONS"] }],
+  // Node.js and undici could not connect.
+  ["down",        { code: ["ECONNREFUSED", "ENOTFOUND", "EAI_AGAIN", "EHOSTUNREACH", "ENETUNREACH", "UND_ERR_CONNECT_TIMEOUT"] }],
+  ["down",        { code: ["ETIMEDOUT"], syscall: ["connect"] }],
+
+  // Errors of a server. 520 and 524 are Cloudflare's 500 and 504.
+  ["unclear",     { status: [500, 504, 520, 524] }],
+  ["unclear",     { code: [4, 13], metadata: true }], // gRPC's DEADLINE_EXCEEDED and INTERNAL
+  ["unclear",     { "error.error.type": ["api_error"] }], // Anthropic's 500 inside a stream
+  ["unclear",     { type: ["StripeAPIError"] }], // also an answer that is not JSON, whose status Stripe drops
+  // Broken connections. PostgreSQL ends them with 57P01 when it stops.
+  ["unclear",     { code: ["ECONNRESET", "EPIPE", "UND_ERR_SOCKET", "57P01"] }],
+  // Timeouts: of sockets, axios and undici, of `AbortSignal`, of OpenAI and Anthropic, and of an attempt
+  ["unclear",     { code: ["ETIMEDOUT", "ECONNABORTED", "UND_ERR_HEADERS_TIMEOUT", "UND_ERR_BODY_TIMEOUT"] }],
+  ["unclear",     { name: ["TimeoutError"] }],
+  ["unclear",     { "constructor.name": ["APIConnectionTimeoutError"] }],
+  ["unclear",     { name: ["MeshError"], code: ["TIMEOUT"] }],
+
+  ["bad-request", { status: [400, 413, 422] }],
+];
