@@ -80,6 +80,30 @@ test.each(ENTRANCES.filter(({ name }) => name.endsWith("modelAgent")))(
   20_000,
 );
 
+test.each(ENTRANCES.filter(({ name }) => /task|node/.test(name)))(
+  "$name keeps each waiting tool waiting after a 504, but not a tool that begins with one",
+  async (entrance) => {
+    const failing = (name: string, ...statuses: number[]) =>
+      tool(name, {
+        description: "",
+        input: z.object({}),
+        wait: "1h",
+        run() {
+          const status = statuses.shift();
+          if (status) throw refusal(status);
+          return `${name} done`;
+        },
+      });
+    const tools = [failing("seat", 503), failing("hotel", 503, 504, 500), failing("car", 504)];
+    callAll(tools);
+    const job = { messages: [{ role: "user" as const, text: "Oslo" }], tools };
+    const messages = await entrance.run(llm, job, () => meshes.join());
+    expect(messages.at(-1)).toMatchObject({
+      text: expect.stringMatching(/^seat done,hotel done,.*504/),
+    });
+  },
+);
+
 test("after its wait an event is a dead letter, whose retry continues at the tool", async () => {
   const seat = serviceTool("seat", { wait: "1s", approve: true });
   const { mesh, answers, onApproval } = await listen([seat.tool]);

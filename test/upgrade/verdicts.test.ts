@@ -24,7 +24,10 @@ const guarded = (kind: "down" | "trial" | "lone-failure") => (core: Core) => {
   return core.toMeshError(error);
 };
 
-/** Each build recognizes only the errors of its own class, so each makes them itself. */
+/**
+ * Each build recognizes only the errors of its own class, so each makes them itself. None is a 500
+ * or a timeout, whose verdict within an outage is corrected.
+ */
 const ERRORS = {
   bug: plain(() => new TypeError("no")),
   notFound: http(404),
@@ -105,7 +108,11 @@ function follow(core: Core, work: Work, history: Step[], decide: Decide) {
     if (next === undefined) return [...followed, undefined];
     const { delayMs, refusals, waitsFor } = next;
     followed.push({ delayMs, attempt: next.attempt, refusals, waitsFor });
-    [now, attempt, last] = [now + delayMs + gapMs, next.attempt, { code: error.code, ...refusals }];
+    [now, attempt, last] = [
+      now + delayMs + gapMs,
+      next.attempt,
+      { code: error.code, ...today.keptOf(next) },
+    ];
   }
   return followed;
 }

@@ -237,15 +237,16 @@ export type {
   WorkFacts,
   WorkStorage,
 } from "./failures/attempt-outcome.ts";
-export { declareOutage, isBadRequest, outageOf } from "./outages/outage.ts";
+export { declareOutage, isBadRequest, isUnclear, outageOf } from "./outages/outage.ts";
 export { postponement } from "./failures/postponement.ts";
 export type { ResolvedRetry } from "./resilience/retry.ts";
 export { WAIT_DETAILS, waitReasonOf } from "./failures/classify.ts";
 export type { WaitReason } from "./failures/failure.ts";
-export type { Refusals } from "./failures/history.ts";
+export type { PastFailure, Refusals } from "./failures/history.ts";
 export { patienceOf, type Caller, type Patience } from "./failures/patience.ts";
 export { warnOfRepeat } from "./failures/repeat-warnings.ts";
-export { nextAttempt } from "./failures/next-attempt.ts";
+export { isInOutage } from "./failures/current-wait.ts";
+export { keptOf, nextAttempt } from "./failures/next-attempt.ts";
 export type { NextAttempt } from "./failures/next-attempt.ts";
 export type { Pushback } from "./resilience/pushback.ts";
 export { BatchQueue } from "./resilience/batch-queue.ts";
@@ -468,7 +469,7 @@ export { Prompter, checkPromptOptions } from "./loop/prompter.ts";
 export type { LoopMemory, MemoryUse, PromptOptions } from "./loop/prompter.ts";
 export type { SummaryOptions } from "./loop/summarizer.ts";
 export { runToolLoop, type LoopRecords } from "./loop/recorded-loop.ts";
-export { allCalls, isPostponement, type Postponable } from "./loop/tool-wait.ts";
+export { allCalls, callDigest, isPostponement, type Postponable } from "./loop/tool-wait.ts";
 export { runSteps, type LoopSteps, type PlannedCall } from "./loop/tool-loop.ts";
 export { cutBytes, outputText, resultGap } from "./loop/result-cutter.ts";
 export { withTimeout } from "./resilience/with-timeout.ts";

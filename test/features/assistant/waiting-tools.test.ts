@@ -69,6 +69,12 @@ describe.each([
     expect(await letters()).toEqual([]);
   });
 
+  it("goes on waiting after a stray 504", async () => {
+    const { seat, expectDone } = await start("1d");
+    Object.assign(seat, { error: refusal(504), refusals: 2 });
+    await expectDone(1);
+  });
+
   it("leaves a dead letter that continues at the tool, also a second time", async () => {
     const { mesh, chat, seat, letters, expectDone } = await start(300);
     for (const refusals of [Infinity, 0]) {

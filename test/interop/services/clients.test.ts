@@ -4,7 +4,7 @@ import type { AddressInfo } from "node:net";
 import { createOpenAICompatible } from "@ai-sdk/openai-compatible";
 import Anthropic from "@anthropic-ai/sdk";
 import { Octokit } from "@octokit/core";
-import { fromWireError, outageOf, toMeshError, withRootCause } from "@plexus/core";
+import { fromWireError, isUnclear, outageOf, toMeshError, withRootCause } from "@plexus/core";
 import { generateText } from "ai";
 import OpenAI from "openai";
 import { Stripe } from "stripe";
@@ -80,7 +80,11 @@ describe.each(Object.entries<Client>(CLIENTS))("an error of %s", (_, client) => 
   });
 
   test.each([400, 403, 500, 504, "reset"] as const)("is no outage for %s", async (status) => {
-    expect(outageOf(await errorOf(client, status))).toBeUndefined();
+    const error = await errorOf(client, status);
+    expect(outageOf(error)).toBeUndefined();
+    const mayBeStray = status !== 400 && status !== 403;
+    expect(isUnclear(error)).toBe(mayBeStray);
+    expect(isUnclear(fromWireError(error.toJSON()))).toBe(mayBeStray);
   });
 });
 

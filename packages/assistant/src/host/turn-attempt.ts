@@ -1,6 +1,13 @@
-import { MeshError, executeAttempt, type AttemptFailure, type Permit } from "@plexus/core";
+import {
+  MeshError,
+  callDigest,
+  executeAttempt,
+  type AttemptFailure,
+  type Permit,
+} from "@plexus/core";
 import { isEnding } from "../log/deferred.ts";
 import type { RunTurn, TurnContext, TurnOutcome } from "../turn/context/context.ts";
+import { postponedCalls } from "../turn/tools/postponed-calls.ts";
 import type { Effects } from "./effects.ts";
 
 /** Asks for the permission to execute a turn whose current step has lost this many processes. */
@@ -16,6 +23,13 @@ export async function execute(
   effects.stopIfDue();
   const attempt = {
     deathCount: () => ({ deaths: turn.lost }),
+    // The log names the waiting calls, because they may come from an earlier turn.
+    lastFailure: () => ({
+      strays: turn.postponed?.strays,
+      subject: postponedCalls(turn)
+        .map(({ key }) => callDigest(key))
+        .join(" "),
+    }),
     run: () => runTurn({ ...context, remarks: new Map() }),
   };
   const quarantine = { admit: () => effects.admitted(admit(turn.lost)) };

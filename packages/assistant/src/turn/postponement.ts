@@ -1,5 +1,6 @@
 import {
   isInterruption,
+  keptOf,
   patienceOf,
   resolveRetry,
   waitReasonOf,
@@ -41,7 +42,7 @@ export function factsOf(
     title: `a turn of assistant ${speaker}`,
     fields: { assistant: home, conversation: thread },
     attempt: postponed?.attempt ?? 1,
-    history: postponed ? [{ code: postponed.code, ...postponed.refusals }] : [],
+    history: postponed ? [{ code: postponed.code, ...keptOf(postponed) }] : [],
     // A job would miss its deadline before a budget renews, so its parent gets the error.
     patience: patienceOf(caller?.jobDepth === undefined ? "nobody" : "patient-work", RETRY),
   };

@@ -1,5 +1,5 @@
 import { types } from "node:util";
-import { outageOf, type Outage } from "../outages/outage.ts";
+import { isUnclear, outageOf, type Outage } from "../outages/outage.ts";
 import { describeResponse } from "../outages/read-signs.ts";
 import { truncate } from "./truncate.ts";
 import { withoutSecrets } from "./secrets.ts";
@@ -16,6 +16,8 @@ export interface WireCause {
   readonly retryAfterMs?: number;
   /** The outage that this cause or a deeper one states. Only the first cause has it. @internal */
   readonly outage?: Outage;
+  /** Set if this cause or a deeper one is a 500, a timeout or the like. Only the first cause has it. @internal */
+  readonly unclear?: true;
   readonly cause?: WireCause;
   /** The members of an AggregateError. */
   readonly errors?: readonly WireCause[];
@@ -154,6 +156,7 @@ function describe(cause: unknown, budget: Budget, depth: number): WireCause | un
       : {}),
     ...(name === "MeshError" && waitOf(cause)),
     ...(outage && { outage }),
+    ...(depth === 1 && isUnclear(cause) && { unclear: true as const }),
   };
   const next = describe(property(cause, "cause"), budget, depth + 1);
   const errors = describeAll(property(cause, "errors"), budget, depth + 1);
@@ -182,7 +185,7 @@ function describeAll(errors: unknown, budget: Budget, depth: number): WireCause[
 }
 
 function revive(
-  { name = "Error", cause, errors, outage, ...link }: WireCause,
+  { name = "Error", cause, errors, outage, unclear, ...link }: WireCause,
   make: Parameters<typeof reviveCause>[1],
 ): Error {
   const { message } = link;
@@ -190,6 +193,7 @@ function revive(
   // Replace the stack trace, which would show where the error was rebuilt instead of where it was thrown.
   define(error, "stack", message === "" ? name : `${name}: ${message}`);
   if (outage !== undefined) define(error, "outage", outage);
+  if (unclear) define(error, "unclear", unclear);
   if (cause !== undefined) define(error, "cause", revive(cause, make));
   if (errors !== undefined) {
     define(

@@ -8,6 +8,8 @@ import {
   type WorkStorage,
 } from "./attempt-outcome.ts";
 import { MAX_DEATHS, type Permit, type StoredWork } from "../resilience/deaths.ts";
+import { afterFailure } from "./current-wait.ts";
+import type { PastFailure } from "./history.ts";
 import { WorkEnd } from "../resilience/work-end.ts";
 
 /** A gate lets the work pass (nothing), has disposed of it (`left`), or fails the attempt. */
@@ -39,6 +41,8 @@ interface ExecutedWork<Outcome, Count> {
   permit?: Permit | undefined;
   /** Undefined if deaths of processes do not count against the work. */
   deathCount(): Count | undefined;
+  /** The failure after which the work runs again, if any. */
+  lastFailure(): PastFailure | undefined;
   /** Calls the handler, with `attempt` as the `work` of its scope. */
   run(attempt: RunningAttempt): RunResult<Outcome> | Promise<RunResult<Outcome>>;
 }
@@ -69,7 +73,8 @@ export function executeAttempt<Work, Outcome extends object, Count extends Death
   conclude: (outcome: Outcome | AttemptFailure, workEnd: WorkEnd) => End | Promise<End>,
 ): End | undefined | Promise<End | undefined> {
   const workEnd = new WorkEnd();
-  const start = () => work.run({ permit: work.permit, workEnd });
+  const start = () =>
+    afterFailure(work.lastFailure(), () => work.run({ permit: work.permit, workEnd }));
   const run = () => (work.permit ? work.permit.run(start) : start());
   const steps = [...claim, () => admit(quarantine, work), ...prepare, run];
   const proceed = (result: GateResult | Outcome): End | undefined | Promise<End | undefined> => {

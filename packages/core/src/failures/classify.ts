@@ -1,5 +1,5 @@
 import type { ErrorCode, MeshError } from "../base/errors.ts";
-import { outageOf, type Outage } from "../outages/outage.ts";
+import { evidenceOf, outageOf, type Outage } from "../outages/outage.ts";
 import { decisiveError, detailsOf, pushbackOf, statedWaitOf } from "../resilience/pushback.ts";
 import type { Failure, PassingFailure, WaitReason } from "./failure.ts";
 import { shortageOf } from "./shortage.ts";
@@ -64,20 +64,27 @@ export function classify(thrown: ThrownError, now = Date.now()): Failure {
   const reason = isAsking ? "answer" : waitReasonOf(error);
   const kind = reason && kindOf(reason, step?.ms);
   const facts = { isRetryable, step, isHostLost: Boolean(detailsOf(cause)["hostLost"]) };
+  const found = evidenceOf(error);
+  const evidence = found === "received" ? "unclear" : found;
   if (reason && kind) {
     // The code of a Plexus error decides, whatever its causes or a breaker say.
     const outage = cause.code === "AGENT_FAILED" ? outageOf(error, now) : undefined;
     const afterMs = pushbackOf(error)?.afterMs ?? outage?.afterMs;
     const isExact = cause.code === "RATE_LIMITED" && detailsOf(cause)["exact"] === true;
-    return { ...facts, kind, reason, afterMs, isExact, outage, renewsAt: renewalOf(cause) };
+    const ofTool = kind === "tool-wait" ? (step?.isStray ? "unclear" : "stated") : undefined;
+    const renewsAt = renewalOf(cause);
+    return { ...facts, kind, reason, afterMs, isExact, outage, renewsAt, evidence: ofTool };
   }
   const outage = outageOf(error, now);
   // A called agent's failure is not retried, but its outage is this work's outage too.
-  if (outage && (isRetryable || (outage.received && !isSpent(cause)))) {
+  const isReceived = outage ? outage.received : found === "received";
+  if (!isRetryable && (!isReceived || isSpent(cause))) return { kind: "final", isRetryable };
+  if (outage) {
     const named = { kind: KIND_OF_OUTAGE[outage.kind], reason: outageReason(outage) };
-    return { ...facts, ...named, afterMs: outage.afterMs, outage };
+    return { ...facts, ...named, afterMs: outage.afterMs, outage, evidence };
   }
-  return { kind: isRetryable ? "bug" : "final", isRetryable };
+  if (evidence !== "unclear") return { kind: "bug", isRetryable };
+  return { ...facts, kind: "unclear", reason: "provider", evidence };
 }
 
 /** Returns undefined for the failure of a tool that has `wait: 0`. */

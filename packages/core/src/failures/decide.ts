@@ -1,8 +1,11 @@
 import { MAX_DEATHS } from "../resilience/deaths.ts";
 import { MAX_PUSHBACK_MS } from "../resilience/pushback.ts";
 import type { Failure, PassingFailure } from "./failure.ts";
-import { countWait, type History, type Refusals } from "./history.ts";
+import { countStrays, countWait, type History, type Refusals } from "./history.ts";
 import type { Patience } from "./patience.ts";
+
+/** This many unclear failures in a row end an outage, because the request may be at fault. */
+export const MAX_STRAYS = 10;
 
 /**
  * - `give up`: the work becomes a dead letter.
@@ -28,8 +31,12 @@ export const ACTIONS: Record<Failure["kind"], Record<Patience["kind"], Action>> 
   final:          { patient: "give up",          awaited: "give up",          counted: "give up", urgent: "give up", "no-wait": "give up" },
   // Any other exception, such as a TypeError, or an HTTP status that no other row names.
   bug:            { patient: "retry",            awaited: "retry",            counted: "retry",   urgent: "retry",   "no-wait": "retry" },
+  // A 500, a 504, a timeout or a reset connection: the service's fault, or the request's.
+  unclear:        { patient: "retry",            awaited: "retry",            counted: "retry",   urgent: "retry",   "no-wait": "retry" },
+  // The same, after this work has met an `outage`, and no `bug` since. The tenth in a row is `unclear`.
+  stray:          { patient: "retry, then wait", awaited: "retry",            counted: "retry",   urgent: "retry",   "no-wait": "retry" },
   // A service states that it takes no requests, as by 429, 502, 503 or a refused connection. Behind
-  // `breaker()`, any other error counts too, if the call before it has failed as well.
+  // `breaker()`, any error but a 400, 413 or 422 counts too, if the call before it has failed as well.
   outage:         { patient: "retry, then wait", awaited: "retry",            counted: "retry",   urgent: "retry",   "no-wait": "retry" },
   // The call was the trial of a half-open `breaker()`, and has failed.
   "failed-trial": { patient: "retry, then wait", awaited: "retry, then wait", counted: "retry",   urgent: "retry",   "no-wait": "retry" },
@@ -39,7 +46,7 @@ export const ACTIONS: Record<Failure["kind"], Record<Patience["kind"], Action>> 
   refusal:        { patient: "wait",             awaited: "wait",             counted: "wait",    urgent: "wait",    "no-wait": "retry" },
   // An agent has no host (NO_AGENT, retryable), or the store is full (LIMIT_EXCEEDED, which is not).
   shortage:       { patient: "wait",             awaited: "wait",             counted: "wait",    urgent: "retry",   "no-wait": "retry" },
-  // A tool that has its own `wait` has met one of the five failures above.
+  // A tool that has its own `wait` has met a failure from `stray` to `shortage`. Ten strays end it.
   "tool-wait":    { patient: "wait",             awaited: "wait",             counted: "wait",    urgent: "wait",    "no-wait": "wait" },
   // The brokers are away or elect a leader, or an operator has halted an agent.
   "mesh-paused":  { patient: "wait",             awaited: "wait",             counted: "wait",    urgent: "wait",    "no-wait": "wait" },
@@ -59,11 +66,12 @@ export interface FailedWork extends History {
 
 export type Verdict =
   | { readonly kind: "give up" }
-  | { readonly kind: "retry"; readonly afterMs: number }
+  | { readonly kind: "retry"; readonly afterMs: number; readonly strays: number | undefined }
   | {
       readonly kind: "wait";
       readonly failure: PassingFailure;
       readonly refusals: Refusals;
+      readonly strays: number | undefined;
       /** The time after which the wait ends. */
       readonly leftMs: number;
     };
@@ -71,25 +79,34 @@ export type Verdict =
 const GIVE_UP = { kind: "give up" } as const;
 
 /** Decides whether work that has failed is retried, waits or is given up. */
-export function decide(failure: Failure, work: FailedWork): Verdict {
+export function decide(met: Failure, work: FailedWork): Verdict {
+  const counted = countStrays(met, work);
+  const strays = counted === MAX_STRAYS ? undefined : counted;
+  if (met.kind === "tool-wait" && strays === undefined) return GIVE_UP;
+  const failure = strays === undefined ? met : withinOutage(met);
   const action = ACTIONS[failure.kind][work.patience.kind];
   const hasAttempts = work.attempt < work.patience.attempts;
   if (action === "give up") return GIVE_UP;
   if (action === "retry")
-    return hasAttempts && failure.isRetryable ? { kind: "retry", afterMs: 0 } : GIVE_UP;
+    return hasAttempts && failure.isRetryable ? { kind: "retry", afterMs: 0, strays } : GIVE_UP;
   const passing = failure as PassingFailure; // the table lets no other failure wait
   if (action === "retry, then wait" && hasAttempts)
-    return { kind: "retry", afterMs: passing.afterMs ?? 0 };
-  return wait(passing, work);
+    return { kind: "retry", afterMs: passing.afterMs ?? 0, strays };
+  return wait(passing, work, strays);
 }
 
-function wait(failure: PassingFailure, work: FailedWork): Verdict {
+function withinOutage(failure: Failure): Failure {
+  if (failure.kind !== "unclear" && failure.kind !== "lone-failure") return failure;
+  return failure.evidence === "unclear" ? { ...failure, kind: "stray" } : failure;
+}
+
+function wait(failure: PassingFailure, work: FailedWork, strays: number | undefined): Verdict {
   const refusals = countWait(failure, work, work.now);
   // The command itself may be crashing its hosts.
   if ((refusals.hostsLost ?? 0) >= MAX_DEATHS) return GIVE_UP;
   // The service answers other calls, so a request that fails again after a wait is at fault.
   if (failure.kind === "lone-failure" && refusals.since < work.now) return GIVE_UP;
-  return { kind: "wait", failure, refusals, leftMs: waitLeftMs(failure, refusals, work) };
+  return { kind: "wait", failure, refusals, strays, leftMs: waitLeftMs(failure, refusals, work) };
 }
 
 /** A wait lasts for the `wait` of its tool or policy, or else until the deadline, or else a day. */

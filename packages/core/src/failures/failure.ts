@@ -16,16 +16,23 @@ export type WaitReason =
   | "answer"
   | "capacity";
 
-/** A failure for which no work waits. */
-interface OwnFailure {
-  readonly kind: "final" | "bug";
+interface AnyFailure {
   /** False if the error says that another attempt cannot help, or is not safe. */
   readonly isRetryable: boolean;
+  /** `stated` begins or confirms an outage, and `unclear` may belong to one. */
+  readonly evidence?: "stated" | "unclear" | undefined;
+}
+
+/** A failure for which no work waits. */
+interface OwnFailure extends AnyFailure {
+  readonly kind: "final" | "bug";
 }
 
 /** A failure that time may cure. */
-export interface PassingFailure {
+export interface PassingFailure extends AnyFailure {
   readonly kind:
+    | "unclear"
+    | "stray"
     | "outage"
     | "failed-trial"
     | "lone-failure"
@@ -35,7 +42,6 @@ export interface PassingFailure {
     | "mesh-paused"
     | "budget"
     | "question";
-  readonly isRetryable: boolean;
   readonly reason: WaitReason;
   /** The pause that was asked for, in ms. */
   readonly afterMs?: number | undefined;

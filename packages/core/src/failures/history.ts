@@ -1,4 +1,4 @@
-import type { PassingFailure } from "./failure.ts";
+import type { Failure, PassingFailure } from "./failure.ts";
 
 /** The state of consecutive postponements. Keep it with the failure, and pass it back in `history`. */
 export interface Refusals {
@@ -13,12 +13,30 @@ export interface Refusals {
   readonly subject?: string;
 }
 
+/** What a piece of work stores about a failure, besides its error. */
+export interface PastFailure extends Partial<Refusals> {
+  readonly code?: string;
+  /** Present during a stated outage: the number of unclear failures in a row. */
+  readonly strays?: number | undefined;
+}
+
 /** What a piece of work has stored about its earlier executions. */
 export interface History {
   /** The number of this attempt, from 1. */
   readonly attempt: number;
   /** The failures before this one. Only the last is read. */
-  readonly history: readonly (Partial<Refusals> & { readonly code?: string })[];
+  readonly history: readonly PastFailure[];
+}
+
+/** Counts the unclear failures in a row. Undefined if the work is in no stated outage. */
+export function countStrays({ kind, evidence }: Failure, { history }: History): number | undefined {
+  const before = history.at(-1)?.strays;
+  if (evidence === "stated") return 0;
+  if (kind === "bug") return undefined;
+  if (kind === "tool-wait") return (before ?? 0) + 1;
+  // A breaker that sees other calls fail too knows better than this count.
+  const counts = evidence === "unclear" && (kind === "unclear" || kind === "lone-failure");
+  return counts && before !== undefined ? before + 1 : before;
 }
 
 /** Counts one more postponement. Waits for an answer, a budget or a tool are each counted apart. */

@@ -20,6 +20,8 @@ export interface NextAttempt {
   /** Present if the work is postponed, which does not use up an attempt. */
   readonly refusals?: Refusals;
   readonly waitsFor?: WaitReason;
+  /** Present during a stated outage. Keep it with the failure, and pass it back in `history`. */
+  readonly strays?: number;
 }
 
 /** The clock, in ms since the epoch, and the chance that {@link nextAttempt} reads. */
@@ -39,7 +41,16 @@ export function nextAttempt(
   const work = { ...failed, leftMs, now };
   const verdict = decide(classify(failed, now), work);
   const delayMs = pause(verdict, work, { random, pace });
-  if (delayMs === undefined) return undefined;
-  if (verdict.kind !== "wait") return { delayMs, attempt: attempt + 1 };
-  return { delayMs, attempt, refusals: verdict.refusals, waitsFor: verdict.failure.reason };
+  if (delayMs === undefined || verdict.kind === "give up") return undefined;
+  const next = { delayMs, ...(verdict.strays !== undefined && { strays: verdict.strays }) };
+  if (verdict.kind === "retry") return { ...next, attempt: attempt + 1 };
+  return { ...next, attempt, refusals: verdict.refusals, waitsFor: verdict.failure.reason };
+}
+
+/** Returns the fields that work stores with a failure, so that the next verdict can read them. */
+export function keptOf({
+  refusals,
+  strays,
+}: Partial<NextAttempt>): Partial<Refusals & { strays: number }> {
+  return { ...refusals, ...(strays !== undefined && { strays }) };
 }

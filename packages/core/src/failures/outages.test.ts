@@ -3,7 +3,7 @@ import { MeshError, toMeshError } from "../base/errors.ts";
 import { resolveRetry, type RetryPolicy } from "../contracts/task.ts";
 import { declareOutage } from "../outages/outage.ts";
 import { countPause } from "./attempt-outcome.ts";
-import { nextAttempt, type FailedExecution, type NextAttempt } from "./next-attempt.ts";
+import { keptOf, nextAttempt, type FailedExecution, type NextAttempt } from "./next-attempt.ts";
 import { patienceOf, type Caller } from "./patience.ts";
 import { postponement } from "./postponement.ts";
 import { RetryPace } from "./retry-pace.ts";
@@ -24,8 +24,15 @@ function untilGivenUp(
   const [steps, pace] = [[] as NextAttempt[], new RetryPace()];
   const patience = patienceOf(facts.caller ?? "nobody", resolveRetry(policy));
   for (let now = 0; ;) {
-    const { attempt = 1, refusals = {} } = steps.at(-1) ?? {};
-    const failed = { error: errorAt(now), accident: true, attempt, history: [refusals], ...facts };
+    const last = steps.at(-1) ?? {};
+    const { attempt = 1 }: Partial<NextAttempt> = last;
+    const failed = {
+      error: errorAt(now),
+      accident: true,
+      attempt,
+      history: [keptOf(last)],
+      ...facts,
+    };
     const next = nextAttempt(
       { ...failed, patience },
       {
@@ -103,4 +110,47 @@ test("a task's pause for Retry-After is measured as a wait, although it uses an 
   countPause(observer, facts, refusal(500), next);
   countPause(observer, facts, refusal(429, { "retry-after": "3600" }), next);
   expect(waiting.mock.calls).toEqual([["task", "depot", { ...next, waitsFor: "rate-limit" }]]);
+});
+
+/** Answers with these statuses in turn, and with the last one from then on. */
+function inTurn(...statuses: number[]) {
+  return () => refusal(statuses.length > 1 ? statuses.shift()! : statuses[0]!);
+}
+const times = (count: number, status: number) => Array.from({ length: count }, () => status);
+
+test.each<[string, number[], RetryPolicy, number]>([
+  ["without a stated outage, a 500 uses attempts", [500], {}, 5],
+  ["ten 500s in a row end a wait", [...times(8, 503), 500], {}, 18],
+  ["a 503 in the first attempt covers the last", [503, 504], {}, 11],
+  ["a 503 starts the count again", [503, ...times(9, 500), 503, 500], {}, 21],
+  ["a failure of the request ends the outage", [503, 404, 500], {}, 5],
+  ["a failure of the request ends the wait", [...times(8, 503), 500, 404], {}, 10],
+  ["work that states its attempts gets no more", [503, 500], { attempts: 3 }, 3],
+  ["the tenth 500 leaves the remaining attempts", [503, 500], { attempts: 15, wait: "1d" }, 15],
+])("%s", (_, statuses, policy, executions) => {
+  expect(untilGivenUp(inTurn(...statuses), policy).steps).toHaveLength(executions - 1);
+});
+
+test("a handler's own final error is final, even if a timeout has caused it during an outage", () => {
+  const cause = new DOMException("late", "TimeoutError");
+  const error = new MeshError("AGENT_FAILED", "It may have charged.", { cause });
+  const failed = { error, attempt: 5, history: [{ strays: 0 }], patience: PATIENT };
+  expect(nextAttempt(failed)).toBeUndefined();
+});
+
+test("behind a breaker, a lone 500 belongs to a stated outage", () => {
+  const next = inTurn(...times(6, 503), 500);
+  const errorAt = () => {
+    const error = next();
+    declareOutage(error.cause, { text: "pay is failing", kind: "lone-failure" });
+    return error;
+  };
+  expect(untilGivenUp(errorAt).steps).toHaveLength(15);
+});
+
+test("a tool that is waiting takes nine strays, and is given up at the tenth", () => {
+  const next = inTurn(503, 504);
+  const errorAt = () => postponement(next(), HOUR, "pay", true)!;
+  expect(untilGivenUp(errorAt).steps).toHaveLength(10);
+  expect(postponement(refusal(404), HOUR, "pay", true)).toBeUndefined();
 });

@@ -63,13 +63,14 @@ function untilTurn({ failure, leftMs }: Wait): number | undefined {
 function afterRefusal(wait: Wait, work: FailedWork, spread: Spread): number | undefined {
   const { failure, refusals, leftMs } = wait;
   const { postponed, since } = refusals;
-  const { reason, outage, afterMs } = failure;
+  const { reason, afterMs } = failure;
+  const isOutage = failure.outage !== undefined || failure.evidence === "unclear";
   const { attempt, patience, now } = work;
-  const times = outage ? attempt - 1 + postponed : postponed; // continue the attempts' back-off
+  const times = isOutage ? attempt - 1 + postponed : postponed; // continue the attempts' back-off
   const leastMs = pushbackMs({ afterMs }, patience.backoff, times, leftMs, spread.random);
   if (leastMs === undefined) return undefined;
   // A misspelled agent or address never comes, so these pauses outgrow those of the retry policy.
-  const grows = outage !== undefined || reason === "host" || reason === "store";
+  const grows = isOutage || reason === "host" || reason === "store";
   if (!grows && reason !== "provider") return leastMs;
   const grownMs = grows ? Math.min((now - since) * SHORTAGE_GROWTH, POLL.maxMs, leftMs / 2) : 0;
   return Math.max(leastMs, Math.ceil(grownMs), pacedMs(since, now, leftMs / 2, spread));

@@ -3,6 +3,7 @@ import { MeshError, isMeshError } from "../base/errors.ts";
 import { warnOnce } from "../base/warn-once.ts";
 import { runningHandler } from "../base/ambient/running-handler.ts";
 import { jsonDigest } from "../json/canonical-json.ts";
+import { waitingCalls } from "../failures/current-wait.ts";
 import { postponement } from "../failures/postponement.ts";
 import { detailsOf, pushbackOf, statedWaitOf } from "../resilience/pushback.ts";
 import { errorText } from "./tool-errors.ts";
@@ -12,6 +13,10 @@ import { errorText } from "./tool-errors.ts";
  * loop whose caller needs an answer now, and for a background job, which runs only once.
  */
 export type Postponable = "yes" | "unrecorded" | "never";
+
+const DIGEST_LENGTH = 8;
+/** Bounds the subject of a wait, which is stored in a header. */
+const MAX_NAMED_CALLS = 100;
 
 /**
  * Returns the error that postpones a loop after its tool has thrown, or undefined if the model is
@@ -25,8 +30,9 @@ export function toolPostponement(
   postponable: Postponable,
 ): MeshError | undefined {
   if (postponable === "never") return undefined;
-  const subject = `tool ${name} ${jsonDigest(key).slice(0, 8)}`;
-  const error = postponement(thrown, toMs(wait ?? 0), subject);
+  const call = callDigest(key);
+  const isWaiting = waitingCalls().includes(call);
+  const error = postponement(thrown, toMs(wait ?? 0), `tool ${name} ${call}`, isWaiting);
   if (error === undefined) return undefined;
   if (postponable === "yes" && wait !== undefined) {
     const { code, details } = error;
@@ -41,6 +47,11 @@ export function toolPostponement(
     );
   }
   return undefined;
+}
+
+/** Names a call in the subject of a wait. @param key the call's idempotency key */
+export function callDigest(key: string): string {
+  return jsonDigest(key).slice(0, DIGEST_LENGTH);
 }
 
 /** Whether an error postpones its work for a tool's `wait`. */
@@ -66,12 +77,19 @@ export async function allCalls<T>(calls: readonly Promise<T>[]): Promise<T[]> {
   return results as T[];
 }
 
-/** Postponed calls run again together, so they share the longest `wait` and `Retry-After`. */
+/** Postponed calls run again together, so they share a subject, the longest `wait` and `Retry-After`. */
 function together(errors: readonly MeshError[]): MeshError {
   const longest = errors.reduce((a, b) => (statedWaitOf(b)!.ms > statedWaitOf(a)!.ms ? b : a));
   if (errors.length === 1) return longest;
   const retryAfterMs = Math.max(...errors.map((one) => pushbackOf(one)?.afterMs ?? 0));
   const { code, message, cause } = longest;
-  const details = { ...detailsOf(longest), retryAfterMs };
+  const waits = errors.map((one) => statedWaitOf(one)!);
+  const { isStray: _, ...own } = statedWaitOf(longest)!;
+  const others = waits.filter(({ subject }) => subject !== own.subject).slice(0, MAX_NAMED_CALLS);
+  const subject = [own.subject, ...others.map((one) => one.subject.slice(-DIGEST_LENGTH))].join(
+    " ",
+  );
+  const wait = { ...own, subject, ...(waits.every((one) => one.isStray) && { isStray: true }) };
+  const details = { ...detailsOf(longest), retryAfterMs, wait };
   return new MeshError(code, message, { retryable: true, cause, details });
 }

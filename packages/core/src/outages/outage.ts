@@ -30,7 +30,7 @@ export function outageOf(error: unknown, nowMs = Date.now()): Outage | undefined
   let byBreaker: Outage | undefined;
   try {
     for (const one of chainOf(error)) {
-      const ofRun = outageOfRun(one);
+      const ofRun = received(detailsOfRun(one)?.["outage"]);
       if (ofRun) return ofRun;
       if (isJudged(one)) continue;
       byBreaker ??= declared.get(one);
@@ -41,6 +41,33 @@ export function outageOf(error: unknown, nowMs = Date.now()): Outage | undefined
     // An error whose getters throw states nothing.
   }
   return byBreaker;
+}
+
+/**
+ * Says whether a service has stated an outage, or has failed in a way that leaves open who is at
+ * fault. `received` is an unclear failure that another process has met. A breaker has no say here.
+ */
+export function evidenceOf(error: unknown): "stated" | "unclear" | "received" | undefined {
+  let evidence: "unclear" | undefined;
+  try {
+    for (const one of chainOf(error)) {
+      const sent = detailsOfRun(one) ?? (isJudged(one) ? undefined : one);
+      if (sent?.["unclear"] === true) return "received";
+      if (received(sent?.["outage"])) return "stated";
+      const kind = sent === one ? readSigns(one, 0)?.kind : undefined;
+      if (kind === "down" || kind === "rate-limit") return "stated";
+      if (kind === "unclear") evidence = kind;
+    }
+  } catch {
+    // An error whose getters throw states nothing.
+  }
+  return evidence;
+}
+
+/** True for a 500, a 504, a timeout, a reset connection and their like. */
+export function isUnclear(error: unknown): boolean {
+  const evidence = evidenceOf(error);
+  return evidence === "unclear" || evidence === "received";
 }
 
 /** Adds what a breaker knows to the outage that its function's error states. */
@@ -93,9 +120,9 @@ function isJudged({ name, code, retryable, details }: Fields): boolean {
 }
 
 /** A failed run names its outage if its caller can try again without repeating a step. */
-function outageOfRun({ details }: Fields): Outage | undefined {
+function detailsOfRun({ details }: Fields): Fields | undefined {
   const isOfRun = isObject(details) && "run" in details && !("task" in details);
-  return isOfRun ? received(details["outage"]) : undefined;
+  return isOfRun ? details : undefined;
 }
 
 function stated(error: Fields, nowMs: number): Outage | undefined {

@@ -45,6 +45,8 @@ export interface StatedWait {
   readonly ms: number;
   readonly subject: string;
   readonly reason: string;
+  /** Set if the step was waiting already, and has now met only an unclear failure. */
+  readonly isStray?: true;
 }
 
 export function statedWaitOf(error: MeshError): StatedWait | undefined {

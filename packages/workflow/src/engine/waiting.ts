@@ -36,11 +36,14 @@ export function backOff(
     renewsAt,
     hostsLost,
     subject,
-  }: Pick<Task, "subject" | "refusedSince" | "renewsAt" | "hostsLost">,
+    strays,
+  }: Pick<Task, "subject" | "strays" | "refusedSince" | "renewsAt" | "hostsLost">,
 ): void {
   task.attempt++;
   if (hostsLost === undefined) delete task.hostsLost;
   else task.hostsLost = hostsLost;
+  if (strays === undefined) delete task.strays;
+  else task.strays = strays;
   if (subject === undefined) delete task.subject;
   else task.subject = subject;
   if (renewsAt === undefined) delete task.renewsAt;

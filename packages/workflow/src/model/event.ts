@@ -78,6 +78,8 @@ export type RunEvent = (
       readonly hostsLost?: number;
       /** The tool whose own `wait` bounds the refusals. */
       readonly subject?: string;
+      /** Present during a stated outage: the number of unclear failures in a row. */
+      readonly strays?: number;
       /** The fallback result, if the node tolerates the failure. */
       readonly instead?: TaskResult;
     }

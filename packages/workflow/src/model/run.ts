@@ -117,6 +117,8 @@ export interface Task {
   hostsLost?: number;
   /** The tool whose own `wait` bounds those refusals. */
   subject?: string;
+  /** Present during a stated outage: the number of unclear failures in a row. */
+  strays?: number;
   /** The answers that the task has accepted, one for each completed wait. */
   answers: unknown[];
   /** The wait that each answer belongs to, by the answer's index. */

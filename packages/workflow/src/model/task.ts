@@ -136,6 +136,7 @@ export function resetFailed(run: RunState): void {
       task.before = task.attempt++; // a new number, so that remote work of the old attempt is not mistaken for the next's
       delete task.refusedSince;
       delete task.hostsLost;
+      delete task.strays;
     }
   }
 }

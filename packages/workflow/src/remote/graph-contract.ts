@@ -23,6 +23,7 @@ interface Waits {
   /** Set if the sender does not need a quick error: it only starts the run, or is the run's own task. */
   readonly caller?: "none";
   readonly repeat?: InvokeOptions["repeat"];
+  readonly inOutage?: boolean | undefined;
   /** Set if the sender waits by itself while the run pauses between attempts. The owner then replies at once, with `pauseMs`. */
   readonly pauses?: true;
   readonly durability?: DurabilityMode;

@@ -42,7 +42,7 @@ export class PendingCalls {
   /** Starts a call, or returns the pending call if this one is a repeat. */
   begin(
     { thread, id, owned, ticket }: ThreadCall,
-    { watcher, durability, repeat }: GraphCommands["wait"],
+    { watcher, durability, repeat, inOutage }: GraphCommands["wait"],
     begin: Begin,
     input: unknown,
   ): Pending {
@@ -63,6 +63,7 @@ export class PendingCalls {
       thread,
       id,
       repeat,
+      inOutage,
       detach: abandon.signal,
       begun: (begun: string): void => {
         about.run = begun;

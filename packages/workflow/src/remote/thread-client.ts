@@ -1,4 +1,5 @@
 import {
+  isInOutage,
   MeshError,
   commandId,
   isMeshError,
@@ -99,7 +100,7 @@ export class ThreadClient {
       run && taskOf(thread) === undefined ? repeatOf(keepsThread, options.id) : undefined;
     const fixed = {
       ...message,
-      ...(repeat && { repeat }),
+      ...(repeat && { repeat, inOutage: isInOutage() }),
       ...(watcher && { watcher }),
       ...(durability && { durability }),
     };

@@ -238,6 +238,7 @@ export class Driver {
     const attempt = {
       permit: this.#permit,
       deathCount: () => this.#deathCount(),
+      lastFailure: () => (located!.task.attempt > 1 ? located!.task : undefined),
       run: ({ workEnd }: RunningAttempt) => {
         const check = cancelingIfStopped(this.#handover?.stops, this) ?? this.#wanted;
         const wanted = located!.task.undoes === undefined ? check : undefined;

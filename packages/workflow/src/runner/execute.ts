@@ -368,6 +368,7 @@ export class Execution {
       error: recordedError(next ? described : finalError(described)),
       ...(stack !== undefined && { stack }),
       ...(next && { retryAt: now + Math.ceil(next.delayMs) }),
+      ...(next?.strays !== undefined && { strays: next.strays }),
       ...(next?.refusals && { refusedSince: next.refusals.since }),
       ...(next?.refusals?.renewsAt !== undefined && { renewsAt: next.refusals.renewsAt }),
       ...(next?.refusals?.hostsLost !== undefined && { hostsLost: next.refusals.hostsLost }),

@@ -14,14 +14,17 @@ export function isFailure(error: unknown): error is MeshError {
 export function failure(
   thread: string,
   { error, run, step, uncompensated }: RunState,
-  { outage, advice }: OutageNotice = {},
+  { advice, ...notice }: OutageNotice = {},
 ): MeshError {
   const recorded = error ?? { code: "AGENT_FAILED", message: "unknown", retryable: false };
   const { code, message, retryable, details, cause } =
     originalError(recorded) ?? fromWireError(recorded);
   // The error of an inner run may name an outage that only this run's node could wait for.
-  const { outage: _, ...own }: { outage?: unknown } =
-    (typeof details === "object" && details) || {};
+  const {
+    outage: _,
+    unclear: __,
+    ...own
+  }: { outage?: unknown; unclear?: unknown } = (typeof details === "object" && details) || {};
   const reported = new MeshError(code, advice ? `${message} ${advice}` : message, {
     cause,
     retryable,
@@ -31,7 +34,7 @@ export function failure(
       step,
       ...(uncompensated.length > 0 ? { uncompensated } : {}),
       ...own,
-      ...(outage && { outage }),
+      ...notice,
     },
   });
   failures.add(reported);

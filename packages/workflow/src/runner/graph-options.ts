@@ -61,6 +61,8 @@ export interface InvokeOptions extends BreakpointOptions {
   readonly noWait?: true | undefined;
   /** @internal For graph hosts: set if the caller repeats the call after an outage. */
   readonly repeat?: Repeat | undefined;
+  /** @internal For graph hosts: set if the caller waits for a stated outage to end. */
+  readonly inOutage?: boolean | undefined;
   /** @internal For graph hosts: receives all events of the run during this call. Users call `stream` instead. */
   readonly listener?: Listener;
   /** @internal For graph hosts: stops waiting for the thread when the caller has gone. A run that has started continues. */

@@ -2,6 +2,7 @@ import {
   MeshError,
   asOwnFailure,
   isPostponement,
+  isUnclear,
   mayRetry,
   nextAttempt,
   outageOf,
@@ -69,8 +70,9 @@ function mayRepeat({ policy, caller }: FailedNode, thrown: unknown, error: MeshE
   return policy ? mayRetry(asOwnFailure(thrown)) : error.code === "HALTED";
 }
 
-/** True for another service's outage, unless the node's own `when` has refused it. */
+/** True for what may be another service's outage, unless the node's own `when` has refused it. */
 function mayBeOutlasted({ policy, caller }: FailedNode, error: MeshError): boolean {
   const isPatient = caller === "nobody" || caller === "patient-work";
-  return (policy ? policy.when === mayRetry : isPatient) && outageOf(error) !== undefined;
+  const isOfService = outageOf(error) !== undefined || isUnclear(error);
+  return (policy ? policy.when === mayRetry : isPatient) && isOfService;
 }

@@ -1,4 +1,11 @@
-import { fromWireError, mayRetry, outageOf, pushbackOf, runningHandler } from "@plexus/core";
+import {
+  fromWireError,
+  isUnclear,
+  mayRetry,
+  outageOf,
+  pushbackOf,
+  runningHandler,
+} from "@plexus/core";
 import type { Plan } from "../model/plan.ts";
 import type { RunState } from "../model/run.ts";
 import { canRetry } from "../model/task.ts";
@@ -14,6 +21,7 @@ export type Repeat = "same-run" | "new-thread" | "next-run";
 /** The outage that a failed run's caller may wait for, or advice if it may not wait. */
 export interface OutageNotice {
   readonly outage?: object;
+  readonly unclear?: true;
   readonly advice?: string;
 }
 
@@ -27,10 +35,14 @@ export function repeatOf(keepsThread: boolean, id: string | undefined): Repeat |
   return id === undefined ? "next-run" : "same-run";
 }
 
-/** True if a run has failed only because a service or a model took no requests. */
-export function wasRefused(plan: Plan, run: RunState): boolean {
+/**
+ * True if a run has failed only because a service or a model took no requests.
+ * @param inOutage true if a 500 or a timeout counts too, because it has followed a stated outage
+ */
+export function wasRefused(plan: Plan, run: RunState, inOutage = false): boolean {
   if (!run.error || !canRetry(run) || hasOwnLimit(plan, run)) return false;
   const error = fromWireError(run.error);
+  if (inOutage && isUnclear(error)) return true;
   return (outageOf(error) ?? pushbackOf(error)) !== undefined;
 }
 
@@ -40,10 +52,12 @@ export function outageForCaller(
   run: RunState,
   repeat: Repeat | undefined,
 ): OutageNotice {
-  const outage = repeat && run.error && outageOf(fromWireError(run.error));
-  if (!outage || !wasRefused(plan, run)) return {};
+  if (!repeat || !run.error || !wasRefused(plan, run, true)) return {};
+  const error = fromWireError(run.error);
+  const outage = outageOf(error);
   const isHarmless = repeat === "same-run" || (repeat === "new-thread" && hasNoResults(run));
-  return isHarmless ? { outage } : { advice: CURE };
+  if (outage) return isHarmless ? { outage } : { advice: CURE };
+  return isHarmless && isUnclear(error) ? { unclear: true } : {};
 }
 
 /** True if the failed node's own policy has said when to give up. */

@@ -66,7 +66,8 @@ export class RunStarter {
         (driver) => {
           if (id !== undefined && driver.run.run === id) {
             assertInputOf(driver.run, this.#plan, thread, input);
-            const continues = options.repeat === "same-run" && wasRefused(this.#plan, driver.run);
+            const continues =
+              options.repeat === "same-run" && wasRefused(this.#plan, driver.run, options.inOutage);
             if (continues && !retries) {
               retries = true; // load the run again, so that its failed step is migrated too
               return undefined;

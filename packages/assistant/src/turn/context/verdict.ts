@@ -2,6 +2,7 @@ import {
   MeshError,
   WAIT_DETAILS,
   declareOutage,
+  isUnclear,
   outageOf,
   runningHandler,
   toMeshError,
@@ -96,5 +97,5 @@ function failureOf(thrown: MeshError, text: string): MeshError {
   });
   const outage = outageOf(thrown);
   if (outage) declareOutage(failure, outage);
-  return failure;
+  return isUnclear(thrown) ? Object.assign(failure, { unclear: true }) : failure;
 }

@@ -1,5 +1,6 @@
 import {
   MAX_DEATHS,
+  keptOf,
   patienceOf,
   raceSignal,
   sleep,
@@ -9,6 +10,7 @@ import {
   type Permit,
   type StoredWork,
   type WorkFacts,
+  type PastFailure,
   type RunningAttempt,
   runAttempt,
   type AttemptedWork,
@@ -166,6 +168,10 @@ export class EventAttempts implements AttemptedWork<boolean> {
     return { error: outcome.error, accident: outcome.error !== scope.broken };
   }
 
+  lastFailure(): PastFailure | undefined {
+    return this.#history.at(-1);
+  }
+
   facts(): WorkFacts {
     const { journal, owner } = this.follower;
     const { sequence } = this.#event;
@@ -188,7 +194,7 @@ export class EventAttempts implements AttemptedWork<boolean> {
 
   async postpone({ code }: MeshError, next: NextAttempt, endWait?: () => void): Promise<boolean> {
     this.#attempt = next.attempt;
-    this.#history = [{ code, ...next.refusals }];
+    this.#history = [{ code, ...keptOf(next) }];
     await this.#pause(next.delayMs, endWait);
     return false;
   }

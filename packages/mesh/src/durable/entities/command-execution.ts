@@ -3,6 +3,8 @@ import {
   MeshError,
   decodeCopy,
   isInterruption,
+  isInOutage,
+  isUnclear,
   outageOf,
   isMeshError,
   isSameInput,
@@ -172,7 +174,9 @@ class CommandRun {
       context.host.failedAt({ key, partition: context.partition }, name, error, startedMs);
     }
     // A plain error is no accident, because handlers throw one to refuse a command.
-    const isOutage = outcome.accident === true && outageOf(outcome.error) !== undefined;
+    const isStray = isInOutage() && isUnclear(outcome.error);
+    const isOutage =
+      outcome.accident === true && (isStray || outageOf(outcome.error) !== undefined);
     return { error: outcome.error, accident: isOutage || isInterruption(outcome.error) };
   }
 

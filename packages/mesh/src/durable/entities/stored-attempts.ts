@@ -1,5 +1,6 @@
 import {
   countPause,
+  keptOf,
   patienceOf,
   commandRetry,
   sleep,
@@ -9,6 +10,7 @@ import {
   type Permit,
   type StoredWork,
   type WorkFacts,
+  type PastFailure,
   type RunningAttempt,
   runAttempt,
   type AttemptedWork,
@@ -59,6 +61,7 @@ export class StoredAttempts implements AttemptedWork<Outcome | undefined> {
   readonly #command: OpenCommand;
   readonly #admission: Admission | undefined;
   #attempt: number;
+  #last: PastFailure | undefined;
   /** Set if an operator has stopped the command's cascade. */
   #stop: MeshError | undefined;
 
@@ -67,7 +70,9 @@ export class StoredAttempts implements AttemptedWork<Outcome | undefined> {
     this.#command = command;
     this.#admission = admission;
     this.permit = admission?.permit;
-    this.#attempt = command.postponed?.attempt ?? 1;
+    const { postponed } = command;
+    this.#attempt = postponed?.attempt ?? 1;
+    this.#last = postponed && { code: postponed.cause.code, ...keptOf(postponed) };
   }
 
   /** Rejects with {@link Postponed}, or once the partition has moved. */
@@ -108,6 +113,10 @@ export class StoredAttempts implements AttemptedWork<Outcome | undefined> {
     throw new Postponed({ ...next, cause: error, endWait });
   }
 
+  lastFailure(): PastFailure | undefined {
+    return this.#last;
+  }
+
   facts({ code }: MeshError): WorkFacts {
     const { entity, host } = this.#run.context;
     const { name, command, postponed } = this.#command;
@@ -119,7 +128,7 @@ export class StoredAttempts implements AttemptedWork<Outcome | undefined> {
       fields: { entity, command: name, id: command.id },
       isPersonal: this.#run.active.encrypts,
       attempt: this.#attempt,
-      history: postponed ? [{ code: postponed.cause.code, ...postponed.refusals }] : [],
+      history: this.#last ? [this.#last] : [],
       waitedFor: postponed?.waitsFor,
       patience: patienceOf("nobody", commandRetry(host.contract, name)),
       leftMs: code === "HALTED" ? Number.MAX_SAFE_INTEGER : Infinity, // a halt may outlast a day
@@ -138,6 +147,7 @@ export class StoredAttempts implements AttemptedWork<Outcome | undefined> {
     if (next.refusals || next.delayMs > MAX_HELD_MS)
       throw new Postponed({ ...next, cause, endWait });
     this.#attempt = next.attempt;
+    this.#last = { code: cause.code, ...keptOf(next) };
     await sleep(next.delayMs, this.#run.context.stopping).finally(endWait);
   }
 

@@ -4,7 +4,7 @@ import {
   MeshError,
   type Envelope,
   type NextAttempt,
-  type Refusals,
+  keptOf,
   type ResolvedDurability,
   outageOf,
 } from "@plexus/core";
@@ -68,9 +68,10 @@ export async function queueAttempt(
   run: EndingRun,
   error: MeshError,
   envelope: Envelope,
-  { delayMs, attempt, refusals }: NextAttempt,
+  following: NextAttempt,
   placed?: string,
 ): Promise<boolean> {
+  const { delayMs, attempt, refusals } = following;
   const { services, agent } = run.owner;
   const { runtime, store } = services;
   const { capability, id } = run.address;
@@ -88,7 +89,7 @@ export async function queueAttempt(
     "Nats-Schedule": `@at ${brokerTime((await store.clock.now()) + delayMs)}`,
     "Nats-Schedule-Target": target,
     [RECHECK]: "1", // the task may be canceled while it is being requeued
-    [HISTORY]: formatHistory(historyWith(run, error, refusals)),
+    [HISTORY]: formatHistory(historyWith(run, error, following)),
     ...(!refusals && stackHeader(run, error)),
     ...keptHeaders(run),
   };
@@ -106,8 +107,9 @@ export async function queueAttempt(
 export function historyWith(
   run: EndingRun,
   error: MeshError,
-  refusals?: Refusals,
+  next: Partial<NextAttempt> = {},
 ): FailedAttempt[] {
+  const { refusals } = next;
   const history = parseHistory(run.delivered.header(HISTORY));
   const earlier = refusals && refusals.postponed > 1 ? history.slice(0, -1) : history;
   const own = {
@@ -116,7 +118,8 @@ export function historyWith(
     instance: run.instance,
     code: error.code,
     message: wordsOf(run, error),
-    ...(refusals ?? (outageOf(error) && { outage: true as const })),
+    ...keptOf(next),
+    ...(!refusals && outageOf(error) && { outage: true as const }),
   };
   return [...earlier, own];
 }

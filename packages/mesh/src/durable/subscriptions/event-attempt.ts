@@ -11,6 +11,7 @@ import {
   type MeshError,
   type NextAttempt,
   type Permit,
+  type PastFailure,
   type RunningAttempt,
   type StoredWork,
   type Topic,
@@ -140,6 +141,10 @@ export class EventAttempt implements AttemptedWork {
     return "left";
   }
 
+  lastFailure(): PastFailure | undefined {
+    return this.event.history.at(-1);
+  }
+
   facts(): WorkFacts {
     const attemptReadAs = (this.scope as EventScope | undefined)?.attemptReadAs;
     return { ...this.member.failures.facts(this.event), attemptReadAs };
@@ -151,9 +156,10 @@ export class EventAttempt implements AttemptedWork {
     member.outcomes.conclude(event, ACK);
   }
 
-  async postpone(error: MeshError, { refusals, delayMs }: NextAttempt): Promise<void> {
+  async postpone(error: MeshError, next: NextAttempt): Promise<void> {
+    const { refusals, delayMs } = next;
     const { event, member } = this;
-    member.failures.add(event, error, refusals);
+    member.failures.add(event, error, next);
     await event.note();
     if (refusals) member.outcomes.postpone(event, delayMs);
     else member.outcomes.conclude(event, nakAfter(delayMs));

@@ -4,7 +4,8 @@ import {
   resolveRetry,
   withRootCause,
   type Patience,
-  type Refusals,
+  type NextAttempt,
+  keptOf,
   type Topic,
   type WorkFacts,
   outageOf,
@@ -76,13 +77,14 @@ export class EventFailures {
   }
 
   /** Adds a failure to the event's history. Consecutive postponements become one entry. */
-  add(event: OpenEvent, error: MeshError, refusals?: Refusals): void {
+  add(event: OpenEvent, error: MeshError, next: Partial<NextAttempt> = {}): void {
+    const { refusals } = next;
     const { attempt, history } = event;
     const { metrics, client: instance } = this.#services.runtime;
     metrics.handlerErrors.with({ topic: this.#topic.name }).value++;
     const [code, message] = [error.code, withRootCause(error)];
     const earlier = refusals && history.at(-1)?.postponed ? history.slice(0, -1) : history;
-    const why = refusals ?? (outageOf(error) && { outage: true as const });
+    const why = { ...keptOf(next), ...(!refusals && outageOf(error) && { outage: true as const }) };
     event.history = [...earlier, { attempt, at: Date.now(), instance, code, message, ...why }];
   }
 

@@ -144,6 +144,8 @@ export interface FailedAttempt {
   readonly since?: number;
   /** @internal Set if the error was an outage. */
   readonly outage?: true;
+  /** @internal Present during a stated outage: the number of unclear failures in a row. */
+  readonly strays?: number;
 }
 
 const REJECTED = new Set<ErrorCode>(["INVALID_INPUT", "NO_CAPABILITY", "DEADLINE_EXCEEDED"]);

@@ -9,6 +9,7 @@ import {
   type ResolvedDurability,
   type StoredWork,
   type WorkFacts,
+  type PastFailure,
   type RunningAttempt,
   runAttempt,
   type AttemptedWork,
@@ -247,6 +248,10 @@ export class TaskRun implements AttemptedWork, Execution, GatedRun, HeldRun {
     const confirming = ownership.conclude(error !== undefined && this.canceled === undefined);
     if (confirming) await confirming;
     return error ? { ...outcome, error: await ownError(this, error) } : outcome;
+  }
+
+  lastFailure(): PastFailure | undefined {
+    return this.ending.history().at(-1);
   }
 
   facts(): WorkFacts {

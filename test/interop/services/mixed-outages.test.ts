@@ -1,0 +1,97 @@
+import { agent, entity, topic } from "@plexus/core";
+import {
+  END,
+  MemoryCheckpointer,
+  START,
+  StateGraph,
+  graphTask,
+  hostGraph,
+  remoteGraph,
+} from "@plexus/workflow";
+import { expect, test } from "vitest";
+import { z } from "zod";
+import { useMeshes } from "../../support/mesh.ts";
+
+const meshes = useMeshes();
+
+const Parcel = z.object({ id: z.string() });
+const Parcels = topic("parcels.{id}", { schema: Parcel, durable: true });
+const QUICK = { first: 1, max: 1 };
+const shape = { input: Parcel, output: z.unknown() };
+const depot = () =>
+  agent("depot", {
+    capabilities: { ship: { on: Parcels, durable: { retry: QUICK } } },
+  });
+
+/** A service that answers with these statuses, and then works. */
+function carrier(...statuses: number[]) {
+  const service = {
+    booked: 0,
+    book: (): null => {
+      const status = statuses.shift();
+      if (status) throw new Error("No pickup.", { cause: new Response(null, { status }) });
+      service.booked++;
+      return null;
+    },
+  };
+  return service;
+}
+
+type Mesh = Awaited<ReturnType<typeof meshes.join>>;
+const booking = (book: () => null) =>
+  new StateGraph(Parcel.shape, { name: "booking" })
+    .addNode("book", () => (book(), {}), { retry: QUICK })
+    .addEdge(START, "book")
+    .addEdge("book", END);
+
+/** Each hosts work that calls `book` for a parcel. */
+const KINDS: Record<string, (mesh: Mesh, book: () => null) => Promise<unknown>> = {
+  "a listener": (mesh, book) => mesh.host(depot(), { ship: book }),
+  "a named subscription": (mesh, book) =>
+    mesh.subscribe(Parcels, () => void book(), { name: "pickups", retry: QUICK }),
+  async "a listener that calls another agent"(mesh, book) {
+    const Rates = agent("rates", { capabilities: { quote: shape } });
+    await (await meshes.join()).host(Rates, { quote: book });
+    await mesh.host(depot(), { ship: (parcel) => mesh.get(Rates).quote(parcel) });
+  },
+  async "a node"(mesh, book) {
+    const graph = booking(book).compile();
+    await hostGraph(mesh, graph);
+    await mesh.host(depot(), { ship: graphTask(mesh, graph) });
+  },
+  async "a listener's local run"(mesh, book) {
+    const graph = booking(book).compile({ checkpointer: new MemoryCheckpointer() });
+    await mesh.host(depot(), {
+      ship: async (parcel, { id }) => void (await graph.invoke(parcel, { thread: id, id })),
+    });
+  },
+  async "a listener's hosted run"(mesh, book) {
+    await hostGraph(mesh, booking(book).compile());
+    const graph = remoteGraph(mesh, booking(book).compile());
+    await mesh.host(depot(), {
+      ship: async (parcel, { id }) => void (await graph.invoke(parcel, { thread: id, id })),
+    });
+  },
+};
+
+test.each(Object.entries(KINDS))("%s outlasts the stray answers of an outage", async (_, host) => {
+  const mesh = await meshes.join();
+  const service = carrier(503, 503, 503, 503, 503, 500, 504, 500, 504, 500, 504);
+  await host(mesh, service.book);
+  await mesh.publish(Parcels, { id: "a" });
+  await expect.poll(() => service.booked, { timeout: 60_000 }).toBe(1);
+});
+
+test("a stored command outlasts the stray answers of an outage", async () => {
+  const [mesh, service] = [await meshes.join(), carrier(503, 500, 504, 500, 504)];
+  const Van = entity("van", {
+    state: z.number(),
+    initial: 0,
+    events: { loaded: z.null() },
+    fold: { loaded: (n) => n + 1 },
+    commands: { load: shape },
+  });
+  await mesh.host(Van, { load: service.book });
+  await (await mesh.get(Van, "1").load.send({ id: "a" })).result({ timeout: "1m" });
+  expect(service.booked).toBe(1);
+});
