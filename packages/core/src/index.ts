@@ -245,7 +245,7 @@ export type { WaitReason } from "./failures/failure.ts";
 export type { PastFailure, Refusals } from "./failures/history.ts";
 export { patienceOf, type Caller, type Patience } from "./failures/patience.ts";
 export { warnOfRepeat } from "./failures/repeat-warnings.ts";
-export { isInOutage } from "./failures/current-wait.ts";
+export { isInOutage, noteProgress } from "./failures/current-wait.ts";
 export { keptOf, nextAttempt } from "./failures/next-attempt.ts";
 export type { NextAttempt } from "./failures/next-attempt.ts";
 export type { Pushback } from "./resilience/pushback.ts";

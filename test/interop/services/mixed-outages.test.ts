@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import { agent, entity, topic } from "@plexus/core";
 import {
   END,
@@ -94,4 +95,25 @@ test("a stored command outlasts the stray answers of an outage", async () => {
   await mesh.host(Van, { load: service.book });
   await (await mesh.get(Van, "1").load.send({ id: "a" })).result({ timeout: "1m" });
   expect(service.booked).toBe(1);
+});
+
+test.each(["effect", "answer"])("a new %s restarts the clock of a wait", async (progress) => {
+  const [mesh, first, second] = [await meshes.join(), carrier(503), carrier(503)];
+  const retry = { ...QUICK, attempts: 1, wait: 3_000 };
+  const capabilities = { ship: { on: Parcels, durable: { retry } } };
+  await mesh.host(agent("depot", { capabilities }), {
+    async ship(_, context) {
+      first.book();
+      if (progress === "effect") await context.effect(["pack"], () => sleep(3_100));
+      else await mesh.inbox.ask("Ship it?", { key: context.id });
+      second.book();
+    },
+  });
+  await mesh.publish(Parcels, { id: "a" });
+  if (progress === "answer") {
+    await expect.poll(() => mesh.inbox.list()).toHaveLength(1);
+    await sleep(3_100);
+    await mesh.inbox.answer((await mesh.inbox.list())[0]!.id, true);
+  }
+  await expect.poll(() => second.booked).toBe(1);
 });

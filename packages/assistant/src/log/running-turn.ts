@@ -32,6 +32,8 @@ export interface Postponement extends Omit<NextAttempt, "delayMs"> {
   readonly code: ErrorCode;
   /** When the turn continues, in ms since the epoch. Absent once it has. */
   readonly until?: number;
+  /** Set once the turn has recorded a step after this failure. */
+  readonly hasProgressed?: true;
 }
 
 /** The turn that has begun and not ended, from its last hand-off on. */

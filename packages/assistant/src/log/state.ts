@@ -170,6 +170,8 @@ export function apply(
     turn.steps.push(entry);
     if (PAUSE.in(entry)) turn.pausedAt = turn.steps.length;
     else turn.lost = 0;
+    const isProgress = entry.effect !== undefined && !PAUSE.in(entry);
+    if (turn.postponed && isProgress) turn.postponed = { ...turn.postponed, hasProgressed: true };
   }
   applyDefinition(state, entry);
   applyUnattended(state, entry);

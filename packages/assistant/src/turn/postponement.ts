@@ -43,6 +43,7 @@ export function factsOf(
     fields: { assistant: home, conversation: thread },
     attempt: postponed?.attempt ?? 1,
     history: postponed ? [{ code: postponed.code, ...keptOf(postponed) }] : [],
+    progressedAt: postponed?.hasProgressed && Infinity,
     // A job would miss its deadline before a budget renews, so its parent gets the error.
     patience: patienceOf(caller?.jobDepth === undefined ? "nobody" : "patient-work", RETRY),
   };

@@ -84,7 +84,7 @@ export function concludeAttempt<End>(
     return work.complete(outcome);
   }
   const { error } = outcome;
-  const facts = work.facts(error);
+  const facts = { progressedAt: end?.progressedAt, ...work.facts(error) };
   const next = decideAttempt(facts, outcome);
   if (next) return work.postpone(error, next, observer && countPause(observer, facts, error, next));
   const isResult = work.isResult?.(error);

@@ -74,7 +74,7 @@ export function executeAttempt<Work, Outcome extends object, Count extends Death
 ): End | undefined | Promise<End | undefined> {
   const workEnd = new WorkEnd();
   const start = () =>
-    afterFailure(work.lastFailure(), () => work.run({ permit: work.permit, workEnd }));
+    afterFailure(work.lastFailure(), workEnd, () => work.run({ permit: work.permit, workEnd }));
   const run = () => (work.permit ? work.permit.run(start) : start());
   const steps = [...claim, () => admit(quarantine, work), ...prepare, run];
   const proceed = (result: GateResult | Outcome): End | undefined | Promise<End | undefined> => {

@@ -1,20 +1,27 @@
 import { AsyncLocalStorage } from "node:async_hooks";
+import type { WorkEnd } from "../resilience/work-end.ts";
 import type { PastFailure } from "./history.ts";
 
-const lastFailure = new AsyncLocalStorage<PastFailure | undefined>();
+const repeated = new AsyncLocalStorage<{ last: PastFailure; end: WorkEnd } | undefined>();
 
-/** Runs an execution so that its tools and graphs can find out what its work has waited for. */
-export function afterFailure<T>(last: PastFailure | undefined, run: () => T): T {
+/** Runs an execution so that its tools, graphs and effects find what its work has waited for. */
+export function afterFailure<T>(last: PastFailure | undefined, end: WorkEnd, run: () => T): T {
   // Most work has never failed, and needs no context of its own.
-  return (last ?? lastFailure.getStore()) ? lastFailure.run(last, run) : run();
+  return (last ?? repeated.getStore()) ? repeated.run(last && { last, end }, run) : run();
 }
 
 /** True if the running work has met a stated outage, which no later failure has ended. */
 export function isInOutage(): boolean {
-  return lastFailure.getStore()?.strays !== undefined;
+  return repeated.getStore()?.last.strays !== undefined;
 }
 
 /** The subject of the tool calls that have postponed the running work. Empty if none has. */
 export function waitingCalls(): string {
-  return lastFailure.getStore()?.subject ?? "";
+  return repeated.getStore()?.last.subject ?? "";
+}
+
+/** Notes that the running work has recorded an effect or got an answer, which ends its wait. */
+export function noteProgress(at = Date.now()): void {
+  const end = repeated.getStore()?.end;
+  if (end) end.progressedAt = Math.max(end.progressedAt ?? at, at);
 }

@@ -109,7 +109,10 @@ function wait(failure: PassingFailure, work: FailedWork, strays: number | undefi
   return { kind: "wait", failure, refusals, strays, leftMs: waitLeftMs(failure, refusals, work) };
 }
 
-/** A wait lasts for the `wait` of its tool or policy, or else until the deadline, or else a day. */
+/**
+ * A wait lasts for the `wait` of its tool or policy, or else until the deadline, or else a day.
+ * A newly recorded effect or a person's answer ends it, so the next wait has that time again.
+ */
 function waitLeftMs(failure: PassingFailure, { since }: Refusals, work: FailedWork): number {
   const { patience, leftMs, now } = work;
   const hasDeadline = leftMs < Infinity;

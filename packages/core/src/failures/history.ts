@@ -26,11 +26,14 @@ export interface History {
   readonly attempt: number;
   /** The failures before this one. Only the last is read. */
   readonly history: readonly PastFailure[];
+  /** When this execution last recorded an effect or got an answer, in ms since the epoch. */
+  readonly progressedAt?: number | undefined;
 }
 
 /** Counts the unclear failures in a row. Undefined if the work is in no stated outage. */
-export function countStrays({ kind, evidence }: Failure, { history }: History): number | undefined {
-  const before = history.at(-1)?.strays;
+export function countStrays({ kind, evidence }: Failure, work: History): number | undefined {
+  const { strays } = work.history.at(-1) ?? {};
+  const before = strays !== undefined && hasProgressed(work) ? 0 : strays;
   if (evidence === "stated") return 0;
   if (kind === "bug") return undefined;
   if (kind === "tool-wait") return (before ?? 0) + 1;
@@ -40,10 +43,11 @@ export function countStrays({ kind, evidence }: Failure, { history }: History): 
 }
 
 /** Counts one more postponement. Waits for an answer, a budget or a tool are each counted apart. */
-export function countWait(failure: PassingFailure, { history }: History, now: number): Refusals {
+export function countWait(failure: PassingFailure, work: History, now: number): Refusals {
   const { kind, step, isHostLost, renewsAt } = failure;
-  const last = history.at(-1) ?? {};
+  const last = work.history.at(-1) ?? {};
   const continues =
+    !hasProgressed(work) &&
     step?.subject === last.subject &&
     (kind === "question") === (last.code === "INPUT_REQUIRED") &&
     (kind === "budget") === (last.renewsAt !== undefined);
@@ -56,4 +60,9 @@ export function countWait(failure: PassingFailure, { history }: History, now: nu
     ...(step && { subject: step.subject }),
     ...(renewsAt !== undefined && { renewsAt }),
   };
+}
+
+/** True if the work has got further since its wait began, so that a new failure begins a new wait. */
+function hasProgressed({ history, progressedAt = -Infinity }: History): boolean {
+  return progressedAt > (history.at(-1)?.since ?? Infinity);
 }

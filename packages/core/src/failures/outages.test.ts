@@ -154,3 +154,23 @@ test("a tool that is waiting takes nine strays, and is given up at the tenth", (
   expect(untilGivenUp(errorAt).steps).toHaveLength(10);
   expect(postponement(refusal(404), HOUR, "pay", true)).toBeUndefined();
 });
+
+test("progress since a wait began gives the next wait its whole time", () => {
+  const history = [{ postponed: 300, since: 1, strays: 9 }];
+  const after = (status: number, progressedAt?: number) =>
+    nextAttempt(
+      {
+        error: refusal(status),
+        accident: true,
+        attempt: 5,
+        history,
+        patience: PATIENT,
+        progressedAt,
+      },
+      { now: 48 * HOUR },
+    );
+  expect(after(503)).toBeUndefined();
+  expect(after(503, 0)).toBeUndefined(); // an answer from before the wait is only read again
+  expect(after(503, 47 * HOUR)?.refusals).toEqual({ postponed: 1, since: 48 * HOUR });
+  expect(after(500, 47 * HOUR)?.strays).toBe(1);
+});

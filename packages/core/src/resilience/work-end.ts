@@ -5,6 +5,8 @@ type How = "has succeeded" | "has ended" | "was canceled";
 export class WorkEnd {
   /** Undefined until the work has ended. */
   how: How | undefined;
+  /** When an execution that follows a failure last got further, in ms since the epoch. */
+  progressedAt: number | undefined;
   #listeners: Set<(how: How) => void> | undefined;
 
   /** True if the work has run to its end. Code that goes on afterwards is independent of it. */

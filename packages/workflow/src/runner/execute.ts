@@ -354,7 +354,8 @@ export class Execution {
     const now = this.#host.now();
     let next: NextAttempt | undefined;
     try {
-      const node = { task, policy, caller: this.#caller };
+      const { progressedAt } = this.context.workEnd;
+      const node = { progressedAt, task, policy, caller: this.#caller };
       next = nextOfNode(node, error, described, { now, random: () => this.#host.random() });
     } catch (worse) {
       return this.#failed(worse, undefined);

@@ -1,4 +1,5 @@
 import {
+  noteProgress,
   afterMicrotasks,
   callerPosition,
   type MeshError,
@@ -224,6 +225,7 @@ export class ExecutionContext implements NodeContext {
       this.#begun++;
       try {
         const value = await this.#run(effect.id, key, () => effect.run(key));
+        noteProgress();
         return await this.#record(key, { name: effect.id, value, origin: effect.finished!() });
       } finally {
         this.#begun--;

@@ -21,6 +21,7 @@ interface FailedNode {
   readonly task: Task;
   readonly policy: NodePlan["retry"];
   readonly caller: Caller;
+  readonly progressedAt: number | undefined;
 }
 
 /** The retry policy of a node that has none. It only sets the pauses of a node that is postponed. */
@@ -42,6 +43,7 @@ export function nextOfNode(
     accident: isRepeated || mayRetry(thrown),
     attempt: attempt - before,
     history: [{ ...task, postponed: attempt - 1, since }],
+    progressedAt: node.progressedAt,
     patience: patienceOf(caller, policy ?? ONE_ATTEMPT),
   };
   const next = nextAttempt(failed, environment);

@@ -1,5 +1,6 @@
 import { randomUUID } from "node:crypto";
 import {
+  noteProgress,
   DEFAULT_TENANT,
   MeshError,
   canceledError,
@@ -198,6 +199,7 @@ export class Asking {
     const details = { question: id };
     if (state === "withdrawn") throw canceledError(`Question ${id} was withdrawn.`, { details });
     const expired = state === "expired";
+    noteProgress(at);
     const parsed = await (schema ?? z.unknown()).safeParseAsync(fromJson(described, answer));
     if (parsed.success && answer !== undefined)
       return { id, answer: parsed.data as A, by, at, expired };
