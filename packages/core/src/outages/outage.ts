@@ -115,7 +115,8 @@ function causesOf({ cause, lastError, detail, original, response, errors }: Fiel
  */
 function isJudged({ name, code, retryable, details }: Fields): boolean {
   if (name !== "MeshError") return false;
-  if (retryable === false && code !== "AGENT_FAILED") return true;
+  // An imported agent reports the outage of its remote side as the cause of an `AGENT_LOST`.
+  if (retryable === false && code !== "AGENT_FAILED" && code !== "AGENT_LOST") return true;
   return isObject(details) && ["model", "group", "task", "run"].some((field) => field in details);
 }
 

@@ -1,6 +1,7 @@
 import { A2AError } from "@a2a-js/sdk/errors";
 import { MeshError, type ErrorCode } from "@plexus/core";
 import { tidy } from "../imports/guard.ts";
+import { unserved } from "../imports/refusal.ts";
 
 const BAD_REQUEST = new Set([
   "INVALID_PARAMS",
@@ -26,20 +27,23 @@ export function refusalOf(name: string, thrown: unknown): unknown {
     (one) => one instanceof A2AError,
   );
   if (error === undefined) return thrown;
+  const { status = 0 } = error as { status?: number };
   const code =
-    BY_GRPC_STATUS[(error as { status?: number }).status ?? 0] ??
-    (BAD_REQUEST.has(error.reason) ? "INVALID_INPUT" : "AGENT_FAILED");
-  return new MeshError(code, `${name}: ${tidy(error.message)}`);
+    BY_GRPC_STATUS[status] ?? (BAD_REQUEST.has(error.reason) ? "INVALID_INPUT" : "AGENT_FAILED");
+  const text = `${name}: ${tidy(error.message)}`;
+  const asOfGrpc = code === "AGENT_LOST" && { code: status, metadata: {} };
+  return unserved(code, text, asOfGrpc);
 }
 
 /** The error for an HTTP status that means the same in every binding. Undefined for other statuses. */
-export function refusalFor(name: string, status: number): MeshError | undefined {
+export function refusalFor(name: string, answer: Response): MeshError | undefined {
+  const { status } = answer;
   const text = `${name} answers with ${status}.`;
   if (status === 401 || status === 403)
     return new MeshError(
       "UNAUTHORIZED",
       `${text} Check import.a2a.${name}.headers of the gateway.`,
     );
-  if (status === 429) return new MeshError("RATE_LIMITED", text);
-  return status > 501 ? new MeshError("AGENT_LOST", text) : undefined;
+  if (status === 429) return unserved("RATE_LIMITED", text, answer);
+  return status > 501 ? unserved("AGENT_LOST", text, answer) : undefined;
 }

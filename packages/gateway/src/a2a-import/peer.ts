@@ -144,7 +144,7 @@ export class Peer {
     const streamed = new Headers(init?.headers).get("accept") === "text/event-stream";
     // If fetch times out a stream, polling takes over. All other requests have the import's timeout.
     const answer = await (streamed ? fetch : unlimitedFetch)(url, { ...init, redirect: "error" });
-    const refusal = refusalFor(this.#name, answer.status);
+    const refusal = refusalFor(this.#name, answer);
     if (refusal) {
       await answer.body?.cancel();
       throw refusal;

@@ -13,6 +13,7 @@ import type { Mesh } from "@plexus/mesh";
 import { SECRET_BUCKET } from "../base/secrets.ts";
 import { sharedBudget } from "./budget.ts";
 import type { ImportRules } from "./options.ts";
+import { unserved } from "./refusal.ts";
 
 /** A call to an imported agent that has passed the circuit breaker and the budget. */
 interface AdmittedCall extends Disposable {
@@ -110,7 +111,7 @@ export class Guard {
         }
         const told = isMeshError(error)
           ? error
-          : new MeshError("AGENT_LOST", `${target} has not answered: ${reasonOf(error)}`);
+          : unserved("AGENT_LOST", `${target} has not answered: ${reasonOf(error)}`, error);
         fault = told.code !== "AGENT_FAILED" && conductOf(told.code) === "fault";
         return told;
       },

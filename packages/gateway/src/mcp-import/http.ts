@@ -3,7 +3,8 @@ import {
   extractWWWAuthenticateParams,
   type FetchLike,
 } from "@modelcontextprotocol/client";
-import { MeshError, unlimitedFetch } from "@plexus/core";
+import { MeshError, outageOf, unlimitedFetch } from "@plexus/core";
+import { unserved } from "../imports/refusal.ts";
 import { limitBody } from "../imports/remote.ts";
 import type { OAuth } from "./oauth.ts";
 import type { McpServer } from "./options.ts";
@@ -24,6 +25,13 @@ export function httpTransport({ url, headers = {} }: McpServer, oauth: OAuth | u
         ? oauth.send(address, request, carry)
         : carry(address, request));
       const { status } = response;
+      // The SDK's error for such an answer has no headers, and so no `Retry-After`.
+      if (status !== 403 && outageOf(response)?.afterMs && isToolCall(init?.body)) {
+        await response.body?.cancel();
+        throw status === 429
+          ? unserved("RATE_LIMITED", "The MCP server asks for fewer calls.", response)
+          : unserved("AGENT_LOST", `The MCP server answers with ${status}.`, response);
+      }
       if (status !== 401 && status !== 403) return limitBody(response, MAX_ANSWER_BYTES, TOO_LONG);
       await response.body?.cancel();
       const challenge = extractWWWAuthenticateParams(response);
@@ -40,4 +48,9 @@ export function httpTransport({ url, headers = {} }: McpServer, oauth: OAuth | u
     requestInit: { headers },
     redirectPolicy: "same-origin",
   });
+}
+
+function isToolCall(body: unknown): boolean {
+  const message = typeof body === "string" ? (JSON.parse(body) as { method?: unknown }) : {};
+  return message.method === "tools/call";
 }

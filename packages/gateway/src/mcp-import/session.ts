@@ -12,7 +12,14 @@ import {
   type Transport,
 } from "@modelcontextprotocol/client";
 import { TasksClientExtension } from "@modelcontextprotocol/client/ext/tasks";
-import { MAX_TIMER_MS, MeshError, raceSignal, settledWithin } from "@plexus/core";
+import {
+  isUnclear,
+  outageOf,
+  MAX_TIMER_MS,
+  MeshError,
+  raceSignal,
+  settledWithin,
+} from "@plexus/core";
 import type { Logger } from "@plexus/mesh";
 import { z } from "zod";
 import { resetIdleTimer, longestMs, reasonOf, tidy } from "../imports/guard.ts";
@@ -149,7 +156,7 @@ export class McpSession implements Connection {
       })
       .catch((error: unknown) => {
         this.#tasks.cancel(id).catch(() => undefined);
-        throw error;
+        throw afterStart(error);
       });
     if (ended.status === "completed") return { content: [], ...ended.result };
     const why = ended.status === "failed" ? ended.error.message : "it was canceled";
@@ -169,8 +176,7 @@ export class McpSession implements Connection {
       return await client.request(request, specTypeSchemas.CallToolResult, until(signal));
     } catch (error) {
       client.request({ method: "tasks/cancel", params: task }, z.unknown()).catch(() => undefined);
-      // The tool has started, so the error must not look like one that is safe to retry.
-      throw error instanceof SdkHttpError ? new Error(error.message) : error;
+      throw error instanceof SdkHttpError ? new Error(error.message) : afterStart(error);
     }
   }
 
@@ -203,6 +209,11 @@ export class McpSession implements Connection {
     this.#events.lost(lost);
     return lost;
   }
+}
+
+/** Hides an outage that follows the start of a tool, because a caller that waits would repeat it. */
+function afterStart(error: unknown): unknown {
+  return outageOf(error)?.kind === "down" || isUnclear(error) ? new Error(reasonOf(error)) : error;
 }
 
 function unanswered(request?: ElicitRequest): string {
