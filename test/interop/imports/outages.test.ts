@@ -5,7 +5,6 @@ import { text } from "node:stream/consumers";
 import { isUnclear, outageOf, pushbackOf, type MeshError } from "@plexus/core";
 import { a2aAgent, importedAgent } from "@plexus/gateway";
 import { expect, onTestFinished, test } from "vitest";
-import { z } from "zod";
 import { useGateways } from "../../support/gateway.ts";
 
 const t = useGateways();
@@ -43,7 +42,7 @@ async function errorOf(protocol: string, status: number, headers = {}): Promise<
   const mesh = await t.join();
   const call =
     protocol === "MCP"
-      ? mesh.get(importedAgent("shop", { refund: z.object({}) })).refund({})
+      ? mesh.get(importedAgent("shop", ["refund"]))["refund"]!({})
       : mesh.get(a2aAgent("shop")).send("Refund it.");
   return call.then(
     () => expect.unreachable(),

@@ -12,6 +12,7 @@ import {
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { useMeshes } from "../../support/mesh.ts";
+import { warningLog } from "../imports/log.ts";
 
 const meshes = useMeshes();
 
@@ -105,15 +106,28 @@ test.each(["effect", "answer"])("a new %s restarts the clock of a wait", async (
     async ship(_, context) {
       first.book();
       if (progress === "effect") await context.effect(["pack"], () => sleep(3_100));
-      else await mesh.inbox.ask("Ship it?", { key: context.id });
+      else await mesh.questions.ask("Ship it?", { key: context.id });
       second.book();
     },
   });
   await mesh.publish(Parcels, { id: "a" });
   if (progress === "answer") {
-    await expect.poll(() => mesh.inbox.list()).toHaveLength(1);
+    const open = async () => (await mesh.questions.list()).questions;
+    await expect.poll(open).toHaveLength(1);
     await sleep(3_100);
-    await mesh.inbox.answer((await mesh.inbox.list())[0]!.id, true);
+    await mesh.questions.answer((await open())[0]!.id, true);
   }
   await expect.poll(() => second.booked).toBe(1);
+});
+
+test.each([
+  [{ attempts: 3 }, 1],
+  [{ attempts: 3, wait: 0 }, 0],
+  [{ first: 1 }, 0],
+])("a listener with the policy %o gets %i warnings about its wait", async (retry, count) => {
+  const { log, warnings } = warningLog();
+  const mesh = await meshes.join({ log });
+  const capabilities = { ship: { on: Parcels, durable: { retry } } };
+  await mesh.host(agent("depot", { capabilities }), { ship: () => null });
+  expect(warnings.filter((text) => text.includes("retry.wait"))).toHaveLength(count);
 });

@@ -83,7 +83,12 @@ export class Listener {
       const text = `${contract.name} is forgettable, but plexus forget does not erase the events of ${name} or their tasks. Publish ids, and keep personal data in a forgettable store`;
       this.#warnOnce(text);
     }
-    if (durabilityOf(this.#subscription).flow?.singleton) {
+    const { flow, retry } = durabilityOf(this.#subscription);
+    if (retry.statesAttempts && retry.waitMs === undefined) {
+      const text = `${name} sets retry.attempts without retry.wait, so its events become dead letters while a service is down. Add wait: "1d" to let them wait, or wait: 0 if they must not`;
+      this.#warnOnce(text);
+    }
+    if (flow?.singleton) {
       const text = `${name} has flow.singleton, which has no effect among the events of one key, because they start one after the other. Use flow.debounce or gather`;
       this.#warnOnce(text);
     }
