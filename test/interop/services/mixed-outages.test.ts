@@ -129,5 +129,5 @@ test.each([
   const mesh = await meshes.join({ log });
   const capabilities = { ship: { on: Parcels, durable: { retry } } };
   await mesh.host(agent("depot", { capabilities }), { ship: () => null });
-  expect(warnings.filter((text) => text.includes("retry.wait"))).toHaveLength(count);
+  expect(warnings.filter(({ text }) => text.includes("retry.wait"))).toHaveLength(count);
 });

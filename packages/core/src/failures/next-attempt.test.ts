@@ -61,6 +61,10 @@ test.each([
   ["a message that is too large", new MeshError("MESSAGE_TOO_LARGE", "no", { details: 10_054 })],
   ["an instance that has left", new MeshError("NO_AGENT", "no", { details: { instance: "i" } })],
   ["a run that has failed", new MeshError("NO_AGENT", "no", { details: { run: "r" } })],
+  [
+    "a task that the brokers have failed",
+    asResultOf("t", new MeshError("TIMEOUT", "no", { details: { broker: true } })),
+  ],
   ["a task that has failed", asResultOf("t", toMeshError(new Error("no", { cause: absent })))],
 ])("work does not wait for %s", (_, error) => {
   expect(decide(error, { attempt: 3 })).toBeUndefined();

@@ -1,7 +1,7 @@
 // Warnings about two repeats that a handler's author may not expect, and that can cost money.
 import { isMeshError, unsafeCalls, type MeshError } from "../base/errors.ts";
 import { warnOnce } from "../base/warn-once.ts";
-import { outageOf } from "../outages/outage.ts";
+import { isUnclear, outageOf } from "../outages/outage.ts";
 import { statedWaitOf } from "../resilience/pushback.ts";
 import type { NextAttempt } from "./next-attempt.ts";
 import { isInterruption } from "./passed-on.ts";

@@ -27,7 +27,7 @@ export function asResultOf(task: string, error: MeshError): MeshError {
   const { code, message, retryable, cause, details } = error;
   const marked = (kept?: object) =>
     ofOperation(new MeshError(code, message, { retryable, cause, details: { ...kept, task } }));
-  if (statedWaitOf(error) || shortageOf(error)) return marked();
+  if (statedWaitOf(error) || shortageOf(error) || detailsOf(error)["broker"]) return marked();
   const takesMark = details === undefined || isPlainObject(details);
   return takesMark && outageOf(error) ? marked(details) : error;
 }
