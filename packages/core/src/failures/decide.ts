@@ -5,20 +5,21 @@ import { countStrays, countWait, type History, type Refusals } from "./history.t
 import type { Patience } from "./patience.ts";
 
 /** This many unclear failures in a row end an outage, because the request may be at fault. */
-export const MAX_STRAYS = 10;
+const MAX_STRAYS = 10;
 
 /**
  * - `give up`: the work becomes a dead letter.
  * - `retry`: the failure uses an attempt. The work is given up if that was its last one, or if the
  *   error is not retryable.
  * - `retry, then wait`: the failure uses an attempt, but the last attempt is repeated like a wait.
- * - `wait`: the same attempt runs again later, until {@link waitLeftMs} is over.
+ * - `wait`: the same attempt runs again later, until {@link waitLeftMs} is over. Then the work is
+ *   given up.
  */
 type Action = "give up" | "retry" | "retry, then wait" | "wait";
 
 /**
  * What follows each kind of failure, for each kind of work. The first column that applies counts:
- * - `no-wait`: the policy states `wait: 0`.
+ * - `no-wait`: the policy states `wait: 0`, or that of the task whose run a node belongs to.
  * - `patient`: the policy states another `wait`.
  * - `urgent`: a node whose caller holds a request open, or that has a fallback.
  * - `counted`: the policy states `attempts`.
@@ -27,7 +28,7 @@ type Action = "give up" | "retry" | "retry, then wait" | "wait";
  */
 // oxfmt-ignore
 export const ACTIONS: Record<Failure["kind"], Record<Patience["kind"], Action>> = {
-  // A `MeshError` that is not retryable, such as INVALID_INPUT, a call's TIMEOUT or a spent budget.
+  // A `MeshError` that is not retryable, such as INVALID_INPUT, a call's TIMEOUT, or a budget that never renews.
   final:          { patient: "give up",          awaited: "give up",          counted: "give up", urgent: "give up", "no-wait": "give up" },
   // Any other exception, such as a TypeError, or an HTTP status that no other row names.
   bug:            { patient: "retry",            awaited: "retry",            counted: "retry",   urgent: "retry",   "no-wait": "retry" },
@@ -44,13 +45,13 @@ export const ACTIONS: Record<Failure["kind"], Record<Patience["kind"], Action>> 
   "lone-failure": { patient: "retry, then wait", awaited: "retry",            counted: "retry",   urgent: "retry",   "no-wait": "retry" },
   // Plexus says "not now": BREAKER_OPEN, RATE_LIMITED, a full host, or `details.retryAfterMs`.
   refusal:        { patient: "wait",             awaited: "wait",             counted: "wait",    urgent: "wait",    "no-wait": "retry" },
-  // An agent has no host (NO_AGENT, retryable), or the store is full (LIMIT_EXCEEDED, which is not).
+  // An agent has no host (NO_AGENT), or the store is full. A full store is not retryable, so "retry" gives up.
   shortage:       { patient: "wait",             awaited: "wait",             counted: "wait",    urgent: "retry",   "no-wait": "retry" },
   // A tool that has its own `wait` has met a failure from `stray` to `shortage`. Ten strays end it.
   "tool-wait":    { patient: "wait",             awaited: "wait",             counted: "wait",    urgent: "wait",    "no-wait": "wait" },
   // The brokers are away or elect a leader, or an operator has halted an agent.
   "mesh-paused":  { patient: "wait",             awaited: "wait",             counted: "wait",    urgent: "wait",    "no-wait": "wait" },
-  // A daily or monthly budget is spent. Work that anything waits for needs a later deadline.
+  // A daily or monthly budget is spent. Work with a caller is given up, unless its deadline follows the renewal.
   budget:         { patient: "wait",             awaited: "wait",             counted: "wait",    urgent: "wait",    "no-wait": "wait" },
   // The work has asked a person, and has left its host until the answer comes.
   question:       { patient: "wait",             awaited: "wait",             counted: "wait",    urgent: "wait",    "no-wait": "wait" },
@@ -80,8 +81,8 @@ const GIVE_UP = { kind: "give up" } as const;
 
 /** Decides whether work that has failed is retried, waits or is given up. */
 export function decide(met: Failure, work: FailedWork): Verdict {
-  const counted = countStrays(met, work);
-  const strays = counted === MAX_STRAYS ? undefined : counted;
+  const inRow = countStrays(met, work);
+  const strays = inRow === MAX_STRAYS ? undefined : inRow; // undefined outside of an outage
   if (met.kind === "tool-wait" && strays === undefined) return GIVE_UP;
   const failure = strays === undefined ? met : withinOutage(met);
   const action = ACTIONS[failure.kind][work.patience.kind];

@@ -43,7 +43,8 @@ function repeatedCall(error: MeshError, patience: Patience): string | undefined 
     `calls ${unsafeCalls.get(failed)} again, which is not idempotent and may already have acted, because ${cause}. ${cure}, or make the capability safe to repeat and declare it idempotent.`;
   if (isInterruption(failed))
     return describe("a signal has aborted the call", "Use the call's option timeout instead");
-  if (failed.code !== "AGENT_FAILED" || !outageOf(failed)) return undefined;
+  const isOfService = outageOf(failed) !== undefined || isUnclear(failed);
+  if (failed.code !== "AGENT_FAILED" || !isOfService) return undefined;
   const outage = "the call has failed in another service's outage";
   if (statedWaitOf(error)) return describe(outage, "Remove the tool's wait");
   return patience.kind === "patient" ? describe(outage, "Set retry: { wait: 0 }") : undefined;
