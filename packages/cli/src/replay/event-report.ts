@@ -63,7 +63,9 @@ export async function* eventPageLines(
 
 function headlineOf(report: EventReport): string {
   const left = report.counts.skipped + report.counts.failed;
-  return headline(report, report.unit) + (left > 0 ? `; ${left} could not be compared` : "");
+  const found = headline(report, report.unit) + (left > 0 ? `; ${left} could not be compared` : "");
+  const hasAsked = report.ran.length > 0 || report.spentUsd > 0 || report.unpriced;
+  return hasAsked || report.counts.replayed === 0 ? found : `${found}. No model was asked`;
 }
 
 function titleOf(
@@ -129,7 +131,7 @@ function isAboutCalls({ of }: EventAspect): boolean {
 function sidesOf({ recorded, candidate }: EventFinding, change: EventAspect): [Decision, Decision] {
   const [old, now] = [decisionOf(recorded, change), decisionOf(candidate, change)];
   const shown = (one: Decision, other: Decision): Decision => {
-    const calls = isAboutCalls(change) ? onlyIn(one, other) : one.calls;
+    const calls = isAboutCalls(change) && change.kind !== "order" ? onlyIn(one, other) : one.calls;
     return { text: calls.length === 0 ? one.text || "nothing" : "", calls };
   };
   return [shown(old, now), shown(now, old)];

@@ -9,6 +9,7 @@ export const EVENT_KINDS = {
   failure: "Other outcome",
   added: "Would now",
   dropped: "Would no longer",
+  order: "Other order",
   input: "Other input",
   key: "Other key",
   value: "Other value",

@@ -44,3 +44,24 @@ test("a label is a value, and a sentence is left to a judge", () => {
   expect(found("Done.", "All done.")).toEqual(["wording"]);
   expect(found(undefined, false)).toEqual(["value (added)"]);
 });
+
+/** A loop whose steps are words, and whose calls are their letters. */
+function loop(steps: string) {
+  const turns = [...steps.split(" "), ""].map((names) => ({
+    text: "",
+    toolCalls: Array.from(names, (name) => ({ id: name, name, input: {} })),
+  }));
+  return { actions: [], results: [{ name: "ask", id: "ask", turns }], startedAt: 0, endedAt: 0 };
+}
+
+test.each([
+  ["a b", "b a", ["order call b before a"]],
+  ["a b c", "a c b", ["order call c before b"]],
+  ["a b a", "a a b", ["order call a before b"]],
+  ["ab", "b a", []],
+  ["a b", "ba", []],
+  ["a b a", "a b a", []],
+])("the steps %j and then %j differ by %j", (before, after, expected) => {
+  const { aspects } = resultAspects(loop(before), loop(after));
+  expect(aspects.map(({ kind, of }) => `${kind} ${of}`)).toEqual(expected);
+});

@@ -1,5 +1,5 @@
 import { isObject } from "@plexus/core";
-import type { EffectResult, Execution } from "@plexus/mesh";
+import { callKey, type EffectResult, type Execution } from "@plexus/mesh";
 import { aspectsOf, jsonIn, onlyIn, type Decision } from "./difference.ts";
 import { followClock, fieldAspect, type EventAspect } from "./event-difference.ts";
 import { changedFields, type FieldChange } from "./fields.ts";
@@ -86,7 +86,7 @@ function ownCalls(loop: EffectResult, other: EffectResult): Decision {
 
 function callAspects(old: EffectResult, now: EffectResult): EventAspect[] {
   const found = aspectsOf(ownCalls(old, now), ownCalls(now, old));
-  if (found.length === 0) return approvalAspects(old, now);
+  if (found.length === 0) return [...orderAspects(old, now), ...approvalAspects(old, now)];
   const tools = (how: string) =>
     found
       .filter(({ kind, of }) => kind === "tools" && of.endsWith(how))
@@ -102,6 +102,28 @@ function callAspects(old: EffectResult, now: EffectResult): EventAspect[] {
     aspects.push({ kind: "added", of: `call ${added}${instead}` });
   } else if (dropped && hasEnded(now)) aspects.push({ kind: "dropped", of: `call ${dropped}` });
   return aspects;
+}
+
+function stepsOf({ turns = [] }: EffectResult) {
+  return turns.flatMap(({ toolCalls }, step) =>
+    toolCalls.map((call) => ({ name: call.name, key: callKey(call), step })),
+  );
+}
+
+/** Finds the calls that now come in an earlier step than a call that they used to follow. */
+function orderAspects(old: EffectResult, now: EffectResult): EventAspect[] {
+  const recorded = Map.groupBy(stepsOf(old), ({ key }) => key);
+  const calls = stepsOf(now).map(({ name, key, step }) => ({
+    name,
+    step,
+    was: recorded.get(key)?.shift()?.step ?? NaN,
+  }));
+  const swapped = calls.flatMap((first) =>
+    calls
+      .filter(({ step, was }) => step > first.step && was < first.was)
+      .map(({ name }) => `call ${first.name} before ${name}`),
+  );
+  return Array.from(new Set(swapped), (of) => ({ kind: "order", of }));
 }
 
 function approvalAspects(old: EffectResult, now: EffectResult): EventAspect[] {
