@@ -1,6 +1,12 @@
 import { AckPolicy, jetstreamManager } from "@nats-io/jetstream";
 import { MeshError, agent, role, sleep, topic } from "@plexus/core";
-import { connect, storageReader, type Mesh } from "@plexus/mesh";
+import {
+  connect,
+  storageReader,
+  type Mesh,
+  type PruneReport,
+  type PrunedPlace,
+} from "@plexus/mesh";
 import { startBroker } from "@plexus/testing";
 import { expect, test } from "vitest";
 import { z } from "zod";
@@ -167,7 +173,7 @@ test("in a secured mesh an admin prunes, and a subscription's dead letter keeps 
 test("the prune that doctor suggests frees a full broker, and work goes on", async () => {
   await using broker = await startBroker({ config: { jetstream: { max_file_store: 2e6 } } });
   await using mesh = await connect({ servers: broker.url, http: false, log: silent });
-  const Scans = topic("scans", { schema: z.string(), durable: true });
+  const Scans = topic("scans", { schema: z.string(), durable: { dedupe: "1s" } });
   let [sent, handled] = [0, 0];
   await mesh.host(agent("ocr", { capabilities: { read: { on: Scans } } }), {
     read: () => void handled++,
@@ -175,7 +181,7 @@ test("the prune that doctor suggests frees a full broker, and work goes on", asy
   const scan = () => mesh.publish(Scans, "x".repeat(50_000)).then(() => sent++);
   await inTurn(upTo(15), scan);
   await expect.poll(() => handled, PATIENT).toBe(15);
-  await sleep(1_000); // the least age that doctor suggests
+  await sleep(1_000); // doctor suggests no age below dedupe
   await expect(inTurn(upTo(40), scan)).rejects.toThrow("plexus doctor");
   await expect.poll(storageReader(mesh), PATIENT).toMatchObject({ state: "full" }); // no limit is known
 
@@ -196,4 +202,37 @@ test("the suggested prune spares the gateway's records of tasks", async () => {
   await mesh.publish(topic("scans", { schema: z.string(), durable: true }), text);
   const { command } = await storageReader(mesh, 100_000)();
   expect(command).toMatch(/^plexus prune --topics 'scans=\w+'$/);
+});
+
+test("the suggested prune keeps dead letters and waiting events, and frees what it says", async () => {
+  await using broker = await startBroker();
+  await using mesh = await connect({ servers: broker.url, http: false, log: silent });
+  const Pages = topic("pages", { schema: z.string(), durable: { dedupe: "1s" } });
+  const read = { on: Pages, durable: { retry: { attempts: 1 } } };
+  const host = await mesh.host(agent("ocr", { capabilities: { read } }), {
+    read(page) {
+      if (page.startsWith("!")) throw new Error("Smudged.");
+    },
+  });
+  const publish = (count: number, letter: string) =>
+    inTurn(upTo(count), () => mesh.publish(Pages, letter.repeat(100_000)));
+  await publish(10, "!");
+  await publish(10, "x");
+  const counts = async () => (await mesh.tasks.search()).counts;
+  await expect.poll(counts, PATIENT).toMatchObject({ dead: 10, completed: 10 });
+  await host.drain();
+  await sleep(1_000);
+  await publish(10, "y");
+  await sleep(1_000);
+
+  const { advice, command } = await storageReader(mesh, 4_200_000)();
+  expect(command).toMatch(/^plexus prune --topics 'pages=\w+'$/);
+  expect(advice).toMatch(/retry or discard them/);
+  expect(advice).toMatch(/from 21 on are kept for ocr.read/);
+  const words = command!.replaceAll("'", "").split(" ").slice(1);
+  const { stdout } = await plexus([...words, "--yes", "--json", "--server", broker.url]);
+  const [{ deleted, bytes }] = (JSON.parse(stdout) as PruneReport).places as [PrunedPlace];
+  expect(deleted).toBe(20);
+  expect(Number(/frees about (\d+) KiB/.exec(advice!)![1]) / (bytes / 1_024)).toBeCloseTo(1, 1);
+  expect(await mesh.tasks.deadLetters.list()).toHaveLength(10);
 });

@@ -150,7 +150,7 @@ function fullChecks(streams: JetStreamReport["fullStreams"], mesh: string): Chec
       detail: `${full.stream} has ${full.freeBytes} bytes left${effect([full])}`,
       remedy:
         full.maxBytes === Infinity
-          ? "Raise max_file of the account, or free what is old with `plexus prune --topics <age> --results <age>`."
+          ? "Raise max_file of the account, or run the prune that the check `store` suggests."
           : `Free what is old with \`plexus prune\`. Give it more room: nats stream edit ${full.stream} --max-bytes=${2 * full.maxBytes}`,
     }));
   const tight = streams.filter(({ takesUsual }) => takesUsual);

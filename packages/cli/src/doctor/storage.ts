@@ -9,9 +9,11 @@ const WITHIN_MS = 6_000;
 export async function storageChecks(mesh: Mesh, limit: number | undefined): Promise<Check[]> {
   const read = storageReader(mesh, limit);
   try {
-    const { detail, advice, command } = await raceSignal(read(), AbortSignal.timeout(WITHIN_MS));
-    const lead =
-      advice ?? "Only if the store is full, prune the older half of the largest streams.";
+    const { detail, advice, command, effect } = await raceSignal(
+      read(),
+      AbortSignal.timeout(WITHIN_MS),
+    );
+    const lead = advice ?? `Prune only if the store is full. ${effect}`;
     const remedy = command ? `${lead} This asks before it deletes: ${command}` : advice;
     return [{ check, status: advice ? "warn" : "ok", detail, ...(remedy && { remedy }) }];
   } catch (error) {

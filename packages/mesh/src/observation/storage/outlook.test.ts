@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
-import { HOUR_MS, outlookOf, type StoredStream } from "./outlook.ts";
+import { outlookOf, withAdvice, type StoredStream } from "./outlook.ts";
+import { HOUR_MS } from "./units.ts";
 
 const DAY = 24 * HOUR_MS;
 const GIB = 2 ** 30;
@@ -10,10 +11,8 @@ const stream = (more: Partial<StoredStream> = {}): StoredStream => ({
   bytes: 2 * GIB,
   bytesPerMs: GIB / DAY,
   oldestMs: 2 * DAY,
-  newestMs: 0,
   keepMs: 7 * DAY,
   maxBytes: Infinity,
-  flags: (age) => `--topics ${age}`,
   ...more,
 });
 
@@ -53,18 +52,11 @@ test("a young mesh gets a forecast, and no warning for it", () => {
   });
 });
 
-test("the suggested ages lie within the data, and small streams are spared", () => {
-  const results = stream({ keepMs: DAY, oldestMs: 9 * DAY, flags: (age) => `--results ${age}` });
-  const small = stream({ bytes: 1e6, flags: (age) => `--audit ${age}` });
-  expect(outlook(6, [small, stream({ newestMs: DAY }), results, results]).command).toBe(
-    "plexus prune --topics 36h --results 12h",
-  );
-  expect(outlook(Infinity, [stream()]).command).toBe("plexus prune --topics 24h");
-  expect(outlook(2, [stream({ flags: undefined })])).not.toHaveProperty("command");
-});
-
 test("a full cluster is told to raise its limit before it prunes", () => {
   const store = { title: "The store", setting: "max_file_store", streams: [stream()], share: 1 };
-  expect(outlookOf({ ...store, losesLeaders: true }, DAY).advice).toMatch(/^A cluster cannot/);
-  expect(outlookOf(store, DAY).advice).not.toContain("cluster");
+  const prune = { command: "plexus prune --topics 1d", effect: "It frees half." };
+  const advice = (losesLeaders: boolean) =>
+    withAdvice(outlookOf(store, DAY), { ...store, losesLeaders }, { prune, kept: [] }).advice;
+  expect(advice(true)).toMatch(/^A cluster cannot.* It frees half\.$/);
+  expect(advice(false)).not.toContain("cluster");
 });

@@ -1,4 +1,5 @@
 import { MeshError, ignoring, mapConcurrently } from "@plexus/core";
+import { nowMs } from "../../base/clock.ts";
 import type { Mesh } from "../../mesh.ts";
 import { ifAllowed } from "../../messaging/topics/if-allowed.ts";
 import type { TopicServices } from "../../messaging/topics/services.ts";
@@ -7,33 +8,28 @@ import { BrokerStore } from "../../transport/diagnosis/broker-store.ts";
 import { storeUse } from "../../transport/diagnosis/store-use.ts";
 import { listAll, type StreamInfo } from "../../transport/jetstream/broker-api.ts";
 import { HistoryEvidence } from "../../transport/jetstream/history-evidence.ts";
-import { GATEWAY_TASKS } from "../../transport/stores/topic-status.ts";
-import { TOPIC } from "../../transport/stores/topic-store.ts";
 import { belongsTo } from "../../transport/streams/mesh-streams.ts";
 import { ageMsOf } from "../../transport/streams/stream-age.ts";
 import {
   FILLING,
-  HOUR_MS,
   outlookOf,
+  withAdvice,
+  type PruneAdvice,
   type StorageOutlook,
   type Store,
   type StoredStream,
 } from "./outlook.ts";
+import { agedBy, measurePrunable } from "./prunable.ts";
+import { suggestPrune } from "./suggested-prune.ts";
+import { HOUR_MS } from "./units.ts";
 
 const DAY_MS = 24 * HOUR_MS;
 const SMALL_BYTES = 2 ** 20;
 const AT_ONCE = 8;
-
-/** The flags of `plexus prune` for each kind of stream. */
-const FLAGS: Readonly<Record<string, StoredStream["flags"]>> = {
-  results: (age) => `--results ${age}`,
-  effects: (age) => `--results ${age}`,
-  dead: (age) => `--dead-letters ${age}`,
-  journal: (age) => `--threads ${age} --conversations ${age}`,
-  snapshots: (age) => `--threads ${age} --conversations ${age}`,
-  blobs: (age) => `--contents ${age}`,
-  audit: (age) => `--audit ${age}`,
-};
+/** The share of its room that a store should hold after a prune. */
+const AFTER_PRUNE = 0.5;
+/** A console asks all day, so the advice for a store that is fine is kept this long. */
+const SPARE_MS = 600_000;
 
 /**
  * Returns a function that describes the store that most needs attention. It rejects with
@@ -42,6 +38,7 @@ const FLAGS: Readonly<Record<string, StoredStream["flags"]>> = {
  */
 export function storageReader(mesh: Mesh, limit?: number) {
   let broker: BrokerStore | undefined;
+  let spare = { advice: { prune: undefined, kept: [] } as PruneAdvice, untilMs: -Infinity };
   return async (): Promise<StorageOutlook> => {
     broker ??= new BrokerStore(mesh.log, limit);
     const { services } = sessionOf(mesh).topics;
@@ -73,10 +70,29 @@ export function storageReader(mesh: Mesh, limit?: number) {
       else if (share > used || (!ofBroker && share >= FILLING))
         whole = { title: "The account", setting: "max_file", streams, share };
     }
-    const outlooks = [whole, ...sized].map((store) => outlookOf(store, ageMs));
-    const first = (state: string) => outlooks.find((one) => one.state === state);
-    return first("full") ?? first("filling") ?? outlooks[0]!;
+    const outlooks = [whole, ...sized].map((store) => ({
+      store,
+      outlook: outlookOf(store, ageMs),
+    }));
+    const first = (state: string) => outlooks.find(({ outlook }) => outlook.state === state);
+    const { store, outlook } = first("full") ?? first("filling") ?? outlooks[0]!;
+    if (outlook.state !== "fine") return withAdvice(outlook, store, await advise(mesh, store, all));
+    // Errors and alerts send people here for the command, also those who do not know the limit.
+    if (store.share > 0 || bytesOf(store) <= SMALL_BYTES) return outlook;
+    if (nowMs() > spare.untilMs)
+      spare = { advice: await advise(mesh, store, all), untilMs: nowMs() + SPARE_MS };
+    return withAdvice(outlook, store, spare.advice);
   };
+}
+
+async function advise(mesh: Mesh, store: Store, all: readonly StreamInfo[]): Promise<PruneAdvice> {
+  const own = all.filter(({ config }) => store.streams.some(({ name }) => name === config.name));
+  const { streams, kept } = await measurePrunable(mesh, own, all);
+  return { prune: suggestPrune(streams, bytesOf(store) * (1 - AFTER_PRUNE / store.share)), kept };
+}
+
+function bytesOf({ streams }: Store): number {
+  return streams.reduce((sum, { bytes }) => sum + bytes, 0);
 }
 
 /** Asks some hosts whether the broker refuses their writes, for want of a known limit. */
@@ -98,14 +114,7 @@ async function measure(
 ): Promise<StoredStream> {
   const { config, state } = info;
   const { name } = config;
-  const { mesh } = services.runtime.subjects;
-  // Hosts delete effects and large values at the age of results.
-  const results = name
-    .replace(/-effects(?=~|$)/, "-results")
-    .replace(/^OBJ_(.+?)-values$/, "$1-results")
-    .replace(/^OBJ_(.+?)-values-(.+)-\d+$/, "$1-results~$2");
-  const aged = all.find((one) => one.config.name === results) ?? info;
-  const keepMs = ageMsOf(aged) || Infinity;
+  const keepMs = ageMsOf(agedBy(info, all)) || Infinity;
   const { bytes, ms } = await recentWrites(services, info, keepMs);
   return {
     name,
@@ -113,10 +122,8 @@ async function measure(
     // The first messages of a new stream are spread over an hour, lest a burst count as a rate.
     bytesPerMs: bytes / Math.max(1, ms, Math.min(HOUR_MS, meshAgeMs, keepMs)),
     oldestMs: since(info, state.first_ts),
-    newestMs: since(info, state.last_ts),
     keepMs,
     maxBytes: config.discard === "old" && config.max_bytes > 0 ? config.max_bytes : Infinity,
-    flags: belongsTo(mesh, info) ? flagsOf(mesh, aged) : undefined,
   };
 }
 
@@ -139,17 +146,6 @@ async function recentWrites(services: TopicServices, info: StreamInfo, keepMs: n
   };
   const asked = ifAllowed(services, `STREAM.MSG.GET.${name}`, today);
   return (await asked.catch(ignoring("NOT_CONNECTED", "TIMEOUT"))) ?? average; // it has no leader
-}
-
-function flagsOf(mesh: string, { config }: StreamInfo): StoredStream["flags"] {
-  const topic = config.metadata?.[TOPIC];
-  if (topic === GATEWAY_TASKS) return undefined; // callers would lose access to their open tasks
-  if (topic !== undefined) return (age) => `--topics '${topic}=${age}'`;
-  const [kind = "", journal] = config.name
-    .slice(mesh.length + 1)
-    .split("~")[0]!
-    .split("+");
-  return kind === "journal" && journal ? (age) => `--journals ${journal}=${age}` : FLAGS[kind];
 }
 
 /** The time since a moment, by the broker's clock. */
