@@ -166,6 +166,7 @@ export { closest, didYouMean } from "./base/closest.ts";
 export {
   bothLimits,
   afterPause,
+  belowKey,
   cascadeOf,
   extendTrail,
   isCascadeId,

@@ -14,6 +14,8 @@ import { DroppedMessages } from "./dropped-messages.ts";
 import { httpFrom } from "./base/environment.ts";
 import type { Subscription } from "./messaging/topics/subscriber.ts";
 import { keepConnectionMoving } from "./moving-connection.ts";
+import { StopOrders } from "./runtime/halts/stop-orders.ts";
+import { StopPages } from "./runtime/halts/stop-pages.ts";
 import { HaltStore } from "./runtime/halts/store.ts";
 import { Halts } from "./runtime/halts.ts";
 import { refreshGauges } from "./hosting/gauges.ts";
@@ -79,6 +81,7 @@ export class Session extends Features implements HostingContext {
   readonly lifelines: Lifelines;
   readonly personalKeys: KeyCache;
   readonly halting: HaltStore;
+  readonly stopOrders: StopOrders;
   readonly audit: AuditTrail | undefined;
   readonly tracer: Tracer | undefined;
   readonly #runtime: Runtime;
@@ -246,12 +249,10 @@ export class Session extends Features implements HostingContext {
     Histories.of(link).checker = { broker: this.#js, log };
     this.leases = new Leases(runtime, new LeaseStore(link, this.#js, mesh));
     const records = new RegistryStore(runtime, this.#js);
-    this.halting = new HaltStore(
-      records,
-      new HaltArchive(link, this.#js, mesh),
-      runtime.halts,
-      log,
-    );
+    const archive = new HaltArchive(link, this.#js, mesh);
+    const pages = new StopPages(this.leases.store, runtime.halts, log);
+    this.halting = new HaltStore(records, archive, pages, runtime.halts, log);
+    this.stopOrders = new StopOrders(this.halting, pages, log);
     const neighbours = new NeighbourWatch({
       directory: this.directory,
       mayPing: (instance) => detector.mayPing(instance),

@@ -24,6 +24,8 @@ interface Decision {
   readonly done: string;
   /** Applies the action to one task, and prints the result. */
   readonly decide: (mesh: Mesh, id: string, options: ChoiceOptions) => Promise<void>;
+  /** Says what follows from a bulk action, and returns further fields for the JSON output. */
+  readonly afterAll?: (mesh: Mesh, done: readonly string[]) => Promise<object>;
 }
 
 /** A command that does something to one task, or with `--all` to those that its filters choose. */
@@ -54,7 +56,7 @@ export function decisionCommand(decision: Decision): Command {
 
 async function decideAll(
   mesh: Mesh,
-  { verb, done }: Decision,
+  { verb, done, afterAll }: Decision,
   options: ChoiceOptions,
   signal: AbortSignal,
 ): Promise<void> {
@@ -71,7 +73,8 @@ async function decideAll(
     throw new UsageError(`This would ${verb} ${many}. Add --yes to confirm.`);
   }
   const { done: succeeded, failed } = await mesh.tasks.bulk(verb, tasks, { signal });
-  if (options.json) printJson({ [done]: succeeded, failed });
+  const more = succeeded.length > 0 ? await afterAll?.(mesh, succeeded) : {};
+  if (options.json) printJson({ [done]: succeeded, failed, ...more });
   else {
     for (const { id, error } of failed) note(`${id}: ${error.code}: ${oneLine(error.message)}`);
     print(`${done} ${succeeded.length}${failed.length === 0 ? "" : `, failed ${failed.length}`}`);

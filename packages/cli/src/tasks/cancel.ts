@@ -3,6 +3,7 @@ import type { Mesh } from "@plexus/mesh";
 import { Option, type Command } from "commander";
 import { decisionCommand } from "../dead-letters/choice.ts";
 import { note, print, printJson } from "../terminal/output.ts";
+import { noteChildrenLeft } from "./left-running.ts";
 import { wholeTaskId } from "../arguments/short-id.ts";
 
 /** `plexus task cancel` */
@@ -20,9 +21,11 @@ export function taskCancelCommand(): Command {
           retryable: false,
         });
       }
-      if (json) printJson({ canceled: id });
-      else print(`canceled ${id}`);
+      if (!json) print(`canceled ${id}`);
+      const left = await noteChildrenLeft(mesh, [id]);
+      if (json) printJson({ canceled: id, ...left });
     },
+    afterAll: noteChildrenLeft,
   })
     .addOption(
       new Option(
@@ -34,7 +37,7 @@ export function taskCancelCommand(): Command {
 }
 
 async function stopCascade(mesh: Mesh, typed: string, json: boolean | undefined): Promise<void> {
-  const { stopped, outdated } = await mesh.tasks
+  const { stopped, outdated, spared } = await mesh.tasks
     .stopCascade(typed)
     .catch(async (error: unknown) => {
       if (!isMeshError(error, "NO_TASK")) throw error;
@@ -44,6 +47,8 @@ async function stopCascade(mesh: Mesh, typed: string, json: boolean | undefined)
     });
   for (const agent of outdated)
     note(`${agent} has a host older than 0.7.0, which ignores the stop. Halt or upgrade it.`);
-  if (json) printJson({ stopped, outdated });
+  if (json) printJson({ stopped, outdated, ...(spared.length > 0 && { running: spared }) });
   else print(`stopped the cascade ${stopped}`);
+  if (spared.length > 0) note("These tasks go on, because other cascades need them too:");
+  for (const id of spared) note(`  plexus task cancel ${id}`);
 }

@@ -84,6 +84,7 @@ export function Task({ id }: { id: string }) {
               </div>
             </Card>
             <Questions task={id} />
+            {task.state === "canceled" && <ChildrenLeft id={id} />}
             <div class="columns">
               <TaskInput
                 task={task.input === undefined ? { ...task, input: asked?.input } : task}
@@ -115,19 +116,21 @@ export function Task({ id }: { id: string }) {
   );
 }
 
+function Cancel({ id }: { id: string }) {
+  return (
+    <Action
+      look="danger"
+      run={() => call("tasks/cancel", { id })}
+      confirm="The task ends for good, running or not."
+      done="Canceled."
+    >
+      Cancel
+    </Action>
+  );
+}
+
 function Actions({ task: { id, dead, endedAt } }: Of) {
-  if (!endedAt) {
-    return (
-      <Action
-        look="danger"
-        run={() => call("tasks/cancel", { id })}
-        confirm="The task ends for good, running or not."
-        done="Canceled."
-      >
-        Cancel
-      </Action>
-    );
-  }
+  if (!endedAt) return <Cancel id={id} />;
   return dead ? (
     <>
       <Action
@@ -143,6 +146,25 @@ function Actions({ task: { id, dead, endedAt } }: Of) {
       </Action>
     </>
   ) : null;
+}
+
+function ChildrenLeft({ id: parent }: { id: string }) {
+  const { data = [] } = useData("tasks/children-left", { id: parent }, 30_000);
+  const cancel = ({ id }: { id: string }) => <Cancel id={id} />;
+  return data.length === 0 ? null : (
+    <Card title="Children that go on">
+      <Table
+        label="Children that go on"
+        rows={data}
+        rowKey={({ id }) => id}
+        columns={[
+          { title: "Task", cell: ({ id, name }) => <a href={href(["tasks", id])}>{name}</a> },
+          { title: "Id", cell: ({ id }) => <code>{id}</code>, wide: true },
+          { title: "Next", cell: cancel, number: true },
+        ]}
+      />
+    </Card>
+  );
 }
 
 function TaskInput({ task: { id, input, dead, about, endedAt } }: Of) {

@@ -53,6 +53,7 @@ const MAX_TRAIL = 25; // the most names kept of a call chain: the first, plus tw
 const MAX_LOOP = 12;
 const MAX_NAME = 80;
 const MAX_ACCOUNTS = 16;
+const MAX_KEYED = 8;
 const PRINTABLE = /^[!-~]*$/;
 /** A handler's context, its gates and each of its sends all read the same lineage. */
 const DECODED = new WeakMap<Uint8Array, Lineage>();
@@ -102,8 +103,9 @@ export function packLineage({ hops, trail, limits, tenant, rounds, cascade }: Li
   const { hops: left = null, until = null } = limits ?? {};
   const fields = [hops, trail, left, until, accounts];
   if (cascade) {
-    const { id, way, members = null, unlisted } = cascade;
-    const place = [id, way.slice(-MAX_LOOP), members, ...(unlisted ? [true] : [])];
+    const { id, way, members = null, unlisted, others, keyed, loops } = cascade;
+    const place: unknown[] = [id, way.slice(-MAX_LOOP), members, unlisted, others, keyed, loops];
+    while (place.at(-1) === undefined) place.pop();
     return new Uint8Array(encodePayload([...fields, tenant ?? null, rounds ?? 0, place]));
   }
   if (rounds) return new Uint8Array(encodePayload([...fields, tenant ?? null, rounds]));
@@ -142,6 +144,14 @@ export function cascadeOf(heritage: Heritage | undefined): Cascade | undefined {
   return typeof heritage === "object" ? readLineage(heritage).cascade : undefined;
 }
 
+/** The lineage of a task with a key. Its cascade names it, because others may come to share it. */
+export function belowKey(heritage: Heritage | undefined, task: string): Heritage | undefined {
+  const cascade = cascadeOf(heritage);
+  if (cascade === undefined) return heritage;
+  const keyed = [...(cascade.keyed ?? []), task].slice(-MAX_KEYED);
+  return packLineage({ ...readLineage(heritage as Uint8Array), cascade: { ...cascade, keyed } });
+}
+
 /** A cycle that pauses is meant to run, so the way keeps only the agent of its last listener. */
 export function afterPause(cascade: Cascade): Cascade {
   return { ...cascade, way: cascade.way.at(-1)?.split(".", 1) ?? [] };
@@ -160,13 +170,17 @@ export function isCascadeId(id: unknown): id is string {
   return typeof id === "string" && /^[^\s'\p{C}]{1,500}#\d{1,16}@\d{1,16}$/u.test(id);
 }
 
-function readCascade([id, way, members, unlisted]: unknown[]): Cascade | undefined {
+function readCascade(fields: unknown[]): Cascade | undefined {
+  const [id, way, members, unlisted, others, keyed, loops] = fields;
   if (!isCascadeId(id) || !Array.isArray(way)) return undefined;
   return {
     id,
     way: way.slice(-MAX_LOOP).filter(isSubject),
     ...(typeof members === "string" && { members }),
     ...(unlisted === true && { unlisted }),
+    ...(typeof others === "string" && { others }),
+    ...(Array.isArray(keyed) && { keyed: keyed.slice(-MAX_KEYED).filter(isToken) }),
+    ...(loops === true && { loops }),
   };
 }
 

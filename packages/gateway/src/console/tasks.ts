@@ -101,6 +101,7 @@ export const taskRoutes = ({ mesh }: Backend) => ({
     if (await mesh.tasks.get(id).cancel()) return { id };
     throw new MeshError("CONFLICT", `Task ${id} has ended before.`, { retryable: false });
   }),
+  "tasks/children-left": read(one, ({ id }) => mesh.tasks.childrenLeft([id])),
   "tasks/stop-cascade": write(one, idOf, ({ id }) => mesh.tasks.stopCascade(id)),
   // The tab sends these ids back, so that any gateway changes exactly the tasks that were counted.
   "tasks/eligible": read(filter.extend({ action }), async (input, { signal }) => {

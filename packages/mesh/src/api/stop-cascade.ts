@@ -1,38 +1,65 @@
-import { mapConcurrently } from "@plexus/core";
-import { ifReadable, ignoring } from "../base/expected-errors.ts";
-import type { TaskServices } from "../durable/tasks/services.ts";
-import { orderStop } from "../runtime/halts/requests.ts";
-import { readEnvelope } from "../runtime/stored-envelope.ts";
+import { cascadeOf, mapConcurrently } from "@plexus/core";
+import { ignoring } from "../base/expected-errors.ts";
+import { coalesced } from "../base/single-flight.ts";
+import { queuedTasks } from "../durable/search/queued-tasks.ts";
+import { sharedTasks } from "../durable/tasks/cancel-links.ts";
+import { operatorName } from "../runtime/halts/requests.ts";
 import type { Session } from "../session.ts";
-import { noneWithoutStream } from "../transport/jetstream/error.ts";
-import { addressOf, type TaskAddress } from "../transport/tasks/task-lane.ts";
 
 const AT_ONCE = 8;
 
-/** Stops a cascade. `outdated` lists the listening agents with hosts that ignore the order. */
-export async function stopCascade(session: Session, cascade: string) {
-  const { directory } = session.requireOpen();
-  await orderStop(session, cascade);
-  // A host ends a task only when it gets it, and a postponed task would block its key until then.
-  // A task that this role may not cancel is left to its host.
-  await mapConcurrently(await session.tasks.inAllStreams(stoppedTasks), AT_ONCE, ({ id, agent }) =>
-    session.tasks.open(id, agent).cancel().catch(ignoring("NO_TASK", "UNAUTHORIZED")),
-  );
-  const outdated = [...directory.peers()]
-    .filter(({ info }) => info.listens && !info.features?.includes("cascades"))
-    .map(({ info }) => info.agent);
-  return { stopped: cascade, outdated: [...new Set(outdated)] };
-}
+/** Stops cascades. Stops that come together share their reads of the queue. */
+export class CascadeStops {
+  readonly #session: Session;
+  readonly #shared = coalesced(() => this.#session.tasks.inAllStreams(sharedTasks));
+  readonly #sweep = coalesced(() => this.#cancelStopped());
 
-async function stoppedTasks({ js, store, runtime }: TaskServices): Promise<TaskAddress[]> {
-  const all = runtime.subjects.task("*", "*", "*", "*", "*");
-  const subjects = (await noneWithoutStream(js.subjects(store.tasks, all))) ?? [];
-  const stopped = [];
-  for await (const page of js.lastPages(store.tasks, subjects)) {
-    for (const task of page) {
-      if (runtime.halts.stopCascade(ifReadable(() => readEnvelope(task.data))))
-        stopped.push(addressOf(task.subject));
-    }
+  constructor(session: Session) {
+    this.#session = session;
   }
-  return stopped;
+
+  /**
+   * `outdated` lists the listening agents with hosts that ignore the order, and `spared` the
+   * cascade's open tasks that go on, because other cascades need them too.
+   */
+  async stop(cascade: string): Promise<{ stopped: string; outdated: string[]; spared: string[] }> {
+    const session = this.#session;
+    const { directory, halts } = session.requireOpen();
+    const idsIn = (tasks: readonly { id: string; cascade: string }[] = []) => [
+      ...new Set(tasks.filter((one) => one.cascade === cascade).map(({ id }) => id)),
+    ];
+    // The order names the shared tasks, so that no host has to ask before it cancels.
+    const spares =
+      halts.stops.get(cascade)?.spares ??
+      idsIn(await this.#shared().catch(ignoring("UNAUTHORIZED")));
+    const stop = { cascade, by: operatorName(session, undefined), at: Date.now() };
+    await session.stopOrders.add(spares.length > 0 ? { ...stop, spares } : stop);
+    session.audit?.record({ action: "task.cancel", target: cascade, details: { cascade: true } });
+    const spared = idsIn(await this.#sweep());
+    const outdated = [...directory.peers()]
+      .filter(({ info }) => info.listens && !info.features?.includes("cascades"))
+      .map(({ info }) => info.agent);
+    return { stopped: cascade, outdated: [...new Set(outdated)], spared };
+  }
+
+  /**
+   * A host ends a task only when it gets it, and a postponed task would block its key until then.
+   * A task that this role may not cancel is left to its host. Returns the tasks that are spared.
+   */
+  async #cancelStopped() {
+    const { tasks } = this.#session;
+    const { halts } = this.#session.requireOpen();
+    const open = await tasks.inAllStreams((services) =>
+      queuedTasks(services, ({ lineage }) => {
+        const cascade = cascadeOf(lineage);
+        if (!cascade || !halts.stops.has(cascade.id)) return undefined;
+        return { cascade: cascade.id, isSpared: halts.stopOf(cascade) === undefined };
+      }),
+    );
+    const stopped = open.filter(({ isSpared }) => !isSpared);
+    await mapConcurrently(stopped, AT_ONCE, ({ id, agent }) =>
+      tasks.open(id, agent).cancel().catch(ignoring("NO_TASK", "UNAUTHORIZED")),
+    );
+    return open.filter(({ isSpared }) => isSpared);
+  }
 }

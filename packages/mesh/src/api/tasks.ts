@@ -26,13 +26,15 @@ import type { OpenWork } from "../base/metrics/metrics.ts";
 import { EventSearch } from "./event-search.ts";
 import { ListenerControl } from "./listeners.ts";
 import { Requests } from "../durable/causes/requests.ts";
-import { stopCascade } from "./stop-cascade.ts";
+import { childrenLeft } from "./children-left.ts";
+import { CascadeStops } from "./stop-cascade.ts";
 
 /** Finds and manages the durable tasks of a mesh, from any submitter. Use `mesh.submit()` to submit a task. */
 export class MeshTasks {
   readonly #session: Session;
   #requests: Requests | undefined;
   #events: EventSearch | undefined;
+  #stops: CascadeStops | undefined;
 
   constructor(session: Session) {
     this.#session = session;
@@ -104,8 +106,19 @@ export class MeshTasks {
    * Ends all that the first event behind a task or an event has caused, and would still cause.
    * @internal
    */
-  async stopCascade(id: string): Promise<{ stopped: string; outdated: string[] }> {
-    return stopCascade(this.#session, await this.requests.cascadeOf(id));
+  async stopCascade(
+    id: string,
+  ): Promise<{ stopped: string; outdated: string[]; spared: string[] }> {
+    this.#stops ??= new CascadeStops(this.#session);
+    return this.#stops.stop(await this.requests.cascadeOf(id));
+  }
+
+  /**
+   * Lists the open children of canceled tasks, and of the descendants that were canceled with them.
+   * @internal
+   */
+  childrenLeft(canceled: readonly string[]): Promise<{ id: string; name: string }[]> {
+    return childrenLeft(this.#session.tasks, canceled);
   }
 
   /** Returns the first 200 effects that an agent's task has recorded. */

@@ -38,6 +38,10 @@ export interface CanaryOrder extends Canary, Pick<Halt, "by" | "at"> {}
 /** An operator's order to end all that one event has caused. It is never lifted. */
 export interface CascadeStop extends Pick<Halt, "by" | "at"> {
   readonly cascade: string;
+  /** The tasks that other cascades share by their keys. They go on, with all that they cause. */
+  readonly spares?: readonly string[];
+  /** The number of the page that has this stop too. */
+  readonly page?: number;
 }
 
 /** The operator decisions that every process must know. */
@@ -49,7 +53,7 @@ export interface Orders {
   readonly scheduled: readonly string[];
   /** The operators' canary orders, at most one per agent. */
   readonly canaries: readonly CanaryOrder[];
-  /** Absent if a release before 0.7.0 has written the orders. */
+  /** The newest stops. Absent if a release before 0.7.0 has written the orders. */
   readonly stops?: readonly CascadeStop[] | undefined;
 }
 
@@ -65,7 +69,7 @@ export class Halts {
   scheduled: Orders["scheduled"] = [];
   canaries: Orders["canaries"] = [];
   /** By the id of the cascade. */
-  stops: ReadonlyMap<string, CascadeStop> = new Map();
+  readonly stops = new Map<string, CascadeStop>();
   #list: readonly Halt[] = [];
   readonly #listeners = new Set<() => void>();
 
@@ -74,12 +78,17 @@ export class Halts {
   }
 
   replace({ halts: list, pauses, scheduled, canaries, stops = [] }: Orders): void {
-    this.stops = new Map(stops.map((stop) => [stop.cascade, stop]));
     this.canaries = canaries;
     this.pauses = pauses;
     this.scheduled = scheduled;
     this.#list = list;
     this.active = list.length > 0;
+    this.addStops(stops);
+  }
+
+  /** A stop is never lifted, so it stays when the orders no longer list it. */
+  addStops(stops: readonly CascadeStop[]): void {
+    for (const stop of stops) if (!this.stops.has(stop.cascade)) this.stops.set(stop.cascade, stop);
     for (const listener of this.#listeners) listener();
   }
 
@@ -127,7 +136,9 @@ export class Halts {
   /** Like {@link stopCascade}, for work that has stored its cascade. */
   stopOf(cascade: Cascade | undefined): MeshError | undefined {
     const stop = cascade && this.stops.get(cascade.id);
-    if (!stop || cascade.members?.split(" ").some((id) => !this.stops.has(id))) return undefined;
+    if (!stop || cascade.keyed?.some((task) => stop.spares?.includes(task))) return undefined;
+    const others = cascade.members ?? cascade.others;
+    if (others?.split(" ").some((id) => !this.stops.has(id))) return undefined;
     return canceledError(`${stop.by} has stopped the cascade ${stop.cascade}.`);
   }
 

@@ -43,5 +43,11 @@ export function lastingLineage({ lineage }: Envelope): Uint8Array | undefined {
     (usd ?? tokens) === undefined ? [] : { id, usd, tokens },
   );
   if (accounts.length === 0 && (tenant ?? cascade) === undefined) return undefined;
-  return packLineage({ hops: 0, trail, limits: { accounts }, tenant, cascade });
+  return packLineage({
+    hops: 0,
+    trail,
+    limits: { accounts },
+    tenant,
+    cascade: cascade && { ...cascade, loops: undefined },
+  });
 }

@@ -18,6 +18,15 @@ export interface Cascade {
   readonly members?: string | undefined;
   /** Set once a handler other than a task has led to the message, so that no ledger lists it. */
   readonly unlisted?: true;
+  /**
+   * The other cascades whose events were in a group that has led to the message, joined by spaces.
+   * The message may be the reply to one of those, so it goes on until all are stopped.
+   */
+  readonly others?: string | undefined;
+  /** The latest tasks with a key that have led to the message. A stop may spare one of them. */
+  readonly keyed?: readonly string[] | undefined;
+  /** Set in the task of an event that has come round a loop since its cascade was stopped. */
+  readonly loops?: true | undefined;
 }
 
 /** @internal The place of stored work in the chain of messages that has caused it. */

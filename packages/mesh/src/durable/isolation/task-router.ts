@@ -229,6 +229,12 @@ export class TaskRouter {
     return this.#read({}, read);
   }
 
+  /** Adds a canceled task and the descendants that were canceled with it to `ended`. */
+  async endedWith(id: string, ended: Set<string>): Promise<void> {
+    const services = await this.#holding(id);
+    if (services) await this.#cancellation.endedWith(services, id, ended);
+  }
+
   /** Reports how the agents' work is spread over instances and lanes. */
   balance(agents: readonly string[], reports: readonly InstanceReport[]): Promise<Balance> {
     return balanceOf((agent) => this.services(agent), agents, reports);

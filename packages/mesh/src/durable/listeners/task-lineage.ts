@@ -15,6 +15,11 @@ type Listened = ListenerSubscription["on"];
 
 const AMOUNTS = ["calls", "usd", "tokens"] as const;
 
+/** Each message below a group carries the ids of at most this many other cascades. */
+const MAX_OTHERS = 4;
+/** No stop has an id that ends with this. */
+const NEVER_STOPPED = "+";
+
 interface PlacedEvent {
   readonly message: { readonly sequence: number; readonly storedAt: number };
   readonly envelope: Envelope | undefined;
@@ -30,18 +35,13 @@ export function cascadeIdOf(topic: string, { message, envelope }: PlacedEvent): 
 
 /** The lineage of a listener's task: that of its first event, with a cascade and maybe a budget. */
 export function taskLineage(
-  { name, on }: ListenerSubscription,
+  subscription: ListenerSubscription,
   task: string,
   events: readonly PlacedEvent[],
 ): Uint8Array {
+  const { on } = subscription;
   const before = lineageOf(events[0]!);
-  const ids = events.map((event) => cascadeIdOf(on.topic.name, event));
-  const others = before.cascade?.way.filter((one) => one !== name) ?? [];
-  const members = new Set(ids).size > 1 ? ids.join(" ") : undefined;
-  const lineage = {
-    ...before,
-    cascade: { ...before.cascade, id: ids[0]!, way: [...others, name], members },
-  };
+  const lineage = { ...before, cascade: taskCascade(subscription, events) };
   const payers = hasListenerBudget(on, events[0]!) ? events : events.slice(0, 1);
   const limits = pooled(
     payers.map((event, at) => limitsFor(on, event, at ? `${task}-${at}` : task)),
@@ -50,6 +50,33 @@ export function taskLineage(
   if (limits === undefined) return packLineage(lineage);
   const trail = before.trail.length > 0 ? before.trail : [on.topic.name];
   return packLineage({ ...lineage, trail, limits });
+}
+
+function taskCascade({ name, on, tasks }: ListenerSubscription, events: readonly PlacedEvent[]) {
+  const { halts, chains } = tasks.runtime;
+  const all = events.map((event) => ({
+    ...cascadeOf(event.envelope?.lineage),
+    id: cascadeIdOf(on.topic.name, event),
+  }));
+  const { way: before = [], ...first } = all[0]!;
+  const way = [...before.filter((one) => one !== name), name];
+  const hasReturned = before.includes(name) && all.every(({ id }) => id === first.id);
+  // A reported loop is nobody's reply any more, so a stop ends it.
+  if (hasReturned && chains.cascades.isReported(name, first.id))
+    return { ...first, way, others: undefined, keyed: undefined };
+  // A stop drops no event from a group that may be the reply to another cascade's.
+  const ids = all.map(({ id, others }) => (others ? id + NEVER_STOPPED : id));
+  const others = new Set(all.flatMap((one) => [one.id, ...(one.others?.split(" ") ?? [])]));
+  others.delete(first.id);
+  const listed = [...others].slice(0, MAX_OTHERS);
+  if (others.size > MAX_OTHERS) listed.push(NEVER_STOPPED);
+  return {
+    ...first,
+    way,
+    members: new Set(ids).size > 1 ? ids.join(" ") : undefined,
+    others: listed.join(" ") || undefined,
+    loops: (hasReturned && halts.stops.has(first.id)) || undefined,
+  };
 }
 
 /**

@@ -1,8 +1,10 @@
 // A cancel link names a child task or workflow run that is canceled with the task. It is an empty note among the task's effects, with
 // all its data in the subject, because a submitter may list those subjects but may not read the messages.
-import { runningHandler } from "@plexus/core";
+import { cascadeOf, runningHandler, type Heritage } from "@plexus/core";
 import { ifReadable, unlessConflict } from "../../base/expected-errors.ts";
+import { noneWithoutStream } from "../../transport/jetstream/error.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
+import { addressOf } from "../../transport/tasks/task-lane.ts";
 import { currentScope } from "../../runtime/handler-context.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
 import { keyedId } from "./keyed-task.ts";
@@ -13,6 +15,8 @@ import type { TaskServices } from "./services.ts";
 export type CancelLink = `run-${string}` | `child-${string}` | `question-${string}`;
 
 const NOTHING = new Uint8Array(0);
+/** On the marker of a task that others share: the id of the task's own cascade. */
+const SHARED = "Plexus-Shared";
 const CHILD = /^child-(?<id>[0-9A-Z]{26})(?:-(?<owner>.+))?$/;
 
 /** The subject, in the task queue, of the marker that exempts a task from its parent's cancellation. */
@@ -58,6 +62,12 @@ export function parentsOf({ data }: StoredMessage): readonly string[] {
   return ifReadable(() => readEnvelope(data).parents) ?? [];
 }
 
+/** The id of a queued task's cascade, unless a further submission has the same. */
+export function otherCascade({ data }: StoredMessage, submission: Heritage | undefined) {
+  const id = ifReadable(() => cascadeOf(readEnvelope(data).lineage)?.id);
+  return id === cascadeOf(submission)?.id ? undefined : id;
+}
+
 /** Returns the parent ids for a task that the running handler or node submits now. */
 export function runningParents(): string[] {
   const [scope, run] = [currentScope(), runningHandler.run()];
@@ -82,6 +92,40 @@ export function linkToRun({ runtime }: TaskServices, task: string): (() => void)
 /** Exempts a task from its parent's cancellation, until a sweep finds the task ended. */
 export async function detach(services: TaskServices, task: string, untilMs: number): Promise<void> {
   await storeOnce(services, sparedSubject(services.runtime.subjects.root, task), untilMs);
+}
+
+/** Detaches a task that another cascade has submitted too, so that a stop of its own spares it. */
+export async function share(
+  services: TaskServices,
+  task: string,
+  cascade: string,
+  untilMs: number,
+): Promise<void> {
+  const { js, store, runtime } = services;
+  const subject = sparedSubject(runtime.subjects.root, task);
+  const write = async () => {
+    if ((await js.last(store.tasks, subject))?.header(SHARED) === cascade) return;
+    await js.publish(subject, NOTHING, { headers: { [SHARED]: cascade } });
+  };
+  await services.retryUntilDecided(write, { untilMs });
+}
+
+/** The open tasks that other cascades have submitted too, each with its own cascade. */
+export async function sharedTasks({ js, store, runtime }: TaskServices) {
+  const { subjects } = runtime;
+  const list = async (filter: string) =>
+    (await noneWithoutStream(js.subjects(store.tasks, filter))) ?? [];
+  const prefix = sparedSubject(subjects.root, "");
+  const all = await list(`${subjects.root}.task.barrier.*`);
+  const markers = all.filter((one) => one.startsWith(prefix));
+  if (markers.length === 0) return [];
+  const queued = await list(subjects.task("*", "*", "*", "*", "*"));
+  const open = new Set(queued.map((one) => prefix + addressOf(one).id));
+  const ofOpen = markers.filter((one) => open.has(one));
+  return (await Array.fromAsync(js.lastPages(store.tasks, ofOpen))).flat().flatMap((marker) => {
+    const cascade = marker.header(SHARED);
+    return cascade ? { id: marker.subject.slice(prefix.length), cascade } : [];
+  });
 }
 
 export async function isDetached(

@@ -4,6 +4,7 @@ import {
   MeshError,
   backoffMs,
   canceledError,
+  ignoring,
   isMeshError,
   mapConcurrently,
   type Entity,
@@ -61,6 +62,20 @@ export class Cancellation {
     const canceled = await runInScope(undefined, () => this.#cancel(services, id, new Set()));
     if (canceled === undefined) throw noTask(id);
     return canceled;
+  }
+
+  /** The ids of a canceled task and of the descendants that were canceled with it. */
+  async endedWith(services: TaskServices, id: string, ended = new Set<string>()) {
+    const result = ended.has(id) ? undefined : await services.store.result(id);
+    if (!result || finalState(readResult(result)) !== "canceled") return ended;
+    ended.add(id);
+    const links = (await cancelLinksOf(services, id)).map(parseCancelLink);
+    await mapConcurrently(links, AT_ONCE, async (link) => {
+      if (!("id" in link)) return;
+      const child = this.endedWith(this.#reach.services(link.owner), link.id, ended);
+      await child.catch(ignoring("UNAUTHORIZED"));
+    });
+    return ended;
   }
 
   /** Cancels a child task or run of the workflow run named `parent`. Returns false if this broker does not have the task. */

@@ -3,6 +3,7 @@ import {
   MeshError,
   KINDS,
   PRIORITIES,
+  belowKey,
   encodeChecked,
   didYouMean,
   fingerprint,
@@ -46,7 +47,15 @@ import { StalledHosts } from "./stalled.ts";
 import type { Cancellation } from "./cancellation.ts";
 import { announceQueued, openLane } from "./open-lane.ts";
 import { typeWithUnknownFields } from "./unknown-fields.ts";
-import { childLink, parentsOf, runningParents, detach, linkToRun } from "./cancel-links.ts";
+import {
+  childLink,
+  parentsOf,
+  runningParents,
+  detach,
+  linkToRun,
+  otherCascade,
+  share,
+} from "./cancel-links.ts";
 import { TaskWatch } from "./watch.ts";
 import { Unhosted } from "./unhosted.ts";
 import { Handle, type HandleOwner } from "./handle.ts";
@@ -147,8 +156,10 @@ export class TaskSubmitter implements HandleOwner {
       });
     }
     const task = { id, name: `${contract.name}.${name}`, key: personal };
+    if (key !== undefined && typeof lineage === "object") clear = Uint8Array.from(clear); // as above
+    const content = { contentType, lineage: key === undefined ? lineage : belowKey(lineage, id) };
     const { bytes, blob } = taskWithInput(services, task, clear, (payload) =>
-      this.#taskBytes(contract.name, name, id, { payload, contentType, lineage }, options),
+      this.#taskBytes(contract.name, name, id, { ...content, payload }, options),
     );
     /** @param found the key's existing task, or undefined if this call has stored the task */
     const submitted = (found?: { id: string; result?: StoredMessage | undefined }) => {
@@ -283,7 +294,9 @@ export class TaskSubmitter implements HandleOwner {
       if (found) assertSameTerms("result" in found ? found.result : found.queued);
       const first = found && "queued" in found ? parentsOf(found.queued) : [];
       const isShared = first.length > 0 && !first.some((one) => parents.includes(one));
-      if (isShared) await detach(services, id, untilMs);
+      const cascade = found && "queued" in found && otherCascade(found.queued, lineage);
+      if (cascade) await share(services, id, cascade, untilMs);
+      else if (isShared) await detach(services, id, untilMs);
       else if (options.cancelWithParent) linkToRun(services, id);
       const result = found && "result" in found ? found.result : undefined;
       return submitted(key === undefined ? undefined : { id, result });

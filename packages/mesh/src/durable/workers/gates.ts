@@ -1,6 +1,7 @@
 import {
   KINDS,
   MeshError,
+  cascadeOf,
   decodeCopy,
   decodePayload,
   encodePayload,
@@ -149,7 +150,12 @@ async function decrypt(run: GatedRun): Promise<void> {
 /** Comes before flow control, where a stopped task could replace another. */
 function obeyStop(run: GatedRun): Result {
   run.obeyStop();
-  return obeyCancel(run);
+  const { stops } = run.owner.services.runtime.halts;
+  const cascade = stops.size > 0 ? cascadeOf(run.envelope.lineage) : undefined;
+  if (run.canceled || !cascade?.loops || !stops.has(cascade.id)) return obeyCancel(run);
+  // The stop has spared the event for the sake of others, but it must end a loop.
+  const text = `The event has come round a loop of the stopped cascade ${cascade.id}, but may also serve another cascade. A retry handles it.`;
+  return final(new MeshError("CONFLICT", text, { retryable: false }));
 }
 
 function reserveMemory(run: GatedRun): Result {

@@ -4,6 +4,7 @@ import {
   bothLimits,
   extendTrail,
   hasCountedCalls,
+  isCascadeId,
   isMeshError,
   loopOf,
   ofOperation,
@@ -167,9 +168,10 @@ export class MessageChains implements Chains {
     if (cascade === undefined || undoing.getStore()) return undefined;
     const { stops } = this.#runtime.halts;
     const members = stops.has(cascade.id) ? cascade.members?.split(" ") : undefined;
-    const id = members?.find((one) => !stops.has(one)) ?? cascade.id;
+    const id = members?.find((one) => !stops.has(one) && isCascadeId(one)) ?? cascade.id;
     const unlisted = cascade.unlisted ?? scope.ledger === undefined;
-    const next = { id, way: cascade.way, ...(unlisted && { unlisted }) };
+    const { way, others, keyed } = cascade;
+    const next = { id, way, others, keyed, ...(unlisted && { unlisted }) };
     return delayMs >= MS_PER_HOP ? afterPause(next) : next;
   }
 

@@ -1,6 +1,6 @@
 import { MeshError, isToken, token } from "@plexus/core";
 import { isShare } from "../canaries.ts";
-import type { CanaryOrder, Halt, HaltTarget, Orders } from "../halts.ts";
+import type { CanaryOrder, CascadeStop, Halt, HaltTarget, Orders } from "../halts.ts";
 
 /** The stored record of all operator orders. The copy with the highest version wins, wherever it comes from. */
 export interface HaltRecord extends Orders {
@@ -55,7 +55,7 @@ export function decodeHalts(data: Uint8Array): HaltRecord | undefined {
       pauses: pauses.filter(isHalt),
       scheduled: scheduled.filter(isToken),
       canaries: canaries.filter(isCanaryOrder),
-      ...(stops && { stops: stops.filter(isHalt) }),
+      ...(stops && { stops: stops.filter(isStop) }),
     };
   } catch {
     return undefined;
@@ -77,6 +77,12 @@ export function parseTarget(name: string): HaltTarget {
 export function validateText(what: string, text: string): string {
   if (typeof text === "string" && text !== "" && text.length <= MAX_TEXT) return text;
   throw new MeshError("INVALID_INPUT", `${what} is a text of 1 to ${MAX_TEXT} characters.`);
+}
+
+export function isStop(value: unknown): value is CascadeStop {
+  if (!isHalt(value)) return false;
+  const { cascade, spares = [], page = 1 } = value as Partial<CascadeStop>;
+  return typeof cascade === "string" && Array.isArray(spares) && Number.isSafeInteger(page);
 }
 
 function isCanaryOrder(value: unknown): value is CanaryOrder {

@@ -28,8 +28,6 @@ interface Operator {
   readonly audit: Auditor | undefined;
 }
 
-const MAX_STOPS = 200; // every process reads the orders, in one message
-
 const ACTIONS = {
   halts: { begin: "agent.halt", end: "agent.resume", noun: "halt" },
   pauses: { begin: "queue.pause", end: "queue.resume", noun: "pause" },
@@ -79,17 +77,6 @@ export async function resume(
   if (ended) audit?.record({ action: end, target: nameOf(target) });
   if (ended) await keep(halting, log, `a restart of the broker may bring this ${noun} back`);
   return ended;
-}
-
-/** Orders all hosts to end the work of a cascade, now and when it reaches them later. */
-export async function orderStop(operator: Operator, cascade: string): Promise<void> {
-  const { log, halting, audit } = operator;
-  const stop = { cascade, by: operatorName(operator, undefined), at: Date.now() };
-  await halting.change("stops", (now = []) =>
-    [...now.filter((one) => one.cascade !== cascade), stop].slice(-MAX_STOPS),
-  );
-  audit?.record({ action: "task.cancel", target: cascade, details: { cascade: true } });
-  await keep(halting, log, "a restart of the broker may end the stop of this cascade");
 }
 
 /** Copies the orders to disk. A failure is only logged, because the order is already in effect. */

@@ -3,7 +3,8 @@ import { backoffMs, isMeshError } from "@plexus/core";
 import { unlessConflict } from "../../base/expected-errors.ts";
 import { nowMs } from "../../base/clock.ts";
 import { NOTHING_HALTED, decodeHalts, encodeHalts, following, type HaltRecord } from "./record.ts";
-import type { Halts, Orders } from "../halts.ts";
+import type { CascadeStop, Halts, Orders } from "../halts.ts";
+import type { StopPages } from "./stop-pages.ts";
 import type { Logger } from "../../base/log.ts";
 import type { HaltArchive } from "../../transport/tasks/halt-archive.ts";
 import type { RegistryChange, RegistryStore } from "../../transport/stores/registry-store.ts";
@@ -25,6 +26,7 @@ const BACKOFF = { firstMs: 50, maxMs: 5_000 };
 export class HaltStore {
   readonly #store: RegistryStore;
   readonly #archive: HaltArchive;
+  readonly #pages: StopPages;
   readonly #halts: Halts;
   readonly #log: Logger;
   #known: HaltRecord = NOTHING_HALTED;
@@ -34,11 +36,28 @@ export class HaltStore {
   #informed = false;
   #closed = false;
 
-  constructor(store: RegistryStore, archive: HaltArchive, halts: Halts, log: Logger) {
+  constructor(
+    store: RegistryStore,
+    archive: HaltArchive,
+    pages: StopPages,
+    halts: Halts,
+    log: Logger,
+  ) {
+    this.#pages = pages;
     this.#store = store;
     this.#archive = archive;
     this.#halts = halts;
     this.#log = log;
+  }
+
+  /** The stops that the record lists. */
+  get stops(): readonly CascadeStop[] {
+    return this.#known.stops ?? [];
+  }
+
+  /** Resolves when this process also knows the stops that the record no longer lists. */
+  olderStopsKnown(): Promise<void> {
+    return this.#pages.known();
   }
 
   /** Replaces one list in the record with the result of `next`, and resolves when the broker has stored it. */
@@ -47,13 +66,15 @@ export class HaltStore {
     next: (now: Orders[K]) => Orders[K],
   ): Promise<void> {
     const untilMs = nowMs() + PATIENCE_MS;
-    for (let tries = 1; ; tries++) {
+    for (let tries = 1, tried = 0; ; tries++) {
       const changed = next(this.#known[list]);
       if (changed === this.#known[list]) return;
       const record = following(this.#known, { [list]: changed });
       const { revision } = this.#stored;
+      // While other writes arrive, the watch works, and insisting would erase their orders.
+      if (revision !== tried) [tries, tried] = [1, revision];
       try {
-        const insists = tries > INSIST_AFTER;
+        const insists = tries > INSIST_AFTER && list !== "stops";
         await this.#write(record, insists ? undefined : revision);
         return;
       } catch (error) {
@@ -121,6 +142,7 @@ export class HaltStore {
 
   close(): void {
     this.#closed = true;
+    this.#pages.close();
   }
 
   async #seed(): Promise<void> {
@@ -157,5 +179,6 @@ export class HaltStore {
     // An earlier release drops the stops when it writes the record.
     this.#known = { ...record, stops: record.stops ?? this.#known.stops };
     this.#halts.replace(this.#known);
+    this.#pages.follow(this.stops);
   }
 }

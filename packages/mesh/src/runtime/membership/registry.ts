@@ -112,6 +112,7 @@ export class Registry {
     } finally {
       clearTimeout(late);
     }
+    await this.#halting.olderStopsKnown();
     this.#timer = setInterval(() => this.#tick(), TICK_MS);
     this.#timer.unref();
     return this.#lookAt === undefined;

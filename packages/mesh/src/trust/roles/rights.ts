@@ -174,7 +174,7 @@ const OPERATIONS: Readonly<Record<Operation, (allow: AllowedSubjects, mesh: stri
   drain: (allow) => drain(allow, "*"),
   halt(allow, mesh) {
     allow.publish(`$KV.${mesh}-registry.halts`);
-    allow.bucket("leases", "halts");
+    allow.bucket("leases", "halts", "halts.*"); // the second has the pages of stops
   },
   tail(allow, mesh) {
     allow.publish(`${mesh}.tap`);
