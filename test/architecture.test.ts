@@ -182,6 +182,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
       ".",
       "api",
       "data/state",
+      "durable/dead-letters",
       "durable/listeners",
       "durable/workers",
       "durable/tasks",

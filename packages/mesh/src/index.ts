@@ -276,6 +276,6 @@ export type { HostFeature } from "./base/host-features.ts";
 export type { FailedWork } from "./base/failed-work.ts";
 export { ListenerReplay } from "./replay/listener-replay.ts";
 export { recordedExecution, type Action, type Execution } from "./replay/actions.ts";
-export { callKey } from "./replay/loop-records.ts";
+export { callKey } from "./durable/dead-letters/loop-records.ts";
 export type { EffectResult } from "./replay/results.ts";
 export type { PastTask } from "./replay/past-tasks.ts";

@@ -1,5 +1,5 @@
 import { needing } from "@plexus/core";
-import type { BulkAction, Mesh } from "@plexus/mesh";
+import type { BulkAction, FoundTask, Mesh } from "@plexus/mesh";
 import type { Command } from "commander";
 import { EXIT, UsageError } from "../terminal/exit-codes.ts";
 import { meshCommand, inspectMesh } from "../arguments/mesh-options.ts";
@@ -13,6 +13,7 @@ interface ChoiceOptions extends FilterOptions {
   readonly yes?: true;
   readonly cascade?: true;
   readonly input?: string;
+  readonly run?: string[];
 }
 
 /** Defines a command that acts on tasks, such as `retry` or `discard`. */
@@ -24,6 +25,8 @@ interface Decision {
   readonly done: string;
   /** Applies the action to one task, and prints the result. */
   readonly decide: (mesh: Mesh, id: string, options: ChoiceOptions) => Promise<void>;
+  /** Says what a bulk action will do. It may throw. */
+  readonly beforeAll?: (mesh: Mesh, tasks: FoundTask[], options: ChoiceOptions) => Promise<void>;
   /** Says what follows from a bulk action, and returns further fields for the JSON output. */
   readonly afterAll?: (mesh: Mesh, done: readonly string[]) => Promise<object>;
 }
@@ -34,7 +37,7 @@ export function decisionCommand(decision: Decision): Command {
   return chooseTasks(meshCommand(verb, description))
     .argument("[task]", "its id, whole or as lists show it")
     .option("--all", "all that match the other options; only counts them without --yes")
-    .option("--yes", "with --all: yes, really")
+    .option("--yes", "yes, really")
     .addHelpText("after", `\nWith --all --json: {"${done}": [ids], "failed": [{"id", "error"}]}.`)
     .action(async (typed: string | undefined, options: ChoiceOptions) => {
       if ((typed === undefined) === (options.all === undefined))
@@ -56,7 +59,7 @@ export function decisionCommand(decision: Decision): Command {
 
 async function decideAll(
   mesh: Mesh,
-  { verb, done, afterAll }: Decision,
+  { verb, done, beforeAll, afterAll }: Decision,
   options: ChoiceOptions,
   signal: AbortSignal,
 ): Promise<void> {
@@ -68,11 +71,17 @@ async function decideAll(
     note(
       `Only the oldest event of each key of ${name} is a task. To skip the others: plexus topic skip <topic> ${name}`,
     );
+  if (tasks.length > 0) await beforeAll?.(mesh, tasks, options);
   if (tasks.length > 0 && !options.yes) {
     const many = `${tasks.length} ${verb === "cancel" ? "tasks" : "dead letters"}`;
     throw new UsageError(`This would ${verb} ${many}. Add --yes to confirm.`);
   }
-  const { done: succeeded, failed } = await mesh.tasks.bulk(verb, tasks, { signal });
+  const { done: succeeded, failed } = await mesh.tasks.bulkOn(
+    verb,
+    tasks,
+    { run: options.run },
+    signal,
+  );
   const more = succeeded.length > 0 ? await afterAll?.(mesh, succeeded) : {};
   if (options.json) printJson({ [done]: succeeded, failed, ...more });
   else {

@@ -3,23 +3,50 @@ import { Option, type Command } from "commander";
 import { prepareCall } from "../arguments/contract-input.ts";
 import type { MeshOptions } from "../arguments/mesh-options.ts";
 import { readInput } from "../arguments/read-input.ts";
-import { print, printJson } from "../terminal/output.ts";
+import { note, plural, print, printJson } from "../terminal/output.ts";
 import { decisionCommand } from "./choice.ts";
+import { confirmRerun } from "./rerun.ts";
 
 /** `plexus dlq retry`, `plexus task retry` */
 export function dlqRetryCommand(): Command {
   const another = "as a new task with this input: JSON, @file, or - for standard input";
+  const again = "run these recorded effects again, or the model of these loops";
   return decisionCommand({
     verb: "retry",
     description: "execute dead letters again, from their first attempt on",
     done: "retried",
-    async decide(mesh, id, { input, ...options }) {
+    async decide(mesh, id, { input, run, ...options }) {
+      if (run) await confirmRerun(mesh, [id], run, options.yes === true);
+      noteBudgets(
+        [await mesh.tasks.deadLetters.get(id).catch(() => undefined)].map((one) => one?.reason),
+      );
       const edit = input === undefined ? undefined : await editOf(mesh, id, input, options);
-      const task = await mesh.tasks.deadLetters.retry(id, edit);
-      if (options.json) printJson({ retried: [id], failed: [], ...(edit && { task: task.id }) });
-      else print(edit ? `retried ${id} as ${task.id}` : `retried ${id}`);
+      const task = edit && (await mesh.tasks.deadLetters.retry(id, edit));
+      if (!task) await mesh.tasks.retry(id, { run });
+      if (options.json) printJson({ retried: [id], failed: [], ...(task && { task: task.id }) });
+      else print(task ? `retried ${id} as ${task.id}` : `retried ${id}`);
     },
-  }).addOption(new Option("--input <json>", another).conflicts("all"));
+    async beforeAll(mesh, letters, { run }) {
+      noteBudgets(letters.map(({ error }) => error?.code));
+      if (run)
+        await confirmRerun(
+          mesh,
+          letters.map(({ id }) => id),
+          run,
+          true,
+        );
+    },
+  })
+    .addOption(new Option("--input <json>", another).conflicts("all"))
+    .addOption(new Option("--run <effects...>", again).conflicts("input"));
+}
+
+function noteBudgets(reasons: readonly (string | undefined)[]): void {
+  const { length } = reasons.filter((one) => one === "BUDGET_EXCEEDED");
+  if (length === 0) return;
+  note(
+    `A budget has ended ${plural(length, "dead letter")}. A retried task runs without a limit on calls. The events that this retry causes in a cascade share one fresh budget of calls, so a loop ends again.`,
+  );
 }
 
 async function editOf(mesh: Mesh, id: string, typed: string, options: MeshOptions) {

@@ -46,11 +46,16 @@ export function Bulk(props: BulkProps) {
     const { data, sent: before = 0 } = counted.value;
     if (!data) throw new Error("Wait until the tasks are counted.");
     const failed: string[] = [];
+    const retry = `${Date.now()} ${Math.random()}`; // the parts share their fresh budgets
     let done = 0;
     for (let sent = before; sent < data.length; sent += AT_A_TIME) {
       if (counted.value.data !== data) break; // the dialog is closed
       counted.value = { data, sent };
-      const some = await call("tasks/bulk", { action, tasks: data.slice(sent, sent + AT_A_TIME) });
+      const some = await call("tasks/bulk", {
+        action,
+        retry,
+        tasks: data.slice(sent, sent + AT_A_TIME),
+      });
       done += some.done;
       failed.push(...some.failed);
     }
@@ -101,6 +106,9 @@ function Count({ action, filter, flags, counted }: BulkProps & { counted: Signal
               Only the oldest event of each key of a listener is a task. Skip the others with{" "}
               <code>plexus topic skip</code>.
             </p>
+          )}
+          {action === "retry" && (
+            <p>The events that this retry causes in a cascade share one fresh budget of calls.</p>
           )}
           {sent !== undefined && (
             <label class="field">

@@ -22,6 +22,7 @@ import {
   type Output,
   type Problem,
 } from "../ui/index.ts";
+import { Rerun } from "./rerun.tsx";
 import { TaskState } from "./tasks.tsx";
 import { Missing, RequestTree } from "../traces/request.tsx";
 
@@ -91,6 +92,7 @@ export function Task({ id }: { id: string }) {
               />
               <Outcome task={task} />
             </div>
+            {task.dead && session.value?.canWrite && <Rerun id={id} />}
             <Failure error={related.error} />
             {request &&
               (request.steps.length > 1 ||
@@ -150,7 +152,6 @@ function Actions({ task: { id, dead, endedAt } }: Of) {
 
 function ChildrenLeft({ id: parent }: { id: string }) {
   const { data = [] } = useData("tasks/children-left", { id: parent }, 30_000);
-  const cancel = ({ id }: { id: string }) => <Cancel id={id} />;
   return data.length === 0 ? null : (
     <Card title="Children that go on">
       <Table
@@ -160,7 +161,7 @@ function ChildrenLeft({ id: parent }: { id: string }) {
         columns={[
           { title: "Task", cell: ({ id, name }) => <a href={href(["tasks", id])}>{name}</a> },
           { title: "Id", cell: ({ id }) => <code>{id}</code>, wide: true },
-          { title: "Next", cell: cancel, number: true },
+          { title: "Next", cell: ({ id }) => <Cancel id={id} />, number: true },
         ]}
       />
     </Card>

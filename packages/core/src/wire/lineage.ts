@@ -47,8 +47,14 @@ export interface Account {
   readonly stored?: readonly [agent: string, key: string] | undefined;
   /** @internal Set in the calls that work repeats after a wait: who counts them, under which id. */
   readonly repeat?: readonly [counter: string, id: string] | undefined;
+  /**
+   * @internal In the new count of a retry. The retried task and its calls are `exempt`, and what
+   * they store is `unpaid`. The task of such an event is `due` if that has come round a loop.
+   */
+  readonly retry?: (typeof RETRY_STATES)[number] | undefined;
 }
 
+const RETRY_STATES = ["exempt", "unpaid", "due"] as const;
 const MAX_TRAIL = 25; // the most names kept of a call chain: the first, plus twice the longest loop that is detected
 const MAX_LOOP = 12;
 const MAX_NAME = 80;
@@ -94,10 +100,11 @@ export function packLineage({ hops, trail, limits, tenant, rounds, cascade }: Li
   if ((limits ?? tenant ?? cascade) === undefined && !rounds)
     return new Uint8Array(encodePayload([hops, trail]));
   const accounts = (limits?.accounts ?? []).map(
-    ({ id, calls = null, usd = null, tokens = null, counter = null, stored, repeat }) =>
+    ({ id, calls = null, usd = null, tokens = null, counter = null, stored, repeat, retry }) =>
       [id, calls, usd, tokens, counter].concat(
-        stored ?? (repeat ? [null, null] : []),
-        repeat ?? [],
+        stored ?? ((repeat ?? retry) ? [null, null] : []),
+        repeat ?? (retry ? [null, null] : []),
+        retry ?? [],
       ),
   );
   const { hops: left = null, until = null } = limits ?? {};
@@ -195,7 +202,9 @@ function readLimits(left: unknown, until: unknown, list: unknown): Limits | unde
 
 function readAccount(packed: unknown): Account | undefined {
   if (!Array.isArray(packed)) return undefined;
-  const [id, calls, usd, tokens, counter, agent, key, repeater, repeatId] = packed as unknown[];
+  const [id, calls, usd, tokens, counter, agent, key, repeater, repeatId, state] =
+    packed as unknown[];
+  const retry = RETRY_STATES.find((one) => one === state);
   if (!isToken(id)) return undefined;
   return {
     id,
@@ -205,6 +214,7 @@ function readAccount(packed: unknown): Account | undefined {
     counter: isSubject(counter) ? counter : undefined,
     ...(isToken(agent) && isToken(key) && { stored: [agent, key] as const }),
     ...(isSubject(repeater) && isToken(repeatId) && { repeat: [repeater, repeatId] as const }),
+    ...(retry && { retry }),
   };
 }
 

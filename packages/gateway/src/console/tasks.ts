@@ -21,6 +21,7 @@ const name = z.string().max(1_024);
 const one = z.object({ id: name });
 const filter = z.object({ agent: name, capability: name, state: name, q: name }).partial();
 const action = z.enum(["retry", "discard", "cancel"]);
+const effects = z.array(name).max(50);
 const idOf = ({ id }: z.output<typeof one>) => id;
 
 /** The routes of the Tasks page. */
@@ -85,13 +86,22 @@ export const taskRoutes = ({ mesh }: Backend) => ({
     whole: true as const,
   },
   "tasks/retry": write(
-    one.extend({ input: z.unknown().optional() }),
+    one.extend({ input: z.unknown().optional(), run: effects.optional() }),
     idOf,
-    async ({ id, input }) => {
+    async ({ id, input, run }) => {
+      if (run && input !== undefined)
+        throw new MeshError(
+          "INVALID_INPUT",
+          "Another input runs all effects again: leave run out.",
+        );
+      if (run) return mesh.tasks.retry(id, { run }).then(() => ({ id }));
       const edit =
         input === undefined ? input : { input: fromJson((await schemaOf(mesh, id)) ?? {}, input) };
       return { id: (await mesh.tasks.deadLetters.retry(id, edit)).id };
     },
+  ),
+  "tasks/rerun-plan": read(one.extend({ run: effects }), ({ id, run }) =>
+    mesh.tasks.planRerun(id, run),
   ),
   "tasks/discard": write(one, idOf, async ({ id }) => {
     await mesh.tasks.deadLetters.discard(id);
@@ -111,10 +121,19 @@ export const taskRoutes = ({ mesh }: Backend) => ({
     );
   }),
   "tasks/bulk": write(
-    z.object({ action, tasks: z.array(one.extend({ agent: name })).max(MOST_AT_ONCE) }),
+    z.object({
+      action,
+      tasks: z.array(one.extend({ agent: name })).max(MOST_AT_ONCE),
+      retry: name.optional(),
+    }),
     (input) => `${input.action} ${input.tasks.length} tasks`,
     async (input, { signal }) => {
-      const { done, failed } = await mesh.tasks.bulk(input.action, input.tasks, { signal });
+      const { done, failed } = await mesh.tasks.bulkOn(
+        input.action,
+        input.tasks,
+        { id: input.retry },
+        signal,
+      );
       return { done: done.length, failed: failed.map(({ error }) => error.message) };
     },
   ),

@@ -27,7 +27,14 @@ export async function ofTask(
   } else found.add("causes", { text, at: task.submittedAt, why: above?.id });
   if ("input" in task) found.add("inputs", { text: "The task's input", value: input }, "task");
   found.reasons(field(input, "why"));
-  for (const { name, value, at } of effects) found.effect(name, value, at);
+  const askedAgain = new Set(effects.flatMap(({ name, replaced }) => (replaced ? name : [])));
+  for (const { name, value, at, replaced } of effects) {
+    if (!replaced) found.effect(name, value, at);
+    if (!askedAgain.has(name)) continue;
+    const which = replaced ? "Replaced by a retry" : "After the retry";
+    const answer = words(field(value, "text") || value);
+    found.add("steps", { text: `${which}, "${name}" answered: ${answer}`, at, value });
+  }
   found.reasons(field(result, "why"));
   found.attempts(history);
   if (task.unreadable) found.missing.add(`Its result cannot be read: ${task.unreadable}`);

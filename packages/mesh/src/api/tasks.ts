@@ -7,6 +7,7 @@ import {
 } from "../durable/search/bulk.ts";
 import type { FoundTask } from "../durable/search/task-digest.ts";
 import type { FoundTasks, TaskQuery } from "../durable/search/task-index.ts";
+import { planRerun } from "../durable/search/rerun-plan.ts";
 import { reportOn, type TaskReport } from "../durable/search/task-report.ts";
 import type { FailedWork, WorkOwner } from "../base/failed-work.ts";
 import type { Session } from "../session.ts";
@@ -77,7 +78,45 @@ export class MeshTasks {
     tasks: readonly BulkTarget[],
     { signal }: { readonly signal?: AbortSignal } = {},
   ): Promise<BulkOutcome> {
-    return actOn(this, action, tasks, signal);
+    return actOn(this, action, tasks, signal, {});
+  }
+
+  /**
+   * Like {@link bulk}, for a retry that comes in several parts or runs effects again.
+   * @internal
+   */
+  bulkOn(
+    action: BulkAction,
+    tasks: readonly BulkTarget[],
+    terms: { id?: string | undefined; run?: readonly string[] | undefined },
+    signal?: AbortSignal,
+  ): Promise<BulkOutcome> {
+    return actOn(this, action, tasks, signal, terms);
+  }
+
+  /**
+   * Retries a dead letter, and runs the effects in `run` again if it has their records.
+   * @internal
+   */
+  async retry(
+    id: string,
+    terms: { id?: string | undefined; run?: readonly string[] | undefined },
+  ): Promise<void> {
+    const plan = terms.run?.length ? await this.planRerun(id, terms.run) : [];
+    const run = plan.some(({ runs }) => runs) ? terms.run : undefined;
+    await this.#session.tasks.retry(id, { ...terms, run });
+  }
+
+  /**
+   * Says which records of a dead letter a retry would keep if it ran these effects again.
+   * @internal
+   */
+  async planRerun(
+    id: string,
+    run: readonly string[],
+  ): Promise<{ name: string; choice: string; runs: boolean; isLater: boolean }[]> {
+    const letter = await this.deadLetters.get(id);
+    return planRerun(this.#session.tasks.services(letter.agent), letter, run);
   }
 
   /** Returns a task with its input, failed attempts and result, as far as these are still stored. Rejects with `NO_TASK`. */
@@ -118,7 +157,7 @@ export class MeshTasks {
    * @internal
    */
   childrenLeft(canceled: readonly string[]): Promise<{ id: string; name: string }[]> {
-    return childrenLeft(this.#session.tasks, canceled);
+    return childrenLeft(this.#session, canceled);
   }
 
   /** Returns the first 200 effects that an agent's task has recorded. */

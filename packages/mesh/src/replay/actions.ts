@@ -3,8 +3,9 @@ import { emittedIn } from "../durable/workers/task-outbox.ts";
 import type { EmittedEvent } from "../runtime/sends/emitted-event.ts";
 import { SEND_LOG, type LoggedSend } from "../runtime/sends/send-log.ts";
 import type { PastTask } from "./past-tasks.ts";
-import { Results, choosing, type EffectResult } from "./results.ts";
-import { loopEffectOf } from "./loop-records.ts";
+import { Results, type EffectResult } from "./results.ts";
+import { choosing, loopEffectOf } from "../durable/dead-letters/loop-records.ts";
+import { effectName } from "../durable/dead-letters/reruns.ts";
 
 /** One thing that a handler does, such as `emit sorted`, `run mail` or `return`. */
 export interface Action {
@@ -36,10 +37,6 @@ export function sendsOf({ records }: PastTask): LoggedSend[] {
 /** The records of a handler's own effects. The names of Plexus's records begin with # or @. */
 export function effectsOf({ records }: PastTask): EffectRecord[] {
   return records.filter(({ name }) => /^[^#@]/.test(name));
-}
-
-export function effectName({ name, origin }: EffectRecord): string {
-  return origin?.name ?? name;
 }
 
 export function effectAction(name: string, input = ""): Action {

@@ -22,10 +22,16 @@ import type { HandledEvent } from "../messaging/calls/listener-context.ts";
 import { newId, type Runtime } from "../runtime/runtime.ts";
 import type { Once, Send } from "../runtime/sends/follow-up.ts";
 import { loggedTarget, type LoggedSend } from "../runtime/sends/send-log.ts";
-import { effectAction, effectName, effectsOf, jsonIn, sendsOf, type Action } from "./actions.ts";
-import { LoopRecords, loopEffectOf, type LoopTurn } from "./loop-records.ts";
+import { effectAction, effectsOf, jsonIn, sendsOf, type Action } from "./actions.ts";
+import {
+  LoopRecords,
+  choosing,
+  loopEffectOf,
+  type LoopTurn,
+} from "../durable/dead-letters/loop-records.ts";
+import { effectName } from "../durable/dead-letters/reruns.ts";
 import type { PastTask } from "./past-tasks.ts";
-import { Results, choosing, resultId } from "./results.ts";
+import { Results, resultId } from "./results.ts";
 
 /** The effects that run again, although they may have a record. */
 export interface Rerun {

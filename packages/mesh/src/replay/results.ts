@@ -1,5 +1,5 @@
 import { getOrInsert, toJson, type RecordOrigin } from "@plexus/core";
-import { loopEffectOf, type LoopTurn } from "./loop-records.ts";
+import { loopEffectOf, type LoopTurn } from "../durable/dead-letters/loop-records.ts";
 
 /** The result of an effect or a durable loop that `--run` names, as plain JSON. */
 export interface EffectResult {
@@ -12,17 +12,6 @@ export interface EffectResult {
   readonly turns?: LoopTurn[];
   /** The tools for whose calls a loop has asked a person. */
   readonly approvals?: string[];
-}
-
-/** The entries of `--run` that choose an effect. A loop's name chooses all its effects. */
-export function choosing(run: readonly string[], name: string): string[] {
-  const loop = loopEffectOf(name)?.loop;
-  return run.filter((one) => {
-    // Earlier releases knew a loop only by its steps, such as `ask.1.model`.
-    const step = loopEffectOf(one);
-    if (step?.phase === "model") return step.loop === loop;
-    return one === (loop ?? name);
-  });
 }
 
 export function resultId(name: string, { input = "", within = "" }: RecordOrigin): string {

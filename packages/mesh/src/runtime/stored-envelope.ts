@@ -5,10 +5,11 @@ import {
   packLineage,
   readFrame,
   readLineage,
+  type Account,
   type Envelope,
   type EnvelopeFields,
 } from "@plexus/core";
-import { dispatcherOf, isEventTask } from "../base/event-task-id.ts";
+import { dispatcherOf, eventTaskId, isEventTask } from "../base/event-task-id.ts";
 
 const writer = new FrameWriter();
 
@@ -35,19 +36,24 @@ export function submitterOf(task: Envelope): string | undefined {
   return isToken(sender) ? sender : undefined;
 }
 
-/** A retry keeps its tenant, its cascade and its budgets for models. Other limits may be used up. */
-export function lastingLineage({ lineage }: Envelope): Uint8Array | undefined {
+/**
+ * A retry keeps its tenant, its cascade and its budgets for models. Other limits may be used up.
+ * @param retry identifies the retry, whose tasks in one cascade share a new count of calls
+ */
+export function lastingLineage({ lineage }: Envelope, retry?: string): Uint8Array | undefined {
   if (typeof lineage !== "object") return undefined;
   const { trail, limits, tenant, cascade } = readLineage(lineage);
-  const accounts = (limits?.accounts ?? []).flatMap(({ id, usd, tokens }) =>
+  const all = limits?.accounts ?? [];
+  const accounts: Account[] = all.flatMap(({ id, usd, tokens }) =>
     (usd ?? tokens) === undefined ? [] : { id, usd, tokens },
   );
+  for (const { calls, counter, stored } of all) {
+    if (!retry || !cascade || calls === undefined) continue;
+    const id = eventTaskId(`${retry} ${cascade.id} ${calls}`);
+    if (accounts.some((one) => one.id === id)) continue;
+    accounts.push({ id, calls, counter, stored: stored && [stored[0], id], retry: "exempt" });
+  }
   if (accounts.length === 0 && (tenant ?? cascade) === undefined) return undefined;
-  return packLineage({
-    hops: 0,
-    trail,
-    limits: { accounts },
-    tenant,
-    cascade: cascade && { ...cascade, loops: undefined },
-  });
+  const place = cascade && { ...cascade, loops: undefined };
+  return packLineage({ hops: 0, trail, limits: { accounts }, tenant, cascade: place });
 }

@@ -188,13 +188,14 @@ function contents(
 export async function firstAttempt(
   letter: StoredMessage,
   { store }: TaskServices,
+  retry?: string,
 ): Promise<Uint8Array> {
   const envelope = ifReadable(() => readEnvelope(letter.data));
   if (envelope === undefined) return letter.data; // requeue it unchanged: a newer release may be able to read it
   const late = (await measuredDeadlineOf(letter, store.clock)) <= nowMs();
   const deadline = late ? undefined : envelope.deadline;
-  const fields = { ...taskFields(envelope), deadline, lineage: lastingLineage(envelope), seq: 1 };
-  return Uint8Array.from(envelopeBytes(fields));
+  const lineage = lastingLineage(envelope, retry);
+  return Uint8Array.from(envelopeBytes({ ...taskFields(envelope), deadline, lineage, seq: 1 }));
 }
 
 /** The id of the task that replaces a dead letter with another input. It is deterministic, so that repeating the retry is idempotent. */
@@ -207,6 +208,7 @@ export function successorId(letter: StoredMessage): string {
 export async function successorOf(
   services: TaskServices,
   letter: StoredMessage,
+  again: Uint8Array,
   input: unknown,
 ): Promise<{ readonly id: string; readonly bytes: Uint8Array; readonly blob?: NewBlob }> {
   const keys = services.runtime.personalKeys;
@@ -216,7 +218,7 @@ export async function successorOf(
       "INVALID_INPUT",
       `Dead letter ${failed} is a ${capability}, which cannot be retried with another input.`,
     );
-  const task = readEnvelope(await firstAttempt(letter, services));
+  const task = readEnvelope(again);
   const key = isEncrypted(task.payload) ? await keyOf(keys, agent, task.payload) : undefined;
   const id = isEventTask(failed) ? editedTaskId(failed) : successorId(letter);
   const fields = { ...taskFields(task), id, parents: [failed], sentAt: nowUs(), seq: 1 };

@@ -12,6 +12,7 @@ import {
   type DeadLetter,
   type DeadLetterReport,
 } from "./dead-letter.ts";
+import { markerOf } from "./reruns.ts";
 import { checkListOptions, type ListOptions } from "../tasks/list-options.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { newest } from "../../transport/jetstream/newest-messages.ts";
@@ -22,6 +23,7 @@ import {
   ABOUT,
   EVENT,
   RECHECK,
+  RERUN,
   KEPT_HEADERS,
   RETRY,
   UNATTENDED,
@@ -45,17 +47,28 @@ const QUEUE_MS = 30_000; // how long to try to requeue a task
 /** The tasks that have failed for good. They are kept so that you can retry or discard them. */
 export type DeadLetters = Pick<StoredLetters, keyof StoredLetters>;
 
+/** What the dead letters of one retry share. */
+export interface RetryTerms {
+  /** Identifies the retry. The dead letters of a cascade get one new count of calls for each id. */
+  readonly id?: string | undefined;
+  /** The names of the recorded effects that run again. */
+  readonly run?: readonly string[] | undefined;
+}
+
 /** The dead letters in one stream. */
 export class StoredLetters {
   readonly #services: TaskServices;
   readonly #open: (id: string) => TaskHandle;
   readonly #isListed: (letter: DeadLetter) => boolean;
+  readonly #terms: RetryTerms;
 
   constructor(
     services: TaskServices,
     open: (id: string) => TaskHandle,
     isListed: (letter: DeadLetter) => boolean,
+    terms: RetryTerms = {},
   ) {
+    this.#terms = terms;
     this.#isListed = isListed;
     this.#services = services;
     this.#open = open;
@@ -125,12 +138,19 @@ export class StoredLetters {
       throw new MeshError("BAD_MESSAGE", `Dead letter ${id} does not tell where it was queued.`);
     }
 
+    const { id: retry = newId(), run = [] } = this.#terms;
+    const hosts = runtime.directory.candidates(agent, capability);
+    const knowsTerms = hosts.every(({ info }) => info.features?.includes("retry-terms"));
+    if (run.length > 0 && !knowsTerms) {
+      const text = `${agent} has a host older than 0.8.0, which would keep all records. Upgrade it.`;
+      throw new MeshError("CONFLICT", text, { retryable: false });
+    }
+    const again = await firstAttempt(letter, this.#services, knowsTerms ? retry : undefined);
     // Check the shape of `edit`, because `ids.map(retry)` passes an index as the second argument.
     const next =
       typeof edit === "object" && "input" in edit
-        ? await successorOf(this.#services, letter, edit.input)
+        ? await successorOf(this.#services, letter, again, edit.input)
         : undefined;
-    const bytes = await firstAttempt(letter, this.#services);
     // A named subscription has one queue for retries of all sizes.
     const queue = next?.blob && !isTopicAgent(agent) ? await this.#keep(next.blob, origin) : origin;
     await store.assertCapacity((next?.bytes ?? letter.data).length); // check for room before changing the dead letter
@@ -161,15 +181,20 @@ export class StoredLetters {
       );
     } else {
       const kept = headersOf(letter, ...KEPT_HEADERS, ABOUT);
+      if (run.length > 0) kept[RERUN] = markerOf(newId(), run);
       const ledger = new TaskLedger(kept[LEDGER]);
       ledger.retried(reason);
-      await this.#queue(id, origin, bytes, { ...kept, [LEDGER]: ledger.format(Infinity) });
+      await this.#queue(id, origin, again, { ...kept, [LEDGER]: ledger.format(Infinity) });
     }
     announceQueued(this.#services, queue);
     runtime.audit?.record({
       action: "task.retry",
       target: `${agent}.${capability}`,
-      details: { id, ...(next && { editedAs: next.id }) },
+      details: {
+        id,
+        ...(run.length > 0 && { run: run.join() }),
+        ...(next && { editedAs: next.id }),
+      },
     });
     await js.purge(store.dead, `${own}.*`, copied); // step 5: remove the dead letter's temporary copy
     if (next) await dropInput(this.#services, letter);

@@ -25,7 +25,12 @@ import {
   withinLimits,
 } from "../search/capability-limits.ts";
 import { stopCheck, type StopCheck } from "../workers/stop-check.ts";
-import { StoredLetters, noLetter, type DeadLetters } from "../dead-letters/dead-letters.ts";
+import {
+  StoredLetters,
+  noLetter,
+  type DeadLetters,
+  type RetryTerms,
+} from "../dead-letters/dead-letters.ts";
 import { validateTaskId, type Handle, type TaskHandle } from "../tasks/handle.ts";
 import { keyedId } from "../tasks/keyed-task.ts";
 import { checkListOptions, type ListOptions } from "../tasks/list-options.ts";
@@ -294,17 +299,26 @@ export class TaskRouter {
     return this.#lettersIn(services);
   }
 
-  async #decide<T>(id: string, decide: (letters: DeadLetters) => Promise<T>): Promise<T> {
+  /** Retries a dead letter as one of several. */
+  retry(id: string, terms: RetryTerms): Promise<unknown> {
+    return this.#decide(id, (letters) => letters.retry(id), terms);
+  }
+
+  async #decide<T>(
+    id: string,
+    decide: (letters: DeadLetters) => Promise<T>,
+    terms?: RetryTerms,
+  ): Promise<T> {
     const services = await this.#holding(id).catch(needingOf(undefined, "deadLetters"));
     if (services === undefined) throw noLetter(id);
     const { owner } = services.runtime.subjects;
-    return decide(this.#lettersIn(services)).catch(
+    return decide(this.#lettersIn(services, terms)).catch(
       needingOf(owner, "deadLetters", "retry or discard dead letters"),
     );
   }
 
-  #lettersIn(services: TaskServices): DeadLetters {
+  #lettersIn(services: TaskServices, terms?: RetryTerms): DeadLetters {
     const open = (id: string) => this.of(services.runtime.subjects.owner).open(id);
-    return new StoredLetters(services, open, withinLimits(this.#runtime));
+    return new StoredLetters(services, open, withinLimits(this.#runtime), terms);
   }
 }

@@ -1,4 +1,5 @@
 import {
+  bothLimits,
   cascadeOf,
   packLineage,
   readLineage,
@@ -49,7 +50,12 @@ export function taskLineage(
   );
   if (limits === undefined) return packLineage(lineage);
   const trail = before.trail.length > 0 ? before.trail : [on.topic.name];
-  return packLineage({ ...lineage, trail, limits });
+  // A retry's events are free, so that a fan-out gets through. In a loop they would multiply.
+  const isLoop = before.cascade?.way.includes(subscription.name);
+  const accounts = limits.accounts.map((one) =>
+    isLoop && one.retry === "unpaid" ? { ...one, retry: "due" as const } : one,
+  );
+  return packLineage({ ...lineage, trail, limits: { ...limits, accounts } });
 }
 
 function taskCascade({ name, on, tasks }: ListenerSubscription, events: readonly PlacedEvent[]) {
@@ -66,7 +72,7 @@ function taskCascade({ name, on, tasks }: ListenerSubscription, events: readonly
     return { ...first, way, others: undefined, keyed: undefined };
   // A stop drops no event from a group that may be the reply to another cascade's.
   const ids = all.map(({ id, others }) => (others ? id + NEVER_STOPPED : id));
-  const others = new Set(all.flatMap((one) => [one.id, ...(one.others?.split(" ") ?? [])]));
+  const others = new Set(all.flatMap((one) => [one.id].concat(one.others?.split(" ") ?? [])));
   others.delete(first.id);
   const listed = [...others].slice(0, MAX_OTHERS);
   if (others.size > MAX_OTHERS) listed.push(NEVER_STOPPED);
@@ -108,7 +114,11 @@ function lineageOf({ envelope }: PlacedEvent): Lineage {
 }
 
 function limitsFor({ budget }: Listened, event: PlacedEvent, id: string): Limits | undefined {
-  return lineageOf(event).limits ?? (budget && limitsOf(budget, id));
+  const { limits } = lineageOf(event);
+  if (limits && !limits.accounts.some(({ retry }) => retry)) return limits;
+  const own = budget && limitsOf(budget, id);
+  // A retry has dropped the hops and the time, so the listener's begin again.
+  return limits && own ? bothLimits(limits, { ...own, accounts: [] }) : (limits ?? own);
 }
 
 /** A group keeps the budgets that all its events share, and gets the sum of their other ones. */

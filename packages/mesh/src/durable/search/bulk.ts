@@ -1,6 +1,7 @@
 import { MeshError, isMeshError, toMeshError, mapConcurrently } from "@plexus/core";
 import { isEventTask } from "../../base/event-task-id.ts";
-import type { DeadLetters } from "../dead-letters/dead-letters.ts";
+import { newId } from "../../runtime/runtime.ts";
+import type { DeadLetters, RetryTerms } from "../dead-letters/dead-letters.ts";
 import type { TaskHandle } from "../tasks/handle.ts";
 import type { FoundTask } from "./task-digest.ts";
 import type { FoundTasks, TaskQuery } from "./task-index.ts";
@@ -19,14 +20,18 @@ export type BulkTarget = Pick<FoundTask, "id" | "agent">;
 
 interface Tasks {
   readonly deadLetters: DeadLetters;
+  retry(id: string, terms: RetryTerms): Promise<unknown>;
   search(query: TaskQuery): Promise<FoundTasks>;
   get(id: string, options: { readonly agent: string }): TaskHandle;
 }
 
 const AT_ONCE = 16;
 
-const ACTIONS: Record<BulkAction, (tasks: Tasks, task: BulkTarget) => Promise<unknown>> = {
-  retry: (tasks, { id }) => tasks.deadLetters.retry(id),
+const ACTIONS: Record<
+  BulkAction,
+  (tasks: Tasks, task: BulkTarget, terms: RetryTerms) => Promise<unknown>
+> = {
+  retry: (tasks, { id }, terms) => tasks.retry(id, terms),
   discard: (tasks, { id }) => tasks.deadLetters.discard(id),
   cancel: (tasks, { id, agent }) => tasks.get(id, { agent }).cancel(),
 };
@@ -78,6 +83,7 @@ export async function actOn(
   action: BulkAction,
   targets: readonly BulkTarget[],
   signal: AbortSignal | undefined,
+  { id: retry = newId(), run }: RetryTerms,
 ): Promise<BulkOutcome> {
   assertBulkAction(action);
   const outcome: BulkOutcome = { done: [], failed: [] };
@@ -85,7 +91,7 @@ export async function actOn(
     signal?.throwIfAborted();
     const { id } = task;
     try {
-      if ((await ACTIONS[action](tasks, task)) !== false) outcome.done.push(id);
+      if ((await ACTIONS[action](tasks, task, { id: retry, run })) !== false) outcome.done.push(id);
     } catch (error) {
       if (!isMeshError(error, "NO_TASK")) outcome.failed.push({ id, error: toMeshError(error) });
     }

@@ -1,7 +1,16 @@
-import { FOLLOW_UP, decodeRecorded, isReservation, ulidToHex } from "@plexus/core";
+import {
+  FOLLOW_UP,
+  decodeRecorded,
+  isReservation,
+  readFrame,
+  ulidToHex,
+  type Envelope,
+  type RecordOrigin,
+} from "@plexus/core";
 import { isTraceparent, traceIdOf } from "../../base/traceparent.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
 import { assertTaskWithinLimits, limitsOf } from "./capability-limits.ts";
+import { splitRecords } from "../dead-letters/reruns.ts";
 import { NOTE } from "../tasks/negative-ack.ts";
 import { readResult } from "../tasks/message.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
@@ -23,6 +32,8 @@ export interface RecordedEffect {
   /** When the effect was recorded, in milliseconds since the epoch. */
   readonly at: number;
   readonly value: unknown;
+  /** Set if `plexus dlq retry --run` has replaced the record, so that no execution gets it. */
+  readonly replaced?: true;
 }
 
 const MAX_EFFECTS = 200;
@@ -46,19 +57,32 @@ export async function effectsOf(
   agent: string,
   id: string,
 ): Promise<RecordedEffect[]> {
-  const { runtime } = services;
-  const stored = await storedEffects(services, id, MAX_EFFECTS);
-  const notes = runtime.subjects.effect(id, NOTE); // the prefix of delivery markers, which are stored among the effects
+  const records = await storedRecords(services, id, MAX_EFFECTS);
+  const replaced = new Set(splitRecords(records).replaced.flat());
   return Promise.all(
-    stored
-      .filter(({ subject }) => !subject.startsWith(notes))
-      .map(({ data, storedAt }) => [readEnvelope(data), storedAt] as const)
-      .filter(([{ name }]) => !isReservation(name) && !name.startsWith(FOLLOW_UP))
-      .map(async ([{ name, payload }, at]) => {
+    records
+      .filter(({ name }) => !isReservation(name) && !name.startsWith(FOLLOW_UP))
+      .map(async (record): Promise<RecordedEffect> => {
+        const { name, payload, at } = record;
         const clear = await contentOf(services, agent, effectOwner(id, name), payload);
-        return { name, at, value: decodeRecorded(clear) };
+        const value = decodeRecorded(clear);
+        return replaced.has(record) ? { name, at, value, replaced: true } : { name, at, value };
       }),
   );
+}
+
+/** Reads the names and origins of a task's first records, and leaves their values encoded. */
+export async function storedRecords(services: TaskServices, id: string, most: number) {
+  const notes = services.runtime.subjects.effect(id, NOTE); // delivery markers, which are no effects
+  const stored = await storedEffects(services, id, most);
+  return stored
+    .filter(({ subject }) => !subject.startsWith(notes))
+    .map(({ data, storedAt: at }) => {
+      const envelopes: Envelope[] = [];
+      readFrame(data, (envelope) => void envelopes.push(envelope));
+      const { name, payload } = envelopes[0] ?? readEnvelope(data);
+      return { name, payload, at, origin: envelopes[1]?.value as RecordOrigin | undefined };
+    });
 }
 
 /** Reads a task's first records in the stream of effects. */

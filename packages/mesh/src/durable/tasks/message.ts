@@ -42,6 +42,7 @@ export const BY_PARENT = "parent"; // the value of that header if other unattend
 export const DUE = "Plexus-Due"; // when a task in a pool became due, in ms since the epoch
 export const COPY_OF = "Plexus-Copy-Of"; // the sequence of the message that a task in a pool was copied from
 export const ON_BEHALF_OF = "Plexus-On-Behalf-Of"; // the agents whose hosts may have the task canceled, and its labels, with commas between
+export const RERUN = "Plexus-Rerun"; // the marker of a retry that runs recorded effects again
 /** The headers that a task keeps through its attempts and as a dead letter. */
 export const KEPT_HEADERS = [
   RETRY,
@@ -53,6 +54,7 @@ export const KEPT_HEADERS = [
   ON_BEHALF_OF,
   LEDGER,
   LINKS,
+  RERUN,
 ];
 export { RECHECK };
 /** The value of {@link RECHECK} in a submission with a key, whose writes are all conditional. */

@@ -18,7 +18,8 @@ import { ifReadable, ignoring } from "../../base/expected-errors.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
 import { envelopeBytes, readEnvelope } from "../../runtime/stored-envelope.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
-import { resultFields } from "../tasks/message.ts";
+import { Reruns, splitRecords } from "../dead-letters/reruns.ts";
+import { RERUN, resultFields } from "../tasks/message.ts";
 import { NewBlob, dropBlob, readBlob } from "../../data/blobs/blob.ts";
 import { isReference } from "../../data/blobs/reference.ts";
 import { effectOwner } from "../tasks/large-values.ts";
@@ -46,6 +47,7 @@ export interface Recording {
   readonly key: PersonalKey | undefined;
   /** Absent for an event of a named subscription, which is in no task queue. */
   readonly ownership?: Pick<TaskOwnership, "doubt" | "effect" | "past">;
+  readonly delivered?: Pick<StoredMessage, "header">;
   readonly ledger?: TaskLedger;
   readonly room?: TaskRoom | undefined;
   /** Retries a write until it is stored. While the broker refuses the write, notifies the task's waiters. */
@@ -73,6 +75,8 @@ export class EffectRecords {
   readonly #task: Task;
   #ledgerVersion = 0;
   #loaded: EffectRecord[] | undefined;
+  /** Set once the records are read, if a retry has replaced some. */
+  #reruns: Reruns | undefined;
 
   constructor(services: TaskServices, execution: Recording, task: Task, suffix = "") {
     this.#suffix = suffix;
@@ -92,7 +96,8 @@ export class EffectRecords {
     const all = await js.subjects(store.effects, runtime.subjects.effect(id, "*"));
     const effects = all.filter((one) => !one.startsWith(runtime.subjects.effect(id, NOTE)));
     const stored = (await Array.fromAsync(js.lastPages(store.effects, effects))).flat();
-    return Array.fromAsync(inWrittenOrder(stored), ({ data }) => records.#read(data));
+    const read = await Array.fromAsync(inWrittenOrder(stored), ({ data }) => records.#read(data));
+    return splitRecords(read).current;
   }
 
   get owner(): object {
@@ -133,6 +138,7 @@ export class EffectRecords {
     part.#loaded = (await this.earlier())
       .filter(({ name }) => name.endsWith(suffix))
       .map(unsuffixed);
+    part.#reruns = this.#reruns;
     return part;
   }
 
@@ -160,7 +166,21 @@ export class EffectRecords {
   }
 
   /** Runs the effect and records its result. Resolves with the first result that any execution has recorded. */
-  async carryOut(effect: NewEffect): Promise<unknown> {
+  carryOut(effect: NewEffect): Promise<unknown> {
+    return this.#reruns ? this.#rerun(this.#reruns, effect) : this.#carryOut(effect);
+  }
+
+  async #rerun(reruns: Reruns, effect: NewEffect): Promise<unknown> {
+    const name = effect.id + this.#suffix;
+    const earlier = reruns.repeated(name) ?? { key: name + reruns.suffixOf(name) };
+    const run = async () =>
+      "key" in earlier ? effect.run(`${this.#task.id}:${earlier.key}`) : earlier.value;
+    const value = await this.#carryOut({ ...effect, run });
+    reruns.recorded(name, value);
+    return value;
+  }
+
+  async #carryOut(effect: NewEffect): Promise<unknown> {
     const { js, store } = this.#services;
     const { id } = effect;
     if (this.#execution.repeated) {
@@ -270,7 +290,14 @@ export class EffectRecords {
       records.push(await this.#read(one.data));
       this.#execution.ledger?.merge(one.header(LEDGER));
     }
-    return records;
+    const marker = this.#execution.delivered?.header(RERUN);
+    if (marker && !records.some(({ name }) => name === marker)) {
+      await this.write(marker, true);
+      records.push({ name: marker, value: () => true });
+    }
+    const { current, replaced } = splitRecords(records);
+    if (replaced.length > 0) this.#reruns ??= new Reruns(current, replaced);
+    return current;
   }
 
   /**
@@ -284,7 +311,11 @@ export class EffectRecords {
 
   /** Returns the subject of an effect's record. @param leftOver an expired task's record that occupies the subject tried before */
   #subject(name: string, leftOver?: StoredMessage): string {
-    const free = name + this.#suffix + (leftOver ? `@${asFirstWritten(leftOver).sequence}` : "");
+    const whole = name + this.#suffix;
+    const free =
+      whole +
+      (this.#reruns?.suffixOf(whole) ?? "") +
+      (leftOver ? `@${asFirstWritten(leftOver).sequence}` : "");
     return this.#services.runtime.subjects.effect(this.#task.id, escapeKey(free));
   }
 

@@ -5,7 +5,10 @@ import {
   decodeCopy,
   decodePayload,
   encodePayload,
+  isMeshError,
   keyBucket,
+  packLineage,
+  readLineage,
   toMeshError,
   type AttemptFailure,
   type Envelope,
@@ -88,6 +91,7 @@ export const TASK_GATES: Gates<GatedRun> = {
     orGiveUp(decodeInput),
     orGiveUp(validateInput),
     orGiveUp(obeyLimits),
+    payForLoop,
     loadEffects,
     findRequestedCancel,
     obeyCancel,
@@ -240,6 +244,20 @@ async function passOn(
 function obeyLimits(run: GatedRun): Result {
   const admitting = run.owner.flow.admit(run, run.envelope, run.input);
   return admitting?.then((isAdmitted) => (isAdmitted ? undefined : "left"));
+}
+
+/** Charges an event of a retried task that has come round a loop to the retry's count of calls. */
+function payForLoop({ envelope: { lineage }, owner, repeated }: GatedRun): Result {
+  if (repeated || typeof lineage !== "object") return undefined;
+  const read = readLineage(lineage);
+  const due = read.limits?.accounts.filter(({ retry }) => retry === "due");
+  if (!due?.length) return undefined;
+  const limits = { accounts: Array.from(due, (one) => ({ ...one, retry: undefined })) };
+  return owner.services.runtime.chains.charge(packLineage({ ...read, limits }))?.then(
+    () => undefined,
+    (error: unknown) =>
+      isMeshError(error, "BUDGET_EXCEEDED") ? final(error) : Promise.reject(error),
+  );
 }
 
 function loadEffects(run: GatedRun): Result {

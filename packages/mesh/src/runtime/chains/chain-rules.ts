@@ -237,6 +237,7 @@ export class MessageChains implements Chains {
     const accounts = Array.from(limits.accounts, (one) => ({
       ...one,
       repeat: caller && (own ?? one.repeat),
+      retry: one.retry === "exempt" ? (caller ? one.retry : ("unpaid" as const)) : undefined,
     }));
     return { ...limits, accounts };
   }
@@ -287,7 +288,7 @@ export class MessageChains implements Chains {
 
 /** True if a budget limits calls and names the process that counts them. The root request's own budget names none yet. */
 function isCounted(account: Account): account is Account & { calls: number; counter: string } {
-  return account.calls !== undefined && account.counter !== undefined;
+  return account.calls !== undefined && account.counter !== undefined && !account.retry;
 }
 
 const NOTHING_SPECIAL: Sending = {};

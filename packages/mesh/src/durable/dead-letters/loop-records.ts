@@ -25,6 +25,8 @@ interface RecordedCall {
   readonly record: string;
 }
 
+type Records = Pick<ReadonlyMap<string, EffectRecord>, "get">;
+
 const NAME = /^(.+?)\.(?:summary\.\d+-[\d.]+|(\d+)\.(?:(news|model)|(tool)\.(\d+)(\..+)?))$/;
 
 /** Returns undefined for the name of any other effect. */
@@ -35,6 +37,17 @@ export function loopEffectOf(name: string): LoopEffect | undefined {
   return { loop, phase, step: Number(step), index: Number(index), suffix };
 }
 
+/** The entries of `--run` that choose an effect. A loop's name chooses all its effects. */
+export function choosing(run: readonly string[], name: string): string[] {
+  const loop = loopEffectOf(name)?.loop;
+  return run.filter((one) => {
+    // Earlier releases knew a loop only by its steps, such as `ask.1.model`.
+    const step = loopEffectOf(one);
+    if (step?.phase === "model") return step.loop === loop;
+    return one === (loop ?? name);
+  });
+}
+
 /** @internal Identifies a call by its tool and input. The id that a provider gave it does not count. */
 export function callKey({ name, input }: Pick<LoopCall, "name" | "input">): string {
   return canonicalJson([name, toJson(input) ?? {}]);
@@ -42,17 +55,17 @@ export function callKey({ name, input }: Pick<LoopCall, "name" | "input">): stri
 
 /** The records of one durable loop, matched with the calls of a model that is asked again. */
 export class LoopRecords {
-  readonly #records: ReadonlyMap<string, EffectRecord>;
+  readonly #records: Records;
   /** The recorded calls that the model has not repeated yet. */
   readonly #unused: RecordedCall[] = [];
   /** The calls of the new answers, by step. */
   readonly #matched = new Map<
     number,
-    { readonly call: LoopCall; readonly found: RecordedCall }[]
+    { readonly call: LoopCall; readonly found: RecordedCall | undefined }[]
   >();
 
   /** @param records those with the ids of the loop's key, by name */
-  constructor(loop: string, records: ReadonlyMap<string, EffectRecord>) {
+  constructor(loop: string, records: Records) {
     this.#records = records;
     for (let step = 1; ; step++) {
       const turn = records.get(`${loop}.${step}.model`)?.value() as LoopTurn | undefined;
@@ -68,16 +81,18 @@ export class LoopRecords {
 
   /** Pairs each call of a new answer with a recorded one. Returns the first call that has none. */
   match(step: number, { toolCalls }: LoopTurn): LoopCall | undefined {
-    const pairs = [];
-    for (const call of toolCalls) {
+    const pairs = toolCalls.map((call) => {
       const key = callKey(call);
-      const found = this.#unused.find((one) => one.key === key);
-      if (found === undefined) return call;
-      this.#unused.splice(this.#unused.indexOf(found), 1);
-      pairs.push({ call, found });
-    }
+      const at = this.#unused.findIndex((one) => one.key === key);
+      return { call, found: at < 0 ? undefined : this.#unused.splice(at, 1)[0] };
+    });
     this.#matched.set(step, pairs);
-    return undefined;
+    return pairs.find(({ found }) => found === undefined)?.call;
+  }
+
+  /** The name under which the result of a matched call was to be recorded. */
+  recordOf({ step, index }: LoopEffect): string | undefined {
+    return this.#matched.get(step)?.[index]?.found?.record;
   }
 
   /** The live context's recorded news before a step. A further step hears nothing. */
@@ -88,7 +103,7 @@ export class LoopRecords {
   /** The recorded result or approval of a matched call. Undefined if there is none. */
   answer({ step, index, suffix }: LoopEffect): unknown {
     const pair = this.#matched.get(step)?.[index];
-    if (pair === undefined) return undefined;
+    if (pair?.found === undefined) return undefined;
     const value = this.#records.get(pair.found.record + suffix)?.value();
     if (suffix !== "" || value === undefined) return value;
     // After overlapping executions, the record in a call's place may be another call's.
