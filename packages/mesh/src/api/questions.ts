@@ -60,7 +60,7 @@ export class MeshQuestions {
       work: work.id,
       run: work.run,
       agent: task?.agent,
-      attempt: task?.attempt,
+      attempt: task?.attemptNumber,
       nonce: newId(),
     };
     const isFoundAgain = options.key !== undefined || work?.scope?.once !== undefined;
