@@ -18,7 +18,7 @@ const PAST_MS = 50; // schedule just after the deadline, since a check just befo
 /** The jitter of a pause, and the pace of the process's other retries. */
 export interface Spread {
   readonly random: Random;
-  readonly pace: RetryPace;
+  readonly pace: Pick<RetryPace, "add">;
 }
 
 type Wait = Extract<Verdict, { kind: "wait" }>;

@@ -3,6 +3,7 @@ import { isMeshError, unsafeCalls, type MeshError } from "../base/errors.ts";
 import { warnOnce } from "../base/warn-once.ts";
 import { isUnclear, outageOf } from "../outages/outage.ts";
 import { statedWaitOf } from "../resilience/pushback.ts";
+import { waitReasonOf } from "./classify.ts";
 import type { NextAttempt } from "./next-attempt.ts";
 import { isInterruption } from "./passed-on.ts";
 import type { Patience } from "./patience.ts";
@@ -43,8 +44,11 @@ function repeatedCall(error: MeshError, patience: Patience): string | undefined 
     `calls ${unsafeCalls.get(failed)} again, which is not idempotent and may already have acted, because ${cause}. ${cure}, or make the capability safe to repeat and declare it idempotent.`;
   if (isInterruption(failed))
     return describe("a signal has aborted the call", "Use the call's option timeout instead");
+  if (waitReasonOf(failed) === "broker" && failed.code === "TIMEOUT")
+    return describe("its handler has met an outage of the brokers", "Submit it as a task");
   const isOfService = outageOf(failed) !== undefined || isUnclear(failed);
-  if (failed.code !== "AGENT_FAILED" || !isOfService) return undefined;
+  // An imported agent reports the outage of its remote side as AGENT_LOST.
+  if (!["AGENT_FAILED", "AGENT_LOST"].includes(failed.code) || !isOfService) return undefined;
   const outage = "the call has failed in another service's outage";
   if (statedWaitOf(error)) return describe(outage, "Remove the tool's wait");
   return patience.kind === "patient" ? describe(outage, "Set retry: { wait: 0 }") : undefined;

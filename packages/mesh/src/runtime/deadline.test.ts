@@ -42,3 +42,10 @@ test("a write that was never sent times out, and blames the broker", () => {
   vi.advanceTimersByTime(30_000);
   expect(deadline.signal.reason).toMatchObject({ code: "TIMEOUT", details: { broker: true } });
 });
+
+test("a stated timeout does not blame brokers that work", () => {
+  const { deadline, quorum } = inDoubt(true, { timeout: 200 });
+  quorum.isLacking = false;
+  vi.advanceTimersByTime(200);
+  expect(deadline.signal.reason).toMatchObject({ code: "TIMEOUT", details: undefined });
+});

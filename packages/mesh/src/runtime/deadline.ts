@@ -21,8 +21,6 @@ export interface DeadlineOptions {
 
 const DEFAULT_MS = 30_000; // a cluster that has lost a broker may need 10 s to elect new leaders
 
-const OF_BROKER = { broker: true };
-
 /** Returns a test of whether the calling code is stored work that is still being executed. */
 export function storedWork(): () => boolean {
   const [scope, run] = [currentScope(), runningHandler.run()];
@@ -42,6 +40,7 @@ export class Deadline implements Disposable {
   readonly #what: string;
   readonly #quorum: Quorum;
   readonly #isRepeatable: boolean;
+  readonly #isStated: boolean;
   readonly #ended = new AbortController();
   readonly #ignoreCaller: () => void;
   #watch: Disposable | undefined;
@@ -61,6 +60,7 @@ export class Deadline implements Disposable {
     this.#what = what;
     this.#quorum = quorum;
     this.#isRepeatable = isRepeatable;
+    this.#isStated = timeout !== undefined;
     this.untilMs = nowMs() + ms;
     this.#start(ms, isRepeatable || timeout !== undefined ? undefined : storedWork());
     this.#ignoreCaller = onAbort(signal, () => {
@@ -86,8 +86,13 @@ export class Deadline implements Disposable {
   /** The error for a write that may or may not have been applied. */
   unknownOutcome(): MeshError {
     const text = `${this.#what}: it may or may not be written.${this.#quorum.reason}`;
-    const details = this.#isRepeatable ? OF_BROKER : undefined;
+    const details = this.#isRepeatable ? this.#blame() : undefined;
     return new MeshError("TIMEOUT", text, { cause: this.signal.reason, details });
+  }
+
+  /** A program's own timeout may be too short for brokers that work, as under contention. */
+  #blame(): { broker: true } | undefined {
+    return !this.#isStated || this.#quorum.isLacking ? { broker: true } : undefined;
   }
 
   #start(ms: number, mayOutlast: (() => boolean) | undefined): void {
@@ -97,7 +102,7 @@ export class Deadline implements Disposable {
       if (this.isInDoubt && this.#quorum.isLacking && mayOutlast?.())
         return this.#start(ms, mayOutlast);
       const text = `${this.#what}: no answer within ${ms} ms.${this.#quorum.reason}`;
-      this.#ended.abort(new MeshError("TIMEOUT", text, { details: OF_BROKER }));
+      this.#ended.abort(new MeshError("TIMEOUT", text, { details: this.#blame() }));
     }, ms);
   }
 

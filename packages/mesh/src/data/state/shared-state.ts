@@ -198,7 +198,7 @@ export class StateAccess implements SharedState<z.ZodType> {
     const note = (value: unknown): undefined => {
       present = value !== undefined;
     };
-    await this.#update(key, note, options, "repeatable");
+    await this.update(key, note, options);
     return present;
   }
 
