@@ -3,10 +3,12 @@ import { randomBytes } from "node:crypto";
 import { chownSync, copyFileSync, existsSync, readdirSync, writeFileSync } from "node:fs";
 
 /*
- * `node secure-setup.mjs <roles file> <broker>…`, the service `setup` of compose.secure.yaml: makes the authority in /authority, the
+ * `node secure-setup.mjs <roles file> <broker>…`, the service `setup` of the secured Compose files: makes the authority in /authority, the
  * brokers' configuration in /broker, and credentials in each /secrets/<role>. It keeps what is there, so a revocation lasts.
  */
 const USER = 1000;
+// The first is the command in a project's image, and the second that in the repository's.
+const CLI = ["node_modules/.bin/plexus", "plexus"].find((path) => existsSync(path));
 const [rolesFile, ...brokers] = process.argv.slice(2);
 const roles = readdirSync("/secrets");
 
@@ -37,7 +39,7 @@ for (const role of roles) {
 }
 
 function auth(...words) {
-  const { status } = spawnSync(process.execPath, ["plexus", "auth", ...words], {
+  const { status } = spawnSync(process.execPath, [CLI, "auth", ...words], {
     stdio: ["ignore", "ignore", "inherit"],
   });
   if (status !== 0) process.exit(status ?? 1);

@@ -1,42 +1,23 @@
-import { chmodSync, cpSync, readFileSync, realpathSync } from "node:fs";
-import { join } from "node:path";
+import { readFileSync } from "node:fs";
 import { describe, expect, inject, test } from "vitest";
 import { Project } from "../install/project.ts";
 import { hasPrometheus } from "../../support/prometheus.ts";
 import { freePort } from "../../support/free-port.ts";
+import { buildBuilder } from "./builder-image.ts";
 import { tool } from "./compose-tool.ts";
 import { Container } from "./container.ts";
-import { build, which } from "./images.ts";
+import { build } from "./images.ts";
 import { OWN } from "./leftovers.ts";
 import { buildPrometheus } from "./monitoring-images.ts";
 
 const images = inject("images");
-
-/** Stands in for Node's official image, without a network: this machine's npm, with the project's packages in its cache. */
-async function buildBuilder(project: Project): Promise<string> {
-  using context = new Project();
-  await project.run("npm", "install", "--package-lock-only");
-  await project.run("npm", "ci", "--omit=dev", "--cache", context.path("cache"));
-  cpSync(join(realpathSync(await which("npm")), "..", ".."), context.path("lib"), {
-    recursive: true,
-    dereference: true,
-  });
-  context.write("npm", '#!/usr/local/bin/node\nrequire("/npm/bin/npm-cli.js");');
-  chmodSync(context.path("npm"), 0o755);
-  const registry = (await project.run("npm", "config", "get", "registry")).trim();
-  const settings = `ENV npm_config_cache=/cache npm_config_offline=true npm_config_registry=${registry}`;
-  const copies = ["COPY lib /npm", "COPY npm /usr/local/bin/", "COPY cache /cache"];
-  context.write("Dockerfile", [`FROM ${images!.base}`, ...copies, settings].join("\n"));
-  await build(`${images!.base}-npm`, context.folder, "Dockerfile");
-  return `${images!.base}-npm`;
-}
 
 describe.skipIf(!images || !tool || !hasPrometheus)("a project of plexus init", () => {
   test("runs in containers, all of which Prometheus finds", async () => {
     using project = new Project();
     await project.init("--no-install");
     const [BUILDER, prometheus] = await Promise.all([
-      buildBuilder(project),
+      buildBuilder(project, images!),
       buildPrometheus(images!),
     ]);
     const image = `${images!.base}-project`;

@@ -1,6 +1,8 @@
 import { defineMesh } from "plexus/cli";
 import * as roles from "./roles.ts";
 
+export { monitor, operator } from "./roles.ts";
+
 // What `plexus dev` runs: each replica is a process.
 export default defineMesh({
   agents: {

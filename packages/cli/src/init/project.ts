@@ -11,8 +11,8 @@ import { UsageError } from "../terminal/exit-codes.ts";
 import { ownScripts, readManifest } from "./manifest.ts";
 
 const LISTS = new Set([".gitignore", ".dockerignore"]);
-/** Files that the project can run without, so the user's own versions are kept. */
-const NOTES = new Set(["README.md", "AGENTS.md"]);
+/** Files whose contents the project can run without, so the user's own versions are kept. */
+const NOTES = new Set(["README.md", "AGENTS.md", ".env"]);
 
 /** Checks that writing the files would overwrite or break nothing in the folder. @throws UsageError */
 export function assertNoOverwrite(folder: string, files: ReadonlyMap<string, string>): void {
@@ -39,7 +39,7 @@ export function assertNoOverwrite(folder: string, files: ReadonlyMap<string, str
   );
 }
 
-/** Writes the files, and returns their paths. Appends to existing ignore files, and keeps an existing README.md or AGENTS.md. */
+/** Writes the files, and returns their paths. Appends to existing ignore files, and keeps an existing README.md, AGENTS.md or .env. */
 export function writeProject(folder: string, files: ReadonlyMap<string, string>): string[] {
   return [...files].flatMap(([path, text]) => {
     const file = join(folder, path);
