@@ -24,7 +24,8 @@ const commands = {
     const campaigns = () => script(tools, ["--conditions=plexus-source", chaos, ...args]);
     const names = args.filter((arg) => /^[a-z]|^--help/.test(arg));
     const runsTests = names.length === 0 || names.includes("tests");
-    if (!runsTests && !names.includes("autoscale")) return campaigns();
+    const needsEngine = names.includes("autoscale") || names.includes("week-secured");
+    if (!runsTests && !needsEngine) return campaigns();
     const { planSystem } = await import("./system.mjs");
     const system = await planSystem((need) => runsTests || need === "containers");
     if (runsTests) await (await import("./conda.mjs")).provideLlama();

@@ -24,6 +24,7 @@ import { shardCampaign } from "./shards.ts";
 import { stalledCallerCampaign } from "./stalled-callers.ts";
 import { taskCampaign } from "./tasks.ts";
 import { agentCampaign } from "./tool-loops/campaign.ts";
+import { securedWeekCampaign } from "./week-secured/campaign.ts";
 import { weekCampaign } from "./week/campaign.ts";
 import { workspaceCampaign } from "./workspaces.ts";
 
@@ -33,6 +34,7 @@ const campaigns: Record<string, Campaign> = {
   "stalled-callers": stalledCallerCampaign,
   events: eventCampaign,
   week: weekCampaign,
+  "week-secured": securedWeekCampaign,
   restarts: restartCampaign,
   backups: backupCampaign,
   recovery: recoveryCampaign,
