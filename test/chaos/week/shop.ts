@@ -2,6 +2,8 @@ import { once } from "node:events";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
+import { seededRandom } from "@plexus/testing";
+import { drawAnswer, refuse } from "./strays.ts";
 
 /** A stand-in for a shop's API. Like a payment service, it pays once for each idempotency key. */
 export class Shop implements AsyncDisposable {
@@ -10,6 +12,7 @@ export class Shop implements AsyncDisposable {
   readonly refused = { 429: 0, 503: 0 };
   /** Decides for each request whether it gets a 429. */
   isLimited = (): boolean => false;
+  readonly #random = seededRandom(1);
   #isDown = false;
   #port = 0;
   #beforeAnswer: (() => Promise<void>) | undefined;
@@ -24,7 +27,7 @@ export class Shop implements AsyncDisposable {
     return `http://127.0.0.1:${this.#port}`;
   }
 
-  /** Answers 503 for half of the time, and refuses connections for the other half. */
+  /** Answers 503, with stray errors, for half of the time, and refuses connections for the other half. */
   async outage(ms: number): Promise<void> {
     this.#isDown = true;
     await sleep(ms / 2);
@@ -51,8 +54,9 @@ export class Shop implements AsyncDisposable {
 
   async #answer({ url, headers }: IncomingMessage, response: ServerResponse): Promise<unknown> {
     if (this.#isDown) {
-      this.refused[503]++;
-      return response.writeHead(503, { connection: "close" }).end();
+      const answer = drawAnswer(this.#random);
+      if (answer === 503) this.refused[503]++;
+      return refuse(response, answer);
     }
     if (this.isLimited()) {
       this.refused[429]++;

@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 import { compile } from "../../support/page.ts";
+import { simulateMixedOutage } from "./mixed-outage.ts";
 import { PROGRAM } from "./program.ts";
 import { runWeek } from "./run.ts";
 
@@ -13,3 +14,7 @@ test("that program makes each approved refund once, through outages, kills and a
   expect(report).toMatchObject({ broken: [], events: 24, refunds: 21 });
   expect(report.repeatedRequests).toBeGreaterThan(0);
 }, 300_000);
+
+test("20 simulated hours of a mixed outage make at most two dead letters of 100 events", () => {
+  expect(simulateMixedOutage(1, 100, 20 * 3_600_000)).toBeLessThanOrEqual(2);
+});
