@@ -80,20 +80,22 @@ test.each(ENTRANCES.filter(({ name }) => name.endsWith("modelAgent")))(
   20_000,
 );
 
+/** A tool that meets these statuses, and then works. */
+const failing = (name: string, ...statuses: number[]) =>
+  tool(name, {
+    description: "",
+    input: z.object({}),
+    wait: "1h",
+    run() {
+      const status = statuses.shift();
+      if (status) throw refusal(status);
+      return `${name} done`;
+    },
+  });
+
 test.each(ENTRANCES.filter(({ name }) => /task|node/.test(name)))(
   "$name keeps each waiting tool waiting after a 504, but not a tool that begins with one",
   async (entrance) => {
-    const failing = (name: string, ...statuses: number[]) =>
-      tool(name, {
-        description: "",
-        input: z.object({}),
-        wait: "1h",
-        run() {
-          const status = statuses.shift();
-          if (status) throw refusal(status);
-          return `${name} done`;
-        },
-      });
     const tools = [failing("seat", 503), failing("hotel", 503, 504, 500), failing("car", 504)];
     callAll(tools);
     const job = { messages: [{ role: "user" as const, text: "Oslo" }], tools };

@@ -73,6 +73,7 @@ describe.each([
     const { seat, expectDone } = await start("1d");
     Object.assign(seat, { error: refusal(504), refusals: 2 });
     await expectDone(1);
+    expect(seat.keys.length).toBeGreaterThan(3);
   });
 
   it("leaves a dead letter that continues at the tool, also a second time", async () => {

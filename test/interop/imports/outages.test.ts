@@ -1,5 +1,5 @@
 import { once } from "node:events";
-import { createServer } from "node:http";
+import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { text } from "node:stream/consumers";
 import { isUnclear, outageOf, pushbackOf, type MeshError } from "@plexus/core";
@@ -11,7 +11,7 @@ const t = useGateways();
 
 /** An MCP server and an A2A agent that describe themselves, and refuse each call. */
 async function refusing(status: number, headers: Record<string, string>): Promise<string> {
-  const server = createServer(async (request, response) => {
+  async function answer(request: IncomingMessage, response: ServerResponse) {
     const json = (body: object) =>
       response.writeHead(200, { "content-type": "application/json" }).end(JSON.stringify(body));
     const way = { url: `${url}/rpc`, protocolBinding: "JSONRPC", protocolVersion: "1.0" };
@@ -28,7 +28,8 @@ async function refusing(status: number, headers: Record<string, string>): Promis
     return result
       ? json({ jsonrpc: "2.0", id, result })
       : response.writeHead(status, headers).end();
-  }).listen(0, "127.0.0.1");
+  }
+  const server = createServer((...both) => void answer(...both)).listen(0, "127.0.0.1");
   await once(server, "listening");
   onTestFinished(() => server.close().closeAllConnections());
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;

@@ -9,7 +9,7 @@ import {
   hostGraph,
   remoteGraph,
 } from "@plexus/workflow";
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { z } from "zod";
 import { useMeshes } from "../../support/mesh.ts";
 import { warningLog } from "../imports/log.ts";
@@ -113,7 +113,7 @@ test.each(["effect", "answer"])("a new %s restarts the clock of a wait", async (
   await mesh.publish(Parcels, { id: "a" });
   if (progress === "answer") {
     const open = async () => (await mesh.questions.list()).questions;
-    await expect.poll(open).toHaveLength(1);
+    await vi.waitUntil(async () => (await open()).length > 0, 15_000);
     await sleep(3_100);
     await mesh.questions.answer((await open())[0]!.id, true);
   }

@@ -66,13 +66,14 @@ test("GitHub's secondary rate limit and that of GraphQL need no header", async (
   expect(await outageAfter(graphql("{ viewer { id } }"))).toMatchObject({ kind: "rate-limit" });
 });
 
+const same = (buffer: Buffer) => buffer;
+
 test.each([
   [grpc.status.UNAVAILABLE, 1, { kind: "down", text: "gRPC 14" }],
   [grpc.status.RESOURCE_EXHAUSTED, 1, { kind: "rate-limit", text: "gRPC 8" }],
   [grpc.status.UNAVAILABLE, 200, undefined], // the server refuses the message for its size first
   [grpc.status.NOT_FOUND, 1, undefined],
 ])("gRPC's status %i for a message of %i bytes is %o", async (code, bytes, outage) => {
-  const same = (buffer: Buffer) => buffer;
   const server = new grpc.Server({ "grpc.max_receive_message_length": 100 });
   const refuse: grpc.handleUnaryCall<Buffer, Buffer> = (_, reply) => reply({ code });
   server.register("/shop/order", refuse, same, same, "unary");
