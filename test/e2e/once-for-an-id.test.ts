@@ -279,17 +279,20 @@ test("a submission whose start is computed from the clock is not repeated", asyn
   expect(ids.size).toBe(1);
 });
 
-test("a dead letter submits again only those expired tasks that its handler asks about", async () => {
+test("a dead letter submits again only those expired tasks that its handler newly asks about", async () => {
   const mesh = await meshes.join({ tasks: { results: "3s" } });
   const mails: string[] = [];
   await mesh.host(Mailer, { mail: (text) => (mails.push(text), text) });
   let mended = false;
   const task = await start(mesh, "listener", async () => {
     await mesh.submit(Mailer, "mail", "unasked", { key: "unasked" });
-    await (await mesh.submit(Mailer, "mail", "keyed", { key: "keyed" })).result();
-    await (await mesh.submit(Mailer, "mail", "guessed")).result();
-    await Array.fromAsync((await mesh.submit(Mailer, "mail", "heard", { key: "heard" })).events());
+    const keyed = await mesh.submit(Mailer, "mail", "keyed", { key: "keyed" });
+    const guessed = await mesh.submit(Mailer, "mail", "guessed");
+    const heard = await mesh.submit(Mailer, "mail", "heard", { key: "heard" });
     if (!mended) throw new MeshError("INVALID_INPUT", "a bug");
+    await keyed.result();
+    await guessed.result();
+    await Array.fromAsync(heard.events());
   });
   await expect(task.result()).rejects.toThrow("a bug");
   await sleep(5_000);

@@ -27,6 +27,7 @@ export const WAITING = [
   "assistant/unattended",
   "assistant/waiting-tools",
   "e2e/tool-waits",
+  "e2e/awaited-results",
   "drained-model-calls",
   "assistant/route-streams",
   "stopped-hosts",

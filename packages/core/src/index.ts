@@ -97,6 +97,12 @@ export type { Repeat, RepeatCause } from "./contracts/repeat.ts";
 export { asInTask, directEffects } from "./effects/direct-effects.ts";
 export { outermostCall, startReplayed } from "./effects/handler-start.ts";
 export { encodeEffectResult } from "./effects/effect-result.ts";
+export {
+  AwaitedResults,
+  isAwaitedResult,
+  runningNode,
+  type ResultRecords,
+} from "./effects/awaited-results.ts";
 export { FOLLOW_UP, SENT } from "./effects/follow-up-records.ts";
 export type { FollowUpCall, Intent, Turn } from "./effects/follow-up-records.ts";
 export { FollowUpGuesses } from "./guessing/follow-ups/guesses.ts";
@@ -383,7 +389,7 @@ export {
   type SpanAttributes,
   type SpanStart,
 } from "./base/ambient/tracing.ts";
-export { rejectAtCaller } from "./base/caller-stack.ts";
+export { failedTasks, rejectAtCaller } from "./base/caller-stack.ts";
 export { checkAuditEvent, timedEvent } from "./contracts/audit-event.ts";
 export type { AuditEvent, TimedEvent } from "./contracts/audit-event.ts";
 export {

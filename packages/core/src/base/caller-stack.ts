@@ -1,5 +1,8 @@
 import { MeshError, ofOperation, unsafeCalls } from "./errors.ts";
 
+/** The id of the task, for each error with which `result()` has rejected. */
+export const failedTasks = new WeakMap<object, string>();
+
 /**
  * Returns a promise that rejects with the error, with a stack trace that shows the functions awaiting it. Resolve the caller's promise with
  * this promise: V8 follows that chain, so calls that succeed need not capture a stack.
@@ -12,5 +15,7 @@ export async function rejectAtCaller(reason: unknown): Promise<never> {
   Error.captureStackTrace(error, rejectAtCaller);
   const capability = unsafeCalls.get(reason);
   if (capability) unsafeCalls.set(error, capability);
+  const task = failedTasks.get(reason);
+  if (task) failedTasks.set(error, task);
   throw ofOperation(error);
 }

@@ -19,6 +19,13 @@ export interface Rejected {
   readonly error: MeshError;
 }
 
+/** Bytes that only the readers of a protection scope can decrypt. @internal */
+export interface Encrypted {
+  readonly scope: string;
+  readonly epoch: number;
+  readonly boxed: Uint8Array;
+}
+
 /** The signing and verification services of a process with an identity. */
 export interface Trust {
   readonly principal: Principal;
@@ -26,6 +33,10 @@ export interface Trust {
   readonly directory: KeyDirectory;
   /** Signs bytes. The proof includes the time and the certificate, and core's `Verifier` can check it. */
   sign(purpose: string, bytes: Uint8Array): Uint8Array;
+  /** @internal Encrypts a copy of a message for the readers of its subject. Undefined if the subject is not confidential. */
+  encryptLike(subject: string, bytes: Uint8Array): Encrypted | undefined;
+  /** @internal Throws `UNAUTHORIZED` if this role lacks the key. */
+  decrypt(encrypted: Encrypted): Uint8Array;
   onRejected(listener: (rejected: Rejected) => void): void;
 }
 

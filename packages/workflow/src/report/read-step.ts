@@ -1,4 +1,10 @@
-import { isReservation, MeshError, type Checkpointer, type WireError } from "@plexus/core";
+import {
+  isAwaitedResult,
+  isReservation,
+  MeshError,
+  type Checkpointer,
+  type WireError,
+} from "@plexus/core";
 import type { ThreadEvent } from "../model/event.ts";
 import { locate, type Located } from "../model/task-lookup.ts";
 import { viewOf } from "../runner/state-view.ts";
@@ -68,7 +74,7 @@ function happeningOf(event: ThreadEvent): Happening | undefined {
   if (event.type === "failed") {
     return { what: "failed", name: event.error.code, value: event.error.message };
   }
-  if (event.type === "effect" && !isReservation(event.name))
+  if (event.type === "effect" && !isReservation(event.name) && !isAwaitedResult(event.name))
     return { what: "effect", name: event.name, value: event.value };
   if (event.type === "answer") return { what: "answered", value: event.value };
   if (event.type !== "waits") return undefined;

@@ -160,6 +160,8 @@ export class Execution {
     try {
       return await this.#finish(node, await returned);
     } catch (error) {
+      const keeping = this.context.keepResults(error); // also after a timeout or an invalid update
+      if (keeping) await keeping;
       return this.#ended(node, error);
     }
   }
@@ -259,7 +261,7 @@ export class Execution {
       async (error: unknown) => {
         let failed: Failed | undefined;
         context.threw(error, () => (failed ??= this.#failed(error, policy)).retryAt !== undefined);
-        await context.effectsEnded();
+        await context.effectsEnded(error);
         throw error;
       },
     );

@@ -1,4 +1,5 @@
 import {
+  AwaitedResults,
   noteProgress,
   afterMicrotasks,
   callerPosition,
@@ -87,6 +88,8 @@ export class ExecutionContext implements NodeContext {
   /** The number of effects that are about to start, or have started and are not recorded yet. */
   #due = 0;
   #hasRecorded = false;
+  #results: AwaitedResults | undefined;
+  #hasReturned = false;
 
   constructor(node: string, id: string, task: Task, around: ExecutionServices) {
     this.node = node;
@@ -135,6 +138,7 @@ export class ExecutionContext implements NodeContext {
 
   abort(reason: MeshError): void {
     this.#aborted ??= reason;
+    if (!this.#hasReturned) void this.keepResults();
     this.#controller?.abort(reason);
   }
 
@@ -261,6 +265,22 @@ export class ExecutionContext implements NodeContext {
     }
   }
 
+  /** Keeps the results of the tasks that the node awaits, while it runs. */
+  awaited(): AwaitedResults | undefined {
+    if (this.#left || this.#hasReturned) return undefined;
+    const { effects } = this.#task;
+    return (this.#results ??= new AwaitedResults({
+      earlier: () => Object.keys(effects).map((name) => ({ name, value: () => effects[name] })),
+      keepFirst: (name, value) => this.#around.note({ name, value }),
+      warn: (text) => this.log.warn({}, text),
+    }));
+  }
+
+  /** Records those results, because the node may run again. Undefined if it has awaited none. */
+  keepResults(thrown?: unknown): Promise<void> | undefined {
+    return this.#results && this.#track(this.#results.interrupted(thrown));
+  }
+
   /** Whether the attempt is in the middle of an effect. */
   get inEffect(): boolean {
     return this.#begun > 0;
@@ -272,8 +292,9 @@ export class ExecutionContext implements NodeContext {
     return this.effectsEnded();
   }
 
-  /** Resolves when the effects that this attempt has begun have been recorded, or have failed. */
-  async effectsEnded(): Promise<void> {
+  /** Resolves when the results that this attempt has awaited are kept, and its effects are recorded or have failed. */
+  async effectsEnded(thrown?: unknown): Promise<void> {
+    void this.keepResults(thrown);
     while (this.#effects.size > 0) {
       await Promise.allSettled(this.#effects);
       await new Promise<void>(afterMicrotasks); // a branch may start its next effect
@@ -292,6 +313,8 @@ export class ExecutionContext implements NodeContext {
 
   /** Whether the node is suspended even though its function has returned. Throws {@link broken}. */
   waits(): boolean {
+    this.#hasReturned = true;
+    this.#results?.returned();
     if (this.suspended) this.leave();
     else this.#started?.returned();
     if (this.broken) throw this.broken;

@@ -1,5 +1,6 @@
 import {
   fromWireError,
+  isAwaitedResult,
   isUnclear,
   mayRetry,
   outageOf,
@@ -72,5 +73,5 @@ function hasOwnLimit(plan: Plan, { tasks }: RunState): boolean {
 
 function hasNoResults({ step, tasks: [first, second] }: RunState): boolean {
   if (step > 1 || second || first?.state.is !== "failed") return false;
-  return first.state.child === undefined && Object.keys(first.effects).length === 0;
+  return first.state.child === undefined && Object.keys(first.effects).every(isAwaitedResult);
 }

@@ -4,8 +4,10 @@ import {
   fromWireError,
   renewalMs,
   runningHandler,
+  runningNode,
   silence,
   tracing,
+  type AwaitedResults,
   type OpenSpan,
   type RunningStep,
   type WorkExecution,
@@ -28,7 +30,7 @@ interface Attempt {
   readonly client: string | undefined;
   readonly children: RunChildren;
   readonly execution: {
-    readonly context: WorkExecution;
+    readonly context: WorkExecution & { awaited(): AwaitedResults | undefined };
     readonly unattended: boolean;
     readonly isPatient: boolean;
     run(): Outcome;
@@ -73,6 +75,11 @@ currentStep.execution = () => {
   const node = nodes.getStore();
   if (node === undefined || node.handler !== runningHandler.identity()) return undefined;
   return node.attempt?.execution.context ?? node.execution;
+};
+runningNode.results = () => {
+  const node = nodes.getStore();
+  if (node === undefined || node.handler !== runningHandler.identity()) return undefined;
+  return node.attempt?.execution.context.awaited();
 };
 runningHandler.run = () => {
   const node = nodes.getStore();

@@ -32,6 +32,7 @@ import {
   type RetryTerms,
 } from "../dead-letters/dead-letters.ts";
 import { validateTaskId, type Handle, type TaskHandle } from "../tasks/handle.ts";
+import { findCopy } from "../tasks/kept-results.ts";
 import { keyedId } from "../tasks/keyed-task.ts";
 import { checkListOptions, type ListOptions } from "../tasks/list-options.ts";
 import { listTasks, searchIds, type ListTasksOptions } from "../search/list.ts";
@@ -193,6 +194,8 @@ export class TaskRouter {
       throw noTask(id);
     };
     const seek = async (): Promise<Handle> => {
+      const copy = await findCopy(id);
+      if (copy) return this.of(copy.agent).open(id);
       const tasks = await find();
       if (isLimited && !(await assertTaskWithinLimits(tasks.services, id))) throw noTask(id);
       return tasks.open(id);

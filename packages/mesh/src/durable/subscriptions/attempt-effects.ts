@@ -19,6 +19,7 @@ interface Store {
   readonly work: { readonly isUncounted: boolean; id(): Promise<string> };
   readonly isUsed: boolean;
   readonly unstored: EffectRecord[];
+  hasRecords(): Promise<boolean>;
   open(attempt: EffectAttempt): Promise<EffectRecords | undefined>;
 }
 
@@ -70,7 +71,7 @@ export class AttemptEffects implements ScopeEffects {
       lastFailed: this.#attempt.lastFailed,
       earlier: () => this.#loaded ?? this.#read(),
       owner: this.#store.records,
-      warn: (text) => this.#scope.log.warn({}, text),
+      warn: (text) => this.warn(text),
       write: async (id, value) => {
         const records = await this.#open();
         return records ? records.write(id, value) : this.#remember(id, value);
@@ -78,6 +79,20 @@ export class AttemptEffects implements ScopeEffects {
     });
     const carryOut = (one: NewEffect) => this.gate.pass(nothing, () => this.#carryOut(one));
     return this.#effects.effect(key, run, carryOut, options);
+  }
+
+  /** Unlike an effect, this opens no records for work that has none. */
+  async earlier(): Promise<readonly EffectRecord[]> {
+    return this.#loaded ?? ((await this.#store.hasRecords()) ? this.#read() : []);
+  }
+
+  async keepFirst(name: string, value: unknown): Promise<unknown> {
+    const records = await this.#open();
+    return records ? records.keepFirst(name, value) : this.#remember(name, value);
+  }
+
+  warn(text: string): void {
+    this.#scope.log.warn({}, text);
   }
 
   async #carryOut(effect: NewEffect): Promise<unknown> {

@@ -36,6 +36,13 @@ export class PinnedEffects implements WorkEffects {
     return new AttemptEffects(this, scope, attempt);
   }
 
+  async hasRecords(): Promise<boolean> {
+    const { records, work } = this;
+    if (this.isUsed || !work.isStored) return this.isUsed;
+    const read = async () => records.read(await work.id());
+    return (await records.look(read, () => work.ended))?.hasEffects === true;
+  }
+
   /** Opens the records for one attempt. Resolves with undefined if none can be kept. */
   async open(attempt: EffectAttempt): Promise<EffectRecords | undefined> {
     const { records, work } = this;

@@ -5,6 +5,7 @@ import {
   asResultOf,
   canceledError,
   decodePayload,
+  failedTasks,
   fromWireError,
   rejectAtCaller,
   toMeshError,
@@ -24,6 +25,8 @@ import { readBlob } from "../../data/blobs/blob.ts";
 import { isReference } from "../../data/blobs/reference.ts";
 import { isLargeLane, addressOf } from "../../transport/tasks/task-lane.ts";
 import { resultOwner, noHostForLarge } from "./large-values.ts";
+import { keepResult, keptResult, runningWaiters, type KeyedSubmission } from "./kept-results.ts";
+import { readResult } from "./message.ts";
 import { childLink, linkToRun } from "./cancel-links.ts";
 import type { StalledHosts } from "./stalled.ts";
 import type { TaskServices } from "./services.ts";
@@ -90,6 +93,7 @@ export class Handle implements TaskHandle {
   readonly #owner: HandleOwner;
   /** The task's capability, or undefined if this process does not have the contract. */
   readonly #capability: Capability | undefined;
+  readonly #submission: KeyedSubmission | undefined;
   #fresh: boolean;
   /** True if the code that has submitted the task would submit another one if it ran again. */
   readonly #isUnkeyed: boolean;
@@ -101,8 +105,10 @@ export class Handle implements TaskHandle {
     fresh: boolean,
     capability?: Capability,
     isUnkeyed = false,
+    submission?: KeyedSubmission,
   ) {
     this.#isUnkeyed = isUnkeyed;
+    this.#submission = submission;
     this.#capability = capability;
     this.#owner = owner;
     this.id = id;
@@ -116,7 +122,7 @@ export class Handle implements TaskHandle {
   async #status(): Promise<TaskStatus> {
     const { id } = this;
     const { store, runtime } = this.#owner.services;
-    const found = await store.find(id);
+    const found = (await store.find(id)) ?? (await keptResult(this.#owner.services, id));
     if (found === undefined) throw noTask(id);
     if ("result" in found) return endedStatus(found.result);
     const { queued } = found;
@@ -148,9 +154,11 @@ export class Handle implements TaskHandle {
         news: () => {},
         ended: (result) => {
           try {
-            if (result.kind === KINDS.error)
-              resolve(rejectAtCaller(resultError(this.id, fromWireError(result.value))));
-            else if (isReference(result.payload)) resolve(this.#fetch(result, options));
+            if (result.kind === KINDS.error) {
+              const error = resultError(this.id, fromWireError(result.value));
+              failedTasks.set(error, this.id);
+              resolve(rejectAtCaller(error));
+            } else if (isReference(result.payload)) resolve(this.#fetch(result, options));
             else resolve(this.#parse(result.value));
           } catch (error) {
             reject(error);
@@ -238,6 +246,18 @@ export class Handle implements TaskHandle {
         listener.unknown(new MeshError("TIMEOUT", message + why, { details })),
       );
     }, waitMs);
+    const fail = (error: unknown): void => give(toMeshError(error));
+    const open = (result: Envelope): void => {
+      const clearing = clearResult(personalKeys, result);
+      if (clearing === undefined) ended(result);
+      else clearing.then(ended).catch(fail);
+    };
+    const waiters = runningWaiters();
+    const openKept = async (missing: MeshError): Promise<void> => {
+      const kept = await keptResult(services, this.id, waiters);
+      if (kept) open(readResult(kept.result));
+      else give(missing);
+    };
     const fresh = this.#fresh;
     this.#fresh = false;
     const stop = this.#owner.watch.listen(
@@ -245,11 +265,10 @@ export class Handle implements TaskHandle {
       {
         news: (envelope) => listener.news(envelope),
         ended: (result) => {
-          const clearing = clearResult(personalKeys, result);
-          if (clearing === undefined) ended(result);
-          else clearing.then(ended).catch((error: unknown) => give(toMeshError(error)));
+          if (waiters.length > 0) keepResult(services, waiters, result, this.#submission);
+          open(result);
         },
-        unknown: give,
+        unknown: (why) => (why.code === "NO_TASK" ? void openKept(why).catch(fail) : give(why)),
       },
       fresh,
     );

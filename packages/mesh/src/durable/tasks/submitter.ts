@@ -23,6 +23,7 @@ import { nowMs, nowUs } from "../../base/clock.ts";
 import { currentScope, outgoingTrace } from "../../runtime/handler-context.ts";
 import type { Peer } from "../../runtime/directory.ts";
 import { currentOfKey, assertSameInput, keyedId } from "./keyed-task.ts";
+import { keptResult } from "./kept-results.ts";
 import { brokerTime } from "../../transport/jetstream/broker-time.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { laneTenant, largeLane } from "../../transport/tasks/task-lane.ts";
@@ -144,8 +145,8 @@ export class TaskSubmitter implements HandleOwner {
       throw new MeshError("INVALID_INPUT", 'ifCanceled is "keep" or "anew".');
     }
     const whose = wanted ? ANY : contract.name;
-    const id =
-      successor ?? (key === undefined ? newId() : keyedId(whose, wanted?.capability ?? name, key));
+    const firstId = key === undefined ? newId() : keyedId(whose, wanted?.capability ?? name, key);
+    const id = successor ?? firstId;
     const contentType = typeWithUnknownFields(capability.input, input);
     let personal: PersonalKey | undefined;
     if (options.about !== undefined) {
@@ -170,7 +171,8 @@ export class TaskSubmitter implements HandleOwner {
         details: { id: found?.id ?? id },
       });
       currentScope()?.ledger?.sent("task", task.name, found?.id ?? id);
-      const handle = new Handle(this, found?.id ?? id, !found, capability, key === undefined);
+      const keyed = key === undefined ? undefined : { id: firstId, input: print };
+      const handle = new Handle(this, found?.id ?? id, !found, capability, !keyed, keyed);
       if (found) handle.found = found.result ? finalState(readResult(found.result)) : "open";
       return handle;
     };
@@ -197,12 +199,12 @@ export class TaskSubmitter implements HandleOwner {
     const charged = !isPaid && runtime.chains.charge(lineage);
     if (charged) await charged;
     await services.retryUntilDecided(() => store.open(), { untilMs });
-    const recorded =
-      key === undefined
-        ? undefined
-        : await services.retryUntilDecided(() => store.result(id), { untilMs });
-    if (recorded !== undefined) {
-      const first = { id, result: recorded };
+    const findResult = async () => {
+      const result = await services.retryUntilDecided(() => store.result(id), { untilMs });
+      return result ? { id, result } : keptResult(services, id);
+    };
+    const first = key === undefined ? undefined : await findResult();
+    if (first !== undefined) {
       const follow = () => currentOfKey(services, first, options);
       const current = successor ? first : await services.retryUntilDecided(follow, { untilMs });
       if (!current.result) return this.submit(contract, name, input, options, wanted, current.id);
@@ -292,8 +294,8 @@ export class TaskSubmitter implements HandleOwner {
       const found = await find();
       if (blob && found && "queued" in found) await dropInputUnless(services, found.queued, bytes);
       if (found) assertSameTerms("result" in found ? found.result : found.queued);
-      const first = found && "queued" in found ? parentsOf(found.queued) : [];
-      const isShared = first.length > 0 && !first.some((one) => parents.includes(one));
+      const others = found && "queued" in found ? parentsOf(found.queued) : [];
+      const isShared = others.length > 0 && !others.some((one) => parents.includes(one));
       const cascade = found && "queued" in found && otherCascade(found.queued, lineage);
       if (cascade) await share(services, id, cascade, untilMs);
       else if (isShared) await detach(services, id, untilMs);

@@ -32,6 +32,7 @@ import { NO_ROOM, type TaskRoom } from "./task-room.ts";
 import { Slot, type Slots } from "./slot.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
 import { awaitedQuestion } from "../../runtime/attempts/person-waits.ts";
+import { keepResults } from "../../runtime/attempts/run-handler.ts";
 import { QUARANTINED } from "../../runtime/suspects/quarantine.ts";
 import { addressOf, type TaskAddress } from "../../transport/tasks/task-lane.ts";
 import { TASK_GATES, type GatedRun, type GateOwner } from "./gates.ts";
@@ -242,6 +243,9 @@ export class TaskRun implements AttemptedWork, Execution, GatedRun, HeldRun {
     const outcome = await (this.isGroup ? handleGroup(this, handle) : handle(this.input));
     this.input = undefined; // a delayed acknowledgement must not keep it in memory
     const error = "error" in outcome ? outcome.error : undefined;
+    // The contract may have refused the output of a handler that has returned.
+    const keeping = error && attempt && keepResults(attempt.scope, error);
+    if (keeping) await keeping;
     const lingering = error && owner.flow.outlast(this, attempt?.handling);
     if (lingering) await lingering;
     owner.executed(this, error);

@@ -239,6 +239,10 @@ export class TaskScope extends EmittingScope {
     return (this.#followUps ??= new FollowUps(this, () => this.records));
   }
 
+  protected override get resultRecords(): EffectRecords {
+    return this.records;
+  }
+
   get records(): EffectRecords {
     if (this.#part) return this.#part.records;
     return (this.#execution.records ??= new EffectRecords(this.#services, this.#execution, this));

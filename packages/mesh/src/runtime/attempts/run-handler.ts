@@ -1,5 +1,6 @@
 import {
   isMeshError,
+  settledWithin,
   startReplayed,
   toMeshError,
   isThenable,
@@ -9,6 +10,8 @@ import { runInScope, type Scope } from "../handler-context.ts";
 import { orCanceled } from "../deadline.ts";
 
 type Ending = WorkOutcome | Promise<WorkOutcome>;
+
+const COPY_MS = 5_000; // a full store must not keep a failed attempt from ending
 
 /**
  * Calls a handler with its effects. Returns synchronously if the handler does, and never throws.
@@ -38,7 +41,16 @@ export function runHandler<Input, S extends Scope>(
   return loading ? orCanceled(scope, loading).then(start, start) : start();
 }
 
+/** Keeps the results that a failed attempt has awaited, for the attempts that follow. */
+export function keepResults(scope: Scope, thrown: unknown): Promise<unknown> | undefined {
+  const results = scope.awaitedResults;
+  return results && settledWithin(results.interrupted(thrown), COPY_MS);
+}
+
 function returned(scope: Scope, value: unknown): Ending {
+  scope.hasOutcome = true;
+  if (scope.broken) void keepResults(scope, undefined);
+  else scope.awaitedResults?.returned();
   const outcome = (): WorkOutcome => (scope.broken ? { error: scope.broken } : { value });
   const sending = scope.returned();
   return sending ? sending.then(outcome, (thrown: unknown) => threw(scope, thrown)) : outcome();
@@ -51,6 +63,9 @@ function threw(scope: Scope, thrown: unknown): Ending {
     if (scope.canceled) return { error: scope.canceled };
     return { error: toMeshError(thrown), accident: true };
   };
+  scope.hasOutcome = true;
   const storing = scope.canceled ? undefined : scope.threw(thrown);
+  const keeping = keepResults(scope, thrown);
+  if (keeping) return Promise.allSettled([storing, keeping]).then(outcome);
   return storing ? storing.then(outcome, outcome) : outcome();
 }

@@ -1,4 +1,5 @@
 import {
+  AwaitedResults,
   asInTask,
   directEffects,
   readLineage,
@@ -12,6 +13,7 @@ import {
   type EffectKey,
   type EffectOptions,
   type Effects,
+  type ResultRecords,
   type RunningAttempt,
   plainHops,
   type Patience,
@@ -89,6 +91,10 @@ export class Scope implements Omit<TaskContext, "emit"> {
   declare pauseTimeout?: () => Disposable;
   /** Set if the handler records its effects although it executes no task. */
   declare recorded?: ScopeEffects;
+  /** Set once the handler has looked for a task's result. */
+  declare awaitedResults?: AwaitedResults;
+  /** True once `runHandler` has the handler's outcome. */
+  declare hasOutcome?: true;
   /** Set in a task. */
   declare ledger?: TaskLedger;
   /** Set in the task of a group: the traceparents of its events whose traces are recorded. */
@@ -190,6 +196,16 @@ export class Scope implements Omit<TaskContext, "emit"> {
     this.#effects ??= directEffects({ owner: this.#log, warn: (text) => this.log.warn({}, text) });
     const carryOut = (one: NewEffect) => one.run(`${this.workId}:${one.id}`).then(asInTask);
     return this.#effects.effect(key, run, carryOut, options);
+  }
+
+  /** Keeps the results that the handler awaits, while it runs and if its work has records. */
+  awaited(): AwaitedResults | undefined {
+    const records = this.hasOutcome ? undefined : this.resultRecords;
+    return records && (this.awaitedResults ??= new AwaitedResults(records));
+  }
+
+  protected get resultRecords(): ResultRecords | undefined {
+    return this.recorded;
   }
 
   /** Begins the idempotency keys of effects that are not recorded. */
@@ -305,6 +321,7 @@ export class Scope implements Omit<TaskContext, "emit"> {
   cancel(reason: MeshError): void {
     if (this.#canceled) return;
     this.#canceled = reason;
+    if (!this.hasOutcome) void this.awaitedResults?.interrupted();
     this.#controller?.abort(reason);
     for (const listener of this.#listeners ?? []) listener(reason);
     this.#listeners = undefined;

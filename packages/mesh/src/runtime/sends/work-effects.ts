@@ -1,4 +1,4 @@
-import type { MeshError } from "@plexus/core";
+import type { MeshError, ResultRecords } from "@plexus/core";
 import type { Context, TaskContext } from "../../base/context.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
 
@@ -35,7 +35,7 @@ export interface EffectScope extends Pick<Context, "log"> {
 }
 
 /** The effects of one attempt. @internal */
-export interface ScopeEffects extends Pick<TaskContext, "effect"> {
+export interface ScopeEffects extends ResultRecords, Pick<TaskContext, "effect"> {
   readonly broken: MeshError | undefined;
   /** Reads the effects of earlier attempts, if there are known to be some. Never rejects. */
   load(): Promise<void> | undefined;

@@ -7,14 +7,16 @@ import {
   type Principal,
   type Rejection,
 } from "@plexus/core";
+import { box, derive, unbox } from "@plexus/core/keys";
 import { nowMs } from "../../base/clock.ts";
-import type { Rejected, Trust } from "../../runtime/trust.ts";
+import type { Encrypted, Rejected, Trust } from "../../runtime/trust.ts";
 import type { IdentityFile } from "./identity-file.ts";
 import { Keyrings, type TrustContext } from "./keyrings.ts";
 import { MessageGuard } from "./message-guard.ts";
 
 const LOG_PERIOD_MS = 60_000; // each rejection reason is logged once per period; a metric counts the rest
 const PAUSE_MS = 200;
+const COPY = Buffer.from("copy of a message"); // separates these keys from those of seals
 
 /** A process's identity in its mesh. Creating it makes the link seal outgoing messages and open incoming ones. */
 export class Member implements Trust {
@@ -57,6 +59,24 @@ export class Member implements Trust {
 
   sign(purpose: string, bytes: Uint8Array): Uint8Array {
     return this.#sealer.identity.sign(purpose, bytes);
+  }
+
+  encryptLike(subject: string, bytes: Uint8Array): Encrypted | undefined {
+    const channel = this.#sealer.channels.of(subject);
+    if (channel?.rule.protection !== "confidential") return undefined;
+    const { scope } = channel;
+    const epoch = this.directory.epochs.findLastIndex((from) => from <= Date.now());
+    return { scope, epoch, boxed: box(this.#copyKey(scope, epoch), COPY, bytes) };
+  }
+
+  decrypt({ scope, epoch, boxed }: Encrypted): Uint8Array {
+    return unbox(this.#copyKey(scope, epoch), COPY, boxed);
+  }
+
+  #copyKey(scope: string, epoch: number): Uint8Array {
+    const key = this.#sealer.identity.key(scope, epoch);
+    if (key) return derive(key, COPY);
+    throw new MeshError("UNAUTHORIZED", `Role ${this.principal.role} has no key for ${scope}.`);
   }
 
   onRejected(listener: (rejected: Rejected) => void): void {
