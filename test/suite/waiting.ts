@@ -28,6 +28,7 @@ export const WAITING = [
   "assistant/waiting-tools",
   "e2e/tool-waits",
   "e2e/awaited-results",
+  "e2e/waits-and-expiry",
   "drained-model-calls",
   "assistant/route-streams",
   "stopped-hosts",

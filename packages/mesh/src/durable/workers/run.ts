@@ -11,6 +11,7 @@ import {
   type WorkFacts,
   type PastFailure,
   type RunningAttempt,
+  concludeAttempt,
   runAttempt,
   type AttemptedWork,
 } from "@plexus/core";
@@ -22,8 +23,15 @@ import type { EffectRecords } from "./effect-records.ts";
 import type { RunReport } from "../tasks/host-query.ts";
 import { TaskOwnership, type OwningWorker, type HeldRun } from "../ownership/task-ownership.ts";
 import { handleGroup, type GroupPart } from "./group-parts.ts";
+import { limitWait, listenerTurns } from "../dead-letters/wait-limit.ts";
 import { TaskOutcome } from "../outcomes/outcome.ts";
-import { UNRECORDED, dueSince, resultFields, type TaskNotification } from "../tasks/message.ts";
+import {
+  UNRECORDED,
+  dueSince,
+  eventOf,
+  resultFields,
+  type TaskNotification,
+} from "../tasks/message.ts";
 import type { Execution, TaskScope } from "./scope.ts";
 import type { CancelLink } from "../tasks/cancel-links.ts";
 import { LinkedWork, type LinkedWorkOwner } from "./linked-work.ts";
@@ -273,8 +281,16 @@ export class TaskRun implements AttemptedWork, Execution, GatedRun, HeldRun {
     return this.ending.record(outcome);
   }
 
-  postpone(error: MeshError, next: NextAttempt): Promise<void> {
-    return this.ending.retry(error, this.envelope, next);
+  async postpone(error: MeshError, wanted: NextAttempt, endWait?: () => void): Promise<void> {
+    const { services, agent } = this.owner;
+    const event = eventOf(this.delivered);
+    const turnOf = listenerTurns.get(services)?.get(`${agent}.${this.address.capability}`);
+    const turn = event && turnOf && { ...turnOf(this.id), storedAt: event.storedAt };
+    const next = turn ? await limitWait(services, turn, error, wanted) : wanted;
+    if (!(next instanceof MeshError)) return this.ending.retry(error, this.envelope, next);
+    endWait?.();
+    const ended = { error: next, final: true };
+    return concludeAttempt(services.runtime, this, ended, this.#scope?.work?.workEnd);
   }
 
   async giveUp(error: MeshError): Promise<void> {
