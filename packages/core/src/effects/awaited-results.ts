@@ -17,6 +17,7 @@ interface AwaitedResult {
   readonly ids: readonly [task: string, ...others: string[]];
   /** Tells the results of one task apart. A task gets another when its dead letter is retried. */
   readonly version: number;
+  readonly isFailure: boolean;
   /** How long a running handler may leave the result uncopied. */
   readonly graceMs: number;
   /** Builds the value of the record. */
@@ -49,6 +50,8 @@ export class AwaitedResults {
   readonly #uncopied = new Map<string, AwaitedResult>();
   readonly #writes = new Map<string, Promise<unknown>>();
   #state: "running" | "returned" | "interrupted" = "running";
+  /** False once the handler has failed because a task has. */
+  #keepsFailures = true;
   #timer: NodeJS.Timeout | undefined;
   #earlier: Promise<Map<string, EffectRecord>> | undefined;
 
@@ -75,12 +78,13 @@ export class AwaitedResults {
 
   /**
    * Copies the results now, because the handler may run again. Never rejects.
-   * @param thrown a task's failure among its causes is not copied, so that a retry can mend it
+   * @param thrown if a task's failure is among its causes, no failure is copied, so that a retry
+   *   can mend them all
    */
   async interrupted(thrown?: unknown): Promise<void> {
     this.#state = "interrupted";
     for (let link = thrown, depth = 0; link instanceof Error && depth < MAX_CAUSES; depth++) {
-      this.#uncopied.delete(failedTasks.get(link) ?? "");
+      if (failedTasks.has(link)) this.#keepsFailures = false;
       link = link.cause;
     }
     this.#copyAll();
@@ -91,6 +95,7 @@ export class AwaitedResults {
     clearTimeout(this.#timer);
     this.#timer = undefined;
     for (const result of this.#uncopied.values()) {
+      if (result.isFailure && !this.#keepsFailures) continue;
       const name = RESULT + [result.version, ...result.ids].join(" ");
       void getOrInsert(this.#writes, name, () => this.#write(name, result));
     }

@@ -46,7 +46,8 @@ export function keepResult(
   const graceMs = Math.min(GRACE_MS, (services.store.resultsMs || Infinity) / 4);
   const ids = submission && submission.id !== id ? ([id, submission.id] as const) : ([id] as const);
   const copy = () => copyOf(services, result, submission?.input);
-  for (const waiter of waiters) waiter.add({ ids, version, graceMs, copy });
+  const isFailure = result.kind !== KINDS.response;
+  for (const waiter of waiters) waiter.add({ ids, version, isFailure, graceMs, copy });
 }
 
 async function copyOf(services: TaskServices, result: Envelope, input?: string): Promise<Copy> {
