@@ -214,3 +214,17 @@ test("in a secured mesh, the refusal names the line that the role needs", async 
   expect(await crm(api, await secured.join("b", "sharing"), { limit })("b")).toBe("words");
   expect(api.requests).toHaveLength(1);
 });
+
+test("tasks that may not be postponed wait in place for a place that is near", async () => {
+  using api = await startApi();
+  const mesh = await meshes.join();
+  const call = crm(api, mesh, { limit: { requests: 5, per: "1s" } });
+  const durable = { retry: { attempts: 1, wait: 0 } };
+  const Hasty = agent("hasty", {
+    capabilities: { work: { input: z.number(), output: z.string(), durable } },
+  });
+  await mesh.host(Hasty, { work: (n) => call(String(n)) });
+  const tasks = await Promise.all(upTo(12).map((n) => mesh.submit(Hasty, "work", n)));
+  const codes = await Promise.all(tasks.map((task) => codeOf(task.result())));
+  expect(new Set(codes)).toEqual(new Set(["ok"]));
+});

@@ -11,7 +11,10 @@ export class Caller implements Disposable {
   readonly attempt = (runningHandler.run() ?? this.#scope)?.signal;
   readonly signal: AbortSignal;
   readonly #lane = tracing.attempt()?.graph ?? this.#scope?.agent ?? "";
-  readonly #returns = runningHandler.inPatientStep() ?? runningHandler.inTask();
+  readonly #returns =
+    runningHandler.inPatientStep() ??
+    (runningHandler.inTask() && runningHandler.statedPatience() !== "no-wait");
+  readonly #waited = runningHandler.isRepeat() ? "returning" : "new";
   readonly #handlerPause = this.#scope?.pauseTimeout?.();
   readonly #timeouts = enclosingTimeouts();
 
@@ -24,10 +27,9 @@ export class Caller implements Disposable {
   claim(hasCalled: boolean): Claim {
     const returns = this.#returns;
     const stays = hasCalled || !returns;
-    const waited = this.#scope?.repeat === undefined ? "new" : "returning";
     const leftMs = this.#scope?.timeLeftMs ?? Infinity;
     const patienceMs = Math.min(PATIENCE_MS[stays ? "stays" : "postponed"], leftMs);
-    return { lane: this.#lane, kind: stays ? "stays" : waited, patienceMs, returns };
+    return { lane: this.#lane, kind: stays ? "stays" : this.#waited, patienceMs, returns };
   }
 
   [Symbol.dispose](): void {

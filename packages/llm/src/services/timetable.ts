@@ -69,6 +69,8 @@ export function toleranceMs(intervalMs: number): number {
 
 /** Decides about each claim in order, and enters the bookings into `table`. */
 export function book(table: Timetable, claims: readonly Claim[], moment: Moment): Booking[] {
+  // The last process is leaving, and the next one must find the places that are booked.
+  if (claims.length === 0 && moment.intervalMs === 0) return [];
   forgetPast(table, moment);
   return claims.map((claim) => bookOne(table, claim, moment));
 }

@@ -66,8 +66,6 @@ interface RunningScope {
   readonly agent: string | undefined;
   readonly signal: AbortSignal;
   readonly timeLeftMs: number | undefined;
-  /** Set if the handler's work runs again after a postponement or an outage. */
-  readonly repeat?: string;
   readonly pauseTimeout?: () => Disposable;
 }
 
@@ -112,6 +110,8 @@ export const runningHandler = {
   undoing: <T>(work: () => T): T => work(),
   /** @internal Runs a postponed node again, with a count of its own for its calls. */
   repeating: <T>(work: () => T): T => work(),
+  /** @internal True if the running handler or node runs again, as after a postponement. */
+  isRepeat: (): boolean => false,
   /** @internal The running task's account of what its model calls cost. */
   ledger: (): { charge(nanoUsd: number, unpriced: boolean): void } | undefined => undefined,
   /** The tenant that the handler works for, if any. */

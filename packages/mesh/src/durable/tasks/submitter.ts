@@ -193,7 +193,7 @@ export class TaskSubmitter implements HandleOwner {
       runtime.directory.candidates(contract.name, name).slice(0, 1),
     );
     // An earlier execution of the handler has paid for a task that it has submitted with this key.
-    const mayBePaid = key !== undefined && scope?.repeat !== undefined && hasCountedCalls(lineage);
+    const mayBePaid = key !== undefined && runningHandler.isRepeat() && hasCountedCalls(lineage);
     const find = () => services.retryUntilDecided(() => store.find(id), { untilMs });
     const isPaid = successor !== undefined || (mayBePaid && (await find()) !== undefined);
     const charged = !isPaid && runtime.chains.charge(lineage);

@@ -21,7 +21,13 @@ import {
   afterPause,
 } from "@plexus/core";
 import { nowMs, nowUs } from "../../base/clock.ts";
-import { FREE_HOPS, currentTenant, namedTenant, type Scope } from "../handler-context.ts";
+import {
+  currentScope,
+  FREE_HOPS,
+  currentTenant,
+  namedTenant,
+  type Scope,
+} from "../handler-context.ts";
 import { fromEnvironment } from "../../base/environment.ts";
 import type { Chains, Dispatched, Sending } from "../message-chains.ts";
 import { allowancesOf, limitsOf, lineageOf } from "./budget.ts";
@@ -47,6 +53,7 @@ runningHandler.undoing = (work) => undoing.run(true, work);
 /** Like `Scope.repeat`, for the nodes of a run, which share one scope. */
 const repeating = new AsyncLocalStorage<string>();
 runningHandler.repeating = (work) => repeating.run(newId(), work);
+runningHandler.isRepeat = () => (repeating.getStore() ?? currentScope()?.repeat) !== undefined;
 
 /** Passes lineage and budgets from each handled message to the messages that it causes, and stops runaway chains. */
 export class MessageChains implements Chains {
