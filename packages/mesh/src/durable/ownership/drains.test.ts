@@ -36,9 +36,10 @@ test.each(["before", "after"])(
 );
 
 test.each([
-  ["returns a parent that only waits", false, "1h", 0],
-  ["waits for a parent that has asked a model outside an effect", true, "2s", 1],
-] as const)("a drain %s", async (_, isUnrecorded, drainTimeout, expected) => {
+  ["returns a parent that only waits", "nothing", "1h", 0],
+  ["waits for a parent that has asked a model outside an effect", "model", "2s", 1],
+  ["waits for a parent whose child has no key", "child", "2s", 1],
+] as const)("a drain %s", async (_, unrecorded, drainTimeout, expected) => {
   const repeats: string[] = [];
   const mesh = await join(repeats);
   const waiting = gate();
@@ -47,9 +48,10 @@ test.each([
       Printer,
       {
         async book(_input, context) {
-          if (isUnrecorded) ask();
+          if (unrecorded === "model") ask();
           else await context.effect(["plan"], ask);
-          const page = await mesh.submit(Printer, "page", null, { key: "one" });
+          const options = unrecorded === "child" ? {} : { key: "one" };
+          const page = await mesh.submit(Printer, "page", null, options);
           waiting.open();
           await page.result();
         },

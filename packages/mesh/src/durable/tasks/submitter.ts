@@ -144,6 +144,7 @@ export class TaskSubmitter implements HandleOwner {
     if (![undefined, "keep", "anew"].includes(options.ifCanceled)) {
       throw new MeshError("INVALID_INPUT", 'ifCanceled is "keep" or "anew".');
     }
+    if (key === undefined) scope?.noteUnrecorded();
     const whose = wanted ? ANY : contract.name;
     const firstId = key === undefined ? newId() : keyedId(whose, wanted?.capability ?? name, key);
     const id = successor ?? firstId;

@@ -183,7 +183,7 @@ export class TaskRun implements AttemptedWork, Execution, GatedRun, HeldRun {
   /** True if the handler waits for other tasks, and another host would pay for nothing again. */
   get onlyWaits(): boolean {
     return (
-      this.slot.awaitsOnlyTasks && !this.ownership.isInEffect && !this.#scope?.hasUnrecordedAnswer
+      this.slot.awaitsOnlyTasks && !this.ownership.isInEffect && !this.#scope?.hasUnrecordedWork
     );
   }
 

@@ -69,8 +69,8 @@ export class TaskScope extends EmittingScope {
   #ending: Promise<void> | undefined;
   /** The hosted capability, if it listens. */
   #listener: { readonly name: string } | undefined;
-  /** True once the handler has waited for a model outside an effect, which a repeat would pay again. */
-  hasUnrecordedAnswer = false;
+  /** True once the handler has done something outside an effect that a repeat would pay again. */
+  hasUnrecordedWork = false;
 
   constructor(
     services: TaskServices,
@@ -154,9 +154,11 @@ export class TaskScope extends EmittingScope {
 
   override renew(): void {
     super.renew();
-    // A child that waits for a model renews its waiting parent too.
-    if (this.effectKey === undefined && !this.#execution.slot.vacated)
-      this.hasUnrecordedAnswer = true;
+    this.noteUnrecorded();
+  }
+
+  override noteUnrecorded(): void {
+    if (this.effectKey === undefined) this.hasUnrecordedWork = true;
   }
 
   override waiting<T>(outcome: Promise<T>, task?: string): Promise<T> {

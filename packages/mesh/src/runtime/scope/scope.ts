@@ -178,6 +178,11 @@ export class Scope implements Omit<TaskContext, "emit"> {
     return this.attemptNumber;
   }
 
+  /** Notes a model call, or a task without a key, which another execution would repeat. */
+  noteUnrecorded(): void {
+    // Only a task is handed to another host before its drain has timed out.
+  }
+
   /** The attempt, for Plexus's own use. */
   get attemptNumber(): number {
     return 1;
