@@ -2,6 +2,15 @@ import type { CorrectedResult } from "./judge.ts";
 
 /** The tests of earlier releases that fail today on purpose. CONTRIBUTING.md says when to add one. */
 export const CORRECTED_RESULTS: readonly CorrectedResult[] = [
+  // Its guarantees say of work that "is postponed after a recorded step" that it "does not pay for
+  // that step again", with no exception.
+  {
+    release: "0.7.0",
+    file: "test/e2e/once-for-an-id.test.ts",
+    test: "a dead letter submits again only those expired tasks that its handler asks about",
+    error: "to deeply equal [ 'keyed', 'guessed', 'heard' ]",
+    changelog: "has awaited stays for as long as that work is open",
+  },
   {
     release: "0.6.0",
     file: "test/features/console/topics.test.ts",
