@@ -319,7 +319,7 @@ export function useConcerns(
       {
         title: "Halts",
         advice: "Calls are refused and tasks wait until you resume.",
-        command: "plexus agents",
+        command: "plexus halt",
       },
       useData("attention/halts", {}),
       (rows, label) => (
