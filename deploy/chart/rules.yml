@@ -432,7 +432,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $value }} events of {{ $labels.topic }} wait for {{ $labels.subscription }}, which no process hosts."
-          action: "Start its agent, and read why it ended in its log. If you no longer need the listener, run `plexus topic remove`."
+          action: "Start its agent, and read why it ended in its log. If you no longer need the listener, run `plexus topic remove`, which gives up its open events."
           runbook: docs/operating/listeners.md#lag-and-stuck-keys
 
       - alert: PlexusListenerStalled
@@ -476,7 +476,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Topic {{ $labels.topic }} has deleted events that {{ $labels.subscription }} had not handled, {{ $value }} so far."
-          action: "Run `plexus topic lag`. Raise the topic's keep or maxBytes. If the subscription is retired, run `plexus topic remove`."
+          action: "Run `plexus topic lag`. Raise the topic's keep or maxBytes. If the subscription is retired, run `plexus topic remove`, which gives up its open events."
           runbook: docs/operating/listeners.md#expired-events
 
       - alert: PlexusEventsLost

@@ -47,6 +47,6 @@ function orphanCheck({ topic, subscription, pending, ackPending }: TopicLag): Ch
     check,
     status: "warn",
     detail: `${subscription} has ${plural(pending + ackPending, "open event")} of topic ${topic} and no host.`,
-    remedy: `Start a host, or give its successor replaces: "${subscription}". If you no longer need it: plexus topic remove ${shellWord(topic)} ${subscription}`,
+    remedy: `Start a host, or give its successor replaces: "${subscription}". To remove it and give up its open events: plexus topic remove ${shellWord(topic)} ${subscription}`,
   };
 }
