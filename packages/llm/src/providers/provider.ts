@@ -116,7 +116,10 @@ export function providerModel(spec: DeploymentSpec): Model {
           );
         const own = selected?.options ?? relayedCall(request, options, to);
         const send = () =>
-          call(model, wellFormed(withProviderOptions(own, request.providerOptions, spec, wire)));
+          call(
+            model,
+            wellFormed(withProviderOptions(own, request.providerOptions, spec, wire), wire),
+          );
         const result = await (mine === rules ? send() : changed.run(mine, send));
         if (!echoed) apis.answered(tried);
         rules = forAll ?? rules;
