@@ -96,11 +96,12 @@ test("a backlog that was canceled does not delay later work", () => {
   expect(burst(10, 5_000)).toEqual({ kind: "refused", atMs: 6_300 });
 });
 
+const momentAt = (nowMs: number, intervalMs: number) => ({ nowMs, fromMs: nowMs, intervalMs });
+
 test("a process that leaves last does not free the place after its request", () => {
   const table: Timetable = { freeMs: 0, lanes: new Map() };
   const claim = { lane: "a", kind: "stays", patienceMs: 10_000, returns: false } as const;
-  const at = (nowMs: number, intervalMs: number) => ({ nowMs, fromMs: nowMs, intervalMs });
-  book(table, [claim], at(0, 60_000));
-  book(table, [], at(100, 0));
-  expect(book(table, [claim], at(4_000, 60_000))).toMatchObject([{ kind: "refused" }]);
+  book(table, [claim], momentAt(0, 60_000));
+  book(table, [], momentAt(100, 0));
+  expect(book(table, [claim], momentAt(4_000, 60_000))).toMatchObject([{ kind: "refused" }]);
 });
