@@ -22,7 +22,13 @@ export const LOG = {
   warn: complain,
   error: complain,
 } as unknown as Logger;
-const NO_HALTS = { handleChange: () => false, reading: nothing, read: nothing, close: nothing };
+const NO_HALTS = {
+  handleChange: () => false,
+  reading: nothing,
+  olderStopsKnown: nothing,
+  read: nothing,
+  close: nothing,
+};
 
 /** A process of the fleet: the real registry and directory, on the model of a broker and of the failure detector. */
 export class FleetProcess {
