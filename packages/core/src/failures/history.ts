@@ -13,14 +13,14 @@ export interface Refusals {
   readonly subject?: string;
 }
 
-/** What a piece of work stores about a failure, besides its error. */
+/** The fields that a piece of work stores with a failure, besides its error. */
 export interface PastFailure extends Partial<Refusals> {
   readonly code?: string;
   /** Present during a stated outage: the number of unclear failures in a row. */
   readonly strays?: number | undefined;
 }
 
-/** What a piece of work has stored about its earlier executions. */
+/** The attempt and the earlier failures of a piece of work. */
 export interface History {
   /** The number of this attempt, from 1. */
   readonly attempt: number;

@@ -27,7 +27,7 @@ const CALLERS = {
   fallback: { kind: "urgent", waitsForBudget: true },
 } as const satisfies Record<string, Pick<Patience, "kind" | "waitsForBudget">>;
 
-/** Who waits for the result of a piece of work. */
+/** The kind of caller that waits for the result of a piece of work. */
 export type Caller = keyof typeof CALLERS;
 
 /** Works out the patience of a piece of work from its caller and its retry policy. */

@@ -3,7 +3,7 @@ import { SIGNS, type Meaning, type Sign } from "./signs.ts";
 
 export type Fields = Record<string, unknown>;
 
-/** What one error says, without its causes. */
+/** The meaning of one error, without its causes. */
 export interface Reading {
   readonly kind: Meaning;
   /** The evidence, for people: `HTTP 503 from api.example`, or `ECONNREFUSED`. */

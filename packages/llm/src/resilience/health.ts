@@ -7,7 +7,7 @@ import type { Breaker, BreakerState } from "./breaker.ts";
 import type { PushbackGate } from "./pushback-gate.ts";
 import { sharedBreaker, step, type BreakerInput, type SharedState } from "./shared-breaker.ts";
 
-/** What a fleet shares the health of: a model's deployment, or a service behind `breaker()`. */
+/** A model's deployment or a service behind `breaker()`, whose health a fleet shares. */
 export interface Service {
   readonly id: string;
   /** The `id`, a dot, and what tells services with that id apart. The same in every process. */

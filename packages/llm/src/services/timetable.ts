@@ -11,7 +11,7 @@ export interface Limit {
   readonly perMs: number;
 }
 
-/** What a timetable knows of one agent. All times are in ms on the fleet's clock. */
+/** One agent's share and backlog in a timetable. All times are in ms on the fleet's clock. */
 interface Lane {
   /** The agent's requests so far use up its equal share of the limit until this time. */
   shareMs: number;
@@ -112,7 +112,7 @@ function bookOne(table: Timetable, claim: Claim, { nowMs, fromMs, intervalMs }: 
   const isDue = isBehind ? placeMs <= fromMs : hasRoom;
   if (isDue && (placeMs <= latestMs || lane.keptMs === undefined)) {
     table.freeMs += intervalMs;
-    // What an agent has used beyond its share was idle, and is not held against it.
+    // Places beyond an agent's share were idle, so they do not count against it.
     const usedMs = Math.min(Math.max(lane.shareMs, fromMs), shareEndsMs);
     lane.shareMs = usedMs + intervalMs * table.lanes.size;
     if (placeMs <= latestMs) return { kind: "place", atMs: placeMs };

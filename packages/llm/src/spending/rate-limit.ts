@@ -37,7 +37,7 @@ export interface Estimate {
   readonly agent?: string;
 }
 
-/** What a running call has reserved. */
+/** The tokens that a running call has reserved. */
 interface Permit {
   readonly slot: number;
   readonly tokens: number;

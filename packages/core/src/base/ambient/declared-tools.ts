@@ -1,4 +1,4 @@
-/** What the tools that this process has declared will need, so that a host finds a missing right when it starts. */
+/** The rights that this process's tools need, so that a host misses one at its start. */
 export const declaredTools = {
   /** The names of the tools with `approve`. Assistants and graphs remove theirs, since they ask without the right to questions. */
   approvals: new Set<string>(),

@@ -47,7 +47,7 @@ const QUEUE_MS = 30_000; // how long to try to requeue a task
 /** The tasks that have failed for good. They are kept so that you can retry or discard them. */
 export type DeadLetters = Pick<StoredLetters, keyof StoredLetters>;
 
-/** What the dead letters of one retry share. */
+/** The terms that the dead letters of one retry share. */
 export interface RetryTerms {
   /** Identifies the retry. The dead letters of a cascade get one new count of calls for each id. */
   readonly id?: string | undefined;
