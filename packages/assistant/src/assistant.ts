@@ -1,7 +1,6 @@
 import {
   assistantContract,
   checkPromptOptions,
-  declaredTools,
   didYouMean,
   isToken,
   type ConversationAddress,
@@ -261,9 +260,7 @@ export function assistant<
     "tools is a list such as [lookup, refund], a record of tools, or a function that returns one.",
   );
   checkJobOptions(name, spec);
-  const list = readToolList(name, tools);
-  for (const own of list.own) declaredTools.approvals.delete(own.name);
-  const hasJobs = hasBackground(list) || spec.reminders;
+  const hasJobs = hasBackground(readToolList(name, tools)) || spec.reminders;
   const { version } = spec;
   assert(
     version === undefined || typeof version === "function" || isVersion(version),

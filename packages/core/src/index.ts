@@ -377,7 +377,6 @@ export {
   type RunningRun,
 } from "./base/ambient/running-handler.ts";
 export { omissible, type Omissible } from "./base/omissible.ts";
-export { declaredTools } from "./base/ambient/declared-tools.ts";
 export { tracedTool } from "./base/ambient/traced-tool.ts";
 export { unlimitedFetch } from "./base/unlimited-fetch.ts";
 export {

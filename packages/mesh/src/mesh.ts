@@ -78,7 +78,6 @@ import type { Moved } from "./durable/isolation/move.ts";
 import { isolate, type IsolateOptions } from "./durable/isolation/isolate.ts";
 import type { PruneOptions, PruneReport, Retention } from "./retention/policy.ts";
 import { forget, type ForgetOptions, type ForgetReport } from "./trust/forgetting/forget.ts";
-import { warnOfToolRights } from "./trust/roles/tool-rights.ts";
 
 /**
  * Connects this process to a mesh. Without options, uses the broker in `PLEXUS_SERVERS`, or finds the broker of `plexus dev`.
@@ -267,9 +266,7 @@ export class Mesh extends EarlierNames implements AsyncDisposable {
     if (contract?.kind === "entity") {
       return hosting.entity(contract, handlers as Record<string, CommandHandler>, options);
     }
-    const hosted = await hosting.agent(contract, handlers as Record<string, AnyHandler>, options);
-    warnOfToolRights(this).catch(() => undefined); // only a mesh that is closing rejects
-    return hosted;
+    return hosting.agent(contract, handlers as Record<string, AnyHandler>, options);
   }
 
   /** Returns a client for an agent, `mesh.get(Analyst).score(window)`, or an entity key, `mesh.get(Account, "ada").deposit(5)`. */

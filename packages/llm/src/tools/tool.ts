@@ -2,8 +2,6 @@ import { types } from "node:util";
 import {
   MeshError,
   closest,
-  declaredTools,
-  getOrInsert,
   quote,
   toMs,
   warnOfIgnoredOption,
@@ -154,7 +152,6 @@ export function tool<
   }
   if (background && wait !== undefined)
     warnOfIgnoredOption(`Tool ${name} runs in the background, so wait cannot postpone it.`);
-  if (approve) declaredTools.approvals.add(name);
   const form = new JsonForm(input, `Tool ${name}`);
   return {
     name,
@@ -216,13 +213,8 @@ export function agentTool<A extends Agent>(
     "approve",
   ]);
   const form = new JsonForm(spec.input, `${contract.name}.${capability}`);
-  const name = options.name ?? `${contract.name}_${capability}`;
-  if (options.approve) declaredTools.approvals.add(name);
-  getOrInsert(declaredTools.calls, caller, () => new Set<string>()).add(
-    `${contract.name}.${capability}`,
-  );
   return {
-    name,
+    name: options.name ?? `${contract.name}_${capability}`,
     description: options.description ?? spec.description ?? contract.description,
     schema: form.schema,
     approve: options.approve as ApprovalRule | undefined,

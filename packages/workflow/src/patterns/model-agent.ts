@@ -4,7 +4,6 @@ import {
   checkPromptOptions,
   checkRunnable,
   checkTools,
-  declaredTools,
   runToolLoop,
   type ApprovalRule,
   type Duration,
@@ -149,7 +148,6 @@ export function modelAgent(
   const { promptCache } = options;
   checkPromptOptions(options);
   checkRunnable(options.tools ?? []);
-  for (const own of options.tools ?? []) declaredTools.approvals.delete(own.name);
   checkTools(unshadowed(options.tools ?? []), toolTimeout);
   if (options.live !== undefined && typeof options.live !== "function") {
     const text = `Agent ${route}: each turn needs its own live context. Give a function, such as live: () => workspaceEditor(repo).`;
