@@ -41,6 +41,8 @@ async function hostShelves(onAdd?: () => void) {
 /** Returns what three attempts have seen. After each, another program adds 10. */
 async function seenBy(steps: Steps, log = warningLog()): Promise<unknown[]> {
   const [owner, mesh] = await Promise.all([hostShelves(), meshes.join({ log })]);
+  // Commands that arrive before the partition has its owner are sent again, in any order.
+  await mesh.get(Shelf, "a").count(null);
   const Porter = agent("porter", { capabilities: { add: { input: z.null(), output: z.void() } } });
   await owner.host(Porter, { add: () => owner.get(Shelf, "a").add(10) });
   const seen: unknown[] = [];
