@@ -11,6 +11,15 @@ export const CORRECTED_RESULTS: readonly CorrectedResult[] = [
     error: "to deeply equal [ 'keyed', 'guessed', 'heard' ]",
     changelog: "has awaited stays for as long as that work is open",
   },
+  // Its page on backups says: "A deleted event cannot be replayed, and a restarted broker forgets
+  // its id, so choose an age longer than the topic's `dedupe`." The test follows a shorter age.
+  {
+    release: "0.7.0",
+    file: "test/features/retention/topics.test.ts",
+    test: "the prune that doctor suggests frees a full broker, and work goes on",
+    error: "insufficient resources",
+    changelog: "or events within their `dedupe`",
+  },
   {
     release: "0.6.0",
     file: "test/features/console/topics.test.ts",
