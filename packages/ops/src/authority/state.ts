@@ -3,7 +3,7 @@ import { MeshError, didYouMean, quote, type Role, type TrustAuthority } from "@p
 /** The principal as which the authority itself joins the mesh. */
 export const OWN_PRINCIPAL = "authority";
 
-/** What the mesh's account may store: bytes with each replica counted, four fifths of a cluster's room, or no limit. */
+/** The storage limit of the mesh's account: bytes with each replica counted, four fifths of a cluster's room, or no limit. */
 export type MaxFile = number | "auto" | "none";
 
 /** The whole state of an authority, including secret keys. Lists of keys are ordered oldest first. */

@@ -64,7 +64,7 @@ export class Execution {
   readonly #located: Located;
   readonly #host: Host;
   readonly #wanted: (() => Promise<void>) | undefined;
-  /** Who waits for the node if its run belongs to a task. */
+  /** The kind of caller that waits for the node, if its run belongs to a task. */
   readonly #taskCaller: Caller;
   #pause: NextAttempt | undefined;
 

@@ -51,7 +51,7 @@ export function nextOfNode(
   return next;
 }
 
-/** Who waits for the nodes of a run, if that run belongs to a task. */
+/** The kind of caller that waits for the nodes of a run that belongs to a task. */
 export function callerOfTask({ run, patient, noWait }: RunState): Caller {
   if (noWait === run) return "no-wait-task";
   return patient === run ? "patient-work" : "submitter";

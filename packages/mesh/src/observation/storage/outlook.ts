@@ -27,11 +27,11 @@ export interface StorageOutlook {
   readonly advice?: string;
   /** A prune that frees half of the largest streams or more, and keeps unfinished work. */
   readonly command?: string;
-  /** What the command frees, and which ages stay shortened. `advice` includes it. */
+  /** The room that the command frees, and the ages that stay shortened. `advice` includes it. */
   readonly effect?: string;
 }
 
-/** What a prune can do for a store. */
+/** The prune that is suggested for a store. */
 export interface PruneAdvice {
   readonly prune: SuggestedPrune | undefined;
   /** Says why some of the largest streams stay as they are. */

@@ -23,7 +23,7 @@ export interface Prunable {
 
 export interface SuggestedPrune {
   readonly command: string;
-  /** What it frees, and which ages stay. */
+  /** The room that the prune frees, and the ages that stay. */
   readonly effect: string;
 }
 

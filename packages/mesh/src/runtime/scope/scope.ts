@@ -78,7 +78,7 @@ export class Scope implements Omit<TaskContext, "emit"> {
   declare repeat?: string;
   /** Set once the handler has read its attempt, as for a fallback in the last one. */
   declare attemptReadAs?: string;
-  /** What the retry policy of accepted work states, whoever waits for that work. */
+  /** The patience that the retry policy of accepted work states, for any caller. */
   declare patience?: Patience;
   declare unattended?: boolean; // true if no caller waits, so that an outage postpones the work
   /** Set in the task of a listener, whose events, tasks and commands take effect once. */
