@@ -76,6 +76,10 @@ async function render(given: string | undefined, options: RenderOptions): Promis
     draft.notes.push(
       "Set monitor.pod.env.PLEXUS_MAX_FILE_STORE to your brokers' max_file_store, such as 20Gi. Otherwise no alert warns you before their store is full.",
     );
+  else if (!secure)
+    draft.notes.push(
+      'Without --secure the account has no limit, and a cluster of full brokers cannot prune. For a new release, see "A limit on the account" in the manual\'s page on Kubernetes.',
+    );
   const isScaled = Object.values(definition.agents).some(({ scale }) => scale);
   const { logins, without } = secure
     ? await loginsOf(draft, isScaled && scaler === "plexus")
