@@ -204,6 +204,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
       "durable/search",
       "durable/values",
       "trust/tokens",
+      "trust/roles",
       "durable/questions",
       "observation/traces",
       "durable/schedules",

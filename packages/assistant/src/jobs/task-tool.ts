@@ -48,7 +48,9 @@ export function taskTool(
     throw canceledError(error.message + effectOf(link.record!.job));
   }
 
-  return { ...agentTool(mesh.agents, contract, capability), run };
+  // Pass only `invoke`, because this tool submits, and so needs no right to call.
+  const caller = { invoke: mesh.agents.invoke.bind(mesh.agents) };
+  return { ...agentTool(caller, contract, capability), run };
 }
 
 function haltsAssistant(reason: unknown): boolean {

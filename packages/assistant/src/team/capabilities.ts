@@ -19,7 +19,9 @@ export interface TeamTool extends Tool {
 export function capabilityTools(mesh: Mesh, contract: Agent, item: AgentAsTools): TeamTool[] {
   const { only = Object.keys(contract.capabilities), approve = false, timeout } = item;
   const toolOf = (name: string): TeamTool => {
-    const called = agentTool(mesh.agents, contract, name, {
+    // Pass only `invoke`, because `checkTeamRights` checks the rights of a team.
+    const caller = { invoke: mesh.agents.invoke.bind(mesh.agents) };
+    const called = agentTool(caller, contract, name, {
       approve: typeof approve === "boolean" ? approve : approve.includes(name),
       ...(timeout !== undefined && { timeout }),
     });

@@ -77,6 +77,8 @@ export interface Caller {
     input: unknown,
     options?: { readonly timeout?: Duration; readonly signal?: AbortSignal },
   ): Promise<unknown>;
+  /** @internal Warns if the role may not call a capability. */
+  checkToolRight?(agent: string, capability: string): void;
 }
 
 /**
@@ -213,6 +215,8 @@ export function agentTool<A extends Agent>(
     "approve",
   ]);
   const form = new JsonForm(spec.input, `${contract.name}.${capability}`);
+  const { agents = caller } = caller as { agents?: Caller }; // a mesh, or its member `agents`
+  agents.checkToolRight?.(contract.name, capability);
   return {
     name: options.name ?? `${contract.name}_${capability}`,
     description: options.description ?? spec.description ?? contract.description,

@@ -24,6 +24,7 @@ import type { InstanceInfo, MembershipChange } from "../runtime/directory.ts";
 import type { Session } from "../session.ts";
 import type { Balance } from "../durable/search/balance.ts";
 import { askGuarded } from "../runtime/control/guarded-verbs.ts";
+import { checkToolRight } from "../trust/roles/declared-rights.ts";
 
 /** A contract, or its name. */
 export type Named = Agent | Entity | string;
@@ -73,6 +74,8 @@ export interface MeshAgents {
     input: unknown,
     options?: StreamOptions,
   ): MeshStream<unknown, unknown>;
+  /** @internal Warns if the role may not call a capability that has been declared as a tool. */
+  checkToolRight?(agent: string, capability: string): void;
 }
 
 const nameOf = (contract: Named): string =>
@@ -146,5 +149,8 @@ export function createAgents(session: Session, access: Access): MeshAgents {
 
     invokeStream: (agent: string, capability: string, input: unknown, options?: StreamOptions) =>
       openStream(access.route(agent, capability), input, options),
+
+    checkToolRight: (agent: string, capability: string) =>
+      checkToolRight(session, agent, capability),
   });
 }

@@ -24,6 +24,7 @@ import { currentScope } from "../runtime/handler-context.ts";
 import { runningWork } from "../runtime/attempts/person-waits.ts";
 import { newId } from "../runtime/runtime.ts";
 import type { Session } from "../session.ts";
+import { checkApproverRight } from "../trust/roles/declared-rights.ts";
 
 type Abortable = Pick<AskOptions, "signal">;
 
@@ -135,6 +136,7 @@ export class MeshQuestions {
   approver(
     options: Pick<AskOptions, "to" | "from" | "tenant" | "expires"> = {},
   ): (request: ApprovalRequest & Abortable & { readonly key: string }) => Promise<ApprovalAnswer> {
+    checkApproverRight(this.#session);
     const otherwise = { approved: false, reason: "No answer came in time." };
     const asking = {
       ...options,
