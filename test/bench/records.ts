@@ -3,9 +3,12 @@ import { join } from "node:path";
 import { asJson, type Report } from "./report.ts";
 
 export const RECORDS = join(import.meta.dirname, "../../docs/measured");
+const MANIFEST = join(import.meta.dirname, "../../package.json");
 
 export interface Recorded extends Report {
   readonly date: string;
+  /** The version of Plexus that was measured, or that the measured commit has led to. */
+  readonly release: string;
   readonly quick: boolean;
 }
 
@@ -15,7 +18,8 @@ export function record(report: Report, quick: boolean, folder = RECORDS): string
     return "not recorded, as a contender is missing";
   const file = join(folder, `${report.bench}.json`);
   const date = new Date().toISOString().slice(0, 10);
-  const recorded: Recorded = { date, quick, ...(JSON.parse(asJson(report)) as Report) };
+  const { version: release } = JSON.parse(readFileSync(MANIFEST, "utf8")) as { version: string };
+  const recorded: Recorded = { date, release, quick, ...(JSON.parse(asJson(report)) as Report) };
   mkdirSync(folder, { recursive: true });
   writeFileSync(file, `${JSON.stringify(recorded, undefined, 2)}\n`);
   return `recorded in ${file}`;

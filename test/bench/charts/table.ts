@@ -6,6 +6,7 @@ import { SCALE_OUT } from "../scale-out/figures.ts";
 
 export const PAGE = join(RECORDS, "..", "benchmarks.md");
 export const CAPACITY_PAGE = join(RECORDS, "..", "operating", "capacity.md");
+export const README = join(RECORDS, "..", "..", "README.md");
 
 /** The first row is the head. */
 type Rows = string[][];
@@ -15,7 +16,6 @@ const TABLES: Record<string, readonly [bench: string, rows: (record: Medians) =>
   "## Streamed conversations": ["chat", streamed],
   "## Flushed writes": ["durable", flushed],
   "## Take-over after a crash": ["takeover", takeover],
-  "## Overload": ["chat-1000", streamed],
   "## Idle conversations": ["conversations", idle],
   "## Long conversations": ["conversations", long],
   "## The trading demo": ["trading", trading],
@@ -42,6 +42,32 @@ export function withCapacity(page: string): string {
   ]);
 }
 
+/** The README, with its table of speed made of the records of `events` and `trading`. */
+export function withHeadlines(page: string): string {
+  const [ofEvents, demo] = [readRecord("events", RECORDS)!, readRecord("trading", RECORDS)!];
+  const besideRestate = (title: string, work: string) => [
+    title,
+    spread(ofEvents, "events", `plexus, ${work}`, "/s"),
+    `Restate: ${spread(ofEvents, "events", `restate, ${work}`, "/s")}`,
+    ofEvents.release,
+  ];
+  const besideTarget = (title: string, name: string, unit: string, target: string) => [
+    title,
+    spread(demo, name, "plexus", unit),
+    `target: ${target}${unit}`,
+    demo.release,
+  ];
+  const cold = "mean at 10,000 signals/s, from a cold start";
+  const rows = [
+    ["measure", "Plexus", "for comparison", "release"],
+    besideRestate("a listener's events, on a local disk", "quick"),
+    besideRestate("the same with 4 ms a flush, as on a network volume", "quick, 4 ms"),
+    besideTarget("the trading demo's signals, sent in batches", "saturation", "/s", "10,000"),
+    besideTarget("its mean latency at 10,000/s, from a cold start", cold, " ms", "50"),
+  ];
+  return replaceTables(page, [["## Speed", rows]]);
+}
+
 function replaceTables(page: string, tables: readonly (readonly [string, Rows])[]): string {
   return tables.reduce((text, [heading, rows]) => {
     const at = text.indexOf(`\n${heading}\n`);
@@ -53,6 +79,7 @@ function replaceTables(page: string, tables: readonly (readonly [string, Rows])[
 export function writeTables(): void {
   writeFileSync(PAGE, withTables(readFileSync(PAGE, "utf8")));
   writeFileSync(CAPACITY_PAGE, withCapacity(readFileSync(CAPACITY_PAGE, "utf8")));
+  writeFileSync(README, withHeadlines(readFileSync(README, "utf8")));
 }
 
 function unrecorded(bench: string): Rows {
@@ -303,14 +330,14 @@ function calls({ median }: Medians): Rows {
 function runs(folder: string): Rows {
   const files = readdirSync(folder).filter((file) => file.endsWith(".json"));
   const rows = files.toSorted().map((file) => {
-    const { bench, quick, date, cores, node, broker } = readRecord(
+    const { bench, quick, release, date, cores, node, broker } = readRecord(
       basename(file, ".json"),
       folder,
     )!;
     const command = `[\`${commandOf(bench)}${quick ? " --quick" : ""}\`](measured/${file})`;
-    return [command, date, String(cores), node, broker];
+    return [command, release, date, String(cores), node, broker];
   });
-  return [["bench", "date", "cores", "Node.js", "nats-server"], ...rows];
+  return [["bench", "release", "date", "cores", "Node.js", "nats-server"], ...rows];
 }
 
 /** Aligned as the formatter would do it. A short row ends with empty cells. */
