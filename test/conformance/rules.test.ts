@@ -23,6 +23,8 @@ test.concurrent.for(Object.entries(RULES).flatMap(([name, { long }]) => (long ? 
 test("the page of guarantees shows the kinds, the rules and the exceptions of this suite", () => {
   const page = readFileSync(new URL("../../docs/guarantees.md", import.meta.url), "utf8");
   const section = page.split("\n## ").find((text) => text.startsWith("Accepted work"))!;
-  const lines = section.split("\n").filter((line) => /^(\| [^-]|The rules hold for)/.test(line));
+  const lines = section
+    .split("\n")
+    .filter((line) => /^(\| [^-]|\d+\. |The rules hold for)/.test(line));
   expect(lines.map((line) => line.replace(/ +/g, " "))).toEqual(tableLines());
 });

@@ -5,16 +5,27 @@ import { RULES } from "./rules.ts";
 const titles = (kinds: readonly Kind[]) =>
   new Intl.ListFormat("en").format(kinds.map(({ title }) => title));
 
-/** The list of kinds and the table's rows, as docs/guarantees.md must show them. */
+function exceptionsOf(rule: RuleName): string[] {
+  const byReason = Map.groupBy(Object.values(KINDS), ({ column }) => column[rule]);
+  byReason.delete(true);
+  const ofKinds = [...byReason].map(([reason, some]) => `_${titles(some)}:_ ${reason}`);
+  const { exception } = RULES[rule];
+  return exception ? [exception, ...ofKinds] : ofKinds;
+}
+
+/** The kinds, the table's rows and the numbered exceptions, as docs/guarantees.md must show them. */
 export function tableLines(): string[] {
-  const kinds = Object.values(KINDS);
-  const rows = Object.entries(RULES).map(([rule, { when, work, exception }]) => {
-    const byReason = Map.groupBy(kinds, ({ column }) => column[rule as RuleName]);
-    byReason.delete(true);
-    const exceptions = [...byReason].map(([reason, some]) => `_${titles(some)}:_ ${reason}`);
-    if (exception) exceptions.unshift(exception);
-    return `| ${when} | ${work} | ${exceptions.join(" ") || "none"} |`;
+  const rules = Object.keys(RULES) as RuleName[];
+  const exceptions = [...new Set(rules.flatMap(exceptionsOf))];
+  const rows = rules.map((rule) => {
+    const numbers = exceptionsOf(rule).map((one) => exceptions.indexOf(one) + 1);
+    const cell = numbers.toSorted((a, b) => a - b).join(", ") || "none";
+    return `| ${RULES[rule].when} | ${RULES[rule].work} | ${cell} |`;
   });
-  const header = "| when this happens | the work | exceptions |";
-  return [`The rules hold for ${titles(kinds)}.`, header, ...rows];
+  return [
+    `The rules hold for ${titles(Object.values(KINDS))}.`,
+    "| when this happens | the work | exceptions |",
+    ...rows,
+    ...exceptions.map((one, at) => `${at + 1}. ${one}`),
+  ];
 }
