@@ -388,7 +388,7 @@ groups:
         annotations:
           summary: "Agents trigger each other without end: {{ $labels.loop }}."
           action: "The chain was cut. If it begins again and again, `plexus halt` one of its agents."
-          runbook: docs/guides/budgets.md#loops
+          runbook: docs/guides/cascades.md#loops
 
       - alert: PlexusLoopGoesOn
         expr: |
@@ -403,7 +403,7 @@ groups:
         annotations:
           summary: 'A cascade or a slow cycle keeps starting itself again: {{ $labels.loop }}.{{ with printf "plexus_cascade_info{mesh=%q,loop=%q}" $labels.mesh $labels.loop | query }} Its first event is {{ . | first | label "event" }}.{{ end }}'
           action: "If that is not intended, stop a cascade with `plexus task cancel --cascade`, or `plexus halt` one of its agents. The warning in the host's log names the first event, or the option that ends the cycle."
-          runbook: docs/guides/budgets.md#loops
+          runbook: docs/guides/cascades.md#loops
 
       - alert: PlexusWorkHangs
         expr: |

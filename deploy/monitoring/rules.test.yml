@@ -120,7 +120,7 @@ tests:
             exp_annotations:
               summary: "A cascade or a slow cycle keeps starting itself again: a → a. Its first event is t#7."
               action: "If that is not intended, stop a cascade with `plexus task cancel --cascade`, or `plexus halt` one of its agents. The warning in the host's log names the first event, or the option that ends the cycle."
-              runbook: docs/guides/budgets.md#loops
+              runbook: docs/guides/cascades.md#loops
 
   - name: a slow loop, work that waits, work that hangs, and halted work
     interval: 1m

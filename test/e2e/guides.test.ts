@@ -18,10 +18,10 @@ const PAGES = {
   "guides/listeners": 3,
   "guides/topics": 1,
   "guides/replaying-conversations": 1,
-  "guides/tasks": 4,
+  "guides/tasks": 3,
   "guides/replay": 1,
   "guides/schedules": 1,
-  "guides/entities": 2,
+  "guides/entities": 1,
   "guides/journals": 3,
   "guides/state-and-locks": 2,
   "workflow/patterns": 6,
@@ -42,7 +42,6 @@ describePage("docs/gateway/a2a.md", 1, { fragments: 2 });
 describePage("docs/gateway/mcp.md", 1, { fragments: 3 });
 describePage("docs/security/roles.md", 1, { fragments: 3 });
 describePage("packages/core/README.md", 1);
-describePage("docs/guides/outside-events.md", 1, { fragments: 1 }); // test/interop/recipes runs the other one
 
 describe("about models,", () => {
   const url = useModel(forModels);
@@ -64,14 +63,14 @@ describe("about models,", () => {
   });
 
   describePage("docs/guides/models.md", 3, { env, fragments: 1 });
-  describePage("docs/guides/budgets.md", 2, { env: priced, fragments: 4 });
-  describePage("docs/guides/long-prompts.md", 3, { env });
+  describePage("docs/guides/budgets.md", 1, { env: priced, fragments: 3 });
+  describePage("docs/guides/long-prompts.md", 2, { env });
   describePage("docs/operating/console.md", 1, { env });
-  describePage("docs/guides/providers.md", 3, {
+  describePage("docs/guides/providers.md", 2, {
     env: (section) => (section === "providers" ? anthropic() : env()),
     fragments: 2,
   });
-  describePage("docs/guides/calls.md", 2, { env });
+  describePage("docs/guides/calls.md", 1, { env });
   describePage("docs/guides/workspaces.md", 3, { env });
   describePage("docs/guides/attachments.md", 1, { env });
   // A breaker that opens logs a warning.
@@ -85,15 +84,14 @@ describe("about assistants,", () => {
   const env = () => ({ PLEXUS_LLM_BASE_URL: url(), PLEXUS_LLM_MODEL: "stub-model" });
   const secret = { GITHUB_WEBHOOK_SECRET: "a secret of this test" };
 
-  describePage("docs/guides/assistants.md", 4, { env, fragments: 5 });
+  describePage("docs/guides/assistants.md", 4, { env, fragments: 4 });
   describePage("docs/guides/inbox.md", 2, { env });
   describePage("docs/guides/background-jobs.md", 3, { env, fragments: 1 });
-  describePage("docs/guides/assistant-events.md", 3, {
+  describePage("docs/guides/assistant-events.md", 2, {
     env: () => ({ ...env(), ...secret }),
-    fragments: 1,
   });
   describePage("docs/guides/conversations.md", 3, { env, fragments: 2 });
-  describePage("docs/guides/ai-sdk-tools.md", 2, { env, fragments: 4 });
+  describePage("docs/guides/ai-sdk-tools.md", 1, { env, fragments: 4 });
   describePage("docs/guides/testing-assistants.md", 3, {
     env: () => ({ ...env(), PLEXUS_LLM_PRICE: "1,1" }),
     fragments: 2,

@@ -35,7 +35,6 @@ export const forModels: StubScript = ({ messages, tools, schema }) => {
 const REPLIES: Record<string, string> = {
   "Login fails": "This is for the accounts team.",
   "A7 is late.": "I am sorry, your order is late.",
-  "How were yesterday's sales?": "Sales rose by 4 percent.",
 };
 
 export const forAssistants: StubScript = ({ messages, tools: [name] }) => {
