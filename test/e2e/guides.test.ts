@@ -13,7 +13,7 @@ const root = join(import.meta.dirname, "..", "..");
 const PAGES = {
   "security/audit": 2,
   "guides/deploying": 1,
-  "guides/agreement": 4,
+  "guides/agreement": 3,
   "security/production": 1,
   "guides/listeners": 3,
   "guides/topics": 1,
@@ -37,9 +37,8 @@ function describePage(path: string, programs: number, options: PageOptions = {})
 }
 
 for (const [name, programs] of Object.entries(PAGES)) describePage(`docs/${name}.md`, programs);
-describePage("docs/gateway/running.md", 1, { fragments: 4 });
 describePage("docs/gateway/a2a.md", 1, { fragments: 2 });
-describePage("docs/gateway/mcp.md", 1, { fragments: 3 });
+describePage("docs/gateway/mcp.md", 1, { fragments: 2 });
 describePage("docs/security/roles.md", 1, { fragments: 3 });
 describePage("packages/core/README.md", 1);
 
@@ -62,11 +61,11 @@ describe("about models,", () => {
     return () => rmSync(folder, { recursive: true });
   });
 
-  describePage("docs/guides/models.md", 3, { env, fragments: 1 });
+  describePage("docs/guides/models.md", 2, { env, fragments: 1 });
   describePage("docs/guides/budgets.md", 1, { env: priced, fragments: 3 });
   describePage("docs/guides/long-prompts.md", 2, { env });
   describePage("docs/operating/console.md", 1, { env });
-  describePage("docs/guides/providers.md", 2, {
+  describePage("docs/guides/providers.md", 1, {
     env: (section) => (section === "providers" ? anthropic() : env()),
     fragments: 2,
   });
@@ -84,15 +83,15 @@ describe("about assistants,", () => {
   const env = () => ({ PLEXUS_LLM_BASE_URL: url(), PLEXUS_LLM_MODEL: "stub-model" });
   const secret = { GITHUB_WEBHOOK_SECRET: "a secret of this test" };
 
-  describePage("docs/guides/assistants.md", 4, { env, fragments: 4 });
+  describePage("docs/guides/assistants.md", 4, { env, fragments: 3 });
   describePage("docs/guides/inbox.md", 2, { env });
   describePage("docs/guides/background-jobs.md", 3, { env, fragments: 1 });
   describePage("docs/guides/assistant-events.md", 2, {
     env: () => ({ ...env(), ...secret }),
   });
-  describePage("docs/guides/conversations.md", 3, { env, fragments: 2 });
+  describePage("docs/guides/conversations.md", 2, { env, fragments: 2 });
   describePage("docs/guides/ai-sdk-tools.md", 1, { env, fragments: 4 });
-  describePage("docs/guides/testing-assistants.md", 3, {
+  describePage("docs/guides/testing-assistants.md", 2, {
     env: () => ({ ...env(), PLEXUS_LLM_PRICE: "1,1" }),
     fragments: 2,
   });

@@ -7,7 +7,6 @@ const CALLS: Record<string, object> = {
   price: { symbol: "SPX" },
   camera: {},
   track: { order: "A7" },
-  pay: { invoice: "A7", cents: 20_000 },
 };
 
 export const forModels: StubScript = ({ messages, tools, schema }) => {
@@ -15,9 +14,7 @@ export const forModels: StubScript = ({ messages, tools, schema }) => {
   const pictures = messages.filter(({ text }) => text.includes("image_url"));
   if (pictures.length === 2) return { kind: "reply", text: "Yes, both pictures show it." };
   if (result !== undefined) return { kind: "reply", text: result.text };
-  if (messages.at(-1)?.text.startsWith("Invoice 2041")) {
-    return { kind: "reply", text: '{ "invoice": "2041", "euros": 310 }' };
-  }
+
   if (messages.at(-1)?.text.startsWith("I am allergic")) {
     const fact = { text: "Is allergic to peanuts." };
     return { kind: "reply", toolCalls: [{ name: "remember", input: fact }] };
