@@ -13,7 +13,7 @@ const root = join(import.meta.dirname, "..", "..");
 const PAGES = {
   "security/audit": 2,
   "guides/deploying": 1,
-  "guides/agreement": 3,
+  "guides/agreement": 2,
   "security/production": 1,
   "guides/listeners": 3,
   "guides/topics": 1,
@@ -83,7 +83,7 @@ describe("about assistants,", () => {
   const env = () => ({ PLEXUS_LLM_BASE_URL: url(), PLEXUS_LLM_MODEL: "stub-model" });
   const secret = { GITHUB_WEBHOOK_SECRET: "a secret of this test" };
 
-  describePage("docs/guides/assistants.md", 4, { env, fragments: 3 });
+  describePage("docs/guides/assistants.md", 3, { env, fragments: 3 });
   describePage("docs/guides/inbox.md", 2, { env });
   describePage("docs/guides/background-jobs.md", 3, { env, fragments: 1 });
   describePage("docs/guides/assistant-events.md", 2, {

@@ -39,9 +39,7 @@ export const forAssistants: StubScript = ({ messages, tools: [name] }) => {
   if (text in REPLIES) return { kind: "reply", text: REPLIES[text]! };
   if (role === "tool") return { kind: "reply", text };
   if (text.startsWith('{"context"')) return { kind: "reply", json: { reason: "Yes.", pass: true } };
-  if (text.startsWith("My parcel is late")) {
-    return { kind: "reply", text: '{"topic":"delivery","urgent":true}' };
-  }
+
   if (name === undefined || !/ order A7[.?]$/.test(text)) {
     return { kind: "reply", text: "Hello, how can I help?" };
   }
