@@ -24,6 +24,8 @@ export type {
   ScriptedModel, ScriptedModelOptions, ScriptedReply, ScriptedRequest, ScriptStep,
 } from "@plexus/testing";
 export { eventsHandled } from "./events-handled.ts";
+export { testContext } from "@plexus/mesh";
+export type { TestContext, TestContextOptions } from "@plexus/mesh";
 export { testChat } from "@plexus/assistant/testing";
 // oxfmt-ignore
 export type {

@@ -16,11 +16,16 @@ const effects = new AsyncLocalStorage<{ readonly scope: Scope; readonly key: str
 
 /** The scope of a durable capability's handler, in a task or in a direct call. It collects what the handler emits. */
 export class EmittingScope extends Scope implements TaskContext {
-  readonly #publisher: EmittedEvents;
+  readonly #publisher: Pick<EmittedEvents, "prepare">;
   #emitted: EmittedEvent[] | undefined;
   #collecting = true;
 
-  constructor(envelope: Handled, deadlineMs: number, log: Logger, publisher: EmittedEvents) {
+  constructor(
+    envelope: Handled,
+    deadlineMs: number,
+    log: Logger,
+    publisher: Pick<EmittedEvents, "prepare">,
+  ) {
     super(envelope, deadlineMs, log);
     this.#publisher = publisher;
   }

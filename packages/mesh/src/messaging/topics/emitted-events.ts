@@ -35,8 +35,7 @@ export class EmittedEventPublisher implements EmittedEvents {
   }
 
   prepare(topic: Topic, value: unknown, options: EmitOptions = {}): EmittedEvent {
-    assertDurable(topic);
-    assertOptions(options);
+    assertEmittable(topic, options);
     const { schema: _schema, key: _key, ...plain } = topic;
     const message = this.#publisher(topic).prepare(value, options.key);
     const orderKey = options.key ?? topicKey(topic, value);
@@ -83,6 +82,12 @@ async function check(publisher: DurablePublisher, subject: string, checked: Chec
   if (found === undefined) return;
   for (const id of found.keys()) checked.stored.add(id);
   checked.at = Date.now(); // from the end of the search, or a slow one would be due again after each event
+}
+
+/** Throws if `context.emit` does not take this topic or these options. */
+export function assertEmittable(topic: Topic, options: EmitOptions): void {
+  assertDurable(topic);
+  assertOptions(options);
 }
 
 function assertDurable(topic: Topic): void {
