@@ -53,6 +53,7 @@ export async function agentTools(
     throw new MeshError("NO_CAPABILITY", text);
   }
   return only.map((name): Tool => {
+    agents.checkToolRight?.(agent, name);
     const capability = capabilities[name]!;
     const { $schema: _, ...schema } = capability.input as JsonSchema;
     const wrap = schema["type"] !== "object";
