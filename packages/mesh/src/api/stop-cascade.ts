@@ -1,4 +1,4 @@
-import { cascadeOf, mapConcurrently } from "@plexus/core";
+import { MeshError, cascadeOf, mapConcurrently, quote, type Topic } from "@plexus/core";
 import { ignoring } from "../base/expected-errors.ts";
 import { coalesced } from "../base/single-flight.ts";
 import { queuedTasks } from "../durable/search/queued-tasks.ts";
@@ -7,6 +7,19 @@ import { operatorName } from "../runtime/halts/requests.ts";
 import type { Session } from "../session.ts";
 
 const AT_ONCE = 8;
+
+/** Throws `INVALID_INPUT` for arguments that `mesh.tasks.stopCascade` cannot use. */
+export function checkStop(id: unknown, options: { readonly topic?: Topic }): void {
+  if (typeof id !== "string" || id === "") refuse(`an id as a non-empty string, not ${quote(id)}`);
+  const stray = Object.keys(options).find((name) => name !== "topic" && name !== "signal");
+  if (stray) refuse(`the options topic and signal, not ${quote(stray)}`);
+  const { topic } = options;
+  if (topic !== undefined && !topic?.durable) refuse("the contract of a durable topic as topic");
+}
+
+function refuse(wanted: string): never {
+  throw new MeshError("INVALID_INPUT", `mesh.tasks.stopCascade() takes ${wanted}.`);
+}
 
 /** Stops cascades. Stops that come together share their reads of the queue. */
 export class CascadeStops {
@@ -35,7 +48,7 @@ export class CascadeStops {
     const stop = { cascade, by: operatorName(session, undefined), at: Date.now() };
     await session.stopOrders.add(spares.length > 0 ? { ...stop, spares } : stop);
     session.audit?.record({ action: "task.cancel", target: cascade, details: { cascade: true } });
-    const spared = idsIn(await this.#sweep());
+    const spared = idsIn(await this.#sweep().catch(ignoring("UNAUTHORIZED")));
     const outdated = [...directory.peers()]
       .filter(({ info }) => info.listens && !info.features?.includes("cascades"))
       .map(({ info }) => info.agent);

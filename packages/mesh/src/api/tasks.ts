@@ -1,3 +1,4 @@
+import { raceSignal, type Topic } from "@plexus/core";
 import {
   actOn,
   eligible,
@@ -28,7 +29,7 @@ import { EventSearch } from "./event-search.ts";
 import { ListenerControl } from "./listeners.ts";
 import { Requests } from "../durable/causes/requests.ts";
 import { childrenLeft } from "./children-left.ts";
-import { CascadeStops } from "./stop-cascade.ts";
+import { CascadeStops, checkStop } from "./stop-cascade.ts";
 
 /** Finds and manages the durable tasks of a mesh, from any submitter. Use `mesh.submit()` to submit a task. */
 export class MeshTasks {
@@ -142,14 +143,23 @@ export class MeshTasks {
   }
 
   /**
-   * Ends all that the first event behind a task or an event has caused, and would still cause.
-   * @internal
+   * Cancels all that an event has caused and would still cause, and undoes nothing. Repeating it
+   * does no harm. Rejects with `NO_TASK` if no stored event or task has the id.
+   *
+   * `stopped` names the cascade, `spared` its tasks that go on because other cascades need them,
+   * and `outdated` the agents with hosts older than 0.7.0, which ignore the stop.
+   * @param id the `id` with which the first event was published, or that of a later event or task
+   * @param options `topic` is the event's topic. Without it, all topics are searched.
    */
   async stopCascade(
     id: string,
+    options: { readonly topic?: Topic; readonly signal?: AbortSignal } = {},
   ): Promise<{ stopped: string; outdated: string[]; spared: string[] }> {
+    checkStop(id, options);
+    const { topic, signal } = options;
+    const cascade = await raceSignal(this.requests.cascadeOf(id, topic?.name, signal), signal);
     this.#stops ??= new CascadeStops(this.#session);
-    return this.#stops.stop(await this.requests.cascadeOf(id));
+    return this.#stops.stop(cascade);
   }
 
   /**

@@ -54,6 +54,8 @@ const MAX_SEARCHES = 20;
 /** Reads the records of one request. It notes in `missing` what it cannot read, and continues. */
 export class RequestRecords {
   readonly missing = new Set<string>();
+  /** The errors of the reads that have failed. */
+  readonly failures: MeshError[] = [];
   readonly #topics: Topics;
   readonly #tasks: TaskRouter;
   readonly #listeners: Listeners;
@@ -233,6 +235,7 @@ export class RequestRecords {
     } catch (error) {
       if (!isMeshError(error) || !this.#topics.services.runtime.link.connected) throw error;
       if (error.code === "UNAUTHORIZED") this.unreadable.add(name);
+      this.failures.push(error);
       this.missing.add(`${what} cannot be read: ${error.message}`);
       return undefined;
     }

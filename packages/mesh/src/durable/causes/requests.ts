@@ -20,36 +20,56 @@ export class Requests {
   /** Finds the events that a text names, oldest first. It stops searching once it has found some. */
   async find(text: string, signal?: AbortSignal) {
     const names = await this.#records().topicNames();
-    const [, topic = "", sequence] = /^(.+)#([1-9]\d{0,14})$/.exec(text) ?? [];
-    if (names.includes(topic))
-      return { events: [{ topic, sequence: Number(sequence), by: "id" }], incomplete: [] };
-    const isEnough = (all: TopicMatches[]) =>
-      all.some(({ events }) => events.length > 0) || signal?.aborted === true;
-    const { found, incomplete } = await this.#search.find(names, text, isEnough);
-    const events = [...found].flatMap(([name, search]) =>
-      search.events.map((one) => ({ ...one, topic: name })),
-    );
-    return { events: events.toSorted((a, b) => a.storedAt - b.storedAt), incomplete };
+    const { events, incomplete } = placeIn(names, text) ?? (await this.#scan(names, text, signal));
+    return { events, incomplete };
   }
 
-  /** The id of the cascade that a task or an event belongs to. A key names no event here. */
-  async cascadeOf(text: string): Promise<string> {
-    if (isCascadeId(text)) return text;
+  /**
+   * The id of the cascade that a task or an event belongs to. A key names no event here.
+   * @param topic if given, the text is only the id of an event of this topic
+   */
+  async cascadeOf(text: string, topic?: string, signal?: AbortSignal): Promise<string> {
     const records = this.#records();
-    const ofTask = await cascadeOfTask(records, text);
-    if (ofTask) return ofTask;
-    const { events, incomplete } = await this.find(text);
+    if (topic === undefined) {
+      const known = isCascadeId(text) ? text : await cascadeOfTask(records, text);
+      if (known) return known;
+    }
+    const names = topic === undefined ? await records.topicNames() : [topic];
+    const place = topic === undefined ? placeIn(names, text) : undefined;
+    const { events, incomplete, failures } = place ?? (await this.#scan(names, text, signal, true));
     const ids = new Set<string>();
-    for (const { topic, sequence } of events.filter(({ by }) => by === "id")) {
-      const event = await records.event(topic, sequence);
+    for (const one of events) {
+      const event = await records.event(one.topic, one.sequence);
       if (event) ids.add(event.cascade);
     }
     const [id, other] = ids;
-    if (other)
-      throw new MeshError("INVALID_INPUT", `${quote(text)} may be ${id} or ${other}: name one.`);
+    if (other) {
+      const hint = topic ? "" : " In a program, give stopCascade the option topic.";
+      const choice = `${quote(text)} may be ${id} or ${other}: name one.${hint}`;
+      throw new MeshError("INVALID_INPUT", choice);
+    }
     if (id) return id;
-    const none = `${quote(text)} is no stored event, and no task that a listener has led to.`;
+    // A read that has failed does not show that the event is absent.
+    const transient = [...failures, ...records.failures].find(({ retryable }) => retryable);
+    if (transient) throw transient;
+    if (topic && failures.some(({ code }) => code === "UNAUTHORIZED")) {
+      const lack = `This role may not read topic ${topic}. Add to the role: subscribes: [${topic}]`;
+      throw new MeshError("UNAUTHORIZED", lack);
+    }
+    const none = topic
+      ? `Topic ${topic} has no event with the id ${quote(text)}.`
+      : `${quote(text)} is no stored event, and no task that a listener has led to.`;
     throw new MeshError("NO_TASK", [none, ...records.missing, ...incomplete].join(" "));
+  }
+
+  async #scan(names: string[], text: string, signal: AbortSignal | undefined, onlyIds = false) {
+    const isEnough = (all: TopicMatches[]) =>
+      all.some(({ events }) => events.length > 0) || signal?.aborted === true;
+    const { found, incomplete, failures } = await this.#search.find(names, text, isEnough, onlyIds);
+    const events = [...found].flatMap(([name, search]) =>
+      search.events.map((one) => ({ ...one, topic: name })),
+    );
+    return { events: events.toSorted((a, b) => a.storedAt - b.storedAt), incomplete, failures };
   }
 
   /** Reads the request of a task or event. `missing` grows while the details of steps are read. */
@@ -58,6 +78,13 @@ export class Requests {
     const focus = await new RequestTree(records, most).read(start, signal);
     return { focus, missing: records.missing };
   }
+}
+
+/** The result of a search for a text like `orders#17`, which names an event by its sequence. */
+function placeIn(names: readonly string[], text: string) {
+  const [, topic = "", sequence] = /^(.+)#([1-9]\d{0,14})$/.exec(text) ?? [];
+  const events = [{ topic, sequence: Number(sequence), by: "id" }];
+  return names.includes(topic) ? { events, incomplete: [], failures: [] } : undefined;
 }
 
 /** A result has no lineage, so an ended task leads on to its event or its parent. */

@@ -1,5 +1,6 @@
 import {
   BoundedMap,
+  MeshError,
   getOrInsert,
   oneAtATime,
   subjectMatches,
@@ -71,17 +72,25 @@ export class TopicSearch {
   /**
    * Reads the topics in turns until `isEnough`. A topic that cannot be read is only reported.
    * `reading` is true if another call would read more.
+   * @param onlyIds true if the text is no key, so that a key which equals it cannot hide the event
    */
-  async find(names: Iterable<string>, text: string, isEnough: (found: TopicMatches[]) => boolean) {
+  async find(
+    names: Iterable<string>,
+    text: string,
+    isEnough: (found: TopicMatches[]) => boolean,
+    onlyIds = false,
+  ) {
+    const failures: MeshError[] = [];
     const found = new Map<string, TopicMatches>();
     const incomplete: string[] = [];
     const attempt = (name: string, read: () => Promise<unknown>) =>
       this.#inTurn(read).catch((error: unknown) => {
         found.delete(name);
+        failures.push(toMeshError(error));
         incomplete.push(`Topic ${name} was not searched. ${toMeshError(error).message}`);
       });
     for (const name of names)
-      await attempt(name, async () => found.set(name, await this.#catchUp(name, text)));
+      await attempt(name, async () => found.set(name, await this.#catchUp(name, text, onlyIds)));
     const unfinished = () =>
       [...found.values()].filter((one) => one.low > one.first && one.events.length < MOST_ENTRIES);
     do {
@@ -91,20 +100,23 @@ export class TopicSearch {
       if (low > first)
         incomplete.push(`Only the newest ${high - low + 1} events of ${name} were searched.`);
     }
-    return { found, incomplete, reading: unfinished().length > 0 };
+    return { found, incomplete, failures, reading: unfinished().length > 0 };
   }
 
-  async #catchUp(name: string, text: string): Promise<TopicMatches> {
+  async #catchUp(name: string, text: string, onlyIds: boolean): Promise<TopicMatches> {
     const { services } = this.#topics;
     const topic = await readableTopic(this.#topics, name);
-    if (topic === undefined) throw new Error("This role needs it in subscribes.");
-    const source = await this.#sourceOf(topic, text);
+    if (topic === undefined)
+      throw new MeshError("UNAUTHORIZED", "This role needs it in subscribes.");
+    const source = onlyIds
+      ? { ...services.store.source(topic), isOfKey: false }
+      : await this.#sourceOf(topic, text);
     const { created, state } = await services.js.info(source.stream);
     const history = services.js.history(source.stream);
     await history.checking;
     history.sawEnd(state);
     const isOfKey = (subject: string) => source.isOfKey && subjectMatches(source.subject, subject);
-    const key = JSON.stringify([name, source, created, history.era, text]);
+    const key = JSON.stringify([name, source, created, history.era, text, onlyIds]);
     const search: TopicMatches = getOrInsert(this.#searches, key, () => ({
       topic,
       events: [],
@@ -118,7 +130,7 @@ export class TopicSearch {
         const all = services.store.source(topic);
         const older = await readHeads(services, source, first, Math.min(last, border));
         const newer = await readHeads(services, all, Math.max(first, border + 1), last);
-        addMatches(search, text, isOfKey, older.concat(newer));
+        addMatches(search, text, onlyIds ? undefined : isOfKey, older.concat(newer));
       },
     }));
     search.first = Math.max(1, state.first_seq);
@@ -149,10 +161,11 @@ async function readOlder(search: TopicMatches): Promise<void> {
   [search.low, search.span] = [from, widened(search.span)];
 }
 
+/** @param isOfKey undefined to match only ids */
 function addMatches(
   search: TopicMatches,
   text: string,
-  isOfKey: (subject: string) => boolean,
+  isOfKey: ((subject: string) => boolean) | undefined,
   heads: readonly EventHead[],
 ): void {
   const { topic } = search;
@@ -166,6 +179,7 @@ function addMatches(
       search.events.push({ sequence, subject, storedAt, eventId, keyHash, by });
     if (keyHash === undefined) search.lastUnlabeled = Math.max(search.lastUnlabeled, sequence);
     if (eventId === id || head.header(EXTERNAL_HASH) === idHash) add("id");
+    else if (isOfKey === undefined) continue;
     else if (isOfKey(subject) || keyHash === hash || eventSubject(topic, subject) === text)
       add("key");
     else if (causeOf(head)?.task === text) add("cause");
