@@ -16,6 +16,7 @@ export {
   ADMIN, agent, BallotPaper, decodePayload, describeAgent, describeEntity, encodePayload, entity,
   Envelope, ERROR_CODES, escapeKey, FrameWriter, fromWireError, isMeshError, journal, MeshError,
   onAbort, only, partitionOf, raceSignal, readFrame, role, sleep, state, toMeshError, toMs, topic,
+  deadLetterTopic,
 } from "@plexus/core";
 // oxfmt-ignore
 export type {
@@ -61,6 +62,7 @@ export type {
   AuditCheckpoint, AuditEntry,
   AuditEvent, AuditProblem, AuditReport, BucketReference, Canary, Capability, Gather, Listener, Listening,
   CapabilityDescription, ClosedDecision, Command, DecideOptions, Decider, DecisionCheck,
+  DeadLetterEvent, DeadLetterTopic,
   DecisionProof, DecisionRecord, DecisionVote, Durability, DurableTopic, Duration, EffectKey, EffectOptions, Entity,
   EnvelopeFields, ErrorCode, EventSchemas, EventSpec, Flow, Folds, Forgettable, Grant, GraphReference,
   Heritage, Isolation, Journal, Kind, Locality, MeshErrorOptions, Only, OpenSpan, Operation, OutsideTopic,

@@ -34,6 +34,8 @@ export {
 } from "./contracts/topic.ts";
 export { brokerSubject, outsideToken, type OutsideTopic } from "./contracts/outside-topic.ts";
 export type { Topic, TopicSpec } from "./contracts/topic.ts";
+export { deadLetterTopic, deadLetterTopicsOf } from "./contracts/dead-letter-topic.ts";
+export type { DeadLetterEvent, DeadLetterTopic } from "./contracts/dead-letter-topic.ts";
 export { statedLimits, withLimitsOf } from "./contracts/durable-topic.ts";
 export type { DurableTopic, ResolvedDurableTopic } from "./contracts/durable-topic.ts";
 export { state } from "./contracts/state.ts";

@@ -1,5 +1,6 @@
 import { z } from "zod";
 import { toMs, type Duration } from "../base/duration.ts";
+import { checkDeadLetterTopic } from "./dead-letter-topic.ts";
 import { assertParts } from "./declaration.ts";
 import { protectionIn, stronger, type Protected } from "./protection.ts";
 import { MeshError } from "../base/errors.ts";
@@ -150,6 +151,8 @@ export function agent(name: string, spec: AgentSpec<Record<string, Capability | 
   let { protection } = protectionIn(`Agent ${name}`, spec);
   for (const { on } of Object.values(capabilities))
     if (on?.topic.protection) protection = stronger(protection ?? "none", on.topic.protection);
+  for (const [key, capability] of Object.entries(capabilities))
+    checkDeadLetterTopic(`${name}.${key}`, capability, protection);
   return {
     kind: "agent",
     name,

@@ -1,6 +1,7 @@
 import { MAX_DEATHS } from "../resilience/deaths.ts";
 import { toMs, type Duration } from "../base/duration.ts";
 import type { ResolvedRetry } from "../resilience/retry.ts";
+import type { DeadLetterTopic } from "./dead-letter-topic.ts";
 import { asserterFor } from "./declaration.ts";
 import { resolveFlow, type Flow, type ResolvedFlow } from "./flow.ts";
 
@@ -49,6 +50,8 @@ export interface Durability {
   readonly flow?: Flow;
   /** How often a task whose instance keeps dying is delivered before it is given up. Default 10. */
   readonly deliveries?: number;
+  /** A topic made by `deadLetterTopic()`. It gets one event each time that a task fails for good. */
+  readonly deadLetterTopic?: DeadLetterTopic;
 }
 
 /** A {@link Durability} with its defaults filled in. */
@@ -59,6 +62,7 @@ export interface ResolvedDurability {
   /** `Infinity` means no limit. */
   readonly tenantConcurrency: number;
   readonly flow?: ResolvedFlow;
+  readonly deadLetterTopic?: DeadLetterTopic;
 }
 
 /** The tenant of a task that names no tenant. */
@@ -98,7 +102,18 @@ export function resolveDurability(durable: true | Durability): ResolvedDurabilit
       (Number.isInteger(tenantConcurrency) && tenantConcurrency >= 1),
     "tenantConcurrency must be 1 or more",
   );
-  const resolved = { retry: resolveRetry(retry), ackWaitMs, deliveries, tenantConcurrency };
+  const { deadLetterTopic } = options;
+  assert(
+    deadLetterTopic === undefined || deadLetterTopic?.reportsDeadLetters,
+    "deadLetterTopic takes a topic made by deadLetterTopic()",
+  );
+  const resolved = {
+    retry: resolveRetry(retry),
+    ackWaitMs,
+    deliveries,
+    tenantConcurrency,
+    ...(deadLetterTopic && { deadLetterTopic }),
+  };
   if (options.flow === undefined) return resolved;
   assert(tenantConcurrency === Infinity, "give flow or tenantConcurrency, not both");
   return { ...resolved, flow: resolveFlow(options.flow) };

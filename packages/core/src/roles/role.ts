@@ -3,6 +3,7 @@ import { didYouMean } from "../base/closest.ts";
 import { quote } from "../base/errors.ts";
 import { isToken, token } from "../base/token.ts";
 import type { Agent } from "../contracts/agent.ts";
+import { deadLetterTopicsOf } from "../contracts/dead-letter-topic.ts";
 import { assertParts } from "../contracts/declaration.ts";
 import type { Entity } from "../contracts/entity.ts";
 import type { Journal } from "../contracts/journal.ts";
@@ -53,7 +54,7 @@ type Writable = Journal | State | BucketReference | "workspaces";
 /** The options of `role()`. The broker refuses everything that is not listed. */
 export interface RoleSpec {
   readonly description?: string;
-  /** The agents, entities, graphs and assistants that the role may host. Includes listeners' topics and what an assistant uses. */
+  /** The agents, entities, graphs and assistants that the role may host. Includes the topics that capabilities name, and what an assistant uses. */
   readonly hosts?: readonly Hostable[];
   readonly calls?: readonly (Agent | Only<Agent>)[];
   /** The agents whose tasks the role may submit, list and cancel, and whose results it may read. */
@@ -143,6 +144,7 @@ export function role(name: string, spec: RoleSpec): Role {
   }
   for (const grant of grants) if (mayReplay(grant, spec)) Object.assign(grant, { replays: true });
   grants.push(...(spec.hosts ?? []).flatMap(listenerGrants), ...modelGrants(of, models));
+  grants.push(...(spec.hosts ?? []).flatMap(deadLetterGrants));
   if (typeof strict !== "boolean") throw invalid(`${of}: strict is true or false.`);
   const all = strict ? strictly(of, grants) : grants;
   const distinct = new Set(all.map((grant) => JSON.stringify(grant)));
@@ -171,6 +173,13 @@ function listenerGrants(hosted: Hostable): Grant[] {
         ]
       : [],
   );
+}
+
+/** The rights to the topics on which a hosted agent reports its dead letters. */
+function deadLetterGrants(hosted: Hostable): Grant[] {
+  if ((hosted as Agent).kind !== "agent") return [];
+  const topics = deadLetterTopicsOf((hosted as Agent).capabilities);
+  return topics.map((one) => Object.assign({ right: "publishes" as const }, resourceOf(one)!));
 }
 
 /** True if a grant reads an agent, and the role also subscribes to a topic that it listens to. */

@@ -1,3 +1,4 @@
+import type { ResolvedDurability } from "@plexus/core";
 import type { TaskMetrics } from "../../base/metrics/metrics.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import type { Delivery } from "../../transport/pulling/delivery.ts";
@@ -16,6 +17,7 @@ export interface EndingOwner {
   readonly runs: { readonly size: number };
   readonly work: Work;
   metrics(capability: string): TaskMetrics;
+  served(capability: string): { durability: ResolvedDurability } | undefined;
 }
 
 /** The parts of an execution that `TaskOutcome` uses. */

@@ -36,6 +36,7 @@ import { unlessConflict } from "../../base/expected-errors.ts";
 import { keptHeaders, resultHeaders } from "./ending-headers.ts";
 import type { EndingRun } from "./ending-run.ts";
 import { historyWith, queueAttempt } from "./later-attempt.ts";
+import { publishLetterEvent } from "./letter-event.ts";
 
 const MAX_TEXT = 300;
 const ONE_ATTEMPT = resolveRetry({ attempts: 1 });
@@ -116,7 +117,7 @@ export class TaskOutcome {
     else await this.#run.ownership.leaveQueued(following);
   }
 
-  /** Ends a task that has failed for good: stores the dead letter, then records the failure as the result. */
+  /** Ends a task that has failed for good: stores the dead letter, its event, and then the result. */
   async giveUp(error: MeshError): Promise<void> {
     const { services, agent } = this.#run.owner;
     const { delivered, address } = this.#run;
@@ -126,6 +127,7 @@ export class TaskOutcome {
     const write = () => storeLetter(this.#run, unpooled(delivered.subject), error, history, kept);
     await unlessConflict(this.#run.record(services.store.dead, write));
     services.runtime.metrics.deadLetters.with({ agent, capability, reason: error.code }).value++;
+    await publishLetterEvent(this.#run, error);
     await this.record({ error });
   }
 

@@ -2,7 +2,9 @@ import {
   KINDS,
   agent as makeContract,
   canceledError,
+  deadLetterTopicsOf,
   encodePayload,
+  needing,
   type Agent,
   type Capability,
   type Duration,
@@ -134,6 +136,10 @@ export class Tasks {
 
   /** Starts executing the tasks of a hosted agent. */
   async work(host: TaskHost): Promise<NonNullable<HostedAgent["tasks"]>> {
+    for (const topic of deadLetterTopicsOf(host.contract.capabilities)) {
+      const refused = needing({ right: "publishes", kind: "topic", name: topic.name });
+      await this.#runtime.emitted.open(topic).catch(refused);
+    }
     const worker = new TaskWorker(this.services, host, this.#submitter.cancellation);
     await worker.open();
     this.#workers.add(worker);

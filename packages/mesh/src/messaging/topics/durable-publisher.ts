@@ -61,6 +61,11 @@ export class DurablePublisher {
     this.#published = runtime.metrics.published.with({ topic: topic.name });
   }
 
+  /** Makes sure that the topic's stream exists. */
+  open(): Promise<void> {
+    return this.#services.retryUntilDecided(() => this.#store.open(this.#topic));
+  }
+
   publish(value: unknown, options: PublishOptions = {}): Promise<void> {
     try {
       this.#store.assertPartitions(this.#topic);
@@ -134,7 +139,7 @@ export class DurablePublisher {
     since: number,
   ): Promise<ReadonlyMap<string, number> | undefined> {
     const [services, topic] = [this.#services, this.#topic];
-    await services.retryUntilDecided(() => this.#store.open(topic));
+    await this.open();
     // The other half of the window is left for the retries of the write.
     const isRecent = Date.now() - since < this.#store.dedupeMs(topic) / 2;
     if (isRecent && this.#store.remembersIds(topic)) return undefined;

@@ -34,6 +34,10 @@ export class EmittedEventPublisher implements EmittedEvents {
     this.#publisher = publisher;
   }
 
+  open(topic: Topic): Promise<void> {
+    return this.#publisher(topic).open();
+  }
+
   prepare(topic: Topic, value: unknown, options: EmitOptions = {}): EmittedEvent {
     assertEmittable(topic, options);
     const { schema: _schema, key: _key, ...plain } = topic;
