@@ -85,21 +85,15 @@ export async function storedRecords(services: TaskServices, id: string, most: nu
     });
 }
 
-/** Reads a task's first records in the stream of effects. */
+/**
+ * Reads a task's first records in the stream of effects. It lists their subjects first, because the
+ * broker answers a read by wildcard by scanning the records of all other tasks.
+ */
 export async function storedEffects(services: TaskServices, id: string, most: number) {
   const { js, store, runtime } = services;
-  const all = runtime.subjects.effect(id, "*");
-  const stored: StoredMessage[] = [];
-  while (stored.length < most) {
-    const from = (stored.at(-1)?.sequence ?? 0) + 1;
-    const page = await js.page(
-      store.effects,
-      all,
-      from,
-      Math.min(MAX_EFFECTS, most - stored.length),
-    );
-    if (page.length === 0) break;
-    stored.push(...page);
-  }
-  return inWrittenOrder(stored);
+  const subjects = await js.subjects(store.effects, runtime.subjects.effect(id, "*"));
+  let stored: StoredMessage[] = [];
+  for await (const page of js.lastPages(store.effects, subjects))
+    stored = inWrittenOrder([...stored, ...page]).slice(0, most);
+  return stored;
 }
