@@ -7,7 +7,7 @@ import { useMeshes } from "../support/mesh.ts";
 const meshes = useMeshes();
 const KEEP_MS = 16_000;
 const durable = { keep: KEEP_MS };
-// The padding keeps the events out of the dispatcher's cache, where they would outlive the topic.
+// Without the padding, the events would outlive the topic in the dispatcher's cache.
 const schema = z.object({ site: z.string(), page: z.number(), padding: z.string() });
 type Page = z.infer<typeof schema>;
 const page = (site: string, n: number): Page => ({ site, page: n, padding: "x".repeat(5_000) });

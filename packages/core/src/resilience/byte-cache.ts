@@ -43,6 +43,11 @@ export class ByteCache<K, V> {
     return account;
   }
 
+  /** The bytes of all values, as they were stated. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
   get(key: K): V | undefined {
     return this.#entries.get(key)?.value;
   }

@@ -11,7 +11,7 @@ import type { Outgoing } from "../../transport/jetstream/jetstream.ts";
 import { sharedInfo } from "../../transport/jetstream/shared-info.ts";
 import { taskId } from "../tasks/negative-ack.ts";
 import { announceQueued } from "../tasks/open-lane.ts";
-import { EventReader, FETCHES_AT_ONCE } from "./event-reader.ts";
+import { EventReader } from "./event-reader.ts";
 import { EventTasks, type Group } from "./event-tasks.ts";
 import { Groups } from "./groups.ts";
 import type { PositionLog } from "./position-log.ts";
@@ -269,7 +269,7 @@ export class Dispatcher {
     // Keep one task going even if others fill the listeners' half of a sized queue.
     if (started <= this.#driver.machine.parked) room = Math.max(room, 1);
     while (due.length > 0 && room > 0) {
-      const some = due.splice(0, FETCHES_AT_ONCE);
+      const some = due.splice(0, this.#reader.fetchesAtOnce);
       const found = await Promise.all(
         some.map((key) => this.#reader.fetch(keys.get(key)!.events[0]!)),
       );

@@ -10,9 +10,12 @@ import {
 import { lacksField, warnOfDropped } from "../../base/dropped-fields.ts";
 import { ifReadable } from "../../base/expected-errors.ts";
 import type { HandledEvent } from "../../messaging/calls/listener-context.ts";
+import { ifAllowed } from "../../messaging/topics/if-allowed.ts";
 import { keyInSubject, keyOfEvent, readStored } from "../../messaging/topics/read-stored.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
 import type { Kept } from "../../transport/connection/guard.ts";
+import type { StreamInfo } from "../../transport/jetstream/broker-api.ts";
+import { sharedInfo } from "../../transport/jetstream/shared-info.ts";
 import { contentOf, inputOwner } from "../tasks/large-values.ts";
 import { UNREADABLE } from "../tasks/message.ts";
 import { hashKey } from "./position.ts";
@@ -39,9 +42,10 @@ export interface ReadEvent {
 
 export const MAX_TEXT = 255; // limits the texts in a task's headers
 export const FETCHES_AT_ONCE = 32;
+const FETCH_BYTES = 512 * 1024; // limits the fetches at once of large events
 const CACHE_BYTES = 32 * 1024 * 1024;
 const EVENT_BYTES = 1_280; // the memory that a decoded event takes besides its data
-const MAX_CACHED_BYTES = 4_096; // a larger event is read from the topic again when its turn comes
+const LARGE_BYTES = 4_096; // a larger event is taken from the cache only if its topic still has it
 
 /** True for the key of an event that does not parse. Such an event has a key of its own, so it neither waits nor holds anything up. */
 export function isMalformed(key: number): boolean {
@@ -51,6 +55,11 @@ export function isMalformed(key: number): boolean {
 /** The id that an event was published with, if it is known. */
 export function idOf(message: Kept, envelope: Envelope | undefined): string {
   return (message.header("Nats-Msg-Id") || (envelope?.id ?? "")).slice(0, MAX_TEXT);
+}
+
+/** True if a stream certainly still has the message at a sequence. */
+function keeps(state: StreamInfo["state"], sequence: number): boolean {
+  return !state.num_deleted && state.first_seq <= sequence && sequence <= state.last_seq;
 }
 
 /** A class, because V8 makes an object literal with a getter slow to create and to collect. */
@@ -83,16 +92,29 @@ export class EventReader {
   lostAfter: number | undefined;
   readonly #subscription: ListenerSubscription;
   readonly #cache = new ByteCache<number, ReadEvent>({ maxBytes: CACHE_BYTES });
+  /** The size of the last decoded event, which serves as an estimate for the next ones. */
+  #lastBytes = 0;
 
   constructor(subscription: ListenerSubscription) {
     this.#subscription = subscription;
   }
 
+  /** How many events to fetch together. More would be fetched before a batch has room for them. */
+  get fetchesAtOnce(): number {
+    return Math.min(FETCHES_AT_ONCE, Math.ceil(FETCH_BYTES / this.#lastBytes));
+  }
+
+  /** Caches a new event. A large one must not evict older events, whose turns come first. */
   remember(event: ReadEvent): void {
     const { sequence, data } = event.message;
-    if (data.length > MAX_CACHED_BYTES) return;
+    const bytes = this.#bytesOf(event);
+    if (data.length <= LARGE_BYTES || this.#cache.bytes + bytes <= CACHE_BYTES)
+      this.#cache.set(sequence, event, bytes);
+  }
+
+  #bytesOf({ message }: ReadEvent): number {
     const copies = this.#subscription.on.topic.subject === undefined ? 1 : 2; // JSON is encoded anew
-    this.#cache.set(sequence, event, EVENT_BYTES + copies * data.length);
+    return EVENT_BYTES + copies * message.data.length;
   }
 
   forget(sequence: number): void {
@@ -102,11 +124,18 @@ export class EventReader {
   /** Returns an event. If the topic has deleted it, returns the lowest later sequence that the topic may still have. */
   async fetch(sequence: number): Promise<ReadEvent | number> {
     const cached = this.#cache.get(sequence);
-    if (cached) return cached;
+    if (cached && cached.message.data.length <= LARGE_BYTES) return cached;
     const { topics, on } = this.#subscription;
     const { stream, subject } = topics.store.source(on.topic);
-    const found = await topics.js.next(stream, subject, sequence);
-    if (found) return found.sequence === sequence ? this.decode(found) : found.sequence;
+    if (cached && keeps((await sharedInfo(topics.js, stream)).state, sequence)) return cached;
+    const direct = this.#lastBytes > LARGE_BYTES ? await this.#direct(sequence) : undefined;
+    const found = direct ?? (await topics.js.next(stream, subject, sequence));
+    if (found?.sequence === sequence) {
+      const event = this.decode(found);
+      this.#cache.set(sequence, event, this.#bytesOf(event)); // it may have to wait for a later batch
+      return event;
+    }
+    if (found) return found.sequence;
     // A new leader may not have applied the event yet, so ask again once it has reached the sequence.
     const { first_seq: first, last_seq: last } = (await topics.js.info(stream)).state;
     if (this.lostAfter !== undefined) return sequence + 1;
@@ -115,10 +144,18 @@ export class EventReader {
     throw new MeshError("NOT_CONNECTED", `Stream ${stream} has not reached event ${sequence}.`);
   }
 
+  /** Reads an event from any replica, if it can. The leader's answer is a third larger, as base64. */
+  #direct(sequence: number): Promise<Kept | undefined> {
+    const { topics, on } = this.#subscription;
+    const { stream, subject } = topics.store.source(on.topic);
+    const read = () => topics.js.at(stream, subject, sequence);
+    return ifAllowed(topics, `DIRECT.GET.${stream}`, read).catch(() => undefined);
+  }
+
   /** Yields events in order, until one of them is deleted. */
   async *each(sequences: readonly number[]): AsyncGenerator<ReadEvent> {
-    for (let at = 0; at < sequences.length; at += FETCHES_AT_ONCE) {
-      const some = sequences.slice(at, at + FETCHES_AT_ONCE);
+    for (const left = [...sequences]; left.length > 0;) {
+      const some = left.splice(0, this.fetchesAtOnce);
       for (const found of await Promise.all(some.map((one) => this.fetch(one)))) {
         if (typeof found === "number") return;
         yield found;
@@ -173,6 +210,7 @@ export class EventReader {
     const { topic } = this.#subscription.on;
     const { subject, sequence, storedAt } = received;
     const data = copyFrame(received.data);
+    this.#lastBytes = data.length;
     const stored = { subject, sequence, storedAt, data, header: received.header.bind(received) };
     let envelope: Envelope | undefined;
     let key, problem;

@@ -1,6 +1,6 @@
 import { setImmediate as turn } from "node:timers/promises";
 import type { StreamInfo } from "@nats-io/jetstream";
-import { isMeshError, MeshError, STORAGE_FULL } from "@plexus/core";
+import { isMeshError, MeshError, STORAGE_FULL, subjectMatches } from "@plexus/core";
 import { brokerTime } from "./broker-time.ts";
 import { CONFIRM_MS, probeSubject, withExpectation, type Expectation } from "./conditions.ts";
 import { NOT_FOUND, collectBatch, type Batch } from "./direct-reads.ts";
@@ -215,12 +215,12 @@ export class JetStream {
     return next ? [next] : batch;
   }
 
-  /** The message at a sequence, from any replica. Undefined if that replica has none there on this subject. */
+  /** The message at a sequence, from any replica. Undefined if that replica has none there on this subject, wildcards allowed. */
   async at(stream: string, subject: string, sequence: number): Promise<StoredMessage | undefined> {
     const replica = (): Promise<StoredMessage | undefined> => this.#at(stream, sequence);
     const leader = (): Promise<StoredMessage | undefined> => this.#get(stream, { seq: sequence });
     const found = await (this.#link.clustered ? this.#replicas.read(replica, leader) : replica());
-    return found?.subject === subject ? this.#one(subject, found) : undefined;
+    return found && subjectMatches(subject, found.subject) ? this.#one(subject, found) : undefined;
   }
 
   /** The last messages on a few subjects, wildcards allowed, as one of the stream's replicas knows them at one moment. */
