@@ -33,6 +33,15 @@ export class Incoming implements RawMessage {
 }
 
 /**
+ * A header's first value. It looks into the client's map, because the client's `get` copies and
+ * filters all names, and the execution of a task asks for dozens of headers.
+ */
+export function firstValue(headers: Headers, name: string): string | undefined {
+  const { headers: values } = headers as { headers?: Map<string, string[]> };
+  return values instanceof Map ? values.get(name)?.[0] : headers.get(name);
+}
+
+/**
  * Headers for a publish. Throws for a name or value that is not allowed. The client only calls
  * their `encode`, and its own class searches all earlier names for each new one.
  */

@@ -1,4 +1,5 @@
 import type { Headers, RawMessage } from "../connection/link.ts";
+import { firstValue } from "../connection/messages.ts";
 
 export const ACK = Buffer.from("+ACK");
 export const WORKING = Buffer.from("+WPI");
@@ -57,7 +58,8 @@ export class Delivery {
   }
 
   header(name: string, match?: "insensitive"): string | undefined {
-    return this.#message.headers?.get(name, match) || undefined;
+    const { headers } = this.#message;
+    return (headers && (match ? headers.get(name, match) : firstValue(headers, name))) || undefined;
   }
 
   get headers(): Headers | undefined {
