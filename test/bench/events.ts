@@ -1,4 +1,5 @@
 import { pickPort } from "@plexus/testing";
+import { RELEASES, buildReleases, releasedBuild } from "../upgrade/released-build.ts";
 import type { BrokerSetup } from "./brokers.ts";
 import { now, sleep } from "./clock.ts";
 import { startRestate } from "./durable/restate-server.ts";
@@ -149,13 +150,41 @@ function brokers(contender: Contender): BrokerSetup {
   return { flushed: true, ...(disk && canDelayFlushes() && disk) };
 }
 
-async function sample(contender: Contender, site: Site): Promise<Measurement[]> {
+type Turn = `${"today" | "previous"}, ${"quick" | "chain"}`;
+
+/** Today's listeners and those of the latest release, in turns. */
+export const previous: Bench<Turn> = {
+  contenders: ["today, quick", "previous, quick", "today, chain", "previous, chain"],
+  legend: { "previous, quick": "the last release in test/upgrade/released-build.ts" },
+  rounds: { full: 5, quick: 1 },
+  bars: (["quick", "chain"] as const).flatMap((work) => {
+    const toPrevious = (name: string): Figure<Turn> => ({
+      name: `${work}: ${name} ÷ the previous release`,
+      of: (value) => value(`today, ${work}`, name) / value(`previous, ${work}`, name),
+    });
+    return [{ ...toPrevious(RATE), is: "at least" as const, bar: 0.97 }, toPrevious(CPU)];
+  }),
+  brokers: () => ({ flushed: true }),
+  sample(turn, site) {
+    const contender = turn.endsWith("quick") ? "plexus, quick" : "plexus, chain";
+    return sample(contender, site, turn.startsWith("previous") ? latestRelease() : undefined);
+  },
+};
+
+function latestRelease(): string {
+  const commit = RELEASES.at(-1)!;
+  buildReleases([commit]);
+  return releasedBuild(commit);
+}
+
+/** @param release the folder of a released build, on which the processes then run */
+async function sample(contender: Contender, site: Site, release?: string): Promise<Measurement[]> {
   const [engine, whole, disk]: Setup = SETUPS[contender];
   if (disk && !canDelayFlushes()) throw new Error("a slow disk needs a working strace");
   const work = site.quick ? (SHORTER.get(whole) ?? whole) : whole;
   await using stack = new AsyncDisposableStack();
   const env = { RESTATE_LOGGING: "ERROR" };
-  const start = () => stack.use(Remote.start<Events>("events", { env }));
+  const start = () => stack.use(Remote.start<Events>("events", { env, release }));
   const [publisher, hosts] = [start(), Array.from({ length: work.hosts }, start)];
   let { servers, brokerPids: serverPids } = site;
   if (engine === "restate") {

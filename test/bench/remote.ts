@@ -14,6 +14,8 @@ export type Answer = { readonly value: unknown } | { readonly error: string };
 
 interface Setup {
   readonly env?: Readonly<Record<string, string>>;
+  /** The folder of a released build, whose packages the process imports in place of today's. */
+  readonly release?: string | undefined;
 }
 
 /** No single command takes longer than a 30 s load with its warm-up and drain. */
@@ -27,11 +29,12 @@ export class Remote<C extends Commands> implements AsyncDisposable {
   readonly #role: string;
   readonly #process: TestProcess;
 
-  private constructor(role: string, { env }: Setup) {
+  private constructor(role: string, { env, release }: Setup) {
     this.#role = role;
     const script = join(import.meta.dirname, "roles", `${role}.ts`);
-    this.#process = startProcess([process.execPath, script], {
-      env: { ...process.env, ...env },
+    const hooks = release ? ["--import", import.meta.resolve("./use-release.ts")] : [];
+    this.#process = startProcess([process.execPath, ...hooks, script], {
+      env: { ...process.env, ...env, ...(release && { BENCH_RELEASE: release }) },
       stderr: process.stderr.fd,
       ipc: true,
     });
