@@ -49,7 +49,12 @@ const brokerless = withoutBroker(import.meta.dirname, all);
 const waiting = waitingOf(import.meta.dirname, all);
 const campaigns = sized(Object.keys(CAMPAIGNS), []);
 const elsewhere = [...brokerless, ...waiting, ...campaigns, "**/node_modules/**"]; // the benches install their peers in test/
-const setupFiles = ["test/support/seed.ts", "test/suite/undo.ts", "test/suite/build-releases.ts"];
+const setupFiles = [
+  "test/support/seed.ts",
+  "test/suite/undo.ts",
+  "test/suite/print-log.ts",
+  "test/suite/build-releases.ts",
+];
 
 /**
  * The phases of a run, in their order. Each has as many workers as keep two cores busy without starving the tests that measure time.

@@ -12,7 +12,7 @@ import { join, relative } from "node:path";
 import { stripVTControlCharacters } from "node:util";
 import { Interrupted, dieWithParent, root, run } from "./child.mjs";
 import { provideHelm, provideLlama, providePostgres, providePython } from "./conda.mjs";
-import { prepare } from "./prepare.mjs";
+import { prepare, prepareSources } from "./prepare.mjs";
 import { say, seconds } from "./say.mjs";
 import { planSystem } from "./system.mjs";
 
@@ -47,7 +47,7 @@ export async function test(given) {
     mayRun("recipes") && (await providePython()),
   ];
   const wanted = args.length === 0 ? checks : [];
-  const prepared = prepare();
+  const prepared = args.length === 0 ? prepare() : prepareFor(args);
   const [{ node, env }, types, lacks] = await Promise.all([
     prepared,
     prepared.then((tools) => pass(wanted.slice(0, 1), tools.env)),
@@ -64,6 +64,19 @@ export async function test(given) {
   for (const note of [...system.skipped, ...lacks.filter(Boolean)]) say(note);
   if (isQuick) console.log("This was the quick run. `npm test -- --all` runs every test.");
   return summary(types, others, tests);
+}
+
+/** Builds only if these arguments of vitest may choose a test that starts a process. */
+async function prepareFor(args) {
+  const tools = await prepareSources();
+  // In a process of its own, because this one may be too old a Node for TypeScript.
+  const script = `
+    import { choosesOnlyUnits } from "./test/suite/without-broker.ts";
+    process.exitCode = choosesOnlyUnits(".", ${JSON.stringify(args)}) ? 0 : 1;`;
+  const asked = [...dieWithParent, "--input-type=module", "--eval", script];
+  const { code } = await run(tools.node, asked, { cwd: root, env: tools.env });
+  if (code > 128) throw new Interrupted(code);
+  return code === 0 ? tools : prepare();
 }
 
 /**

@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { withoutBroker } from "./without-broker.ts";
+import { choosesOnlyUnits, withoutBroker } from "./without-broker.ts";
 
 const KIT = {
   "node_modules/@plexus/testing/src/index.ts":
@@ -14,13 +14,17 @@ const KIT = {
 };
 
 function selected(files: Record<string, string>): string[] {
+  return withoutBroker(treeOf(files), ["**/*.test.ts"]);
+}
+
+function treeOf(files: Record<string, string>): string {
   const root = mkdtempSync(join(tmpdir(), "plexus-select-"));
   onTestFinished(() => rmSync(root, { recursive: true }));
   for (const [name, text] of Object.entries({ ...KIT, ...files })) {
     mkdirSync(dirname(join(root, name)), { recursive: true });
     writeFileSync(join(root, name), text);
   }
-  return withoutBroker(root, ["**/*.test.ts"]);
+  return root;
 }
 
 test("a test that can start a process is left out, however indirectly it imports the means", () => {
@@ -46,4 +50,21 @@ test("imports of types, cycles and the tests of installed packages do not count"
       "node_modules/peer/own.test.ts": "",
     }),
   ).toEqual(["typed.test.ts"]);
+});
+
+test.each([
+  [["test/units/pure.test.ts"], true],
+  [["./test/units/pure.test.ts:7", "-t", "a name"], true],
+  [["units"], true],
+  [["test"], false],
+  [["units", "Command"], false],
+  [["-t", "pure"], false],
+  [["missing"], false],
+  [[], false],
+])("the arguments %j choose only units: %s", (args, expected) => {
+  const root = treeOf({
+    "test/units/pure.test.ts": "",
+    "test/command.test.ts": 'import { spawn } from "node:child_process";',
+  });
+  expect(choosesOnlyUnits(root, args)).toBe(expected);
 });

@@ -1,6 +1,6 @@
 // Which tests `npm run check` runs. The rule reads imports, so a new test needs no entry anywhere.
 import { existsSync, globSync, readFileSync, realpathSync } from "node:fs";
-import { dirname, join, resolve } from "node:path";
+import { dirname, join, relative, resolve } from "node:path";
 
 const IMPORT =
   /^(?:import|export)\s(?!type\s)(?:([^;"]*?)\sfrom\s)?"([^"]+)"|\bimport\("([^"]+)"\)/gm;
@@ -31,6 +31,21 @@ export function withoutBroker(root: string, patterns: readonly string[]): string
   return globSync([...patterns], { cwd: root, exclude: ["**/node_modules"] })
     .filter((test) => !startsProcesses(join(root, test)))
     .toSorted();
+}
+
+/**
+ * True if these arguments of vitest certainly choose only tests that cannot start a process.
+ * The value of an option counts as a further filter, which can only add files.
+ */
+export function choosesOnlyUnits(root: string, args: readonly string[]): boolean {
+  const all = globSync("{packages,test}/**/*.test.ts", { cwd: root, exclude: ["**/node_modules"] });
+  const filesOf = (arg: string): string[] => {
+    const part = relative(root, resolve(root, arg.replace(/:\d+$/, ""))).toLowerCase();
+    return all.filter((file) => file.toLowerCase().includes(part));
+  };
+  if (args.length === 0 || filesOf(args[0]!).length === 0) return false;
+  const chosen = new Set(args.flatMap(filesOf));
+  return withoutBroker(resolve(root), [...chosen]).length === chosen.size;
 }
 
 /** The paths of the repository's files that `file` imports, and the names of other modules. */

@@ -3,15 +3,10 @@ import { connect, type ConnectOptions, type Logger, type Mesh } from "@plexus/me
 import { startBroker, type Broker, type BrokerOptions } from "@plexus/testing";
 import { connect as connectNats, type NatsConnection } from "@nats-io/transport-node";
 import { afterAll, afterEach, beforeAll, beforeEach } from "vitest";
+import { keptLogger } from "./test-log.ts";
 
-/** A logger that says nothing. */
-export const silent: Logger = {
-  debug: () => undefined,
-  info: () => undefined,
-  warn: () => undefined,
-  error: () => undefined,
-  child: () => silent,
-};
+/** A logger that says nothing unless the test fails. */
+export const silent: Logger = keptLogger("mesh");
 
 /** One broker for a test file, a mesh name of its own for each test, and connections that end with the test. */
 export interface TestMeshes {
@@ -28,6 +23,7 @@ export interface TestMeshes {
 export function useMeshes(options: BrokerOptions = {}): TestMeshes {
   let broker: Broker;
   let name = "";
+  let joined = 0;
   let closers: (() => Promise<unknown>)[] = [];
 
   beforeAll(async () => {
@@ -35,6 +31,7 @@ export function useMeshes(options: BrokerOptions = {}): TestMeshes {
   });
   beforeEach(() => {
     name = meshName();
+    joined = 0;
   });
   afterEach(async () => {
     const closing = closers;
@@ -57,7 +54,7 @@ export function useMeshes(options: BrokerOptions = {}): TestMeshes {
         servers: broker.url,
         mesh: name,
         http: false,
-        log: silent,
+        log: keptLogger(`mesh ${++joined}`),
         ...own,
       });
       closers.push(() => mesh.close());

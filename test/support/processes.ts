@@ -3,6 +3,7 @@ import type { ChildProcess } from "node:child_process";
 import { once } from "node:events";
 import type { Writable } from "node:stream";
 import { processHandle, spawnGuarded, type NodeProcess, type RunningProcess } from "@plexus/local";
+import { keepLine } from "./test-log.ts";
 
 /** The start of a command that runs a script on the sources of the packages. */
 export const NODE_ON_SOURCES = [process.execPath, "--conditions=plexus-source"];
@@ -79,6 +80,9 @@ export function watchProcess(name: string, running: RunningProcess): WatchedProc
     stream?.setEncoding("utf8").on("data", (text: string) => (output[which] += text));
     if (stream) await new Promise((resolve) => stream.once("close", resolve));
   });
+  running.child.stderr?.on("data", (text: string) =>
+    keepLine("stderr", `process ${running.child.pid}`, text),
+  );
   const result = Promise.all([handle.exited, ...closed]).then(([{ code }]) => ({
     code,
     ...output,
