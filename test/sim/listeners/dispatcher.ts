@@ -1,86 +1,92 @@
 import assert from "node:assert/strict";
-import { eventTaskId } from "../../../packages/mesh/src/base/event-task-id.ts";
+import { setImmediate } from "node:timers/promises";
+import { taskIdOf } from "../../../packages/mesh/src/durable/listeners/event-tasks.ts";
 import {
   Position,
   spanOf,
   type Change,
 } from "../../../packages/mesh/src/durable/listeners/position.ts";
-import { TaskMachine } from "../../../packages/mesh/src/durable/listeners/task-machine.ts";
+import type { Retries } from "../../../packages/mesh/src/durable/listeners/retries.ts";
+import { TaskDriver } from "../../../packages/mesh/src/durable/listeners/task-driver.ts";
 import type {
-  Finding,
-  Move,
-  Read,
+  Retry,
   TaskInput,
 } from "../../../packages/mesh/src/durable/listeners/task-protocol.ts";
+import { Broker, type Queued } from "./broker.ts";
 import type { Message, Queue } from "./queue.ts";
 import type { Referee } from "./referee.ts";
 
-const idOf = (epoch: string, sequence: number) => eventTaskId(`${epoch} ${sequence}`);
+const origin = { stream: "s", subject: "s.*", filtered: false };
+/** The first entry of a position's log. */
+export const BEGIN: Change = ["begin", { ...origin, epoch: "0", read: 0, readAt: 0, expired: 0 }];
 
-/** The product's machine and position, with requests that the schedule delays or fails. */
+/** The product's driver, machine and position, with requests that the schedule delays or fails. */
 export class Dispatcher {
   readonly position: Position;
-  readonly machine: TaskMachine;
-  /** The reads on their way to the broker, and the answers on their way back. */
-  readonly reads = new Set<Read>();
-  readonly answers = new Set<TaskInput>();
+  readonly broker: Broker;
+  readonly driver: TaskDriver;
+  /** The inputs that the driver has given to the machine. */
   readonly inputs: TaskInput[] = [];
   readonly #log: Change[];
   readonly #queue: Queue;
   readonly #referee: Referee;
-  readonly #findings: Finding[] = [];
   #aside: Message[] = [];
+  #isMoving = false;
 
   constructor(log: Change[], queue: Queue, referee: Referee, waitsForLetters: boolean) {
     this.#log = log;
     this.#queue = queue;
     this.#referee = referee;
     this.position = Position.of(log)!;
-    this.machine = new TaskMachine(this.position, { waitsForLetters, idOf });
+    const broker = (this.broker = new Broker(queue, waitsForLetters));
+    broker.onList = () => (this.#aside = queue.open.filter(({ place }) => place === "aside"));
+    const retries: Pick<Retries, "read" | "release"> = {
+      read: async (queued) => {
+        const { message } = queued as Queued;
+        return message.hasTurn ? undefined : broker.request("key", () => retryOf(message));
+      },
+      release: (id, cancels) => broker.request(`release ${id}`, () => this.#release(id, cancels)),
+    };
+    this.driver = new TaskDriver(broker.subscription, this.position, retries as Retries, () => {});
+    this.#watchInputs();
     for (const change of this.position.skipping()) this.#apply(change);
   }
 
-  /** One step, which reads up to `count` events and makes groups of up to `most`. */
-  step(now: number, count: number, most: number, movesFail = false): void {
-    if (this.inputs.some((one) => one.type === "swept" && one.isWhole))
-      this.#referee.swept = this.#aside;
-    const { changes, moves, reads } = this.machine.handle(this.inputs.splice(0), now);
-    this.#log.push(...changes);
+  /**
+   * One step, which reads up to `count` events and makes groups of up to `most`. As in the product,
+   * none begins before the moves of the previous one have ended.
+   */
+  async step(count: number, most: number): Promise<void> {
+    if (this.#isMoving) return;
+    const step = this.driver.step();
+    this.#log.push(...step.changes);
     const { read } = this.position.progress;
     for (const key of this.#referee.topic.slice(read, read + count)) this.#read(key);
-    if (this.machine.mayStart) for (const key of this.position.ready) this.#start(key, most);
-    if (!movesFail) for (const move of moves) this.#move(move);
-    for (const one of reads) this.reads.add(one);
+    if (this.driver.machine.mayStart) for (const key of this.position.ready) this.#start(key, most);
+    if (step.moves.length + step.reads.length === 0) return;
+    this.#isMoving = true;
+    // A rejection would end the product's dispatcher. Here, it keeps the keys from draining.
+    this.driver.carryOut(step).then(
+      () => (this.#isMoving = false),
+      () => undefined,
+    );
+    await setImmediate();
   }
 
-  /** The broker answers a read, or the next `count` lookups of a sweep. */
-  serve(read: Read, count: number): void {
-    const [queue, { version }, findings] = [this.#queue, read, this.#findings];
-    if (read.type === "check")
-      this.answers.add({ type: "checked", version, finding: queue.find(read.lookup) });
-    else if (read.type === "list") {
-      this.#aside = queue.open.filter(({ place }) => place === "aside");
-      const listing = queue.list(read.withLetters, read.overdue);
-      this.answers.add({ type: "listed", version, listing });
-    } else {
-      const lookups = read.lookups.slice(findings.length, findings.length + count);
-      findings.push(...lookups.map((one) => queue.find(one)));
-      if (findings.length < read.lookups.length) return;
-      this.answers.add({ type: "swept", version, findings: findings.splice(0), isWhole: true });
-    }
-    this.reads.delete(read);
+  /** Answers the requests in their order, and those that follow from them. */
+  async answerAll(): Promise<void> {
+    for (const request of this.broker.requests) await request.answer();
   }
 
-  fail(read: Read): void {
-    this.reads.delete(read);
-    if (read.type === "check") return;
-    const findings = this.#findings.splice(0);
-    this.answers.add({ type: "swept", version: read.version, findings, isWhole: false });
-  }
-
-  receive(answer: TaskInput): void {
-    this.answers.delete(answer);
-    this.inputs.push(answer);
+  #watchInputs(): void {
+    const { machine } = this.driver;
+    const handle = machine.handle.bind(machine);
+    machine.handle = (inputs, now) => {
+      this.inputs.push(...inputs);
+      if (inputs.some((one) => one.type === "swept" && one.isWhole))
+        this.#referee.swept = this.#aside;
+      return handle(inputs, now);
+    };
   }
 
   #read(key: number): void {
@@ -93,21 +99,21 @@ export class Dispatcher {
   #start(key: number, most: number): void {
     const { keys, progress } = this.position;
     const events = keys.get(key)!.events.slice(0, most);
-    const open = { id: idOf(progress.epoch, events[0]!), storedAt: 0 };
-    const task = { id: open.id, key, events, rewoundTo: Infinity };
+    const id = taskIdOf(this.broker.subscription.name, progress.epoch, events[0]!, 0);
+    const open = { id, storedAt: 0 };
+    const task = { id, key, events, rewoundTo: Infinity };
     this.#referee.started(task, this.#queue);
     this.#apply(...this.position.start(key, open, events.length));
     assert.deepEqual(spanOf(keys.get(key)!), [events[0], events.at(-1), events.length]);
-    this.machine.track(key, open);
+    this.driver.machine.track(key, open);
     this.#queue.add(task, "due", true);
   }
 
-  #move(move: Move): void {
+  #release(id: string, cancels: boolean): void {
     const queue = this.#queue;
-    if (move.type === "remove") return queue.purge(move.id, move.upTo);
-    const message = queue.open.find(({ task }) => task.id === move.id);
+    const message = queue.open.find(({ task }) => task.id === id);
     if (message?.place !== "aside") return;
-    if (move.type === "cancel") {
+    if (cancels) {
       assert.ok(message.task.events[0]! > message.task.rewoundTo, "a retry is canceled");
       return queue.end(message.task, "canceled");
     }
@@ -119,4 +125,9 @@ export class Dispatcher {
     for (const change of changes) this.position.apply(change);
     this.#log.push(...changes);
   }
+}
+
+function retryOf({ task: { id, key, events, parent }, place }: Message): Retry {
+  const task = { id, storedAt: 0 };
+  return { key, sequence: events[0]!, task, parent: parent?.id, isAside: place === "aside" };
 }

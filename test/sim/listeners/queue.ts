@@ -1,10 +1,4 @@
-import type {
-  Finding,
-  Listing,
-  Lookup,
-  News,
-  Place,
-} from "../../../packages/mesh/src/durable/listeners/task-protocol.ts";
+import type { News, Place } from "../../../packages/mesh/src/durable/listeners/task-protocol.ts";
 
 export interface Task {
   readonly id: string;
@@ -25,14 +19,20 @@ export interface Message {
   state: "new" | "delivered" | "acked";
 }
 
+export interface Letter {
+  readonly task: Task;
+  readonly sequence: number;
+}
+
 export type Result = "succeeded" | "failed" | "canceled";
 
 /** The tasks, results and dead letters at a broker, and the hosts that work on them. */
 export class Queue {
   readonly messages = new Set<Message>();
   readonly results = new Map<string, Result>();
-  /** Each dead letter, with the id that release 0.4.0 gives its correction. */
-  readonly letters = new Map<string, { readonly task: Task; readonly successor: string }>();
+  readonly letters = new Map<string, Letter>();
+  /** The copies that a retry keeps of dead letters until it has queued their tasks. */
+  readonly copies = new Map<string, Letter>();
   /** The notifications that are on their way. */
   readonly news: { readonly id: string; readonly news: News }[] = [];
   readonly #onResult: (task: Task, result: Result) => void;
@@ -88,7 +88,7 @@ export class Queue {
 
   end(task: Task, result: Result): void {
     const { id } = task;
-    if (result === "failed") this.letters.set(id, { task, successor: `old-${++this.#sequence}` });
+    if (result === "failed") this.letters.set(id, { task, sequence: ++this.#sequence });
     if (result === "canceled") this.purge(id);
     this.results.set(id, result);
     this.news.push({ id, news: result === "succeeded" ? result : "failed" });
@@ -99,37 +99,32 @@ export class Queue {
   crash(removals: number, keepsAcks: boolean): void {
     for (const one of this.messages) if (one.state === "delivered") one.state = "new";
     for (const one of this.#removed.slice(-removals)) {
+      const { id } = one.task;
+      // A broker that has stored a retry's first writes has also stored the earlier removal.
+      if (this.copies.has(id) || !(this.results.has(id) || this.last(id))) continue;
       one.state = keepsAcks ? "acked" : "new";
       this.messages.add(one);
     }
     this.#removed = [];
   }
 
-  list(withLetters: boolean, overdue: readonly string[]): Listing {
-    return {
-      queued: Array.from(this.messages, ({ task, place }) => [task.id, place]),
-      letters: new Set(withLetters ? this.letters.keys() : []),
-      results: new Set(overdue.filter((id) => this.last(id) && this.results.has(id))),
-    };
-  }
-
-  find({ id, corrections }: Lookup): Finding {
-    const message = this.last(id);
-    if (message && !this.results.has(id)) {
-      if (message.hasTurn) return { id, is: "queued" };
-      const { key, events, parent } = message.task;
-      const [task, isAside] = [{ id, storedAt: 0 }, message.place === "aside"];
-      const retry = { key, sequence: events[0]!, task, parent: parent?.id, isAside };
-      return { id, is: "retried", retry };
-    }
-    const ended = { id, leftover: message?.sequence };
-    const letter = corrections && this.letters.get(id);
-    if (letter) return { ...ended, is: "dead", successor: letter.successor };
-    const by = corrections?.find((one) => this.results.has(one) || this.last(one));
-    if (by === undefined) return { ...ended, is: "ended" };
-    const found = this.find({ id: by });
-    const key = found.is === "retried" ? found.retry.key : undefined;
-    return { ...ended, is: "corrected", by, key };
+  /**
+   * The writes with which an operator retries a dead letter, in the product's order.
+   * @param queued is called when `retry` is queued
+   */
+  retrying(letter: Letter, retry: Task, queued?: () => void): (() => unknown)[] {
+    const { id } = letter.task;
+    return [
+      () => this.copies.set(id, letter),
+      () => this.letters.delete(id),
+      () => this.results.delete(retry.id),
+      () => {
+        retry.rewoundTo = letter.task.rewoundTo;
+        queued?.();
+        this.add(retry, "due", false);
+      },
+      () => this.copies.delete(id),
+    ];
   }
 
   #isOpen(message: Message): boolean {

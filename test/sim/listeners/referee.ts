@@ -67,7 +67,7 @@ export class Referee {
     for (const skip of this.skips) skip.upTo = Math.min(skip.upTo, to);
     for (const sequence of this.#ended) if (sequence > to) this.#ended.delete(sequence);
     for (const [key, newest] of this.#newest) this.#newest.set(key, Math.min(newest, to));
-    for (const { task } of [...queue.messages, ...queue.letters.values()])
+    for (const { task } of [...queue.messages, ...queue.letters.values(), ...queue.copies.values()])
       task.rewoundTo = Math.min(to, task.rewoundTo);
   }
 
