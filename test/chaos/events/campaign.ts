@@ -2,6 +2,7 @@ import type { Campaign } from "../campaign.ts";
 import { measureMemory, runBlockedKeys } from "./backlog.ts";
 import { FAULTS, runFaults, type Fault } from "./faults.ts";
 import { runLetters } from "./letters.ts";
+import { runOverlaps } from "./overlaps.ts";
 
 /** The first kill hits the only host, which therefore also reads the topic. */
 const COURSE: readonly Fault[] = [
@@ -24,8 +25,8 @@ const megabytes = (bytes: number): string => `${(bytes / 1e6).toFixed(1)} MB`;
 /** A listening capability under faults, and with long backlogs. */
 export const eventCampaign: Campaign = {
   summary:
-    "20,000 events of 2,000 keys on three brokers and 1 → 4 → 1 hosts: kills, a deploy, an outage; groups and retried dead letters on one killed broker; backlogs of 100,000",
-  faults: [...FAULTS, "letters", "backlog"],
+    "20,000 events of 2,000 keys on three brokers and 1 → 4 → 1 hosts: kills, a deploy, an outage; groups and retried dead letters on one killed broker; overlaps within a key on a frozen one; backlogs of 100,000",
+  faults: [...FAULTS, "letters", "overlaps", "backlog"],
   async run({ seed, scale, faults: chosen, log }) {
     const [keys, backlog] = [Math.ceil(2_000 * scale), FEW + Math.ceil(90_000 * scale)];
     const [lines, broken, figures] = [[] as string[], [] as string[], {}];
@@ -53,6 +54,14 @@ export const eventCampaign: Campaign = {
       );
       broken.push(...letters.broken.slice(0, EXAMPLES));
       Object.assign(figures, { letters });
+    }
+    if (chosen?.includes("overlaps") ?? true) {
+      const overlaps = await runOverlaps(seed, Math.max(2, Math.ceil(12 * scale)), log);
+      lines.push(
+        `overlaps   ${overlaps.broken.length} among ${overlaps.executions} executions of ${overlaps.events} events, and ${overlaps.excused} more of hosts that were cut off`,
+      );
+      broken.push(...overlaps.broken.slice(0, EXAMPLES));
+      Object.assign(figures, { overlaps });
     }
     if (chosen?.includes("backlog") ?? true) {
       log(`backlogs of ${backlog} events`);

@@ -54,3 +54,15 @@ const Filing = z.object({
 });
 export type Filing = z.infer<typeof Filing>;
 export const Filed = topic("filed", { schema: Filing, durable: true });
+
+/** A listener whose events are delivered again soon, so that short faults make hosts contest them. */
+export const Clerk = agent("clerk", {
+  capabilities: { file: { on: Tickets, durable: { ackWait: "3s", deliveries: 100 } } },
+});
+
+/** A line of a clerk's host. The execution `run` has begun, or has returned or been aborted. */
+export interface Sign extends Ticket {
+  readonly run: number;
+  readonly is: "begun" | "returned" | "aborted";
+  readonly at: number;
+}
