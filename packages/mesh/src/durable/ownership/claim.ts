@@ -13,8 +13,9 @@ const MAX_ROUNDS = 10; // a process whose heartbeats keep lapsing must still dec
 const ROUND_PAUSE_MS = 1_000;
 
 /**
- * Decides which of several executions of a task continues. An owner beats a newcomer. Between two owners or two newcomers, the later
- * delivery wins. This only avoids duplicate work: correctness comes from the broker, which stores only the first result.
+ * Decides which of several executions of a task continues. An owner beats a newcomer, and a
+ * newcomer that runs an event's handler beats one that does not. Otherwise the later delivery wins.
+ * This only avoids duplicate work: the broker stores only the first result in any case.
  */
 export class Claim {
   readonly #services: TaskServices;
@@ -29,6 +30,8 @@ export class Claim {
   #inherited = false;
   /** True if the host of the earlier delivery has reported that it never started the task. */
   unbegun = false;
+  /** True if an event's handler has started before the verdict. */
+  began = false;
 
   constructor(services: TaskServices, peers: WorkerPeers, delivered: Delivery) {
     this.#services = services;
@@ -40,12 +43,18 @@ export class Claim {
 
   /** True if another process may also be executing the task. */
   get doubtful(): boolean {
-    return this.#doubted || this.#lapses !== this.#peers.lapses;
+    return this.#doubted || this.hasLapsed;
+  }
+
+  /** True if the broker may have missed this worker's heartbeats since the last verdict. */
+  get hasLapsed(): boolean {
+    return this.#lapses !== this.#peers.lapses;
   }
 
   get standing(): ExecutionRank {
     const { sequence, deliveries } = this.#delivered;
-    return { sequence, delivery: deliveries, owns: this.#owns };
+    const rank = { sequence, delivery: deliveries, owns: this.#owns };
+    return this.#owns ? rank : { ...rank, began: this.began };
   }
 
   /** Records that another process may also be executing the task, so that ownership must be checked again. */
@@ -79,7 +88,10 @@ export class Claim {
     await this.#confirmedBeat(verdict);
     while (!(await settledWithin(verdict, 2 * peers.answerMs))) {
       await peers.readArrivals();
-      if (this.#awaitsPeers && peers.mayAnyHang) return undefined;
+      if (!this.#awaitsPeers || !peers.mayAnyHang) continue;
+      // A healthy host that has just ended the task reports nothing, so its result must tell.
+      if (await this.#hasEnded()) return "ended";
+      if (this.#awaitsPeers && peers.unsettledMs === 0) return undefined;
     }
     return verdict;
   }
@@ -127,6 +139,8 @@ export class Claim {
     const own = this.standing;
     if (other === undefined) return !own.owns;
     if (other.owns !== own.owns) return other.owns;
+    // Releases before 0.8.0 do not report `began`, and expect the later delivery to win.
+    if (other.began !== undefined && other.began !== own.began) return other.began;
     const lead = other.sequence - own.sequence || other.delivery - own.delivery;
     // A consumer that is created again counts deliveries from 1, so ranks can be equal. If both newcomers yield, the broker redelivers.
     return lead > 0 || (lead === 0 && !own.owns);

@@ -115,7 +115,7 @@ export class LaneHistory {
     const marginMs = watch.isFirst ? 0 : TOLERATED_MS;
     watch.countedAfter = Math.min(watch.countedAfter, sinceAt + marginMs);
     if (storedAt > watch.countedAfter) return "new";
-    const answers = await (watch.answers ??= this.#ask(consumer));
+    const answers = await (watch.answers ??= this.#ask(consumer, watch, sinceAt));
     watch.countedAfter = Math.max(watch.ownAt, ...answers.map(({ newestAt }) => newestAt));
     if (answers.some(({ running }) => running.includes(sequence))) return "running";
     return storedAt > watch.countedAfter ? "new" : "passed";
@@ -135,8 +135,10 @@ export class LaneHistory {
     return withdrawals === 0 ? Infinity : Math.max(seen, unreturned - withdrawals);
   }
 
-  async #ask(consumer: string): Promise<Taken[]> {
-    const answers = await this.#peers.askAbout(consumer);
+  async #ask(consumer: string, { isFirst }: Watch, sinceAt: number): Promise<Taken[]> {
+    // A peer that was lost in the same outage may have ended any task from before it.
+    const ifSilent = isFirst ? undefined : { newestAt: sinceAt, running: [] };
+    const answers = await this.#peers.askAbout(consumer, ifSilent);
     return answers.flatMap((one) => Taken.safeParse(one).data ?? []); // 0.6.0 answers with nil
   }
 

@@ -16,7 +16,7 @@ import { otherCopy, type Copy } from "./copies.ts";
 import { EffectGate } from "./effect-gate.ts";
 import type { LaneHistory, Sighting } from "./lane-history.ts";
 import type { WorkerPeers } from "./worker-peers.ts";
-import { RECHECK } from "../tasks/message.ts";
+import { EVENT, RECHECK } from "../tasks/message.ts";
 import {
   NAK_LATER,
   NO_PAST,
@@ -225,12 +225,24 @@ export class TaskOwnership {
     return noteStage(this.#owner.services, this.#run.delivered, ++this.#stage);
   }
 
+  /** Call last before the handler. After an outage, an event's key may have moved on. */
+  recheck(): Promise<void> | undefined {
+    return this.#claim.hasLapsed && this.#hasEvent ? this.#confirm() : undefined;
+  }
+
+  /** A needless execution of another task only wastes work, but an event's breaks its key's order. */
+  get #hasEvent(): boolean {
+    return this.#run.delivered.header(EVENT) !== undefined;
+  }
+
   /** Call when the handler starts. Counts a repeated execution in the metrics. */
   begin(): void {
     this.#phase = "handling";
     if (!this.#run.follows) this.#uncounted = this.past.cause;
     if (this.#verdict === undefined) return this.#count();
+    this.#claim.began = this.#hasEvent;
     const judged = (verdict?: Verdict): void => {
+      if (verdict && this.#hasEvent && this.#phase === "handling") this.#obey(verdict);
       // Do not count this as a repeated execution if the handler was stopped before its first effect and left the task to another.
       if (verdict === "own" || (!this.released && !this.#gate?.held)) this.#count();
     };

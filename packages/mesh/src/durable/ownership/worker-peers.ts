@@ -148,11 +148,12 @@ export class WorkerPeers {
   }
 
   /** Asks each peer what it has taken from a lane. Waits for those that are still reconnecting. */
-  askAbout(consumer: string): Promise<unknown[]> {
+  askAbout(consumer: string, ifSilent: unknown): Promise<unknown[]> {
     const askOne = async (instance: string): Promise<unknown> => {
       for (;;) {
         const answer = await this.#ping(instance, RIVAL_MS, consumer);
-        if (answer !== NO_ANSWER || nowMs() > this.#returnedAtMs) return answer;
+        if (answer !== NO_ANSWER) return answer;
+        if (nowMs() > this.#returnedAtMs) return ifSilent;
         await sleep(this.answerMs);
       }
     };

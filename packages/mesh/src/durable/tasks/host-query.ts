@@ -17,6 +17,8 @@ export interface ExecutionRank {
   readonly delivery: number;
   /** True if the execution has claimed the task, and is not waiting for another execution. */
   readonly owns: boolean;
+  /** Present until it has claimed the task. True if it runs an event's handler already. */
+  readonly began?: boolean;
 }
 
 /** A host's report about one running task. */

@@ -94,6 +94,7 @@ export const TASK_GATES: Gates<GatedRun> = {
     payForLoop,
     loadEffects,
     findRequestedCancel,
+    ({ ownership }) => ownership.recheck(),
     obeyCancel,
   ],
 };
