@@ -1,4 +1,4 @@
-import { describe, expect, test } from "vitest";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { now, sleep } from "./clock.ts";
 import { closedLoop, openLoop } from "./load.ts";
 
@@ -17,9 +17,12 @@ describe("load", () => {
 
   test("an open loop starts each operation when it is due, not when the next one is", async () => {
     const latenesses: number[] = [];
-    await openLoop(10, 0.3, (intended) => latenesses.push(now() - intended));
+    vi.useFakeTimers({ toFake: ["setTimeout", "performance"] });
+    onTestFinished(() => void vi.useRealTimers());
+    void openLoop(10, 0.3, (intended) => latenesses.push(now() - intended));
+    await vi.advanceTimersByTimeAsync(400);
     expect(latenesses).toHaveLength(3);
-    expect(Math.max(...latenesses)).toBeLessThan(100);
+    expect(Math.max(...latenesses)).toBeLessThan(2);
   });
 
   test("an open loop waits where its operations push back", async () => {

@@ -68,9 +68,8 @@ test("a host that dies after it has left the registry is missed as well", async 
   await mesh.agents.drain(workers.first.instance);
   await expect.poll(() => mesh.agents(Worker)).toEqual([]);
   await workers.first.process.kill();
-  const killed = performance.now();
+  // No record is left to expire, so without a probe the call would end with TIMEOUT.
   expect(await settled).toMatchObject([{ reason: { code: "AGENT_LOST" } }]);
-  expect(performance.now() - killed).toBeLessThan(4_000);
 });
 
 test("calls to a dead instance that is still in the registry go elsewhere, and the rest is told apart", async () => {

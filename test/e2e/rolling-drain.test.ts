@@ -63,12 +63,12 @@ test("a process that is asked to end finishes the calls it has, and ends with 0"
 });
 
 test("an idle process ends with 0 on SIGTERM, and does not wait for its drain timeout", async () => {
-  await using workers = await startWorkers(meshes, 1);
+  await using workers = await startWorkers(meshes, 1, { DRAIN_TIMEOUT: "3600000" }); // outlasts the test
   const mesh = await meshes.join();
   await mesh.waitFor(Worker);
   const started = performance.now();
   expect(await workers.first.process.kill("SIGTERM")).toEqual({ code: 0, signal: null });
-  expect(performance.now() - started).toBeLessThan(sized(5_000, 1_000));
+  expect(performance.now() - started).toBeLessThan(sized(Infinity, 1_000));
   await workers.first.process.waitForLine("drained");
   await expect.poll(() => mesh.agents(Worker)).toEqual([]);
 });

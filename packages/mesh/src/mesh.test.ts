@@ -48,22 +48,26 @@ describe("hosting and subscribing", () => {
   });
 });
 
+/** Rejects as a `connect` with a short timeout does, if that ends before an earlier one with a longer timeout. */
+async function failureInTime(servers: string): Promise<unknown> {
+  const patient = connect({ servers, timeout: 3_000, log: silent }).catch(() => "too late");
+  const failed = connect({ servers, timeout: 300, log: silent });
+  const first = Promise.race([patient, failed]);
+  await Promise.allSettled([patient, first]);
+  return first;
+}
+
 describe("connecting", () => {
   test("to a broker that is not there fails with NOT_CONNECTED in time, and says what to do", async () => {
-    const started = performance.now();
-    const failed = connect({ servers: "nats://127.0.0.1:1", timeout: 300, log: silent });
+    const failed = failureInTime("nats://127.0.0.1:1");
     await expect(failed).rejects.toMatchObject({ code: "NOT_CONNECTED", retryable: true });
     await expect(failed).rejects.toThrow(/nats:\/\/127\.0\.0\.1:1.*PLEXUS_SERVERS/);
-    expect(performance.now() - started).toBeLessThan(4_000);
   });
 
   test("to a server that does not answer fails with NOT_CONNECTED in time", async () => {
     await using proxy = await startProxy({ target: meshes.broker.url });
     proxy.hold();
-    const started = performance.now();
-    const failed = connect({ servers: proxy.url, timeout: 300, log: silent });
-    await expect(failed).rejects.toMatchObject({ code: "NOT_CONNECTED" });
-    expect(performance.now() - started).toBeLessThan(5_000);
+    await expect(failureInTime(proxy.url)).rejects.toMatchObject({ code: "NOT_CONNECTED" });
   });
 
   test("takes an environment variable that is empty for one that is not set", async () => {

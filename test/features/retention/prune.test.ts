@@ -52,7 +52,7 @@ const note = async (mesh: Mesh, target: string): Promise<void> => {
 async function subjectsOf(stream: string): Promise<string[]> {
   const name = stream.replace("%", meshes.name);
   const { state } = await (await streams()).info(name, { subjects_filter: ">" });
-  return Object.keys(state.subjects ?? {}).filter((one) => !/\.=(e|o\.t)$/.test(one));
+  return Object.keys(state.subjects ?? {}).filter((one) => !/\.=(e|o\.[tw])$/.test(one));
 }
 
 describe("threads", () => {
