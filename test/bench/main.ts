@@ -1,5 +1,6 @@
 import { parseArgs } from "node:util";
 import { agents } from "./agents.ts";
+import { approvals } from "./approvals.ts";
 import { callers } from "./callers.ts";
 import { ceiling } from "./ceiling.ts";
 import { drawChart } from "./charts/draw.ts";
@@ -57,6 +58,7 @@ const benches: Record<string, Bench> = {
   live,
   decide,
   runs,
+  approvals,
   gateway,
   console: consolePages,
   growth,

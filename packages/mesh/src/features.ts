@@ -1,4 +1,5 @@
 import { allowedUntil } from "@plexus/core";
+import { AnswerWatch } from "./durable/questions/answer-watch.ts";
 import { removeDependent, removeFromAll } from "./durable/questions/dependents.ts";
 import { Notes, QUESTION_BUCKET } from "./durable/questions/notes.ts";
 import type { LocalWorkspaces } from "@plexus/workspace";
@@ -66,6 +67,10 @@ export abstract class Features {
 
   get #notes(): Notes {
     return (this.#questionNotes ??= new Notes(this.buckets.own(QUESTION_BUCKET, {})));
+  }
+
+  watchAnswers(agent: string): AnswerWatch {
+    return new AnswerWatch(this.tasks.of(agent).services, () => this.#notes);
   }
 
   protected async withdrawQuestions({ trust, log }: Runtime, work: string, how: string) {

@@ -21,13 +21,15 @@ import type {
   QuestionRule,
 } from "../durable/questions/question.ts";
 import { currentScope } from "../runtime/handler-context.ts";
-import { runningWork } from "../runtime/attempts/person-waits.ts";
+import { runningWork, type PersonWait } from "../runtime/attempts/person-waits.ts";
 import { newId } from "../runtime/runtime.ts";
 import type { Session } from "../session.ts";
 import { checkApproverRight } from "../trust/roles/declared-rights.ts";
 
 type Abortable = Pick<AskOptions, "signal">;
+type Terms = Pick<PersonWait, "hasOwnSignal" | "isWholeEffect">;
 
+const ASK = "ask a person";
 const NOT_AWAITED =
   "work has failed before its questions.ask(), which now never settles. Await it, or use " +
   "questions.post() and questions.wait() for a question that must outlive its work";
@@ -49,10 +51,10 @@ export class MeshQuestions {
 
   /** Asks a person and waits for the answer. Rejects with `TIMEOUT` if the question expires, or `CANCELED` if it is withdrawn. */
   ask<A = unknown>(question: unknown, options: AskOptions<A> = {}): Promise<QuestionAnswer<A>> {
-    return logged("ask a person", question, options, () => this.#ask(question, options));
+    return logged(ASK, question, options, () => this.#ask(question, options, termsOf(options)));
   }
 
-  async #ask<A>(question: unknown, options: AskOptions<A>): Promise<QuestionAnswer<A>> {
+  async #ask<A>(question: unknown, options: AskOptions<A>, terms: Terms) {
     options.signal?.throwIfAborted();
     const work = runningWork();
     work?.execution.signal.throwIfAborted();
@@ -76,14 +78,14 @@ export class MeshQuestions {
       void (how === "has succeeded" ? this.#inbox!.asking.leaveOpen(id) : abandon(how));
     });
     try {
-      const answer = await this.wait(id, options);
+      const answer = await this.#wait(id, options, terms);
       unlisten?.();
       return answer;
     } catch (error) {
       // The work has failed without awaiting this call, so a rejection could end the process.
       if (isIgnored) {
         this.#session.log.warn({ question: id }, NOT_AWAITED);
-        return new Promise(() => {});
+        return new Promise<never>(() => {});
       }
       const hasOutlived = work?.execution.workEnd.how === "has succeeded";
       if (hasOutlived && error instanceof Error) allowUnhandled(error);
@@ -117,6 +119,10 @@ export class MeshQuestions {
     id: string,
     options: Pick<AskOptions<A>, "schema" | "signal"> = {},
   ): Promise<QuestionAnswer<A>> {
+    return this.#wait(id, options, termsOf(options));
+  }
+
+  #wait<A>(id: string, options: AskOptions<A>, terms: Terms): Promise<QuestionAnswer<A>> {
     const execution = runningWork()?.execution;
     const interrupted = new AbortController();
     // A turn aborts its signal after its end too, and a wait may outlive that end.
@@ -124,7 +130,9 @@ export class MeshQuestions {
       if (!execution!.workEnd.hasFinished) interrupted.abort(execution!.signal.reason);
     });
     const signal = AbortSignal.any([interrupted.signal, options.signal ?? interrupted.signal]);
-    const answer = this.#use(options, ({ asking }) => asking.wait(id, { ...options, signal }));
+    const answer = this.#use(options, ({ asking }) =>
+      asking.wait(id, { ...options, signal }, terms),
+    );
     return answer.finally(unlisten).catch((error: unknown) => {
       // The interrupted work may not have awaited this call yet.
       if (interrupted.signal.aborted && error instanceof Error) allowUnhandled(error);
@@ -144,9 +152,13 @@ export class MeshQuestions {
       otherwise,
       schema: approvalSchema,
     };
-    return async ({ key, signal, ...request }) =>
-      (await this.ask(request, { ...asking, key: `${key} ${fingerprint(request)}`, signal }))
-        .answer;
+    return async ({ key, signal, ...request }) => {
+      const keyed = { ...asking, key: `${key} ${fingerprint(request)}`, signal };
+      // A tool loop calls this in an effect that has this key, and always passes a signal.
+      const isWholeEffect = currentScope()?.effectKey === key;
+      const terms = isWholeEffect ? { hasOwnSignal: false, isWholeEffect } : termsOf(keyed);
+      return (await logged(ASK, request, keyed, () => this.#ask(request, keyed, terms))).answer;
+    };
   }
 
   list(filter: QuestionFilter = {}): Promise<QuestionList> {
@@ -237,6 +249,11 @@ export class MeshQuestions {
       signal,
     );
   }
+}
+
+function termsOf({ signal }: Abortable): Terms {
+  const hasOwnSignal = signal !== undefined && signal !== runningWork()?.execution.signal;
+  return { hasOwnSignal, isWholeEffect: false };
 }
 
 /** Lets a listener log a question and its answer, unless they are about a person. */

@@ -16,6 +16,7 @@ export const HOST_FEATURES = [
   "call-counts", // charges a budget of calls at the broker for a role that may not
   "cascades", // passes on the first event of a cascade, and obeys a stop
   "retry-terms", // runs the effects again that a retry names, and does not charge a retried task
+  "answer-watch", // wakes the tasks of a listener that wait at the broker for an answer
 ] as const;
 
 /** The name of something that a host can do and that hosts of earlier releases cannot. */

@@ -32,7 +32,7 @@ import { assertProtection, type Trust } from "../runtime/trust.ts";
 import { assertSameIsolation } from "../runtime/isolation.ts";
 import { Listener } from "../durable/listeners/listener.ts";
 import { watchOrphans } from "../durable/listeners/orphans.ts";
-import { listensInfo } from "../durable/listeners/subscription.ts";
+import { listensInfo, type AnswerWaker } from "../durable/listeners/subscription.ts";
 import type { Topics } from "../messaging/topics/topics.ts";
 import { watchUnmovedWork } from "../durable/isolation/unmoved-work.ts";
 
@@ -51,6 +51,7 @@ export interface HostingContext {
   /** Entities hosted so far. */
   readonly hostedEntities: Iterable<HostedEntity>;
   readonly subscriptions: ReadonlySet<unknown>;
+  watchAnswers(agent: string): AnswerWaker;
   /** Throws `NOT_CONNECTED` if the connection is about to close. */
   requireNotClosing(): Runtime;
   /** Resolves when the broker knows the subscriptions made so far. */
@@ -170,7 +171,8 @@ export class Hosting {
       assertProtection(this.#context, on.topic);
       const stores = { tasks: tasks.of(agent).services, topics: topics.services };
       const name = `${agent}.${capability}`;
-      return new Listener({ contract, capability, name, on, ...stores }, instance);
+      const watchAnswers = () => this.#context.watchAnswers(agent);
+      return new Listener({ contract, capability, name, on, ...stores, watchAnswers }, instance);
     });
   }
 

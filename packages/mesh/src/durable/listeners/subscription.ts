@@ -22,6 +22,15 @@ export interface ListenerSubscription {
   readonly on: Listening;
   readonly tasks: TaskServices;
   readonly topics: TopicServices;
+  /** Creates the watch of one dispatcher. A replay has neither. */
+  watchAnswers?(): AnswerWaker;
+}
+
+/** Wakes the postponed tasks whose questions have closed. */
+export interface AnswerWaker {
+  postponed(id: string, asks: boolean): void;
+  listed(postponed: ReadonlySet<string>): void;
+  tick(): Promise<void>;
 }
 
 /** The field of an instance's record that announces its listening capabilities. */

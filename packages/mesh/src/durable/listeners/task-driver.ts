@@ -9,7 +9,7 @@ import { taskIdOf } from "./event-tasks.ts";
 import type { Position } from "./position.ts";
 import { QueueTrimmer } from "./queue-trimmer.ts";
 import type { Retries } from "./retries.ts";
-import type { ListenerSubscription } from "./subscription.ts";
+import type { AnswerWaker, ListenerSubscription } from "./subscription.ts";
 import { takeOverTasks } from "./succession.ts";
 import { TaskMachine, type Step } from "./task-machine.ts";
 import type { Finding, Move, News, Read, TaskInput } from "./task-protocol.ts";
@@ -25,6 +25,7 @@ export class TaskDriver {
   readonly #retries: Retries;
   readonly #reads: TaskReads;
   readonly #trimmer: QueueTrimmer;
+  readonly #answers: AnswerWaker | undefined;
   readonly #onInput: () => void;
   readonly #feed: TaskNotificationFeed;
   readonly #inputs: TaskInput[] = [];
@@ -45,10 +46,13 @@ export class TaskDriver {
     this.#retries = retries;
     this.#reads = new TaskReads(subscription, retries);
     this.#trimmer = new QueueTrimmer(subscription);
+    this.#answers = subscription.watchAnswers?.();
     this.#onInput = onInput;
     this.#feed = new TaskNotificationFeed(tasks.runtime, dispatcherOf(contract.name, capability), {
       received: (envelope) => {
         const news = newsOf(unwrapResult(envelope));
+        if (news === "asks" || news === "continues")
+          this.#answers?.postponed(envelope.id, news === "asks");
         if (news) this.#add({ type: "notified", id: envelope.id, news });
       },
       refused: (id) => this.#add({ type: "notified", id, news: "failed" }),
@@ -58,6 +62,7 @@ export class TaskDriver {
   tick(): void {
     this.#inputs.push({ type: "tick" });
     void this.#trimmer.trim();
+    void this.#answers?.tick();
   }
 
   /** Notes tasks that one batch has stored between two sequences of the queue. */
@@ -112,6 +117,8 @@ export class TaskDriver {
       return { type: "checked", version, finding: await this.#reads.find(read.lookup) };
     if (read.type === "list") {
       const listing = await this.#reads.list(read.withLetters, read.overdue);
+      const later = listing.queued.filter(([, place]) => place === "later");
+      this.#answers?.listed(new Set(later.map(([id]) => id)));
       return { type: "listed", version, listing };
     }
     await takeOverTasks(this.#subscription, this.#position, read.missing);

@@ -37,6 +37,8 @@ export interface EndingRun {
   readonly key: PersonalKey | undefined;
   /** When the execution started, in ms on the monotonic clock. */
   readonly startedMs: number;
+  /** Set if the task is to wait at the broker for the answers to these questions. */
+  readonly departure?: { readonly questions: readonly string[] } | undefined;
   announce(): unknown;
   notify(news: TaskNotification, value: unknown): void;
   /** Retries a write until it is stored. While the broker refuses the write, notifies the task's waiters. */

@@ -119,6 +119,7 @@ export function historyWith(
     code: error.code,
     message: wordsOf(run, error),
     ...keptOf(next),
+    ...(refusals && run.departure && { questions: run.departure.questions }),
     ...(!refusals && outageOf(error) && { outage: true as const }),
   };
   return [...earlier, own];

@@ -39,6 +39,7 @@ import { historyWith, queueAttempt } from "./later-attempt.ts";
 import { publishLetterEvent } from "./letter-event.ts";
 
 const MAX_TEXT = 300;
+const UNSCHEDULED_POLL_MS = 60_000;
 const ONE_ATTEMPT = resolveRetry({ attempts: 1 });
 
 /** Ends an execution by recording its result, scheduling the next attempt, or storing a dead letter. */
@@ -113,8 +114,11 @@ export class TaskOutcome {
     const { code, message } = error; // omit details, so that the notification stays small and cannot fail
     const encodable = { code, message: oneLine(message), retryable: true };
     this.#run.notify("retried", { delayMs: Math.round(following.delayMs), error: encodable });
-    if (isStored) this.#run.ownership.done();
-    else await this.#run.ownership.leaveQueued(following);
+    if (isStored) return this.#run.ownership.done();
+    // Nothing can wake a task that a full queue has not scheduled, so it has to poll.
+    const mostMs = this.#run.departure ? UNSCHEDULED_POLL_MS : Infinity;
+    const delayMs = Math.min(following.delayMs, mostMs);
+    await this.#run.ownership.leaveQueued({ ...following, delayMs });
   }
 
   /** Ends a task that has failed for good: stores the dead letter, its event, and then the result. */

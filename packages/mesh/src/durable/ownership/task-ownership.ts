@@ -102,9 +102,9 @@ export class TaskOwnership {
       owner.lanes.contested.has(run.address.id);
   }
 
-  /** True while an effect has started and is not recorded yet. */
-  get isInEffect(): boolean {
-    return (this.#gate?.underway ?? 0) > 0;
+  /** The number of effects that have started and are not recorded yet. */
+  get effectsUnderway(): number {
+    return this.#gate?.underway ?? 0;
   }
 
   get standing(): ExecutionRank {

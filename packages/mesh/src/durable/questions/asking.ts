@@ -5,9 +5,7 @@ import {
   MeshError,
   canceledError,
   escapeKey,
-  fingerprint,
   fromJson,
-  isSameInput,
   isTransient,
   quote,
   raceSignal,
@@ -21,14 +19,15 @@ import { z } from "zod";
 import { problemOf } from "../../base/json-schema-problem.ts";
 import { aboutWhom } from "../../base/key.ts";
 import { currentScope, currentTenant } from "../../runtime/handler-context.ts";
-import { awaitPerson } from "../../runtime/attempts/person-waits.ts";
+import { awaitPerson, runningWork, type PersonWait } from "../../runtime/attempts/person-waits.ts";
 import type { Session } from "../../session.ts";
 import { checkName, checkPeople, checkSize, invalid } from "./checks.ts";
-import { detach, removeDependent, withDependent } from "./dependents.ts";
+import { detach, removeDependent, removeReader, withDependent, withReader } from "./dependents.ts";
 import type { Expiry } from "./expiry.ts";
 import type { Dependent, Note } from "./notes.ts";
 import type { AskOptions, Question, QuestionAnswer } from "./question.ts";
 import type { QuestionReader } from "./reader.ts";
+import { droppedPrint, wasAskedAs } from "./retention.ts";
 import { digest } from "./known-threads.ts";
 import { closedOf, expiryOf, tenantOf, viewOf, type Sources } from "./view.ts";
 
@@ -87,6 +86,7 @@ export class Asking {
         options.about === undefined ? currentScope()?.about : escapeKey(aboutWhom(options.about)),
       to: checkPeople(to),
       dependents: dependent && [dependent],
+      readers: dependent && [dependent.work],
       expiry: expires === undefined ? undefined : { at: askedAt + toMs(expires), otherwise },
     };
     const { notes } = this.#reader;
@@ -95,13 +95,17 @@ export class Asking {
         const { asked } = note;
         if (asked === undefined) return fresh;
         if (areStrangers(note.tenant, tenant)) return undefined;
-        if (isSameInput(fingerprint(asked.value), fingerprint(value)))
-          return note.abandoned ? { ...fresh, ...REOPENED } : withDependent(note, dependent);
-        throw new MeshError(
-          "CONFLICT",
-          `The key ${quote(key)} was used for another question. Ask that again, or use a new key.`,
-          { retryable: false },
-        );
+        if (!wasAskedAs(asked.value, value))
+          throw new MeshError(
+            "CONFLICT",
+            `The key ${quote(key)} was used for another question. Ask that again, or use a new key.`,
+            { retryable: false },
+          );
+        if (note.abandoned) return { ...fresh, ...REOPENED };
+        const change = withDependent(note, dependent);
+        // The asker's schema may refuse the answer, and the question is then shown again.
+        const hasBody = droppedPrint(asked.value) === undefined;
+        return hasBody ? change : { ...change, asked: { ...asked, value } };
       });
     // The first tenant to use a key gets the plain id, which earlier releases know. Each further tenant gets its own id.
     const [plain, own] = [digest(key), digest(key, tenant)];
@@ -146,21 +150,57 @@ export class Asking {
   }
 
   /** Waits for a question's answer, and keeps waiting through broker outages. */
-  async wait<A>(id: string, { schema, signal: given }: AskOptions<A>): Promise<QuestionAnswer<A>> {
+  async wait<A>(
+    id: string,
+    { schema, signal: given }: AskOptions<A>,
+    terms: Pick<PersonWait, "hasOwnSignal" | "isWholeEffect">,
+  ): Promise<QuestionAnswer<A>> {
     const signal = AbortSignal.any([this.#session.ended, ...(given ? [given] : [])]);
+    const wait: PersonWait = { question: id, ...terms, isKept: false };
+    const read = this.#readerOf(wait);
     // A replay finds its answer at once, and must not count as a wait.
-    const known = await raceSignal(this.#settled(id), signal).catch(unlessOutage);
+    const known = await raceSignal(read(), signal).catch(unlessOutage);
     const answer = known && isClosed(known) && (await this.#take(known, schema));
-    return answer || awaitPerson(id, () => this.#watch(id, schema, signal));
+    return answer || awaitPerson(wait, () => this.#watch(id, read, schema, signal));
   }
 
-  async #watch<A>(id: string, schema: AskOptions<A>["schema"], signal: AbortSignal) {
+  /** Returns a function that reads a question, and keeps its record until the running work ends. */
+  #readerOf(wait: PersonWait): () => Promise<Sources> {
+    const { question: id } = wait;
+    const { notes } = this.#reader;
+    const work = runningWork();
+    const failed = (err: unknown): undefined =>
+      void this.#session.log.debug({ err, question: id }, "a question's readers stay as they are");
+    let isTried = false;
+    return async () => {
+      const sources = await this.#settled(id);
+      if (!work || !sources.note?.asked || isTried) return sources;
+      const add = (note: Note) => note.asked && withReader(note, work.id);
+      try {
+        if (add(sources.note)) await notes.update(id, add);
+        wait.isKept = true;
+        work.execution.workEnd.listen(() => void removeReader(notes, id, work.id).catch(failed));
+      } catch (error) {
+        if (isTransient(error)) throw error;
+        failed(error); // a user that may only read the inbox can still wait
+      }
+      isTried = true;
+      return sources;
+    };
+  }
+
+  async #watch<A>(
+    id: string,
+    read: () => Promise<Sources>,
+    schema: AskOptions<A>["schema"],
+    signal: AbortSignal,
+  ) {
     let news = Promise.withResolvers<void>();
     let unwatch: (() => void) | undefined;
     try {
       for (; ; news = Promise.withResolvers()) {
         let pauseMs = REREAD_MS;
-        const settled = await raceSignal(this.#settled(id), signal).catch(unlessOutage);
+        const settled = await raceSignal(read(), signal).catch(unlessOutage);
         if (settled && isClosed(settled)) {
           const answer = await this.#take(settled, schema);
           if (answer) return answer;

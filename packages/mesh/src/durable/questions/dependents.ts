@@ -13,6 +13,21 @@ export function withDependent(note: Note, added: Dependent | undefined): Partial
   return { dependents: added && others.length < MAX_DEPENDENTS ? [...others, added] : undefined };
 }
 
+/** The change that keeps a record for work that waits. Too many readers keep it for 30 days. */
+export function withReader({ readers = [] }: Note, work: string): Partial<Note> | undefined {
+  const added = readers.length < MAX_DEPENDENTS ? work : "*";
+  return readers.includes(work) || readers.includes("*")
+    ? undefined
+    : { readers: [...readers, added] };
+}
+
+/** Lets the inbox drop a record once its last reader has ended. */
+export function removeReader(notes: Notes, id: string, work: string): Promise<Note> {
+  return notes.update(id, ({ readers }) =>
+    readers?.includes(work) ? { readers: readers.filter((one) => one !== work) } : undefined,
+  );
+}
+
 /** Makes a question outlive all work, like a posted one. */
 export function detach(notes: Notes, id: string): Promise<Note> {
   detaching.add(id);

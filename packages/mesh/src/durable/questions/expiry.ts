@@ -13,6 +13,8 @@ import { isFinal } from "../threads/record.ts";
 const MAX_REFUSED = 10_000;
 /** How often a sweep looks for tasks that have ended without closing their questions. */
 const TASK_CHECK_MS = 60_000;
+/** Each costs a request, so a large inbox is checked in turns. An answer checks its own question. */
+const CHECKS_AT_A_TIME = 1_000;
 
 /** Expires overdue questions. Any number of processes may do this concurrently. */
 export class Expiry {
@@ -23,6 +25,8 @@ export class Expiry {
   /** For each question whose schema refused its expiry answer, the time of that expiry, so that it is not retried. */
   readonly #refused = new BoundedMap<string, number>(MAX_REFUSED);
   #tasksCheckedAt = 0;
+  /** The id of the question after which the next check of tasks continues. */
+  #checkedUpTo = "";
 
   constructor(session: Session, reader: QuestionReader) {
     this.#session = session;
@@ -82,7 +86,11 @@ export class Expiry {
     for (const note of all) if (note.asked && (await this.apply({ note, rules }))) expired++;
     if (Date.now() - this.#tasksCheckedAt >= TASK_CHECK_MS) {
       this.#tasksCheckedAt = Date.now();
-      for (const note of all) await this.checkTasks(note);
+      const turn = all
+        .filter(({ id, dependents, closed }) => dependents && !closed && id > this.#checkedUpTo)
+        .toSorted((a, b) => (a.id < b.id ? -1 : 1));
+      this.#checkedUpTo = turn.length > CHECKS_AT_A_TIME ? turn[CHECKS_AT_A_TIME - 1]!.id : "";
+      for (const note of turn.slice(0, CHECKS_AT_A_TIME)) await this.checkTasks(note);
     }
     const overdue = all.filter(
       ({ asked, closed, expiry }) => !asked && !closed && expiry && expiry.at <= Date.now(),

@@ -6,59 +6,19 @@ import {
   overloaded,
   sleep,
 } from "@plexus/core";
-import type { ThreadQuestion } from "@plexus/workflow/questions";
 import { unlessConflict } from "../../base/expected-errors.ts";
 import type { StoredBucket } from "../../data/state/bucket.ts";
-import type { Question, QuestionRule } from "./question.ts";
+import type { Note } from "./note.ts";
+import type { QuestionRule } from "./question.ts";
+import { MAX_BYTES, pruned, withRoom } from "./retention.ts";
 
-/** Stored work that has asked a question with `ask`. The question closes with its last dependent. */
-export interface Dependent {
-  /** The same in every execution of the work. For a task, it is the task's id. */
-  readonly work: string;
-  /** Set only for a task. */
-  readonly agent?: string | undefined;
-  /** Set only for a task: the attempt that has asked. */
-  readonly attempt?: number | undefined;
-  /** Set only for a node: the fingerprint of the name of its run. */
-  readonly run?: string | undefined;
-  /** Differs for each `ask`, so that the end of a dead letter cannot close its retry's question. */
-  readonly nonce: string;
-}
-
-/** The inbox's own record of a question. A workflow's question and answer are stored in its thread, and are not copied here. */
-export interface Note {
-  readonly id: string;
-  /** When the inbox's record of the question last changed, in milliseconds since the epoch. */
-  readonly at: number;
-  /** The question itself. Present only for a program's question. */
-  readonly asked?: Pick<Question, "from" | "value" | "schema" | "askedAt" | "task" | "trace">;
-  /** The escaped id of the person whom a program's question is about. */
-  readonly about?: string | undefined;
-  /** The tenant of a program's question, or of a closed question whose thread names none. `"default"` means no tenant. */
-  readonly tenant?: string | undefined;
-  /** A stored message of the question's thread. The thread's name is not kept, because it may name a person. */
-  readonly record?: readonly [entity: string, sequence: number] | undefined;
-  readonly to?: readonly string[];
-  readonly delegatedBy?: string;
-  readonly claim?: Question["claim"];
-  readonly reminders?: number;
-  readonly expiry?: { readonly at: number; readonly otherwise?: unknown } | undefined;
-  readonly problem?: string | undefined;
-  /** The work that needs the answer. Absent if the question outlives whatever has asked it. */
-  readonly dependents?: readonly Dependent[] | undefined;
-  /** Why the question has closed with its last dependent. Asking it again reopens it. */
-  readonly abandoned?: string | undefined;
-  readonly closed?: ThreadQuestion["closed"];
-}
+export type { Dependent, Note } from "./note.ts";
 
 export const QUESTION_BUCKET = "+questions";
-const DAY_MS = 86_400_000;
 const RULES = "rules";
 const MAX_RULES = 200;
 const MAX_CONFLICTS = 50;
-/** The size limit of each of the 256 bucket entries that hold question records. A full one refuses new questions, but accepts answers. */
-const MAX_BYTES = 256 * 1_024;
-const MAX_CLOSED = 40;
+const NO_RULES: readonly QuestionRule[] = [];
 
 /**
  * Stores the inbox's question records in 256 bucket entries (shards), by the last two digits of their ids. Each write removes old records
@@ -113,7 +73,7 @@ export class Notes {
   }
 
   get rules(): readonly QuestionRule[] {
-    return (this.#places.get(RULES)?.items ?? []) as QuestionRule[];
+    return (this.#places.get(RULES)?.items ?? NO_RULES) as QuestionRule[];
   }
 
   of(id: string): Note | undefined {
@@ -131,7 +91,8 @@ export class Notes {
       const changed = change(note);
       if (changed === undefined) return undefined;
       note = { ...note, ...changed, at: Date.now() };
-      const kept = [note, ...pruned(all.filter((one) => one !== before))];
+      const others = all.filter((one) => one !== before);
+      const kept = withRoom([note, ...pruned(others, note.at)], note.at);
       if (before || encodePayload(kept).length <= MAX_BYTES) return kept;
       throw new MeshError(
         "LIMIT_EXCEEDED",
@@ -156,7 +117,10 @@ export class Notes {
     return this.#bucket.watch(listener, placeOf(id));
   }
 
-  async #write<T>(key: string, change: (all: readonly T[]) => T[] | undefined): Promise<void> {
+  async #write<T>(
+    key: string,
+    change: (all: readonly T[]) => readonly T[] | undefined,
+  ): Promise<void> {
     for (let attempt = 1; attempt <= MAX_CONFLICTS; attempt++) {
       const { value = [], revision = 0 } = (await this.#bucket.get(key)) ?? {};
       const changed = change(value as T[]);
@@ -173,15 +137,3 @@ export class Notes {
 }
 
 const placeOf = (id: string): string => id.slice(-2);
-
-/** Drops old question records. A program's question is kept while it is open, and for at least a day after. @param notes newest first */
-function pruned(notes: readonly Note[]): Note[] {
-  let [closed, bytes] = [0, 0];
-  return notes.filter((note) => {
-    const endedAt = note.closed?.at ?? (note.asked ? note.expiry?.at : note.at + 365 * DAY_MS);
-    const age = Date.now() - (endedAt ?? Infinity);
-    if (age < (note.asked ? DAY_MS : 0)) return true;
-    bytes += encodePayload(note).length;
-    return age < 30 * DAY_MS && ++closed <= MAX_CLOSED && bytes <= MAX_BYTES / 4;
-  });
-}

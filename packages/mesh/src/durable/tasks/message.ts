@@ -148,6 +148,8 @@ export interface FailedAttempt {
   readonly outage?: true;
   /** @internal Present during a stated outage: the number of unclear failures in a row. */
   readonly strays?: number;
+  /** @internal The questions for whose answers the task waits at the broker. */
+  readonly questions?: readonly string[];
 }
 
 const REJECTED = new Set<ErrorCode>(["INVALID_INPUT", "NO_CAPABILITY", "DEADLINE_EXCEEDED"]);

@@ -39,11 +39,12 @@ import { isLate, ownError } from "../tasks/own-error.ts";
 import { NO_ROOM, type TaskRoom } from "./task-room.ts";
 import { Slot, type Slots } from "./slot.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
-import { awaitedQuestion } from "../../runtime/attempts/person-waits.ts";
+import { personWaits } from "../../runtime/attempts/person-waits.ts";
 import { keepResults } from "../../runtime/attempts/run-handler.ts";
 import { QUARANTINED } from "../../runtime/suspects/quarantine.ts";
 import { addressOf, type TaskAddress } from "../../transport/tasks/task-lane.ts";
 import { TASK_GATES, type GatedRun, type GateOwner } from "./gates.ts";
+import type { AskingRun, Departure } from "./surplus-askers.ts";
 import { LEDGER, TaskLedger } from "../../runtime/sends/task-ledger.ts";
 
 /** The parts of the worker that a `TaskRun` uses. */
@@ -61,7 +62,7 @@ export interface RunOwner extends GateOwner, OwningWorker, LinkedWorkOwner {
 const PROGRESS_MS = 100; // the minimum interval between progress notifications
 
 /** One execution of a task, from its delivery until the delivery is acknowledged or returned. */
-export class TaskRun implements AttemptedWork, Execution, GatedRun, HeldRun {
+export class TaskRun implements AskingRun, AttemptedWork, Execution, GatedRun, HeldRun {
   readonly id: string;
   readonly instance: string;
   readonly owner: RunOwner;
@@ -90,7 +91,9 @@ export class TaskRun implements AttemptedWork, Execution, GatedRun, HeldRun {
   /** When the task was submitted, in milliseconds since the epoch. */
   submittedAt = 0;
   client = "";
-  #scope: TaskScope | undefined;
+  scope: TaskScope | undefined;
+  /** Set once the handler has been interrupted, to wait for its answer at the broker. */
+  departure: Departure | undefined;
   canceled: MeshError | undefined;
   #linkedWork: LinkedWork | undefined;
   #began = false;
@@ -172,18 +175,20 @@ export class TaskRun implements AttemptedWork, Execution, GatedRun, HeldRun {
 
   /** The id of the question whose answer the handler is waiting for. */
   get question(): string | undefined {
-    return this.#scope && awaitedQuestion(this.#scope);
+    return this.scope && personWaits(this.scope)[0]?.question;
   }
 
   /** True while the handler is waiting for a model. */
   get receiving(): boolean {
-    return this.#scope?.receiving === true;
+    return this.scope?.receiving === true;
   }
 
   /** True if the handler waits for other tasks, and another host would pay for nothing again. */
   get onlyWaits(): boolean {
     return (
-      this.slot.awaitsOnlyTasks && !this.ownership.isInEffect && !this.#scope?.hasUnrecordedWork
+      this.slot.awaitsOnlyTasks &&
+      this.ownership.effectsUnderway === 0 &&
+      !this.scope?.hasUnrecordedWork
     );
   }
 
@@ -191,7 +196,7 @@ export class TaskRun implements AttemptedWork, Execution, GatedRun, HeldRun {
     this.canceled ??= reason;
     if (!this.#began) this.permit?.end();
     if (!this.#began) this.room?.release();
-    this.#scope?.cancel(reason);
+    this.scope?.cancel(reason);
   }
 
   /** Cancels the execution if an operator has stopped its cascade. */
@@ -243,12 +248,13 @@ export class TaskRun implements AttemptedWork, Execution, GatedRun, HeldRun {
     let attempt: Attempt | undefined;
     const handle = (input: unknown, part?: GroupPart): Promise<WorkOutcome> => {
       attempt = new Attempt(owner, this, this.served, envelope, part);
-      this.#scope = attempt.scope;
-      this.#scope.work = running;
-      if (this.canceled) this.#scope.cancel(this.canceled);
+      this.scope = attempt.scope;
+      this.scope.work = running;
+      if (this.canceled) this.scope.cancel(this.canceled);
       return attempt.run(input);
     };
-    const outcome = await (this.isGroup ? handleGroup(this, handle) : handle(this.input));
+    const handled = await (this.isGroup ? handleGroup(this, handle) : handle(this.input));
+    const outcome = this.departure?.outcomeOf(handled) ?? handled;
     this.input = undefined; // a delayed acknowledgement must not keep it in memory
     const error = "error" in outcome ? outcome.error : undefined;
     // The contract may have refused the output of a handler that has returned.
@@ -268,7 +274,7 @@ export class TaskRun implements AttemptedWork, Execution, GatedRun, HeldRun {
 
   facts(): WorkFacts {
     const handler = `${this.owner.agent}.${this.address.capability}`;
-    return { ...this.ending.facts(), handler, attemptReadAs: this.#scope?.attemptReadAs };
+    return { ...this.ending.facts(), handler, attemptReadAs: this.scope?.attemptReadAs };
   }
 
   isResult(error: MeshError): boolean {
@@ -281,7 +287,8 @@ export class TaskRun implements AttemptedWork, Execution, GatedRun, HeldRun {
     return this.ending.record(outcome);
   }
 
-  async postpone(error: MeshError, wanted: NextAttempt, endWait?: () => void): Promise<void> {
+  async postpone(error: MeshError, decided: NextAttempt, endWait?: () => void): Promise<void> {
+    const wanted = this.departure?.nextOf(error, decided) ?? decided;
     const { services, agent } = this.owner;
     const event = eventOf(this.delivered);
     const turnOf = listenerTurns.get(services)?.get(`${agent}.${this.address.capability}`);
@@ -290,7 +297,7 @@ export class TaskRun implements AttemptedWork, Execution, GatedRun, HeldRun {
     if (!(next instanceof MeshError)) return this.ending.retry(error, this.envelope, next);
     endWait?.();
     const ended = { error: next, final: true };
-    return concludeAttempt(services.runtime, this, ended, this.#scope?.work?.workEnd);
+    return concludeAttempt(services.runtime, this, ended, this.scope?.work?.workEnd);
   }
 
   async giveUp(error: MeshError): Promise<void> {

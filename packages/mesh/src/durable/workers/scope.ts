@@ -2,7 +2,9 @@ import {
   type EffectReplay,
   type Effects,
   type EffectKey,
+  allowUnhandled,
   outermostCall,
+  runningHandler,
   patienceOf,
   hasCountedCalls,
   warnOnce,
@@ -71,6 +73,8 @@ export class TaskScope extends EmittingScope {
   #listener: { readonly name: string } | undefined;
   /** True once the handler has done something outside an effect that a repeat would pay again. */
   hasUnrecordedWork = false;
+  /** True once the handler has done something else outside an effect that is unsafe to repeat. */
+  hasUnsafeWork = false;
 
   constructor(
     services: TaskServices,
@@ -159,6 +163,28 @@ export class TaskScope extends EmittingScope {
 
   override noteUnrecorded(): void {
     if (this.effectKey === undefined) this.hasUnrecordedWork = true;
+  }
+
+  override noteUnsafeCall(): void {
+    if (this.effectKey === undefined) this.hasUnsafeWork = true;
+  }
+
+  override waitingForPerson<T>(answer: Promise<T>): Promise<T> {
+    // A graph that runs inside the handler may have no record of its steps.
+    if (runningHandler.inNode()) this.hasUnsafeWork = true;
+    return this.#execution.slot.waitingForPerson(answer);
+  }
+
+  /** True while a follow-up is being sent. */
+  get isSending(): boolean {
+    return this.#followUps?.busy === true;
+  }
+
+  /** Interrupts the handler as a deploy does. A `catch` that takes this for a refusal sends nothing. */
+  leave(reason: MeshError): void {
+    allowUnhandled(reason);
+    this.once = () => Promise.reject(reason);
+    this.cancel(reason);
   }
 
   override waiting<T>(outcome: Promise<T>, task?: string): Promise<T> {

@@ -6,6 +6,8 @@ export interface Slots {
   retake(slot: Slot): void;
   /** Called when the handler begins to wait for one more task. */
   awaits(slot: Slot): void;
+  /** Notes that a capability's handlers wait for people. */
+  asksPeople(capability: string): void;
   /** Notes that a capability's tasks execute workflow runs. */
   followsRuns(capability: string): void;
   /** Called when the execution is over. @param held whether the execution still holds a slot */
@@ -51,6 +53,10 @@ export class Slot {
     return this.vacated && waits.length > 0 && waits.every(({ task }) => task !== undefined);
   }
 
+  get waits(): number {
+    return this.#waits?.size ?? 0;
+  }
+
   get over(): boolean {
     return this.#state === "over";
   }
@@ -85,6 +91,11 @@ export class Slot {
       waits.delete(wait);
       if (waits.size === 0 && this.vacated) await this.#retake();
     }
+  }
+
+  waitingForPerson<T>(answer: Promise<T>): Promise<T> {
+    this.#slots.asksPeople(this.capability);
+    return this.waiting(answer, undefined);
   }
 
   end(): void {

@@ -3,9 +3,13 @@ import type { Puller } from "../../transport/pulling/puller.ts";
 import type { Lanes } from "./lanes.ts";
 import { Lending, type Lender } from "./lending.ts";
 import type { Slot, Slots } from "./slot.ts";
+import { SurplusAskers, type AskingWorker } from "./surplus-askers.ts";
 
-/** The most handlers per capability that may wait on an instance, unless it has more slots. Each costs memory and heartbeats. */
-const MAX_WAITING = 1_000;
+/**
+ * The most handlers per capability that may wait on an instance, unless it has more slots. Each
+ * costs memory and heartbeats. Tests lower it.
+ */
+export const waitingLimit = { handlers: 1_000 };
 const ROOM_AGAIN = 0.9;
 const LOOK_MS = 500;
 
@@ -31,9 +35,13 @@ export function handBackParents(runs: { values(): Iterable<Parent> }, reason: Me
   return () => clearInterval(timer);
 }
 
-/** Tracks a worker's waiting executions, which hold no slot. When a capability has too many, the worker stops pulling its tasks. */
+/**
+ * Tracks a worker's waiting executions, which hold no slot. When a capability has too many, those
+ * that wait for a person go to the broker, and the worker stops pulling if that does not help.
+ */
 export class WaitingTasks implements Slots {
   readonly lending: Lending;
+  readonly surplus: SurplusAskers;
   readonly #puller: Puller;
   readonly #lanes: Lanes;
   readonly #most: number;
@@ -42,6 +50,7 @@ export class WaitingTasks implements Slots {
   readonly #crowded = new Set<string>();
   /** The most workflow runs that each capability may have open here. Equals the slot count if the user has set that. */
   readonly #mostRuns: number;
+  readonly #asking = new Set<string>();
   readonly #following = new Set<string>();
   /** The number of executions per capability, waiting or not. */
   readonly #open = new Map<string, number>();
@@ -49,7 +58,7 @@ export class WaitingTasks implements Slots {
   readonly #full = new Set<string>();
 
   constructor(
-    worker: Lender,
+    worker: Lender & AskingWorker,
     puller: Puller,
     lanes: Lanes,
     { slots, limitsRuns }: { readonly slots: number; readonly limitsRuns: boolean },
@@ -57,7 +66,8 @@ export class WaitingTasks implements Slots {
     this.#mostRuns = limitsRuns ? slots : Infinity;
     this.#puller = puller;
     this.#lanes = lanes;
-    this.#most = Math.max(MAX_WAITING, slots);
+    this.#most = Math.max(waitingLimit.handlers, slots);
+    this.surplus = new SurplusAskers(worker, this.#most, this.#counts, this.#crowded);
     this.lending = new Lending(worker, lanes, this.#waiting, this.#crowded, this.#full);
   }
 
@@ -73,6 +83,10 @@ export class WaitingTasks implements Slots {
   /** Counts an execution that is starting. */
   enter({ capability }: Slot): void {
     this.#countOpen(capability, 1);
+  }
+
+  asksPeople(capability: string): void {
+    this.#asking.add(capability);
   }
 
   followsRuns(capability: string): void {
@@ -130,7 +144,11 @@ export class WaitingTasks implements Slots {
     const count = (this.#counts.get(capability) ?? 0) + change;
     this.#counts.set(capability, count);
     const was = this.#crowded.has(capability);
-    if (was ? count > this.#most * ROOM_AGAIN : count < this.#most) return;
+    const asks = this.#asking.has(capability);
+    if (asks && count > this.#most) this.surplus.lookSoon();
+    // Answers may take days, so other tasks need room beside the handlers that stay for them.
+    const others = asks ? count - this.#most : count;
+    if (was ? others > this.#most * ROOM_AGAIN : others < this.#most) return;
     if (was) this.#crowded.delete(capability);
     else this.#crowded.add(capability);
     this.#rest(capability);

@@ -298,6 +298,7 @@ export class TaskWorker implements RunOwner {
     this.#pullBreaker.close();
     this.tenants.close();
     this.slots.lending.close();
+    this.slots.surplus.close();
     await this.#puller.stop();
     const stoppedMs = nowMs();
     const { workMs, effectsMs } = this.#host.drainLimits;

@@ -53,7 +53,7 @@ export class EmittingScope extends Scope implements TaskContext {
   }
 
   /** The idempotency key of this handler's effect whose function is running, if one is. */
-  get effectKey(): string | undefined {
+  override get effectKey(): string | undefined {
     const running = effects.getStore();
     return running?.scope === this ? running.key : undefined;
   }

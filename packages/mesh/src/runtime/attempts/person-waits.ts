@@ -21,7 +21,18 @@ interface RunningWork {
   readonly scope?: Scope;
 }
 
-const openQuestions = new WeakMap<Scope, Set<string>>();
+/** One wait for an answer. */
+export interface PersonWait {
+  readonly question: string;
+  /** True if the caller has given a signal, which cannot reach a task at the broker. */
+  readonly hasOwnSignal: boolean;
+  /** True in the effect of a tool's approval, which does nothing but wait. */
+  readonly isWholeEffect: boolean;
+  /** True once the inbox keeps the answer for the work. It cannot for the question of a run. */
+  isKept: boolean;
+}
+
+const openWaits = new WeakMap<Scope, Set<PersonWait>>();
 
 /** Returns undefined outside of stored work, and in code that has outlived its work. */
 export function runningWork(): RunningWork | undefined {
@@ -41,7 +52,7 @@ export function runningWork(): RunningWork | undefined {
  * Awaits a person's answer. Meanwhile the timeouts around the running code are paused, and the
  * death of this process does not count against the work. A listener also gives up its slot.
  */
-export async function awaitPerson<T>(question: string, answer: () => Promise<T>): Promise<T> {
+export async function awaitPerson<T>(wait: PersonWait, answer: () => Promise<T>): Promise<T> {
   const scope = runningWork()?.scope;
   await using paused = new AsyncDisposableStack();
   for (const timeout of enclosingTimeouts()) {
@@ -50,12 +61,12 @@ export async function awaitPerson<T>(question: string, answer: () => Promise<T>)
   }
   paused.use(scope?.pauseTimeout?.());
   paused.use((scope?.work?.permit ?? currentPermit())?.excuseDeaths());
-  const open = scope && getOrInsert(openQuestions, scope, () => new Set<string>()).add(question);
-  const answered = answer().finally(() => open?.delete(question));
-  return await idleUntil(scope?.once ? scope.waiting(answered) : answered);
+  const open = scope && getOrInsert(openWaits, scope, () => new Set<PersonWait>()).add(wait);
+  const answered = answer().finally(() => open?.delete(wait));
+  return await idleUntil(scope?.once ? scope.waitingForPerson(answered) : answered);
 }
 
-/** The id of a question whose answer a handler is waiting for. */
-export function awaitedQuestion(scope: Scope): string | undefined {
-  return openQuestions.get(scope)?.values().next().value;
+/** The waits of a handler that have no answer yet. */
+export function personWaits(scope: Scope): PersonWait[] {
+  return [...(openWaits.get(scope) ?? [])];
 }

@@ -95,6 +95,8 @@ export class Scope implements Omit<TaskContext, "emit"> {
   declare awaitedResults?: AwaitedResults;
   /** True once `runHandler` has the handler's outcome. */
   declare hasOutcome?: true;
+  /** Set in a task. Notes a call that is not idempotent, which another execution would repeat. */
+  noteUnsafeCall?(): void;
   /** Set in a task. */
   declare ledger?: TaskLedger;
   /** Set in the task of a group: the traceparents of its events whose traces are recorded. */
@@ -213,6 +215,11 @@ export class Scope implements Omit<TaskContext, "emit"> {
     return this.recorded;
   }
 
+  /** The idempotency key of the running effect, in the handler of a durable capability. */
+  get effectKey(): string | undefined {
+    return undefined;
+  }
+
   /** Begins the idempotency keys of effects that are not recorded. */
   protected get workId(): string {
     return this.id;
@@ -263,6 +270,11 @@ export class Scope implements Omit<TaskContext, "emit"> {
   /** Awaits the outcome of a task or run. A task's handler releases its slot during the wait. */
   waiting<T>(outcome: Promise<T>, _task?: string): Promise<T> {
     return outcome;
+  }
+
+  /** Like {@link waiting}, for a person's answer. */
+  waitingForPerson<T>(answer: Promise<T>): Promise<T> {
+    return answer;
   }
 
   /** The traceparent for messages this handler sends: same trace, this message as the parent span. */

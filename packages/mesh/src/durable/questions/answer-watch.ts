@@ -1,0 +1,99 @@
+import { mapConcurrently } from "@plexus/core";
+import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
+import { HISTORY, parseHistory } from "../tasks/message.ts";
+import { wake } from "../tasks/requeue.ts";
+import type { TaskServices } from "../tasks/services.ts";
+import { awaitsInput } from "../tasks/status.ts";
+import type { Note, Notes } from "./notes.ts";
+
+const AT_ONCE = 32;
+
+/**
+ * Wakes the tasks of one listener that wait at the broker, once a question of theirs has closed.
+ * The dispatcher does this, because a process that answers may have no right to the tasks.
+ */
+export class AnswerWatch {
+  readonly #tasks: TaskServices;
+  readonly #notes: () => Notes;
+  /** The questions of each postponed task. A task that waits for something else has none. */
+  readonly #awaited = new Map<string, readonly string[]>();
+  /** The postponed tasks whose messages must be read to learn their questions. */
+  readonly #unread = new Set<string>();
+  /** When each open question expires. Working that out may validate the answer of a rule. */
+  #expiries = new WeakMap<Note, number>();
+  #rules: unknown;
+  #isBusy = false;
+
+  constructor(tasks: TaskServices, notes: () => Notes) {
+    this.#tasks = tasks;
+    this.#notes = notes;
+  }
+
+  postponed(id: string, asks: boolean): void {
+    if (asks) this.#unread.add(id);
+    else this.#awaited.set(id, []);
+  }
+
+  /** Takes all postponed tasks that a sweep has found, which makes up for lost notifications. */
+  listed(postponed: ReadonlySet<string>): void {
+    for (const [id, questions] of this.#awaited) {
+      if (postponed.has(id)) continue;
+      this.#awaited.delete(id);
+      if (questions.length > 0) this.#unread.add(id); // the list may be older than its postponement
+    }
+    for (const id of postponed) if (!this.#awaited.has(id)) this.#unread.add(id);
+  }
+
+  /** Reads the inbox only if a task waits for it. Never rejects. */
+  async tick(): Promise<void> {
+    if (this.#isBusy) return;
+    this.#isBusy = true;
+    try {
+      await this.#each([...this.#unread], (id) => this.#read(id));
+      await this.#each(await this.#due(), async (id) => void (await wake(this.#tasks, id)));
+    } catch (err) {
+      this.#failed(err);
+    } finally {
+      this.#isBusy = false;
+    }
+  }
+
+  /** Forgets each task before it acts, so that the next sweep repeats an action that fails. */
+  async #each(ids: readonly string[], act: (id: string) => Promise<void>): Promise<void> {
+    await mapConcurrently(ids, AT_ONCE, (id) => {
+      this.#unread.delete(id);
+      this.#awaited.delete(id);
+      return act(id).catch((err: unknown) => this.#failed(err));
+    });
+  }
+
+  async #read(id: string): Promise<void> {
+    const queued = await this.#tasks.store.queued(id);
+    if (queued === undefined) return;
+    const last = awaitsInput(queued) ? parseHistory(queued.header(HISTORY)).at(-1) : undefined;
+    this.#awaited.set(id, last?.questions ?? []);
+  }
+
+  async #due(): Promise<string[]> {
+    const asking = [...this.#awaited].filter(([, questions]) => questions.length > 0);
+    if (asking.length === 0) return [];
+    const { expiryOf } = await import("./view.ts"); // loads the workflow package
+    const notes = this.#notes();
+    await notes.refresh();
+    const { rules } = notes;
+    if (rules !== this.#rules) [this.#rules, this.#expiries] = [rules, new WeakMap()];
+    const hasClosed = (id: string): boolean => {
+      const note = notes.of(id);
+      if (note?.asked === undefined || note.closed) return true;
+      const expiresAt = this.#expiries.get(note) ?? expiryOf({ note, rules })?.at ?? Infinity;
+      this.#expiries.set(note, expiresAt);
+      return expiresAt <= Date.now();
+    };
+    return asking.filter(([, questions]) => questions.some(hasClosed)).map(([id]) => id);
+  }
+
+  #failed(err: unknown): void {
+    const text = "tasks that wait for an answer are woken after the next sweep";
+    logBackgroundFailure(this.#tasks.runtime.log, { err }, text);
+  }
+}

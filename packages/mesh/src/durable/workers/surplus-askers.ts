@@ -1,0 +1,142 @@
+import { AsyncLocalStorage } from "node:async_hooks";
+import { MeshError, canceledError, type NextAttempt, type WorkOutcome } from "@plexus/core";
+import { nowMs } from "../../base/clock.ts";
+import { personWaits } from "../../runtime/attempts/person-waits.ts";
+import type { TaskOwnership } from "../ownership/task-ownership.ts";
+import type { TaskServices } from "../tasks/services.ts";
+import type { TaskScope } from "./scope.ts";
+import type { Slot } from "./slot.ts";
+
+const LOOK_MS = 250;
+/** The task's headers list the questions. */
+const MAX_QUESTIONS = 100;
+/** The dispatcher wakes a task. It also returns after one to two of these, as after a rollback. */
+const UNWOKEN_MS = 2 * 3_600_000;
+const PAST_MS = 50; // return just after the deadline, so that the task fails at once
+
+/** The parts of a task's execution that {@link SurplusAskers} uses. */
+export interface AskingRun {
+  readonly slot: Slot;
+  readonly scope: TaskScope | undefined;
+  readonly ownership: Pick<TaskOwnership, "effectsUnderway" | "yieldToRetry">;
+  departure: Departure | undefined;
+}
+
+export interface AskingWorker {
+  readonly services: TaskServices;
+  readonly agent: string;
+  readonly runs: { values(): Iterable<AskingRun> };
+}
+
+/** The end of an execution whose task waits at the broker for an answer. */
+export class Departure {
+  readonly questions: readonly string[];
+  /** Postpones the task. The handler itself sees the same error as in a deploy. */
+  readonly error: MeshError;
+  readonly #interruption = canceledError("The task waits for its answer at the broker.");
+  readonly #deadlineMs: number;
+
+  constructor(run: AskingRun, scope: TaskScope) {
+    this.questions = personWaits(scope).map(({ question }) => question);
+    this.error = new MeshError(
+      "INPUT_REQUIRED",
+      `Question ${this.questions[0]} has no answer yet.`,
+    );
+    this.#deadlineMs = scope.deadlineMs;
+    run.ownership.yieldToRetry();
+    scope.leave(this.#interruption);
+  }
+
+  outcomeOf(handled: WorkOutcome): WorkOutcome {
+    const isInterrupted = "error" in handled && handled.error === this.#interruption;
+    return isInterrupted ? { error: this.error } : handled;
+  }
+
+  /** Replaces the polls of a wait for a person, each of which would run the handler again. */
+  nextOf(error: MeshError, next: NextAttempt): NextAttempt {
+    if (error !== this.error) return next;
+    const leftMs = Math.max(0, this.#deadlineMs - nowMs()) + PAST_MS;
+    return { ...next, delayMs: Math.ceil(Math.min(UNWOKEN_MS * (1 + Math.random()), leftMs)) };
+  }
+}
+
+/** Sends the newest handlers that wait for a person to the broker, while a capability has too many. */
+export class SurplusAskers {
+  readonly #worker: AskingWorker;
+  readonly #most: number;
+  readonly #counts: ReadonlyMap<string, number>;
+  readonly #crowded: ReadonlySet<string>;
+  readonly #warned = new Set<string>();
+  /** Keeps the timer out of the scope of the handler that happens to start it. */
+  readonly #outside = AsyncLocalStorage.snapshot();
+  #timer: NodeJS.Timeout | undefined;
+  #isClosed = false;
+
+  /**
+   * @param counts the number of waiting handlers of each capability
+   * @param crowded the capabilities whose tasks the worker does not pull
+   */
+  constructor(
+    worker: AskingWorker,
+    most: number,
+    counts: ReadonlyMap<string, number>,
+    crowded: ReadonlySet<string>,
+  ) {
+    this.#worker = worker;
+    this.#most = most;
+    this.#counts = counts;
+    this.#crowded = crowded;
+  }
+
+  lookSoon(): void {
+    if (this.#isClosed) return;
+    this.#timer ??= this.#outside(() => setTimeout(() => this.#look(), LOOK_MS).unref());
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    clearTimeout(this.#timer);
+  }
+
+  #look(): void {
+    this.#timer = undefined;
+    for (const [capability, count] of this.#counts) {
+      if (!this.#crowded.has(capability)) this.#warned.delete(capability);
+      if (count <= this.#most) continue;
+      this.lookSoon();
+      const staying = [...this.#worker.runs.values()].filter(
+        ({ slot, departure }) => slot.capability === capability && slot.vacated && !departure,
+      );
+      const able = this.#canBeWoken(capability) ? staying.filter(canLeave) : [];
+      const leaving = able.toReversed().slice(0, Math.max(0, staying.length - this.#most));
+      for (const run of leaving) run.departure = new Departure(run, run.scope!);
+      const isStuck = leaving.length === 0 && staying.length === count;
+      if (isStuck && this.#crowded.has(capability)) this.#warn(capability, count);
+    }
+  }
+
+  /** Any host of the listener may become its dispatcher. */
+  #canBeWoken(capability: string): boolean {
+    const { services, agent } = this.#worker;
+    const hosts = services.runtime.directory.candidates(agent, capability);
+    return hosts.every(({ info }) => info.features?.includes("answer-watch"));
+  }
+
+  #warn(capability: string, count: number): void {
+    if (this.#warned.has(capability)) return;
+    this.#warned.add(capability);
+    const { services, agent } = this.#worker;
+    const text = `${agent}.${capability} takes no more tasks here, because ${count} handlers wait and none can do so at the broker. That needs hosts of 0.8.0 or later, and a handler that has made its calls inside effects, and asks outside of one, without a signal of its own. Or raise taskConcurrency`;
+    services.runtime.log.warn({ agent, capability }, text);
+  }
+}
+
+/** True if an event's handler only waits for answers, and another execution would repeat nothing. */
+function canLeave({ scope, slot, ownership }: AskingRun): boolean {
+  if (scope?.event === undefined || scope.canceled || scope.hasOutcome) return false;
+  if (scope.hasUnrecordedWork || scope.hasUnsafeWork || scope.isSending) return false;
+  const waits = personWaits(scope);
+  if (waits.length === 0 || waits.length > MAX_QUESTIONS || waits.length < slot.waits) return false;
+  if (ownership.effectsUnderway > waits.filter((wait) => wait.isWholeEffect).length) return false;
+  return waits.every((wait) => wait.isKept && !wait.hasOwnSignal);
+}

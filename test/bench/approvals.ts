@@ -1,0 +1,79 @@
+import { now, sleep } from "./clock.ts";
+import { peakMegabytes } from "./processes.ts";
+import { Remote } from "./remote.ts";
+import type { Approver } from "./roles/approver.ts";
+import type { Bar, Bench, Site } from "./rounds.ts";
+
+const HELD = 1_000;
+const PATIENCE_MS = 900_000;
+const OTHER = "another customer's event";
+const WAKE = "from an answer to its payout";
+const MEMORY = "the host's peak memory";
+const ADDED = "messages that the approvals at the broker add";
+const UNDUE = "repeated drafts and payouts, and warnings";
+
+const atMost = (name: string, bar: number): Bar => ({
+  name,
+  of: (value) => value("plexus", name),
+  is: "at most",
+  bar,
+});
+
+/** One host with 10,000 open approvals, of which all but 1,000 wait at the broker. */
+export const approvals: Bench = {
+  contenders: ["plexus"],
+  rounds: { full: 1, quick: 1 },
+  bars: [atMost(OTHER, 5_000), atMost(MEMORY, 400), atMost(ADDED, 100), atMost(UNDUE, 0)],
+  async sample(_, site) {
+    const [total, windowMs] = site.quick ? [1_500, 10_000] : [10_000, 60_000];
+    await using host = Remote.start<Approver>("approver");
+    await using people = Remote.start<Approver>("approver");
+    await Promise.all([host, people].map((one) => one.ask("connect", site)));
+    const pid = await host.ask("host");
+    const counted = (name: "plain" | "paid", count: number) =>
+      until(async () => (await host.ask("counts"))[name] >= count, 20);
+    const quietRate = async (from: number, to: number): Promise<number> => {
+      await people.ask("claim", from, to - from, true);
+      await until(async () => (await people.ask("listOpen")) === to, 2_000);
+      await sleep(windowMs / 4);
+      const [before, beganMs] = [await messages(site), now()];
+      await sleep(windowMs);
+      return ((await messages(site)) - before) / ((now() - beganMs) / 1_000);
+    };
+    const base = await quietRate(0, HELD);
+    const loaded = await quietRate(HELD, total);
+
+    let beganMs = now();
+    await people.ask("claim", total, 1, false);
+    await counted("plain", 1);
+    const otherMs = now() - beganMs;
+    beganMs = now();
+    await people.ask("approve", 1);
+    await counted("paid", 1);
+    const wakeMs = now() - beganMs;
+    for (let left = total - 1; left > 0; left -= 50) await people.ask("approve", 50);
+    await counted("paid", total);
+    await sleep(windowMs / 4);
+    const { drafted, payouts, warnings } = await host.ask("counts");
+    return [
+      { name: OTHER, unit: "ms", value: otherMs },
+      { name: WAKE, unit: "ms", value: wakeMs },
+      { name: MEMORY, unit: "MB", value: peakMegabytes(pid) },
+      { name: "messages with 1,000 approvals", unit: "1/s", value: base },
+      { name: ADDED, unit: "1/s", value: loaded - base },
+      { name: UNDUE, unit: "", value: drafted + payouts - 2 * total + warnings },
+    ];
+  },
+};
+
+/** The messages that the broker has received and sent so far. */
+async function messages({ monitorUrl }: Site): Promise<number> {
+  const answer = await fetch(`${monitorUrl}/varz`);
+  const counts = (await answer.json()) as Record<"in_msgs" | "out_msgs", number>;
+  return counts.in_msgs + counts.out_msgs;
+}
+
+async function until(isSo: () => Promise<boolean>, pauseMs: number): Promise<void> {
+  for (const endMs = now() + PATIENCE_MS; !(await isSo()); await sleep(pauseMs))
+    if (now() > endMs) throw new Error("The approvals have stopped making progress.");
+}

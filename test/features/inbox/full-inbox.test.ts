@@ -1,0 +1,66 @@
+import { hash } from "node:crypto";
+import { agent } from "@plexus/core";
+import type { Mesh } from "@plexus/mesh";
+import { expect, test } from "vitest";
+import { z } from "zod";
+import { digest } from "../../../packages/mesh/src/durable/questions/known-threads.ts";
+import { useMeshes } from "../../support/mesh.ts";
+
+const meshes = useMeshes();
+const letter = (key: string): string => hash("sha256", key).repeat(480);
+
+/** Keys whose questions share one of the inbox's 256 shards, so that a few fill it. */
+function* neighbors(): Generator<string, never> {
+  for (let n = 0; ; n++) if (digest(`letter-${n}`).endsWith("00")) yield `letter-${n}`;
+}
+
+async function review({ questions }: Mesh, keys: Iterator<string>, answer: unknown, count = 12) {
+  const ids: string[] = [];
+  while (ids.length < count) {
+    const key = keys.next().value as string;
+    const { id } = await questions.post(letter(key), { key });
+    await questions.answer(id, answer);
+    ids.push(id);
+  }
+  return ids;
+}
+
+test("an old question loses its text, and its key still finds its answer", async () => {
+  const mesh = await meshes.join();
+  const ids = await review(mesh, neighbors(), "send it");
+  const key = neighbors().next().value;
+  const [oldest, newest] = await Promise.all([0, 11].map((at) => mesh.questions.get(ids[at]!)));
+  expect(oldest).toMatchObject({ text: expect.stringMatching(/dropped/), answer: "send it" });
+  expect(newest!.value).toHaveLength(letter(key).length);
+  await expect(mesh.questions.ask("Another?", { key })).rejects.toMatchObject({ code: "CONFLICT" });
+  expect(await mesh.questions.ask(letter(key), { key })).toMatchObject({ answer: "send it" });
+});
+
+test("open questions still fill the inbox", async () => {
+  const { questions } = await meshes.join();
+  const keys = [...neighbors().take(9)];
+  for (const key of keys.slice(1)) await questions.post(letter(key), { key });
+  await expect(questions.post(letter("last"), { key: keys[0] })).rejects.toThrow("inbox is full");
+});
+
+test("a large answer is kept until its handler has ended, and then gives way", async () => {
+  const mesh = await meshes.join();
+  const keys = neighbors();
+  const key = keys.next().value;
+  const edit = { input: z.void(), output: z.unknown(), durable: true };
+  const Editor = agent("editor", { capabilities: { edit } });
+  const handlers = {
+    edit: async () => (await mesh.questions.ask("Edit it.", { key })).answer,
+  };
+  const hosted = await mesh.host(Editor, handlers, { drainTimeout: 1 });
+  const task = await mesh.submit(Editor, "edit", undefined);
+  await expect.poll(() => task.status()).toMatchObject({ waitsFor: { code: "INPUT_REQUIRED" } });
+  await hosted.drain();
+  await mesh.questions.answer(digest(key), letter("edited"));
+  await review(mesh, keys, letter("other"));
+
+  await mesh.host(Editor, handlers);
+  expect(await task.result()).toBe(letter("edited"));
+  await review(mesh, keys, letter("other"));
+  await expect(mesh.questions.get(digest(key))).rejects.toMatchObject({ code: "NO_QUESTION" });
+});
