@@ -312,6 +312,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
       ...MESH_BASE,
     ],
     hosting: [
+      "durable/causes",
       "durable/listeners",
       "messaging/topics",
       "durable/isolation",

@@ -177,6 +177,7 @@ export {
   belowKey,
   cascadeOf,
   extendTrail,
+  eventOfCascade,
   isCascadeId,
   loopOf,
   packLineage,

@@ -8,6 +8,7 @@ import {
   type MeshOptions,
 } from "../arguments/mesh-options.ts";
 import { ago, oneLine, paint, print, printJson } from "../terminal/output.ts";
+import { withKeys } from "../terminal/key-column.ts";
 import { printTable } from "../terminal/table.ts";
 import { shortIds } from "../arguments/short-id.ts";
 import { notePartial } from "../terminal/partial-list.ts";
@@ -36,7 +37,11 @@ export function dlqListCommand(): Command {
       });
       if (options.json) printJson(letters);
       else if (letters.length === 0) print(`No dead letters in mesh ${mesh.mesh}.`);
-      else printTable(HEADER, rows(letters), { spare: ["ATTEMPTS"], cut: ["MESSAGE"] });
+      else
+        printTable(...withKeys(HEADER, rows(letters), letters), {
+          spare: ["ATTEMPTS"],
+          cut: ["KEY", "MESSAGE"],
+        });
     });
 }
 

@@ -10,7 +10,7 @@ import {
 import { PLEXUS } from "../terminal/command-name.ts";
 import { note, print, printJson, shellWord } from "../terminal/output.ts";
 import { answererIn } from "../workflow/answers.ts";
-import { describeState } from "./list.ts";
+import { describeState, showLater } from "./list.ts";
 
 interface Options extends MeshOptions {
   readonly by: string;
@@ -32,9 +32,12 @@ const BY = ["--by <person>", "who does it (default: your identity, or your user 
 /** `plexus inbox answer|claim|release|delegate|remind|expire|withdraw` */
 export function actionCommands(): Command[] {
   return [
-    personal("answer", "answer a question", async (questions, id, options, [text]) =>
-      questions.answer(id, typedAnswer(await questions.get(id), text!, options.by), options),
-    ).argument("<answer>", "yes or no for an approval; JSON, or else text"),
+    personal("answer", "answer a question", async (questions, id, options, [text]) => {
+      const asked = await questions.get(id);
+      const answered = await questions.answer(id, typedAnswer(asked, text!, options.by), options);
+      showLater(asked, note);
+      return answered;
+    }).argument("<answer>", "yes or no for an approval; JSON, or else text"),
     personal("claim", "keep others from answering a question", (questions, id, options) =>
       questions.claim(id, options),
     ).option("--for <duration>", "how long (default: 15m)", durationArgument),

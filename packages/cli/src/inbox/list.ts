@@ -11,6 +11,7 @@ import {
   paint,
   print,
   printJson,
+  shellWord,
   shorten,
   toLine,
   toText,
@@ -84,12 +85,40 @@ export function showCommand(): Command {
         rule: question.ruleProblem,
         takes: answersOf(schema),
         answer: toLine(answer),
+        key: describeLater(question),
       };
       print(`${escapeControls(toText(value))}\n`);
       const width = question.conversation === undefined ? 10 : 12;
       for (const [name, fact] of Object.entries(facts))
         if (fact) print(`${paint("dim", name.padEnd(width))} ${oneLine(String(fact))}`);
+      showLater(question, print);
     });
+}
+
+/** Says how many events have followed the one that has led to a question. */
+function describeLater({ laterEvents }: Question): string | undefined {
+  if (laterEvents === undefined) return undefined;
+  const { count, problem } = laterEvents;
+  if (count === undefined) return "later events unknown";
+  const events = `${count || "no"} later event${count === 1 ? "" : "s"}`;
+  return problem ? `at least ${events}` : events;
+}
+
+/** Writes the later events of a question's key, or why they are unknown. */
+export function showLater({ laterEvents }: Question, write: (line: string) => void): void {
+  const { topic, count, events, problem } = laterEvents ?? {};
+  if (problem) write(`\nNot all later events of its key could be checked. ${oneLine(problem)}`);
+  if (!count) return;
+  const what = `Its key has later events on ${oneLine(topic!)}`;
+  if (events === undefined)
+    return write(paint("yellow", `\n${what}, which this role may not read.`));
+  const which = events.length < count ? ` These are the last ${events.length}:` : "";
+  write(paint("yellow", `\n${what}.${which}`));
+  for (const { id, sequence, storedAt, value } of events) {
+    const elsewhere = `See ${PLEXUS} why ${shellWord(`${topic}#${sequence}`)}`;
+    write(`  ${paint("dim", `${oneLine(id)}, ${ago(storedAt)}`)}`);
+    write(`    ${oneLine(value === undefined ? elsewhere : toLine(value))}`);
+  }
 }
 
 /** Describes a question's state, with the people involved. */
@@ -101,12 +130,14 @@ export function describeState({ state, by, claim, to }: Question): string {
 }
 
 function cells(question: Question): string[] {
-  const { id, from, askedAt, text } = question;
+  const { id, from, askedAt, text, laterEvents } = question;
+  const isCurrent = laterEvents === undefined || laterEvents.count === 0;
+  const later = isCurrent ? [] : [paint("yellow", describeLater(question)!)];
   return [
     paint("bold", id),
     oneLine(from),
     ago(askedAt),
-    describeState(question),
+    [describeState(question), ...later].join(", "),
     shorten(oneLine(text), 160),
   ];
 }

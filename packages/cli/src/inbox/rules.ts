@@ -76,7 +76,7 @@ function answerIn(text: string): unknown {
 
 async function noteUnfit({ questions: inbox }: Mesh): Promise<void> {
   if ((await inbox.rules()).every(({ otherwise }) => otherwise === undefined)) return;
-  const { questions } = await inbox.list({ limit: MAX_CHECKED });
+  const { questions } = await inbox.list({ limit: MAX_CHECKED, brief: true });
   for (const [problem, some] of Map.groupBy(questions, (one) => one.ruleProblem)) {
     const more = some.length > 1 ? ` and ${some.length - 1} more` : "";
     if (problem) note(oneLine(`Question ${some[0]!.id}${more} will not expire. ${problem}`));

@@ -12,6 +12,7 @@ import {
   uptime,
 } from "../terminal/output.ts";
 import { PLEXUS } from "../terminal/command-name.ts";
+import { withKeys } from "../terminal/key-column.ts";
 import { printTable } from "../terminal/table.ts";
 import { shortIds } from "../arguments/short-id.ts";
 import { chooseTasks, filterOf, type FilterOptions } from "../arguments/task-filter.ts";
@@ -55,7 +56,10 @@ export function taskListCommand(): Command {
         return printJson(tasks);
       }
       if (tasks.length > 0)
-        printTable(HEADER, rows(tasks), { spare: ["INSTANCE", "ATTEMPT"], cut: ["NOTE"] });
+        printTable(...withKeys(HEADER, rows(tasks), tasks), {
+          spare: ["INSTANCE", "ATTEMPT"],
+          cut: ["KEY", "NOTE"],
+        });
       else if (events.length === 0)
         print(`No ${options.search ? "such " : ""}tasks in mesh ${mesh.mesh}.`);
       if (events.length > 0) {

@@ -3,6 +3,7 @@ import type { Output } from "../frame/api.ts";
 import type { Data } from "../frame/use-data.ts";
 import { BreakerTable } from "../models/breakers.tsx";
 import { BudgetTable } from "../models/budgets.tsx";
+import { KEY_COLUMN } from "../tasks/tasks.tsx";
 import { Action, Badge, Table, Time, call, count, href, useData } from "../ui/index.ts";
 import { pausedName, queueButton } from "../schedules/queues.tsx";
 import { CascadeTable } from "../traces/cascades.tsx";
@@ -78,6 +79,7 @@ export function useConcerns(
                 </a>
               ),
             },
+            ...(rows.some(({ handles }) => handles) ? [KEY_COLUMN] : []),
             { title: "Error", cell: ({ error }) => <span class="clip">{error?.message}</span> },
             {
               title: "Next",

@@ -1,4 +1,4 @@
-import { useId, useMemo, useState } from "preact/hooks";
+import { useId, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { NODE_HEIGHT, arrange, type Topology } from "./layout.ts";
 
 export interface DiagramNode {
@@ -28,6 +28,8 @@ interface DiagramProps {
 
 const TONES = { ok: "good", bad: "bad", warn: "warn", busy: "info", idle: "plain" };
 const LETTERS = 30;
+/** A drawing shrinks to fit its card. Below this scale, it scrolls instead. */
+const SMALLEST = 0.5;
 /** Maximum number of nodes plus edges that are drawn without a click. Laying out more would block the tab. */
 const AT_ONCE = 300;
 
@@ -63,16 +65,22 @@ function Drawing({ label, nodes, edges: all, selected }: DiagramProps) {
       Math.ceil((edge.label?.length ?? 0) / 8) * 48,
     ]),
   ];
-  const drawn = useMemo(
-    () => arrange(topology, innerWidth),
-    [JSON.stringify(topology), innerWidth],
-  );
+  const frame = useRef<HTMLDivElement>(null);
+  const [room, setRoom] = useState(innerWidth);
+  useLayoutEffect(() => {
+    const observer = new ResizeObserver(([seen]) => setRoom(seen!.contentRect.width));
+    observer.observe(frame.current!);
+    return () => observer.disconnect();
+  }, []);
+  // Rounded, so that dragging the window's edge does not lay the graph out for each pixel.
+  const fitted = Math.floor(room / 20) * 20;
+  const drawn = useMemo(() => arrange(topology, fitted), [JSON.stringify(topology), fitted]);
   const { width, height } = drawn;
   return (
-    <div class="diagram" role="group" aria-label={label} tabIndex={0}>
+    <div ref={frame} class="diagram" role="group" aria-label={label} tabIndex={0}>
       <svg
         viewBox={`0 0 ${width} ${height}`}
-        style={{ maxWidth: `${width}px`, minWidth: `${width * 0.72}px` }}
+        style={{ maxWidth: `${width}px`, minWidth: `${width * SMALLEST}px` }}
       >
         {[false, true].map((active) => (
           <marker

@@ -13,12 +13,15 @@ export type Topology = readonly [
 
 export const NODE_HEIGHT = 48;
 
-/** Lays a graph out from left to right, or from top to bottom if that fits the available width `room` much better. */
+/** The smallest scale at which a drawing's texts are still easy to read. */
+const READABLE = 0.72;
+
+/** Lays a graph out from left to right, or from top to bottom if that is too wide for `room`. */
 export function arrange(topology: Topology, room: number) {
   const across = arrangeIn("LR", topology);
-  if (across.width < room * 1.3) return across;
+  if (across.width * READABLE <= room) return across;
   const down = arrangeIn("TB", topology);
-  return down.width < across.width && room < 700 ? down : across;
+  return down.width < across.width ? down : across;
 }
 
 function arrangeIn(rankdir: "LR" | "TB", [widths, edges]: Topology) {

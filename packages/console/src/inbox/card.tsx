@@ -15,6 +15,7 @@ import {
   type Output,
   type Problem,
 } from "../ui/index.ts";
+import { LaterEvents } from "./later-events.tsx";
 import { Readable } from "./readable.tsx";
 
 export type Question = Output<"questions/list">["questions"][number];
@@ -108,6 +109,7 @@ export function QuestionCard({ question, onAnswered }: Props) {
       {details !== text && !(tool && details === undefined) && (
         <Readable value={details} label="Question" />
       )}
+      {question.laterEvents && <LaterEvents {...question.laterEvents} />}
 
       {open ? (
         <Answering question={question} onAnswered={onAnswered} />

@@ -32,6 +32,15 @@ const STATES = [
   "dead",
 ];
 
+export const KEY_COLUMN = {
+  title: "Key",
+  cell: ({ handles }: Row) => (
+    <span class="clip" title={handles?.key}>
+      {handles?.key || "–"}
+    </span>
+  ),
+};
+
 export function Tasks() {
   const [agent, capability, state, q] = ["agent", "capability", "state", "q"].map(param);
   const filter = { agent, capability, state, q };
@@ -49,7 +58,11 @@ export function Tasks() {
   return (
     <Page
       title="Tasks"
-      about="Durable work, the latest change first."
+      about={
+        q
+          ? "Durable work by its first event, exact keys first."
+          : "Durable work, the latest change first."
+      }
       command={`plexus task ls${flags}`}
     >
       <Filters>
@@ -88,6 +101,7 @@ export function Tasks() {
               label="Tasks"
               rows={found}
               rowKey={({ id }) => id}
+              heading={headingOf}
               columns={[
                 {
                   title: "Task",
@@ -102,7 +116,7 @@ export function Tasks() {
                   cell: (task) => `${task.agent}.${task.capability} ${task.about ?? ""}`.trim(),
                 },
                 ...(found.rows.some(({ handles }) => handles)
-                  ? [{ title: "Event", cell: eventOf }]
+                  ? [KEY_COLUMN, { title: "Event", cell: eventOf }]
                   : []),
                 { title: "State", cell: (task) => <TaskState task={task} /> },
                 {
@@ -145,6 +159,17 @@ export function TaskState({ task: { state, dead } }: { task: Pick<Row, "state" |
   return (
     <>
       <Badge>{state.replace("_", " ")}</Badge> {dead && <Badge>dead letter</Badge>}
+    </>
+  );
+}
+
+/** Names the first event above the tasks that it has led to. */
+function headingOf({ first }: Row, before: Row | undefined) {
+  if (first?.name === before?.first?.name) return undefined;
+  if (first === undefined) return "Without a known first event";
+  return (
+    <>
+      First event <a href={href(["why", first.name])}>{first.name}</a>, <Time at={first.storedAt} />
     </>
   );
 }

@@ -45,6 +45,7 @@ export function AskWhy() {
 export function Why({ id }: { id: string }) {
   const named = param("graph");
   const data = useData("traces/why", { id, graph: named }, 5_000);
+  const { choices = [] } = (data.error?.details ?? {}) as { choices?: string[] };
   return (
     <Page
       title={`Why ${id}?`}
@@ -85,6 +86,13 @@ export function Why({ id }: { id: string }) {
           </>
         )}
       </Loaded>
+      <div class="row">
+        {choices.map((choice) => (
+          <a key={choice} class="button mono" href={href(["why", choice])}>
+            {choice}
+          </a>
+        ))}
+      </div>
     </Page>
   );
 }

@@ -1,5 +1,5 @@
 import type { Paged } from "@plexus/gateway/console";
-import type { ComponentChildren } from "preact";
+import { Fragment, type ComponentChildren } from "preact";
 import { go, withParams } from "../frame/router.ts";
 import { count } from "./format.ts";
 
@@ -17,12 +17,15 @@ interface TableProps<Row> {
     /** Hides the column on narrow screens. */
     wide?: boolean;
   }[];
+  /** Returns a heading to put above a row that begins a group. */
+  heading?: (row: Row, before: Row | undefined) => ComponentChildren;
   /** Keeps the table layout on a phone. */
   compact?: boolean;
   empty?: ComponentChildren;
 }
 
-export function Table<Row>({ label, rows, rowKey, columns, compact, empty }: TableProps<Row>) {
+export function Table<Row>(props: TableProps<Row>) {
+  const { label, rows, rowKey, columns, heading, compact, empty } = props;
   const shown = "rows" in rows ? rows.rows : rows;
   if (shown.length === 0) return <>{empty}</>;
   const looks = columns.map(
@@ -43,13 +46,16 @@ export function Table<Row>({ label, rows, rowKey, columns, compact, empty }: Tab
           </thead>
           <tbody>
             {shown.map((row, index) => (
-              <tr key={rowKey?.(row) ?? index}>
-                {columns.map(({ title, cell }, at) => (
-                  <td key={at} class={looks[at]} data-title={title}>
-                    <div>{cell(row)}</div>
-                  </td>
-                ))}
-              </tr>
+              <Fragment key={rowKey?.(row) ?? index}>
+                <Heading span={columns.length}>{heading?.(row, shown[index - 1])}</Heading>
+                <tr>
+                  {columns.map(({ title, cell }, at) => (
+                    <td key={at} class={looks[at]} data-title={title}>
+                      <div>{cell(row)}</div>
+                    </td>
+                  ))}
+                </tr>
+              </Fragment>
             ))}
           </tbody>
         </table>
@@ -57,6 +63,16 @@ export function Table<Row>({ label, rows, rowKey, columns, compact, empty }: Tab
       {"rows" in rows && <Pager of={rows} />}
     </>
   );
+}
+
+function Heading({ span, children }: { span: number; children: ComponentChildren }) {
+  return children ? (
+    <tr class="heading">
+      <th colSpan={span} scope="colgroup">
+        {children}
+      </th>
+    </tr>
+  ) : null;
 }
 
 export function Pager({ of: { page, size, total } }: { of: Omit<Paged<unknown>, "rows"> }) {

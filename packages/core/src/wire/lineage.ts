@@ -110,8 +110,9 @@ export function packLineage({ hops, trail, limits, tenant, rounds, cascade }: Li
   const { hops: left = null, until = null } = limits ?? {};
   const fields = [hops, trail, left, until, accounts];
   if (cascade) {
-    const { id, way, members = null, unlisted, others, keyed, loops } = cascade;
-    const place: unknown[] = [id, way.slice(-MAX_LOOP), members, unlisted, others, keyed, loops];
+    const { id, way, members = null, unlisted, others, keyed, loops, latest } = cascade;
+    const listeners = way.slice(-MAX_LOOP);
+    const place: unknown[] = [id, listeners, members, unlisted, others, keyed, loops, latest];
     while (place.at(-1) === undefined) place.pop();
     return new Uint8Array(encodePayload([...fields, tenant ?? null, rounds ?? 0, place]));
   }
@@ -177,8 +178,14 @@ export function isCascadeId(id: unknown): id is string {
   return typeof id === "string" && /^[^\s'\p{C}]{1,500}#\d{1,16}@\d{1,16}$/u.test(id);
 }
 
+/** The place of the event that a valid cascade id names. */
+export function eventOfCascade(id: string): { topic: string; sequence: number; storedAt: number } {
+  const [, topic = "", sequence, storedAt] = /^(.+)#(\d+)@(\d+)$/.exec(id) ?? [];
+  return { topic, sequence: Number(sequence), storedAt: Number(storedAt) };
+}
+
 function readCascade(fields: unknown[]): Cascade | undefined {
-  const [id, way, members, unlisted, others, keyed, loops] = fields;
+  const [id, way, members, unlisted, others, keyed, loops, latest] = fields;
   if (!isCascadeId(id) || !Array.isArray(way)) return undefined;
   return {
     id,
@@ -188,6 +195,7 @@ function readCascade(fields: unknown[]): Cascade | undefined {
     ...(typeof others === "string" && { others }),
     ...(Array.isArray(keyed) && { keyed: keyed.slice(-MAX_KEYED).filter(isToken) }),
     ...(loops === true && { loops }),
+    ...(isCascadeId(latest) && { latest }),
   };
 }
 

@@ -1,5 +1,5 @@
 import { MeshError, causeLines, fromJson, ignoring, isToken } from "@plexus/core";
-import type { Mesh, TaskFilter } from "@plexus/mesh";
+import type { FoundTask, Mesh, TaskFilter } from "@plexus/mesh";
 import { graphContract, hostedGraphs, taskThread } from "@plexus/workflow";
 import { z } from "zod";
 import { Findings, field } from "../why/findings.ts";
@@ -8,6 +8,9 @@ import { preview } from "../why/preview.ts";
 import { learn } from "./agents/contract.ts";
 import { PAGE_SIZE, pageNumber } from "./frame/paging.ts";
 import { read, write, type Backend } from "./frame/route.ts";
+
+/** A task in a list. In a search, `first` is the event that has begun its request. */
+type Row = FoundTask & { readonly first?: { name: string; storedAt: number } | undefined };
 
 /** After this long, a list returns the newest tasks found so far, and the tab asks for the rest. */
 const FIRST_MS = 200;
@@ -34,12 +37,14 @@ export const taskRoutes = ({ mesh }: Backend) => ({
         offset: (page - 1) * PAGE_SIZE,
         limit: PAGE_SIZE,
         within: FIRST_MS,
+        keysFirst: true,
         onPartial: (agents) => (only = agents),
         signal,
       });
     const found = await search(input.page);
     const page = Math.max(1, Math.min(input.page, Math.ceil(found.total / PAGE_SIZE)));
-    const { tasks: rows, ...rest } = page === input.page ? found : await search(page);
+    const { tasks, ...rest } = page === input.page ? found : await search(page);
+    const rows: readonly Row[] = input.q?.trim() ? await byFirstEvent(mesh, tasks) : tasks;
     return { ...rest, rows, page, size: PAGE_SIZE, only };
   }),
   // The broker stores no task keys, so a preview of its data distinguishes a task from similar tasks.
@@ -138,6 +143,14 @@ export const taskRoutes = ({ mesh }: Backend) => ({
     },
   ),
 });
+
+/** Puts the tasks that one event has led to next to each other. A group ranks as its first task. */
+async function byFirstEvent(mesh: Mesh, tasks: readonly FoundTask[]): Promise<Row[]> {
+  const starts = tasks.map(({ id, agent }) => ({ task: id, agent }));
+  const firsts = await mesh.tasks.requests.firstEvents(starts);
+  const rows = tasks.map((task, at) => ({ ...task, first: firsts[at] }));
+  return [...Map.groupBy(rows, ({ id, first }) => first?.name ?? id).values()].flat();
+}
 
 function filterOf({ agent, capability, state, q }: z.output<typeof filter>): TaskFilter {
   return { agent, capability, state: state as TaskFilter["state"], text: q?.trim() || undefined };

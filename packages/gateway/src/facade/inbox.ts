@@ -9,6 +9,7 @@ import {
   type QuestionList,
 } from "@plexus/mesh";
 import type { Authorizer } from "./authorizer.ts";
+import { readableTopics } from "./topics.ts";
 
 /** The person's name under which questions are addressed to a caller: `ada` for `key:ada`. */
 export function personOf(principal: string): string {
@@ -53,17 +54,17 @@ export class CallerInbox {
       from,
       tenant: this.#tenants(),
     });
-    return page;
+    return { ...page, questions: page.questions.map((one) => this.#forCaller(one)) };
   }
 
-  async get(id: string, signal?: AbortSignal): Promise<Question> {
+  async get(id: string, options: Pick<QuestionFilter, "signal" | "brief"> = {}): Promise<Question> {
     this.demand("read");
     this.#authorizer.count();
     const question = await this.#authorizer.shared.mesh.questions
-      .get(id, signal && { signal })
+      .get(id, options)
       .catch(ignoring("NO_QUESTION"));
     const isOurs = this.#tenants()?.includes(question?.tenant ?? DEFAULT_TENANT) ?? true;
-    if (question && isOurs && this.#sees(question.from)) return question;
+    if (question && isOurs && this.#sees(question.from)) return this.#forCaller(question);
     throw new MeshError("NO_QUESTION", `There is no question ${quote(id)} for you.`);
   }
 
@@ -78,7 +79,7 @@ export class CallerInbox {
     const own = personOf(via);
     this.demand(force || action === "expire" ? "manage" : "answer");
     if (by !== undefined && by !== own) this.demand("relay");
-    await this.get(id);
+    await this.get(id, { brief: true });
     const changed = await act(this.#authorizer.shared.mesh.questions, {
       by: by ?? own,
       via,
@@ -86,6 +87,19 @@ export class CallerInbox {
     });
     this.#authorizer.audit(`question.${action}`, id);
     return changed;
+  }
+
+  /** Removes the content of later events unless the caller may read their topic. */
+  #forCaller(question: Question): Question {
+    if (question.laterEvents === undefined) return question;
+    const { events, problem, ...counted } = question.laterEvents;
+    const mayRead = readableTopics(this.#authorizer).some(({ name }) => name === counted.topic);
+    // The mesh's reason may describe the gateway's role and its broker.
+    const reason = problem && { problem: "The gateway cannot check all events of the topic." };
+    return {
+      ...question,
+      laterEvents: { ...counted, ...(mayRead && events && { events }), ...reason },
+    };
   }
 
   /** The tenants whose questions the caller may access. Undefined means all tenants. */

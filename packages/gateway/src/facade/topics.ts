@@ -65,7 +65,7 @@ export class CallerTopics {
   }
 
   list(): readonly OfferedTopic[] {
-    return (this.#listed ??= this.#allowed().map((topic) => ({
+    return (this.#listed ??= readableTopics(this.#authorizer).map((topic) => ({
       name: publicName(topic),
       description: topic.description,
       parameters: topic.parameters,
@@ -76,7 +76,7 @@ export class CallerTopics {
 
   /** Finds a topic's contract. Throws `NO_TOPIC` unless the caller may read it, and `INVALID_INPUT` for an unknown parameter. */
   contract(name: string, where: Where = {}): Topic {
-    const topic = this.#allowed().find((one) => publicName(one) === name);
+    const topic = readableTopics(this.#authorizer).find((one) => publicName(one) === name);
     if (!topic) throw new MeshError("NO_TOPIC", `No topic ${quote(name)} is offered to you.`);
     const unknown = Object.keys(where).find((one) => !topic.parameters.includes(one));
     if (unknown === undefined) return topic;
@@ -165,12 +165,13 @@ export class CallerTopics {
     );
     return topic.durable !== undefined;
   }
+}
 
-  #allowed(): Topic[] {
-    return this.#authorizer.shared.settings.topics.filter((one) =>
-      this.#authorizer.mayRead("topic", publicName(one)),
-    );
-  }
+/** The gateway's topics that a caller may read. */
+export function readableTopics(authorizer: Authorizer): Topic[] {
+  return authorizer.shared.settings.topics.filter((one) =>
+    authorizer.mayRead("topic", publicName(one)),
+  );
 }
 
 /** Begins a subscription that counts as open until the signal fires or the returned function is called. */

@@ -185,6 +185,7 @@ function* ofTasks(components: Components): Operations {
 }
 
 function* ofInbox(components: Components): Operations {
+  const event = object({ id: TEXT, sequence: WHOLE, storedAt: WHOLE }, { value: {} });
   const question = components.refer(
     "InboxQuestion",
     object(
@@ -206,6 +207,7 @@ function* ofInbox(components: Components): Operations {
         answer: {},
         by: TEXT,
         closedAt: WHOLE,
+        laterEvents: object({}, { topic: TEXT, count: WHOLE, events: list(event), problem: TEXT }),
       },
     ),
   );

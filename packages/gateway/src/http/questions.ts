@@ -78,7 +78,11 @@ export function mountQuestions(edge: Edge): void {
     );
   });
   app.get("/questions/:id", async (c) =>
-    sendJson(c, 200, await (await edge.caller(c)).inbox.get(c.req.param("id"), signalOf(c))),
+    sendJson(
+      c,
+      200,
+      await (await edge.caller(c)).inbox.get(c.req.param("id"), { signal: signalOf(c) }),
+    ),
   );
   for (const [name, { body, act }] of Object.entries(QUESTION_ACTIONS)) {
     app.post(`/questions/:id/${name}`, async (c) => {

@@ -21,7 +21,7 @@ export async function* questionChanges(
   inbox: CallerInbox,
   { questions: filter, told: known = {}, format }: Webhook,
 ): AsyncGenerator<QuestionChange> {
-  const { questions } = await inbox.list({ ...filter, limit: MAX_FOLLOWED });
+  const { questions } = await inbox.list({ ...filter, limit: MAX_FOLLOWED, brief: true });
   const message = (event: string, question: Question, count: number) => ({
     what: `${question.id} ${count} ${event}`,
     body: bodyOf(event, question, format),
@@ -44,7 +44,15 @@ export async function* questionChanges(
       mark(claim?.by),
     ];
     const event = before ? changeOf(before, told) : "asked";
-    if (event) yield { id, told, message: message(event, question, told[0]) };
+    if (event === undefined) continue;
+    // The inbox is polled, so later events are looked up only for a question that is announced again.
+    const whole = before && (await inbox.get(id).catch(ignoring("NO_QUESTION")));
+    const { laterEvents } = whole ?? {};
+    yield {
+      id,
+      told,
+      message: message(event, { ...question, ...(laterEvents && { laterEvents }) }, told[0]),
+    };
   }
 }
 
@@ -64,7 +72,8 @@ function bodyOf(event: string, question: Question, format: string | undefined): 
   const { id, from, state, to, claim, by = claim?.by, answer } = question;
   const people = by ? ` by ${by}` : to.length > 0 ? `, for ${to.join(", ")}` : "";
   const last = state === "open" ? `plexus inbox show ${id}` : (JSON.stringify(answer) ?? "");
-  const text = `Question of ${from}, ${event}${people}: ${question.text}\n${last}`
+  const later = question.laterEvents?.count ? " (its key has later events)" : "";
+  const text = `Question of ${from}, ${event}${people}${later}: ${question.text}\n${last}`
     .trim()
     .slice(0, MAX_CHAT_TEXT)
     .toWellFormed();

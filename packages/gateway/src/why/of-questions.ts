@@ -4,7 +4,7 @@ import type { RunPlace } from "./subject.ts";
 
 /** Adds the questions that a task has asked people. */
 export async function ofQuestions(mesh: Mesh, task: string, found: Findings): Promise<void> {
-  const { questions, unread = [] } = await mesh.questions.list({ task, state: "all" });
+  const { questions, unread = [] } = await mesh.questions.list({ task, state: "all", brief: true });
   for (const why of unread) found.missing.add(`Some questions cannot be read: ${why}`);
   add(
     questions.filter(({ graph }) => !graph),

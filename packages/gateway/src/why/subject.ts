@@ -1,4 +1,4 @@
-import { MeshError, ignoring, quote, ulidToHex } from "@plexus/core";
+import { MeshError, getOrInsert, ignoring, quote, ulidToHex } from "@plexus/core";
 import {
   hasTaskKey,
   type Mesh,
@@ -39,6 +39,8 @@ interface Subject {
 const PART = /^[0-9A-HJKMNP-TV-Z]{4,26}$/;
 /** How many of the newest threads are searched for a run's id, for which there is no index. */
 const NEWEST = 200;
+const MOST_GROUPED = 1_000;
+const CHOICES = 5;
 const HOUR_MS = 3_600_000;
 
 /** Resolves an id to a task or a run. Rejects with `NO_TASK`, or with `INVALID_INPUT` if the id is ambiguous. */
@@ -66,12 +68,15 @@ export async function findSubject(
   let place = await placeOf(id);
   let task = await taskWith(taskOf(id) ?? id);
   if (!task) {
-    const ids = (await found.read("Tasks", () => searchTasks(mesh, id, place !== undefined))) ?? [];
-    if (ids.length === 1) task = await taskWith(ids[0]);
-    else if (ids.length > 1 && !place)
-      throw several(id, `task ${ids.slice(0, 5).join(" or ")}: name one`);
+    const all = (await found.read("Tasks", () => searchTasks(mesh, id, place !== undefined))) ?? [];
+    if (all.length === 1) task = await taskWith(all[0]!.task);
+    else if (all.length > 1 && !place) {
+      const start = await onlyRequest(mesh, id, all);
+      if ("topic" in start) return { task, place, event: start };
+      task = await taskWith(start.task);
+    }
   }
-  let ofKey: { topic: string; sequence: number }[] = [];
+  let ofKey: RequestStart[] = [];
   const findRun = async (): Promise<Subject> => {
     const traced = await found.read("Traces", () => inTrace(mesh, id));
     const run =
@@ -89,10 +94,7 @@ export async function findSubject(
   if (task) place ??= await placeOf(taskThread(task.id));
   if (task) place ??= await found.read("Runs", () => threadOfKey(mesh, graphs, task));
   if (task ?? place) return { task, place };
-  if (ofKey.length > 0) {
-    const names = ofKey.slice(-5).map(({ topic, sequence }) => `${topic}#${sequence}`);
-    throw several(id, `event ${names.join(" or ")}: name one`);
-  }
+  if (ofKey.length > 0) return { task, place, event: await onlyRequest(mesh, id, ofKey) };
   const text = `Mesh ${mesh.mesh} keeps no task or run ${quote(id)}, and no such event. Give a task's id or key (plexus task ls), an event's id, or a run's thread (plexus workflow ls).`;
   throw new MeshError("NO_TASK", [text, ...found.missing].join(" "));
 }
@@ -112,8 +114,39 @@ async function findEvents(mesh: Mesh, text: string, found: Findings, signal?: Ab
   return events;
 }
 
-/** Finds the ids of tasks by key, or by a part of the id. */
-async function searchTasks(mesh: Mesh, text: string, briefly: boolean): Promise<string[]> {
+/**
+ * Groups matches by their first event, and returns that event if they all have the same. Otherwise
+ * it rejects with the newest choices. A match stands for a first event that cannot be read.
+ * @param matches oldest first
+ */
+async function onlyRequest(mesh: Mesh, text: string, matches: readonly RequestStart[]) {
+  const newest = matches.slice(1).slice(-MOST_GROUPED);
+  const read = [matches[0]!, ...newest];
+  const firsts = await mesh.tasks.requests.firstEvents(read);
+  const groups = new Map<string, RequestStart>();
+  for (const [at, match] of read.entries()) {
+    const first = firsts[at];
+    getOrInsert(groups, first?.name ?? nameOf(match), () => first?.start ?? match);
+  }
+  const starts = [...groups.values()];
+  if (starts.length === 1) return starts[0]!;
+  const shown = starts.slice(-CHOICES);
+  const kinds = new Set(shown.map((one) => ("task" in one ? "task" : "event")));
+  const choices = shown.map(nameOf);
+  const more = starts.length > CHOICES ? ", or an earlier one" : "";
+  throw several(
+    text,
+    `${[...kinds].join(" or ")} ${choices.join(" or ")}${more}: name one`,
+    choices,
+  );
+}
+
+function nameOf(start: RequestStart): string {
+  return "task" in start ? start.task : `${start.topic}#${start.sequence}`;
+}
+
+/** Finds tasks by key, oldest first. A part of an id counts only if the text is no key. */
+async function searchTasks(mesh: Mesh, text: string, briefly: boolean) {
   const { tasks } = await mesh.tasks.search({
     text,
     limit: 10_000,
@@ -121,9 +154,10 @@ async function searchTasks(mesh: Mesh, text: string, briefly: boolean): Promise<
     onlyTasks: true,
     byKey: !PART.test(text) || text.length === 26,
   });
-  return tasks
-    .filter((task) => hasTaskKey(task, text) || isPart(text, task.id))
-    .map(({ id }) => id);
+  const keyed = tasks.filter((task) => hasTaskKey(task, text));
+  const isKey = keyed.length > 0 || tasks.some(({ handles }) => handles?.key === text);
+  const matches = isKey ? keyed : tasks.filter(({ id }) => isPart(text, id));
+  return matches.toReversed().map(({ id, agent }) => ({ task: id, agent }));
 }
 
 /** The run with this id, or the first task or run of the trace with this id. */
@@ -194,6 +228,7 @@ function isPart(part: string, id: string): boolean {
   return PART.test(part) && (id.startsWith(part) || id.endsWith(part));
 }
 
-function several(id: string, what: string): MeshError {
-  return new MeshError("INVALID_INPUT", `${quote(id)} may be ${what}.`);
+function several(id: string, what: string, choices?: readonly string[]): MeshError {
+  const options = choices && { details: { choices } };
+  return new MeshError("INVALID_INPUT", `${quote(id)} may be ${what}.`, options);
 }

@@ -20,6 +20,7 @@ import type {
   QuestionList,
   QuestionRule,
 } from "../durable/questions/question.ts";
+import type { Show } from "../durable/questions/reader.ts";
 import { currentScope } from "../runtime/handler-context.ts";
 import { runningWork, type PersonWait } from "../runtime/attempts/person-waits.ts";
 import { newId } from "../runtime/runtime.ts";
@@ -162,11 +163,11 @@ export class MeshQuestions {
   }
 
   list(filter: QuestionFilter = {}): Promise<QuestionList> {
-    return this.#use(filter, (inbox) => inbox.list(filter));
+    return this.#use(filter, (inbox) => inbox.list(filter, this.#show(filter)));
   }
 
   get(id: string, options: Abortable = {}): Promise<Question> {
-    return this.#use(options, (inbox) => inbox.get(id, options.signal));
+    return this.#use(options, (inbox) => inbox.get(id, this.#show(options), options.signal));
   }
 
   /** Answers a question. Resolves only if this answer is the recorded one. Rejects with `INVALID_INPUT` if it fails the schema. */
@@ -238,6 +239,11 @@ export class MeshQuestions {
   /** Expires the overdue questions, and resolves with their number. Gateways call this method every few seconds. */
   sweep(options: Abortable = {}): Promise<number> {
     return this.#use(options, ({ expiry }) => expiry.sweep(options.signal));
+  }
+
+  #show({ brief }: QuestionFilter): Show {
+    return async (stored) =>
+      (await import("./shown-questions.ts")).showQuestions(this.#session, stored, brief);
   }
 
   async #use<T>({ signal }: Abortable, work: (inbox: QuestionInbox) => Promise<T>): Promise<T> {

@@ -17,6 +17,7 @@ export const HOST_FEATURES = [
   "cascades", // passes on the first event of a cascade, and obeys a stop
   "retry-terms", // runs the effects again that a retry names, and does not charge a retried task
   "answer-watch", // wakes the tasks of a listener that wait at the broker for an answer
+  "later-events", // counts the later events of a key for an inbox that may not read the topic
 ] as const;
 
 /** The name of something that a host can do and that hosts of earlier releases cannot. */

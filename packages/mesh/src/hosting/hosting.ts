@@ -30,6 +30,7 @@ import { TaskWorker } from "../durable/workers/worker.ts";
 import type { TaskRouter } from "../durable/isolation/task-router.ts";
 import { assertProtection, type Trust } from "../runtime/trust.ts";
 import { assertSameIsolation } from "../runtime/isolation.ts";
+import { countForInbox } from "../durable/causes/later-events.ts";
 import { Listener } from "../durable/listeners/listener.ts";
 import { watchOrphans } from "../durable/listeners/orphans.ts";
 import { listensInfo, type AnswerWaker } from "../durable/listeners/subscription.ts";
@@ -141,6 +142,7 @@ export class Hosting {
       context.lifelines.leave(info.instance);
       this.agents.delete(host);
     };
+    host.countLater = (request) => countForInbox(context, contract, request);
     host.listen();
     this.agents.add(host);
     this.#micro.add(host);

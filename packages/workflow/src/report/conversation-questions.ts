@@ -14,6 +14,15 @@ import type { ThreadQuestion } from "./questions.ts";
 
 type Closed = NonNullable<ThreadQuestion["closed"]>;
 
+type Input = Pick<OpenQuestion, "id" | "request">;
+
+/** The fields of a conversation's state that this file reads. */
+interface Snapshot {
+  readonly questions: OpenQuestion[];
+  readonly waiting: Input[];
+  readonly turn?: { readonly inputs: Input[] };
+}
+
 let schema: unknown;
 /** Staff can only decline a call that waits for a value from the user. */
 const DECLINE = {
@@ -43,14 +52,21 @@ export async function readConversationQuestions(
   const snapshot = stored?.snapshot;
   // The whole log holds every file of the conversation, so it is read page by page.
   const pages = stored ? [stored.records] : store.readOnwards(thread, 0);
-  const state = snapshot && (decodeParts(snapshot.parts)[0] as { questions: OpenQuestion[] });
+  const state = snapshot && (decodeParts(snapshot.parts)[0] as Snapshot);
   const found = new Map<string, OpenQuestion & { closed?: Closed }>(
     state?.questions.map((one) => [one.id, one]),
   );
+  // A question inherits the request of its turn, which is that of the first input.
+  const requests = new Map(state?.waiting.map(({ id, request }) => [id, request]));
+  let ofTurn = state?.turn?.inputs[0]?.request;
   for await (const { event, at, position } of entriesIn(pages)) {
-    if (event.type === "question") found.set(event.id, { ...event, askedAt: at, position });
+    if ("request" in event && "id" in event) requests.set(event.id, event.request);
+    if (event.type === "turn-start") ofTurn = requests.get(event.inputs[0]!);
+    else if (event.type === "question")
+      found.set(event.id, { ...(ofTurn && { request: ofTurn }), ...event, askedAt: at, position });
     else if (event.type === "answer") {
       const question = found.get(event.id);
+      requests.set(event.id, question?.request);
       if (question) question.closed = closedBy(event, at);
     } else if (event.type === "deleted") {
       // For a deleted conversation, keep how each question ended, but drop its input and its answer.
@@ -64,8 +80,9 @@ export async function readConversationQuestions(
   schema ??= { ...toJsonSchema(approvalSchema, "input") };
   // Skip questions of an assistant that was called as a tool. They are listed under that assistant's own conversation.
   const own = [...found.values()].filter(({ from }) => from === undefined);
-  return Array.from(own, ({ id: key, call, held, outputSchema, askedAt, position, closed }) => {
-    const common = { key, tenant, askedAt, position, ...(closed && { closed }) };
+  return Array.from(own, ({ id: key, call, held, outputSchema, askedAt, position, ...more }) => {
+    const [closed, cascade] = [more.closed, more.request?.chain?.cascade];
+    const common = { key, tenant, askedAt, position, cascade, ...(closed && { closed }) };
     const where = { conversation, ...(user && { user }) };
     if (outputSchema) {
       const question = `The tool ${call.name} waits for the user's answer in conversation ${conversation}. Staff can only decline it, with "no".`;

@@ -1,4 +1,4 @@
-import type { Checkpointer, StoredThread } from "@plexus/core";
+import type { Cascade, Checkpointer, StoredThread } from "@plexus/core";
 import type { Answerer } from "../model/event.ts";
 import { questionKey } from "../model/interrupt.ts";
 import { tenantOf, type Task } from "../model/run.ts";
@@ -15,6 +15,8 @@ export interface ThreadQuestion {
   readonly run?: string;
   readonly node?: string;
   readonly interrupt?: string;
+  /** The cascade of the run or the turn that asked, if a listener has led to it. */
+  readonly cascade?: Cascade | undefined;
   readonly value: unknown;
   readonly schema: unknown;
   readonly askedAt: number;
@@ -98,6 +100,8 @@ class QuestionReader {
     const { askedAt = at, closed } = this.#byKey.get(key) ?? {};
     const place = { key, run: run.run, tenant: tenantOf(run), node, interrupt, position };
     const question = { ...place, value, schema, askedAt, until, problem, refused: closed?.ticket };
+    if (run.spending?.run === run.run && run.spending.cascade)
+      Object.assign(question, { cascade: run.spending.cascade });
     this.#byKey.set(key, question);
     this.#open.set(interrupt, question);
   }

@@ -1,7 +1,7 @@
 import { MeshError, agent, sleep, topic } from "@plexus/core";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { z } from "zod";
-import { gate } from "../../../support/mesh.ts";
+import { gate, upTo } from "../../../support/mesh.ts";
 import type { OpenConsole, TestConsole } from "../support.ts";
 
 const schema = z.object({ account: z.string(), n: z.number() });
@@ -91,6 +91,28 @@ export function eventsPages(openConsole: OpenConsole): void {
     await t.check("map-without-host");
   });
 
+  it("shows an approver the later events of the key, as text", async () => {
+    const { mesh, page } = t;
+    const Notes = topic("notes.{account}", {
+      schema: z.object({ account: z.string(), text: z.string() }),
+      durable: true,
+    });
+    await mesh.host(agent("clerk", { capabilities: { read: { on: Notes } } }), {
+      async read({ text }, { event }) {
+        if (event!.id === "note-1") await mesh.questions.post(text, { schema: z.boolean() });
+      },
+    });
+    await mesh.publish(Notes, { account: "acme", text: "Close the account?" }, { id: "note-1" });
+    await t.visit("/questions");
+    const card = page.getByRole("article", { name: "Close the account?" });
+    await card.getByText("no later events").waitFor();
+    await mesh.publish(Notes, { account: "acme", text: "Keep it <b>open</b>!" });
+    await card.getByText("its key has 1 later event.").waitFor();
+    await card.getByText("Keep it <b>open</b>!").waitFor();
+    await t.check("inbox-later-events");
+    await card.getByRole("button", { name: "Reject" }).click();
+  });
+
   it("lists a cascade under Needs attention, and stops it", async () => {
     const { mesh, page } = t;
     const Echoes = topic("echoes.{account}", { schema, durable: true });
@@ -111,5 +133,48 @@ export function eventsPages(openConsole: OpenConsole): void {
     await page.getByRole("dialog").getByRole("button", { name: "Stop the cascade" }).click();
     await expect.poll(counts).toMatchObject({ canceled: 1 });
     await row.waitFor({ state: "detached" });
+  });
+
+  it("groups a search by first event with exact keys first, and fits eight agents on the map", async () => {
+    const { mesh, page } = t;
+    const stages = upTo(8).map((n) => topic(`stage${n}.{account}`, { schema, durable: true }));
+    for (const [at, on] of stages.entries()) {
+      await mesh.host(agent(`station${at}`, { capabilities: { pass: { on } } }), {
+        pass(part, context) {
+          if (part.n === 0) throw new MeshError("INVALID_INPUT", "Shelf 77 is empty.");
+          if (at < 7) context.emit(stages[at + 1]!, part);
+        },
+      });
+    }
+    await mesh.publish(stages[0]!, { account: "77", n: 1 });
+    await mesh.publish(stages[6]!, { account: "77", n: 2 });
+    await expect
+      .poll(() => mesh.tasks.list({ agent: "station7", state: "completed" }))
+      .toHaveLength(2);
+    await mesh.publish(stages[7]!, { account: "5", n: 0 });
+    await t.visit("/tasks?q=77");
+    await page.getByRole("row", { name: /station7.pass 5 .*Shelf 77/ }).waitFor();
+    const rows = await page
+      .getByRole("table", { name: "Tasks" })
+      .getByRole("row")
+      .allTextContents();
+    const headings = rows.flatMap((row, at) => (row.startsWith("First") ? `${at} ${row}` : []));
+    expect(headings).toEqual([
+      expect.stringMatching(/^1 First event stage[06]/),
+      expect.stringMatching(/^(10 First event stage6|4 First event stage0)/),
+      expect.stringMatching(/^13 First event stage7/),
+    ]);
+    await t.check("search-by-first-event");
+    await t.visit("/why/77");
+    await page.getByRole("link", { name: "stage0.{account}#1" }).click();
+    await page.getByRole("link", { name: "station7.pass" }).waitFor();
+
+    await t.visit("/agents?q=station");
+    const map = page.getByRole("group", { name: "Map of the agents" });
+    await map.locator(".node", { hasText: "station7" }).waitFor();
+    const hidden = `((map) => map.scrollWidth - map.clientWidth + map.scrollHeight - map.clientHeight)(
+      document.querySelector(".diagram"))`;
+    await expect.poll(() => page.evaluate(hidden)).toBe(0);
+    await t.check("map-of-eight");
   });
 }

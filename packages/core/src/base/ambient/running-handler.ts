@@ -12,6 +12,11 @@ export interface Cascade {
   /** The listeners that have led to the message, each once, and the latest last. */
   readonly way: readonly string[];
   /**
+   * @internal The event that the latest listener handles, or the last of its group, in the form of
+   * `id`. Absent if that is the first event. Release 0.7.0 does not pass it on.
+   */
+  readonly latest?: string | undefined;
+  /**
    * In the task of a group whose events have different cascades: the id for each event, joined by
    * spaces. Each send decodes the lineage, and only a stop needs the single ids.
    */

@@ -1,16 +1,30 @@
-import { MeshError, cascadeOf, isCascadeId, quote } from "@plexus/core";
+import {
+  BoundedMap,
+  MeshError,
+  cascadeOf,
+  eventOfCascade,
+  getOrInsert,
+  isCascadeId,
+  mapConcurrently,
+  quote,
+} from "@plexus/core";
 import type { Topics } from "../../messaging/topics/topics.ts";
 import type { TaskRouter } from "../isolation/task-router.ts";
-import { RequestRecords, type Listeners } from "./request-records.ts";
+import { RequestRecords, type Listeners, type StoredEvent } from "./request-records.ts";
 import type { RequestStart } from "./request-step.ts";
 import { RequestTree } from "./request-tree.ts";
 import { TopicSearch, type TopicMatches } from "./topic-search.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
 
+const AT_ONCE = 16;
+const MAX_CACHED = 2_000;
+
 /** Finds and reads requests, for `plexus why`. A request is an event and all that it has caused. */
 export class Requests {
   readonly #records: () => RequestRecords;
   readonly #search: TopicSearch;
+  /** By the id of a task. The console repeats a search every few seconds. */
+  readonly #cascades = new BoundedMap<string, string>(MAX_CACHED);
 
   constructor(topics: Topics, tasks: TaskRouter, listeners: Listeners) {
     this.#records = () => new RequestRecords(topics, tasks, listeners);
@@ -77,6 +91,31 @@ export class Requests {
     const records = this.#records();
     const focus = await new RequestTree(records, most).read(start, signal);
     return { focus, missing: records.missing };
+  }
+
+  /**
+   * Finds the first event behind each task or event, as `topic#sequence`. It has no `start` if it
+   * cannot be read any more.
+   */
+  firstEvents(starts: readonly RequestStart[]) {
+    const records = this.#records();
+    const stored = new Map<string, Promise<StoredEvent | undefined>>();
+    const ofTask = async (id: string) => {
+      const cascade = this.#cascades.get(id) ?? (await cascadeOfTask(records, id));
+      if (cascade) this.#cascades.set(id, cascade);
+      return cascade;
+    };
+    return mapConcurrently(starts, AT_ONCE, async (one) => {
+      const cascade =
+        "task" in one
+          ? await ofTask(one.task)
+          : (await records.event(one.topic, one.sequence))?.cascade;
+      if (cascade === undefined) return undefined;
+      const { topic, sequence, storedAt } = eventOfCascade(cascade);
+      const event = await getOrInsert(stored, cascade, () => records.event(topic, sequence));
+      const start = event?.cascade === cascade ? { topic, sequence } : undefined;
+      return { name: `${topic}#${sequence}`, storedAt, start };
+    });
   }
 }
 

@@ -27,11 +27,12 @@ interface PlacedEvent {
 }
 
 /** The id of an event's cascade. An event that no listener has led to begins its own. */
-export function cascadeIdOf(topic: string, { message, envelope }: PlacedEvent): string {
-  return (
-    cascadeOf(envelope?.lineage)?.id ??
-    `${topic}#${message.sequence}@${Math.floor(message.storedAt)}`
-  );
+export function cascadeIdOf(topic: string, event: PlacedEvent): string {
+  return cascadeOf(event.envelope?.lineage)?.id ?? placeOf(topic, event);
+}
+
+function placeOf(topic: string, { message }: PlacedEvent): string {
+  return `${topic}#${message.sequence}@${Math.floor(message.storedAt)}`;
 }
 
 /** The lineage of a listener's task: that of its first event, with a cascade and maybe a budget. */
@@ -42,7 +43,10 @@ export function taskLineage(
 ): Uint8Array {
   const { on } = subscription;
   const before = lineageOf(events[0]!);
-  const lineage = { ...before, cascade: taskCascade(subscription, events) };
+  const cascade = taskCascade(subscription, events);
+  const last = placeOf(on.topic.name, events.at(-1)!);
+  const latest = last === cascade.id ? undefined : last;
+  const lineage = { ...before, cascade: { ...cascade, latest } };
   const payers = hasListenerBudget(on, events[0]!) ? events : events.slice(0, 1);
   const limits = pooled(
     payers.map((event, at) => limitsFor(on, event, at ? `${task}-${at}` : task)),

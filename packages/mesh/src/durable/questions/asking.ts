@@ -23,6 +23,7 @@ import { awaitPerson, runningWork, type PersonWait } from "../../runtime/attempt
 import type { Session } from "../../session.ts";
 import { checkName, checkPeople, checkSize, invalid } from "./checks.ts";
 import { detach, removeDependent, removeReader, withDependent, withReader } from "./dependents.ts";
+import { currentTrail } from "./event-trail.ts";
 import type { Expiry } from "./expiry.ts";
 import type { Dependent, Note } from "./notes.ts";
 import type { AskOptions, Question, QuestionAnswer } from "./question.ts";
@@ -84,6 +85,7 @@ export class Asking {
       tenant,
       about:
         options.about === undefined ? currentScope()?.about : escapeKey(aboutWhom(options.about)),
+      cascade: currentTrail(),
       to: checkPeople(to),
       dependents: dependent && [dependent],
       readers: dependent && [dependent.work],

@@ -14,7 +14,7 @@ import type {
   QuestionList,
   QuestionRule,
 } from "./question.ts";
-import { QuestionReader } from "./reader.ts";
+import { QuestionReader, type Show } from "./reader.ts";
 import { viewOf, type Sources } from "./view.ts";
 
 /** Implements the actions of `mesh.questions`, which `api/questions.ts` documents. */
@@ -31,14 +31,14 @@ export class QuestionInbox {
     this.asking = new Asking(session, this.reader, this.expiry);
   }
 
-  async list(filter: QuestionFilter): Promise<QuestionList> {
-    const list = await this.reader.list(filter);
+  async list(filter: QuestionFilter, show: Show): Promise<QuestionList> {
+    const list = await this.reader.list(filter, show);
     const denied = list.unread && list.questions.length === 0 && (await this.#denial());
     return denied ? { ...list, denied: true } : list;
   }
 
-  async get(id: string, signal?: AbortSignal): Promise<Question> {
-    return viewOf(await this.#find(id, signal));
+  async get(id: string, show: Show, signal?: AbortSignal): Promise<Question> {
+    return (await show([await this.#find(id, signal)]))[0]!;
   }
 
   answer(id: string, answer: unknown, options: AnswerOptions): Promise<Question> {

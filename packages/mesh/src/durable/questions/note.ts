@@ -1,4 +1,5 @@
 import type { ThreadQuestion } from "@plexus/workflow/questions";
+import type { EventTrail } from "./event-trail.ts";
 import type { Question } from "./question.ts";
 
 /** Stored work that has asked a question with `ask`. The question closes with its last dependent. */
@@ -22,6 +23,8 @@ export interface Note {
   readonly at: number;
   /** The question itself. Present only for a program's question. */
   readonly asked?: Pick<Question, "from" | "value" | "schema" | "askedAt" | "task" | "trace">;
+  /** The listener's event that has led to a program's question. */
+  readonly cascade?: EventTrail | undefined;
   /** The escaped id of the person whom a program's question is about. */
   readonly about?: string | undefined;
   /** The tenant of a program's question, or of a closed question whose thread names none. `"default"` means no tenant. */

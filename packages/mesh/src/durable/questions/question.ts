@@ -48,6 +48,27 @@ export interface Question {
   /** The id of the task or call that is waiting for the answer. */
   readonly task?: string;
   readonly trace?: string;
+  /**
+   * Present on an open question that a listener's event has led to: the events of the same key that
+   * were stored after that one. `list` and `get` look them up each time.
+   */
+  readonly laterEvents?: {
+    readonly topic?: string;
+    /** The number of events that were found. Absent if it is not known whether there are any. */
+    readonly count?: number;
+    /**
+     * The last ten, oldest first. Absent if the reader may not read the topic. An event has no
+     * `value` if it is larger than 32 kB or cannot be decoded.
+     */
+    readonly events?: readonly {
+      readonly id: string;
+      readonly sequence: number;
+      readonly storedAt: number;
+      readonly value?: unknown;
+    }[];
+    /** The reason why there may be more events than `count` says. */
+    readonly problem?: string;
+  };
 }
 
 /** Options for a question that a program asks. */
@@ -112,6 +133,8 @@ export interface QuestionFilter {
   readonly cursor?: string | undefined;
   /** If there are very many runs, lets a connection's first list read only the newest. The result then has `reading` set. */
   readonly preview?: boolean | undefined;
+  /** @internal True to leave out `laterEvents`, for a list that no person reads. */
+  readonly brief?: boolean | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 

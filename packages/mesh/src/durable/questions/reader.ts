@@ -18,6 +18,9 @@ import { TaskTenants } from "./task-tenants.ts";
 import { closedOf, tenantOf, viewOf, type Sources } from "./view.ts";
 import { isFinal } from "../threads/record.ts";
 
+/** Turns stored questions into the form that callers get. */
+export type Show = (stored: readonly Sources[]) => Promise<Question[]>;
+
 const AT_ONCE = 32;
 /** Errors that affect only one graph or thread, and so must not fail the whole list. */
 const LOCAL_FAULTS = [
@@ -96,7 +99,7 @@ export class QuestionReader {
   }
 
   /** Lists one page of questions. Reads threads newest first, and stops when the page is full. */
-  async list(filter: QuestionFilter): Promise<QuestionList> {
+  async list(filter: QuestionFilter, show: Show): Promise<QuestionList> {
     const { state = "open", limit = 100, cursor = "~", signal } = filter;
     checkFilter(state, limit, cursor);
     const unread = new Set<string>();
@@ -140,7 +143,7 @@ export class QuestionReader {
     }
     const page = found.toSorted((a, b) => (a.order < b.order ? 1 : -1)).slice(0, limit);
     return {
-      questions: page.map(({ sources }) => viewOf(sources)),
+      questions: await show(page.map(({ sources }) => sources)),
       ...part,
       ...(found.length > limit && !part.reading && { next: page.at(-1)!.order }),
       ...(unread.size > 0 && { unread: [...unread].slice(0, 10) }),

@@ -41,6 +41,26 @@ function textMatcher(text: string): (task: FoundTask) => boolean {
   const upper = lower.toUpperCase();
   const eventId = storedEventId(text);
   const mayBeId = PART_OF_ID.test(upper);
+  const hasKey = keyMatcher(text);
+  return (task) => {
+    const { id, handles } = task;
+    if (handles?.id === eventId) return true;
+    if (handles?.ids?.includes(eventId) || handles?.externalIds?.includes(eventId)) return true;
+    if (mayBeId && (id.startsWith(upper) || id.endsWith(upper))) return true;
+    const why = task.error ?? task.waitsFor;
+    if (why && `${why.code}: ${why.message}`.toLowerCase().includes(lower)) return true;
+    if (task.about?.toLowerCase().includes(lower)) return true;
+    return hasKey(task);
+  };
+}
+
+/** Moves the tasks that have this key, or whose event has it, before the others. */
+export function keysFirst(tasks: readonly FoundTask[], key: string): FoundTask[] {
+  const parts = Map.groupBy(tasks, keyMatcher(key));
+  return (parts.get(true) ?? []).concat(parts.get(false) ?? []);
+}
+
+function keyMatcher(text: string): (task: FoundTask) => boolean {
   // Keys are not stored, so derive the task id from the text and compare ids.
   const keyed = new Map<string, Map<string, string[]>>();
   const idsOfKey = ({ agent, capability }: FoundTask): string[] => {
@@ -50,14 +70,5 @@ function textMatcher(text: string): (task: FoundTask) => boolean {
       keyedId("*", capability, text),
     ]);
   };
-  return (task) => {
-    const { id, handles } = task;
-    if (handles?.id === eventId || handles?.key === text) return true;
-    if (handles?.ids?.includes(eventId) || handles?.externalIds?.includes(eventId)) return true;
-    if (mayBeId && (id.startsWith(upper) || id.endsWith(upper))) return true;
-    const why = task.error ?? task.waitsFor;
-    if (why && `${why.code}: ${why.message}`.toLowerCase().includes(lower)) return true;
-    if (task.about?.toLowerCase().includes(lower)) return true;
-    return idsOfKey(task).includes(id);
-  };
+  return (task) => task.handles?.key === text || idsOfKey(task).includes(task.id);
 }

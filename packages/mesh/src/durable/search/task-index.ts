@@ -18,7 +18,7 @@ import type { TaskServices } from "../tasks/services.ts";
 import { clearStatus, workedOn } from "../tasks/status.ts";
 import { KEEP_MS } from "./stream-digest.ts";
 import { TaskDigest, type FoundTask } from "./task-digest.ts";
-import { matcherOf, type TaskFilter } from "./task-filter.ts";
+import { keysFirst, matcherOf, type TaskFilter } from "./task-filter.ts";
 
 /** Options of `mesh.tasks.search`. */
 export interface TaskQuery extends TaskFilter, Pick<ListOptions, "signal" | "onPartial"> {
@@ -32,6 +32,8 @@ export interface TaskQuery extends TaskFilter, Pick<ListOptions, "signal" | "onP
   readonly onlyTasks?: boolean;
   /** @internal True to read no earlier results, except those of the tasks with the key `text`. */
   readonly byKey?: boolean;
+  /** @internal True to put the tasks whose key is `text` before the other matches. */
+  readonly keysFirst?: boolean;
 }
 
 export type FoundEvent = NonNullable<FoundTasks["events"]>[number];
@@ -136,7 +138,8 @@ export class TaskIndex {
         : parts.flatMap((part) => part.found).toSorted(newestFirst);
     const names = (of: "agents" | "capabilities") =>
       [...new Set(parts.flatMap((part) => Array.from(part[of])))].toSorted();
-    const page = found.slice(offset, offset + limit);
+    const ordered = query.keysFirst && query.text ? keysFirst(found, query.text) : found;
+    const page = ordered.slice(offset, offset + limit);
     return {
       tasks: await Array.fromAsync(page, (task) => this.#clear(task)),
       total: found.length,

@@ -65,6 +65,8 @@ export class HostedAgent implements AsyncDisposable, CallOwner {
         drain(): Promise<void>;
       }
     | undefined;
+  /** Counts the later events of some keys of a listener, for an inbox. */
+  countLater: ((request: unknown) => Promise<unknown>) | undefined;
   /** True while the instance is in the registry. */
   entered = false;
   readonly drainLimits: DrainLimits;
@@ -329,6 +331,11 @@ export class HostedAgent implements AsyncDisposable, CallOwner {
       return;
     }
     const answer = { id: envelope.id, reply, name: envelope.name };
+    const answerWith = (result: Promise<unknown> | undefined): void =>
+      void Promise.resolve(result).then(
+        (value) => this.respond(answer, KINDS.response, value ?? null),
+        (error: unknown) => this.respond(answer, KINDS.error, toMeshError(error).toJSON()),
+      );
     switch (envelope.name) {
       case "cancel": {
         const call = this.running.get(envelope.id);
@@ -348,11 +355,9 @@ export class HostedAgent implements AsyncDisposable, CallOwner {
         return;
       }
       case "charge":
-        void Promise.resolve(this.tasks?.charge(ifReadable(() => envelope.value))).then(
-          (total) => this.respond(answer, KINDS.response, total ?? null),
-          (error: unknown) => this.respond(answer, KINDS.error, toMeshError(error).toJSON()),
-        );
-        return;
+        return answerWith(this.tasks?.charge(ifReadable(() => envelope.value)));
+      case "later":
+        return answerWith(this.countLater?.(ifReadable(() => envelope.value)));
       case "missing":
         this.respond(answer, KINDS.response, this.#missing(envelope.value));
         return;

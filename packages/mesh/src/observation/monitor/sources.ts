@@ -29,7 +29,7 @@ export function sourcesOf(mesh: Mesh): Readonly<Record<string, Source>> {
   let reader: Reader | undefined;
   /** Lists the open questions. Two gauge queries need this list, and concurrent calls share one read. */
   const openQuestions = singleFlight(
-    async () => (await mesh.questions.list({ limit: MAX_QUESTIONS })).questions,
+    async () => (await mesh.questions.list({ limit: MAX_QUESTIONS, brief: true })).questions,
   );
   return {
     ...STATELESS,

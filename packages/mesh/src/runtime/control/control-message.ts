@@ -10,6 +10,7 @@ export type ControlVerb =
   | "describe"
   | "drain"
   | "executing"
+  | "later"
   | "look"
   | "missing"
   | "ping"
