@@ -52,6 +52,7 @@ groups:
           )
       # increase() misses a counter that appears with its first count. So the rules that add up counts take a counter whole if it
       # was absent when their window began, or if its process has started since. A failed scrape is no such absence.
+      # The alerts also keep such a counter after its process has ended, so that a deploy does not resolve them.
       - record: instance:plexus_target:unscraped_5m
         expr: |
           group by (mesh, job, instance) (up unless up offset 5m == 1)
@@ -190,6 +191,7 @@ groups:
               (plexus_writes_refused_total offset 15m or last_over_time(plexus_writes_refused_total[1h] offset 15m) and on (mesh, job, instance) instance:plexus_target:unscraped_15m)
               unless on (mesh, job, instance) instance:plexus_target:restarted_15m
             )
+            or (last_over_time(plexus_writes_refused_total[15m]) unless last_over_time(plexus_writes_refused_total[1h] offset 15m))
             or increase(plexus_writes_refused_total[15m])
           ) > 0
         labels: { severity: critical }
@@ -235,6 +237,7 @@ groups:
               (plexus_task_dead_letters_total offset 15m or last_over_time(plexus_task_dead_letters_total[1h] offset 15m) and on (mesh, job, instance) instance:plexus_target:unscraped_15m)
               unless on (mesh, job, instance) instance:plexus_target:restarted_15m
             )
+            or (last_over_time(plexus_task_dead_letters_total[15m]) unless last_over_time(plexus_task_dead_letters_total[1h] offset 15m))
             or increase(plexus_task_dead_letters_total[15m])
           ) > 0
         labels: { severity: warning }
@@ -352,6 +355,7 @@ groups:
               (plexus_llm_budget_alerts_total offset 15m or last_over_time(plexus_llm_budget_alerts_total[1h] offset 15m) and on (mesh, job, instance) instance:plexus_target:unscraped_15m)
               unless on (mesh, job, instance) instance:plexus_target:restarted_15m
             )
+            or (last_over_time(plexus_llm_budget_alerts_total[15m]) unless last_over_time(plexus_llm_budget_alerts_total[1h] offset 15m))
             or increase(plexus_llm_budget_alerts_total[15m])
           ) > 0
         labels: { severity: warning }
@@ -367,6 +371,7 @@ groups:
               (plexus_repeats_total offset 15m or last_over_time(plexus_repeats_total[1h] offset 15m) and on (mesh, job, instance) instance:plexus_target:unscraped_15m)
               unless on (mesh, job, instance) instance:plexus_target:restarted_15m
             )
+            or (last_over_time(plexus_repeats_total[15m]) unless last_over_time(plexus_repeats_total[1h] offset 15m))
             or increase(plexus_repeats_total[15m])
           ) > 0
         labels: { severity: warning }
@@ -382,6 +387,7 @@ groups:
               (plexus_cascades_stopped_total offset 15m or last_over_time(plexus_cascades_stopped_total[1h] offset 15m) and on (mesh, job, instance) instance:plexus_target:unscraped_15m)
               unless on (mesh, job, instance) instance:plexus_target:restarted_15m
             )
+            or (last_over_time(plexus_cascades_stopped_total[15m]) unless last_over_time(plexus_cascades_stopped_total[1h] offset 15m))
             or increase(plexus_cascades_stopped_total[15m])
           ) > 0
         labels: { severity: warning }
@@ -397,6 +403,7 @@ groups:
               (plexus_slow_loops_total offset 15m or last_over_time(plexus_slow_loops_total[1h] offset 15m) and on (mesh, job, instance) instance:plexus_target:unscraped_15m)
               unless on (mesh, job, instance) instance:plexus_target:restarted_15m
             )
+            or (last_over_time(plexus_slow_loops_total[15m]) unless last_over_time(plexus_slow_loops_total[1h] offset 15m))
             or increase(plexus_slow_loops_total[15m])
           ) > 0
         labels: { severity: warning }
@@ -486,6 +493,7 @@ groups:
               (plexus_events_given_up_total offset 15m or last_over_time(plexus_events_given_up_total[1h] offset 15m) and on (mesh, job, instance) instance:plexus_target:unscraped_15m)
               unless on (mesh, job, instance) instance:plexus_target:restarted_15m
             )
+            or (last_over_time(plexus_events_given_up_total[15m]) unless last_over_time(plexus_events_given_up_total[1h] offset 15m))
             or increase(plexus_events_given_up_total[15m])
           ) > 0
           or sum by (mesh, topic) (
@@ -493,6 +501,7 @@ groups:
               (plexus_events_lost_total offset 15m or last_over_time(plexus_events_lost_total[1h] offset 15m) and on (mesh, job, instance) instance:plexus_target:unscraped_15m)
               unless on (mesh, job, instance) instance:plexus_target:restarted_15m
             )
+            or (last_over_time(plexus_events_lost_total[15m]) unless last_over_time(plexus_events_lost_total[1h] offset 15m))
             or increase(plexus_events_lost_total[15m])
           ) > 0
         labels: { severity: warning }
@@ -508,6 +517,7 @@ groups:
               (plexus_gateway_deliveries_total offset 15m or last_over_time(plexus_gateway_deliveries_total[1h] offset 15m) and on (mesh, job, instance) instance:plexus_target:unscraped_15m)
               unless on (mesh, job, instance) instance:plexus_target:restarted_15m
             )
+            or (last_over_time(plexus_gateway_deliveries_total{outcome=~"refused|unread|failed"}[15m]) unless last_over_time(plexus_gateway_deliveries_total[1h] offset 15m))
             or increase(plexus_gateway_deliveries_total{outcome=~"refused|unread|failed"}[15m])
           ) > 0
         labels: { severity: warning }

@@ -134,3 +134,17 @@ tests:
           - { labels: '{alertname="PlexusWorkRepeated",agent="later"}', value: 1 }
           - { labels: '{alertname="PlexusWorkRepeated",agent="soon"}', value: 1 }
       - { expr: *firing, eval_time: 65m, exp_samples: [] }
+
+  - name: a first failure for its whole window although a deploy ends its process, but no old one
+    interval: 1m
+    input_series:
+      - { series: 'plexus_task_dead_letters_total{job="new",agent="new"}', values: _x30 1 stale }
+      - { series: 'plexus_task_dead_letters_total{job="old",agent="old"}', values: 1+0x30 stale }
+      - { series: 'up{job="old"}', values: 1+0x50 }
+      - { series: 'process_start_time_seconds{job="old"}', values: 1+0x30 2+0x19 }
+      - { series: plexus_monitor_up, values: 1+0x50 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 40m
+        exp_samples: [{ labels: '{alertname="PlexusDeadLetters",agent="new"}', value: 1 }]
+      - { expr: *firing, eval_time: 47m, exp_samples: [] }
