@@ -6,20 +6,14 @@ import { buildBases } from "../../distribution/containers/images.ts";
 import { productionStack } from "../../distribution/containers/production-stack.ts";
 import { silent } from "../../support/mesh.ts";
 import type { Campaign } from "../campaign.ts";
+import { routineOf, until } from "./routine.ts";
 
-const AGENTS = ["triage", "customer", "replies"];
 const TICKET_MS = 500;
-const AUTH = "exec -T authority node node_modules/.bin/plexus auth";
 /** Any payload fits, so that a malformed ticket can be published. */
 const Tickets = topic("tickets.{customer}", {
   schema: z.looseObject({ customer: z.string() }),
   durable: true,
 });
-
-async function until(what: string, holds: () => Promise<boolean>, ms = 180_000): Promise<void> {
-  for (const end = Date.now() + ms; !(await holds().catch(() => false)); await sleep(2_000))
-    if (Date.now() > end) throw new Error(`Waited in vain until ${what}.`);
-}
 
 /** The routine of "Going to production" on its cluster, and then three faults that need a person. */
 export const securedWeekCampaign: Campaign = {
@@ -44,44 +38,20 @@ export const securedWeekCampaign: Campaign = {
     };
     const broken: string[] = [];
     let sent = 0;
+    /** Several seconds mean that the machine starves the brokers, which then miss heartbeats. */
+    let slowestMs = 0;
     const load = new AbortController();
     const publishing = (async () => {
       for (; !load.signal.aborted; await sleep(TICKET_MS)) {
         if (sent % 4 === 0) await follow();
         const ticket = { customer: `c${sent++ % 20}`, text: "Please refund my order" };
+        const beganAt = Date.now();
         await mesh.publish(Tickets, ticket).catch((error) => broken.push(String(error)));
+        slowestMs = Math.max(slowestMs, Date.now() - beganAt);
       }
     })();
 
     const deploys = Math.ceil(20 * scale);
-    const restart = async (broker: string): Promise<void> => {
-      await compose(`up --detach --no-deps --force-recreate ${broker}`);
-      const health = `docker inspect -f '{{.State.Health.Status}}' ${await compose(`ps -q ${broker}`)}`;
-      await until(`${broker} is healthy`, async () => (await shell(health)).trim() === "healthy");
-    };
-    const scaleTo = (count: number) =>
-      compose(`up --detach --no-deps --no-recreate --scale triage=${count} triage`);
-    const routine: Record<string, () => Promise<unknown>> = {
-      async deploys() {
-        for (let at = 0; at < deploys; at++) {
-          stack.project.write("version.txt", String(at));
-          await shell(`sh production/deploy.sh ${AGENTS[at % AGENTS.length]}`);
-        }
-      },
-      scaling: () => scaleTo(5).then(() => sleep(15_000).then(() => scaleTo(3))),
-      async "restarts of the brokers"() {
-        for (const broker of ["nats-1", "nats-2", "nats-3"]) await restart(broker);
-      },
-      async "a new disk"() {
-        await compose("rm --stop --force nats-2");
-        await shell("docker volume rm ${COMPOSE_PROJECT_NAME}_nats-2");
-        await restart("nats-2");
-      },
-      async rotation() {
-        await compose(`${AUTH} rotate role triage`);
-        await compose(`${AUTH} rotate role triage --retire --timeout 60s`);
-      },
-    };
     const fired = async (): Promise<string[]> => {
       const series = await stack.query('count_over_time(ALERTS{alertstate="firing"}[1d])');
       return [...new Set(series.map(({ metric }) => metric["alertname"]!))];
@@ -89,15 +59,17 @@ export const securedWeekCampaign: Campaign = {
     const expected = ["PlexusDeadLetters", "PlexusQueueWithoutHost", "PlexusStoreFull"];
     let alerts: string[] = [];
     try {
-      for (const [name, step] of Object.entries(routine)) {
+      for (const [name, step] of Object.entries(routineOf(stack, deploys))) {
         await step();
-        log(`${name}: done, after ${sent} tickets`);
+        log(`${name}: done, after ${sent} tickets; the slowest publish took ${slowestMs} ms`);
       }
       load.abort();
       await publishing;
       const replied = () => mesh.tasks.list({ agent: "replies", state: "completed", limit: sent });
       await until("each ticket has a reply", async () => (await replied()).length === sent);
       await sleep(30_000); // two evaluations of the rules
+      const isCalm = async () => (await stack.query('ALERTS{alertstate="pending"}')).length === 0;
+      await until("no alert is about to fire", isCalm);
       broken.push(...(await fired()).map((name) => `${name} has fired during the routine`));
       log(`routine: ${sent} replies; ${broken.join(", ") || "no alert"}`);
 
@@ -128,10 +100,18 @@ export const securedWeekCampaign: Campaign = {
       broken.push(`${mails.length} mails, ${new Set(mails).size} of them different`);
     const lines = [
       `tickets  ${sent}, ${mails.length} mails, ${repeats.length} repeats logged, ${deploys} deploys`,
+      `brokers  confirmed each ticket within ${slowestMs} ms`,
       `alerts   after the faults: ${alerts.join(", ")}`,
       ...[...broken, ...repeats].slice(0, 10),
     ];
-    const figures = { sent, mails: mails.length, repeats: repeats.length, deploys, alerts };
+    const figures = {
+      sent,
+      mails: mails.length,
+      repeats: repeats.length,
+      deploys,
+      slowestMs,
+      alerts,
+    };
     return { ok: broken.length + repeats.length === 0, lines, figures };
   },
 };

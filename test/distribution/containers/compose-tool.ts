@@ -6,10 +6,10 @@ import { OWN } from "./leftovers.ts";
 const exec = promisify(execFile);
 
 /** The plugin of the docker command, or the program of its own that it once was and that Debian still has. */
-export const tool = await Promise.any([
-  exec("docker", ["compose", "version"]).then(() => ["docker", "compose"] as const),
-  exec("docker-compose", ["version"]).then(() => ["docker-compose"] as const),
-]).catch(() => undefined);
+export const tool = await exec("docker", ["compose", "version"])
+  .then(() => ["docker", "compose"] as const)
+  .catch(() => exec("docker-compose", ["version"]).then(() => ["docker-compose"] as const))
+  .catch(() => undefined);
 
 /** Runs commands of Compose on deploy/compose.yaml with these variables and further files, and resolves to what they print. */
 export function composeWith(

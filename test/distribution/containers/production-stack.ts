@@ -10,10 +10,15 @@ import type { Images } from "./images.ts";
 import { OWN } from "./leftovers.ts";
 import { buildPrometheus } from "./monitoring-images.ts";
 
-/** The commands of the first block of "Going to production". */
-export const PAGE_COMMANDS = /```sh\n(.*?)\n```/s
-  .exec(readFileSync(join(root, "docs/operating/production.md"), "utf8"))![1]!
-  .split("\n");
+const PAGE = readFileSync(join(root, "docs/operating/production.md"), "utf8");
+const BLOCKS = [...PAGE.matchAll(/```sh\n(.*?)\n```/gs)].map(([, lines]) => lines!.split("\n"));
+
+/** Returns the commands of the block of "Going to production" that contains this text. */
+export function pageBlock(text: string): string[] {
+  const block = BLOCKS.find((lines) => lines.some((line) => line.includes(text)));
+  if (block === undefined) throw new Error(`The page has no command with "${text}".`);
+  return block;
+}
 
 /** A new project of the template `tickets`, whose compose.production.yaml uses local images. */
 export async function productionStack(images: Images, variables: Record<string, string> = {}) {
@@ -62,3 +67,5 @@ export async function productionStack(images: Images, variables: Record<string, 
     [Symbol.asyncDispose]: () => all.disposeAsync(),
   };
 }
+
+export type ProductionStack = Awaited<ReturnType<typeof productionStack>>;

@@ -1,13 +1,13 @@
 import { describe, expect, inject, test } from "vitest";
 import { hasPrometheus } from "../../support/prometheus.ts";
 import { tool } from "./compose-tool.ts";
-import { PAGE_COMMANDS, productionStack } from "./production-stack.ts";
+import { pageBlock, productionStack } from "./production-stack.ts";
 
 const images = inject("images");
 
 describe.skipIf(!images || !tool || !hasPrometheus)("Going to production", () => {
   test("answers a ticket on a secured cluster with the five commands of its page", async () => {
-    const [init, , up, publish, logs, ...more] = PAGE_COMMANDS;
+    const [init, , up, publish, logs, ...more] = pageBlock("plexus init");
     expect([init, more]).toEqual([expect.stringMatching(/ init shop --template tickets$/), []]);
     await using stack = await productionStack(images!);
     await stack.shell(up!);

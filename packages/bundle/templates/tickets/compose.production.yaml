@@ -48,7 +48,7 @@ x-ready: &ready
 
 x-agent: &agent
   <<: *member
-  env_file: .env # the model, its key, and variables of your own
+  env_file: .env # the model and its key; git ignores it, so copy it into a clone or `touch .env`
   restart: unless-stopped
   stop_grace_period: 6m # a drain waits up to 5 min for model calls
   healthcheck: *ready
@@ -87,7 +87,7 @@ services:
     volumes: ["replies-creds:/run/plexus:ro"]
 
   cli: # the plexus command, as the operator
-    <<: *member
+    <<: *image # without depends_on, with which `run` would restart the brokers or wait for them
     profiles: [tools]
     entrypoint: [node, node_modules/.bin/plexus]
     environment: { <<: *login, PLEXUS_MAX_FILE_STORE: *store }
