@@ -2,6 +2,7 @@ import { parseArgs } from "node:util";
 import { autoscaleCampaign } from "./autoscale/campaign.ts";
 import { backupCampaign } from "./backups/campaign.ts";
 import type { Campaign } from "./campaign.ts";
+import { claimCampaign } from "./claims/campaign.ts";
 import { crewCampaign } from "./crew/campaign.ts";
 import { eventCampaign } from "./events/campaign.ts";
 import { restartCampaign } from "./events/restarts.ts";
@@ -35,6 +36,7 @@ const campaigns: Record<string, Campaign> = {
   events: eventCampaign,
   week: weekCampaign,
   "week-secured": securedWeekCampaign,
+  claims: claimCampaign,
   restarts: restartCampaign,
   backups: backupCampaign,
   recovery: recoveryCampaign,

@@ -1,32 +1,10 @@
-import { execFile } from "node:child_process";
-import { existsSync } from "node:fs";
-import { join } from "node:path";
-import { promisify } from "node:util";
 import { afterAll, beforeAll, beforeEach, describe } from "vitest";
-import { startPostgres } from "../../bench/durable/postgres.ts";
-import { Server } from "../../bench/durable/server.ts";
 import { useModel } from "../../e2e/page-models.ts";
 import { startEmbeddings } from "../../support/embeddings.ts";
 import { testPage } from "../../support/page.ts";
+import { skipsPostgres, usePostgres } from "../../support/postgres.ts";
 
-const run = promisify(execFile);
-const own = process.env["PLEXUS_POSTGRES_BIN"];
-const cached = join(import.meta.dirname, "..", "..", "..", ".cache", "postgres");
-const isMissing = !own && !existsSync(cached);
-
-/** Under root the server runs as `nobody`, who may be unable to read the clone, and so gets a copy. */
-async function programsFor({ folder }: Server): Promise<string> {
-  if (isMissing) throw new Error("There is no PostgreSQL with pgvector: see CONTRIBUTING.md.");
-  if (own) return own;
-  if (process.getuid?.() !== 0) return join(cached, "bin");
-  const copy = join(folder, "postgres");
-  // The programs contain their own path, which micromamba rewrites.
-  await run("micromamba", ["create", "-y", "--always-copy", "-p", copy, "--clone", cached]);
-  await run("chmod", ["-R", "a+rX", copy]);
-  return join(copy, "bin");
-}
-
-describe.skipIf(isMissing && process.env["CI"] !== "true")("the recipe for retrieval", () => {
+describe.skipIf(skipsPostgres)("the recipe for retrieval", () => {
   const stack = new AsyncDisposableStack();
   let database: string;
   let embeddings: string;
@@ -37,8 +15,7 @@ describe.skipIf(isMissing && process.env["CI"] !== "true")("the recipe for retri
   });
 
   beforeAll(async () => {
-    const server = stack.use(new Server());
-    database = (await startPostgres(server, await programsFor(server))).url;
+    database = await usePostgres(stack);
   });
   beforeEach(async () => {
     embeddings = (await startEmbeddings()).url;
