@@ -55,7 +55,7 @@ test("each final failure is one event, also after a retry, and a success is none
   await mesh.host(Courier, { carry: () => ++runs === 3 || fail(), weigh() {} });
   await mesh.publish(Parcels, { town: "ely", grams: 5 }, { id: "p1" });
   await expect.poll(() => heard, PATIENT).toHaveLength(1);
-  const [{ id: task }] = (await mesh.tasks.deadLetters.list()) as [{ id: string }];
+  const task = (await mesh.tasks.deadLetters.list())[0]!.id;
   await expect((await mesh.tasks.deadLetters.retry(task)).result()).rejects.toThrow("The van");
   await (await mesh.tasks.deadLetters.retry(task)).result();
   const event = {
