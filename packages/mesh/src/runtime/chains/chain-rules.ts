@@ -177,8 +177,8 @@ export class MessageChains implements Chains {
     const members = stops.has(cascade.id) ? cascade.members?.split(" ") : undefined;
     const id = members?.find((one) => !stops.has(one) && isCascadeId(one)) ?? cascade.id;
     const unlisted = cascade.unlisted ?? scope.ledger === undefined;
-    const { way, others, keyed } = cascade;
-    const next = { id, way, others, keyed, ...(unlisted && { unlisted }) };
+    const { way, others, keyed, latest } = cascade;
+    const next = { id, way, others, keyed, latest, ...(unlisted && { unlisted }) };
     return delayMs >= MS_PER_HOP ? afterPause(next) : next;
   }
 
