@@ -29,7 +29,7 @@ export async function* questionChanges(
   const open = new Set(questions.map(({ id }) => id));
   for (const [id, [count]] of Object.entries(known)) {
     if (open.has(id)) continue;
-    const question = await inbox.get(id).catch(ignoring("NO_QUESTION"));
+    const question = await inbox.get(id, { brief: true }).catch(ignoring("NO_QUESTION"));
     yield question && question.state !== "open"
       ? { id, message: message(question.state, question, count + 1) }
       : { id };
@@ -44,15 +44,7 @@ export async function* questionChanges(
       mark(claim?.by),
     ];
     const event = before ? changeOf(before, told) : "asked";
-    if (event === undefined) continue;
-    // The inbox is polled, so later events are looked up only for a question that is announced again.
-    const whole = before && (await inbox.get(id).catch(ignoring("NO_QUESTION")));
-    const { laterEvents } = whole ?? {};
-    yield {
-      id,
-      told,
-      message: message(event, { ...question, ...(laterEvents && { laterEvents }) }, told[0]),
-    };
+    if (event) yield { id, told, message: message(event, question, told[0]) };
   }
 }
 
@@ -72,8 +64,7 @@ function bodyOf(event: string, question: Question, format: string | undefined): 
   const { id, from, state, to, claim, by = claim?.by, answer } = question;
   const people = by ? ` by ${by}` : to.length > 0 ? `, for ${to.join(", ")}` : "";
   const last = state === "open" ? `plexus inbox show ${id}` : (JSON.stringify(answer) ?? "");
-  const later = question.laterEvents?.count ? " (its key has later events)" : "";
-  const text = `Question of ${from}, ${event}${people}${later}: ${question.text}\n${last}`
+  const text = `Question of ${from}, ${event}${people}: ${question.text}\n${last}`
     .trim()
     .slice(0, MAX_CHAT_TEXT)
     .toWellFormed();
