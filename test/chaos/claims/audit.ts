@@ -36,6 +36,8 @@ export function audit({ claims, rows, transfers, people, events, timeoutMs, away
     const row = rows.find((one) => one.id === id);
     const requests = transfers.filter(({ claim }) => claim === id);
     const isWithdrawn = people.withdrawals.get(id) === true;
+    const decided = story.endsWith("refuses") ? "refused" : "paid";
+    const status = isWithdrawn ? "withdrawn" : decided;
     const facts = own(events.facts);
     // The timeout is stored after it is due, so this counts more opinions as punctual than it must.
     const timeoutAt = facts.find(({ kind }) => kind === "timeout")?.storedAt ?? Infinity;
@@ -44,14 +46,15 @@ export function audit({ claims, rows, transfers, people, events, timeoutMs, away
     const questions = [...people.asked.values()].filter((claim) => claim === id).length;
     const isClear = Object.values(row?.opinions ?? {}).filter(Boolean).length === 3;
     const rules = {
-      [`is ${row?.status}`]: row?.status === (isWithdrawn ? "withdrawn" : "paid"),
-      "was not paid exactly once, or was paid although withdrawn":
-        new Set(requests.map(({ key }) => key)).size === (isWithdrawn ? 0 : 1),
+      [`is ${row?.status}`]: row?.status === status,
+      "was not paid exactly once, or was paid although withdrawn or refused":
+        new Set(requests.map(({ key }) => key)).size === (status === "paid" ? 1 : 0),
       "was paid another amount": requests.every((one) => one.cents === cents),
       "has a punctual opinion that was not heard": punctual.every(
         ({ aspect }) => row?.opinions[aspect!] !== undefined,
       ),
       "has timed out early": timeoutAt >= (own(events.filed)[0]?.storedAt ?? NaN) + timeoutMs,
+      "was not filed once": own(events.filed).length === 1,
       "was not reviewed once": isWithdrawn || own(events.reviews).length === 3,
       [`was put to a person ${questions} times`]: isWithdrawn || questions === (isClear ? 0 : 1),
       [`has the failure ${row?.last_failure}`]:
@@ -72,10 +75,10 @@ export function audit({ claims, rows, transfers, people, events, timeoutMs, away
     broken,
     paid,
     withdrawn: rows.filter(({ status }) => status === "withdrawn").length,
+    refused: rows.filter(({ status }) => status === "refused").length,
     opinions,
     races: races.length,
     racesWithdrawn: races.filter(({ id }) => people.withdrawals.get(id)).length,
     repeatedTransfers: transfers.length - paid,
-    copies: events.filed.length - claims.length,
   };
 }

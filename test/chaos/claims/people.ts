@@ -9,6 +9,7 @@ import { FILE, WITHDRAW } from "./program.ts";
 const STORIES = [
   "plain",
   "a review objects",
+  "a review objects, and the person refuses",
   "a review is late",
   "withdrawn at once",
   "withdrawn in the inbox",
@@ -76,7 +77,7 @@ export class People {
       const claim = claims.find((one) => String(value).includes(`claim ${one.id}?`))!;
       this.asked.set(id, claim.id);
       if (claim.story === "withdrawn in the inbox") return this.#withdraw(claim.id);
-      await questions.answer(id, true).catch((error: unknown) => {
+      await questions.answer(id, !claim.story.endsWith("refuses")).catch((error: unknown) => {
         if (!this.withdrawals.get(claim.id) || !isMeshError(error)) throw error;
       });
       if (claim.story !== "withdrawn as it is approved") return;

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { topic } from "@plexus/core";
 import { connect } from "@plexus/mesh";
-import { seededRandom, startBroker, startModelServer } from "@plexus/testing";
+import { seededRandom, startBroker, startModelServer, startProxy } from "@plexus/testing";
 import { Pool } from "pg";
 import { z } from "zod";
 import { eventsHandled } from "../../../packages/bundle/src/events-handled.ts";
@@ -28,8 +28,7 @@ const schema = z.object({
   aspect: z.string().optional(),
 });
 const TOPICS = {
-  // The short period lets a copy of an outbox row come too late for the broker to drop it.
-  filed: topic("filed.{claim}", { schema, durable: { dedupe: "1s" } }),
+  filed: topic("filed.{claim}", { schema, durable: true }),
   reviews: topic("reviews.{claim}.{aspect}", {
     schema: schema.required({ aspect: true }),
     durable: true,
@@ -39,8 +38,11 @@ const TOPICS = {
 
 /** Skips the relay's deletes of some rows, as if it died each time between publish and delete. */
 const KEEP_ROWS = `
+  create table kept (id bigint);
   create function keep() returns trigger language plpgsql as $$ begin
-    if (select story from claims where id = old.claim) = 'its outbox row stays' then return null;
+    if (select story from claims where id = old.claim) = 'its outbox row stays' then
+      insert into kept values (old.id);
+      return null;
     end if;
     return old;
   end $$;
@@ -54,6 +56,7 @@ export async function runClaims(plan: ClaimPlan, log: (line: string) => void) {
   const database = await usePostgres(stack);
   const pool = stack.adopt(new Pool({ connectionString: database }), (one) => one.end());
   await pool.query(SCHEMA + KEEP_ROWS);
+  const link = stack.use(await startProxy({ target: new URL(database).host }));
   const broker = stack.use(await startBroker());
   const bank = stack.use(new Bank());
   const model = stack.use(await startModelServer());
@@ -73,7 +76,7 @@ export async function runClaims(plan: ClaimPlan, log: (line: string) => void) {
     PLEXUS_SERVERS: broker.url,
     PLEXUS_LLM_MODEL: "stub",
     PLEXUS_LLM_BASE_URL: model.url,
-    DATABASE_URL: database,
+    DATABASE_URL: database.replace(/:\d+\//, `:${link.port}/`),
     BANK_URL: await bank.listen(),
     REVIEW_TIMEOUT: `${timeoutMs}ms`,
   };
@@ -91,6 +94,10 @@ export async function runClaims(plan: ClaimPlan, log: (line: string) => void) {
   const closed = claims.filter(({ story }) => story === "its account is closed");
   for (const { id } of closed) bank.closedAccounts.add(id);
   const rows = async () => (await pool.query<Row>("select * from claims")).rows;
+  const copies = async () => {
+    const { rows: kept } = await pool.query<{ id: string }>("select id from kept");
+    return kept.length - new Set(kept.map(({ id }) => id)).size;
+  };
   const file = (some: readonly Claim[]) => Promise.all(some.map((one) => people.file(one)));
   async function until(what: string, holds: () => boolean | Promise<boolean>): Promise<void> {
     const deadline = Date.now() + PATIENCE_MS;
@@ -115,12 +122,20 @@ export async function runClaims(plan: ClaimPlan, log: (line: string) => void) {
     await until("the timeouts have passed without a decider", () =>
       staying.every(({ id }) => events.facts.some((e) => e.claim === id && e.kind === "timeout")),
     );
-    await until("an outbox row is stored twice", () => events.filed.length > half);
+    await until("an outbox row is published twice", async () => (await copies()) > 0);
     await pool.query("drop trigger keep on outbox");
+    // A copy that was stored later would give `stopCascade` two events with one id.
+    const filed = (await mesh.topics.list()).find((one) => one.topic === TOPICS.filed.name)!;
+    if (filed.dedupeMs < filed.keepMs) trouble.push("The topic forgets the ids of stored claims.");
     away.to = Date.now();
     bank.beforeAnswer = () => replace("office");
     hosts.decider = start("decider");
     await until("the office is killed during a transfer", () => !bank.beforeAnswer);
+
+    await link.cut();
+    await sleep(timeoutMs);
+    await link.heal();
+    log("PostgreSQL is back");
 
     const rest = claims.slice(half);
     for (let kill = 0; kill < plan.kills; kill++) {
@@ -141,7 +156,7 @@ export async function runClaims(plan: ClaimPlan, log: (line: string) => void) {
     for (const { id } of await mesh.tasks.deadLetters.list())
       await mesh.tasks.deadLetters.retry(id);
     await until("each claim has ended", async () =>
-      (await rows()).every(({ status }) => status === "paid" || status === "withdrawn"),
+      (await rows()).every(({ status }) => status !== "open" && status !== "paying"),
     );
     await until("the outbox and the inbox are empty", async () => {
       const { questions } = await mesh.questions.list({ state: "open" });
@@ -161,5 +176,6 @@ export async function runClaims(plan: ClaimPlan, log: (line: string) => void) {
   const { broken, ...figures } = audit(evidence);
   if (figures.opinions.outwaited === 0) trouble.push("No opinion has waited past its timeout.");
   const awayMs = away.to - away.from;
-  return { ...figures, awayMs, modelCalls: model.count, broken: [...trouble, ...broken] };
+  const counts = { awayMs, copies: await copies(), modelCalls: model.count };
+  return { ...figures, ...counts, broken: [...trouble, ...broken] };
 }

@@ -20,7 +20,7 @@ test("the guide's test passes without a broker and a database", async () => {
 test.skipIf(skipsPostgres)(
   "its program pays each claim once or withdraws it, and hears each punctual opinion",
   async () => {
-    const report = await runClaims({ seed: 1, claims: 16, timeoutMs: 4_000, kills: 0 }, () => {});
+    const report = await runClaims({ seed: 1, claims: 18, timeoutMs: 4_000, kills: 0 }, () => {});
     expect(report.broken).toEqual([]);
     expect(report.repeatedTransfers).toBeGreaterThan(0);
   },
