@@ -16,11 +16,11 @@ export function provideLlama() {
   return provide("test/interop/llama", "llama-server", "PLEXUS_LLAMA_SERVER", "llama", [spec]);
 }
 
-/** PostgreSQL with pgvector, for the recipe for retrieval. */
+/** PostgreSQL with pgvector, for the recipes for claims and retrieval. test/support/postgres.ts looks for it. */
 export function providePostgres() {
   const specs = ["postgresql", "pgvector"];
   return provide(
-    "test/interop/recipes/retrieval",
+    "test/interop/recipes/{claims,retrieval}",
     "postgres",
     "PLEXUS_POSTGRES_BIN",
     "postgres",
