@@ -14,6 +14,9 @@ function* neighbors(): Generator<string, never> {
   for (let n = 0; ; n++) if (digest(`letter-${n}`).endsWith("00")) yield `letter-${n}`;
 }
 
+const take = (keys: Iterator<string, never>, length: number): string[] =>
+  Array.from({ length }, () => keys.next().value);
+
 async function review({ questions }: Mesh, keys: Iterator<string>, answer: unknown, count = 12) {
   const ids: string[] = [];
   while (ids.length < count) {
@@ -38,7 +41,7 @@ test("an old question loses its text, and its key still finds its answer", async
 
 test("open questions still fill the inbox", async () => {
   const { questions } = await meshes.join();
-  const keys = [...neighbors().take(9)];
+  const keys = take(neighbors(), 9);
   for (const key of keys.slice(1)) await questions.post(letter(key), { key });
   await expect(questions.post(letter("last"), { key: keys[0] })).rejects.toThrow("inbox is full");
 });
@@ -47,7 +50,7 @@ test("a large answer is kept until its handler has ended, and then gives way", a
   const mesh = await meshes.join();
   const keys = neighbors();
   const key = keys.next().value;
-  const edit = { input: z.void(), output: z.unknown(), durable: true };
+  const edit = { input: z.void(), output: z.unknown(), durable: true } as const;
   const Editor = agent("editor", { capabilities: { edit } });
   const handlers = {
     edit: async () => (await mesh.questions.ask("Edit it.", { key })).answer,

@@ -4,6 +4,7 @@ import type { Mesh } from "@plexus/mesh";
 import { expect, test, vi } from "vitest";
 import { z } from "zod";
 import { waitingLimit } from "../../../packages/mesh/src/durable/workers/waiting-tasks.ts";
+import { sessionOf } from "../../../packages/mesh/src/session-of.ts";
 import { metric, silent, upTo, useMeshes } from "../../support/mesh.ts";
 import { deployment, useModels } from "../../support/models.ts";
 import { startSecured } from "../../support/secured.ts";
@@ -19,6 +20,7 @@ const Orders = topic("orders.{shop}", {
   schema: z.object({ shop: z.string(), note: z.string().optional() }),
   durable: true,
 });
+const Notices = topic("notices", { schema: z.string() });
 const Buyer = agent("buyer", { capabilities: { order: { on: Orders } } });
 const Bank = agent("bank", { capabilities: { hold: { input: z.void(), output: z.void() } } });
 
@@ -31,7 +33,7 @@ test("surplus handlers wait at the broker, and lose nothing there", async () => 
     role("host", {
       hosts: [Buyer, Bank],
       calls: [Bank],
-      publishes: [Orders],
+      publishes: [Orders, Notices],
       operates: ["questions"],
     }),
     role("staff", { operates: ["questions"] }), // may not wake a task
@@ -69,6 +71,7 @@ test("surplus handlers wait at the broker, and lose nothing there", async () => 
           const done = ({ answer: given }: { answer: unknown }) =>
             void steps.push(`${shop} ${String(given)} in attempt ${context.attempt}`);
           if (shop === "caller") await mesh.get(Bank).hold();
+          if (shop === "herald") await mesh.publish(Notices, shop);
           if (shop === "plain") await context.effect(["quote"], () => steps.push("quote"));
           if (shop === "timer") return done(await ask(shop, { signal: AbortSignal.timeout(1e6) }));
           if (shop === "inside") return done(await context.effect(["ask"], () => ask(shop)));
@@ -130,8 +133,8 @@ test("surplus handlers wait at the broker, and lose nothing there", async () => 
   await expect.poll(open, patiently).toBe(HELD + 1);
   expect(starts).toHaveLength(HELD + leaving.length + ends.length + 2);
 
-  // Another execution would repeat something of these three, so three others make way for them.
-  const staying = ["caller", "timer", "inside"];
+  // Another execution would repeat something of these, so as many others make way for them.
+  const staying = ["caller", "herald", "timer", "inside"];
   for (const shop of staying) await admin.publish(Orders, { shop });
   const postponed = async () =>
     (await admin.tasks.list({ agent: "buyer", state: "input_required" })).length;
@@ -169,6 +172,36 @@ test("a task at the broker is due when the time of its budget is over", async ()
   await expect.poll(status, patiently).toMatchObject({ state: "input_required" });
   expect(Math.abs((await status()).dueAt! - endsAt)).toBeLessThan(60_000);
 });
+
+test("a task at the broker asks for a host, and a sweep finds it if a notification is lost", async () => {
+  const mesh = await meshes.join();
+  const tasks = new Map<string, string>();
+  const order = async ({ shop }: { shop: string }, { id }: { id: string }) => {
+    tasks.set(shop, id);
+    await mesh.questions.ask("Order?", { key: shop, from: shop });
+  };
+  const hosted = await mesh.host(Buyer, { order }, hosting);
+  await Promise.all(upTo(HELD).map((n) => mesh.publish(Orders, { shop: `held${n}` })));
+  const open = async () => (await mesh.questions.list({ limit: 2 * HELD })).questions;
+  await expect.poll(open, patiently).toHaveLength(HELD);
+  await mesh.publish(Orders, { shop: "last" });
+  const id = await vi.waitUntil(() => tasks.get("last"), patiently);
+  await expect.poll(() => taskOf(mesh, id), patiently).toMatchObject({ state: "input_required" });
+  const [last, ...held] = await open();
+  for (const question of held) await mesh.questions.answer(question.id, true);
+  const lag = async () => (await mesh.topics.lag(Orders))[0];
+  await expect.poll(lag, patiently).toMatchObject({ ackPending: 1 });
+  await hosted.drain();
+  expect(await lag()).toMatchObject({ runnable: 1, stalledMs: 0 });
+
+  // This dispatcher has heard of an earlier retry of the task, but not that it has asked since.
+  const watch = sessionOf(mesh).watchAnswers("buyer");
+  watch.rests(id, 0);
+  await mesh.questions.answer(last!.id, true);
+  watch.listed(new Set([id]));
+  await watch.tick();
+  await expect.poll(() => taskOf(mesh, id)).toMatchObject({ state: "submitted" });
+}, 300_000);
 
 test("a host says why it takes no more events when its handlers cannot leave", async () => {
   const warnings: string[] = [];

@@ -7,7 +7,7 @@ import { AWAITS_TURN, addressOf } from "../../transport/tasks/task-lane.ts";
 import type { TopicLag } from "../../transport/stores/topic-status.ts";
 import { ASKING, runningTasks } from "../tasks/host-query.ts";
 import type { TaskServices } from "../tasks/services.ts";
-import { awaitsInput, isDueLater } from "../tasks/status.ts";
+import { awaitedQuestions, awaitsInput, isDueLater } from "../tasks/status.ts";
 import type { PositionLog } from "./position-log.ts";
 import { deletedUnread, spanOf, type Position } from "./position.ts";
 import { deadTasks, queuedTasks } from "./task-lists.ts";
@@ -75,6 +75,15 @@ async function firstWithoutQuestion({ store }: TaskServices, keys: readonly KeyS
   return keys.find(({ isRunnable }) => isRunnable);
 }
 
+/** True if the delayed tasks of these keys need a host to notice their answers. */
+async function needsDispatcher({ store }: TaskServices, keys: readonly KeyStatus[]) {
+  for (const key of keys.slice(0, MAX_ASKED)) {
+    const queued = await store.queued(key.task!.id).catch(ignoring("UNAUTHORIZED", "UNTRUSTED"));
+    if (queued && awaitsInput(queued)) return awaitedQuestions(queued).length > 0;
+  }
+  return false;
+}
+
 export async function lagOf(
   subscription: StoredSubscription,
   partitions: number,
@@ -116,6 +125,8 @@ export async function lagOf(
   const others = keys.filter(({ task }) => !(task && asking?.has(task.id)));
   const runnable = others.filter(({ isRunnable }) => isRunnable).length;
   const stalled = await firstWithoutQuestion(subscription.tasks, others);
+  const isWatched =
+    !paused && due.length === 0 && (await needsDispatcher(subscription.tasks, keys));
   return {
     topic,
     subscription: `${agent}.${capability}`,
@@ -124,7 +135,7 @@ export async function lagOf(
     ...(log.copyOf !== undefined && { replacedBy: log.copyOf }),
     ...(skipped !== undefined && { skipped }),
     // The keys of unread events are unknown. They count as one, so that an autoscaler starts a host that reads them.
-    runnable: paused ? 0 : runnable || Math.min(1, unread + newRetries),
+    runnable: paused ? 0 : runnable || Math.min(1, unread + newRetries + Number(isWatched)),
     oldestMs,
     stalledMs: stalled === keys[0] ? oldestMs : await ageMs(stalled),
     expired:

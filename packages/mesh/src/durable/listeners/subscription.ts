@@ -28,7 +28,8 @@ export interface ListenerSubscription {
 
 /** Wakes the postponed tasks whose questions have closed. */
 export interface AnswerWaker {
-  postponed(id: string, asks: boolean): void;
+  asks(id: string): void;
+  rests(id: string, delayMs: number): void;
   listed(postponed: ReadonlySet<string>): void;
   tick(): Promise<void>;
 }

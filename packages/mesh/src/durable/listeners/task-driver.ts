@@ -50,9 +50,11 @@ export class TaskDriver {
     this.#onInput = onInput;
     this.#feed = new TaskNotificationFeed(tasks.runtime, dispatcherOf(contract.name, capability), {
       received: (envelope) => {
-        const news = newsOf(unwrapResult(envelope));
-        if (news === "asks" || news === "continues")
-          this.#answers?.postponed(envelope.id, news === "asks");
+        const whole = unwrapResult(envelope);
+        const news = newsOf(whole);
+        if (news === "asks") this.#answers?.asks(envelope.id);
+        if (news === "continues")
+          this.#answers?.rests(envelope.id, (whole.value as { delayMs: number }).delayMs);
         if (news) this.#add({ type: "notified", id: envelope.id, news });
       },
       refused: (id) => this.#add({ type: "notified", id, news: "failed" }),
@@ -116,9 +118,8 @@ export class TaskDriver {
     if (read.type === "check")
       return { type: "checked", version, finding: await this.#reads.find(read.lookup) };
     if (read.type === "list") {
-      const listing = await this.#reads.list(read.withLetters, read.overdue);
-      const later = listing.queued.filter(([, place]) => place === "later");
-      this.#answers?.listed(new Set(later.map(([id]) => id)));
+      const { scheduled, ...listing } = await this.#reads.list(read.withLetters, read.overdue);
+      this.#answers?.listed(scheduled);
       return { type: "listed", version, listing };
     }
     await takeOverTasks(this.#subscription, this.#position, read.missing);

@@ -34,13 +34,19 @@ export class TaskReads {
     this.#retries = retries;
   }
 
-  async list(withLetters: boolean, overdue: readonly string[]): Promise<Listing> {
+  /** Also returns the tasks that are scheduled, which those that wait for a limit are not. */
+  async list(
+    withLetters: boolean,
+    overdue: readonly string[],
+  ): Promise<Listing & { readonly scheduled: ReadonlySet<string> }> {
     const { tasks, contract, capability } = this.#subscription;
     const subjects = await queuedSubjects(tasks, contract.name, capability);
     const queued = subjects.map((subject) => [taskId({ subject }), placeOf(subject)] as const);
     const ids = new Set(queued.map(([id]) => id));
+    const scheduled = subjects.filter((subject) => addressOf(subject).priority === "retry");
     return {
       queued,
+      scheduled: new Set(scheduled.map((subject) => taskId({ subject }))),
       letters: withLetters ? await deadTasks(tasks, contract.name, capability) : new Set(),
       results: await this.#withResult(overdue.filter((id) => ids.has(id))),
     };

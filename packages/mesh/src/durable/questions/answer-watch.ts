@@ -1,9 +1,8 @@
 import { mapConcurrently } from "@plexus/core";
 import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
-import { HISTORY, parseHistory } from "../tasks/message.ts";
 import { wake } from "../tasks/requeue.ts";
 import type { TaskServices } from "../tasks/services.ts";
-import { awaitsInput } from "../tasks/status.ts";
+import { awaitedQuestions, waiting } from "../tasks/status.ts";
 import type { Note, Notes } from "./notes.ts";
 
 const AT_ONCE = 32;
@@ -15,8 +14,10 @@ const AT_ONCE = 32;
 export class AnswerWatch {
   readonly #tasks: TaskServices;
   readonly #notes: () => Notes;
-  /** The questions of each postponed task. A task that waits for something else has none. */
+  /** The questions of each task that waits for an answer. */
   readonly #awaited = new Map<string, readonly string[]>();
+  /** When each of the other postponed tasks is due. It cannot ask before then. */
+  readonly #resting = new Map<string, number>();
   /** The postponed tasks whose messages must be read to learn their questions. */
   readonly #unread = new Set<string>();
   /** When each open question expires. Working that out may validate the answer of a rule. */
@@ -29,19 +30,22 @@ export class AnswerWatch {
     this.#notes = notes;
   }
 
-  postponed(id: string, asks: boolean): void {
-    if (asks) this.#unread.add(id);
-    else this.#awaited.set(id, []);
+  asks(id: string): void {
+    this.#unread.add(id);
+  }
+
+  rests(id: string, delayMs: number): void {
+    this.#resting.set(id, Date.now() + delayMs);
   }
 
   /** Takes all postponed tasks that a sweep has found, which makes up for lost notifications. */
   listed(postponed: ReadonlySet<string>): void {
-    for (const [id, questions] of this.#awaited) {
-      if (postponed.has(id)) continue;
-      this.#awaited.delete(id);
-      if (questions.length > 0) this.#unread.add(id); // the list may be older than its postponement
-    }
-    for (const id of postponed) if (!this.#awaited.has(id)) this.#unread.add(id);
+    for (const [id, dueAt] of this.#resting)
+      if (dueAt <= Date.now() || !postponed.has(id)) this.#resting.delete(id);
+    // The list may be older than a postponement, so a task that it lacks is read again.
+    for (const id of this.#awaited.keys()) if (!postponed.has(id)) this.#unread.add(id);
+    for (const id of postponed)
+      if (!this.#awaited.has(id) && !this.#resting.has(id)) this.#unread.add(id);
   }
 
   /** Reads the inbox only if a task waits for it. Never rejects. */
@@ -70,13 +74,13 @@ export class AnswerWatch {
   async #read(id: string): Promise<void> {
     const queued = await this.#tasks.store.queued(id);
     if (queued === undefined) return;
-    const last = awaitsInput(queued) ? parseHistory(queued.header(HISTORY)).at(-1) : undefined;
-    this.#awaited.set(id, last?.questions ?? []);
+    const questions = awaitedQuestions(queued);
+    if (questions.length > 0) this.#awaited.set(id, questions);
+    else this.#resting.set(id, waiting(queued).dueAt ?? 0);
   }
 
   async #due(): Promise<string[]> {
-    const asking = [...this.#awaited].filter(([, questions]) => questions.length > 0);
-    if (asking.length === 0) return [];
+    if (this.#awaited.size === 0) return [];
     const { expiryOf } = await import("./view.ts"); // loads the workflow package
     const notes = this.#notes();
     await notes.refresh();
@@ -89,7 +93,9 @@ export class AnswerWatch {
       this.#expiries.set(note, expiresAt);
       return expiresAt <= Date.now();
     };
-    return asking.filter(([, questions]) => questions.some(hasClosed)).map(([id]) => id);
+    return [...this.#awaited]
+      .filter(([, questions]) => questions.some(hasClosed))
+      .map(([id]) => id);
   }
 
   #failed(err: unknown): void {

@@ -92,6 +92,12 @@ export function awaitsInput(message: StoredMessage): boolean {
   return waiting(message).waitsFor?.code === "INPUT_REQUIRED";
 }
 
+/** The questions of a task that only its dispatcher wakes. A graph's task has none. */
+export function awaitedQuestions(message: StoredMessage): readonly string[] {
+  const last = awaitsInput(message) ? parseHistory(message.header(HISTORY)).at(-1) : undefined;
+  return last?.questions ?? [];
+}
+
 /** Builds a task's status from its queued message and its host's report. Throws `BAD_MESSAGE` if the message cannot be read. */
 export function queuedStatus(message: StoredMessage, run: RunReport | undefined): TaskStatus {
   const { agent, capability, tenant: lane, id } = addressOf(message.subject);
@@ -132,7 +138,7 @@ export function workedOn({ attempt, instance, fraction, note, waitsFor }: RunRep
 }
 
 /** Returns when a queued task is due and why it is waiting. */
-function waiting(message: StoredMessage): Pick<TaskStatus, "dueAt" | "waitsFor"> {
+export function waiting(message: StoredMessage): Pick<TaskStatus, "dueAt" | "waitsFor"> {
   if (parkedAt(message.subject)) return { waitsFor: PARKED };
   if (addressOf(message.subject).priority === AWAITS_TURN) return { waitsFor: BEHIND_KEY };
   const at = message.header("Nats-Schedule")?.slice("@at ".length);

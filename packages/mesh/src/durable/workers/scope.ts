@@ -165,7 +165,7 @@ export class TaskScope extends EmittingScope {
     if (this.effectKey === undefined) this.hasUnrecordedWork = true;
   }
 
-  override noteUnsafeCall(): void {
+  override noteUnsafeSend(): void {
     if (this.effectKey === undefined) this.hasUnsafeWork = true;
   }
 

@@ -126,7 +126,7 @@ export class SurplusAskers {
     if (this.#warned.has(capability)) return;
     this.#warned.add(capability);
     const { services, agent } = this.#worker;
-    const text = `${agent}.${capability} takes no more tasks here, because ${count} handlers wait and none can do so at the broker. That needs hosts of 0.8.0 or later, and a handler that has made its calls inside effects, and asks outside of one, without a signal of its own. Or raise taskConcurrency`;
+    const text = `${agent}.${capability} takes no more tasks here, because ${count} handlers wait and none can do so at the broker. That needs hosts of 0.8.0 or later, and a handler that has made its calls and published its plain events inside effects, and asks outside of one, without a signal of its own. Or raise taskConcurrency`;
     services.runtime.log.warn({ agent, capability }, text);
   }
 }

@@ -65,7 +65,7 @@ export class CallRequest {
     const scope = currentScope();
     this.scope = scope;
     scope?.ledger?.sent("call", `${route.agent}.${route.name}`);
-    if (route.capability.idempotent !== true) scope?.noteUnsafeCall?.();
+    if (route.capability.idempotent !== true) scope?.noteUnsafeSend?.();
     const { spans } = route.runtime;
     this.#parent = spans ? spans.running() : outgoingTrace(scope);
     const bound = options.detached === true ? undefined : scope;

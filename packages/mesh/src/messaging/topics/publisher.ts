@@ -92,6 +92,7 @@ export class Publisher {
       const whole = fillDefaults(this.#topic.schema, value)?.value ?? value;
       const fields = eventFields(this.#runtime, this.#topic, whole, options);
       const subject = this.#subject(value);
+      currentScope()?.noteUnsafeSend?.();
       if (plainHops(fields.lineage) !== undefined) return this.#send(subject, fields);
       return unheard(this.#sendCounted(subject, { ...fields, payload: fields.payload.slice() }));
     } catch (error) {

@@ -95,8 +95,8 @@ export class Scope implements Omit<TaskContext, "emit"> {
   declare awaitedResults?: AwaitedResults;
   /** True once `runHandler` has the handler's outcome. */
   declare hasOutcome?: true;
-  /** Set in a task. Notes a call that is not idempotent, which another execution would repeat. */
-  noteUnsafeCall?(): void;
+  /** Set in a task. Notes a plain event or a call that is not idempotent, which may be repeated. */
+  noteUnsafeSend?(): void;
   /** Set in a task. */
   declare ledger?: TaskLedger;
   /** Set in the task of a group: the traceparents of its events whose traces are recorded. */
