@@ -106,6 +106,47 @@ test("the event is outside the budget and the cascade of the failed work", async
   await expect.poll(() => weighed, PATIENT).toEqual(["BUDGET_EXCEEDED".length]);
 });
 
+test("the event keeps the task's tenant, and a huge error and input do not stop it", async () => {
+  const [mesh, heard] = [await meshes.join(), [] as unknown[]];
+  await mesh.host(Office, {
+    note: ({ error }, context) =>
+      void heard.push([Reflect.get(context, "tenant"), error.message.length]),
+  });
+  const quote = { input: z.string(), output: z.void(), durable };
+  const Parrot = agent("parrot", { capabilities: { quote } });
+  await mesh.host(Parrot, { quote: (text) => Promise.reject(new Error(text)) });
+  await mesh.submit(Parrot, "quote", "ha ".repeat(1e6), { tenant: "acme" });
+  await expect.poll(() => heard, PATIENT).toEqual([["acme", 300]]);
+});
+
+test("a budget on the topic's listener ends a reaction that fails onto the same topic", async () => {
+  const mesh = await meshes.join();
+  const note = { on: { topic: Losses, budget: { calls: 3 } } };
+  await mesh.host(agent("office", { capabilities: { note } }), {
+    note: (_, { id }) => mesh.submit(Courier, "weigh", 1, { key: id }).then(() => 1),
+  });
+  await mesh.host(Courier, { carry() {}, weigh: fail });
+  await mesh.submit(Courier, "weigh", 1);
+  await expect
+    .poll(() => mesh.tasks.deadLetters.list({ agent: "office" }), PATIENT)
+    .toMatchObject([{ reason: "BUDGET_EXCEEDED" }]);
+  expect(await stored(Losses)).toBe(4);
+});
+
+test("listeners that fail onto each other's topics are reported as a loop", async () => {
+  const warnings: unknown[] = [];
+  const log = { ...silent, warn: (_: unknown, text?: string) => void warnings.push(text) };
+  const mesh = await meshes.join({ log });
+  const capabilities = {
+    ping: { on: Losses, durable: { ...durable, deadLetterTopic: Cracks } },
+    pong: { on: Cracks, durable },
+  };
+  await mesh.host(agent("office", { capabilities }), { ping: fail, pong: fail });
+  await mesh.host(Courier, { carry() {}, weigh: fail });
+  await mesh.submit(Courier, "weigh", 1);
+  await expect.poll(() => warnings.join("\n"), PATIENT).toContain("--cascade");
+});
+
 test("the event of a task about a person lacks the error's message", async () => {
   const mesh = await meshes.join();
   const heard = await hear(mesh);
@@ -139,6 +180,8 @@ test("a host that is killed before or after the event leaves exactly one", async
   await host.result;
   expect(await stored(Cracks)).toBe(0);
   await limit(-1);
+  const early = mesh.tasks.deadLetters.retry(tasks[1]!.id);
+  await expect(early).rejects.toMatchObject({ code: "CONFLICT", retryable: true });
 
   let runs = 0;
   const succeed = () => void runs++;
@@ -161,15 +204,17 @@ test("a role that hosts the agent may publish the event, and an outdated one can
     [
       role("courier", { hosts: [Courier] }),
       role("earlier", { hosts: [Earlier] }),
+      role("reader", { hosts: [Earlier, Office] }),
       role("office", { hosts: [Office], publishes: [Parcels] }),
     ],
     { log: silent },
   );
   const join = (name: string) => secured.join(name, name);
   const handlers = { carry: fail, weigh() {} };
-  await expect((await join("earlier")).host(Courier, handlers)).rejects.toThrow(
-    "publishes: [losses]",
-  );
+  for (const outdated of ["earlier", "reader"]) {
+    const hosting = (await join(outdated)).host(Courier, handlers);
+    await expect(hosting).rejects.toThrow("publishes: [losses]");
+  }
   const office = await join("office");
   const heard = await hear(office);
   await (await join("courier")).host(Courier, handlers);

@@ -124,7 +124,7 @@ export class StoredLetters {
     const letter = await this.#find(id);
     const { agent, capability, about, reason } = summarize(letter);
     const own = runtime.subjects.dead(agent, capability, id);
-    if (await this.#stillQueued(id)) throw queuedAlready(id);
+    await this.#untilUnqueued(id, letter.subject === own ? letter : undefined);
     const result = await store.result(id);
     // The result of other work's letter says only that an earlier retry has started that work, which has failed again since.
     const state = about === undefined && result && finalState(readResult(result));
@@ -235,17 +235,20 @@ export class StoredLetters {
     throw noLetter(id);
   }
 
-  /** Whether the task is still queued. If the task has a result, waits briefly, since its host is about to acknowledge it. */
-  async #stillQueued(id: string): Promise<boolean> {
+  /** Throws `CONFLICT` if the task is still queued. If the task has a result, waits briefly, since its host is about to acknowledge it. */
+  async #untilUnqueued(id: string, letter: StoredMessage | undefined): Promise<void> {
     const { js, store } = this.#services;
     const untilMs = nowMs() + ACKNOWLEDGED_MS;
     // Poll until the task leaves the queue, turns out to have no result, or the time is up.
     for (let queued; (queued = await store.queued(id));) {
       if (queued.data.length === 0) await js.purge(store.tasks, queued.subject); // the pin of work that was open
-      else if (nowMs() > untilMs || !(await store.result(id))) return true;
+      else if (nowMs() > untilMs || !(await store.result(id))) {
+        // A listener of the letter's event may be quicker than the host that records the result.
+        const isEnding = letter !== undefined && Buffer.compare(letter.data, queued.data) === 0;
+        throw queuedAlready(id, isEnding);
+      }
       await sleep(LOOK_AGAIN_MS);
     }
-    return false;
   }
 
   async #queue(
@@ -289,8 +292,8 @@ export function noLetter(id: string): MeshError {
   return new MeshError("NO_TASK", `There is no dead letter ${id}.`);
 }
 
-function queuedAlready(id: string): MeshError {
-  return new MeshError("CONFLICT", `Task ${id} is queued already.`, { retryable: false });
+function queuedAlready(id: string, retryable = false): MeshError {
+  return new MeshError("CONFLICT", `Task ${id} is queued already.`, { retryable });
 }
 
 function takenAlready(id: string): MeshError {

@@ -1,5 +1,6 @@
 import type { ResolvedDurability } from "@plexus/core";
 import type { TaskMetrics } from "../../base/metrics/metrics.ts";
+import type { Served } from "../../messaging/calls/served-call.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import type { Delivery } from "../../transport/pulling/delivery.ts";
 import type { TaskNotification } from "../tasks/message.ts";
@@ -17,7 +18,7 @@ export interface EndingOwner {
   readonly runs: { readonly size: number };
   readonly work: Work;
   metrics(capability: string): TaskMetrics;
-  served(capability: string): { durability: ResolvedDurability } | undefined;
+  served(capability: string): { served: Served; durability: ResolvedDurability } | undefined;
 }
 
 /** The parts of an execution that `TaskOutcome` uses. */

@@ -3,15 +3,21 @@
 // next host finds the letter and publishes the event under the same id.
 import { hash } from "node:crypto";
 import {
+  eventOfCascade,
   fromWireError,
+  packLineage,
+  readLineage,
   withRootCause,
-  type AttemptFailure,
   type DeadLetterEvent,
   type DeadLetterTopic,
+  type Heritage,
   type MeshError,
+  type Topic,
 } from "@plexus/core";
+import { ifReadable } from "../../base/expected-errors.ts";
 import { inWords } from "../../runtime/encrypted-task.ts";
 import { runInScope } from "../../runtime/handler-context.ts";
+import { readEnvelope } from "../../runtime/stored-envelope.ts";
 import { summarize } from "../dead-letters/dead-letter.ts";
 import { eventOf } from "../tasks/message.ts";
 import type { EndingRun } from "./ending-run.ts";
@@ -23,11 +29,8 @@ export async function publishLetterEvent(run: EndingRun, error: MeshError): Prom
   const topic = topicOf(run);
   if (topic === undefined) return;
   const { owner, delivered, address } = run;
-  const { services } = owner;
-  const { store, runtime } = services;
-  const letter = await services.retryUntilDecided(() =>
-    store.certainly(store.dead, subjectOf(run)),
-  );
+  const { runtime } = owner.services;
+  const letter = await readLetter(run);
   // A retry that fails has a new letter. A task whose key is used again may find the letter of the
   // earlier task in its place, but has other bytes.
   const bytes = hash("sha256", delivered.data, "hex").slice(0, 12);
@@ -36,26 +39,49 @@ export async function publishLetterEvent(run: EndingRun, error: MeshError): Prom
     at: Math.max(letter?.storedAt ?? 0, delivered.storedAt),
     events: [runtime.emitted.prepare(topic, describe(run, error), undefined)],
   };
-  // Without a scope and a lineage, the event has neither the task's budget nor its cascade.
-  const publish = () => Array.fromAsync(runtime.emitted.publish(emitted, [], 0));
+  const lineages = [lineageOf(run, topic)];
+  const publish = () => Array.fromAsync(runtime.emitted.publish(emitted, lineages, 0));
   await run.record(`of topic ${topic.name}`, () => runInScope(undefined, publish));
 }
 
 /**
- * Returns the failure of an earlier execution that has stored its dead letter and no result. The
- * handler must not run again, because its success would contradict the letter's event.
+ * Reads the error of an earlier execution that has stored its dead letter and no result. Returns
+ * undefined at once if the capability names no topic.
  */
-export function storedFailure(run: EndingRun): Promise<AttemptFailure | undefined> | undefined {
+export function storedFailure(run: EndingRun): Promise<MeshError | undefined> | undefined {
   return topicOf(run) && readFailure(run);
 }
 
-async function readFailure(run: EndingRun): Promise<AttemptFailure | undefined> {
-  const { services, agent } = run.owner;
-  const { js, store, runtime } = services;
-  const letter = await services.retryUntilDecided(() => js.last(store.dead, subjectOf(run)));
+async function readFailure(run: EndingRun): Promise<MeshError | undefined> {
+  const letter = await readLetter(run);
   if (!letter || Buffer.compare(letter.data, run.delivered.data) !== 0) return undefined;
-  const { reason: code, message } = await inWords(runtime.personalKeys, agent, summarize(letter));
-  return { error: fromWireError({ code, message }), final: true };
+  const { services, agent } = run.owner;
+  const { reason, message } = await inWords(
+    services.runtime.personalKeys,
+    agent,
+    summarize(letter),
+  );
+  return fromWireError({ code: reason, message });
+}
+
+function readLetter({ owner: { services }, address: { agent, capability, id } }: EndingRun) {
+  const { store, runtime } = services;
+  const subject = runtime.subjects.dead(agent, capability, id);
+  return services.retryUntilDecided(() => store.certainly(store.dead, subject));
+}
+
+/**
+ * The event keeps only the task's tenant, so that a spent budget or a stop does not hold it back.
+ * A failure in the reaction to such an event may be a loop, so it keeps its budget and cascade.
+ */
+function lineageOf({ owner, address, delivered }: EndingRun, topic: Topic): Heritage | undefined {
+  const lineage = ifReadable(() => readEnvelope(delivered.data))?.lineage;
+  if (typeof lineage !== "object") return undefined;
+  const { cascade, tenant } = readLineage(lineage);
+  const source = owner.served(address.capability)?.served.capability.on?.topic;
+  if (source && "reportsDeadLetters" in source) return lineage;
+  if (cascade && eventOfCascade(cascade.id).topic === topic.name) return lineage;
+  return tenant === undefined ? undefined : packLineage({ hops: 0, trail: [], tenant });
 }
 
 function describe({ address, delivered, key }: EndingRun, error: MeshError): DeadLetterEvent {
@@ -73,8 +99,4 @@ function describe({ address, delivered, key }: EndingRun, error: MeshError): Dea
 
 function topicOf({ owner, address }: EndingRun): DeadLetterTopic | undefined {
   return owner.served(address.capability)?.durability.deadLetterTopic;
-}
-
-function subjectOf({ owner, address: { agent, capability, id } }: EndingRun): string {
-  return owner.services.runtime.subjects.dead(agent, capability, id);
 }

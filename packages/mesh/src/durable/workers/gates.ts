@@ -32,6 +32,7 @@ import { mayBeCopy } from "../ownership/copies.ts";
 import { EffectRecords } from "./effect-records.ts";
 import type { EndingOwner, EndingRun } from "../outcomes/ending-run.ts";
 import { queueForPeer } from "../outcomes/later-attempt.ts";
+import { storedFailure } from "../outcomes/letter-event.ts";
 import type { TaskOutcome } from "../outcomes/outcome.ts";
 import type { RequestedCancels } from "./requested-cancels.ts";
 import { hasGroup, readTaskInput, type Reading, type SchemaMatcher } from "./schema-matcher.ts";
@@ -45,7 +46,6 @@ export interface GateOwner extends EndingOwner {
   readonly schemaMatcher: SchemaMatcher;
   readonly requestedCancels: RequestedCancels;
   readonly flow: FlowControl;
-  served(capability: string): { served: Served; durability: ResolvedDurability } | undefined;
 }
 
 /** An execution before its handler starts. The gates fill in the fields that are not read-only. */
@@ -76,13 +76,21 @@ export interface GatedRun extends EndingRun {
   records: EffectRecords | undefined;
   cancel(reason: MeshError): void;
   obeyStop(): void;
+  giveUp(error: MeshError): Promise<void>;
 }
 
 type Result = ReturnType<Gate<GatedRun>>;
 
 /** The checks before the handler of a task. If one throws, the broker delivers the task again. */
 export const TASK_GATES: Gates<GatedRun> = {
-  claim: [orGiveUp(readTask), takeOwnership, findCapability, keepKeyOrder, orGiveUp(openPayload)],
+  claim: [
+    orGiveUp(readTask),
+    takeOwnership,
+    findCapability,
+    keepKeyOrder,
+    orGiveUp(openPayload),
+    finishFailure,
+  ],
   prepare: [
     obeyStop,
     orGiveUp(reserveMemory),
@@ -150,6 +158,16 @@ async function decrypt(run: GatedRun): Promise<void> {
   const patience = { untilMs: Infinity, unneeded: () => ownership.released };
   run.key = await personalKeys.getOrThrow(bucket, token, patience);
   run.payload = run.key.decrypt(envelope.payload);
+}
+
+/** Ends a task that already has its dead letter. A success would contradict the letter's event. */
+function finishFailure(run: GatedRun): Result {
+  if (!run.ownership.contested) return undefined;
+  return storedFailure(run)?.then(async (error) => {
+    if (error === undefined || run.ownership.released) return undefined;
+    await run.giveUp(error);
+    return "left";
+  });
 }
 
 /** Comes before flow control, where a stopped task could replace another. */

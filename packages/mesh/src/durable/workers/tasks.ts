@@ -138,7 +138,7 @@ export class Tasks {
   async work(host: TaskHost): Promise<NonNullable<HostedAgent["tasks"]>> {
     for (const topic of deadLetterTopicsOf(host.contract.capabilities)) {
       const refused = needing({ right: "publishes", kind: "topic", name: topic.name });
-      await this.#runtime.emitted.open(topic).catch(refused);
+      await this.#runtime.emitted.assertUsable(topic).catch(refused);
     }
     const worker = new TaskWorker(this.services, host, this.#submitter.cancellation);
     await worker.open();

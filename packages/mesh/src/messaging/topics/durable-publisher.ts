@@ -25,6 +25,7 @@ import { HEADER_ID } from "../../base/event-task-id.ts";
 import { eventFields, eventPayload, type PublishOptions } from "./publisher.ts";
 import { currentScope } from "../../runtime/handler-context.ts";
 import type { Cell } from "../../base/metrics/histogram.ts";
+import { assertCanPublish } from "../../transport/connection/permission-probe.ts";
 import type { Outgoing } from "../../transport/jetstream/jetstream.ts";
 import { storedIds } from "../../transport/jetstream/stored-ids.ts";
 import type { TopicStore } from "../../transport/stores/topic-store.ts";
@@ -61,8 +62,16 @@ export class DurablePublisher {
     this.#published = runtime.metrics.published.with({ topic: topic.name });
   }
 
-  /** Makes sure that the topic's stream exists. */
-  open(): Promise<void> {
+  /** Opens a topic without parameters, and throws `UNAUTHORIZED` if this role may only read it. */
+  async assertUsable(): Promise<void> {
+    await this.#open();
+    const topic = this.#topic;
+    const { link, subjects } = this.#runtime;
+    const first = partitionSubject(topic, topicSubject(topic, {}), 0);
+    await assertCanPublish(link, [brokerSubject(subjects.mesh, topic, first)]);
+  }
+
+  #open(): Promise<void> {
     return this.#services.retryUntilDecided(() => this.#store.open(this.#topic));
   }
 
@@ -139,7 +148,7 @@ export class DurablePublisher {
     since: number,
   ): Promise<ReadonlyMap<string, number> | undefined> {
     const [services, topic] = [this.#services, this.#topic];
-    await this.open();
+    await this.#open();
     // The other half of the window is left for the retries of the write.
     const isRecent = Date.now() - since < this.#store.dedupeMs(topic) / 2;
     if (isRecent && this.#store.remembersIds(topic)) return undefined;

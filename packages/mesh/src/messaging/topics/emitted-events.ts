@@ -34,8 +34,8 @@ export class EmittedEventPublisher implements EmittedEvents {
     this.#publisher = publisher;
   }
 
-  open(topic: Topic): Promise<void> {
-    return this.#publisher(topic).open();
+  assertUsable(topic: Topic): Promise<void> {
+    return this.#publisher(topic).assertUsable();
   }
 
   prepare(topic: Topic, value: unknown, options: EmitOptions = {}): EmittedEvent {

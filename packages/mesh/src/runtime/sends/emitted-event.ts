@@ -36,8 +36,8 @@ export type Lineages = readonly (Heritage | undefined)[];
 
 /** Checks and publishes emitted events. Topics belong to a higher layer, which implements this. */
 export interface EmittedEvents {
-  /** Makes sure that a topic's stream exists. Rejects if this process cannot use the contract. */
-  open(topic: Topic): Promise<void>;
+  /** Makes sure that a topic's stream exists. Rejects if this process cannot publish on it. */
+  assertUsable(topic: Topic): Promise<void>;
   /** Validates and copies an event. Throws what a publish would reject with before it reaches the broker. */
   prepare(topic: Topic, value: unknown, options: EmitOptions | undefined): EmittedEvent;
   /**
