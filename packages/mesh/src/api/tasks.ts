@@ -143,13 +143,14 @@ export class MeshTasks {
   }
 
   /**
-   * Cancels all that an event has caused and would still cause, and undoes nothing. Repeating it
+   * Cancels the whole cascade that an event or a task belongs to, and undoes nothing. Repeating it
    * does no harm. Rejects with `NO_TASK` if no stored event or task has the id.
    *
    * `stopped` names the cascade, `spared` its tasks that go on because other cascades need them,
    * and `outdated` the agents with hosts older than 0.7.0, which ignore the stop.
    * @param id the `id` with which the first event was published, or that of a later event or task
-   * @param options `topic` is the event's topic. Without it, all topics are searched.
+   * @param options `topic` is the event's topic. Without it, the search goes back through all
+   * topics and ends at a match, so it may miss an older event with the same id.
    */
   async stopCascade(
     id: string,
