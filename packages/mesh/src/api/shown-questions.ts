@@ -1,6 +1,5 @@
 import {
   MeshError,
-  cascadeOf,
   defined,
   eventOfCascade,
   mapConcurrently,
@@ -23,7 +22,6 @@ import { EXTERNAL_ID } from "../messaging/topics/event-labels.ts";
 import { ifAllowed } from "../messaging/topics/if-allowed.ts";
 import { readStored } from "../messaging/topics/read-stored.ts";
 import { ask } from "../runtime/control/control-request.ts";
-import { readEnvelope } from "../runtime/stored-envelope.ts";
 import type { Session } from "../session.ts";
 
 type LaterEvents = NonNullable<Question["laterEvents"]>;
@@ -32,7 +30,7 @@ type LaterEvents = NonNullable<Question["laterEvents"]>;
 interface Origin extends Place {
   readonly topic: string;
   readonly agent: string;
-  /** Empty after an assistant's pause, which keeps only the agent. */
+  /** Empty after a long delay or a wake-up, which keep only the agent. */
   readonly capability: string;
 }
 
@@ -50,19 +48,15 @@ export async function showQuestions(
   const questions = stored.map((one) => viewOf(one));
   if (brief) return questions;
   const later = new Map<Question, LaterEvents>();
-  const open = [...questions.entries()].filter(([, { state }]) => state === "open");
-  const traced = await mapConcurrently(open, FETCHES_AT_ONCE, async ([at, question]) => {
+  const traced = questions.flatMap((question, at) => {
     const { run, note } = stored[at]!;
-    let trail: EventTrail | undefined = run ? run.cascade : note!.cascade;
-    if (trail === undefined && !isEventTask(question.task ?? "")) return [];
-    trail ??= await trailOfTask(session, question.task!).catch(() => undefined);
+    const trail = run ? run.cascade : note!.cascade;
+    if (question.state !== "open" || !(trail ?? isEventTask(question.task ?? ""))) return [];
     const origin = trail && originOf(trail);
     if (origin === undefined) later.set(question, { problem: UNTRACED });
     return origin ? [{ question, ...origin }] : [];
   });
-  const listeners = Map.groupBy(traced.flat(), (one) =>
-    [one.agent, one.capability, one.topic].join(),
-  );
+  const listeners = Map.groupBy(traced, (one) => [one.agent, one.capability, one.topic].join());
   await mapConcurrently([...listeners.values()], FETCHES_AT_ONCE, async (origins) => {
     const { topic } = origins[0]!;
     const failed = (problem: string) => origins.map(() => ({ topic, problem }));
@@ -73,13 +67,6 @@ export async function showQuestions(
   });
   for (const [question, laterEvents] of later) Object.assign(question, { laterEvents });
   return questions;
-}
-
-/** A question of release 0.7.0 names only its task. */
-async function trailOfTask({ tasks }: Session, id: string): Promise<EventTrail | undefined> {
-  const queued = await tasks.inAllStreams(async ({ store }) => [await store.queued(id)]);
-  const task = queued.find(Boolean);
-  return task && cascadeOf(readEnvelope(task.data).lineage);
 }
 
 function originOf({ id, way, latest }: EventTrail): Origin | undefined {
