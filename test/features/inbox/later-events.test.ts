@@ -3,12 +3,14 @@ import { agent, role, topic } from "@plexus/core";
 import { tool } from "@plexus/llm";
 import type { Mesh, Question } from "@plexus/mesh";
 import { END, START, StateGraph, graphTask, hostGraph } from "@plexus/workflow";
-import { describe, expect, test } from "vitest";
+import { describe, expect, onTestFinished, test } from "vitest";
 import { z } from "zod";
+import { waitingLimit } from "../../../packages/mesh/src/durable/workers/waiting-tasks.ts";
 import { lastOf, useAssistants } from "../../support/assistants.ts";
 import { plexus } from "../../support/cli.ts";
 import { testKey, useGateways } from "../../support/gateway.ts";
 import { silent, upTo } from "../../support/mesh.ts";
+import { deployment, useModels } from "../../support/models.ts";
 import { startSecured } from "../../support/secured.ts";
 import { nextQuestion } from "./support.ts";
 
@@ -17,6 +19,7 @@ type Letter = z.infer<typeof schema>;
 const Letters = topic("letters.{guest}", { schema, durable: true });
 const Keyed = topic("keyed", { schema, key: ({ guest }) => guest, durable: true });
 const Desk = agent("desk", { capabilities: { read: { on: Letters } } });
+const book = tool("book", { description: "Books", input: z.object({}), approve: true, run() {} });
 
 const asking = (mesh: Mesh) => async (letter: Letter) => {
   await mesh.questions.ask(`Serve ${letter.guest}?`);
@@ -38,6 +41,7 @@ async function writeAgain(mesh: Mesh, on: typeof Letters | typeof Keyed = Letter
 
 describe("a question", () => {
   const meshes = useGateways();
+  const models = useModels();
 
   test.for([Letters, Keyed])("shows the later events of its key on $name", async (on) => {
     const [host, staff] = [await meshes.join(), await meshes.join()];
@@ -79,6 +83,36 @@ describe("a question", () => {
     const { id } = await firstQuestion(mesh, on);
     await writeAgain(mesh, on);
     await expect.poll(() => read).toHaveLength(3);
+    expect(await textsOf(mesh, id)).toEqual(["No suite after all."]);
+  });
+
+  test("of a tool shows them while its handler waits at the broker", async () => {
+    const { handlers } = waitingLimit;
+    onTestFinished(() => void (waitingLimit.handlers = handlers));
+    waitingLimit.handlers = 1;
+    const [mesh, server] = [await meshes.join(), await models.server()];
+    const llm = await models.open({ groups: { default: { deployments: [deployment(server)] } } });
+    server.next({ kind: "reply", toolCalls: [{ name: "book", input: {} }] });
+    const onApproval = mesh.questions.approver({ from: "porter" });
+    await mesh.host(
+      Desk,
+      {
+        async read(letter, effects) {
+          if (letter.guest !== "kim") return asking(mesh)(letter);
+          const request = { prompt: letter.text, tools: [book] };
+          await llm.run("porter", request, { effects, key: ["loop"], onApproval });
+        },
+      },
+      { drainTimeout: 1, taskConcurrency: 1 },
+    );
+    await mesh.publish(Letters, { guest: "max", text: "Me first." });
+    await nextQuestion(mesh);
+    await mesh.publish(Letters, { guest: "kim", text: "A suite, please." });
+    const { id, task } = await nextQuestion(mesh, { from: "porter" });
+    await expect
+      .poll(() => mesh.tasks.get(task!).status())
+      .toMatchObject({ state: "input_required" });
+    await writeAgain(mesh);
     expect(await textsOf(mesh, id)).toEqual(["No suite after all."]);
   });
 
@@ -172,12 +206,6 @@ describe("an assistant's question", () => {
   const rig = useAssistants();
 
   test("shows the later events of the key whose listener has sent the message", async () => {
-    const book = tool("book", {
-      description: "Books",
-      input: z.object({}),
-      approve: true,
-      run() {},
-    });
     rig.provider.always((request) => {
       const toolCalls = lastOf(request).includes("please") ? [{ name: "book", input: {} }] : [];
       return { kind: "reply", text: "Noted.", toolCalls };
@@ -196,10 +224,11 @@ describe("an assistant's question", () => {
 
 test("a role that may not read the topic learns the number from a host, or that it is unknown", async () => {
   const Secret = topic("letters.{guest}", { schema, durable: true, protection: "confidential" });
-  const Front = agent("desk", { capabilities: { read: { on: Secret } } });
+  const remind = { input: z.void(), output: z.void(), durable: true } as const;
+  const Front = agent("desk", { capabilities: { read: { on: Secret }, remind } });
   const operates = ["questions"] as const;
   const roles = [
-    role("desk", { hosts: [Front], publishes: [Secret], operates }),
+    role("desk", { hosts: [Front], calls: [Front], publishes: [Secret], operates }),
     role("approver", { operates }),
     role("reader", { operates, subscribes: [Secret] }),
   ];
@@ -211,11 +240,19 @@ test("a role that may not read the topic learns the number from a host, or that 
     await join("reader"),
   ];
   const hosted = await host.host(Front, {
-    read: async ({ text }) => void (text.includes("please") && (await host.questions.post(text))),
+    async read({ text }, { id: key }) {
+      if (!text.includes("please")) return;
+      await host.questions.post(text, { from: "now" });
+      await host.submit(Front, "remind", undefined, { key, delay: 200 });
+    },
+    remind: async () => void (await host.questions.post("Still?", { from: "delayed" })),
   });
-  const { id } = await firstQuestion(host, Secret);
+  await firstQuestion(host, Secret);
+  const { id } = await nextQuestion(host, { from: "now" });
+  const delayed = await nextQuestion(host, { from: "delayed" });
   await writeAgain(host, Secret);
-  await expect.poll(() => laterOf(approver, id)).toEqual({ topic: Secret.name, count: 1 });
+  for (const one of [id, delayed.id])
+    await expect.poll(() => laterOf(approver, one)).toEqual({ topic: Secret.name, count: 1 });
   expect(await textsOf(reader, id)).toEqual(["No suite after all."]);
 
   await hosted.drain();

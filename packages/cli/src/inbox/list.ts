@@ -85,7 +85,7 @@ export function showCommand(): Command {
         rule: question.ruleProblem,
         takes: answersOf(schema),
         answer: toLine(answer),
-        key: describeLater(question),
+        since: describeLater(question),
       };
       print(`${escapeControls(toText(value))}\n`);
       const width = question.conversation === undefined ? 10 : 12;
@@ -112,7 +112,7 @@ export function showLater({ laterEvents }: Question, write: (line: string) => vo
   const what = `Its key has later events on ${oneLine(topic!)}`;
   if (events === undefined)
     return write(paint("yellow", `\n${what}, which this role may not read.`));
-  const which = events.length < count ? ` These are the last ${events.length}:` : "";
+  const which = events.length < count ? ` The last ${events.length} can be shown.` : "";
   write(paint("yellow", `\n${what}.${which}`));
   for (const { id, sequence, storedAt, value } of events) {
     const elsewhere = `See ${PLEXUS} why ${shellWord(`${topic}#${sequence}`)}`;

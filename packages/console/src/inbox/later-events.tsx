@@ -7,7 +7,7 @@ type Props = NonNullable<Output<"questions/list">["questions"][number]["laterEve
 export function LaterEvents({ topic, count, events, problem }: Props) {
   if (count === undefined)
     return <p class="notice warn">It is not known whether its key has later events. {problem}</p>;
-  if (count === 0) return <p class="muted">Its key has no later events.</p>;
+  if (count === 0) return <p class="muted">Its key has no later events on {topic}.</p>;
   const number = `${problem ? "at least " : ""}${counted(count)}`;
   return (
     <section class="stack question-later">
@@ -15,11 +15,11 @@ export function LaterEvents({ topic, count, events, problem }: Props) {
         <strong>
           This may be out of date: its key has {number} later event{count === 1 ? "" : "s"}.
         </strong>{" "}
-        {events && events.length < count && `These are the last ${events.length}. `}
+        {events && events.length < count && `The last ${events.length} can be shown. `}
         {problem}
       </p>
       {events === undefined && (
-        <p class="muted">Their content is hidden, because this role may not read {topic}.</p>
+        <p class="muted">The content is hidden, because this role may not read {topic}.</p>
       )}
       {events?.map(({ id, sequence, storedAt, value }) => (
         <div key={sequence} class="question-part">

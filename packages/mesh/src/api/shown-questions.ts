@@ -22,6 +22,7 @@ import { EXTERNAL_ID } from "../messaging/topics/event-labels.ts";
 import { ifAllowed } from "../messaging/topics/if-allowed.ts";
 import { readStored } from "../messaging/topics/read-stored.ts";
 import { ask } from "../runtime/control/control-request.ts";
+import type { Runtime } from "../runtime/runtime.ts";
 import type { Session } from "../session.ts";
 
 type LaterEvents = NonNullable<Question["laterEvents"]>;
@@ -30,7 +31,7 @@ type LaterEvents = NonNullable<Question["laterEvents"]>;
 interface Origin extends Place {
   readonly topic: string;
   readonly agent: string;
-  /** Empty after a long delay or a wake-up, which keep only the agent. */
+  /** Empty after a delay or a wake-up, which keep only the agent. */
   readonly capability: string;
 }
 
@@ -101,8 +102,9 @@ async function lookUp(session: Session, origins: readonly Origin[]): Promise<Lat
 }
 
 async function askHost(session: Session, origins: readonly Origin[]): Promise<Later[]> {
-  const { topic, agent, capability } = origins[0]!;
+  const { topic, agent } = origins[0]!;
   const { runtime } = session.topics.services;
+  const capability = origins[0]!.capability || listenerOf(runtime, agent, topic);
   const hosts = listeningHosts(runtime, agent, capability, topic);
   const host = hosts.find(({ info }) => info.features?.includes("later-events"));
   if (host === undefined)
@@ -116,6 +118,13 @@ async function askHost(session: Session, origins: readonly Origin[]): Promise<La
     );
   }
   return all;
+}
+
+/** The name of a hosted listener of an agent on a topic. Empty if there is none. */
+function listenerOf({ directory }: Runtime, agent: string, topic: string): string {
+  const hosts = [...directory.peers()].filter(({ info }) => info.agent === agent);
+  const listeners = hosts.flatMap(({ info }) => Object.entries(info.listens ?? {}));
+  return listeners.find(([, one]) => one.topic === topic)?.[0] ?? "";
 }
 
 /** Reads an event. The result is empty if the topic has deleted it, or this role lacks its key. */
