@@ -100,6 +100,20 @@ test("a key that equals an id does not hide the older event with that id", async
   expect((await mesh.tasks.stopCascade("7")).stopped).toMatch("loans.{loan}#1@");
 });
 
+test("an event that a listener has published is stopped alone only if it is detached", async () => {
+  const mesh = await meshes.join();
+  await mesh.host(Counter, {
+    async recall({ loan }) {
+      await mesh.publish(Loans, { loan }, { id: "attached" });
+      await mesh.publish(Loans, { loan }, { id: "detached", detached: true });
+    },
+  });
+  await mesh.publish(Recalls, { loan: "a" });
+  const stop = async (id: string) => (await mesh.tasks.stopCascade(id, { topic: Loans })).stopped;
+  await expect.poll(() => stop("detached"), PATIENT).toMatch("loans.{loan}#2@");
+  expect(await stop("attached")).toMatch("recalls.{loan}#1@");
+});
+
 test("an id that two topics have needs its topic", async () => {
   const mesh = await meshes.join();
   for (const one of [Loans, Recalls]) await mesh.publish(one, { loan: "a" }, { id: "a" });
