@@ -6,6 +6,10 @@ import { build } from "rolldown";
 const sources = join(import.meta.dirname, "..", "src");
 const text = (file: string) => readFileSync(join(sources, file), "utf8");
 
+/** Dagre's layout calls none of these, but its table of exports would keep them in the bundle. */
+const UNUSED_ALGORITHMS =
+  /\b(?:bellmanFord|dijkstra(?:All)?|findCycles|floydWarshall|prim|shortestPaths|tarjan):\(\)=>\w+,/g;
+
 /** Makes the files that a browser loads, and names the modules that went into them. */
 export async function site(): Promise<{ files: Record<string, string>; modules: string[] }> {
   const { output } = await build({
@@ -19,6 +23,13 @@ export async function site(): Promise<{ files: Record<string, string>; modules: 
         "unist-util-stringify-position": join(sources, "markdown/position.ts"),
       },
     },
+    plugins: [
+      {
+        name: "unused-algorithms",
+        transform: (code, id) =>
+          id.includes("dagre") ? code.replace(UNUSED_ALGORITHMS, "") : null,
+      },
+    ],
     transform: {
       target: "es2022",
       // Calls of createElement take children as arguments, which is shorter than a property.
