@@ -256,7 +256,7 @@ test("a rewind adds a task, and expired tasks still lead to the first event", as
   expect(outline(await explain(mesh, "o"))).toEqual(outline(told));
   const { events } = await mesh.tasks.search({ text: "north" });
   expect(events).toMatchObject([{ topic: "packed" }, { id: "o" }]);
-  await expect(explain(mesh, "north")).rejects.toThrow("orders.{shop}#1 or packed#1");
+  expect(outline(await explain(mesh, "north"))).toEqual(outline(told));
   await expect(explain(mesh, "packed#9")).rejects.toMatchObject({ code: "NO_TASK" });
 });
 

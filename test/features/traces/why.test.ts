@@ -139,7 +139,10 @@ test("a role gets what it may read, and is told the rest", async () => {
   ];
   await using secured = await startSecured(roles, { log: silent });
   const host = await secured.join("clerk", "clerk");
-  await host.host(Clerk, { plan: () => "", pay: () => "paid" });
+  await host.host(Clerk, {
+    plan: () => "",
+    pay: (_, context) => context.effect(["pay"], () => "paid"),
+  });
   const task = await host.submit(Clerk, "pay", "");
   await task.result();
   const told = await explain(await secured.join("reader", "reader"), task.id);
