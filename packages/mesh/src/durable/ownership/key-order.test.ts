@@ -9,6 +9,7 @@ import { sessionOf } from "../../session-of.ts";
 import { laneName } from "../../transport/tasks/task-lane.ts";
 import { EffectRecords } from "../workers/effect-records.ts";
 import { TaskWorker } from "../workers/worker.ts";
+import { Claim } from "./claim.ts";
 import { WorkerPeers } from "./worker-peers.ts";
 
 // A broker that was frozen or killed delivers the events of healthy hosts again.
@@ -112,6 +113,20 @@ test("a handler that has begun beside a slow host is aborted as soon as that hos
   await expect
     .poll(() => two.trace)
     .toEqual(["first begins", "second begins", "second is aborted"]);
+});
+
+test("a host that loses an event on its way to the handler does not begin it", async () => {
+  await using two = await twoHosts();
+  const settle = vi.spyOn(Claim.prototype, "settle");
+  vi.spyOn(EffectRecords.prototype, "load").mockImplementationOnce(async () => {
+    await two.first.proxy.heal();
+    await settle.mock.results[0]!.value;
+  });
+  two.first.proxy.hold();
+  two.redeliver();
+  await two.released();
+  await two.finish();
+  expect(two.trace).toEqual(["first begins"]);
 });
 
 test("a host leaves an event to one that has begun it while both wait for a hung third", async () => {

@@ -172,10 +172,19 @@ export class TaskOwnership {
     if (claim.doubtful) {
       const verdict = claim.settle();
       const early = await (isReplaced || mayRunElsewhere ? verdict : claim.soon(verdict));
-      if (early === undefined) this.#verdict = verdict;
+      if (early === undefined) this.#continueBefore(verdict);
       else this.#obey(early);
       if (early === "own" && past.cause === "host_lost") await this.#excuse();
     } else claim.own();
+  }
+
+  /** An event's execution stops as soon as it has lost, even on its way to the handler. */
+  #continueBefore(verdict: Promise<Verdict>): void {
+    this.#verdict = verdict;
+    const obey = (late: Verdict): void => {
+      if (this.#phase !== "concluding") this.#obey(late);
+    };
+    if (this.#hasEvent) verdict.then(obey, () => undefined);
   }
 
   /**
@@ -242,7 +251,6 @@ export class TaskOwnership {
     if (this.#verdict === undefined) return this.#count();
     this.#claim.began = this.#hasEvent;
     const judged = (verdict?: Verdict): void => {
-      if (verdict && this.#hasEvent && this.#phase === "handling") this.#obey(verdict);
       // Do not count this as a repeated execution if the handler was stopped before its first effect and left the task to another.
       if (verdict === "own" || (!this.released && !this.#gate?.held)) this.#count();
     };
