@@ -43,6 +43,30 @@ test.each([
   },
 );
 
+test("the broker sends large events at most three times if their topic has a gap", async () => {
+  const [mesh, release] = [await meshes.join(), gate()];
+  const Gatherer = agent("gatherer", {
+    capabilities: { read: { on: { topic: Scans, gather: true } } },
+  });
+  let handled = 0;
+  await mesh.host(Gatherer, {
+    async read(scans) {
+      handled += scans.length;
+      await release.opened;
+    },
+  });
+  await inTurn(["a", "b", "c"], (owner) => mesh.publish(Scans, { owner, n: 0, text: "" }));
+  await expect.poll(() => handled, PATIENT).toBe(3);
+  const { streams } = await jetstreamManager(await meshes.nats());
+  await streams.deleteMessage(await streams.find(`${meshes.name}.evt.scans.a`), 2, false);
+  const before = await sentBytes();
+  const text = "x".repeat(BYTES);
+  await inTurn(upTo(20), (n) => mesh.publish(Scans, { owner: "a", n, text }));
+  release.open();
+  await expect.poll(() => handled, PATIENT).toBe(23);
+  expect(Math.floor(((await sentBytes()) - before) / BYTES)).toBeLessThanOrEqual(3 * 20 + 2);
+});
+
 test.each([
   { which: "oldest", deleted: [1, 2] },
   { which: "middle", deleted: [2] },

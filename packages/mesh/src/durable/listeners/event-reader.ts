@@ -14,7 +14,6 @@ import { ifAllowed } from "../../messaging/topics/if-allowed.ts";
 import { keyInSubject, keyOfEvent, readStored } from "../../messaging/topics/read-stored.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
 import type { Kept } from "../../transport/connection/guard.ts";
-import type { StreamInfo } from "../../transport/jetstream/broker-api.ts";
 import { sharedInfo } from "../../transport/jetstream/shared-info.ts";
 import { contentOf, inputOwner } from "../tasks/large-values.ts";
 import { UNREADABLE } from "../tasks/message.ts";
@@ -57,11 +56,6 @@ export function idOf(message: Kept, envelope: Envelope | undefined): string {
   return (message.header("Nats-Msg-Id") || (envelope?.id ?? "")).slice(0, MAX_TEXT);
 }
 
-/** True if a stream certainly still has the message at a sequence. */
-function keeps(state: StreamInfo["state"], sequence: number): boolean {
-  return !state.num_deleted && state.first_seq <= sequence && sequence <= state.last_seq;
-}
-
 /** A class, because V8 makes an object literal with a getter slow to create and to collect. */
 class DecodedEvent implements ReadEvent {
   readonly message;
@@ -92,6 +86,8 @@ export class EventReader {
   lostAfter: number | undefined;
   readonly #subscription: ListenerSubscription;
   readonly #cache = new ByteCache<number, ReadEvent>({ maxBytes: CACHE_BYTES });
+  /** The events that were read from the topic again after their delivery. */
+  readonly #fetched = new WeakSet<ReadEvent>();
   /** The size of the last decoded event, which serves as an estimate for the next ones. */
   #lastBytes = 0;
 
@@ -127,12 +123,13 @@ export class EventReader {
     if (cached && cached.message.data.length <= LARGE_BYTES) return cached;
     const { topics, on } = this.#subscription;
     const { stream, subject } = topics.store.source(on.topic);
-    if (cached && keeps((await sharedInfo(topics.js, stream)).state, sequence)) return cached;
+    if (cached && (await this.#isKept(cached, stream))) return cached;
     const direct = this.#lastBytes > LARGE_BYTES ? await this.#direct(sequence) : undefined;
     const found = direct ?? (await topics.js.next(stream, subject, sequence));
     if (found?.sequence === sequence) {
       const event = this.decode(found);
       this.#cache.set(sequence, event, this.#bytesOf(event)); // it may have to wait for a later batch
+      this.#fetched.add(event);
       return event;
     }
     if (found) return found.sequence;
@@ -142,6 +139,14 @@ export class EventReader {
     if (last >= sequence && !(await topics.js.next(stream, subject, sequence)))
       return Math.max(first, sequence + 1);
     throw new MeshError("NOT_CONNECTED", `Stream ${stream} has not reached event ${sequence}.`);
+  }
+
+  /** A stream with gaps does not say where they are, so one fetch must show that it has the event. */
+  async #isKept(event: ReadEvent, stream: string): Promise<boolean> {
+    const { state } = await sharedInfo(this.#subscription.topics.js, stream);
+    const { sequence } = event.message;
+    if (sequence < state.first_seq || sequence > state.last_seq) return false;
+    return !state.num_deleted || this.#fetched.has(event);
   }
 
   /** Reads an event from any replica, if it can. The leader's answer is a third larger, as base64. */
