@@ -5,6 +5,7 @@ import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { editedTaskId, eventTaskId } from "../../packages/mesh/src/base/event-task-id.ts";
 import { FinishedTasks } from "../../packages/mesh/src/durable/listeners/finished-tasks.ts";
 import { QueueTrimmer } from "../../packages/mesh/src/durable/listeners/queue-trimmer.ts";
+import type { AnswerWaker } from "../../packages/mesh/src/durable/listeners/subscription.ts";
 import type {
   Finding,
   Lookup,
@@ -41,7 +42,12 @@ type Before = (name: string, at: number) => MeshError | false | void;
 /** A driver whose requests are answered in the order in which it makes them. */
 function driving() {
   const queue = new Queue(() => undefined);
-  const dispatcher = new Dispatcher([BEGIN], queue, new Referee(true), true);
+  const waker = {
+    postponed: vi.fn<AnswerWaker["postponed"]>(),
+    listed: vi.fn<AnswerWaker["listed"]>(),
+    tick: vi.fn<AnswerWaker["tick"]>(),
+  };
+  const dispatcher = new Dispatcher([BEGIN], queue, new Referee(true), true, waker);
   const { broker, driver } = dispatcher;
   const asked: string[] = [];
   const inputs = () => (driver.step(), dispatcher.inputs.splice(0));
@@ -62,6 +68,7 @@ function driving() {
     broker,
     driver,
     dispatcher,
+    waker,
     asked,
     inputs,
     carryOut,
@@ -306,9 +313,45 @@ describe("a notification", () => {
     expect(succeeded.mock.calls).toEqual([[A]]);
   });
 
+  test("wakes the dispatcher", () => {
+    const { broker, dispatcher } = driving();
+    broker.notify(A, "succeeded");
+    expect(dispatcher.wakes).toBe(1);
+  });
+
   test("is no longer received by a closed driver", () => {
     const { broker, driver } = driving();
     driver.close();
     expect(broker.isSubscribed).toBe(false);
   });
+});
+
+describe("the waker of postponed approvals", () => {
+  test("hears only of postponed tasks, and whether each asks", () => {
+    const { broker, waker } = driving();
+    for (const news of ["succeeded", "failed", "set-aside", "asks"] as const)
+      broker.notify(A, news);
+    broker.notify(B, "continues");
+    expect(waker.postponed.mock.calls).toEqual([
+      [A, true],
+      [B, false],
+    ]);
+  });
+
+  test("learns from a list which tasks are due later", async () => {
+    const { queue, waker, read } = driving();
+    for (const place of ["due", "later", "aside"] as const) queue.add(taskOf(place), place, true);
+    await read(list());
+    expect(waker.listed.mock.calls).toEqual([[new Set(["later"])]]);
+  });
+});
+
+test("a tick reaches the machine, the trimmer and the waker", () => {
+  const trim = vi.spyOn(QueueTrimmer.prototype, "trim").mockResolvedValue();
+  onTestFinished(() => trim.mockRestore());
+  const { waker, driver, inputs } = driving();
+  driver.tick();
+  expect(inputs()).toEqual([{ type: "tick" }]);
+  expect(trim).toHaveBeenCalledOnce();
+  expect(waker.tick).toHaveBeenCalledOnce();
 });

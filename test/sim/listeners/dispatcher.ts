@@ -7,6 +7,7 @@ import {
   type Change,
 } from "../../../packages/mesh/src/durable/listeners/position.ts";
 import type { Retries } from "../../../packages/mesh/src/durable/listeners/retries.ts";
+import type { AnswerWaker } from "../../../packages/mesh/src/durable/listeners/subscription.ts";
 import { TaskDriver } from "../../../packages/mesh/src/durable/listeners/task-driver.ts";
 import type {
   Retry,
@@ -27,13 +28,21 @@ export class Dispatcher {
   readonly driver: TaskDriver;
   /** The inputs that the driver has given to the machine. */
   readonly inputs: TaskInput[] = [];
+  /** How often the driver has announced an input. */
+  wakes = 0;
   readonly #log: Change[];
   readonly #queue: Queue;
   readonly #referee: Referee;
   #aside: Message[] = [];
   #isMoving = false;
 
-  constructor(log: Change[], queue: Queue, referee: Referee, waitsForLetters: boolean) {
+  constructor(
+    log: Change[],
+    queue: Queue,
+    referee: Referee,
+    waitsForLetters: boolean,
+    waker?: AnswerWaker,
+  ) {
     this.#log = log;
     this.#queue = queue;
     this.#referee = referee;
@@ -47,7 +56,13 @@ export class Dispatcher {
       },
       release: (id, cancels) => broker.request(`release ${id}`, () => this.#release(id, cancels)),
     };
-    this.driver = new TaskDriver(broker.subscription, this.position, retries as Retries, () => {});
+    const subscription = { ...broker.subscription, ...(waker && { watchAnswers: () => waker }) };
+    this.driver = new TaskDriver(
+      subscription,
+      this.position,
+      retries as Retries,
+      () => this.wakes++,
+    );
     this.#watchInputs();
     for (const change of this.position.skipping()) this.#apply(change);
   }
