@@ -14,8 +14,8 @@ const ROUND_PAUSE_MS = 1_000;
 
 /**
  * Decides which of several executions of a task continues. An owner beats a newcomer, and a
- * newcomer that runs an event's handler beats one that does not. Otherwise the later delivery wins.
- * This only avoids duplicate work: the broker stores only the first result in any case.
+ * newcomer that runs an event's handler beats one that does not, or that came later. Otherwise the
+ * later delivery wins. This only avoids duplicate work: the broker stores only the first result.
  */
 export class Claim {
   readonly #services: TaskServices;
@@ -142,6 +142,8 @@ export class Claim {
     // Releases before 0.8.0 do not report `began`, and expect the later delivery to win.
     if (other.began !== undefined && other.began !== own.began) return other.began;
     const lead = other.sequence - own.sequence || other.delivery - own.delivery;
+    // The earlier of two running handlers has asked before the later one came, so it would never yield.
+    if (other.began && lead !== 0) return lead < 0;
     // A consumer that is created again counts deliveries from 1, so ranks can be equal. If both newcomers yield, the broker redelivers.
     return lead > 0 || (lead === 0 && !own.owns);
   }

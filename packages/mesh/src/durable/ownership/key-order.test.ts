@@ -141,6 +141,20 @@ test("a host leaves an event to one that has begun it while both wait for a hung
   expect(two.trace).toEqual(["first begins", "second begins"]);
 });
 
+test("of two hosts that have begun an event beside a hung third, the later one stops", async () => {
+  await using two = await twoHosts();
+  const third = await meshes.join();
+  two.first.proxy.hold();
+  two.redeliver();
+  await expect.poll(() => two.trace).toContain("second begins");
+  await third.host(Desk, two.of("third"));
+  two.second.proxy.hold();
+  two.redeliver();
+  await expect.poll(() => two.trace).toContain("third begins");
+  await two.second.proxy.heal();
+  await expect.poll(() => two.trace.slice(3)).toEqual(["third is aborted"]);
+});
+
 test("a host that was away between taking an event and its handler asks again", async () => {
   await using two = await twoHosts();
   const { first, second } = two;
