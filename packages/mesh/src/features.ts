@@ -61,16 +61,16 @@ export abstract class Features {
     return (this.#tasks ??= new TaskRouter(runtime, this.#taskOptions, {
       owner: (contract, key) => this.entities.client(contract, key),
       withdraw: async (question, task) =>
-        removeDependent(this.#notes, question, ({ work }) => work === task, "was canceled"),
+        removeDependent(this.questionNotes, question, ({ work }) => work === task, "was canceled"),
     }));
   }
 
-  get #notes(): Notes {
+  get questionNotes(): Notes {
     return (this.#questionNotes ??= new Notes(this.buckets.own(QUESTION_BUCKET, {})));
   }
 
   watchAnswers(agent: string): AnswerWatch {
-    return new AnswerWatch(this.tasks.of(agent).services, () => this.#notes);
+    return new AnswerWatch(this.tasks.of(agent).services, () => this.questionNotes);
   }
 
   protected async withdrawQuestions({ trust, log }: Runtime, work: string, how: string) {
@@ -78,7 +78,7 @@ export abstract class Features {
     if (trust && allowedUntil(trust.directory, trust.principal.role, scope, "write") < Date.now())
       return;
     try {
-      await removeFromAll(this.#notes, work, how);
+      await removeFromAll(this.questionNotes, work, how);
     } catch (err) {
       if (!this.closing) log.warn({ err }, "questions may stay open after their work has ended");
     }

@@ -10,7 +10,7 @@ import { taskThread, type GraphMesh } from "@plexus/workflow/questions";
 import type { Session } from "../../session.ts";
 import { Askers, type Asker } from "./askers.ts";
 import { invalid, obstacle } from "./checks.ts";
-import { QUESTION_BUCKET, Notes, type Note } from "./notes.ts";
+import { QUESTION_BUCKET, type Note, type Notes } from "./notes.ts";
 import type { Question, QuestionFilter, QuestionList } from "./question.ts";
 import { RECENT, markOf, type Thread, type ThreadScope } from "./known-threads.ts";
 import { Runs, type Located } from "./runs.ts";
@@ -43,7 +43,7 @@ export class QuestionReader {
 
   constructor(session: Session, mesh: GraphMesh) {
     this.#session = session;
-    this.notes = new Notes(session.buckets.own(QUESTION_BUCKET, {}));
+    this.notes = session.questionNotes;
     this.#tenants = new TaskTenants(session);
     this.askers = new Askers(session);
     this.runs = new Runs(session, mesh, this.#tenants);
