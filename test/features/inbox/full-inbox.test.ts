@@ -1,9 +1,11 @@
 import { hash } from "node:crypto";
 import { agent } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { z } from "zod";
 import { digest } from "../../../packages/mesh/src/durable/questions/known-threads.ts";
+import { QUESTION_BUCKET } from "../../../packages/mesh/src/durable/questions/notes.ts";
+import { sessionOf } from "../../../packages/mesh/src/session-of.ts";
 import { useMeshes } from "../../support/mesh.ts";
 
 const meshes = useMeshes();
@@ -66,4 +68,21 @@ test("a large answer is kept until its handler has ended, and then gives way", a
   expect(await task.result()).toBe(letter("edited"));
   await review(mesh, keys, letter("other"));
   await expect(mesh.questions.get(digest(key))).rejects.toMatchObject({ code: "NO_QUESTION" });
+});
+
+test("a read of the inbox ends, and is current, while writers keep ahead of it", async () => {
+  const [reader, writer] = [await meshes.join(), await meshes.join()];
+  const keys = neighbors();
+  const { id } = await writer.questions.post("Pay?", { key: keys.next().value });
+  const { stream } = sessionOf(reader).buckets.own(QUESTION_BUCKET, {});
+  const next = stream.next.bind(stream);
+  let writes = 0;
+  // Before each read, the question's shard moves behind another entry of the stream.
+  vi.spyOn(stream, "next").mockImplementation(async (from) => {
+    if (++writes > 1_000) throw new Error("The read does not end.");
+    await writer.questions.setRule({ from: "desk", remind: `${writes}h` });
+    await writer.questions.delegate(id, [`clerk-${writes}`]);
+    return next(from);
+  });
+  expect(await reader.questions.get(id)).toMatchObject({ state: "open", value: "Pay?" });
 });

@@ -1,6 +1,5 @@
-import type { ResolvedDurability } from "@plexus/core";
+import type { Capability, ResolvedDurability } from "@plexus/core";
 import type { TaskMetrics } from "../../base/metrics/metrics.ts";
-import type { Served } from "../../messaging/calls/served-call.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import type { Delivery } from "../../transport/pulling/delivery.ts";
 import type { TaskNotification } from "../tasks/message.ts";
@@ -18,7 +17,9 @@ export interface EndingOwner {
   readonly runs: { readonly size: number };
   readonly work: Work;
   metrics(capability: string): TaskMetrics;
-  served(capability: string): { served: Served; durability: ResolvedDurability } | undefined;
+  served(
+    capability: string,
+  ): { served: { capability: Capability }; durability: ResolvedDurability } | undefined;
 }
 
 /** The parts of an execution that `TaskOutcome` uses. */

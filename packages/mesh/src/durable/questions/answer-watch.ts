@@ -81,7 +81,7 @@ export class AnswerWatch {
 
   async #due(): Promise<string[]> {
     if (this.#awaited.size === 0) return [];
-    const { expiryOf } = await import("./view.ts"); // loads the workflow package
+    const { expiryByRule } = await import("./rules.ts"); // loads the validator of JSON Schema
     const notes = this.#notes();
     await notes.refresh();
     const { rules } = notes;
@@ -89,7 +89,8 @@ export class AnswerWatch {
     const hasClosed = (id: string): boolean => {
       const note = notes.of(id);
       if (note?.asked === undefined || note.closed) return true;
-      const expiresAt = this.#expiries.get(note) ?? expiryOf({ note, rules })?.at ?? Infinity;
+      const known = this.#expiries.get(note) ?? note.expiry?.at;
+      const expiresAt = known ?? expiryByRule(rules, note.asked)?.at ?? Infinity;
       this.#expiries.set(note, expiresAt);
       return expiresAt <= Date.now();
     };

@@ -7,7 +7,8 @@ import type { Note } from "./notes.ts";
 import { finalState, readResult } from "../tasks/message.ts";
 import type { QuestionReader } from "./reader.ts";
 import { markOf, type Thread } from "./known-threads.ts";
-import { closedOf, expiryOf, ruleFor, type Sources } from "./view.ts";
+import { ruleFor } from "./rules.ts";
+import { closedOf, expiryOf, type Sources } from "./view.ts";
 import { isFinal } from "../threads/record.ts";
 
 const MAX_REFUSED = 10_000;

@@ -3,11 +3,13 @@ import {
   backoffMs,
   decodePayload,
   encodePayload,
+  mapConcurrently,
   overloaded,
   sleep,
 } from "@plexus/core";
 import { unlessConflict } from "../../base/expected-errors.ts";
 import type { StoredBucket } from "../../data/state/bucket.ts";
+import type { StoredValue } from "../../transport/stores/key-value-stream.ts";
 import type { Note } from "./note.ts";
 import type { QuestionRule } from "./question.ts";
 import { MAX_BYTES, pruned, withRoom } from "./retention.ts";
@@ -16,6 +18,9 @@ export type { Dependent, Note } from "./note.ts";
 
 export const QUESTION_BUCKET = "+questions";
 const RULES = "rules";
+/** The bucket has at most 256 shards and the rules. */
+const ENTRIES = 257;
+const AT_ONCE = 32;
 const MAX_RULES = 200;
 const MAX_CONFLICTS = 50;
 const NO_RULES: readonly QuestionRule[] = [];
@@ -60,10 +65,18 @@ export class Notes {
     const last = info?.state.last_seq ?? 0;
     if (last <= this.#sequence) return;
     // Read to the very end of the stream, because a bucket entry that is rewritten meanwhile moves to the end.
-    for (let one; (one = await stream.next(this.#sequence + 1));) {
-      this.#keep(one.key, one.revision, one.removed ? [] : (decodePayload(one.value) as unknown[]));
+    for (let step = 0; step <= ENTRIES; step++) {
+      const one = await stream.next(this.#sequence + 1);
+      if (one === undefined) return;
+      this.#keep(one);
       this.#sequence = Math.max(this.#sequence, one.revision);
     }
+    // Writers keep ahead of that loop, so read each entry once by its key instead.
+    await mapConcurrently(await stream.keys(), AT_ONCE, async (key) => {
+      const one = await stream.read(key);
+      if (one) this.#keep(one);
+    });
+    this.#sequence = Math.max(this.#sequence, last);
   }
 
   get all(): Note[] {
@@ -130,9 +143,9 @@ export class Notes {
     throw overloaded("The inbox is changing too fast. Try again.");
   }
 
-  #keep(key: string, revision: number, items: readonly unknown[]): void {
-    if (revision > (this.#places.get(key)?.revision ?? 0))
-      this.#places.set(key, { revision, items });
+  #keep({ key, revision, removed, value }: StoredValue): void {
+    if (revision <= (this.#places.get(key)?.revision ?? 0)) return;
+    this.#places.set(key, { revision, items: removed ? [] : (decodePayload(value) as unknown[]) });
   }
 }
 

@@ -4,6 +4,7 @@ import { problemOf } from "../../base/json-schema-problem.ts";
 import { namedTenant } from "../../runtime/handler-context.ts";
 import type { Note } from "./notes.ts";
 import type { Question, QuestionRule } from "./question.ts";
+import { expiryByRule, ruleFor } from "./rules.ts";
 import type { Located } from "./runs.ts";
 import { textOf, toolOf } from "./wording.ts";
 
@@ -42,18 +43,9 @@ function askedOf({ run, note }: Sources) {
   };
 }
 
-export function ruleFor(rules: readonly QuestionRule[], from: string): QuestionRule | undefined {
-  return rules.find((one) => one.from === from) ?? rules.find((one) => one.from === "*");
-}
-
-/** Returns when and how the inbox expires a question. A rule does not apply if its answer fails the question's schema. */
+/** Returns when and how the inbox expires a question. */
 export function expiryOf(sources: Sources): Note["expiry"] {
-  if (sources.note?.expiry) return sources.note.expiry;
-  const { from, schema, askedAt } = askedOf(sources);
-  const { expires, otherwise } = ruleFor(sources.rules, from) ?? {};
-  if (expires === undefined || (otherwise !== undefined && problemOf(schema, otherwise)))
-    return undefined;
-  return { at: askedAt + toMs(expires), otherwise };
+  return sources.note?.expiry ?? expiryByRule(sources.rules, askedOf(sources));
 }
 
 function ruleProblemOf(sources: Sources): string | undefined {
