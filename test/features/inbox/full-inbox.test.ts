@@ -81,7 +81,7 @@ test("a read of the inbox ends, and is current, while writers keep ahead of it",
   vi.spyOn(stream, "next").mockImplementation(async (from) => {
     if (++writes > 1_000) throw new Error("The read does not end.");
     await writer.questions.setRule({ from: "desk", remind: `${writes}h` });
-    await writer.questions.delegate(id, [`clerk-${writes}`]);
+    await writer.questions.post("Next?", { key: keys.next().value });
     return next(from);
   });
   expect(await reader.questions.get(id)).toMatchObject({ state: "open", value: "Pay?" });

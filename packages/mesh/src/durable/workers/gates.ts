@@ -43,6 +43,7 @@ import { awaitTurn, mustAwaitTurn } from "./turn.ts";
 
 /** The parts of the worker that the gates use. */
 export interface GateOwner extends EndingOwner {
+  served(capability: string): { served: Served; durability: ResolvedDurability } | undefined;
   readonly schemaMatcher: SchemaMatcher;
   readonly requestedCancels: RequestedCancels;
   readonly flow: FlowControl;
