@@ -12,21 +12,42 @@ const MEMORY = "the host's peak memory";
 const ADDED = "messages that the approvals at the broker add";
 const UNDUE = "repeated drafts and payouts, and warnings";
 
-const atMost = (name: string, bar: number): Bar => ({
+/** The heap of a host in the chart's container of 512 MiB. */
+const CONTAINER = "--max-old-space-size=256 --max-semi-space-size=16";
+
+type Heap = "container" | "unlimited";
+
+const atMost = (name: string, bar: number): Bar<Heap> => ({
   name,
-  of: (value) => value("plexus", name),
+  of: (value) => value("container", name),
   is: "at most",
   bar,
 });
 
 /** One host with 10,000 open approvals, of which all but 1,000 wait at the broker. */
-export const approvals: Bench = {
-  contenders: ["plexus"],
+export const approvals: Bench<Heap> = {
+  contenders: ["container", "unlimited"],
+  legend: {
+    container: "a host with the heap of the chart's container",
+    unlimited: "a host with Node's defaults, which collect garbage late on a large machine",
+  },
   rounds: { full: 1, quick: 1 },
-  bars: [atMost(OTHER, 5_000), atMost(MEMORY, 400), atMost(ADDED, 100), atMost(UNDUE, 0)],
-  async sample(_, site) {
+  bars: [
+    atMost(OTHER, 5_000),
+    atMost(MEMORY, 400),
+    atMost(ADDED, 100),
+    atMost(UNDUE, 0),
+    {
+      name: `${MEMORY}, unlimited`,
+      of: (value) => value("unlimited", MEMORY),
+      is: "at most",
+      target: 400,
+    },
+  ],
+  async sample(heap, site) {
     const [total, windowMs] = site.quick ? [1_500, 10_000] : [10_000, 60_000];
-    await using host = Remote.start<Approver>("approver");
+    const env = { NODE_OPTIONS: heap === "container" ? CONTAINER : "" };
+    await using host = Remote.start<Approver>("approver", { env });
     await using people = Remote.start<Approver>("approver");
     await Promise.all([host, people].map((one) => one.ask("connect", site)));
     const pid = await host.ask("host");
