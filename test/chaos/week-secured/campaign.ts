@@ -90,10 +90,14 @@ export const securedWeekCampaign: Campaign = {
       await until(`${expected.join(", ")} have fired`, haveFired, 480_000);
     } catch (error) {
       broken.push(String(error).slice(0, 2_000));
+      for (const command of ["dlq ls --wide", "task ls --state submitted", "doctor"])
+        log(await compose(`run --rm -T cli ${command} 2>&1 || true`));
     }
     load.abort();
     await compose("kill");
     const output = (await Promise.all(logs.values())).join("\n");
+    const errors = output.match(/^\{"level":50.*$/gm) ?? [];
+    if (broken.length > 0) broken.push(...errors.map((line) => line.slice(0, 500)));
     const mails = output.match(/^to c\d+, #\d+/gm) ?? [];
     const repeats = output.match(/^.*is executed again.*$/gm) ?? [];
     if (mails.length !== sent || new Set(mails).size !== sent)
