@@ -43,7 +43,8 @@ type Before = (name: string, at: number) => MeshError | false | void;
 function driving() {
   const queue = new Queue(() => undefined);
   const waker = {
-    postponed: vi.fn<AnswerWaker["postponed"]>(),
+    asks: vi.fn<AnswerWaker["asks"]>(),
+    rests: vi.fn<AnswerWaker["rests"]>(),
     listed: vi.fn<AnswerWaker["listed"]>(),
     tick: vi.fn<AnswerWaker["tick"]>(),
   };
@@ -332,10 +333,8 @@ describe("the waker of postponed approvals", () => {
     for (const news of ["succeeded", "failed", "set-aside", "asks"] as const)
       broker.notify(A, news);
     broker.notify(B, "continues");
-    expect(waker.postponed.mock.calls).toEqual([
-      [A, true],
-      [B, false],
-    ]);
+    expect(waker.asks.mock.calls).toEqual([[A]]);
+    expect(waker.rests.mock.calls.map(([id]) => id)).toEqual([B]);
   });
 
   test("learns from a list which tasks are due later", async () => {
