@@ -328,8 +328,8 @@ function calls({ median }: Medians): Rows {
 }
 
 function runs(folder: string): Rows {
-  const shown = ["scale-out", ...Object.values(TABLES).map(([bench]) => bench)];
-  const files = readdirSync(folder).filter((file) => shown.includes(basename(file, ".json")));
+  const shown = new Set(["scale-out", ...Object.values(TABLES).map(([bench]) => bench)]);
+  const files = readdirSync(folder).filter((file) => shown.has(basename(file, ".json")));
   const rows = files.toSorted().map((file) => {
     const { bench, quick, release, date, cores, node, broker } = readRecord(
       basename(file, ".json"),

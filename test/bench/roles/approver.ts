@@ -30,7 +30,10 @@ const approver = {
   async host() {
     await mesh.host(Desk, {
       async settle({ customer, needsApproval }, context) {
-        if (!needsApproval) return void counts.plain++;
+        if (!needsApproval) {
+          counts.plain++;
+          return;
+        }
         await context.effect(["draft"], () => ++counts.drafted);
         await mesh.questions.ask(`Pay ${customer}?`, { key: context.id, schema: z.boolean() });
         counts.payouts++; // outside an effect, so that no record hides a second execution

@@ -131,5 +131,5 @@ test.each([
   ["INVALID_INPUT", "a", { topic: "loans" }],
 ])("a stop rejects with %s for the id %j (%#)", async (code, id, options) => {
   const { tasks } = await meshes.join();
-  await expect(tasks.stopCascade(id as string, options as object)).rejects.toMatchObject({ code });
+  await expect(tasks.stopCascade(id as string, options)).rejects.toMatchObject({ code });
 });

@@ -112,7 +112,8 @@ export class Broker {
 
   /** Delivers the broker's refusal of a second result. */
   refuseResult(id: string): void {
-    const of = (task: string) => subjects.recorded(dispatcherOf(AGENT, CAPABILITY), "*", task, "*");
+    const dispatcher = dispatcherOf(AGENT, CAPABILITY);
+    const of = (task: string) => subjects.recorded(dispatcher, "*", task, "*");
     this.#handlers.get(of("*"))!(Buffer.from('{"error":{}}'), of(id));
   }
 

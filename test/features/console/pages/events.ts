@@ -109,6 +109,7 @@ export function eventsPages(openConsole: OpenConsole): void {
     await mesh.publish(Notes, { account: "acme", text: "Keep it <b>open</b>!" });
     await card.getByText("its key has 1 later event.").waitFor();
     await card.getByText("Keep it <b>open</b>!").waitFor();
+    expect(await card.locator("b", { hasText: "open" }).count()).toBe(0);
     await t.check("inbox-later-events");
     await card.getByRole("button", { name: "Reject" }).click();
   });

@@ -171,8 +171,8 @@ export class Asking {
     const { question: id } = wait;
     const { notes } = this.#reader;
     const work = runningWork();
-    const failed = (err: unknown): undefined =>
-      void this.#session.log.debug({ err, question: id }, "a question's readers stay as they are");
+    const failed = (err: unknown): void =>
+      this.#session.log.debug({ err, question: id }, "a question's readers stay as they are");
     let isTried = false;
     return async () => {
       const sources = await this.#settled(id);
