@@ -122,7 +122,7 @@ test("an id that two topics have needs its topic", async () => {
   expect(stopped).toMatch("recalls.{loan}#1@");
 });
 
-test.each([
+test.each<[string, unknown, object]>([
   ["NO_TASK", "a", {}],
   ["NO_TASK", "a", { topic: Loans }],
   ["INVALID_INPUT", 17, {}],
