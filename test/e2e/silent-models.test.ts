@@ -100,6 +100,8 @@ test("a model that answers another call meanwhile keeps its breaker closed", asy
   const timedOut = site.timeOutAll();
   await expect.poll(() => site.server.calls.length).toBe(TEXTS.length);
   expect(await site.otherCall()).toBe("Here.");
+  // A stalled event loop must not make that answer seem older than the silence.
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 700);
   await timedOut;
   expect(await site.otherCall()).toBe("Here.");
 });

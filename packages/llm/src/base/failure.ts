@@ -108,8 +108,8 @@ export class Failure extends Error {
   readonly ofRequest: boolean;
   /** The media type of an attachment that the model cannot read, if that is the cause. */
   readonly mediaType: string | undefined;
-  /** How long the provider had been silent when the attempt was aborted. */
-  readonly silentMs: number;
+  /** When the silence began in which the attempt was aborted, on the clock of `awakeMs`. */
+  readonly silentSinceMs: number;
   /** The breaker counts the failure, although its kind is neutral. */
   readonly counts: boolean;
 
@@ -123,7 +123,7 @@ export class Failure extends Error {
     this.otherwise = options.otherwise;
     this.ofRequest = options.ofRequest ?? false;
     this.mediaType = options.mediaType;
-    this.silentMs = options.silentMs ?? 0;
+    this.silentSinceMs = options.silentSinceMs ?? Infinity;
     this.counts = options.counts ?? false;
     const told = options.retryAfterMs !== undefined && FAILURES[kind].breaker === "failure";
     this.busy = kind === "rateLimit" || told || (options.busy ?? false);

@@ -56,9 +56,9 @@ export class SilenceWatch implements Listener {
     return this.#timeouts.ms;
   }
 
-  /** How long the attempt has been waiting without a byte from the provider. */
-  get silentMs(): number {
-    return this.#isPaused ? 0 : awakeMs() - (this.#heardMs ?? this.#pieceMs);
+  /** When the attempt began to wait for the provider's next byte, on the clock of `awakeMs`. */
+  get silentSinceMs(): number {
+    return this.#isPaused ? Infinity : (this.#heardMs ?? this.#pieceMs);
   }
 
   heard(): void {

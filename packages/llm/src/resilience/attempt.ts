@@ -14,7 +14,7 @@ export async function attempt<T>(
   if (signal.aborted) throw abortFailure(signal);
   const own = new AbortController();
   const watch = new SilenceWatch(timeouts, own.signal, (ms) => own.abort(unanswered(ms)));
-  const stop = onAbort(signal, () => own.abort(abortFailure(signal, watch.silentMs)));
+  const stop = onAbort(signal, () => own.abort(abortFailure(signal, watch.silentSinceMs)));
   try {
     return await raceSignal(run(own.signal), own.signal);
   } finally {
@@ -28,7 +28,7 @@ export function unanswered(ms: number): Failure {
 }
 
 /** Converts an aborted signal to a `Failure`, keeping the signal's reason if that already is a `Failure`. */
-export function abortFailure({ reason }: AbortSignal, silentMs = 0): Failure {
+export function abortFailure({ reason }: AbortSignal, silentSinceMs = Infinity): Failure {
   if (reason instanceof Failure) return reason;
-  return new Failure("aborted", "the caller gave up.", { cause: reason, silentMs });
+  return new Failure("aborted", "the caller gave up.", { cause: reason, silentSinceMs });
 }

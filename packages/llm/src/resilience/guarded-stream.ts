@@ -31,7 +31,7 @@ export async function* guardedStream(
     );
   const parts = open(own.signal)[Symbol.asyncIterator]();
   const silence = new SilenceWatch(timeouts, own.signal, stalled);
-  const stop = onAbort(signal, () => own.abort(abortFailure(signal, silence.silentMs)));
+  const stop = onAbort(signal, () => own.abort(abortFailure(signal, silence.silentSinceMs)));
   try {
     for (;;) {
       const next = await raceSignal(parts.next(), own.signal);

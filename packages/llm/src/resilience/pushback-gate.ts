@@ -1,4 +1,5 @@
 import { backoffMs, raceSignal, type Random } from "@plexus/core";
+import { awakeMs } from "../base/countdown.ts";
 
 /** Backoff for a provider that refuses a call without naming a delay. The pause grows with each consecutive refusal. */
 const UNTOLD = { firstMs: 500, maxMs: 5_000, factor: 2 };
@@ -37,9 +38,9 @@ export class PushbackGate {
     return Math.max(0, this.#resumesMs - performance.now());
   }
 
-  /** Time since the provider last answered a call. */
-  get unansweredMs(): number {
-    return performance.now() - this.#answeredMs;
+  /** When the provider last answered a call, on the clock of `awakeMs`. */
+  get answeredMs(): number {
+    return this.#answeredMs;
   }
 
   /** Whether a call may pass without waiting. */
@@ -77,7 +78,7 @@ export class PushbackGate {
 
   /** Records that the provider answered a call, which resets the backoff. */
   answered(): void {
-    this.#answeredMs = performance.now();
+    this.#answeredMs = awakeMs();
     if (this.#refusals > 0 && this.pausedMs === 0) this.#refusals = 0;
   }
 

@@ -4,6 +4,7 @@ import { abortFailure, attempt, unanswered } from "../resilience/attempt.ts";
 import { Breaker } from "../resilience/breaker.ts";
 import type { DeploymentSpec } from "../providers/families/deployment-spec.ts";
 import type { CallTime } from "../base/call-time.ts";
+import { awakeMs } from "../base/countdown.ts";
 import { echoes } from "../base/echo.ts";
 import { Failure, STOPPED_READING } from "../base/failure.ts";
 import { guardedStream } from "../resilience/guarded-stream.ts";
@@ -267,7 +268,7 @@ export class Deployment implements Candidate {
   ): Promise<unknown> {
     if (!(error instanceof Failure)) return error;
     if (this.#hasHung(error)) {
-      this.troubled(unanswered(Math.round(error.silentMs)), request);
+      this.troubled(unanswered(Math.round(awakeMs() - error.silentSinceMs)), request);
       return new Failure(error.kind, error.message, { cause: error.cause, counts: true });
     }
     const { origin, time, streams, signal, onProbe } = how;
@@ -292,10 +293,10 @@ export class Deployment implements Candidate {
    * True if the `timeout` of a task or node has cut off a silence that is the deployment's fault:
    * it took most of that timeout and longer than a usual answer, and no other call was answered.
    */
-  #hasHung({ cause, silentMs }: Failure): boolean {
+  #hasHung({ cause, silentSinceMs }: Failure): boolean {
     const timeoutMs = expiredTimeoutMs(cause);
-    if (timeoutMs === undefined || this.gate.unansweredMs < silentMs) return false;
-    return silentMs > Math.max(timeoutMs / 2, this.latencyMs ?? 0);
+    if (timeoutMs === undefined || this.gate.answeredMs >= silentSinceMs) return false;
+    return awakeMs() - silentSinceMs > Math.max(timeoutMs / 2, this.latencyMs ?? 0);
   }
 
   async #whole(

@@ -326,7 +326,7 @@ async function passGate(
     if (!gate.open && performance.now() + gate.pausedMs >= untilMs) return false;
     const passed = await time.aside(gate.pass(untilMs, signal));
     const waitedMs = awakeMs() - beganMs;
-    const works = gate.unansweredMs <= waitedMs + timeoutMs;
+    const works = gate.answeredMs >= beganMs - timeoutMs;
     if (!works) time.spend(waitedMs);
     if (passed || !works) return passed;
   }
