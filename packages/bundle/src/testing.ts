@@ -24,8 +24,8 @@ export type {
   ScriptedModel, ScriptedModelOptions, ScriptedReply, ScriptedRequest, ScriptStep,
 } from "@plexus/testing";
 export { eventsHandled } from "./events-handled.ts";
-export { testContext } from "@plexus/mesh";
-export type { TestContext, TestContextOptions } from "@plexus/mesh";
+export { testContext } from "@plexus/mesh/testing";
+export type { TestContext, TestContextOptions } from "@plexus/mesh/testing";
 export { testChat } from "@plexus/assistant/testing";
 // oxfmt-ignore
 export type {

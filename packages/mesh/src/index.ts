@@ -275,7 +275,6 @@ export type { HostFeature } from "./base/host-features.ts";
 /** @internal */
 export type { FailedWork } from "./base/failed-work.ts";
 export { ListenerReplay } from "./replay/listener-replay.ts";
-export { testContext, type TestContext, type TestContextOptions } from "./replay/test-context.ts";
 export { recordedExecution, type Action, type Execution } from "./replay/actions.ts";
 export { callKey } from "./durable/dead-letters/loop-records.ts";
 export type { EffectResult } from "./replay/results.ts";

@@ -77,7 +77,7 @@ test("a malformed script or option is refused at once", async () => {
   await expect(misspelled).rejects.toThrow("Did you mean script?");
 });
 
-test("plexus/testing loads neither the mesh nor the models", () => {
+test("plexus/testing loads neither the mesh, apart from a handler's context, nor the models", () => {
   const entry = new URL("../../../packages/bundle/src/testing.ts", import.meta.url).href;
   const program = `
     import { registerHooks } from "node:module";
@@ -86,7 +86,8 @@ test("plexus/testing loads neither the mesh nor the models", () => {
   const args = ["--conditions=plexus-source", "--input-type=module", "-e", program];
   const loaded = execFileSync(process.execPath, args, { encoding: "utf8" });
   expect(loaded).toContain("test-chat.ts");
-  expect(loaded).not.toMatch(/packages\/(?:mesh|llm|workflow)\//);
+  expect(loaded).not.toMatch(/packages\/(?:llm|workflow)\//);
+  expect(loaded).not.toMatch(/packages\/mesh\/src\/(?:index\.ts|mesh\.ts|durable\/|data\/)/);
 });
 
 test("a test chat spends no step of its script on a title", async () => {
