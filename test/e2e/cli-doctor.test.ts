@@ -271,6 +271,7 @@ test("a broker that stops answering in between is a problem as well", async () =
   const { code, checks } = await examining;
   expect(code).toBe(4);
   expect(checks["broker"]?.status).toBe("fail");
+  expect(checks["broker"]?.remedy).toContain("Check the load");
 });
 
 test("options that cannot be used are a mistake in the command line", async () => {

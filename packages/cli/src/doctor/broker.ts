@@ -86,7 +86,7 @@ async function look(
 /** Rejects after `ms`, as a timeout for a broker that accepts the connection and then stops responding. */
 async function silence(ms: number): Promise<never> {
   await sleep(ms, undefined, { ref: false });
-  throw new MeshError("NOT_CONNECTED", `The broker has not answered everything within ${ms} ms.`);
+  throw new MeshError("TIMEOUT", `The broker has not answered everything within ${ms} ms.`);
 }
 
 function unreachable({ code, message, retryable }: MeshError): Check {
@@ -94,6 +94,10 @@ function unreachable({ code, message, retryable }: MeshError): Check {
   if (code === "UNAUTHORIZED" && !isAboutCertificate(message)) {
     const remedy =
       "Log in with --creds, --nkey, or --user and --password, or the same in PLEXUS_… variables.";
+    return { ...check, remedy };
+  }
+  if (code === "TIMEOUT") {
+    const remedy = "Check the load of the broker and of this machine, or raise --timeout.";
     return { ...check, remedy };
   }
   if (!retryable) return check; // the message says what to change
