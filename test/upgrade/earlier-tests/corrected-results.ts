@@ -21,6 +21,27 @@ export const CORRECTED_RESULTS: readonly CorrectedResult[] = [
     changelog: "or events within their `dedupe`",
   },
   {
+    release: "0.7.0",
+    file: "test/features/traces/requests.test.ts",
+    test: "a rewind adds a task, and expired tasks still lead to the first event",
+    error: "instead of rejecting",
+    changelog: "shows the request if there is only one",
+  },
+  {
+    release: "0.7.0",
+    file: "test/features/traces/why.test.ts",
+    test: "a role gets what it may read, and is told the rest",
+    error: "to match /only hosts may",
+    changelog: "names no missing right to effects",
+  },
+  {
+    release: "0.7.0",
+    file: "test/features/assistant/test-chat.test.ts",
+    test: "plexus/testing loads neither the mesh nor the models",
+    error: "not to match",
+    changelog: "loads the code of a handler's context",
+  },
+  {
     release: "0.6.0",
     file: "test/features/console/topics.test.ts",
     test: "the console's role shows the subscriptions of a confidential mesh, and steers them with write",
