@@ -2,7 +2,7 @@ import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { sized } from "../../../../test/support/size.ts";
 import { MeshError } from "./errors.ts";
-import { escapeKey, token, unescapeKey } from "./token.ts";
+import { escapeKey, isSubject, isToken, token, unescapeKey } from "./token.ts";
 
 /** Any UTF-16, halves of surrogate pairs included. */
 const utf16Text = fc
@@ -194,3 +194,21 @@ function refusal(name: unknown): unknown {
     return error instanceof MeshError && error.message.length < 300 ? error : "another error";
   }
 }
+
+test("a subject is tokens with dots between them", () => {
+  const parts = [
+    "",
+    "a",
+    "A_-9",
+    "__proto__",
+    "__proto__x",
+    "x".repeat(63),
+    "x".repeat(64),
+    "*",
+    "a\n",
+  ];
+  for (const one of parts) {
+    expect(isSubject(one)).toBe(isToken(one));
+    for (const two of parts) expect(isSubject(`${one}.${two}`)).toBe(isToken(one) && isToken(two));
+  }
+});

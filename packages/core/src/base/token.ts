@@ -2,6 +2,7 @@ import { createHash } from "node:crypto";
 import { MeshError, quote } from "./errors.ts";
 
 const TOKEN = /^[A-Za-z0-9_-]{1,63}$/;
+const SUBJECT = /^(?:(?!__proto__(?:\.|$))[\w-]{1,63}(?:\.(?!$)|$))+$/;
 const PLAIN = /^[A-Za-z0-9_-]+$/;
 const MAX_ESCAPED = 128;
 const ESCAPED = Array.from({ length: 256 }, (_, byte) => {
@@ -28,7 +29,7 @@ export function isToken(value: unknown): value is string {
 
 /** True for dot-separated tokens, which form a subject that a message can be published to. */
 export function isSubject(value: unknown): value is string {
-  return typeof value === "string" && value.length <= 1_000 && value.split(".").every(isToken);
+  return typeof value === "string" && value.length <= 1_000 && SUBJECT.test(value);
 }
 
 /**

@@ -42,12 +42,11 @@ function draw(random: Random, length: number): number {
 
 /** Converts 32 hexadecimal digits, such as the beginning of a hash, to a ULID. The inverse of {@link ulidToHex}. */
 export function hexToUlid(hex: string): string {
-  const bytes = Buffer.alloc(26);
   const part = (from: number, to: number): number => Number.parseInt(hex.slice(from, to), 16);
-  putDigits(bytes, 0, 2, part(0, 2)); // the first 8 of 128 bits, in two digits: a ULID has room for 130
+  putDigits(digits, 0, 2, part(0, 2)); // the first 8 of 128 bits, in two digits: a ULID has room for 130
   for (let i = 0; i < 3; i++)
-    putDigits(bytes, 2 + 8 * i, 10 + 8 * i, part(2 + 10 * i, 12 + 10 * i));
-  return asciiAt(bytes, 0, 26);
+    putDigits(digits, 2 + 8 * i, 10 + 8 * i, part(2 + 10 * i, 12 + 10 * i));
+  return asciiAt(digits, 0, 26);
 }
 
 const DIGITS = Uint8Array.from({ length: 128 }, (_, code) =>

@@ -9,7 +9,7 @@ import {
   type ExtensionCodecType,
 } from "@msgpack/msgpack";
 import { MeshError, quote } from "../base/errors.ts";
-import { NOT_PLAIN, decodePlain } from "./plain-decoder.ts";
+import { NOT_PLAIN, decodePlain, type Cut } from "./plain-decoder.ts";
 import { alteration, encodePlain } from "./plain-encoder.ts";
 import { demandUnsealed } from "./sealed.ts";
 import { skim } from "./skim.ts";
@@ -123,15 +123,13 @@ export function decodeCopy(bytes: Uint8Array): unknown {
   return decodeAs(bytes, 0, bytes.length, copiedView);
 }
 
-type View = (buffer: ArrayBuffer, offset: number, length: number) => Uint8Array;
+const plainView: Cut = (buffer, offset, length) => new Uint8Array(buffer, offset, length);
+const copiedView: Cut = (buffer, offset, length) => plainView(buffer, offset, length).slice();
+const bufferView: Cut = (buffer, offset, length) => Buffer.from(buffer, offset, length);
 
-const plainView: View = (buffer, offset, length) => new Uint8Array(buffer, offset, length);
-const copiedView: View = (buffer, offset, length) => plainView(buffer, offset, length).slice();
-const bufferView: View = (buffer, offset, length) => Buffer.from(buffer, offset, length);
-
-function decodeAs(bytes: Uint8Array, from: number, to: number, view: View): unknown {
+function decodeAs(bytes: Uint8Array, from: number, to: number, view: Cut): unknown {
   if (from === to) return undefined;
-  const plain = decodePlain(bytes, from, to);
+  const plain = decodePlain(bytes, from, to, view);
   if (plain !== NOT_PLAIN) return plain;
   demandUnsealed(bytes);
   const level = decoding;

@@ -1,4 +1,4 @@
-import { decodePayload, encodePayload } from "./codec.ts";
+import { decodePayload, encodePayload, lasting } from "./codec.ts";
 import type { Cascade } from "../base/ambient/running-handler.ts";
 import { isSubject, isToken } from "../base/token.ts";
 
@@ -54,6 +54,9 @@ export interface Account {
   readonly retry?: (typeof RETRY_STATES)[number] | undefined;
 }
 
+/** The decoder assigns optional fields one by one, because a spread is slow and each event has a lineage. */
+type Writable<T> = { -readonly [K in keyof T]: T[K] };
+
 const RETRY_STATES = ["exempt", "unpaid", "due"] as const;
 const MAX_TRAIL = 25; // the most names kept of a call chain: the first, plus twice the longest loop that is detected
 const MAX_LOOP = 12;
@@ -63,6 +66,9 @@ const MAX_KEYED = 8;
 const PRINTABLE = /^[!-~]*$/;
 /** A handler's context, its gates and each of its sends all read the same lineage. */
 const DECODED = new WeakMap<Uint8Array, Lineage>();
+/** Decoding so many bytes again is cheaper than an entry in that map. */
+const SMALL_BYTES = 256;
+let recent: { packed?: Uint8Array; lineage?: Lineage } = {};
 
 /** Appends an agent's or topic's name to the names of a call chain. A list that is too long keeps its first and its latest names. */
 export function extendTrail(trail: readonly string[], name: string): readonly string[] {
@@ -97,8 +103,7 @@ function least(a: number | undefined, b: number | undefined): number | undefined
 
 /** Encodes a lineage for an envelope. */
 export function packLineage({ hops, trail, limits, tenant, rounds, cascade }: Lineage): Uint8Array {
-  if ((limits ?? tenant ?? cascade) === undefined && !rounds)
-    return new Uint8Array(encodePayload([hops, trail]));
+  if ((limits ?? tenant ?? cascade) === undefined && !rounds) return pack([hops, trail]);
   const accounts = (limits?.accounts ?? []).map(
     ({ id, calls = null, usd = null, tokens = null, counter = null, stored, repeat, retry }) =>
       [id, calls, usd, tokens, counter].concat(
@@ -114,14 +119,24 @@ export function packLineage({ hops, trail, limits, tenant, rounds, cascade }: Li
     const listeners = way.slice(-MAX_LOOP);
     const place: unknown[] = [id, listeners, members, unlisted, others, keyed, loops, latest];
     while (place.at(-1) === undefined) place.pop();
-    return new Uint8Array(encodePayload([...fields, tenant ?? null, rounds ?? 0, place]));
+    return pack([...fields, tenant ?? null, rounds ?? 0, place]);
   }
-  if (rounds) return new Uint8Array(encodePayload([...fields, tenant ?? null, rounds]));
-  return new Uint8Array(encodePayload(tenant === undefined ? fields : [...fields, tenant]));
+  if (rounds) return pack([...fields, tenant ?? null, rounds]);
+  return pack(tenant === undefined ? fields : [...fields, tenant]);
+}
+
+/** Copies into the pool of Node.js, because a buffer of its own is costly to allocate and to collect. */
+function pack(fields: readonly unknown[]): Uint8Array {
+  const { buffer, byteOffset, length } = lasting(encodePayload(fields));
+  return new Uint8Array(buffer, byteOffset, length);
 }
 
 /** The inverse of {@link packLineage}. Other programs write envelopes too, so malformed data is read as the lineage of a root. */
 export function readLineage(packed: Uint8Array): Lineage {
+  if (packed.length <= SMALL_BYTES) {
+    if (recent.packed !== packed) recent = { packed, lineage: decodeLineage(packed) };
+    return recent.lineage!;
+  }
   let lineage = DECODED.get(packed);
   if (lineage === undefined) DECODED.set(packed, (lineage = decodeLineage(packed)));
   return lineage;
@@ -137,14 +152,15 @@ function decodeLineage(packed: Uint8Array): Lineage {
   const [hops, names, left, until, accounts, tenant, rounds, cascade] = Array.isArray(value)
     ? (value as unknown[])
     : [];
-  return {
+  const lineage: Writable<Lineage> = {
     hops: count(hops) ?? 0,
     trail: Array.isArray(names) ? names.slice(-MAX_TRAIL).map(readName) : [],
     limits: readLimits(left, until, accounts),
-    ...(typeof tenant === "string" && { tenant }),
-    ...(count(rounds) && { rounds: rounds as number }),
-    ...(Array.isArray(cascade) && { cascade: readCascade(cascade) }),
   };
+  if (typeof tenant === "string") lineage.tenant = tenant;
+  if (count(rounds)) lineage.rounds = rounds as number;
+  if (Array.isArray(cascade)) lineage.cascade = readCascade(cascade);
+  return lineage;
 }
 
 /** The cascade that a message belongs to, if a listener has led to it. */
@@ -187,19 +203,18 @@ export function eventOfCascade(id: string): { topic: string; sequence: number; s
 function readCascade(fields: unknown[]): Cascade | undefined {
   const [id, way, members, unlisted, others, keyed, loops, latest] = fields;
   if (!isCascadeId(id) || !Array.isArray(way)) return undefined;
-  return {
-    id,
-    way: way.slice(-MAX_LOOP).filter(isSubject),
-    ...(typeof members === "string" && { members }),
-    ...(unlisted === true && { unlisted }),
-    ...(typeof others === "string" && { others }),
-    ...(Array.isArray(keyed) && { keyed: keyed.slice(-MAX_KEYED).filter(isToken) }),
-    ...(loops === true && { loops }),
-    ...(isCascadeId(latest) && { latest }),
-  };
+  const cascade: Writable<Cascade> = { id, way: way.slice(-MAX_LOOP).filter(isSubject) };
+  if (typeof members === "string") cascade.members = members;
+  if (unlisted === true) cascade.unlisted = unlisted;
+  if (typeof others === "string") cascade.others = others;
+  if (Array.isArray(keyed)) cascade.keyed = keyed.slice(-MAX_KEYED).filter(isToken);
+  if (loops === true) cascade.loops = loops;
+  if (isCascadeId(latest)) cascade.latest = latest;
+  return cascade;
 }
 
 function readLimits(left: unknown, until: unknown, list: unknown): Limits | undefined {
+  if (left === null && until === null && Array.isArray(list) && list.length === 0) return undefined;
   const accounts = Array.isArray(list)
     ? list.slice(-MAX_ACCOUNTS).flatMap((one) => readAccount(one) ?? [])
     : [];

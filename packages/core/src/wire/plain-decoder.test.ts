@@ -3,7 +3,7 @@ import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { sized } from "../../../../test/support/size.ts";
-import { NOT_PLAIN, decodePlain } from "./plain-decoder.ts";
+import { NOT_PLAIN, decodePlain, type Cut } from "./plain-decoder.ts";
 
 const plainValue = fc.letrec((tie) => ({
   value: fc.oneof(
@@ -72,6 +72,14 @@ describe("decodePlain", () => {
       }),
       { numRuns: sized(1_500, 5_000) },
     );
+  });
+
+  it.each([0, 255, 256, 65_535])("cuts %i bytes out of the message, if it has them all", (size) => {
+    const value = [new Uint8Array(size).fill(7), "after"];
+    const message = Uint8Array.of(0, ...encode(value)).subarray(1);
+    const cut: Cut = (buffer, offset, length) => new Uint8Array(buffer, offset, length);
+    expect(decodePlain(message, 0, message.length, cut)).toStrictEqual(value);
+    expect(decodePlain(message, 0, message.length - 7, cut)).toBe(NOT_PLAIN);
   });
 
   it.each([

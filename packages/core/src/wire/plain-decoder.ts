@@ -11,27 +11,39 @@ const MAX_WORD = 12; // longer values are ids and prose, which do not repeat
 const utf8Slice = Buffer.prototype.utf8Slice;
 const words = Array.from<string | undefined>({ length: WORD_CACHE_SIZE });
 
+/** Makes a binary value from a part of the message's memory. */
+export type Cut = (buffer: ArrayBuffer, offset: number, length: number) => Uint8Array;
+
 // The value being decoded. Decoding is synchronous and never nested, so one shared cursor is enough.
-const cursor: { bytes: Uint8Array; view: DataView; at: number; end: number } = {
-  bytes: Buffer.alloc(0),
-  view: new DataView(new ArrayBuffer(0)),
-  at: 0,
-  end: 0,
-};
+const cursor: { bytes: Uint8Array; view: DataView; at: number; end: number; cut: Cut | undefined } =
+  {
+    cut: undefined,
+    bytes: Buffer.alloc(0),
+    view: new DataView(new ArrayBuffer(0)),
+    at: 0,
+    end: 0,
+  };
 let keyRead = "";
 
 /**
  * Fast path for the types in almost every payload: objects with string keys, arrays, strings, numbers, booleans and nil. It takes a
  * fraction of the time of @msgpack/msgpack, gives the same value, and allocates no more than the bytes hold. For anything else, including
  * malformed bytes, it returns `NOT_PLAIN`, and the caller falls back to that library.
+ * @param cut without it, binary values are left to the library too
  */
-export function decodePlain(message: Uint8Array, from = 0, to = message.length): unknown {
+export function decodePlain(
+  message: Uint8Array,
+  from = 0,
+  to = message.length,
+  cut?: Cut,
+): unknown {
   if (message !== cursor.bytes) {
     cursor.view = new DataView(message.buffer, message.byteOffset, message.length);
     cursor.bytes = message;
   }
   cursor.at = from;
   cursor.end = to;
+  cursor.cut = cut;
   const value = read(0, ROOT);
   return cursor.at === to ? value : NOT_PLAIN;
 }
@@ -51,6 +63,10 @@ function read(depth: number, within: KnownKey): unknown {
       return false;
     case 0xc3:
       return true;
+    case 0xc4:
+      return readBytes(readUint(1));
+    case 0xc5:
+      return readBytes(readUint(2));
     case 0xcb:
       return readDouble();
     case 0xcc:
@@ -97,6 +113,13 @@ function readNumber(size: 1 | 2 | 4 | 8): unknown {
 function readSigned(size: 1 | 2 | 4): unknown {
   const unused = 32 - 8 * size;
   return cursor.at + size > cursor.end ? NOT_PLAIN : (readUint(size) << unused) >> unused;
+}
+
+function readBytes(length: number): unknown {
+  const { bytes, at, cut } = cursor;
+  if (cut === undefined || !(at + length <= cursor.end)) return NOT_PLAIN;
+  cursor.at = at + length;
+  return cut(bytes.buffer as ArrayBuffer, bytes.byteOffset + at, length);
 }
 
 function readDouble(): unknown {

@@ -240,7 +240,8 @@ export class EventReader {
 
   /** True if all hosts have the same schema of the topic. */
   hostsAgree(): boolean {
-    return new Set(announcements(this.#subscription).map(({ schema }) => schema)).size <= 1;
+    const hosts = announcements(this.#subscription);
+    return hosts.every(({ schema }) => schema === hosts[0]!.schema);
   }
 
   #parse(value: unknown): { readonly data: unknown } | undefined {

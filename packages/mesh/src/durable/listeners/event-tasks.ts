@@ -92,8 +92,12 @@ export class EventTasks {
     // The task names the publisher as its sender. This host's signature must not vouch for a sender that the event has not proven.
     const isNamed = envelope && (envelope.principal !== undefined || !runtime.trust);
     const links = isGathered ? events.flatMap(recordedTrace) : [];
-    const externalIds = events.flatMap((one) => one.externalId ?? []);
-    const fields = {
+    const externalIds = events.map((one) => one.externalId).filter((one) => one !== undefined);
+    const trace = envelope && (links[0] ?? envelope.trace ?? ulidToTraceparent(envelope.id));
+    const lineage = taskLineage(this.#subscription, id, events);
+    // A listener may ignore fields, unless a deploy is under way and another host may know them.
+    const type = this.#reader.hostsAgree() ? typeWithUnknownFields(schema, value) : undefined;
+    const fields = (payload: Uint8Array) => ({
       kind: KINDS.task_delegation,
       id,
       sender: isNamed ? envelope.sender : "",
@@ -101,12 +105,12 @@ export class EventTasks {
       name: capability,
       sentAt: nowUs(),
       parents: envelope && [envelope.id],
-      trace: envelope && (links[0] ?? envelope.trace ?? ulidToTraceparent(envelope.id)),
-      lineage: taskLineage(this.#subscription, id, events),
-      // A listener may ignore fields, unless a deploy is under way and another host may know them.
-      contentType: this.#reader.hostsAgree() ? typeWithUnknownFields(schema, value) : undefined,
+      trace,
+      lineage,
+      contentType: type,
       seq: 1,
-    };
+      payload,
+    });
     const event: HandledEvent = {
       id: events[0]!.id || id,
       key: key.slice(0, MAX_TEXT),
@@ -126,23 +130,21 @@ export class EventTasks {
       tasks,
       { id, name, key: undefined },
       input,
-      (payload) => envelopeBytes({ ...fields, payload }),
+      (payload) => envelopeBytes(fields(payload)),
       // A sized queue would never take a much larger task.
       Math.min(tasks.store.capacity / 4, runtime.link.maxPayload - HEADER_ROOM - idBytes),
     );
-    await blob?.keep();
+    if (blob) await blob.keep();
     const priority = isMalformed(terms.key) ? "high" : "normal";
     const lane = await this.#lane(blob ? largeLane(priority) : priority, key, envelope);
     // The bytes of a JSON event depend on the schema that reads it, which a replay may have changed.
     const isVerbatim = !anew && !blob && on.topic.subject === undefined;
-    const headers = {
-      [EVENT]: described,
-      ...(links.length > 1 && { [LINKS]: links.join(" ") }),
-      ...(envelope && isVerbatim && isWorthPacking(input.length) && { [VERBATIM]: "1" }),
-      [TURN]: isDebounced ? DEBOUNCED : "1",
-      ...(problem !== undefined && { [UNREADABLE]: problem }),
-      ...(terms.recheck && { [RECHECK]: "1" }),
-    };
+    const headers: Record<string, string> = { [EVENT]: described };
+    if (links.length > 1) headers[LINKS] = links.join(" ");
+    if (envelope && isVerbatim && isWorthPacking(input.length)) headers[VERBATIM] = "1";
+    headers[TURN] = isDebounced ? DEBOUNCED : "1";
+    if (problem !== undefined) headers[UNREADABLE] = problem;
+    if (terms.recheck) headers[RECHECK] = "1";
     const subject = runtime.subjects.task(lane.agent, capability, lane.priority, lane.tenant, id);
     return { id, subject, data: bytes, headers };
   }

@@ -3,6 +3,7 @@ import {
   cascadeOf,
   packLineage,
   readLineage,
+  type Cascade,
   type Envelope,
   type Lineage,
   type Account,
@@ -44,9 +45,8 @@ export function taskLineage(
   const { on } = subscription;
   const before = lineageOf(events[0]!);
   const cascade = taskCascade(subscription, events);
-  const last = placeOf(on.topic.name, events.at(-1)!);
-  const latest = last === cascade.id ? undefined : last;
-  const lineage = { ...before, cascade: { ...cascade, latest } };
+  const { hops, tenant, rounds } = before;
+  const lineage = { hops, trail: before.trail, limits: before.limits, tenant, rounds, cascade };
   const payers = hasListenerBudget(on, events[0]!) ? events : events.slice(0, 1);
   const limits = pooled(
     payers.map((event, at) => limitsFor(on, event, at ? `${task}-${at}` : task)),
@@ -62,30 +62,40 @@ export function taskLineage(
   return packLineage({ ...lineage, trail, limits: { ...limits, accounts } });
 }
 
-function taskCascade({ name, on, tasks }: ListenerSubscription, events: readonly PlacedEvent[]) {
+function taskCascade(
+  { name, on, tasks }: ListenerSubscription,
+  events: readonly PlacedEvent[],
+): Cascade {
   const { halts, chains } = tasks.runtime;
-  const all = events.map((event) => ({
-    ...cascadeOf(event.envelope?.lineage),
-    id: cascadeIdOf(on.topic.name, event),
-  }));
-  const { way: before = [], ...first } = all[0]!;
-  const way = [...before.filter((one) => one !== name), name];
-  const hasReturned = before.includes(name) && all.every(({ id }) => id === first.id);
+  const all = events.map(
+    (event): Cascade =>
+      cascadeOf(event.envelope?.lineage) ?? { id: placeOf(on.topic.name, event), way: [] },
+  );
+  const first = all[0]!;
+  const { id, unlisted, keyed } = first;
+  const way = [...first.way.filter((one) => one !== name), name];
+  const last = placeOf(on.topic.name, events.at(-1)!);
+  const latest = last === id ? undefined : last;
+  const hasReturned = first.way.includes(name) && all.every((one) => one.id === id);
   // A reported loop is nobody's reply any more, so a stop ends it.
-  if (hasReturned && chains.cascades.isReported(name, first.id))
-    return { ...first, way, others: undefined, keyed: undefined };
+  if (hasReturned && chains.cascades.isReported(name, id))
+    return { ...first, way, latest, others: undefined, keyed: undefined };
+  const loops = (hasReturned && halts.stops.has(id)) || undefined;
+  const own: Cascade = { id, way, latest, keyed, loops, ...(unlisted && { unlisted }) };
+  return all.length === 1 && first.others === undefined ? own : { ...own, ...otherCascades(all) };
+}
+
+/** Names the cascades of a group's events, and those of the groups that have led to them. */
+function otherCascades(all: readonly Cascade[]): Pick<Cascade, "members" | "others"> {
   // A stop drops no event from a group that may be the reply to another cascade's.
   const ids = all.map(({ id, others }) => (others ? id + NEVER_STOPPED : id));
   const others = new Set(all.flatMap((one) => [one.id].concat(one.others?.split(" ") ?? [])));
-  others.delete(first.id);
+  others.delete(all[0]!.id);
   const listed = [...others].slice(0, MAX_OTHERS);
   if (others.size > MAX_OTHERS) listed.push(NEVER_STOPPED);
   return {
-    ...first,
-    way,
     members: new Set(ids).size > 1 ? ids.join(" ") : undefined,
     others: listed.join(" ") || undefined,
-    loops: (hasReturned && halts.stops.has(first.id)) || undefined,
   };
 }
 

@@ -246,7 +246,7 @@ export class TaskOutcome {
   }
 
   history(): FailedAttempt[] {
-    return parseHistory(this.#run.delivered.headers?.get(HISTORY));
+    return parseHistory(this.#run.delivered.header(HISTORY));
   }
 }
 

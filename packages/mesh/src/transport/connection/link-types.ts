@@ -24,6 +24,8 @@ export interface RawMessage {
   readonly data: Uint8Array;
   readonly reply?: string | undefined;
   readonly headers?: Headers | undefined;
+  /** A faster way to the first value of a header with exactly this name. */
+  header?(name: string): string | undefined;
 }
 
 /** Options of {@link Link.subscribe}. */

@@ -46,3 +46,29 @@ test("a message with a header's name that is not allowed arrives without headers
   await expect.poll(() => heard).toEqual([["odd", undefined]]);
   expect(errors).toEqual([]);
 });
+
+test("a single header is read as the client reads it", async () => {
+  const { broker, link } = await listening();
+  const seen: (string | undefined)[][] = [];
+  link.stream("b", (message) => {
+    const own = ["A", "a", "B"].map((name) => message.header!(name) || undefined);
+    seen.push(
+      own,
+      ["A", "a", "B"].map((name) => message.headers?.get(name) || undefined),
+    );
+  });
+  await link.flush();
+  const { hostname, port } = new URL(broker.url);
+  const other = dial(Number(port), hostname).resume();
+  onTestFinished(() => void other.destroy());
+  other.write('CONNECT {"headers":true,"verbose":false}\r\n');
+  other.write("PUB b 9\r\n\r\nA: data\r\n");
+  for (const lines of ["A:  grün: 1 \r\nA: 2\r\nno colon\r\nB:3", "A: 1\r\nB b: 2", "A: 1\nB: 2"]) {
+    const headers = `NATS/1.0\r\n${lines}\r\n\r\n`;
+    const size = Buffer.byteLength(headers);
+    other.write(`HPUB b ${size} ${size + 7}\r\n${headers}a: data\r\n`);
+  }
+  const none = [undefined, undefined, undefined];
+  const some = ["grün: 1", undefined, "3"];
+  await expect.poll(() => seen).toEqual([none, none, some, some, none, none, none, none]);
+});

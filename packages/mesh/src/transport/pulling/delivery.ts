@@ -1,5 +1,4 @@
 import type { Headers, RawMessage } from "../connection/link.ts";
-import { firstValue } from "../connection/messages.ts";
 
 export const ACK = Buffer.from("+ACK");
 export const WORKING = Buffer.from("+WPI");
@@ -58,8 +57,9 @@ export class Delivery {
   }
 
   header(name: string, match?: "insensitive"): string | undefined {
-    const { headers } = this.#message;
-    return (headers && (match ? headers.get(name, match) : firstValue(headers, name))) || undefined;
+    const message = this.#message;
+    if (message.header && !match) return message.header(name) || undefined;
+    return message.headers?.get(name, match) || undefined;
   }
 
   get headers(): Headers | undefined {
