@@ -58,7 +58,7 @@ export const eventCampaign: Campaign = {
     if (chosen?.includes("overlaps") ?? true) {
       const overlaps = await runOverlaps(seed, Math.max(2, Math.ceil(12 * scale)), log);
       lines.push(
-        `overlaps   ${overlaps.broken.length} among ${overlaps.executions} executions of ${overlaps.events} events, and ${overlaps.excused} more of hosts that were cut off`,
+        `overlaps   ${overlaps.broken.length} among ${overlaps.executions} executions of ${overlaps.events} events, and ${overlaps.excused} more of events whose host was cut off`,
       );
       broken.push(...overlaps.broken.slice(0, EXAMPLES));
       Object.assign(figures, { overlaps });

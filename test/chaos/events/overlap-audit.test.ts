@@ -22,6 +22,8 @@ test("an event that runs on, and one that begins again, are told apart", () => {
 test("only a host that was cut off during the earlier event excuses an overlap", () => {
   const away = [{ from: 5, to: 15 }];
   expect(findOverlaps([run(0, 0, 30, { away }), run(1, 10, 50)]).excused).toBe(1);
+  const takenOver = [run(0, 0, 4, { away }), run(0, 12, 30, { host: 2 }), run(1, 16, 50)];
+  expect(findOverlaps(takenOver)).toEqual({ excused: 1, broken: [] });
   expect(findOverlaps([run(0, 0, 30), run(1, 10, 50, { away })]).broken).toHaveLength(1);
   expect(findOverlaps([run(0, 20, 30, { away }), run(1, 25, 50)]).broken).toHaveLength(1);
 });

@@ -11,7 +11,8 @@ export interface Run extends Ticket {
 
 /**
  * Finds the executions that ran when a later event of their key had begun. The manual allows that
- * only for an execution whose own host was cut off while it ran.
+ * only for an event that has also run on a host which was cut off meanwhile. When that host returns,
+ * its result moves the key on, beside the healthy host that has taken the event over.
  */
 export function findOverlaps(runs: readonly Run[]): { excused: number; broken: string[] } {
   const broken: string[] = [];
@@ -22,7 +23,9 @@ export function findOverlaps(runs: readonly Run[]): { excused: number; broken: s
       const endedAt = run.end?.at ?? Infinity;
       const later = inOrder.find(({ n, beganAt }) => n > run.n && beganAt < endedAt);
       if (later === undefined) continue;
-      if (run.away.some(({ from, to }) => from < endedAt && run.beganAt < to)) excused++;
+      const all = inOrder.filter(({ n }) => n === run.n);
+      const away = all.flatMap((one) => one.away);
+      if (away.some(({ from, to }) => from < endedAt && all[0]!.beganAt < to)) excused++;
       else broken.push(described(run, later));
     }
   }
