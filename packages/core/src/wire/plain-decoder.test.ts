@@ -34,6 +34,8 @@ function both(bytes: Uint8Array): { plain: unknown; reference: unknown } {
   }
 }
 
+const view: Cut = (buffer, offset, length) => new Uint8Array(buffer, offset, length);
+
 describe("decodePlain", () => {
   it("gives what the reference decoder gives, or leaves the bytes to it", () => {
     fc.assert(
@@ -77,9 +79,8 @@ describe("decodePlain", () => {
   it.each([0, 255, 256, 65_535])("cuts %i bytes out of the message, if it has them all", (size) => {
     const value = [new Uint8Array(size).fill(7), "after"];
     const message = Uint8Array.of(0, ...encode(value)).subarray(1);
-    const cut: Cut = (buffer, offset, length) => new Uint8Array(buffer, offset, length);
-    expect(decodePlain(message, 0, message.length, cut)).toStrictEqual(value);
-    expect(decodePlain(message, 0, message.length - 7, cut)).toBe(NOT_PLAIN);
+    expect(decodePlain(message, 0, message.length, view)).toStrictEqual(value);
+    expect(decodePlain(message, 0, message.length - 7, view)).toBe(NOT_PLAIN);
   });
 
   it.each([
