@@ -23,7 +23,7 @@ test("all packages, the lock file, the chart and the pages have one version", ()
     "package-lock.json",
     "packages/core/package.json",
     "deploy/chart/Chart.yaml",
-    "README.md",
+    "docs/getting-started.md",
   ];
   expect(otherVersions("9.9.9")).toEqual(
     expect.arrayContaining(seen.map((file) => `${file} has ${version}`)),
