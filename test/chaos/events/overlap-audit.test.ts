@@ -24,6 +24,8 @@ test("only a host that was cut off during the earlier event excuses an overlap",
   expect(findOverlaps([run(0, 0, 30, { away }), run(1, 10, 50)]).excused).toBe(1);
   const takenOver = [run(0, 0, 4, { away }), run(0, 12, 30, { host: 2 }), run(1, 16, 50)];
   expect(findOverlaps(takenOver)).toEqual({ excused: 1, broken: [] });
+  const stale = [run(0, 8, 10, { host: 2 }), run(1, 11, 50), run(0, 14, 20, { away })];
+  expect(findOverlaps(stale).broken).toHaveLength(1);
   expect(findOverlaps([run(0, 0, 30), run(1, 10, 50, { away })]).broken).toHaveLength(1);
   expect(findOverlaps([run(0, 20, 30, { away }), run(1, 25, 50)]).broken).toHaveLength(1);
 });

@@ -12,7 +12,8 @@ export interface Run extends Ticket {
 /**
  * Finds the executions that ran when a later event of their key had begun. The manual allows that
  * only for an event that has also run on a host which was cut off meanwhile. When that host returns,
- * its result moves the key on, beside the healthy host that has taken the event over.
+ * its result moves the key on, beside the healthy host that has taken the event over. Nothing
+ * excuses an execution that begins after the later event.
  */
 export function findOverlaps(runs: readonly Run[]): { excused: number; broken: string[] } {
   const broken: string[] = [];
@@ -25,7 +26,8 @@ export function findOverlaps(runs: readonly Run[]): { excused: number; broken: s
       if (later === undefined) continue;
       const all = inOrder.filter(({ n }) => n === run.n);
       const away = all.flatMap((one) => one.away);
-      if (away.some(({ from, to }) => from < endedAt && all[0]!.beganAt < to)) excused++;
+      const wasAway = away.some(({ from, to }) => from < endedAt && all[0]!.beganAt < to);
+      if (wasAway && run.beganAt < later.beganAt) excused++;
       else broken.push(described(run, later));
     }
   }

@@ -48,7 +48,7 @@ export class Claim {
 
   /** True if the broker may have missed this worker's heartbeats since the last verdict. */
   get hasLapsed(): boolean {
-    return this.#lapses !== this.#peers.lapses;
+    return this.#lapses !== this.#peers.lapses || this.#peers.isCutOff;
   }
 
   get standing(): ExecutionRank {
@@ -122,7 +122,7 @@ export class Claim {
       this.#awaitsPeers = false;
       if (others.some(beats)) return "rival";
       if (await this.#hasEnded()) return "ended";
-      const reliable = lapses === peers.lapses && !(patient && unsettledMs > 0);
+      const reliable = lapses === peers.lapses && !peers.isCutOff && !(patient && unsettledMs > 0);
       if (reliable || round === MAX_ROUNDS) {
         this.#lapses = lapses;
         this.#doubted = others.length > 0; // keep checking ownership until the task's other executions have stopped

@@ -49,6 +49,8 @@ export class WorkerPeers {
   #beatMs = nowMs();
   /** The wall-clock time of the last heartbeat. Needed because the monotonic clock stops while a laptop sleeps. */
   #beatAt = Date.now();
+  /** When the broker has last answered a ping. */
+  #answeredMs = nowMs();
   #lapses = 0;
   #calmAtMs = -Infinity;
   #awakeAtMs = -Infinity;
@@ -67,13 +69,17 @@ export class WorkerPeers {
     if (nowMs() - this.#beatMs > this.lapseMs || Date.now() - this.#beatAt > this.lapseMs) {
       this.#beatMs = nowMs();
       this.#beatAt = Date.now();
-      this.#awakeAtMs = this.#beatMs + WAKE_MS;
-      this.#lapse(WAKE_MS);
+      this.#wake();
     }
     return this.#lapses;
   }
 
-  /** True if this process has just recovered from a stall. */
+  /** True while the broker has been silent for so long that it may have given this worker's tasks away. */
+  get isCutOff(): boolean {
+    return nowMs() - this.#answeredMs > this.lapseMs;
+  }
+
+  /** True if this process or its connection has just recovered from a stall. */
   get waking(): boolean {
     return this.#lapses > 0 && nowMs() < this.#awakeAtMs;
   }
@@ -120,11 +126,16 @@ export class WorkerPeers {
     if (!this.#runtime.link.clustered) this.#returnedAtMs = nowMs() + RETURN_MS;
   }
 
-  /** Records that the worker has sent its heartbeats. */
+  /** Records that the worker has sent its heartbeats. They get no answer, so a ping shows a stalled connection. */
   beat(): void {
     void this.lapses; // this getter counts a missed heartbeat, so call it before the timestamps are reset
     this.#beatMs = nowMs();
     this.#beatAt = Date.now();
+    const answered = (atMs: number): void => {
+      if (this.isCutOff) this.#wake();
+      this.#answeredMs = atMs;
+    };
+    this.#runtime.link.ping(this.lapseMs / 8).then(answered, () => undefined);
   }
 
   /** Records an outage of the connection or a consumer, in which this worker's and its peers' heartbeats were lost. */
@@ -180,6 +191,11 @@ export class WorkerPeers {
     };
     await queryHosts(this.#runtime, task, onAnswer, enough);
     return found;
+  }
+
+  #wake(): void {
+    this.#awakeAtMs = nowMs() + WAKE_MS;
+    this.#lapse(WAKE_MS);
   }
 
   #lapse(unsettledMs: number): void {

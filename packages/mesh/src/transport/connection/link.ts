@@ -66,6 +66,7 @@ export class Link {
   #connected = true;
   #closing = false;
   #reportedMs = -Infinity;
+  #ping: { readonly sentMs: number; readonly answeredMs: Promise<number> } | undefined;
 
   private constructor(
     connection: NatsConnection,
@@ -250,6 +251,14 @@ export class Link {
       const why = cause instanceof Error ? cause.message : String(cause);
       throw new MeshError("NOT_CONNECTED", `The broker did not confirm: ${why}.`, { cause });
     }
+  }
+
+  /** Resolves to the time at which the broker has answered a ping. Callers within `shareMs` share one. */
+  ping(shareMs: number): Promise<number> {
+    const sentMs = nowMs();
+    if (!this.#ping || sentMs - this.#ping.sentMs > shareMs)
+      this.#ping = { sentMs, answeredMs: this.flush().then(nowMs) };
+    return this.#ping.answeredMs;
   }
 
   /** Flushes with a timeout. Resolves true if the broker has received everything. */
