@@ -69,6 +69,7 @@ export const WAITING = [
   "e2e/task-deadlocks",
   "e2e/graph-children",
   "resilience/breaker",
+  "silent-network",
   "broker-loss",
   "stalled-watch",
   "leases/election",

@@ -1,4 +1,4 @@
-import { DEFAULT_TENANT, agent } from "@plexus/core";
+import { DEFAULT_TENANT, agent, canceledError } from "@plexus/core";
 import { startProxy } from "@plexus/testing";
 import { expect, test, vi } from "vitest";
 import { z } from "zod";
@@ -7,7 +7,10 @@ import type { Mesh } from "../../mesh.ts";
 import type { TaskContext } from "../../runtime/handler-context.ts";
 import { sessionOf } from "../../session-of.ts";
 import { laneName } from "../../transport/tasks/task-lane.ts";
+import { TaskRun } from "../workers/run.ts";
 import { TaskWorker } from "../workers/worker.ts";
+import { Claim } from "./claim.ts";
+import { WorkerPeers } from "./worker-peers.ts";
 
 // The network holds a host's bytes for longer than `ackWait`, but its connection survives.
 
@@ -28,11 +31,14 @@ async function twoHosts(taskConcurrency: number) {
   const proxy = await startProxy({ target: meshes.broker.url });
   const [far, near] = [await meshes.join({ servers: proxy.url }), await meshes.join()];
   const [trace, door] = [[] as string[], gate()];
+  const settled: string[] = [];
   const of = (who: string) => ({
     async charge(_: number, context: TaskContext) {
       trace.push(`${who} begins`);
       if (who === "far") await door.opened;
-      await context.effect(["pay"], () => void trace.push(`${who} pays`));
+      await context
+        .effect(["pay"], () => void trace.push(`${who} pays`))
+        .finally(() => settled.push(who));
     },
   });
   const { instance } = (await far.host(Till, of("far"), { taskConcurrency })).info;
@@ -43,6 +49,7 @@ async function twoHosts(taskConcurrency: number) {
     near,
     trace,
     door,
+    settled,
     lane: () => js.api(`CONSUMER.INFO.${store.tasks}.${LANE}`, {}),
     takeOver: () => near.host(Till, of("near")),
     /** Lets the held bytes through, and waits until the far host has let its delivery go. */
@@ -94,3 +101,32 @@ test.each(["before", "after"])(
     expect(two.trace).toEqual(["far begins", "near begins", "near pays"]);
   },
 );
+
+test("an effect that waits for a silent broker is rejected if its task ends meanwhile", async () => {
+  await using two = await twoHosts(1);
+  const started = vi.spyOn(TaskRun.prototype, "start");
+  const task = await two.near.submit(Till, "charge", 1);
+  await expect.poll(() => two.trace).toEqual(["far begins"]);
+  const run = started.mock.contexts[0] as TaskRun;
+  two.proxy.hold();
+  await expect.poll(() => (run.owner as TaskWorker).peers.isCutOff).toBe(true);
+  const settle = vi.spyOn(Claim.prototype, "settle");
+  two.door.open();
+  await expect.poll(() => settle.mock.calls).toHaveLength(1);
+  run.cancel(canceledError("An operator has canceled it."));
+  await two.heal();
+  await expect(task.result()).rejects.toMatchObject({ code: "CANCELED" });
+  await expect.poll(() => two.settled).toEqual(["far"]);
+  expect(two.trace).toEqual(["far begins"]);
+});
+
+test("a host stays in doubt while the broker's answers are older than its heartbeats may be", async () => {
+  await using two = await twoHosts(1);
+  const beat = vi.spyOn(WorkerPeers.prototype, "beat");
+  await expect.poll(() => beat.mock.contexts).not.toEqual([]);
+  const peers = beat.mock.contexts[0] as WorkerPeers;
+  const { lapses } = peers;
+  // The answers keep coming, so only the first of them follows a silence.
+  two.proxy.delay(600);
+  await expect.poll(() => peers.lapses - lapses).toBeGreaterThan(5);
+});

@@ -356,15 +356,16 @@ export class TaskOwnership {
   #obey(verdict: Verdict): void {
     if (verdict === "own") return;
     const gate = (this.#gate ??= new EffectGate());
+    const text = `Task ${this.#run.address.id} has ended, or another instance has taken it over.`;
     const leave = (): void => {
-      if (this.released || (gate.underway > 0 && this.#phase === "handling")) return;
+      if (this.released) return gate.refuse(canceledError(text));
+      if (gate.underway > 0 && this.#phase === "handling") return;
       if (verdict === "ended") this.done();
       else if (this.#release()) {
         // A forgotten delivery has the same number as the rival's, whose death must still count.
         if (this.#sighting !== "running") void discount(this.#owner.services, this.#run.delivered);
         this.#run.ended();
       }
-      const text = `Task ${this.#run.address.id} has ended, or another instance has taken it over.`;
       this.#stop(canceledError(text));
     };
     gate.close(leave);

@@ -131,8 +131,9 @@ export class WorkerPeers {
     void this.lapses; // this getter counts a missed heartbeat, so call it before the timestamps are reset
     this.#beatMs = nowMs();
     this.#beatAt = Date.now();
+    const askedMs = this.#beatMs;
     const answered = (atMs: number): void => {
-      if (this.isCutOff) this.#wake();
+      if (this.isCutOff || atMs - askedMs > this.lapseMs) this.#wake();
       this.#answeredMs = atMs;
     };
     this.#runtime.link.ping(this.lapseMs / 8).then(answered, () => undefined);
@@ -239,7 +240,8 @@ export class WorkerPeers {
         return (answer = value);
       },
       (error: unknown) => {
-        if (isMeshError(error, "NO_AGENT") && this.unsettledMs === 0) this.#left.delete(instance);
+        const isCalm = this.#runtime.link.connected && this.unsettledMs === 0;
+        if (isMeshError(error, "NO_AGENT") && isCalm) this.#left.delete(instance);
         if (owed === undefined || !isMeshError(error, "TIMEOUT")) this.#silent.delete(instance);
       },
     );

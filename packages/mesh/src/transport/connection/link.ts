@@ -366,6 +366,7 @@ export class Link {
       } else if (status.type === "reconnect") {
         if (this.#connected) continue; // the client emits this once for each attempt that the broker refused
         this.#connected = true;
+        this.#ping = undefined;
         this.#outage.end();
         this.#renewal?.reconnected();
         void this.refusals.renew();
