@@ -48,7 +48,9 @@ const all = [...besideSources, acrossPackages];
 const brokerless = withoutBroker(import.meta.dirname, all);
 const waiting = waitingOf(import.meta.dirname, all);
 const campaigns = sized(Object.keys(CAMPAIGNS), []);
-const elsewhere = [...brokerless, ...waiting, ...campaigns, "**/node_modules/**"]; // the benches install their peers in test/
+/** The benches install their peers in test/, and an interrupted run leaves its scratch folders there. */
+const foreign = ["**/node_modules/**", "test/**/.*/**"];
+const elsewhere = [...brokerless, ...waiting, ...campaigns, ...foreign];
 const setupFiles = [
   "test/support/seed.ts",
   "test/suite/undo.ts",
