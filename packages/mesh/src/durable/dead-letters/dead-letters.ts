@@ -1,5 +1,6 @@
 import { MeshError, isMeshError, isTopicAgent, resolveDurability, sleep } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
+import { TOLERATED_MS } from "../../transport/jetstream/broker-clock.ts";
 import {
   LETTER,
   clearLetter,
@@ -166,8 +167,9 @@ export class StoredLetters {
       }
     }
     if (!next && result && (await js.purge(store.results, result.subject, result.sequence)) === 0) {
-      // The failed result was already gone (step 3), so a concurrent retry has won.
-      throw takenAlready(id);
+      // The failed result was already gone (step 3). Unless it has expired, a concurrent retry has won.
+      const ageMs = (await store.clock.now()) + TOLERATED_MS - result.storedAt;
+      if (store.resultsMs === 0 || ageMs < store.resultsMs) throw takenAlready(id);
     }
     // Step 4: queue the task.
     if (next) {
