@@ -39,7 +39,7 @@ async function hostShop(tracked?: Promise<unknown>) {
       approve: name !== "track",
       async run({ order }) {
         ran.push(`${name} ${order}`);
-        if (name === "track") await tracked;
+        if (name === "track" || order === "slow") await tracked;
         return `${order} done`;
       },
     }),
@@ -207,6 +207,23 @@ it("lets users approve only their own tools, and shows what staff decide later",
     "Hello.",
   ]);
   expect(ran).toEqual(["cancel B2", "refund B2", "cancel D4"]);
+});
+
+it("shows a call as waiting for staff only until they answer, although its tool still runs", async () => {
+  const door = gate();
+  onTestFinished(() => door.open());
+  const { mesh, ran } = await hostShop(door.opened);
+  const send = through(mesh, "ada");
+  rig.provider.next(call("refund", "slow"), say("Asked."), say("Refunded."));
+  await (await load(send, "c")).sendMessage({ text: "Refund." });
+  const chat = conversation(mesh, "shop", "c", { user: "ada" });
+  const { events } = await chat.history();
+  const { result } = chat.answer(events.findLast((one) => one.type === "question")!.id, true);
+  await expect.poll(() => ran, WAIT).toEqual(["refund slow"]);
+  const shown = linesOf(await load(send, "c"));
+  door.open();
+  await result;
+  expect(shown).toEqual(["Refund.", "tool-refund input-available", "Asked."]);
 });
 
 it("keeps two pages alike, loads nothing for a page's own turn, and sends what was typed offline", async () => {

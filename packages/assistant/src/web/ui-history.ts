@@ -92,6 +92,8 @@ class Messages {
   readonly #chunks = new UiChunks();
   readonly #messages: UiMessage[] = [];
   readonly #calls = new Map<string, Part>();
+  /** The id of each question's call. */
+  readonly #asked = new Map<string, string>();
   #turn: UiMessage = { id: "", role: "assistant", parts: [] };
   /** The turns that failed or were stopped, and that no later turn has replaced. They are listed even if they are empty. */
   readonly #broken = new Set<string>();
@@ -132,6 +134,15 @@ class Messages {
     if (event.type === "turn-start") this.#isRunning = true;
     if (event.type === "turn-end") this.#isRunning = false;
     for (const chunk of this.#chunks.of(event)) this.#take(chunk);
+    if (event.type === "question") this.#asked.set(event.id, event.call.id);
+    if (event.type === "answer") this.#endWait(event.id);
+  }
+
+  /** A page loads its messages once after an answer, which may be before the tool has a result. */
+  #endWait(question: string): void {
+    const part = this.#calls.get(this.#asked.get(question) ?? "");
+    const { waitingFor, ...labels } = (part?.["toolMetadata"] ?? {}) as Record<string, unknown>;
+    if (part && waitingFor === "staff") part["toolMetadata"] = labels;
   }
 
   /** Removes the answer of a turn that is regenerated. Its tool calls stay. */
