@@ -286,8 +286,9 @@ describe("a retry", () => {
     const { id } = await bury(mesh, 4);
     const { js, store } = sessionOf(mesh).tasks.services("desk");
     const purge = js.purge.bind(js);
+    const expired = () => expect.poll(() => store.result(id)).toBeUndefined();
     using _ = vi.spyOn(js, "purge").mockImplementation(async (stream, ...range) => {
-      if (stream === store.results) await expect.poll(() => store.result(id)).toBeUndefined();
+      if (stream === store.results) await expired();
       return purge(stream, ...range);
     });
     handle = ({ n }) => n;
