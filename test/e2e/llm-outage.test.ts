@@ -1,4 +1,5 @@
 import { agent, topic } from "@plexus/core";
+import type { Message } from "@plexus/llm";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { useMeshes } from "../support/mesh.ts";
@@ -14,7 +15,7 @@ const Desk = agent("desk", {
 });
 
 /** Tasks of a listener that ask a model. The provider fails the prompt "poison", and all prompts while it is down. */
-async function setUp(streams = false) {
+async function setUp(streams = false, earlier: readonly Message[] = []) {
   const server = await models.server();
   const provider = { isDown: false };
   server.always(({ messages }) =>
@@ -29,8 +30,9 @@ async function setUp(streams = false) {
   const failures: number[] = [];
   await mesh.host(Desk, {
     async ask(prompt, { attempt }) {
+      const request = { messages: [...earlier, { role: "user", text: prompt } as const] };
       try {
-        await (streams ? llm.stream("desk", prompt).answer : llm.generate("desk", prompt));
+        await (streams ? llm.stream("desk", request).answer : llm.generate("desk", request));
       } catch (error) {
         failures.push(attempt);
         throw error;
@@ -56,6 +58,45 @@ test.each([
   expect(new Set(desk.failures)).toEqual(new Set([1]));
   desk.provider.isDown = false;
   await done;
+});
+
+const GREETING: Message[] = [
+  { role: "user", text: "Hello." },
+  { role: "assistant", text: "How can I help?" },
+];
+
+test.each([
+  ["a call", false, []],
+  ["a stream", true, []],
+  ["a conversation", false, GREETING],
+])("an outage that ends just before a probe uses up no attempt of %s", async (_, ...how) => {
+  const desk = await setUp(...how);
+  // These answers keep the breaker closed, so that each execution ends with a probe.
+  for (let i = 0; i < 30; i++) await desk.llm.generate("desk", `earlier ${i}`);
+  let failuresInOutage = 0;
+  desk.server.always(({ messages }) => {
+    if (JSON.stringify(messages).includes("Say OK")) failuresInOutage ||= desk.failures.length;
+    return failuresInOutage === 0 ? { kind: "status", status: 500 } : undefined;
+  });
+  await desk.ask("a");
+  expect(desk.failures).toEqual([1]);
+});
+
+test.each([
+  ["three times an attempt without an outage", false, 6],
+  ["once more after an outage", true, 7],
+])("a prompt that makes the provider fail is sent %s", async (_, isDown, requests) => {
+  const desk = await setUp();
+  for (let i = 0; i < 30; i++) await desk.llm.generate("desk", `earlier ${i}`);
+  let sent = 0;
+  desk.server.always(({ messages }) => {
+    if (isDown && desk.failures.length === 0) return { kind: "status", status: 500 };
+    if (!JSON.stringify(messages).includes("poison")) return undefined;
+    sent++;
+    return { kind: "status", status: 500 };
+  });
+  await expect(desk.ask("poison")).rejects.toMatchObject({ code: "MODEL_FAILED" });
+  expect(sent).toBe(requests);
 });
 
 test("tasks whose own prompts make the provider fail use up their attempts", async () => {

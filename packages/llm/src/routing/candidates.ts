@@ -50,6 +50,8 @@ export class Candidates {
   /** Half of the call's timeout. `#leftMs` is the time that remained when the last attempt began. */
   readonly #halfMs: number;
   #leftMs = Infinity;
+  readonly #beganMs = performance.now();
+  #hasRepeated = false;
 
   constructor(groups: readonly Group[], random: Random, time: CallTime, request: ModelRequest) {
     this.request = request;
@@ -75,6 +77,18 @@ export class Candidates {
       }
     }
     return this.#ended ? undefined : (this.#inLine() ?? this.#later());
+  }
+
+  /**
+   * Grants one more attempt at a deployment whose outage has ended during this call. Its answer
+   * to a probe does not show that the request caused the earlier failures.
+   */
+  afterOutage(deployment: Deployment): NextDeployment | undefined {
+    if (this.#ended || this.#hasRepeated) return undefined;
+    if (deployment.downUntilMs < this.#beganMs) return undefined;
+    this.#hasRepeated = true;
+    this.#group = this.#groups.find(({ deployments }) => deployments.includes(deployment))!;
+    return { group: this.#group, deployment, failures: 0, alternatives: false };
   }
 
   /** Counts an attempt at the chosen deployment. */

@@ -73,6 +73,8 @@ export class Deployment implements Candidate {
   latencyMs: number | undefined;
   /** Set if the deployment has `rpm` or `tpm`. */
   rateLimit: RateLimit | undefined;
+  /** When an answer ended the last known outage, by `performance.now()`. Infinity during one. */
+  downUntilMs = -Infinity;
   readonly #silencePolicy: SilencePolicy;
   readonly #model: Model;
   readonly #bulkhead: Semaphore;
@@ -100,6 +102,9 @@ export class Deployment implements Candidate {
       ...(errorPercent === undefined ? {} : { errorPercent }),
       ...(minimumCalls === undefined ? {} : { minimumCalls }),
       ...(reset === undefined ? {} : { resetMs: toTimerMs(reset) }),
+    });
+    this.breaker.onChange((state) => {
+      if (state === "open") this.downUntilMs = Infinity;
     });
   }
 
@@ -214,6 +219,7 @@ export class Deployment implements Candidate {
       });
     const reply = await time.answering(() => this.breaker.run(ask, origin));
     this.gate.answered();
+    this.#endOutage();
     const tookMs = performance.now() - startedMs;
     this.#noteLatency(tookMs);
     this.#silencePolicy.answered(reply.usage, tookMs);
@@ -239,6 +245,7 @@ export class Deployment implements Candidate {
         if (part.type === "end") this.#silencePolicy.answered(part.reply.usage, 0);
         if (!begun) {
           this.gate.answered();
+          this.#endOutage();
           this.#noteLatency(performance.now() - startedMs);
         }
         begun = true;
@@ -277,15 +284,19 @@ export class Deployment implements Candidate {
     const counted = mayBeProvoked(error) && canProbe(request) && !hurried;
     if (!isUnproven(error, request) && !(counted && this.breaker.needsProbe(origin))) return error;
     const timeouts = { ms: this.timeoutMs };
+    const onAnswer = (reply: ModelReply): void => {
+      this.#endOutage();
+      onProbe?.(reply);
+    };
     return probed(error, request, async (probe) => {
       if (!streams) {
         const ask = (own: AbortSignal) => this.#model.generate(probe, { signal: own });
         const reply = await attempt(timeouts, signal, ask);
-        return onProbe?.(reply);
+        return onAnswer(reply);
       }
       const open = (own: AbortSignal) => this.#model.stream(probe, { signal: own });
       for await (const part of guardedStream({ timeouts, signal }, open))
-        if (part.type === "end") onProbe?.(part.reply);
+        if (part.type === "end") onAnswer(part.reply);
     });
   }
 
@@ -352,6 +363,10 @@ export class Deployment implements Candidate {
       if (shorter === undefined) throw error;
       yield* this.#pieces(shorter, options, time);
     }
+  }
+
+  #endOutage(): void {
+    this.downUntilMs = Math.min(this.downUntilMs, performance.now());
   }
 
   #noteLatency(ms: number): void {

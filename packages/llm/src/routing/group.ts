@@ -16,7 +16,7 @@ export interface GroupSpec {
   readonly strategy?: Strategy;
   /** Groups, or models as `provider/model`, to try in order when no deployment of this group answers. */
   readonly fallback?: readonly string[];
-  /** Maximum attempts of one call within this group. Default 3. */
+  /** Maximum attempts of one call within this group. Default 3. Stored work gets one more at the end of an outage. */
   readonly attempts?: number;
   /**
    * Ask a second deployment if the first has not answered within this time, and take the answer that comes first. Both are

@@ -56,8 +56,8 @@ export class Route {
     check?: Check,
   ): Promise<{ reply: ModelReply; deployment: Deployment }> {
     const candidates = this.#candidates(group, request, call);
-    for (let next = candidates.next(); next !== undefined; next = candidates.next()) {
-      // Deployments are tried one after the other.
+    for (;;) {
+      const next = candidates.next() ?? (await this.#repeatOrThrow(group, candidates, call, false));
       using _ = refundIfUnsent(next.deployment, call);
       if (!(await this.#admit(next, candidates, request, call))) continue;
       try {
@@ -74,7 +74,6 @@ export class Route {
         if (request.relay?.once) candidates.end();
       }
     }
-    throw await this.#error(group, candidates, call, false);
   }
 
   /** Like `generate`, for a stream. A failure before the first text is retried elsewhere; a later failure is thrown. */
@@ -85,8 +84,8 @@ export class Route {
   ): AsyncGenerator<{ part: AnswerPart; deployment: Deployment }> {
     const candidates = this.#candidates(group, request, call);
     let hasPieces = false;
-    for (let next = candidates.next(); next !== undefined; next = candidates.next()) {
-      // Deployments are tried one after the other.
+    for (;;) {
+      const next = candidates.next() ?? (await this.#repeatOrThrow(group, candidates, call, true));
       using _ = refundIfUnsent(next.deployment, call);
       if (!(await this.#admit(next, candidates, request, call))) continue;
       const { deployment, alternatives } = next;
@@ -108,38 +107,51 @@ export class Route {
         if (shown) throw candidates.error(group);
       }
     }
-    throw await this.#error(group, candidates, call, true);
   }
 
   /**
-   * Builds the error of a failed call. An outage must not use up the attempts of unattended work, so its error names a time to wait.
-   * A few calls may never open the breaker, so a probe then tells an outage from a request that makes the provider fail.
+   * Throws the error of a call that has no attempt left, unless an outage has just ended. An outage
+   * must not use up the attempts of unattended work, so its error names a time to wait.
    */
-  async #error(group: string, candidates: Candidates, call: Call, streams: boolean) {
+  async #repeatOrThrow(group: string, candidates: Candidates, call: Call, streams: boolean) {
     const { unattended, durable } = call.time;
     const reported = (unattended || durable) && candidates.failureToReport();
-    if (!reported) return candidates.error(group);
+    if (!reported) throw candidates.error(group);
     const { deployment, failure } = reported;
     // A caller may be waiting for other durable work, so its failures count until the breaker opens. A failed trial does not.
-    if (!unattended && !deployment.breaker.refuses) return candidates.error(group);
+    if (!unattended && !deployment.breaker.refuses) throw candidates.error(group);
     // The provider bills an answer that it has begun, so the work's attempts must limit those.
     const isBilled = failure.begun || failure.kind === "stream" || failure.kind === "stall";
-    if (failure.rule.breaker !== "failure" || failure.busy || failure.ofRequest || isBilled)
-      return candidates.error(group);
+    if (failure.rule.breaker !== "failure" || failure.busy || isBilled)
+      throw candidates.error(group);
+    if (await this.#isOutage(reported, candidates.request, call, streams)) {
+      deployment.downUntilMs = Infinity;
+      throw candidates.error(group, deployment.breaker.resetMs);
+    }
+    const next = candidates.afterOutage(deployment);
+    if (next === undefined) throw candidates.error(group);
+    return next;
+  }
+
+  /** A few calls may never open the breaker, so a probe tells an outage from a bad request. */
+  async #isOutage(
+    { deployment, failure }: { deployment: Deployment; failure: Failure },
+    request: ModelRequest,
+    call: Call,
+    streams: boolean,
+  ): Promise<boolean> {
+    if (failure.ofRequest) return false;
+    if (failure.general || deployment.unavailable === "open") return true;
     const { meter } = this.#parts;
     const { idempotencyKey: _, ...own } = call; // the key belongs to the caller's request
     const send = (probe: ModelRequest) =>
       streams
         ? Array.fromAsync(meter.stream(deployment, probe, own))
         : meter.generate(deployment, probe, own);
-    const isOutage =
-      failure.general ||
-      deployment.unavailable === "open" ||
-      (await probed(failure, candidates.request, send).then(
-        ({ general }) => general,
-        (error: unknown) => isRefusal(error) || error instanceof DeploymentUnavailable,
-      ));
-    return candidates.error(group, isOutage ? deployment.breaker.resetMs : undefined);
+    return probed(failure, request, send).then(
+      ({ general }) => general,
+      (error: unknown) => isRefusal(error) || error instanceof DeploymentUnavailable,
+    );
   }
 
   #candidates(group: string, request: ModelRequest, { time }: Call): Candidates {
