@@ -284,7 +284,8 @@ describe("a retry", () => {
       handlers((input, context) => handle(input, context)),
     );
     const { id } = await bury(mesh, 4);
-    const { js, store } = sessionOf(mesh).tasks.services("desk");
+    const operator = await meshes.join(); // it has not opened the streams, so it lacks their ages
+    const { js, store } = sessionOf(operator).tasks.services("desk");
     const purge = js.purge.bind(js);
     const expired = () => expect.poll(() => store.result(id)).toBeUndefined();
     using _ = vi.spyOn(js, "purge").mockImplementation(async (stream, ...range) => {
@@ -292,7 +293,7 @@ describe("a retry", () => {
       return purge(stream, ...range);
     });
     handle = ({ n }) => n;
-    expect(await (await mesh.tasks.deadLetters.retry(id)).result()).toBe(4);
+    expect(await (await operator.tasks.deadLetters.retry(id)).result()).toBe(4);
   });
 
   test("by many at once executes the task once", async () => {

@@ -1,6 +1,6 @@
 import { MeshError, isMeshError, isTopicAgent, resolveDurability, sleep } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
-import { TOLERATED_MS } from "../../transport/jetstream/broker-clock.ts";
+import { hasExpired } from "../../transport/streams/stream-age.ts";
 import {
   LETTER,
   clearLetter,
@@ -168,8 +168,7 @@ export class StoredLetters {
     }
     if (!next && result && (await js.purge(store.results, result.subject, result.sequence)) === 0) {
       // The failed result was already gone (step 3). Unless it has expired, a concurrent retry has won.
-      const ageMs = (await store.clock.now()) + TOLERATED_MS - result.storedAt;
-      if (store.resultsMs === 0 || ageMs < store.resultsMs) throw takenAlready(id);
+      if (!hasExpired(await js.info(store.results), result.storedAt)) throw takenAlready(id);
     }
     // Step 4: queue the task.
     if (next) {

@@ -10,6 +10,12 @@ export function ageMsOf({ config }: StreamInfo): number {
   return config.max_age / NS_PER_MS;
 }
 
+/** Whether a message that was stored at this time had reached the max age when `info` was read. */
+export function hasExpired(info: StreamInfo, storedAt: number): boolean {
+  const ageMs = ageMsOf(info);
+  return ageMs > 0 && Date.parse(info.ts!) - storedAt >= ageMs;
+}
+
 /** The `by` argument of the last {@link giveAge} call for this stream, or undefined if there was none. */
 export function whoseAge({ config }: StreamInfo): string | undefined {
   return config.metadata?.[CHOSEN_BY];
