@@ -1,7 +1,8 @@
 import { agent, topic } from "@plexus/core";
-import type { Message } from "@plexus/llm";
+import type { DeploymentSpec, Message } from "@plexus/llm";
 import { expect, test } from "vitest";
 import { z } from "zod";
+import { Provider } from "../conformance/provider.ts";
 import { useMeshes } from "../support/mesh.ts";
 import { deployment, useModels } from "../support/models.ts";
 
@@ -15,7 +16,11 @@ const Desk = agent("desk", {
 });
 
 /** Tasks of a listener that ask a model. The provider fails the prompt "poison", and all prompts while it is down. */
-async function setUp(streams = false, earlier: readonly Message[] = []) {
+async function setUp(
+  streams = false,
+  earlier: readonly Message[] = [],
+  spec: Partial<DeploymentSpec> = { breaker: { reset: "10ms" } },
+) {
   const server = await models.server();
   const provider = { isDown: false };
   server.always(({ messages }) =>
@@ -23,13 +28,15 @@ async function setUp(streams = false, earlier: readonly Message[] = []) {
       ? { kind: "status", status: 500 }
       : undefined,
   );
-  const deployments = [deployment(server, { breaker: { reset: "10ms" } })];
+  const deployments = [deployment(server, spec)];
   const llm = await models.open({ groups: { default: { deployments } } });
   const mesh = await meshes.join();
   /** The attempt of each failed execution. */
   const failures: number[] = [];
+  const attempts = new Set<number>();
   await mesh.host(Desk, {
     async ask(prompt, { attempt }) {
+      attempts.add(attempt);
       const request = { messages: [...earlier, { role: "user", text: prompt } as const] };
       try {
         await (streams ? llm.stream("desk", request).answer : llm.generate("desk", request));
@@ -40,7 +47,7 @@ async function setUp(streams = false, earlier: readonly Message[] = []) {
     },
   });
   const ask = async (prompt: string) => (await mesh.submit(Desk, "ask", prompt)).result();
-  return { server, provider, llm, failures, ask };
+  return { server, provider, llm, failures, attempts, ask };
 }
 
 test.each([
@@ -80,6 +87,28 @@ test.each([
   });
   await desk.ask("a");
   expect(desk.failures).toEqual([1]);
+});
+
+test("an outage uses up no attempt if other calls open the breaker during an answered probe", async () => {
+  await using provider = await Provider.start();
+  provider.treat = ({ step }) => (step === "probe" ? "hold" : 500);
+  const breaker = { minimumCalls: 2, reset: "2s" } as const;
+  const desk = await setUp(false, GREETING, { breaker, baseUrl: `${provider.url}/work` });
+  const done = desk.ask("piece-a");
+  await expect.poll(() => provider.of("", "probe"), PATIENTLY).toHaveLength(1);
+  let others = 0;
+  const other = () => desk.llm.generate("desk", `piece-${others++}`).catch(({ code }) => code);
+  await expect.poll(other, PATIENTLY).toBe("BREAKER_OPEN");
+  provider.treat = () => undefined;
+  await done;
+  expect(desk.attempts).toEqual(new Set([1]));
+});
+
+test("a breaker that one prompt has opened for itself gives that prompt no further request", async () => {
+  const desk = await setUp(false, [], { breaker: { minimumCalls: 3, reset: "1m" } });
+  await expect(desk.ask("poison")).rejects.toMatchObject({ code: "MODEL_FAILED" });
+  const sent = desk.server.calls.filter((call) => JSON.stringify(call).includes("poison"));
+  expect(sent).toHaveLength(6);
 });
 
 test.each([

@@ -51,7 +51,8 @@ export class Candidates {
   readonly #halfMs: number;
   #leftMs = Infinity;
   readonly #beganMs = performance.now();
-  #hasRepeated = false;
+  /** The deployment that {@link afterOutage} has granted an attempt. */
+  #repeated: Deployment | undefined;
 
   constructor(groups: readonly Group[], random: Random, time: CallTime, request: ModelRequest) {
     this.request = request;
@@ -84,11 +85,17 @@ export class Candidates {
    * to a probe does not show that the request caused the earlier failures.
    */
   afterOutage(deployment: Deployment): NextDeployment | undefined {
-    if (this.#ended || this.#hasRepeated) return undefined;
+    if (this.#ended || this.#repeated) return undefined;
     if (deployment.downUntilMs < this.#beganMs) return undefined;
-    this.#hasRepeated = true;
+    this.#repeated = deployment;
+    this.#skipped.delete(deployment);
     this.#group = this.#groups.find(({ deployments }) => deployments.includes(deployment))!;
     return { group: this.#group, deployment, failures: 0, alternatives: false };
+  }
+
+  /** True if that attempt could not be sent, as when the breaker is still open. */
+  get isRepeatRefused(): boolean {
+    return this.#repeated !== undefined && this.#skipped.has(this.#repeated);
   }
 
   /** Counts an attempt at the chosen deployment. */

@@ -104,7 +104,7 @@ export class Deployment implements Candidate {
       ...(reset === undefined ? {} : { resetMs: toTimerMs(reset) }),
     });
     this.breaker.onChange((state) => {
-      if (state === "open") this.downUntilMs = Infinity;
+      if (state === "open" && this.breaker.only === undefined) this.downUntilMs = Infinity;
     });
   }
 

@@ -124,22 +124,23 @@ export class Route {
     const isBilled = failure.begun || failure.kind === "stream" || failure.kind === "stall";
     if (failure.rule.breaker !== "failure" || failure.busy || isBilled)
       throw candidates.error(group);
-    if (await this.#isOutage(reported, candidates.request, call, streams)) {
+    if (await this.#isOutage(reported, candidates, call, streams)) {
       deployment.downUntilMs = Infinity;
       throw candidates.error(group, deployment.breaker.resetMs);
     }
     const next = candidates.afterOutage(deployment);
-    if (next === undefined) throw candidates.error(group);
+    if (next === undefined || call.signal.aborted) throw candidates.error(group);
     return next;
   }
 
   /** A few calls may never open the breaker, so a probe tells an outage from a bad request. */
   async #isOutage(
     { deployment, failure }: { deployment: Deployment; failure: Failure },
-    request: ModelRequest,
+    { request, isRepeatRefused }: Candidates,
     call: Call,
     streams: boolean,
   ): Promise<boolean> {
+    if (isRepeatRefused) return true;
     if (failure.ofRequest) return false;
     if (failure.general || deployment.unavailable === "open") return true;
     const { meter } = this.#parts;
