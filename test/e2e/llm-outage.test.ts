@@ -128,6 +128,15 @@ test.each([
   expect(sent).toBe(requests);
 });
 
+test("a prompt that fails after an outage uses up its attempts, although no probe is answered", async () => {
+  const desk = await setUp(false, [], { breaker: { minimumCalls: 3, reset: "200ms" } });
+  desk.server.always(({ messages }) => {
+    const isRefusedProbe = desk.failures.length >= 3 && JSON.stringify(messages).includes("Say OK");
+    return { kind: "status", status: isRefusedProbe ? 400 : 500 };
+  });
+  await expect(desk.ask("poison")).rejects.toMatchObject({ code: "MODEL_FAILED" });
+});
+
 test("tasks whose own prompts make the provider fail use up their attempts", async () => {
   const desk = await setUp();
   const ends = await Promise.allSettled(["poison 1", "poison 2"].map(desk.ask));

@@ -86,7 +86,7 @@ export class Candidates {
    */
   afterOutage(deployment: Deployment): NextDeployment | undefined {
     if (this.#ended || this.#repeated) return undefined;
-    if (deployment.downUntilMs < this.#beganMs) return undefined;
+    if (Math.min(deployment.downUntilMs, deployment.answeredMs) < this.#beganMs) return undefined;
     this.#repeated = deployment;
     this.#skipped.delete(deployment);
     this.#group = this.#groups.find(({ deployments }) => deployments.includes(deployment))!;

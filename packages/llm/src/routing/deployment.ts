@@ -75,6 +75,8 @@ export class Deployment implements Candidate {
   rateLimit: RateLimit | undefined;
   /** When an answer ended the last known outage, by `performance.now()`. Infinity during one. */
   downUntilMs = -Infinity;
+  /** When a request or a probe was last answered, by `performance.now()`. */
+  answeredMs = -Infinity;
   readonly #silencePolicy: SilencePolicy;
   readonly #model: Model;
   readonly #bulkhead: Semaphore;
@@ -366,7 +368,8 @@ export class Deployment implements Candidate {
   }
 
   #endOutage(): void {
-    this.downUntilMs = Math.min(this.downUntilMs, performance.now());
+    this.answeredMs = performance.now();
+    this.downUntilMs = Math.min(this.downUntilMs, this.answeredMs);
   }
 
   #noteLatency(ms: number): void {

@@ -283,8 +283,8 @@ describe("a retry", () => {
       Desk,
       handlers((input, context) => handle(input, context)),
     );
-    const { id } = await bury(mesh, 4);
     const operator = await meshes.join(); // it has not opened the streams, so it lacks their ages
+    const { id } = await bury(mesh, 4);
     const { js, store } = sessionOf(operator).tasks.services("desk");
     const purge = js.purge.bind(js);
     const expired = () => expect.poll(() => store.result(id)).toBeUndefined();

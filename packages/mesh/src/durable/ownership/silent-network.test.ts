@@ -113,6 +113,13 @@ test("an effect that waits for a silent broker is rejected if its task ends mean
   const settle = vi.spyOn(Claim.prototype, "settle");
   two.door.open();
   await expect.poll(() => settle.mock.calls).toHaveLength(1);
+  // The verdict's read could otherwise overtake the write of the result.
+  const { store } = servicesOf(two.far);
+  const read = store.result.bind(store);
+  vi.spyOn(store, "result").mockImplementation(async (id) => {
+    await task.result().catch(() => undefined);
+    return read(id);
+  });
   run.cancel(canceledError("An operator has canceled it."));
   await two.heal();
   await expect(task.result()).rejects.toMatchObject({ code: "CANCELED" });
