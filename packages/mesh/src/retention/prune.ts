@@ -20,10 +20,12 @@ import {
 import { limitAge, taskStreams } from "./tasks.ts";
 import { ThreadEraser } from "./threads.ts";
 import { ageOfTopic, pruneTopic } from "./topics.ts";
+import { unlistedStreams } from "./unlisted.ts";
 
 type Job = readonly [kind: keyof Retention, name: string, work: (tally: Tally) => Promise<void>];
 
 const MAX_LETTERS = 10_000; // the limit of one list
+const NO_LEADER = "The stream had no leader. Run plexus doctor, and prune again.";
 
 /** Implements `mesh.prune`. A failure in one store is reported, and does not stop the others from being pruned. */
 export async function prune(
@@ -42,6 +44,8 @@ export async function prune(
   using pass = new Pass(session, "prune", options);
   await session.registry.ensureExists();
   const places: PrunedPlace[] = [];
+  for (const { kind, stream } of await unlistedStreams(pass, policy))
+    places.push({ kind, name: stream, deleted: 0, bytes: 0, problem: NO_LEADER });
   for await (const [kind, name, work] of jobsOf(pass, policy)) {
     const tally: Tally = { deleted: 0, bytes: 0 };
     try {

@@ -9,10 +9,13 @@ const KINDS = { results: ["results", "effects"], deadLetters: ["dead"] } as cons
 /** Lists the streams that hold this kind of task data: the shared streams and those of isolated agents. */
 export async function taskStreams(pass: Pass, kind: keyof typeof KINDS): Promise<string[]> {
   const { mesh } = pass.session;
-  const names = new Set(KINDS[kind].map((one) => `${mesh}-${one}`));
   return (await pass.streams.list(`${mesh}.>`))
-    .filter((info) => belongsTo(mesh, info) && names.has(info.config.name.split("~")[0]!))
+    .filter((info) => belongsTo(mesh, info) && isTaskStream(mesh, kind, info.config.name))
     .map(({ config }) => config.name);
+}
+
+export function isTaskStream(mesh: string, kind: keyof typeof KINDS, name: string): boolean {
+  return KINDS[kind].some((one) => name.split("~")[0] === `${mesh}-${one}`);
 }
 
 /** Sets a stream's maximum message age. A stream of effects must not have an age, so its old effects are swept instead. */

@@ -1,4 +1,4 @@
-import { topic } from "@plexus/core";
+import { sleep, topic } from "@plexus/core";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { plexus } from "../../../../test/support/cli.ts";
@@ -21,27 +21,52 @@ test.each([
   },
 );
 
-test("a cluster of a new authority refuses writes while it can still prune", async () => {
+const Scans = topic("scans", { schema: z.string(), durable: true });
+const SCAN = "x".repeat(100_000);
+const PRUNE = ["prune", "--topics", "1s", "--yes", "--timeout", "30s"];
+
+async function smallCluster() {
   const config = { jetstream: { max_file_store: 10 * 2 ** 20 } };
-  await using secured = await startSecured([], { cluster: true, config, log: silent });
-  const { admin, authority, url, brokers } = secured;
-  const Scans = topic("scans", { schema: z.string(), durable: true });
-  const publish = () => admin.publish(Scans, "x".repeat(100_000));
-  const fill = async () => {
-    for (let count = 0; count < 200; count++) await publish();
+  const secured = await startSecured([], { cluster: true, config, log: silent });
+  const { admin, authority, url } = secured;
+  return {
+    secured,
+    access: ["--server", url, "--creds", authority.fileOf("admin")],
+    policy: ["auth", "policy", "--dir", authority.folder.path, "--max-file"],
+    async fill(pauseMs: (count: number) => number) {
+      for (let count = 0; count < 200; count++) {
+        await admin.publish(Scans, SCAN);
+        await sleep(pauseMs(count));
+      }
+    },
+    [Symbol.asyncDispose]: () => secured[Symbol.asyncDispose](),
   };
-  await expect(fill()).rejects.toMatchObject({ code: "LIMIT_EXCEEDED" });
-  const creds = authority.fileOf("admin");
-  const access = ["--server", url, "--creds", creds];
-  const pruned = await plexus(["prune", "--topics", "1s", "--yes", "--timeout", "30s", ...access]);
-  expect(pruned.code).toBe(0);
+}
+
+test("a prune fails if full brokers have left a topic's stream without a leader", async () => {
+  await using cluster = await smallCluster();
+  expect((await plexus([...cluster.policy, "none"])).code).toBe(0);
+  await expect(cluster.fill(() => 0)).rejects.toThrow("The server's storage is used up");
+  const pruned = await plexus([...PRUNE, ...cluster.access]);
+  expect(pruned).toMatchObject({ code: 1, stdout: expect.stringContaining("Not pruned, topics") });
+});
+
+test("a cluster of a new authority refuses writes while it can still prune", async () => {
+  await using cluster = await smallCluster();
+  const { access, policy, secured } = cluster;
+  const { admin, brokers } = secured;
+  // Brokers share their use every 1.5 s. At full speed, a writer fills so small a store sooner.
+  const filling = cluster.fill((count) => (count < 60 ? 0 : 150));
+  await expect(filling).rejects.toThrow("The account's storage is used up");
+  await sleep(1_100); // every event must be older than the prune's age
+  expect((await plexus([...PRUNE, ...access])).code).toBe(0);
+  expect(await admin.topics.list()).toMatchObject([{ topic: "scans", events: 0 }]);
 
   const limitCheck = async () => {
     const { stdout } = await plexus(["doctor", "--monitor", brokers[0]!.monitorUrl, ...access]);
     return /^\w+ +account limit .*/m.exec(stdout)?.[0];
   };
   expect(await limitCheck()).toMatch(/^ok .* 24(\.0)? MiB/);
-  const policy = ["auth", "policy", "--dir", authority.folder.path, "--max-file"];
   expect((await plexus([...policy, "lots"])).code).toBe(2);
   expect((await plexus([...policy, "none"])).code).toBe(0);
   expect(await limitCheck()).toMatch(/^warning .* cannot prune/);
