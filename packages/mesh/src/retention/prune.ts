@@ -17,15 +17,18 @@ import {
   type PrunedPlace,
   type Retention,
 } from "./policy.ts";
-import { limitAge, taskStreams } from "./tasks.ts";
+import { isTaskStream, limitAge, taskStreams } from "./tasks.ts";
 import { ThreadEraser } from "./threads.ts";
 import { ageOfTopic, pruneTopic } from "./topics.ts";
-import { unlistedStreams } from "./unlisted.ts";
+import { streamNames, unlisted } from "./unlisted.ts";
 
 type Job = readonly [kind: keyof Retention, name: string, work: (tally: Tally) => Promise<void>];
 
 const MAX_LETTERS = 10_000; // the limit of one list
-const NO_LEADER = "The stream had no leader. Run plexus doctor, and prune again.";
+
+async function noLeader(tally: Tally): Promise<void> {
+  tally.problem = "The stream had no leader. Run plexus doctor, and prune again.";
+}
 
 /** Implements `mesh.prune`. A failure in one store is reported, and does not stop the others from being pruned. */
 export async function prune(
@@ -44,8 +47,6 @@ export async function prune(
   using pass = new Pass(session, "prune", options);
   await session.registry.ensureExists();
   const places: PrunedPlace[] = [];
-  for (const { kind, stream } of await unlistedStreams(pass, policy))
-    places.push({ kind, name: stream, deleted: 0, bytes: 0, problem: NO_LEADER });
   for await (const [kind, name, work] of jobsOf(pass, policy)) {
     const tally: Tally = { deleted: 0, bytes: 0 };
     try {
@@ -87,15 +88,22 @@ export async function deleteThread(
 async function* jobsOf(pass: Pass, policy: Retention): AsyncGenerator<Job> {
   const { session } = pass;
   const askers = (policy.threads ?? policy.conversations) ? await new Askers(session).all() : [];
+  const isListing = policy.journals ?? policy.topics ?? policy.results ?? policy.deadLetters;
+  const streams = isListing ? await streamNames(pass) : [];
   const journals = policy.journals ? await session.journals.services.store.list() : [];
   const topics = policy.topics ? await session.topics.list() : [];
-  const warnings = checkNames(policy, {
+  const names = {
     threads: askers.filter(({ kind }) => kind === "graph").map(({ name }) => name),
     conversations: askers.filter(({ kind }) => kind === "assistant").map(({ name }) => name),
     journals: journals.map(({ journal }) => journal),
     topics: topics.map(({ topic }) => topic),
-  });
-  for (const warning of warnings) session.log.warn({}, warning);
+  };
+  for (const warning of checkNames(policy, names)) session.log.warn({}, warning);
+  for (const kind of ["topics", "journals"] as const) {
+    const { store } = session[kind].services;
+    for (const stream of unlisted(streams, store, names[kind], policy[kind]))
+      yield [kind, stream, noLeader];
+  }
   for (const info of topics) {
     const ageMs = ageOfTopic(policy.topics, info);
     if (ageMs !== undefined)
@@ -104,8 +112,12 @@ async function* jobsOf(pass: Pass, policy: Retention): AsyncGenerator<Job> {
   for (const kind of ["results", "deadLetters"] as const) {
     const age = policy[kind];
     if (age === undefined) continue;
-    for (const stream of await taskStreams(pass, kind))
+    const listed = await taskStreams(pass, kind);
+    for (const stream of listed)
       yield [kind, stream, (tally) => limitAge(pass, stream, toMs(age), tally)];
+    for (const stream of streams)
+      if (isTaskStream(session.mesh, kind, stream) && !listed.includes(stream))
+        yield [kind, stream, noLeader];
   }
   for (const { kind: of, name, contract } of askers) {
     const kind = of === "graph" ? "threads" : "conversations";

@@ -1,37 +1,26 @@
+import { ifAllowed } from "../messaging/topics/if-allowed.ts";
+import { listAll } from "../transport/jetstream/broker-api.ts";
 import type { Pass } from "./pass.ts";
-import type { Retention } from "./policy.ts";
-import { isTaskStream } from "./tasks.ts";
+import { ageOf, type Retention } from "./policy.ts";
 
-/** The kinds whose stores a prune finds in the broker's list of streams. */
-const LISTED = ["topics", "journals", "results", "deadLetters"] as const;
-
-interface Page {
-  readonly total: number;
-  readonly limit: number;
-  readonly missing?: readonly string[];
+/** The names of the mesh's streams. A cluster names those without a leader too, which its list omits. */
+export async function streamNames(pass: Pass): Promise<string[]> {
+  const { mesh, topics } = pass.session;
+  const read = () => pass.ask(() => listAll(pass.js, "STREAM.NAMES", { subject: `${mesh}.>` }));
+  return (await ifAllowed(topics.services, "STREAM.NAMES", read)) ?? [];
 }
 
-/** Finds the policy's streams that a cluster omits from its list, because no leader answers for them. */
-export async function unlistedStreams(pass: Pass, policy: Retention) {
-  const { link, subjects } = pass.runtime;
-  const { mesh } = pass.session;
-  const ofKind = async (kind: (typeof LISTED)[number]): Promise<string[]> => {
-    if (!link.clustered || policy[kind] === undefined) return [];
-    if (kind === "topics") return missing(pass, subjects.skipped("*", "*"));
-    if (kind === "journals") return missing(pass, `${mesh}.journal.>`);
-    return (await missing(pass, `${mesh}.>`)).filter((name) => isTaskStream(mesh, kind, name));
-  };
-  const found = await Promise.all(LISTED.map(ofKind));
-  return LISTED.flatMap((kind, at) => found[at]!.map((stream) => ({ kind, stream })));
-}
-
-async function missing(pass: Pass, subject: string): Promise<string[]> {
-  const names: string[] = [];
-  for (let offset = 0; ;) {
-    const query = { subject, offset };
-    const page = await pass.ask(() => pass.js.api<Page>("STREAM.LIST", query));
-    names.push(...(page.missing ?? []));
-    offset += page.limit;
-    if (offset >= page.total || page.limit === 0) return names;
-  }
+/** The streams of topics or of journals that have an age, but are not among the listed ones. */
+export function unlisted(
+  streams: readonly string[],
+  store: { stream(name: string): string },
+  listed: readonly string[],
+  ages: Retention["topics"],
+): string[] {
+  const known = new Set(listed.map((name) => store.stream(name)));
+  const named = typeof ages === "object" ? Object.keys(ages) : [];
+  const nameOf = new Map(named.map((name) => [store.stream(name), name]));
+  return streams
+    .filter((stream) => stream.startsWith(store.stream("")) && !known.has(stream))
+    .filter((stream) => ageOf(ages, nameOf.get(stream) ?? "*") !== undefined);
 }
