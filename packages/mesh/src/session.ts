@@ -1,7 +1,7 @@
 import type { ConnectOptions } from "./connect-options.ts";
 import { Features } from "./features.ts";
 import { openLink, type OpenLink } from "./open-link.ts";
-import { ADMIN, MeshError, isMeshError, toMs } from "@plexus/core";
+import { ADMIN, MeshError, defaultsFrom, isMeshError, policiesOf, toMs } from "@plexus/core";
 import { FailureDetector } from "./runtime/membership/failure-detector.ts";
 import { auditPolicy } from "./trust/audit/policy.ts";
 import { AuditTrail } from "./trust/audit/trail.ts";
@@ -104,6 +104,7 @@ export class Session extends Features implements HostingContext {
     auditPolicy(options.audit, true); // called only to validate the option before connecting
     tracePolicy(options.traces);
     localityFrom(options);
+    defaultsFrom(options.defaults);
     let made: Session | undefined;
     const opened = await openLink(options, {
       lost: (server) => made && made.#connectionLost(server),
@@ -162,9 +163,12 @@ export class Session extends Features implements HostingContext {
     const halts = new Halts();
     const saturation = new Saturation();
     const place = localityFrom(options);
+    const defaults = defaultsFrom(options.defaults);
     const runtime: { -readonly [K in keyof Runtime]: Runtime[K] } = {
       client,
       name,
+      defaults,
+      policies: policiesOf(defaults),
       subjects,
       isolated: isolationFrom(options.isolated, trust?.directory.isolated),
       link,

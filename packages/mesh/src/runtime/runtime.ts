@@ -1,9 +1,11 @@
 import {
   createUlid,
   isMeshError,
+  type DefaultsVersion,
   type Envelope,
   type EnvelopeFields,
   type MeshError,
+  type Policies,
   type Subjects,
   type Isolation,
 } from "@plexus/core";
@@ -118,6 +120,9 @@ export interface Runtime {
   readonly client: string;
   /** The name given to `connect`. */
   readonly name: string;
+  /** Only for reports. Decisions read {@link policies}. */
+  readonly defaults: DefaultsVersion;
+  readonly policies: Policies;
   readonly subjects: Subjects;
   readonly isolated: Isolation;
   readonly link: Link;

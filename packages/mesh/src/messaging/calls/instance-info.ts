@@ -69,6 +69,7 @@ export function instanceInfo(
     pid: process.pid,
     startedAt: Date.now(),
     features: HOST_FEATURES,
+    defaults: runtime.defaults,
     obeysHalts: true,
     obeysPauses: true,
     takesParts: true,

@@ -1,0 +1,57 @@
+import { MeshError, quote } from "./errors.ts";
+
+/** The behaviors that `defaults` selects. The code gets these, and never compares a version. */
+export interface Policies {
+  /** A handler that only waits for a person holds no slot, and leaves a draining host at once. */
+  readonly freesWaitingHandlers: boolean;
+  /** A question whose key is known, but whose content has changed, replaces the earlier one. */
+  readonly asksChangedQuestions: boolean;
+  /** An `update` of a state keeps the stored fields that this process's schema does not know. */
+  readonly keepsUnknownFields: boolean;
+  /** Work becomes a dead letter instead of repeating a call that may have run and is not idempotent. */
+  readonly givesUpUnsafeCalls: boolean;
+}
+
+/** A release whose defaults a process can ask for. Every later release keeps their meaning. */
+export type DefaultsVersion = "0.8" | "0.9";
+
+const POLICIES: Record<DefaultsVersion, Policies> = {
+  "0.8": {
+    freesWaitingHandlers: false,
+    asksChangedQuestions: false,
+    keepsUnknownFields: false,
+    givesUpUnsafeCalls: false,
+  },
+  "0.9": {
+    freesWaitingHandlers: true,
+    asksChangedQuestions: true,
+    keepsUnknownFields: true,
+    givesUpUnsafeCalls: true,
+  },
+};
+
+/** The defaults of a program that names none. */
+export const UNNAMED_DEFAULTS: DefaultsVersion = "0.8";
+
+/** The newest defaults of this release. */
+export const LATEST_DEFAULTS: DefaultsVersion = "0.9";
+
+/** Returns the version, or throws `INVALID_INPUT`. @param source the option or variable that gave it */
+export function checkDefaults(source: string, given: unknown): DefaultsVersion {
+  if (typeof given === "string" && Object.hasOwn(POLICIES, given)) return given as DefaultsVersion;
+  const known = Object.keys(POLICIES).map(quote).join(" or ");
+  throw new MeshError(
+    "INVALID_INPUT",
+    `${source} is ${quote(given)}, but this release of Plexus knows only the string ${known}.`,
+  );
+}
+
+/** The version that an option names, or else PLEXUS_DEFAULTS. Throws `INVALID_INPUT`. */
+export function defaultsFrom(given: unknown): DefaultsVersion {
+  if (given !== undefined) return checkDefaults("defaults", given);
+  return checkDefaults("PLEXUS_DEFAULTS", process.env["PLEXUS_DEFAULTS"] || UNNAMED_DEFAULTS);
+}
+
+export function policiesOf(version: DefaultsVersion): Policies {
+  return POLICIES[version];
+}
