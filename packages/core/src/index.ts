@@ -60,13 +60,7 @@ export type { ErrorCode, MeshErrorOptions, WireError } from "./base/errors.ts";
 export { causeLines, withRootCause } from "./base/error-cause.ts";
 export { stackOf } from "./base/error-stack.ts";
 export type { WireCause } from "./base/error-cause.ts";
-export {
-  LATEST_DEFAULTS,
-  UNNAMED_DEFAULTS,
-  checkDefaults,
-  defaultsFrom,
-  policiesOf,
-} from "./base/defaults.ts";
+export { DEFAULTS_VERSIONS, UNNAMED_DEFAULTS, defaultsFrom, policiesOf } from "./base/defaults.ts";
 export type { DefaultsVersion, Policies } from "./base/defaults.ts";
 export { MAX_TIMER_MS, toMs, toTimerMs } from "./base/duration.ts";
 export type { Duration } from "./base/duration.ts";

@@ -1,4 +1,4 @@
-import { isMeshError, toMeshError } from "@plexus/core";
+import { UNNAMED_DEFAULTS, isMeshError, toMeshError } from "@plexus/core";
 import { whatStops, type BrokerReport, type CanaryStatus, type InstanceInfo } from "@plexus/mesh";
 import { notChecked, type Check, type DoctorOptions } from "./check.ts";
 import { deadLetterChecks } from "./dead-letters.ts";
@@ -38,7 +38,20 @@ export async function hostChecks(
     ...mesh.agents().flatMap(problemsOf).slice(0, MOST_NAMED),
     ...stored.flat(),
     ...mesh.canaries.list().flatMap(canaryChecks),
+    ...defaultsChecks(mesh.agents()),
   ];
+}
+
+/** Says which `defaults` the running hosts have. Any mixture is fine. */
+function defaultsChecks(instances: readonly InstanceInfo[]): Check[] {
+  if (instances.length === 0) return [];
+  const byVersion = Map.groupBy(instances, ({ defaults = UNNAMED_DEFAULTS }) => defaults);
+  const parts = [...byVersion].map(([version, hosts]) => {
+    const agents = [...new Set(hosts.map(({ agent }) => agent))].toSorted();
+    const more = agents.length > MOST_NAMED ? ` and ${agents.length - MOST_NAMED} more` : "";
+    return `${version} for ${agents.slice(0, MOST_NAMED).join(", ")}${more}`;
+  });
+  return [{ check: "defaults", status: "ok", detail: parts.toSorted().join("; ") }];
 }
 
 /** Reports a share that has no effect, or that would keep all work from the next version. */

@@ -15,6 +15,8 @@ export interface Policies {
 /** A release whose defaults a process can ask for. Every later release keeps their meaning. */
 export type DefaultsVersion = "0.8" | "0.9";
 
+export const DEFAULTS_VERSIONS: readonly DefaultsVersion[] = ["0.8", "0.9"];
+
 const POLICIES: Record<DefaultsVersion, Policies> = {
   "0.8": {
     freesWaitingHandlers: false,
@@ -33,13 +35,11 @@ const POLICIES: Record<DefaultsVersion, Policies> = {
 /** The defaults of a program that names none. */
 export const UNNAMED_DEFAULTS: DefaultsVersion = "0.8";
 
-/** The newest defaults of this release. */
-export const LATEST_DEFAULTS: DefaultsVersion = "0.9";
-
 /** Returns the version, or throws `INVALID_INPUT`. @param source the option or variable that gave it */
-export function checkDefaults(source: string, given: unknown): DefaultsVersion {
-  if (typeof given === "string" && Object.hasOwn(POLICIES, given)) return given as DefaultsVersion;
-  const known = Object.keys(POLICIES).map(quote).join(" or ");
+function checkDefaults(source: string, given: unknown): DefaultsVersion {
+  const version = DEFAULTS_VERSIONS.find((one) => one === given);
+  if (version) return version;
+  const known = DEFAULTS_VERSIONS.map(quote).join(" or ");
   throw new MeshError(
     "INVALID_INPUT",
     `${source} is ${quote(given)}, but this release of Plexus knows only the string ${known}.`,

@@ -14,7 +14,13 @@ export async function startMesh(
   const agents = entries.map(({ module, args = [], env }) =>
     spawnNode(new URL(`../${module}`, import.meta.url), {
       args: [...args],
-      env: { ...env, PLEXUS_SERVERS: broker.url, PLEXUS_MESH: "test", PLEXUS_LLM_MODEL: undefined },
+      env: {
+        PLEXUS_DEFAULTS: definition.defaults,
+        ...env,
+        PLEXUS_SERVERS: broker.url,
+        PLEXUS_MESH: "test",
+        PLEXUS_LLM_MODEL: undefined,
+      },
     }),
   );
   t.after(async () => {
