@@ -107,7 +107,11 @@ export class MeshQuestions {
     const post = (keyed: AskOptions) =>
       this.#use(options, ({ asking }) => asking.post(question, keyed, dependent));
     const once = currentScope()?.once;
-    if (once === undefined || options.key !== undefined) return post(options);
+    if (options.key !== undefined) return post(options);
+    if (once === undefined) {
+      currentScope()?.noteUnrecorded();
+      return post(options);
+    }
     // The content is part of the target, so that an answer never counts for a question with other words.
     const target = fingerprint([question, options.to]);
     const send = (key: string) => post({ ...options, key });

@@ -61,6 +61,8 @@ export class EntityCall implements Pending {
   #finalDeadlineMs: number;
   /** The latest time to which a handler that is waiting for a model may extend the deadline. */
   readonly #limitMs: number;
+  /** The key of the effect that sends the command. */
+  readonly #effect = currentScope()?.effectKey;
   readonly #tools = enclosingWaiter();
   readonly #inUnattendedStep = runningHandler.inUnattendedStep();
   readonly #isStored = storedWork();
@@ -111,6 +113,7 @@ export class EntityCall implements Pending {
       this.#cleanup.push(onAbort(signal, () => this.#cancel(signal.reason)));
     }
     if (this.#scope) this.#cleanup.push(this.#scope.onCancel((reason) => this.#cancel(reason)));
+    if (this.#scope?.beginSend) this.#cleanup.push(this.#scope.beginSend());
     const mayWait = this.#inUnattendedStep ?? this.#scope?.durable;
     for (const { commands } of mayWait ? enclosingTimeouts() : []) {
       commands.add(this);
@@ -159,7 +162,7 @@ export class EntityCall implements Pending {
   answer(envelope: Envelope): void {
     if (envelope.kind === KINDS.control && isRenewal(envelope)) {
       this.#finalDeadlineMs = renewedMs(this.#finalDeadlineMs, this.#limitMs, nowMs());
-      this.#scope?.renew();
+      this.#scope?.renew(this.#effect);
       this.#tools?.renew();
     } else if (envelope.kind === KINDS.control && this.#offer && this.#options.onPull) {
       this.#finalDeadlineMs = Math.min(

@@ -158,7 +158,8 @@ export class Asking {
     terms: Pick<PersonWait, "hasOwnSignal" | "isWholeEffect">,
   ): Promise<QuestionAnswer<A>> {
     const signal = AbortSignal.any([this.#session.ended, ...(given ? [given] : [])]);
-    const wait: PersonWait = { question: id, ...terms, isKept: false };
+    const effects = currentScope()?.effectKeys ?? [];
+    const wait: PersonWait = { question: id, ...terms, effects, isKept: false };
     const read = this.#readerOf(wait);
     // A replay finds its answer at once, and must not count as a wait.
     const known = await raceSignal(read(), signal).catch(unlessOutage);

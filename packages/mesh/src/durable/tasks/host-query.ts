@@ -1,3 +1,4 @@
+import { AsyncLocalStorage } from "node:async_hooks";
 import {
   encodePayload,
   inAwaitedTool,
@@ -103,9 +104,10 @@ export function renewWhileReceiving(runtime: Runtime, task: string): (() => void
   const scope = currentScope();
   if (!inAwaitedTool() && !(scope && scope.limitMs > scope.deadlineMs)) return undefined;
   const waiters = runningWaiters();
+  const inWaitingEffect = AsyncLocalStorage.snapshot();
   let round: PromiseWithResolvers<void> | undefined;
   const onAnswer = (answer: unknown, end: () => void): void => {
-    if ((answer as RunReport).receiving) waiters.renew();
+    if ((answer as RunReport).receiving) inWaitingEffect(() => waiters.renew());
     end();
   };
   const timer = setInterval(() => {

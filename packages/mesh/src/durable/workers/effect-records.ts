@@ -46,7 +46,7 @@ export interface Recording {
   /** The encryption key of the person whom the task is about. */
   readonly key: PersonalKey | undefined;
   /** Absent for an event of a named subscription, which is in no task queue. */
-  readonly ownership?: Pick<TaskOwnership, "doubt" | "effect" | "past">;
+  readonly ownership?: Pick<TaskOwnership, "doubt" | "effect" | "effectsUnderway" | "past">;
   readonly delivered?: Pick<StoredMessage, "header">;
   readonly ledger?: TaskLedger;
   readonly room?: TaskRoom | undefined;

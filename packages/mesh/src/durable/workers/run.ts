@@ -183,15 +183,6 @@ export class TaskRun implements AskingRun, AttemptedWork, Execution, GatedRun, H
     return this.scope?.receiving === true;
   }
 
-  /** True if the handler waits for other tasks, and another host would pay for nothing again. */
-  get onlyWaits(): boolean {
-    return (
-      this.slot.awaitsOnlyTasks &&
-      this.ownership.effectsUnderway === 0 &&
-      !this.scope?.hasUnrecordedWork
-    );
-  }
-
   cancel(reason: MeshError): void {
     this.canceled ??= reason;
     if (!this.#began) this.permit?.end();

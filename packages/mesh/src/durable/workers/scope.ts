@@ -12,8 +12,11 @@ import {
   type ResolvedDurability,
   type MeshError,
   type EffectOptions,
+  type NewEffect,
 } from "@plexus/core";
 import { EmittingScope } from "../../messaging/calls/emitting-scope.ts";
+import { mobilityOf, type Mobility } from "../../runtime/attempts/leaving.ts";
+import { personWaits, type PersonWait } from "../../runtime/attempts/person-waits.ts";
 import { newId } from "../../runtime/runtime.ts";
 import type { Once, Send } from "../../runtime/sends/follow-up.ts";
 import { SEND_LOG, SendLog } from "../../runtime/sends/send-log.ts";
@@ -45,6 +48,9 @@ export interface Execution extends Required<Recording> {
   progress(fraction: number, note: string | undefined): void;
 }
 
+/** What a handler, or one of its effects, has done that another execution would do again. */
+type Deeds = Pick<TaskScope, "hasUnrecordedWork" | "hasUnsafeWork">;
+
 /** True if an earlier execution has charged the count of calls that this one would use. */
 function repeatsCalls(
   { delivered, ownership, attempt }: Execution,
@@ -75,6 +81,9 @@ export class TaskScope extends EmittingScope {
   hasUnrecordedWork = false;
   /** True once the handler has done something else outside an effect that is unsafe to repeat. */
   hasUnsafeWork = false;
+  /** The effects that have begun and are not recorded yet, by their idempotency keys. */
+  #unfinished: Map<string, Deeds> | undefined;
+  #sends = 0;
 
   constructor(
     services: TaskServices,
@@ -156,17 +165,28 @@ export class TaskScope extends EmittingScope {
     return this.executesTask ? this.#execution.owner.chains.labelsOf(this.id) : [];
   }
 
-  override renew(): void {
+  override renew(effect = this.effectKey): void {
     super.renew();
-    this.noteUnrecorded();
+    this.noteUnrecorded(effect);
   }
 
-  override noteUnrecorded(): void {
-    if (this.effectKey === undefined) this.hasUnrecordedWork = true;
+  override noteUnrecorded(effect = this.effectKey): void {
+    const deeds = this.#deedsOf(effect);
+    if (deeds) deeds.hasUnrecordedWork = true;
   }
 
   override noteUnsafeSend(): void {
-    if (this.effectKey === undefined) this.hasUnsafeWork = true;
+    const deeds = this.#deedsOf(this.effectKey);
+    if (deeds) deeds.hasUnsafeWork = true;
+  }
+
+  #deedsOf(effect: string | undefined): Deeds | undefined {
+    return effect === undefined ? this : this.#unfinished?.get(effect);
+  }
+
+  override beginSend(): () => void {
+    this.#sends++;
+    return () => void this.#sends--;
   }
 
   override waitingForPerson<T>(answer: Promise<T>): Promise<T> {
@@ -175,9 +195,26 @@ export class TaskScope extends EmittingScope {
     return this.#execution.slot.waitingForPerson(answer);
   }
 
-  /** True while a follow-up is being sent. */
-  get isSending(): boolean {
-    return this.#followUps?.busy === true;
+  /** Says whether the handler may leave its host now. */
+  get mobility(): Mobility {
+    if (this.canceled || this.hasOutcome) return "working";
+    const { slot, ownership } = this.#execution;
+    const { all, tasks } = slot.waits;
+    const questions = personWaits(this);
+    const blocked = new Set(questions.flatMap((wait) => this.#blockedBy(wait)));
+    return mobilityOf({
+      waits: { questions: questions.length, tasks, other: all - tasks - questions.length },
+      effects: ownership.effectsUnderway - blocked.size,
+      isSending: this.#sends > 0 || this.#followUps?.busy === true,
+      wouldRepeat: [this, ...blocked].some((one) => one.hasUnrecordedWork || one.hasUnsafeWork),
+    });
+  }
+
+  /** The unfinished effects that count as a question. They start again from their first line. */
+  #blockedBy({ effects, isWholeEffect }: PersonWait): Deeds[] {
+    const { freesWaitingHandlers } = this.#services.runtime.policies;
+    const keys = freesWaitingHandlers ? effects : effects.slice(0, isWholeEffect ? 1 : 0);
+    return keys.flatMap((key) => this.#deedsOf(key) ?? []);
   }
 
   /** Interrupts the handler as a deploy does. A `catch` that takes this for a refusal sends nothing. */
@@ -281,14 +318,29 @@ export class TaskScope extends EmittingScope {
     run: (key: string) => T | Promise<T>,
     options?: EffectOptions,
   ): Promise<T> {
-    const execution = this.#execution;
     const { records } = this;
-    const work = this.asEffect(run);
+    const unfinished = (this.#unfinished ??= new Map());
+    const deeds = { hasUnrecordedWork: false, hasUnsafeWork: false };
+    let own = "";
+    const work = this.asEffect((key) => {
+      unfinished.set((own = key), deeds);
+      return run(key);
+    });
+    const failed = (): void => {
+      unfinished.delete(own);
+      this.hasUnsafeWork ||= deeds.hasUnsafeWork; // another execution runs a failed effect again
+    };
+    const carryOut = (one: NewEffect): Promise<unknown> => {
+      const recording = records.carryOut(one);
+      recording.then(() => unfinished.delete(own), failed);
+      return recording; // and no later promise, because the string form matches effects by timing
+    };
+    const { ownership } = this.#execution;
     this.#effects ??= recordedEffects(records);
     return this.#effects.effect(
       name,
       work,
-      (one) => execution.ownership.effect(() => records.carryOut(one)),
+      (one) => ownership.effect(() => carryOut(one)),
       options,
     );
   }

@@ -15,8 +15,8 @@ export interface Slots {
 }
 
 /**
- * The slot of one execution. A handler releases the slot while it waits for a task or run, because the awaited work may need the slot.
- * After its last wait ends, the handler continues only once it has a slot again.
+ * The slot of one execution. A handler releases the slot while it waits for a task, a run or a person, because other work
+ * needs the slot. After its last wait ends, the handler continues only once it has a slot again.
  */
 export class Slot {
   readonly capability: string;
@@ -47,14 +47,10 @@ export class Slot {
     return this.#state === "vacated";
   }
 
-  /** True if the handler has given up its slot, and each of its open waits is for a task. */
-  get awaitsOnlyTasks(): boolean {
+  /** The numbers of the handler's open waits: all of them, and those for a task. */
+  get waits(): { readonly all: number; readonly tasks: number } {
     const waits = [...(this.#waits ?? [])];
-    return this.vacated && waits.length > 0 && waits.every(({ task }) => task !== undefined);
-  }
-
-  get waits(): number {
-    return this.#waits?.size ?? 0;
+    return { all: waits.length, tasks: waits.filter(({ task }) => task !== undefined).length };
   }
 
   get over(): boolean {

@@ -18,7 +18,7 @@ const PAST_MS = 50; // return just after the deadline, so that the task fails at
 export interface AskingRun {
   readonly slot: Slot;
   readonly scope: TaskScope | undefined;
-  readonly ownership: Pick<TaskOwnership, "effectsUnderway" | "yieldToRetry">;
+  readonly ownership: Pick<TaskOwnership, "yieldToRetry">;
   departure: Departure | undefined;
 }
 
@@ -107,7 +107,7 @@ export class SurplusAskers {
       const staying = [...this.#worker.runs.values()].filter(
         ({ slot, departure }) => slot.capability === capability && slot.vacated && !departure,
       );
-      const able = this.#canBeWoken(capability) ? staying.filter(canLeave) : [];
+      const able = this.#canBeWoken(capability) ? staying.filter(canPark) : [];
       const leaving = able.toReversed().slice(0, Math.max(0, staying.length - this.#most));
       for (const run of leaving) run.departure = new Departure(run, run.scope!);
       const isStuck = leaving.length === 0 && staying.length === count;
@@ -126,17 +126,15 @@ export class SurplusAskers {
     if (this.#warned.has(capability)) return;
     this.#warned.add(capability);
     const { services, agent } = this.#worker;
-    const text = `${agent}.${capability} takes no more tasks here, because ${count} handlers wait and none can do so at the broker. That needs hosts of 0.8.0 or later, and a handler that has made its calls and published its plain events inside effects, and asks outside of one, without a signal of its own. Or raise taskConcurrency`;
+    const text = `${agent}.${capability} takes no more tasks here, because ${count} handlers wait and none can do so at the broker. That needs hosts of 0.8.0 or later, and a listener that has made its calls and published its plain events inside effects, and asks outside of one, without a signal of its own. Or raise taskConcurrency`;
     services.runtime.log.warn({ agent, capability }, text);
   }
 }
 
-/** True if an event's handler only waits for answers, and another execution would repeat nothing. */
-function canLeave({ scope, slot, ownership }: AskingRun): boolean {
-  if (scope?.event === undefined || scope.canceled || scope.hasOutcome) return false;
-  if (scope.hasUnrecordedWork || scope.hasUnsafeWork || scope.isSending) return false;
+/** True if an event's handler may leave its host, and only an answer can end its wait. */
+function canPark({ scope, slot }: AskingRun): boolean {
+  if (scope?.event === undefined || scope.mobility !== "asking") return false;
   const waits = personWaits(scope);
-  if (waits.length === 0 || waits.length > MAX_QUESTIONS || waits.length < slot.waits) return false;
-  if (ownership.effectsUnderway > waits.filter((wait) => wait.isWholeEffect).length) return false;
+  if (waits.length > MAX_QUESTIONS || slot.waits.tasks > 0) return false;
   return waits.every((wait) => wait.isKept && !wait.hasOwnSignal);
 }

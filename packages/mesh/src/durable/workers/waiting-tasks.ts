@@ -1,7 +1,9 @@
-import type { MeshError } from "@plexus/core";
+import type { MeshError, Policies } from "@plexus/core";
 import type { Puller } from "../../transport/pulling/puller.ts";
+import type { TaskOwnership } from "../ownership/task-ownership.ts";
 import type { Lanes } from "./lanes.ts";
 import { Lending, type Lender } from "./lending.ts";
+import type { TaskScope } from "./scope.ts";
 import type { Slot, Slots } from "./slot.ts";
 import { SurplusAskers, type AskingWorker } from "./surplus-askers.ts";
 
@@ -12,26 +14,41 @@ import { SurplusAskers, type AskingWorker } from "./surplus-askers.ts";
 export const waitingLimit = { handlers: 1_000 };
 const ROOM_AGAIN = 0.9;
 const LOOK_MS = 500;
+const QUIET_LOOKS = 2;
 
-/** The parts of a task's execution that {@link handBackParents} uses. */
-interface Parent {
-  readonly onlyWaits: boolean;
-  readonly ownership: { handBack(reason: MeshError, why: "stopped"): void };
+/** The parts of a task's execution that {@link handBackWaiting} uses. */
+interface DrainedRun {
+  readonly scope: Pick<TaskScope, "mobility" | "leave"> | undefined;
+  readonly ownership: Pick<TaskOwnership, "released" | "handBack">;
 }
 
 /**
- * Returns a draining worker's tasks to the queue once all of them only wait for other tasks, which
- * may need a host that takes work. Two looks in a row let the result of the last child arrive.
+ * Returns a draining worker's waiting tasks to the queue, if they may leave. Parents go once no
+ * handler works, because a child that runs here may end soon. A second of quiet lets its result
+ * arrive.
  * @returns a function that stops looking
  */
-export function handBackParents(runs: { values(): Iterable<Parent> }, reason: MeshError) {
-  let haveWaited = false;
-  const timer = setInterval(() => {
-    const all = [...runs.values()];
-    const wait = all.every(({ onlyWaits }) => onlyWaits);
-    if (wait && haveWaited) for (const { ownership } of all) ownership.handBack(reason, "stopped");
-    haveWaited = wait;
-  }, LOOK_MS);
+export function handBackWaiting(
+  runs: { values(): Iterable<DrainedRun> },
+  reason: MeshError,
+  { freesWaitingHandlers }: Policies,
+): () => void {
+  let quietLooks = 0;
+  const look = (): void => {
+    const held = [...runs.values()].filter(({ ownership }) => !ownership.released);
+    const groups = Object.groupBy(held, ({ scope }) => {
+      const mobility = scope?.mobility ?? "working";
+      return mobility === "asking" && !freesWaitingHandlers ? "working" : mobility;
+    });
+    quietLooks = groups.working ? 0 : quietLooks + 1;
+    const parents = quietLooks > QUIET_LOOKS ? groups["awaiting tasks"] : undefined;
+    for (const { scope, ownership } of [groups.asking, parents].flatMap((some) => some ?? [])) {
+      scope?.leave(reason);
+      ownership.handBack(reason, "stopped");
+    }
+  };
+  look();
+  const timer = setInterval(look, LOOK_MS);
   return () => clearInterval(timer);
 }
 

@@ -34,7 +34,7 @@ import { RequestedCancels } from "./requested-cancels.ts";
 import { SchemaMatcher } from "./schema-matcher.ts";
 import { StartAnnouncer } from "./start-announcer.ts";
 import { DeadlockDetector } from "./deadlock-detector.ts";
-import { WaitingTasks, handBackParents } from "./waiting-tasks.ts";
+import { WaitingTasks, handBackWaiting } from "./waiting-tasks.ts";
 import type { Activity, Work } from "../../base/metrics/activity.ts";
 import type { InstanceInfo } from "../../runtime/directory.ts";
 import type { HeldTasks } from "../../runtime/runtime.ts";
@@ -306,7 +306,7 @@ export class TaskWorker implements RunOwner {
     const reason = canceledError("The instance is shutting down.");
     for (const { ownership, permit, room } of this.runs.values())
       if (permit?.pending ?? room?.pending) ownership.handBack(reason, "stopped");
-    const stopWatching = handBackParents(this.runs, reason);
+    const stopWatching = handBackWaiting(this.runs, reason, this.services.runtime.policies);
     await this.#settled(workMs);
     if (effectsMs > workMs && reached()) {
       for (const run of this.runs.values()) run.ownership.handOn(reason, run.receiving);

@@ -11,8 +11,14 @@ import type { Logger } from "../../base/log.ts";
 import type { EmitOptions } from "../../base/context.ts";
 import type { EmittedEvent, EmittedEvents } from "../../runtime/sends/emitted-event.ts";
 
-/** Holds the idempotency key of the effect whose function is running. */
-const effects = new AsyncLocalStorage<{ readonly scope: Scope; readonly key: string }>();
+/** An effect whose function is running, with its idempotency key. */
+interface RunningEffect {
+  readonly scope: Scope;
+  readonly key: string;
+  readonly outer: RunningEffect | undefined;
+}
+
+const effects = new AsyncLocalStorage<RunningEffect>();
 
 /** The scope of a durable capability's handler, in a task or in a direct call. It collects what the handler emits. */
 export class EmittingScope extends Scope implements TaskContext {
@@ -58,9 +64,15 @@ export class EmittingScope extends Scope implements TaskContext {
     return running?.scope === this ? running.key : undefined;
   }
 
+  override get effectKeys(): string[] {
+    const keys = [];
+    for (let one = effects.getStore(); one?.scope === this; one = one.outer) keys.push(one.key);
+    return keys;
+  }
+
   /** Wraps an effect's function, so that what it sends or emits is known to be inside the effect. */
   asEffect<T>(run: (key: string) => T | Promise<T>): (key: string) => T | Promise<T> {
-    return (key) => effects.run({ scope: this, key }, run, key);
+    return (key) => effects.run({ scope: this, key, outer: effects.getStore() }, run, key);
   }
 
   override effect<T>(

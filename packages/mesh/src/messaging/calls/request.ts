@@ -44,6 +44,8 @@ export class CallRequest {
   readonly #tools = enclosingWaiter();
   readonly #route: Route;
   readonly #startedMs: number;
+  /** The key of the effect that makes the call. */
+  readonly #effect: string | undefined;
   readonly #payload: Uint8Array;
   readonly #parent: string | undefined;
   #firstId: string | undefined;
@@ -64,6 +66,7 @@ export class CallRequest {
     this.budget = options.budget;
     const scope = currentScope();
     this.scope = scope;
+    this.#effect = scope?.effectKey;
     scope?.ledger?.sent("call", `${route.agent}.${route.name}`);
     if (route.capability.idempotent !== true) scope?.noteUnsafeSend?.();
     const { spans } = route.runtime;
@@ -98,7 +101,7 @@ export class CallRequest {
   /** Extends the default deadlines of this call and of everything that waits for it, because its handler is making progress. */
   renew(now: number): void {
     this.deadlineMs = renewedMs(this.deadlineMs, this.limitMs, now);
-    this.scope?.renew();
+    this.scope?.renew(this.#effect);
     this.#tools?.renew();
   }
 

@@ -28,6 +28,8 @@ export interface PersonWait {
   readonly hasOwnSignal: boolean;
   /** True in the effect of a tool's approval, which does nothing but wait. */
   readonly isWholeEffect: boolean;
+  /** The keys of the effects that this wait blocks. */
+  readonly effects: readonly string[];
   /** True once the inbox keeps the answer for the work. It cannot for the question of a run. */
   isKept: boolean;
 }
@@ -50,7 +52,7 @@ export function runningWork(): RunningWork | undefined {
 
 /**
  * Awaits a person's answer. Meanwhile the timeouts around the running code are paused, and the
- * death of this process does not count against the work. A listener also gives up its slot.
+ * death of this process does not count against the work. A task also gives up its slot.
  */
 export async function awaitPerson<T>(wait: PersonWait, answer: () => Promise<T>): Promise<T> {
   const scope = runningWork()?.scope;
@@ -63,7 +65,7 @@ export async function awaitPerson<T>(wait: PersonWait, answer: () => Promise<T>)
   paused.use((scope?.work?.permit ?? currentPermit())?.excuseDeaths());
   const open = scope && getOrInsert(openWaits, scope, () => new Set<PersonWait>()).add(wait);
   const answered = answer().finally(() => open?.delete(wait));
-  return await idleUntil(scope?.once ? scope.waitingForPerson(answered) : answered);
+  return await idleUntil(scope?.waitingForPerson(answered) ?? answered);
 }
 
 /** The waits of a handler that have no answer yet. */

@@ -97,6 +97,8 @@ export class Scope implements Omit<TaskContext, "emit"> {
   declare hasOutcome?: true;
   /** Set in a task. Notes a plain event or a call that is not idempotent, which may be repeated. */
   noteUnsafeSend?(): void;
+  /** Set in a task. Counts a call or a command as under way, until the returned function is called. */
+  beginSend?(): () => void;
   /** Set in a task. */
   declare ledger?: TaskLedger;
   /** Set in the task of a group: the traceparents of its events whose traces are recorded. */
@@ -127,8 +129,11 @@ export class Scope implements Omit<TaskContext, "emit"> {
     return nowMs() - this.#renewedMs < 5 * renewalMs();
   }
 
-  /** Extends the deadline, because the handler is waiting for something that is still making progress. */
-  renew(): void {
+  /**
+   * Extends the deadline, because the handler is waiting for something that is still making progress.
+   * @param _effect the key of the effect that waits, if this is called from outside of it
+   */
+  renew(_effect?: string): void {
     this.waitedForModel = true;
     if (this.ended || this.#canceled) return;
     const now = (this.#renewedMs = nowMs());
@@ -180,7 +185,7 @@ export class Scope implements Omit<TaskContext, "emit"> {
     return this.attemptNumber;
   }
 
-  /** Notes a model call, or a task without a key, which another execution would repeat. */
+  /** Notes a model call, or a task or question without a key, which another execution would repeat. */
   noteUnrecorded(): void {
     // Only a task is handed to another host before its drain has timed out.
   }
@@ -218,6 +223,11 @@ export class Scope implements Omit<TaskContext, "emit"> {
   /** The idempotency key of the running effect, in the handler of a durable capability. */
   get effectKey(): string | undefined {
     return undefined;
+  }
+
+  /** The keys of the running effect and of the effects around it. */
+  get effectKeys(): string[] {
+    return [];
   }
 
   /** Begins the idempotency keys of effects that are not recorded. */
