@@ -13,8 +13,8 @@ export async function rejectAtCaller(reason: unknown): Promise<never> {
   await Promise.resolve().then(() => undefined); // wait until the caller's promise has adopted this one
   const error = new MeshError(code, message, { cause, retryable, details }); // a copy, as several calls may share one error
   Error.captureStackTrace(error, rejectAtCaller);
-  const capability = unsafeCalls.get(reason);
-  if (capability) unsafeCalls.set(error, capability);
+  const call = unsafeCalls.get(reason);
+  if (call) unsafeCalls.set(error, call);
   const task = failedTasks.get(reason);
   if (task) failedTasks.set(error, task);
   throw ofOperation(error);

@@ -183,8 +183,16 @@ export function isOfOperation(error: unknown): error is MeshError {
   return isMeshError(error) && operationErrors.has(error);
 }
 
-/** The errors of calls that may have run and are not idempotent, with the capability's name. */
-export const unsafeCalls = new WeakMap<MeshError, string>();
+/** A call that may have run, and whose capability is not idempotent. */
+export interface UnsafeCall {
+  /** For example `billing.debit`. */
+  readonly capability: string;
+  /** The policy `givesUpUnsafeCalls` of the process that has made the call. */
+  readonly givesUp: boolean;
+}
+
+/** The errors with which such calls have ended. */
+export const unsafeCalls = new WeakMap<MeshError, UnsafeCall>();
 
 /** Creates the `CANCELED` error of an operation. See {@link ofOperation}. */
 export function canceledError(message: string, options?: MeshErrorOptions): MeshError {

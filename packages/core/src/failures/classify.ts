@@ -3,6 +3,7 @@ import { evidenceOf, outageOf, type Outage } from "../outages/outage.ts";
 import { decisiveError, detailsOf, pushbackOf, statedWaitOf } from "../resilience/pushback.ts";
 import type { Failure, PassingFailure, WaitReason } from "./failure.ts";
 import { shortageOf } from "./shortage.ts";
+import { unsafeCallOf } from "./unsafe-call.ts";
 
 /** An error, with what only the failed work knows about it. */
 export interface ThrownError {
@@ -63,7 +64,8 @@ export function classify(thrown: ThrownError, now = Date.now()): Failure {
   const isAsking = answerable && error.code === "INPUT_REQUIRED";
   const reason = isAsking ? "answer" : waitReasonOf(error);
   const kind = reason && kindOf(reason, step?.ms);
-  const facts = { isRetryable, step, isHostLost: Boolean(detailsOf(cause)["hostLost"]) };
+  const isHostLost = Boolean(detailsOf(cause)["hostLost"]);
+  const facts = { isRetryable, step, isHostLost, unsafeCall: unsafeCallOf(error) };
   const found = evidenceOf(error);
   const evidence = found === "received" ? "unclear" : found;
   if (reason && kind) {

@@ -1,6 +1,6 @@
 import { MAX_DEATHS } from "../resilience/deaths.ts";
 import { MAX_PUSHBACK_MS } from "../resilience/pushback.ts";
-import type { Failure, PassingFailure } from "./failure.ts";
+import type { Failure, PassingFailure, WaitReason } from "./failure.ts";
 import { countStrays, countWait, type History, type Refusals } from "./history.ts";
 import type { Patience } from "./patience.ts";
 
@@ -34,7 +34,8 @@ export const ACTIONS: Record<Failure["kind"], Record<Patience["kind"], Action>> 
   bug:            { patient: "retry",            awaited: "retry",            counted: "retry",   urgent: "retry",   "no-wait": "retry" },
   // A 500, a 504, a timeout or a reset connection: the service's fault, or the request's.
   unclear:        { patient: "retry",            awaited: "retry",            counted: "retry",   urgent: "retry",   "no-wait": "retry" },
-  // The same, after this work has met an `outage`, and no `bug` since. The tenth in a row is `unclear`.
+  // The same, after this work has met an `outage`, and no `bug` since. The tenth in a row is `unclear`,
+  // and so is the failure of a call that may have run and is not idempotent.
   stray:          { patient: "retry, then wait", awaited: "retry",            counted: "retry",   urgent: "retry",   "no-wait": "retry" },
   // A service states that it takes no requests, as by 429, 502, 503 or a refused connection. Behind
   // `breaker()`, any error but a 400, 413 or 422 counts too, if the call before it has failed as well.
@@ -55,6 +56,19 @@ export const ACTIONS: Record<Failure["kind"], Record<Patience["kind"], Action>> 
   budget:         { patient: "wait",             awaited: "wait",             counted: "wait",    urgent: "wait",    "no-wait": "wait" },
   // The work has asked a person, and has left its host until the answer comes.
   question:       { patient: "wait",             awaited: "wait",             counted: "wait",    urgent: "wait",    "no-wait": "wait" },
+};
+
+/** True if a failure with this reason is an outage. The others come from limits and from people. */
+const IS_OUTAGE: Record<WaitReason, boolean> = {
+  provider: true,
+  broker: true,
+  host: true,
+  store: true,
+  "rate-limit": false,
+  capacity: false,
+  budget: false,
+  halt: false,
+  answer: false,
 };
 
 /** The work that has failed, at the time `now`. */
@@ -81,6 +95,7 @@ const GIVE_UP = { kind: "give up" } as const;
 
 /** Decides whether work that has failed is retried, waits or is given up. */
 export function decide(met: Failure, work: FailedWork): Verdict {
+  if (forbidsRepeat(met)) return GIVE_UP;
   const inRow = countStrays(met, work);
   const strays = inRow === MAX_STRAYS ? undefined : inRow; // undefined outside of an outage
   if (met.kind === "tool-wait" && strays === undefined) return GIVE_UP;
@@ -96,8 +111,15 @@ export function decide(met: Failure, work: FailedWork): Verdict {
   return wait(passing, work, strays);
 }
 
+/** True if a callee has begun and then met an outage, and the caller's defaults give such work up. */
+export function forbidsRepeat(failure: Failure): boolean {
+  if (!("reason" in failure) || !failure.unsafeCall?.givesUp) return false;
+  return failure.outage !== undefined || IS_OUTAGE[failure.reason];
+}
+
 function withinOutage(failure: Failure): Failure {
   if (failure.kind !== "unclear" && failure.kind !== "lone-failure") return failure;
+  if (failure.unsafeCall) return failure;
   return failure.evidence === "unclear" ? { ...failure, kind: "stray" } : failure;
 }
 

@@ -1,3 +1,4 @@
+import type { UnsafeCall } from "../base/errors.ts";
 import type { Outage } from "../outages/outage.ts";
 import type { StatedWait } from "../resilience/pushback.ts";
 
@@ -55,6 +56,8 @@ export interface PassingFailure extends AnyFailure {
   readonly renewsAt?: number | undefined;
   /** True if a host has vanished while it executed a command of the work. */
   readonly isHostLost?: boolean;
+  /** The call that has failed, if another execution would repeat it and that is not safe. */
+  readonly unsafeCall?: UnsafeCall | undefined;
 }
 
 /** An error, classified by what has happened. The table in `decide.ts` describes each kind. */

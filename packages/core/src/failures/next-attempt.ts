@@ -1,5 +1,6 @@
+import type { MeshError } from "../base/errors.ts";
 import { classify, type ThrownError } from "./classify.ts";
-import { decide } from "./decide.ts";
+import { decide, forbidsRepeat } from "./decide.ts";
 import type { WaitReason } from "./failure.ts";
 import type { History, Refusals } from "./history.ts";
 import type { Patience } from "./patience.ts";
@@ -45,6 +46,11 @@ export function nextAttempt(
   const next = { delayMs, ...(verdict.strays !== undefined && { strays: verdict.strays }) };
   if (verdict.kind === "retry") return { ...next, attempt: attempt + 1 };
   return { ...next, attempt, refusals: verdict.refusals, waitsFor: verdict.failure.reason };
+}
+
+/** True if the error ends any work that meets it, because running that again would repeat a call. */
+export function endsAllWork(error: MeshError): boolean {
+  return forbidsRepeat(classify({ error, accident: true }));
 }
 
 /** Returns the fields that work stores with a failure, so that the next verdict can read them. */

@@ -2,6 +2,7 @@ import { MeshError, toMeshError } from "../base/errors.ts";
 import { isUnclear, outageOf } from "../outages/outage.ts";
 import { decisiveError, detailsOf, pushbackOf, type StatedWait } from "../resilience/pushback.ts";
 import { outageReason, waitReasonOf } from "./classify.ts";
+import { unsafeCallOf } from "./unsafe-call.ts";
 
 /**
  * Wraps the error of a step that has its own `wait`, such as a tool. The result postpones the work
@@ -18,7 +19,8 @@ export function postponement(
   const error = toMeshError(thrown);
   const outage = outageOf(error);
   const reason = waitReasonOf(error) ?? (outage && outageReason(outage));
-  if (reason === undefined && !(isWaiting && isUnclear(error))) return undefined;
+  const isStray = isWaiting && isUnclear(error) && unsafeCallOf(error) === undefined;
+  if (reason === undefined && !isStray) return undefined;
   const decisive = decisiveError(error);
   const wait: StatedWait = reason
     ? { ms: waitMs, subject, reason }

@@ -41,7 +41,7 @@ function repeatedCall(error: MeshError, patience: Patience): string | undefined 
   const failed = unsafeCause(error);
   if (failed === undefined) return undefined;
   const describe = (cause: string, cure: string) =>
-    `calls ${unsafeCalls.get(failed)} again, which is not idempotent and may already have acted, because ${cause}. ${cure}, or make the capability safe to repeat and declare it idempotent.`;
+    `calls ${unsafeCalls.get(failed)?.capability} again, which is not idempotent and may already have acted, because ${cause}. ${cure}, or make the capability safe to repeat and declare it idempotent.`;
   if (isInterruption(failed))
     return describe("a signal has aborted the call", "Use the call's option timeout instead");
   if (waitReasonOf(failed) === "broker" && failed.code === "TIMEOUT")

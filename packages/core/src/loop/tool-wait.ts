@@ -5,6 +5,7 @@ import { runningHandler } from "../base/ambient/running-handler.ts";
 import { jsonDigest } from "../json/canonical-json.ts";
 import { waitingCalls } from "../failures/current-wait.ts";
 import { postponement } from "../failures/postponement.ts";
+import { inheritUnsafeCall } from "../failures/unsafe-call.ts";
 import { detailsOf, pushbackOf, statedWaitOf } from "../resilience/pushback.ts";
 import { errorText } from "./tool-errors.ts";
 
@@ -91,5 +92,6 @@ function together(errors: readonly MeshError[]): MeshError {
   );
   const wait = { ...own, subject, ...(waits.every((one) => one.isStray) && { isStray: true }) };
   const details = { ...detailsOf(longest), retryAfterMs, wait };
-  return new MeshError(code, message, { retryable: true, cause, details });
+  const all = new MeshError(code, message, { retryable: true, cause, details });
+  return inheritUnsafeCall(all, ...errors);
 }

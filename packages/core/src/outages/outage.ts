@@ -94,7 +94,7 @@ function isOwn4xx(error: Fields): boolean {
 }
 
 /** Yields an error and its causes, the nearest first. */
-function* chainOf(error: unknown): Generator<Fields> {
+export function* chainOf(error: unknown): Generator<Fields> {
   const errors = [error].filter(isObject);
   for (let i = 0; i < Math.min(errors.length, MAX_ERRORS); i++) {
     const one = errors[i]!;

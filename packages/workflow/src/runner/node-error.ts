@@ -1,4 +1,11 @@
-import { MeshError, fromWireError, isMeshError, toMeshError, type WireError } from "@plexus/core";
+import {
+  MeshError,
+  fromWireError,
+  inheritUnsafeCall,
+  isMeshError,
+  toMeshError,
+  type WireError,
+} from "@plexus/core";
 
 /** Maps each recorded error to the original error object, for callers in this process. */
 const thrown = new WeakMap<WireError, MeshError>();
@@ -8,7 +15,7 @@ export function nodeError(node: string, error: unknown): MeshError {
   const { code, message, retryable, details } = toMeshError(error);
   const cause = isMeshError(error) ? (error.cause ?? error) : error;
   const text = message.startsWith(`Node ${node}`) ? message : `Node ${node}: ${message}`;
-  return new MeshError(code, text, { cause, retryable, details });
+  return inheritUnsafeCall(new MeshError(code, text, { cause, retryable, details }), error);
 }
 
 /** Converts an error to its recorded form, and remembers the original for {@link originalError}. */

@@ -1,6 +1,8 @@
 import {
   MeshError,
   asOwnFailure,
+  endsAllWork,
+  inheritUnsafeCall,
   isPostponement,
   isUnclear,
   mayRetry,
@@ -57,10 +59,11 @@ export function callerOfTask({ run, patient, noWait }: RunState): Caller {
   return patient === run ? "patient-work" : "submitter";
 }
 
-/** The error of a node that has failed for good. The work around it must not wait for its tool again. */
+/** The error of a node that has failed for good. The work around it must not wait for its tool or its call again. */
 export function finalError(error: MeshError): MeshError {
   const { code, message, cause } = error;
-  return isPostponement(error) ? new MeshError(code, message, { cause, retryable: false }) : error;
+  if (!isPostponement(error) && !endsAllWork(error)) return error;
+  return inheritUnsafeCall(new MeshError(code, message, { cause, retryable: false }), error);
 }
 
 function mayRepeat({ policy, caller }: FailedNode, thrown: unknown, error: MeshError): boolean {

@@ -1,12 +1,15 @@
 import {
   fromWireError,
+  endsAllWork,
   isAwaitedResult,
+  unsafeCallOf,
   isUnclear,
   mayRetry,
   outageOf,
   pushbackOf,
   runningHandler,
 } from "@plexus/core";
+import { originalError } from "./node-error.ts";
 import type { Plan } from "../model/plan.ts";
 import type { RunState } from "../model/run.ts";
 import { canRetry } from "../model/task.ts";
@@ -43,7 +46,9 @@ export function repeatOf(keepsThread: boolean, id: string | undefined): Repeat |
 export function wasRefused(plan: Plan, run: RunState, inOutage = false): boolean {
   if (!run.error || !canRetry(run) || hasOwnLimit(plan, run)) return false;
   const error = fromWireError(run.error);
-  if (inOutage && isUnclear(error)) return true;
+  const thrown = originalError(run.error) ?? error;
+  if (endsAllWork(thrown)) return false;
+  if (inOutage && isUnclear(error) && unsafeCallOf(thrown) === undefined) return true;
   return (outageOf(error) ?? pushbackOf(error)) !== undefined;
 }
 

@@ -1,11 +1,4 @@
-import {
-  KINDS,
-  MeshError,
-  fromWireError,
-  mayTryElsewhere,
-  unsafeCalls,
-  onAbort,
-} from "@plexus/core";
+import { KINDS, MeshError, fromWireError, mayTryElsewhere, onAbort } from "@plexus/core";
 import type { AttemptOutcome, Envelope, Heritage, Kind } from "@plexus/core";
 import { nowMs, nowUs } from "../../base/clock.ts";
 import { sendControl } from "../../runtime/control/control-message.ts";
@@ -16,6 +9,7 @@ import { isRenewal } from "../../runtime/chains/renewal.ts";
 import { LOST_REASONS, canceledCall, lostError, noBrokerError } from "./errors.ts";
 import { noInstance, unanswered, watchBroker, whyUnsent } from "./errors.ts";
 import { whenInstanceReturns } from "./instance-return.ts";
+import { mayHaveActed } from "./refusal.ts";
 import { CallRequest } from "./request.ts";
 import { badAnswer, checkOutput, mayDoBetter, type CallOptions, type Route } from "./route.ts";
 
@@ -112,8 +106,9 @@ export abstract class Exchange implements Pending {
     );
     try {
       if (failed) {
-        this.#refusedBy(peer, fromWireError(envelope.value));
-        return;
+        const error = fromWireError(envelope.value);
+        if (!mayHaveActed(envelope, error)) this.request.deliveries--;
+        return this.#refusedBy(peer, error);
       }
       const slow = this.#complete(envelope, now);
       if (slow || peer.suspicions) this.#note(peer, slow ? "slow" : "ok");
@@ -160,6 +155,7 @@ export abstract class Exchange implements Pending {
   notDelivered(): void {
     const { peer } = this;
     const { connected } = this.route.runtime.link;
+    if (peer) this.request.deliveries--;
     this.#leave(connected);
     if (connected && peer) {
       // The broker found no subscriber. If the instance is alive after all, its next answer or renewal restores it.
@@ -180,6 +176,7 @@ export abstract class Exchange implements Pending {
   }
 
   refused(error: MeshError): void {
+    if (this.peer) this.request.deliveries--;
     this.#leave();
     this.#finish(error);
   }
@@ -390,8 +387,6 @@ export abstract class Exchange implements Pending {
 
   #finish(error: MeshError): void {
     if (this.settled) return;
-    const { agent, name, capability } = this.route;
-    if (this.#sentMs > 0 && !capability.idempotent) unsafeCalls.set(error, `${agent}.${name}`);
     this.request.failed(error);
     this.#settle();
     this.fail(error);

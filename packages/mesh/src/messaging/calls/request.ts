@@ -6,6 +6,7 @@ import {
   lasting,
   toMs,
   ulidToTraceparent,
+  unsafeCalls,
   type EnvelopeFields,
   type Heritage,
   type MeshError,
@@ -21,6 +22,10 @@ import { OutgoingTransfer } from "../../runtime/parts/outgoing-transfer.ts";
 import { leewayField, renewedMs } from "../../runtime/chains/renewal.ts";
 import { newId } from "../../runtime/runtime.ts";
 import { isBounded, type CallOptions, type Route } from "./route.ts";
+
+function isHarmless({ capability }: Route): boolean {
+  return capability.idempotent === true || capability.readOnly === true;
+}
 
 /** The state that all attempts of one call share: its input, limits, span and metrics. */
 export class CallRequest {
@@ -41,6 +46,8 @@ export class CallRequest {
   offer: OutgoingTransfer | undefined;
   /** True if the input or answer is sent in parts. The call's duration then says nothing about the instance. */
   large = false;
+  /** The attempts that were sent, without those that certainly did not run. */
+  deliveries = 0;
   readonly #tools = enclosingWaiter();
   readonly #route: Route;
   readonly #startedMs: number;
@@ -161,11 +168,14 @@ export class CallRequest {
       origin: this.scope?.agent,
     };
     try {
-      return runtime.outbox.add(subject, fields, runtime.inbox.nextReply);
+      const frame = runtime.outbox.add(subject, fields, runtime.inbox.nextReply);
+      this.deliveries++;
+      return frame;
     } catch (refusal) {
       assertTransferable(refusal, fields, peer.info.takesParts === true);
     }
     this.large = true;
+    this.deliveries++;
     this.offer = new OutgoingTransfer(runtime, subject, fields);
     return this.offer.announce(fields, runtime.inbox.nextReply);
   }
@@ -180,7 +190,14 @@ export class CallRequest {
 
   /** Counts the call as failed, and ends its span. */
   failed(error: MeshError): void {
-    const { metrics } = this.#route;
+    const { metrics, agent, name, runtime } = this.#route;
+    if (this.deliveries > 0 && !isHarmless(this.#route)) {
+      const call = { capability: `${agent}.${name}`, givesUp: runtime.policies.givesUpUnsafeCalls };
+      unsafeCalls.set(error, call);
+      // The timeout of an attempt ends the call too, and the attempt then fails with its own error.
+      const expired = this.bound?.canceled;
+      if (expired?.code === "TIMEOUT") unsafeCalls.set(expired, call);
+    }
     metrics.failed(error.code).value++;
     this.#span?.fail(error);
     metrics.duration.observe((nowMs() - this.#startedMs) / 1_000);

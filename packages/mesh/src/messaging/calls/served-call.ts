@@ -26,6 +26,7 @@ import type { CallOwner } from "./call-owner.ts";
 import { chunkSink } from "./chunk-sink.ts";
 import { EmittingScope } from "./emitting-scope.ts";
 import { publishAfterCall } from "./handler-success.ts";
+import { seqOfFailure } from "./refusal.ts";
 import { STREAM_HEARTBEAT_MS, StreamWriter } from "./stream-writer.ts";
 
 /** A handler with its types erased: schemas check what goes in and comes out. */
@@ -366,7 +367,8 @@ export class ServedCall implements WaitingCall {
         "handler failed",
       );
     }
-    host.respond(this, KINDS.error, error.toJSON());
+    const seq = this.#scope && seqOfFailure(error, this.#scope.canceled !== undefined);
+    host.respond(this, KINDS.error, error.toJSON(), seq);
     return true;
   }
 

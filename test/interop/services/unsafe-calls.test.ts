@@ -1,0 +1,136 @@
+import { MeshError, agent, entity, topic } from "@plexus/core";
+import { tool } from "@plexus/llm";
+import type { Mesh } from "@plexus/mesh";
+import { END, START, StateGraph, graphTask, hostGraph, remoteGraph } from "@plexus/workflow";
+import { describe, expect, test } from "vitest";
+import { z } from "zod";
+import { metric, useMeshes } from "../../support/mesh.ts";
+import { deployment, useModels } from "../../support/models.ts";
+
+const meshes = useMeshes();
+const models = useModels();
+const job = { input: z.string(), output: z.void() };
+const Orders = topic("orders", { schema: z.string(), durable: true });
+const Bank = agent("bank", { capabilities: { debit: job } });
+const retry = { first: "5ms", max: "10ms" } as const;
+const listens = { on: { topic: Orders, from: "all" }, durable: { retry } } as const;
+const Shop = agent("shop", { capabilities: { pay: listens } });
+const status = (code: number) => Object.assign(new Error(`HTTP ${code}`), { status: code });
+
+type Pay = () => Promise<void>;
+
+function graphOf(pay: Pay) {
+  return new StateGraph({ note: z.string().optional() }, { name: "checkout" })
+    .addNode("pay", async () => (await pay(), {}))
+    .addEdge(START, "pay")
+    .addEdge("pay", END)
+    .compile();
+}
+
+/** Starts one piece of work of each kind, which calls `pay`. */
+const KINDS: Record<string, (mesh: Mesh, pay: Pay) => Promise<unknown>> = {
+  "an event": (mesh, pay) => mesh.host(Shop, { pay }),
+  async "a task"(mesh, pay) {
+    const durable = { retry: { ...retry, wait: "1h" } } as const;
+    const Till = agent("till", { capabilities: { pay: { ...job, durable } } });
+    await mesh.host(Till, { pay });
+    await mesh.submit(Till, "pay", "a");
+  },
+  "a subscription": (mesh, pay) => mesh.subscribe(Orders, pay, { name: "s", from: "all", retry }),
+  async "a stored command"(mesh, pay) {
+    const empty = { partitions: 1, state: z.null(), initial: null, events: {}, fold: {} };
+    const Cart = entity("cart", { ...empty, commands: { pay: { ...job, retry } } });
+    await mesh.host(Cart, { pay });
+    await mesh.get(Cart, "a").pay.send("a");
+  },
+  async "a node of a task"(mesh, pay) {
+    const graph = graphOf(pay);
+    await hostGraph(mesh, graph);
+    const run = graphTask(mesh, graph);
+    await mesh.host(Shop, { pay: (_, context) => run({}, context).then(noop) });
+  },
+  async "a graph that a listener invokes"(mesh, pay) {
+    await hostGraph(mesh, graphOf(pay));
+    const graph = remoteGraph(mesh, graphOf(pay));
+    await mesh.host(Shop, { pay: (_, { id }) => graph.invoke({}, { thread: id, id }).then(noop) });
+  },
+  async "a tool with wait"(mesh, pay) {
+    const server = await models.server();
+    const llm = await models.open({ groups: { desk: { deployments: [deployment(server)] } } });
+    server.always(({ messages }) =>
+      messages.some(({ role }) => role === "tool")
+        ? { kind: "reply", text: "Sorry." }
+        : { kind: "reply", toolCalls: [{ name: "pay", input: {} }] },
+    );
+    const tools = [tool("pay", { description: "", input: z.object({}), wait: "1h", run: pay })];
+    await mesh.host(Shop, {
+      async pay(prompt, effects) {
+        await llm.run("desk", { prompt, tools }, { effects, key: ["ask"] });
+        throw new MeshError("INVALID_INPUT", "The model has read the failure.");
+      },
+    });
+  },
+};
+
+function noop(): void {}
+
+/** Runs work whose bank fails with these errors, and then succeeds. */
+async function run(kind: string, defaults: "0.8" | "0.9", failures: Error[], wraps = false) {
+  const mesh = await meshes.join({ defaults });
+  const bank = { calls: 0, hasSucceeded: false };
+  await mesh.host(Bank, {
+    debit() {
+      const failure = failures[bank.calls++];
+      if (failure) throw failure;
+      bank.hasSucceeded = true;
+    },
+  });
+  const wrap = (cause: unknown) => Promise.reject(wraps ? new Error("No.", { cause }) : cause);
+  await mesh.publish(Orders, "a");
+  await KINDS[kind]!(mesh, () => mesh.get(Bank).debit("a").catch(wrap));
+  const hasEnded = async () =>
+    bank.hasSucceeded || (await mesh.tasks.deadLetters.list()).length > 0;
+  await expect.poll(hasEnded, { timeout: 30_000 }).toBe(true);
+  return bank;
+}
+
+const many = (code: number, count: number) => Array.from({ length: count }, () => status(code));
+
+describe.each(Object.keys(KINDS))("in %s, a call that is not idempotent", (kind) => {
+  test("is not made again after a 500 that follows an outage", async () => {
+    // A subscription retries every error ten times, so its outage uses those deliveries up first.
+    const outage = many(503, kind === "a subscription" ? 10 : 1);
+    const bank = await run(kind, "0.8", [...outage, status(500)]);
+    expect(bank).toEqual({ calls: outage.length + 1, hasSucceeded: false });
+  });
+
+  test.each([false, true])("ends the work in an outage with 0.9 (wrapped: %s)", async (wraps) => {
+    expect(await run(kind, "0.9", [status(503)], wraps)).toEqual({ calls: 1, hasSucceeded: false });
+  });
+});
+
+test("a wrapped 500 uses attempts after an outage, and does not wait", async () => {
+  const bank = await run("an event", "0.8", [status(503), ...many(500, 5)], true);
+  expect(bank).toEqual({ calls: 5, hasSucceeded: false });
+});
+
+test.each([
+  ["has no room", new MeshError("OVERLOADED", "Full.", { details: { retryAfterMs: 0 } })],
+  ["states a limit", new MeshError("RATE_LIMITED", "Later.")],
+  ["imports a server that is down", new MeshError("AGENT_LOST", "Down.", { cause: status(503) })],
+])("with 0.9, work still waits for a callee that %s", async (_, refusal) => {
+  const bank = await run("an event", "0.9", Array<Error>(6).fill(refusal));
+  expect(bank).toEqual({ calls: 7, hasSucceeded: true });
+});
+
+test("with 0.9, work waits for an absent callee, but not for one whose own callee is absent", async () => {
+  const mesh = await meshes.join({ defaults: "0.9" });
+  const Mail = agent("mail", { capabilities: { send: job } });
+  await mesh.host(Shop, { pay: (id) => mesh.get(Bank).debit(id) });
+  await mesh.publish(Orders, "a");
+  await expect.poll(() => metric(mesh, "plexus_task_retries_total")).toBeGreaterThan(1);
+  let debits = 0;
+  await mesh.host(Bank, { debit: (id) => (debits++, mesh.get(Mail).send(id)) });
+  await expect.poll(() => mesh.tasks.deadLetters.list(), { timeout: 30_000 }).toHaveLength(1);
+  expect(debits).toBe(1);
+});
