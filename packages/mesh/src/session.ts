@@ -278,6 +278,10 @@ export class Session extends Features implements HostingContext {
     return this.#runtime.link.connected;
   }
 
+  get policies(): Runtime["policies"] {
+    return this.#runtime.policies;
+  }
+
   get closing(): boolean {
     return this.#closing !== undefined;
   }

@@ -4,7 +4,7 @@ import { MeshError, quote } from "./errors.ts";
 export interface Policies {
   /** A handler that only waits for a person holds no slot, and leaves a draining host at once. */
   readonly freesWaitingHandlers: boolean;
-  /** A question whose key is known, but whose content has changed, replaces the earlier one. */
+  /** All stored work asks a changed question again, and also for another schema or recipient. */
   readonly asksChangedQuestions: boolean;
   /** An `update` of a state keeps the stored fields that this process's schema does not know. */
   readonly keepsUnknownFields: boolean;

@@ -5,7 +5,9 @@ import {
   MeshError,
   canceledError,
   escapeKey,
+  fingerprint,
   fromJson,
+  getOrInsert,
   isTransient,
   quote,
   raceSignal,
@@ -22,19 +24,21 @@ import { currentScope, currentTenant } from "../../runtime/handler-context.ts";
 import { awaitPerson, runningWork, type PersonWait } from "../../runtime/attempts/person-waits.ts";
 import type { Session } from "../../session.ts";
 import { checkName, checkPeople, checkSize, invalid } from "./checks.ts";
-import { detach, removeDependent, removeReader, withDependent, withReader } from "./dependents.ts";
+import { detach, removeDependent, removeReader, withReader } from "./dependents.ts";
 import { currentTrail } from "./event-trail.ts";
 import type { Expiry } from "./expiry.ts";
 import type { Dependent, Note } from "./notes.ts";
 import type { AskOptions, Question, QuestionAnswer } from "./question.ts";
 import type { QuestionReader } from "./reader.ts";
-import { droppedPrint, wasAskedAs } from "./retention.ts";
 import { digest } from "./known-threads.ts";
+import { REPLACED, post, type Posting, type Request } from "./versions.ts";
 import { closedOf, expiryOf, tenantOf, viewOf, type Sources } from "./view.ts";
 
 /** The polling interval while waiting for an answer. A cluster can lose a change notification, and a rule may have been added. */
 const REREAD_MS = 5_000;
-const REOPENED = { closed: undefined, abandoned: undefined, claim: undefined, problem: undefined };
+const ASKED_AGAIN =
+  "a question has changed, and is asked again. If no deploy has changed it, compute what varies, " +
+  "such as the time, in an effect";
 const LEFT_OPEN =
   "work has ended before its questions.ask(). The question stays open, but nothing acts on the " +
   "answer after this process has ended. Await it, or use questions.post() and questions.wait()";
@@ -44,6 +48,8 @@ export class Asking {
   readonly #session: Session;
   readonly #reader: QuestionReader;
   readonly #expiry: Expiry;
+  /** For each execution, the fingerprint of the first question that it has asked under each key. */
+  readonly #asked = new WeakMap<object, Map<string, string>>();
 
   constructor(session: Session, reader: QuestionReader, expiry: Expiry) {
     this.#session = session;
@@ -91,30 +97,37 @@ export class Asking {
       readers: dependent && [dependent.work],
       expiry: expires === undefined ? undefined : { at: askedAt + toMs(expires), otherwise },
     };
-    const { notes } = this.#reader;
-    const put = (id: string): Promise<Note> =>
-      notes.update(id, (note) => {
-        const { asked } = note;
-        if (asked === undefined) return fresh;
-        if (areStrangers(note.tenant, tenant)) return undefined;
-        if (!wasAskedAs(asked.value, value))
-          throw new MeshError(
-            "CONFLICT",
-            `The key ${quote(key)} was used for another question. Ask that again, or use a new key.`,
-            { retryable: false },
-          );
-        if (note.abandoned) return { ...fresh, ...REOPENED };
-        const change = withDependent(note, dependent);
-        // The asker's schema may refuse the answer, and the question is then shown again.
-        const hasBody = droppedPrint(asked.value) === undefined;
-        return hasBody ? change : { ...change, asked: { ...asked, value } };
+    const changer = this.#changerOf(key, value);
+    const put = async (first: string): Promise<Note> => {
+      const posting = await this.#reader.notes.updateVersions(first, (versions): Posting => {
+        const foreign = versions.find((one) => areStrangers(one.tenant, tenant));
+        if (foreign) return { note: foreign, changed: [] };
+        return post(versions, { key, first, fresh, dependent, changer });
       });
+      if ("failure" in posting) throw posting.failure;
+      const { note, replaces } = posting;
+      if (replaces)
+        this.#session.log.warn({ question: note.id, earlier: replaces.id }, ASKED_AGAIN);
+      return note;
+    };
     // The first tenant to use a key gets the plain id, which earlier releases know. Each further tenant gets its own id.
     const [plain, own] = [digest(key), digest(key, tenant)];
     const isApart = options.key !== undefined && (await this.#needsOwnId(plain, own, tenant));
     let note = await put(isApart ? own : plain);
     if (areStrangers(note.tenant, tenant)) note = await put(own);
     return viewOf(await this.#reader.ofProgram(note));
+  }
+
+  /** Only a later execution may change a question. Within one, another question is a key's mistake. */
+  #changerOf(key: string, value: unknown): Request["changer"] {
+    const work = runningWork();
+    const { asksChangedQuestions } = this.#session.policies;
+    const isListener = work?.scope?.once !== undefined;
+    if (work === undefined || !(isListener || asksChangedQuestions)) return undefined;
+    const asked = getOrInsert(this.#asked, work.execution.workEnd, () => new Map<string, string>());
+    const print = fingerprint(value);
+    if (getOrInsert(asked, key, () => print) !== print) return undefined;
+    return { work: work.id, comparesTerms: asksChangedQuestions };
   }
 
   /** Lets a question outlive the work that has succeeded without its answer. Never rejects. */
@@ -144,8 +157,8 @@ export class Asking {
     if (tenant === DEFAULT_TENANT) return false;
     const { notes } = this.#reader;
     await notes.refresh();
-    if (notes.of(own)?.asked) return true;
-    const first = notes.of(plain);
+    if (notes.versionsOf(own).length > 0) return true;
+    const [first] = notes.versionsOf(plain);
     return (
       first !== undefined && areStrangers(tenantOf(await this.#reader.ofProgram(first)), tenant)
     );
@@ -240,6 +253,12 @@ export class Asking {
     const { id, schema: described } = viewOf(sources);
     const { state, answer, by, at } = closedOf(sources)!;
     const details = { question: id };
+    // A stalled execution of other code may have replaced it. The next execution asks again.
+    if (isReplacedByOwnTask(sources))
+      throw new MeshError("CONFLICT", `Another execution has changed question ${id}.`, {
+        retryable: true,
+        details: { ...details, retryAfterMs: 0 },
+      });
     if (state === "withdrawn") throw canceledError(`Question ${id} was withdrawn.`, { details });
     const expired = state === "expired";
     noteProgress(at);
@@ -263,6 +282,11 @@ export class Asking {
 
 function isClosed({ run, note }: Sources): boolean {
   return (run ?? note!).closed !== undefined;
+}
+
+function isReplacedByOwnTask({ note }: Sources): boolean {
+  const work = runningWork();
+  return work !== undefined && note?.abandoned === REPLACED && note.asked!.task === work.id;
 }
 
 function unlessOutage(error: unknown): undefined {

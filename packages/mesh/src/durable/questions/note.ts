@@ -2,6 +2,9 @@ import type { ThreadQuestion } from "@plexus/workflow/questions";
 import type { EventTrail } from "./event-trail.ts";
 import type { Question } from "./question.ts";
 
+/** The value of a question that `mesh.forget` has erased. */
+export const FORGOTTEN = "(forgotten)";
+
 /** Stored work that has asked a question with `ask`. The question closes with its last dependent. */
 export interface Dependent {
   /** The same in every execution of the work. For a task, it is the task's id. */
@@ -23,6 +26,8 @@ export interface Note {
   readonly at: number;
   /** The question itself. Present only for a program's question. */
   readonly asked?: Pick<Question, "from" | "value" | "schema" | "askedAt" | "task" | "trace">;
+  /** For a changed question: the id of the first version under its key. */
+  readonly first?: string | undefined;
   /** The listener's event that has led to a program's question. */
   readonly cascade?: EventTrail | undefined;
   /** The escaped id of the person whom a program's question is about. */

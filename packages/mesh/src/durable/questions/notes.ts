@@ -95,24 +95,36 @@ export class Notes {
     );
   }
 
+  /** The versions of the question whose key has the id `first`. The first may have been dropped. */
+  versionsOf(first: string): Note[] {
+    return versionsIn((this.#places.get(placeOf(first))?.items ?? []) as Note[], first);
+  }
+
   /** Updates a question's record by compare-and-set. `change` runs again after a conflict, and may return undefined to change nothing. */
   async update(id: string, change: (note: Note) => Partial<Note> | undefined): Promise<Note> {
     let note!: Note;
     await this.#write<Note>(placeOf(id), (all) => {
-      const before = all.find((one) => one.id === id);
-      note = before ?? { id, at: 0 };
+      note = all.find((one) => one.id === id) ?? { id, at: 0 };
       const changed = change(note);
       if (changed === undefined) return undefined;
       note = { ...note, ...changed, at: Date.now() };
-      const others = all.filter((one) => one !== before);
-      const kept = withRoom([note, ...pruned(others, note.at)], note.at);
-      if (before || encodePayload(kept).length <= MAX_BYTES) return kept;
-      throw new MeshError(
-        "LIMIT_EXCEEDED",
-        "The inbox is full. Answer or withdraw old questions, or let a rule expire them.",
-      );
+      return withNotes(all, [note]);
     });
     return note;
+  }
+
+  /** Like {@link update}, for all versions of a question in one write. */
+  async updateVersions<T extends { readonly changed: readonly Note[] }>(
+    first: string,
+    change: (versions: readonly Note[]) => T,
+  ): Promise<T> {
+    let result!: T;
+    await this.#write<Note>(placeOf(first), (all) => {
+      result = change(versionsIn(all, first));
+      const changed = result.changed.map((note) => ({ ...note, at: Date.now() }));
+      return changed.length === 0 ? undefined : withNotes(all, changed);
+    });
+    return result;
   }
 
   /** Replaces or removes the rule for the questions of a graph or program. */
@@ -150,3 +162,20 @@ export class Notes {
 }
 
 const placeOf = (id: string): string => id.slice(-2);
+
+function versionsIn(all: readonly Note[], first: string): Note[] {
+  return all.filter((note) => note.asked && (note.first ?? note.id) === first);
+}
+
+/** A shard with changed records. A full one accepts changes, but no further record. */
+function withNotes(all: readonly Note[], changed: readonly Note[]): readonly Note[] {
+  const now = Date.now();
+  const others = all.filter(({ id }) => !changed.some((note) => note.id === id));
+  const kept = withRoom([...changed, ...pruned(others, now)], now);
+  const isAdded = others.length + changed.length > all.length;
+  if (!isAdded || encodePayload(kept).length <= MAX_BYTES) return kept;
+  throw new MeshError(
+    "LIMIT_EXCEEDED",
+    "The inbox is full. Answer or withdraw old questions, or let a rule expire them.",
+  );
+}

@@ -75,7 +75,11 @@ export interface Question {
 export interface AskOptions<Answer = unknown> {
   /** The schema that the answer must match. Default: any answer. */
   readonly schema?: z.ZodType<Answer> | undefined;
-  /** An idempotency key: the same key is the same question in any process, so a restarted program finds its answer. Keys are per tenant. */
+  /**
+   * An idempotency key: the same key is the same question in any process, so a restarted program finds its answer. Keys are per tenant.
+   * Other words under a known key fail with `CONFLICT`, unless a deploy has changed a listener's own question: that is asked again. With
+   * `defaults: "0.9"`, so are the questions of all stored work, also after a change of `schema` or `to`.
+   */
   readonly key?: string | undefined;
   readonly to?: string | readonly string[] | undefined;
   /** The name of the asking program. Default: the name of this process. */

@@ -1,5 +1,6 @@
 import { escapeKey } from "@plexus/core";
 import type { Buckets } from "../../data/state/bucket.ts";
+import { FORGOTTEN } from "../../durable/questions/note.ts";
 import { Notes, QUESTION_BUCKET } from "../../durable/questions/notes.ts";
 import type { Schedule } from "../../durable/schedules/schedule.ts";
 
@@ -46,7 +47,7 @@ export class Mentions {
       question,
       ({ asked }) =>
         asked && {
-          asked: { from: asked.from, askedAt: asked.askedAt, value: "(forgotten)", schema: {} },
+          asked: { from: asked.from, askedAt: asked.askedAt, value: FORGOTTEN, schema: {} },
           closed: { state: "withdrawn", at: Date.now() },
           to: [],
           about: undefined,

@@ -1,0 +1,146 @@
+import { agent, topic } from "@plexus/core";
+import type { AskOptions, Mesh, TaskContext } from "@plexus/mesh";
+import { expect, test, vi } from "vitest";
+import { z } from "zod";
+import { useMeshes } from "../../support/mesh.ts";
+
+const meshes = useMeshes();
+const Claims = topic("claims.{id}", { schema: z.object({ id: z.string() }), durable: true });
+const Desk = agent("desk", {
+  capabilities: {
+    check: { on: Claims },
+    review: { input: z.void(), output: z.unknown(), durable: true },
+  },
+});
+const patiently = { timeout: 20_000 };
+type Handler = (mesh: Mesh, context: TaskContext) => Promise<unknown>;
+
+/** A mesh whose one host can be replaced by other code. `ended` has what the handlers have returned. */
+async function stage(defaults: "0.8" | "0.9") {
+  const mesh = await meshes.join({ defaults });
+  const ended: unknown[] = [];
+  let hosted: { drain(): Promise<unknown> } | undefined;
+  const open = async () => (await mesh.questions.list()).questions;
+  return {
+    mesh,
+    ended,
+    open,
+    async deploy(handler: Handler) {
+      await hosted?.drain();
+      const run = async (_: unknown, context: TaskContext) =>
+        void ended.push(await handler(mesh, context));
+      hosted = await mesh.host(Desk, { check: run, review: run }, { drainTimeout: 1 });
+    },
+    /** Waits until the inbox has only this question. */
+    shown: (question: object) =>
+      vi.waitFor(async () => {
+        const all = await open();
+        expect(all).toMatchObject([question]);
+        return all[0]!;
+      }, patiently),
+    letters: () => mesh.tasks.deadLetters.list(),
+  };
+}
+
+const asking =
+  (text: string, options?: AskOptions): Handler =>
+  async (mesh, { id }) =>
+    (await mesh.questions.ask(text, { key: id, ...options })).answer;
+
+/** Stays open after its answer, like a handler that has more to wait for. */
+const thenWaiting =
+  (handler: Handler, seen: unknown[]): Handler =>
+  async (mesh, context) => {
+    seen.push(await handler(mesh, context));
+    return new Promise(() => {});
+  };
+
+test("an answered question is asked again in other words, and its effect does not repeat", async () => {
+  const { mesh, deploy, shown, ended } = await stage("0.8");
+  let paid = 0;
+  const paying =
+    (text: string): Handler =>
+    async (own, context) =>
+      (await asking(text)(own, context)) && context.effect(["pay"], () => ++paid);
+  const seen: unknown[] = [];
+  await deploy(thenWaiting(paying("Pay $5?"), seen));
+  await mesh.publish(Claims, { id: "a" });
+  await mesh.questions.answer((await shown({ text: "Pay $5?" })).id, true);
+  await expect.poll(() => seen, patiently).toEqual([1]);
+  await deploy(paying("Pay $50?"));
+  const { id } = await shown({ text: "Pay $50?", problem: expect.stringMatching(/has changed/) });
+  await mesh.questions.answer(id, true);
+  await expect.poll(() => ended, patiently).toEqual([1]);
+});
+
+test("after a rollback, an old yes does not outweigh a later no", async () => {
+  const { mesh, deploy, shown, ended } = await stage("0.8");
+  const seen: unknown[] = [];
+  for (const [text, answer] of [
+    ["Pay?", true],
+    ["Pay a stranger?", false],
+  ] as const) {
+    await deploy(thenWaiting(asking(text), seen));
+    if (answer) await mesh.publish(Claims, { id: "a" });
+    await mesh.questions.answer((await shown({ text })).id, answer);
+    await expect.poll(() => seen, patiently).toContain(answer);
+  }
+  await deploy(asking("Pay?"));
+  await shown({ text: "Pay?" });
+  expect(ended).toEqual([]);
+});
+
+test("a task changes its question only with the defaults, and the old id takes no answer", async () => {
+  const { mesh, deploy, shown, ended } = await stage("0.9");
+  await deploy(asking("Pay?", { to: "clerk" }));
+  await mesh.submit(Desk, "review", undefined);
+  const { id } = await shown({ to: ["clerk"] });
+  await deploy(asking("Pay?", { to: "manager" }));
+  const changed = await shown({ to: ["manager"] });
+  const late = mesh.questions.answer(id, true, { by: "clerk" });
+  await expect(late).rejects.toThrow(/changed question/);
+  await mesh.questions.answer(changed.id, false, { by: "manager" });
+  await expect.poll(() => ended, patiently).toEqual([false]);
+});
+
+test("without the defaults, a task's reworded question fails as before", async () => {
+  const { mesh, deploy, shown } = await stage("0.8");
+  await deploy(asking("Pay?"));
+  const task = await mesh.submit(Desk, "review", undefined);
+  await shown({});
+  await deploy(asking("Pay now?"));
+  await expect(task.result()).rejects.toMatchObject({ code: "CONFLICT" });
+});
+
+test("neither other work nor the same execution may use a key for other words", async () => {
+  const { mesh, deploy, shown } = await stage("0.9");
+  await deploy((own, { id }) => own.questions.ask(`Pay ${id}?`, { key: "shared" }));
+  const first = await mesh.submit(Desk, "review", undefined);
+  await shown({ task: first.id });
+  const second = await mesh.submit(Desk, "review", undefined);
+  await expect(second.result()).rejects.toMatchObject({ code: "CONFLICT" });
+  await shown({ task: first.id });
+  await first.cancel();
+  await deploy(async (own, { id }) => {
+    for (const item of ["pen", "ink"]) await own.questions.post(`Buy ${item}?`, { key: id });
+  });
+  const third = await mesh.submit(Desk, "review", undefined);
+  await expect(third.result()).rejects.toMatchObject({ code: "CONFLICT" });
+});
+
+test("a question that changes in each execution fails after three answers, until it is mended", async () => {
+  const { mesh, deploy, shown, ended, letters } = await stage("0.8");
+  const seen: unknown[] = [];
+  for (const minute of [1, 2, 3]) {
+    await deploy(thenWaiting(asking(`Pay at 9:0${minute}?`), seen));
+    if (minute === 1) await mesh.publish(Claims, { id: "a" });
+    await mesh.questions.answer((await shown({ text: `Pay at 9:0${minute}?` })).id, true);
+    await expect.poll(() => seen, patiently).toHaveLength(minute);
+  }
+  await deploy(asking("Pay at 9:04?"));
+  await expect.poll(letters, patiently).toMatchObject([{ reason: "INVALID_CONTRACT" }]);
+  await deploy(asking("Pay?"));
+  await mesh.tasks.deadLetters.retry((await letters())[0]!.id);
+  await mesh.questions.answer((await shown({ text: "Pay?" })).id, "yes");
+  await expect.poll(() => ended, patiently).toEqual(["yes"]);
+});
