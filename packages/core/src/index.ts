@@ -131,6 +131,7 @@ export { fingerprint, isSameInput } from "./wire/fingerprint.ts";
 export { fromTaggedJson, toTaggedJson } from "./json/tagged-json.ts";
 export { notSchema } from "./contracts/schema.ts";
 export { fillDefaults, passMillisecond, variationOf } from "./contracts/varying-defaults.ts";
+export { parseKeeping, withUnknownFields } from "./contracts/kept-fields.ts";
 export { mapParts, unknownFields, type FieldPath } from "./contracts/schema-fields.ts";
 export { JSON_FORM, toJsonSchema } from "./json/json-schema.ts";
 export { LongInteger, fitsNumber, fromEventJson, fromJson } from "./json/from-json.ts";

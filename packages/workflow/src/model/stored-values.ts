@@ -1,4 +1,4 @@
-import { isObject, mapParts, unknownFields, type FieldPath } from "@plexus/core";
+import { isObject, mapParts, type FieldPath } from "@plexus/core";
 import { z } from "zod";
 
 /* Handles values stored under an earlier schema. They are never parsed again: that would apply transforms twice and drop fields. */
@@ -48,37 +48,6 @@ export function schemaMismatchOf(
   };
   const issues = error.issues.filter((issue) => counts(issue, []));
   return issues.length === 0 ? undefined : z.prettifyError({ issues });
-}
-
-/** Parses an update, but passes through the fields listed in `names` where the schema does not know them. */
-export function parseKeeping(
-  schema: z.ZodType,
-  update: unknown,
-  names: readonly string[],
-): z.ZodSafeParseResult<unknown> {
-  const kept = unknownFields(schema, update).filter((path) => names.includes(String(path.at(-1))));
-  if (kept.length === 0) return schema.safeParse(update);
-  const byPlace = Map.groupBy(kept, (path) => placeOf(path.slice(0, -1)));
-  const taken = new Map<string, Fields>();
-  const known = mapParts(schema, update, "input", (part, _, path) => {
-    const keys = byPlace.get(placeOf(path))?.map((one) => one.at(-1));
-    if (keys === undefined) return part;
-    const entries = Object.entries(part as Fields);
-    taken.set(placeOf(path), Object.fromEntries(entries.filter(([key]) => keys.includes(key))));
-    return Object.fromEntries(entries.filter(([key]) => !keys.includes(key)));
-  });
-  const parsed = schema.safeParse(known);
-  if (!parsed.success) return parsed;
-  const data = mapParts(schema, parsed.data, "output", (part, forms, path) => {
-    const fields = taken.get(placeOf(path));
-    const hasObjectForm = forms.some(({ _zod }) => _zod.def.type === "object");
-    return fields && hasObjectForm ? { ...(part as Fields), ...fields } : part;
-  });
-  return { success: true, data };
-}
-
-function placeOf(path: FieldPath): string {
-  return path.map(String).join("\0");
 }
 
 function isWithin(path: FieldPath, outer: FieldPath): boolean {

@@ -1,11 +1,10 @@
-import { MeshError } from "@plexus/core";
+import { MeshError, parseKeeping } from "@plexus/core";
 import { z } from "zod";
 import type { Channel } from "../model/channel.ts";
 import { Command, END, PARENT, Send, type Goto } from "../model/command.ts";
 import { LazyList, seenValue, valueAfter } from "../model/growing-list.ts";
 import type { NodePlan, Plan } from "../model/plan.ts";
 import type { Handoff, RunState, Target, Writes } from "../model/run.ts";
-import { parseKeeping } from "../model/stored-values.ts";
 
 type Values = Record<string, unknown>;
 

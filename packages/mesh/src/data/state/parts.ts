@@ -1,3 +1,4 @@
+import type { Policies } from "@plexus/core";
 import { type Logger } from "../../base/log.ts";
 import type { Quorum } from "../../transport/jetstream/quorum.ts";
 import { StateStore } from "../../transport/stores/state-store.ts";
@@ -13,4 +14,5 @@ export interface StateParts {
   readonly writer: StateWriter;
   readonly quorum: Quorum;
   readonly log: Logger;
+  readonly policies: Policies;
 }

@@ -16,6 +16,7 @@ import {
   type StoredState,
 } from "../../transport/stores/state-record.ts";
 import { StateReads, type ReadStateOptions } from "./reads.ts";
+import { applyUpdate } from "./newer-fields.ts";
 import type { StateParts } from "./parts.ts";
 import type { Attempt, Change, StateWriter } from "./writer.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
@@ -73,6 +74,7 @@ export interface SharedState<S extends z.ZodType> {
   /**
    * Replaces a key's value with the result of `change`, exactly once even if confirmations are lost. `change` receives undefined for an
    * absent key, and returns undefined to remove it. It is called again after each conflicting write, so it must have no side effects.
+   * With `defaults: "0.9"`, stored fields that the schema does not know are kept.
    */
   update(
     key: string,
@@ -168,7 +170,16 @@ export class StateAccess implements SharedState<z.ZodType> {
         let made: Change | undefined;
         let failure: unknown;
         try {
-          const value = change(base && this.entry(base).value);
+          const parsed = base && this.entry(base).value;
+          const value =
+            base && kind === "once"
+              ? applyUpdate(
+                  this.#contract,
+                  this.#parts,
+                  { stored: this.#stored(base), parsed },
+                  change,
+                )
+              : change(parsed);
           made = this.#change(value, options);
         } catch (error) {
           failure = error;
@@ -296,9 +307,8 @@ export class StateAccess implements SharedState<z.ZodType> {
     throw new MeshError("INVALID_INPUT", text);
   }
 
-  /** Decrypts a stored record if necessary, and parses its value with the contract's schema. */
-  entry({ record, revision }: StoredState): StateEntry<unknown> {
-    const { key, by } = record;
+  /** A record's value as it was written, decrypted if necessary. */
+  #stored({ record }: StoredState): unknown {
     const encrypted = ciphertextIn(record);
     if (encrypted && this.#personal === undefined) {
       const text = `State ${this.#contract.name} has encrypted values: declare it \`forgettable: true\` in this process, too.`;
@@ -306,6 +316,14 @@ export class StateAccess implements SharedState<z.ZodType> {
     }
     const value = encrypted ? this.#personal?.decryptValue(encrypted) : record.value;
     if (value instanceof MeshError) throw value; // see readState()
+    return value;
+  }
+
+  /** Decrypts a stored record if necessary, and parses its value with the contract's schema. */
+  entry(found: StoredState): StateEntry<unknown> {
+    const { record, revision } = found;
+    const { key, by } = record;
+    const value = this.#stored(found);
     if (value === undefined) return { key, value, by, revision };
     const parsed = this.#contract.schema.safeParse(value);
     if (parsed.success) return { key, value: parsed.data, by, revision };

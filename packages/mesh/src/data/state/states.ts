@@ -96,6 +96,7 @@ export class States {
       }),
       quorum: this.#runtime.quorum,
       log: this.#runtime.log,
+      policies: this.#runtime.policies,
     };
   }
 }

@@ -1,0 +1,96 @@
+import { state } from "@plexus/core";
+import { expect, test } from "vitest";
+import { z } from "zod";
+import { silent, useMeshes } from "../../../../../test/support/mesh.ts";
+
+const meshes = useMeshes();
+const Line = z.object({ item: z.string(), count: z.number() });
+const Cart = z.object({
+  coupon: z.string().optional(),
+  address: z.object({ town: z.string() }).optional(),
+  lines: z.array(Line),
+  lists: z.record(z.string(), z.object({ size: z.number() })),
+  pay: z.discriminatedUnion("by", [
+    z.object({ by: z.literal("card") }),
+    z.object({ by: z.literal("cash") }),
+  ]),
+});
+type Cart = z.infer<typeof Cart>;
+const [pen, ink] = [
+  { item: "pen", count: 1, gift: true },
+  { item: "ink", count: 2, gift: false },
+];
+const newer = {
+  coupon: "spring",
+  frozen: true,
+  address: { town: "Graz", floor: 2 },
+  lines: [pen, ink],
+  lists: { wish: { size: 1, shared: true }, later: { size: 2, shared: false } },
+  pay: { by: "card", last4: "1234" },
+};
+
+/** Updates the newer value twice on an older host. */
+async function updated(change: (now: Cart) => Cart, defaults: "0.8" | "0.9", forgettable = false) {
+  const warnings: string[] = [];
+  const log = { ...silent, warn: (_: unknown, text?: string) => void warnings.push(text!) };
+  const mesh = await meshes.join({ defaults, log });
+  const next = mesh.state(state("carts", { schema: z.unknown(), forgettable }));
+  for (const key of ["a", "b"]) {
+    await next.set(key, newer);
+    await mesh
+      .state(state("carts", { schema: Cart, forgettable }))
+      .update(key, (now) => change(now!));
+  }
+  return { value: (await next.get("b"))!.value, warnings };
+}
+
+test.each([false, true])("an update keeps newer fields (forgettable: %s)", async (forgettable) => {
+  const change = (now: Cart): Cart => ({
+    address: { town: "Linz" },
+    lines: now.lines.toReversed().map((line) => ({ ...line, count: 9 })),
+    lists: { wish: { size: 5 } },
+    pay: { by: "card" },
+  });
+  expect(await updated(change, "0.9", forgettable)).toEqual({
+    warnings: [],
+    value: {
+      frozen: true,
+      address: { town: "Linz", floor: 2 },
+      lines: [
+        { ...ink, count: 9 },
+        { ...pen, count: 9 },
+      ],
+      lists: { wish: { size: 5, shared: true } },
+      pay: newer.pay,
+    },
+  });
+});
+
+test("newer fields go with their object, their item and their option of a union", async () => {
+  const change = (now: Cart): Cart => ({
+    lines: now.lines.slice(1),
+    lists: {},
+    pay: { by: "cash" },
+  });
+  expect(await updated(change, "0.9")).toEqual({
+    warnings: [],
+    value: { frozen: true, lines: [ink], lists: {}, pay: { by: "cash" } },
+  });
+});
+
+test("items that are built anew lose their newer fields, with one warning", async () => {
+  const change = (now: Cart) => ({
+    ...now,
+    lines: now.lines.map(({ item }) => ({ item, count: 0 })),
+  });
+  const { warnings } = await updated(change, "0.9");
+  expect(warnings).toEqual([expect.stringContaining("erases the field lines.*.gift,")]);
+});
+
+test("without the defaults, an update erases newer fields, with one warning", async () => {
+  const { value, warnings } = await updated((now) => ({ ...now, lists: {} }), "0.8");
+  expect(value).toEqual({ ...Cart.parse(newer), lists: {} });
+  expect(warnings).toEqual([
+    expect.stringContaining("address.floor, lines.*.gift, pay.last4, frozen,"),
+  ]);
+});
