@@ -1,4 +1,5 @@
 import { hash } from "node:crypto";
+import type { z } from "zod";
 import { closest } from "../base/closest.ts";
 import { MeshError, quote } from "../base/errors.ts";
 import { warnOfIgnoredOption } from "../contracts/unknown-options.ts";
@@ -13,6 +14,8 @@ export interface EffectOptions {
    * whichever order or branch a replay makes the call. Another input is another effect, so leave out what changes between executions.
    */
   readonly input?: unknown;
+  /** For an effect with a key: the schema that its recorded result must fit. The handler gets the schema's output. */
+  readonly schema?: z.ZodType | undefined;
   /** @internal The prompt of a model call. Unlike an input, it may change between executions, as when it contains the time. */
   readonly prompt?: PromptDigests | undefined;
   /** @internal The name already identifies the work, so no other item of a pool uses it. */
@@ -63,7 +66,10 @@ export function checkEffectOptions(name: string, options: EffectOptions): string
   }
   for (const key of Object.keys(options)) {
     if (OPTIONS.has(key)) continue;
-    const text = `An effect has no option ${quote(key)}. It takes { input }.`;
+    const text =
+      key === "schema"
+        ? `The effect ${quote(name)} needs a key for its schema, as in effect([${quote(name)}], run, { schema }).`
+        : `An effect has no option ${quote(key)}. It takes { input }.`;
     if (closest(key, ["input"])) throw new MeshError("INVALID_INPUT", text);
     warnOfIgnoredOption(text);
   }

@@ -2,6 +2,7 @@ import { MeshError, quote } from "../base/errors.ts";
 import { allowUnhandled, paced } from "./abandoned-branches.ts";
 import type { EffectOptions } from "./effect-input.ts";
 import type { EffectKey, ReadKey } from "./effect-key.ts";
+import { readRecord, schemaOption } from "./effect-schema.ts";
 import { enclosingEffect, enclosingEffects, type EnclosingEffect } from "./enclosing-effect.ts";
 import { KeyedEffects, type KeyedExecution } from "./keyed-effects.ts";
 import type { EffectRecord, NewEffect } from "./record.ts";
@@ -127,13 +128,17 @@ export class Effects<Form extends StringForm = StringForm> {
     options: EffectOptions | undefined,
   ): Promise<unknown> {
     try {
-      if (Object.keys(options ?? {}).length > 0) {
-        const text = `The effect ${quote(key[0])} has a key, and so takes no options. Put its input into the key.`;
-        throw new MeshError("INVALID_INPUT", text);
-      }
+      const schema = schemaOption(key[0], options);
       this.claimName(key[0], true);
       if (this.broken) throw this.broken;
-      return await this.#withKeys.effect(key, this.enclosing(), run, carryOut);
+      const parent = this.enclosing();
+      const record = await this.#withKeys.effect(key, parent, run, carryOut);
+      if (schema === undefined) return record;
+      const read = readRecord(key[0], schema, record);
+      if ("value" in read) return read.value;
+      // An enclosing effect that catches the error must not record its fallback for good.
+      for (let outer = parent; outer; outer = outer.parent) outer.suspension = read.misfit;
+      throw this.stop(read.misfit);
     } catch (error) {
       return this.#throw(error);
     }

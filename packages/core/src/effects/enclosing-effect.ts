@@ -11,7 +11,7 @@ export interface EnclosingEffect {
   readonly owner: object;
   /** The ids of the keys that this run has used. A retry of the effect may use them again. */
   keys?: Set<string>;
-  /** The error with which a wait inside the function has suspended the node. The effect then has no result. */
+  /** The error of a wait inside the function that has suspended the node, or of a record that does not fit. The effect then has no result. */
   suspension?: Error;
 }
 

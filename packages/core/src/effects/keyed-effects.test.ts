@@ -1,5 +1,6 @@
 import { setImmediate as turn } from "node:timers/promises";
 import { describe, expect, test } from "vitest";
+import { z } from "zod";
 import { asRecorded } from "../wire/recorded.ts";
 import { EffectReplay } from "../guessing/effect-replay.ts";
 import type { EffectOptions } from "./effect-input.ts";
@@ -123,6 +124,43 @@ describe("a key", () => {
   test("takes no input beside it", async () => {
     const execution = new Work().execute((effect) => effect(["a"], () => 1, { input: 1 }));
     await expect(execution).rejects.toThrow("Put its input into the key");
+  });
+
+  test("gets its record as the schema of each execution parses it", async () => {
+    const work = new Work();
+    const price = (schema: z.ZodType) => (effect: Effect) =>
+      effect(["price"], () => ({ euros: 4 }), { schema });
+    const inCents = z.object({ euros: z.number() }).transform(({ euros }) => euros * 100);
+    expect(await work.execute(price(inCents))).toBe(400);
+    expect(await work.execute(price(inCents))).toBe(400);
+    const withTax = z.object({ euros: z.number(), tax: z.number().default(0) });
+    expect(await work.execute(price(withTax))).toEqual({ euros: 4, tax: 0 });
+    expect(work.ran).toEqual(["price"]);
+  });
+
+  test.each([
+    ["refuses", z.string()],
+    ["throws at", z.number().transform((): string => JSON.parse("{") as string)],
+  ])("keeps a result that its schema %s, and no catch hides that", async (_, schema) => {
+    const work = new Work();
+    const order = (used: z.ZodType) => (effect: Effect) =>
+      effect(["order"], () => effect(["price"], () => 4, { schema: used }).catch(() => "fallback"));
+    await expect(
+      work.execute((effect) => order(schema)(effect).catch(() => 0)),
+    ).rejects.toMatchObject({
+      code: "INVALID_OUTPUT",
+      retryable: false,
+      details: { effect: "price" },
+    });
+    expect(await work.execute(order(z.number()))).toBe(4);
+    expect(work.ran).toEqual(["order", "order/price", "order"]);
+  });
+
+  test("does not run with a schema that is none", async () => {
+    const work = new Work();
+    const execution = work.execute((effect) => effect(["a"], () => 1, { schema: {} as never }));
+    await expect(execution).rejects.toThrow("must be a zod schema");
+    expect(work.ran).toEqual([]);
   });
 
   test("may not share its name with a call that has none", async () => {

@@ -32,12 +32,21 @@ export interface TaskContext extends Context {
    */
   emit<T extends Topic>(topic: T, value: z.input<T["schema"]>, options?: EmitOptions): void;
   /**
+   * An effect whose recorded result is parsed with `schema` in each execution. A result that does not fit fails the work with
+   * `INVALID_OUTPUT`, even if you catch the error, and the effect does not run again.
+   */
+  effect<Schema extends z.ZodType>(
+    key: EffectKey,
+    run: (idempotencyKey: string) => unknown,
+    options: { readonly schema: Schema },
+  ): Promise<z.output<Schema>>;
+  /**
    * Runs `run` and records its result under `key`, such as `["charge", order.id]`, unless an earlier execution has recorded one. The key
    * alone identifies the effect. Using it twice in one execution fails the task with `INVALID_CONTRACT`, unless the first call has thrown.
    *
    * If the process dies between running and recording, the effect runs again. So pass the argument of `run`, which is the same in every
    * execution, to any API that accepts an idempotency key. The result always comes as it was recorded: bytes are a Buffer, and `undefined`
-   * in a list is null. A string in place of the key is the older form, whose calls are matched by their order. Only that takes `options`.
+   * in a list is null. A string in place of the key is the older form, whose calls are matched by their order. Only that takes `input`.
    */
   effect<T>(
     key: EffectKey | string,

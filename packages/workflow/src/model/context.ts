@@ -87,10 +87,19 @@ export interface NodeContext extends RouteContext {
     options?: WaitOptions & { readonly every?: Duration; readonly timeout?: undefined },
   ): Promise<void>;
   /**
+   * An effect whose recorded result is parsed with `schema` in each execution. A result that does not fit fails the node with
+   * `INVALID_OUTPUT`, even if you catch the error, and the effect does not run again.
+   */
+  effect<Schema extends z.ZodType>(
+    key: EffectKey,
+    run: (idempotencyKey: string) => unknown,
+    options: { readonly schema: Schema },
+  ): Promise<z.output<Schema>>;
+  /**
    * Calls `run` and records the result under `key`, such as `["charge", order.id]`. Later attempts of this execution get the recorded
    * result instead. Using a key twice in one attempt fails the node, unless the first call has thrown. If the process dies during `run`,
    * `run` is called again, so pass its argument to services that accept an idempotency key. A string in place of the key is the older
-   * form, whose calls are matched by their order. Only that takes `options`.
+   * form, whose calls are matched by their order. Only that takes `input`.
    */
   effect<Value>(
     key: EffectKey | string,

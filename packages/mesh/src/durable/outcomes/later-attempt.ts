@@ -36,6 +36,7 @@ export function isPassedOn({ code, postponed }: FailedAttempt): boolean {
 /**
  * Requeues the same attempt for another host, on the lane of `instance` if given. A tenant's task stays in the tenant's lane until a
  * suitable host pulls it, because the tenant's fair share and limit must still apply.
+ * @param unfit the instances whose code could not read one of the task's records
  */
 export async function queueForPeer(
   run: EndingRun,
@@ -43,6 +44,7 @@ export async function queueForPeer(
   envelope: Envelope,
   instance: string | undefined,
   durability: ResolvedDurability,
+  unfit?: readonly string[],
 ): Promise<void> {
   const { owner, address, attempt } = run;
   const { capability, priority, tenant } = address;
@@ -58,7 +60,8 @@ export async function queueForPeer(
   const before = last && isPassedOn(last) ? last : undefined;
   const postponed = before?.instance === run.instance ? before.postponed! + 1 : 1;
   const refusals = { postponed, since: before?.since ?? Date.now() };
-  const next = { delayMs: placed ? 0 : PASS_ON_MS * (1 + Math.random()), attempt, refusals };
+  const delayMs = placed ? 0 : PASS_ON_MS * (1 + Math.random());
+  const next = { delayMs, attempt, refusals, unfit };
   if (await queueAttempt(run, error, envelope, next, placed)) run.ownership.done();
   else await run.ownership.leaveQueued(next);
 }
@@ -107,9 +110,9 @@ export async function queueAttempt(
 export function historyWith(
   run: EndingRun,
   error: MeshError,
-  next: Partial<NextAttempt> = {},
+  next: Partial<NextAttempt> & Pick<FailedAttempt, "unfit"> = {},
 ): FailedAttempt[] {
-  const { refusals } = next;
+  const { refusals, unfit } = next;
   const history = parseHistory(run.delivered.header(HISTORY));
   const earlier = refusals && refusals.postponed > 1 ? history.slice(0, -1) : history;
   const own = {
@@ -119,6 +122,7 @@ export function historyWith(
     code: error.code,
     message: wordsOf(run, error),
     ...keptOf(next),
+    ...(unfit && { unfit }),
     ...(refusals && run.departure && { questions: run.departure.questions }),
     ...(!refusals && outageOf(error) && { outage: true as const }),
   };

@@ -150,6 +150,8 @@ export interface FailedAttempt {
   readonly strays?: number;
   /** @internal The questions for whose answers the task waits at the broker. */
   readonly questions?: readonly string[];
+  /** @internal The instances that have passed the task on, because a record did not fit their code. */
+  readonly unfit?: readonly string[] | undefined;
 }
 
 const REJECTED = new Set<ErrorCode>(["INVALID_INPUT", "NO_CAPABILITY", "DEADLINE_EXCEEDED"]);

@@ -12,6 +12,7 @@ import {
   type PastFailure,
   type RunningAttempt,
   concludeAttempt,
+  isMisfitRecord,
   runAttempt,
   type AttemptedWork,
 } from "@plexus/core";
@@ -24,6 +25,7 @@ import type { RunReport } from "../tasks/host-query.ts";
 import { TaskOwnership, type OwningWorker, type HeldRun } from "../ownership/task-ownership.ts";
 import { handleGroup, type GroupPart } from "./group-parts.ts";
 import { limitWait, listenerTurns } from "../dead-letters/wait-limit.ts";
+import { passOnMisfit } from "../outcomes/misfit-record.ts";
 import { TaskOutcome } from "../outcomes/outcome.ts";
 import {
   UNRECORDED,
@@ -227,7 +229,7 @@ export class TaskRun implements AskingRun, AttemptedWork, Execution, GatedRun, H
     return this.ownership.deathCount(this.durability.deliveries);
   }
 
-  async run(running: RunningAttempt): Promise<WorkOutcome> {
+  async run(running: RunningAttempt): Promise<WorkOutcome | "left"> {
     const { owner, ownership, delivered, envelope } = this;
     this.#began = true;
     this.ending.started(envelope, this.durability.retry);
@@ -256,6 +258,8 @@ export class TaskRun implements AskingRun, AttemptedWork, Execution, GatedRun, H
     owner.executed(this, error);
     const confirming = ownership.conclude(error !== undefined && this.canceled === undefined);
     if (confirming) await confirming;
+    const mayFitPeer = isMisfitRecord(error) && !this.canceled && !this.released;
+    if (mayFitPeer && (await passOnMisfit(this, error!))) return "left";
     return error ? { ...outcome, error: await ownError(this, error) } : outcome;
   }
 

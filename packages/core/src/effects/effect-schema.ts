@@ -1,0 +1,46 @@
+import type { z } from "zod";
+import { MeshError, quote } from "../base/errors.ts";
+import { validate } from "../contracts/validate.ts";
+
+const MAX_ISSUES = 5;
+const misfits = new WeakSet<Error>();
+
+/** Returns the schema of an effect with a key, if it states one. Throws `INVALID_INPUT` for any other option. */
+export function schemaOption(name: string, options: object | undefined): z.ZodType | undefined {
+  const { schema, ...others } = (options ?? {}) as { schema?: z.ZodType };
+  if (Object.keys(others).length > 0) {
+    const text = `The effect ${quote(name)} has a key, and so takes only the option schema. Put its input into the key.`;
+    throw new MeshError("INVALID_INPUT", text);
+  }
+  if (schema === undefined || typeof schema?.safeParse === "function") return schema;
+  const text = `The schema of the effect ${quote(name)} must be a zod schema, such as z.string().`;
+  throw new MeshError("INVALID_INPUT", text);
+}
+
+/** Parses a recorded result with its effect's schema. If it does not fit, the error is `INVALID_OUTPUT` and names the effect. */
+export function readRecord(
+  name: string,
+  schema: z.ZodType,
+  record: unknown,
+): { readonly value: unknown } | { readonly misfit: MeshError } {
+  let problem: string;
+  try {
+    const { success, data, error } = validate(schema, record);
+    if (success) return { value: data };
+    problem = error.issues
+      .slice(0, MAX_ISSUES)
+      .map(({ path, message }) => `${["result", ...path].map(String).join(".")}: ${message}`)
+      .join("; ");
+  } catch (error) {
+    problem = String(error); // a transform has thrown, or a check is asynchronous
+  }
+  const text = `The effect ${quote(name)} has run, but its result does not fit its schema (${problem}). Deploy a schema that accepts the result. To run the effect again, retry a task's or listener's dead letter with --run.`;
+  const misfit = new MeshError("INVALID_OUTPUT", text, { details: { effect: name } });
+  misfits.add(misfit);
+  return { misfit };
+}
+
+/** True for an error of {@link readRecord} in this process. False for a copy that a child task has reported. */
+export function isMisfitRecord(error: Error | undefined): boolean {
+  return error !== undefined && misfits.has(error);
+}
