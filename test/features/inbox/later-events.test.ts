@@ -86,6 +86,24 @@ describe("a question", () => {
     expect(await textsOf(mesh, id)).toEqual(["No suite after all."]);
   });
 
+  test("shows those that its listener's where leaves out, and each of the others once", async () => {
+    const mesh = await meshes.join();
+    const on = topic("mail.{text}", { schema, key: ({ guest }) => guest, durable: true });
+    const read = { on: { topic: on, where: { text: "book" } } };
+    const Picky = agent("desk", { capabilities: { read } });
+    await mesh.host(Picky, { read: asking(mesh) }, { drainTimeout: 1 });
+    await mesh.publish(on, { guest: "kim", text: "hello" });
+    await mesh.publish(on, { guest: "kim", text: "book" });
+    const { id, laterEvents } = await nextQuestion(mesh);
+    expect(laterEvents).toEqual({ topic: on.name, count: 0, events: [] });
+    await mesh.publish(on, { guest: "lee", text: "cancel" });
+    for (const text of ["cancel", "book", "thanks"]) await mesh.publish(on, { guest: "kim", text });
+    // Once this event has asked, the dispatcher has read beyond the hidden ones.
+    await mesh.publish(on, { guest: "max", text: "book" });
+    await expect.poll(async () => (await mesh.questions.list()).questions).toHaveLength(2);
+    expect(await textsOf(mesh, id)).toEqual(["cancel", "book", "thanks"]);
+  });
+
   test("of a tool shows them while its handler waits at the broker", async () => {
     const { handlers } = waitingLimit;
     onTestFinished(() => void (waitingLimit.handlers = handlers));

@@ -38,6 +38,7 @@ interface Origin extends Place {
 const HOST_MS = 3_000;
 const LOOKUP_MS = 10_000;
 const MAX_VALUE_BYTES = 32_000;
+const FILTERED = "A host of an earlier release counts only the events that its listener selects.";
 const UNTRACED = "A host of an earlier release has not recorded the event behind the question.";
 
 /** Adds the later events of its key to each open question. A failed lookup is only reported. */
@@ -117,7 +118,10 @@ async function askHost(session: Session, origins: readonly Origin[]): Promise<La
       (await ask(runtime, host.id, "later", HOST_MS, { capability, places })) as Later[],
     );
   }
-  return all;
+  const whole = `${runtime.subjects.mesh}.evt.${topic.replaceAll(/\{\w+\}/g, "*")}`;
+  const unfiltered = new Set<unknown>([whole, `${whole}.*`]); // the second has partitions
+  if (hosts.every(({ info }) => unfiltered.has(info.listens![capability]!.filter))) return all;
+  return all.map((one) => (one.ignoresWhere ? one : { problem: FILTERED, ...one }));
 }
 
 /** The name of a hosted listener of an agent on a topic. Empty if there is none. */

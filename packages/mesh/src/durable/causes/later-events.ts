@@ -8,7 +8,7 @@ import type { Topics } from "../../messaging/topics/topics.ts";
 import type { TaskRouter } from "../isolation/task-router.ts";
 import { FETCHES_AT_ONCE } from "../listeners/event-reader.ts";
 import { PositionLog } from "../listeners/position-log.ts";
-import { hashKey, isSelected, spanOf, type Position } from "../listeners/position.ts";
+import { hashKey, spanOf, type Position } from "../listeners/position.ts";
 import { positionSubject } from "../listeners/subscription.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import type { Place } from "./task-ids.ts";
@@ -20,6 +20,8 @@ export interface Later {
   readonly last: readonly number[];
   /** The reason why there may be more. */
   readonly problem?: string | undefined;
+  /** Absent in the answer of a 0.8.0 host, which leaves out the events that `where` hides. */
+  readonly ignoresWhere?: true;
 }
 
 /** The later events of a key that are known so far. With `rest`, the topic may have more. */
@@ -57,7 +59,8 @@ export async function countForInbox(
 
 /**
  * Finds the events that follow some events under their keys. While an event's task holds its key,
- * the position lists them, apart from the unread ones. The others are found in the topic.
+ * the position lists them, apart from the unread ones and those that `where` hides from the
+ * listener. The others are found in the topic.
  */
 export async function findLater(
   topics: TopicServices,
@@ -66,14 +69,14 @@ export async function findLater(
   places: readonly Place[],
 ): Promise<Later[]> {
   const { js } = topics;
-  const { stream, subject } = position?.progress ?? topics.store.source(topic);
+  const { subject } = topics.store.source(topic);
+  const { stream } = position?.progress ?? topics.store.source(topic);
   const { config, state } = await js.info(stream);
   // Plexus labels each event that has a key of its own, but other publishers do not.
   const mayHideKeys = position?.progress.hasKeyFunction ?? topic.subject !== undefined;
   const keyOf = (head: EventHead): number | undefined =>
     Number(head.header(KEY_HASH)) ||
     (mayHideKeys ? undefined : hashKey(keyInSubject(topic, head.subject)));
-  const isTaken = (head: EventHead) => !position || isSelected(position.progress, head);
 
   const inTopic = async ({ sequence: after, storedAt }: Place): Promise<Lead> => {
     const event = await js.next(stream, subject, after);
@@ -95,7 +98,7 @@ export async function findLater(
     }
     return { found, problem: "The key has too many events, so the newest were not read." };
   };
-  const held = heldKeys(position);
+  const held = heldKeys(position, subject);
   const leads = await mapConcurrently(
     places,
     FETCHES_AT_ONCE,
@@ -106,12 +109,13 @@ export async function findLater(
   const oldest = leads.reduce((min, { rest }) => Math.min(min, rest?.after ?? min), Infinity);
   const first = Math.max(oldest, state.last_seq - MAX_SCANNED) + 1;
   const heads = await readHeads(topics, { stream, subject }, first, state.last_seq);
-  const byKey = Map.groupBy(heads.filter(isTaken), keyOf);
+  const byKey = Map.groupBy(heads, keyOf);
   const lastHidden = byKey.get(undefined)?.at(-1)?.sequence ?? 0;
   return leads.map(({ found, problem, rest }) => {
     if (rest === undefined) return summary(found, problem);
     const scanned = (byKey.get(rest.key) ?? []).map(({ sequence }) => sequence);
-    const all = found.concat(scanned.filter((sequence) => sequence > rest.after));
+    const later = new Set([...found, ...scanned.filter((sequence) => sequence > rest.after)]);
+    const all = [...later].toSorted((a, b) => a - b);
     if (rest.after + 1 < first)
       return summary(all, `Only the newest ${MAX_SCANNED} events of the topic were searched.`);
     return summary(all, lastHidden > rest.after ? NO_KEY : undefined);
@@ -119,17 +123,21 @@ export async function findLater(
 }
 
 /** The keys that a task holds, by the sequence of the task's last event. */
-function heldKeys(position: Position | undefined): Map<number, Lead> {
+function heldKeys(position: Position | undefined, allEvents: string): Map<number, Lead> {
   const held = new Map<number, Lead>();
-  for (const [key, open] of position?.keys ?? []) {
+  if (position === undefined) return held;
+  const { subject, filters = [], read } = position.progress;
+  const listedUpTo = subject === allEvents && filters.length === 0 ? read : 0;
+  for (const [key, open] of position.keys) {
     if (open.task === undefined || open.task.retry) continue; // events have overtaken a retry
     const [, last] = spanOf(open);
     const found = open.events.slice(1).filter((sequence) => sequence > last);
-    held.set(last, { found, rest: { key, after: Math.max(last, position!.progress.read) } });
+    held.set(last, { found, rest: { key, after: Math.max(last, listedUpTo) } });
   }
   return held;
 }
 
 function summary(sequences: readonly number[], problem: string | undefined): Later {
-  return { count: sequences.length, last: sequences.slice(-SHOWN), ...(problem && { problem }) };
+  const last = sequences.slice(-SHOWN);
+  return { count: sequences.length, last, ignoresWhere: true, ...(problem && { problem }) };
 }
