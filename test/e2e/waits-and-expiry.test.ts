@@ -1,10 +1,15 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { MeshError, agent, topic } from "@plexus/core";
-import { expect, test } from "vitest";
+import { tool } from "@plexus/llm";
+import type { Mesh, TaskContext } from "@plexus/mesh";
+import { expect, onTestFinished, test } from "vitest";
 import { z } from "zod";
-import { useMeshes } from "../support/mesh.ts";
+import { waitingLimit } from "../../packages/mesh/src/durable/workers/waiting-tasks.ts";
+import { silent, useMeshes } from "../support/mesh.ts";
+import { deployment, useModels } from "../support/models.ts";
 
 const meshes = useMeshes();
+const models = useModels();
 const KEEP_MS = 16_000;
 const durable = { keep: KEEP_MS };
 // Without the padding, the events would outlive the topic in the dispatcher's cache.
@@ -94,3 +99,99 @@ test("an old backlog still waits briefly, as for a rate limit", async () => {
   });
   await expect.poll(() => seen, { timeout: 10_000 }).toEqual([0, 0, 1]);
 }, 60_000);
+
+test("no event expires behind a handler that waits for a person, also after a deploy", async () => {
+  const { handlers } = waitingLimit;
+  onTestFinished(() => void (waitingLimit.handlers = handlers));
+  waitingLimit.handlers = 1;
+  const Pages = topic("pages.{site}", { schema, durable });
+  const on = (site: string) => ({ on: { topic: Pages, where: { site } } });
+  const child = { input: z.string(), output: z.void(), durable: true } as const;
+  const sites = ["asks", "loop", "parent", "late", "lone"] as const;
+  const Desk = agent("desk", {
+    capabilities: {
+      asks: on("asks"),
+      loop: on("loop"),
+      parent: on("parent"),
+      late: on("late"),
+      lone: on("lone"),
+      child,
+    },
+  });
+  const Crowded = agent("crowded", { capabilities: { read: { on: Pages } } });
+  const Earlier = agent("earlier", { capabilities: { parent: on("parent") } });
+  const server = await models.server();
+  const llm = await models.open({ groups: { default: { deployments: [deployment(server)] } } });
+  server.next({ kind: "reply", toolCalls: [{ name: "print", input: {} }] });
+  const print = tool("print", {
+    description: "Prints",
+    input: z.object({}),
+    approve: true,
+    run() {},
+  });
+  const handled = new Set<string>();
+  const first =
+    <C>(who: string, wait: (context: C) => Promise<unknown>) =>
+    async ({ site, page: n }: Page, context: C) => {
+      if (n === 0) await wait(context);
+      handled.add(`${who} ${site} ${n}`);
+    };
+  const ask = (mesh: Mesh) => (context: { id: string }) =>
+    mesh.questions.ask("Print it?", { key: context.id });
+  const delegate = (mesh: Mesh) => async (context: { id: string }) =>
+    (await mesh.submit(Desk, "child", context.id, { key: context.id })).result();
+  async function release(): Promise<Mesh> {
+    const mesh = await meshes.join({ defaults: "0.9" });
+    const asks = first("desk", ask(mesh));
+    const onApproval = mesh.questions.approver({ from: "desk" });
+    const request = { prompt: "Print it.", tools: [print] };
+    await mesh.host(
+      Desk,
+      {
+        asks,
+        late: asks,
+        lone: asks,
+        loop: first("desk", (effects: TaskContext) =>
+          llm.run("desk", request, { effects, key: ["loop"], onApproval }),
+        ),
+        parent: first("desk", delegate(mesh)),
+        child: async (_, context) => void (await ask(mesh)(context)),
+      },
+      { drainTimeout: 1 },
+    );
+    const few = { drainTimeout: 1, taskConcurrency: 1 }; // all but one wait at the broker
+    await mesh.host(Crowded, { read: first("crowded", ask(mesh)) }, few);
+    return mesh;
+  }
+  const warnings: unknown[] = [];
+  const log = {
+    ...silent,
+    child: () => log,
+    warn: (...said: unknown[]) => void warnings.push(said[1]),
+  };
+  const staff = await meshes.join({ defaults: "0.8", log });
+  await staff.host(Earlier, { parent: first("earlier", delegate(staff)) }, { drainTimeout: 1 });
+  const open = async () => (await staff.questions.list()).questions;
+  const old = await release();
+  for (const site of sites) await staff.publish(Pages, page(site, 0));
+  for (const site of ["asks", "loop", "parent"]) await staff.publish(Pages, page(site, 1));
+  await expect.poll(open, { timeout: 10_000 }).toHaveLength(11);
+  await release();
+  await old.close();
+  await sleep(KEEP_MS * 0.8);
+  await staff.publish(Pages, page("late", 1)); // its handler has found nothing behind it by now
+
+  const saved = ["desk", "crowded"].flatMap((who) =>
+    sites.slice(0, 4).map((site) => `${who} ${site} 1`),
+  );
+  await expect.poll(() => handled, { timeout: 30_000 }).toEqual(new Set(saved));
+  const letters = await staff.tasks.deadLetters.list();
+  expect(letters.map(({ message }) => /ended early/.test(message))).toEqual(saved.map(() => true));
+  expect(warnings).toContainEqual(expect.stringContaining("earlier.parent awaits other work"));
+  // The questions of both lone events stay, and those of both child tasks.
+  await expect.poll(open).toHaveLength(4);
+  for (const { id } of await open()) await staff.questions.answer(id, true);
+  await expect
+    .poll(() => [...handled], { timeout: 10_000 })
+    .toEqual(expect.arrayContaining(["desk lone 0", "crowded lone 0", "earlier parent 0"]));
+}, 90_000);

@@ -40,9 +40,7 @@ export async function limitWait(
   const { link, log } = services.runtime;
   if (!link.connected || !(next.waitsFor ?? outageOf(error))) return next;
   try {
-    const keepMs = ageMsOf(await sharedInfo(turn.js, turn.stream)) || Infinity;
-    const now = await services.store.clock.now();
-    const leftAfter = (storedAt: number) => Math.ceil(storedAt + keepMs * HELD_SHARE - now);
+    const { keepMs, now, leftAfter, shortMs } = await limitsOf(services, turn);
     // The events behind this one are younger, so most waits need not look for them.
     if (next.delayMs <= leftAfter(turn.storedAt)) return next;
     const isLastChance = next.delayMs > (turn.storedAt + keepMs - now) / 2;
@@ -52,10 +50,8 @@ export async function limitWait(
     // An event may arrive during the pause, so the next attempt looks again in time for it.
     if (behind === undefined) return { ...next, delayMs: Math.min(next.delayMs, leftAfter(now)) };
     const leftMs = leftAfter(behind.storedAt);
-    // A short wait, as for a rate limit, must not make dead letters of an old backlog.
-    const shortMs = ((behind.storedAt + keepMs - now) / behind.count) * LATE_SHARE;
     const waitedMs = Date.now() - (next.refusals?.since ?? Date.now());
-    if (next.delayMs <= Math.max(leftMs, shortMs - waitedMs)) return next;
+    if (next.delayMs <= Math.max(leftMs, shortMs(behind) - waitedMs)) return next;
     const askedMs = pushbackOf(error)?.afterMs ?? outageOf(error)?.afterMs ?? 0;
     if (askedMs < leftMs) return { ...next, delayMs: leftMs };
     return endedEarly(error, "the events behind this one");
@@ -65,7 +61,33 @@ export async function limitWait(
   }
 }
 
-function endedEarly(error: MeshError, endangered: string): MeshError {
+/** Returns how long a running handler that has waited for `waitedMs` may go on waiting, at least. */
+export async function waitLeftMs(
+  services: TaskServices,
+  turn: Turn,
+  waitedMs: number,
+): Promise<number> {
+  const { now, leftAfter, shortMs } = await limitsOf(services, turn);
+  if (leftAfter(turn.storedAt) > 0) return leftAfter(turn.storedAt);
+  const behind = await turn.behind();
+  if (behind === undefined) return leftAfter(now);
+  return Math.max(leftAfter(behind.storedAt), shortMs(behind) - waitedMs);
+}
+
+async function limitsOf(services: TaskServices, turn: Turn) {
+  const keepMs = ageMsOf(await sharedInfo(turn.js, turn.stream)) || Infinity;
+  const now = await services.store.clock.now();
+  return {
+    keepMs,
+    now,
+    leftAfter: (storedAt: number) => Math.ceil(storedAt + keepMs * HELD_SHARE - now),
+    // A short wait, as for a rate limit, must not make dead letters of an old backlog.
+    shortMs: (behind: { count: number; storedAt: number }) =>
+      ((behind.storedAt + keepMs - now) / behind.count) * LATE_SHARE,
+  };
+}
+
+export function endedEarly(error: MeshError, endangered: string): MeshError {
   const { code, message, retryable, cause, details } = error;
   const text = `The wait has ended early, because the topic's keep would have deleted ${endangered}. ${message}`;
   // Readers take INPUT_REQUIRED for the state of open work.

@@ -21,6 +21,7 @@ import { newId } from "../../runtime/runtime.ts";
 import type { Once, Send } from "../../runtime/sends/follow-up.ts";
 import { SEND_LOG, SendLog } from "../../runtime/sends/send-log.ts";
 import type { Logger } from "../../base/log.ts";
+import { WaitWatch } from "../dead-letters/wait-watch.ts";
 import type { CancelLink } from "../tasks/cancel-links.ts";
 import { recordedEffects, stopBranches } from "./recorded-effects.ts";
 import { EffectRecords, type Recording } from "./effect-records.ts";
@@ -71,6 +72,7 @@ export class TaskScope extends EmittingScope {
   #effects: Effects<EffectReplay> | undefined;
   #followUps: FollowUps | undefined;
   #sendLog: SendLog | undefined;
+  #waitWatch: WaitWatch | undefined;
   /** False once the handler has succeeded. Work that outlives the task is independent of it. */
   #recordsFollowUps = true;
   /** Set while the task waits for its last follow-ups. Work that outlives the task sends after them, and the task does not wait for that. */
@@ -192,6 +194,7 @@ export class TaskScope extends EmittingScope {
   override waitingForPerson<T>(answer: Promise<T>): Promise<T> {
     // A graph that runs inside the handler may have no record of its steps.
     if (runningHandler.inNode()) this.hasUnsafeWork = true;
+    this.#watch(answer);
     return this.#execution.slot.waitingForPerson(answer);
   }
 
@@ -225,7 +228,14 @@ export class TaskScope extends EmittingScope {
   }
 
   override waiting<T>(outcome: Promise<T>, task?: string): Promise<T> {
+    this.#watch(outcome);
     return this.#execution.slot.waiting(outcome, task);
+  }
+
+  #watch(wait: Promise<unknown>): void {
+    if (this.#listener === undefined) return;
+    this.#waitWatch ??= WaitWatch.of(this.#services, this, this.#execution.address.capability);
+    this.#waitWatch?.add(wait);
   }
 
   /** The error that makes a replay impossible. The execution fails with this error even if the handler catches it. */
