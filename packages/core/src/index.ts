@@ -15,7 +15,13 @@ export {
   type Gather,
   type Listening,
 } from "./contracts/listener.ts";
-export { commandRetry, commandTimeoutMs, describeEntity, entity } from "./contracts/entity.ts";
+export {
+  commandRetry,
+  commandTimeoutMs,
+  describeEntity,
+  entity,
+  foldRecorded,
+} from "./contracts/entity.ts";
 export type { Command, Entity, Folds } from "./contracts/entity.ts";
 export { isTopicAgent, topicAgent } from "./contracts/topic-agent.ts";
 export { journal } from "./contracts/journal.ts";
@@ -271,7 +277,7 @@ export { resetMs, retryAfterMs } from "./outages/retry-after.ts";
 export type { ResponseHeaders } from "./outages/retry-after.ts";
 export { CIRCUIT, Circuit } from "./resilience/circuit.ts";
 export type { CircuitRules } from "./resilience/circuit.ts";
-export { conductOf } from "./resilience/fault.ts";
+export { conductOf, hostFaultMs, ofHost } from "./resilience/fault.ts";
 export type { Conduct } from "./resilience/fault.ts";
 export { Leeway } from "./resilience/leeway.ts";
 export { ChunkSequence, CreditWindow } from "./wire/credit.ts";

@@ -9,7 +9,7 @@ import { schemasOf, type EventSchemas } from "./journal.ts";
 import { resolveRetry, type RetryPolicy } from "./task.ts";
 import type { ResolvedRetry } from "../resilience/retry.ts";
 import { isSchema, notSchema } from "./schema.ts";
-import { EventTypes, type EventSpec } from "./versioned-event.ts";
+import { EventTypes, type EventSpec, type RecordedEvent } from "./versioned-event.ts";
 import { forgettableOf, type Forgettable } from "./forgettable.ts";
 
 /** One command of an entity: the schemas of its input and output, and its options. */
@@ -192,4 +192,18 @@ export function commandTimeoutMs({ timeout = "30s" }: Command): number {
 /** Returns the retry policy of a stored command, which the contract may no longer have. */
 export function commandRetry({ commands, retry }: Entity, name: string): ResolvedRetry {
   return resolveRetry(commands[name]?.retry ?? retry);
+}
+
+/** Converts recorded events to the contract's current version and folds them into a state. Throws `INCOMPATIBLE_EVENT`. */
+export function foldRecorded(
+  { fold, types }: Entity,
+  state: unknown,
+  events: readonly RecordedEvent[],
+): unknown {
+  let next = state;
+  for (const event of events) {
+    const data = types.read(event);
+    next = fold[event[0]]!(next, data);
+  }
+  return next;
 }

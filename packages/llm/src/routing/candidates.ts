@@ -1,4 +1,4 @@
-import { MeshError, type Random } from "@plexus/core";
+import { MeshError, ofHost, type Random } from "@plexus/core";
 import type { CallTime } from "../base/call-time.ts";
 import type { Deployment, Unavailable } from "./deployment.ts";
 import type { Failure, OtherFailure } from "../base/failure.ts";
@@ -139,7 +139,8 @@ export class Candidates {
     if (told !== undefined) {
       const { deployment, failure } = told;
       const waitMs = failure.busy ? this.#waitMs(deployment, failure) : outageMs;
-      return failure.toMeshError(deployment.id, this.#others(deployment), waitMs);
+      const error = failure.toMeshError(deployment.id, this.#others(deployment), waitMs);
+      return failure.rule.locks ? ofHost(error, deployment.coolingMs) : error;
     }
     const reasons = [...this.#skipped];
     // Prefer a deployment that recovers by itself: it says more about when to retry than one that an operator has to fix.
@@ -154,10 +155,11 @@ export class Candidates {
     });
     const mend = why === "locked" ? this.#lockOf(first!)?.rule : undefined;
     const message = `No model of group ${group} can be asked: ${list.join(", ")}.`;
-    return new MeshError(mend?.code ?? codes[why ?? "open"], message, {
+    const error = new MeshError(mend?.code ?? codes[why ?? "open"], message, {
       details: { group, retryAfterMs: Math.min(...waits) },
       ...(mend === undefined ? {} : { retryable: mend.retryable }),
     });
+    return mend ? ofHost(error, Math.min(...waits)) : error;
   }
 
   /** The failure to report: the last one, unless an earlier deployment's failure is retryable and the last is not. */

@@ -36,7 +36,7 @@ export function isPassedOn({ code, postponed }: FailedAttempt): boolean {
 /**
  * Requeues the same attempt for another host, on the lane of `instance` if given. A tenant's task stays in the tenant's lane until a
  * suitable host pulls it, because the tenant's fair share and limit must still apply.
- * @param unfit the instances whose code could not read one of the task's records
+ * @param unfit the instances that could not read one of the task's records, or cannot use a model
  */
 export async function queueForPeer(
   run: EndingRun,

@@ -38,6 +38,7 @@ import type { Execution, TaskScope } from "./scope.ts";
 import type { CancelLink } from "../tasks/cancel-links.ts";
 import { LinkedWork, type LinkedWorkOwner } from "./linked-work.ts";
 import { isLate, ownError } from "../tasks/own-error.ts";
+import type { PullBreaker } from "./pull-breaker.ts";
 import { NO_ROOM, type TaskRoom } from "./task-room.ts";
 import { Slot, type Slots } from "./slot.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
@@ -52,6 +53,7 @@ import { LEDGER, TaskLedger } from "../../runtime/sends/task-ledger.ts";
 /** The parts of the worker that a `TaskRun` uses. */
 export interface RunOwner extends GateOwner, OwningWorker, LinkedWorkOwner {
   readonly slots: Slots;
+  readonly pullBreaker: PullBreaker;
   readonly chains: Execution["owner"]["chains"];
   /** Called when the handler has ended. `error` is undefined if the handler returned valid output. */
   executed(run: TaskRun, error: MeshError | undefined): void;
@@ -260,6 +262,7 @@ export class TaskRun implements AskingRun, AttemptedWork, Execution, GatedRun, H
     if (confirming) await confirming;
     const mayFitPeer = isMisfitRecord(error) && !this.canceled && !this.released;
     if (mayFitPeer && (await passOnMisfit(this, error!))) return "left";
+    if (error && (await owner.pullBreaker.passOn(this, error))) return "left";
     return error ? { ...outcome, error: await ownError(this, error) } : outcome;
   }
 

@@ -83,7 +83,7 @@ export class TaskWorker implements RunOwner {
   readonly #puller: Puller;
   readonly lanes: Lanes;
   readonly #turns = new TimeSlicer(() => this.#puller.schedule());
-  readonly #pullBreaker: PullBreaker;
+  readonly pullBreaker: PullBreaker;
   readonly #acks: LateAck;
   readonly #metrics = new Map<string, TaskMetrics>();
   #unwatch: (() => void) | undefined;
@@ -123,7 +123,7 @@ export class TaskWorker implements RunOwner {
     this.#puller = this.#makePuller();
     this.lanes = new Lanes(services, host.info, this.#durable, this.#puller, this.history);
     this.tenants = new Tenants(this, [...this.#durable.keys()], this.lanes);
-    this.#pullBreaker = new PullBreaker(host.faults, this.lanes);
+    this.pullBreaker = new PullBreaker(host.faults, this.lanes);
     this.slots = new WaitingTasks(this, this.#puller, this.lanes, host);
   }
 
@@ -248,7 +248,7 @@ export class TaskWorker implements RunOwner {
 
   executed({ address: { capability }, startedMs }: TaskRun, error: MeshError | undefined): void {
     this.#host.faults.note(capability, error, startedMs);
-    if (error !== undefined) this.#pullBreaker.consider();
+    if (error !== undefined) this.pullBreaker.consider();
   }
 
   async runsElsewhere(task: string): Promise<boolean> {
@@ -295,7 +295,7 @@ export class TaskWorker implements RunOwner {
 
   /** Stops fetching, waits for running tasks and then for their running effects, and returns unfinished tasks to the queue. */
   async drain(): Promise<void> {
-    this.#pullBreaker.close();
+    this.pullBreaker.close();
     this.tenants.close();
     this.slots.lending.close();
     this.slots.surplus.close();

@@ -2,6 +2,7 @@ import {
   MeshError,
   asArriving,
   conductOf,
+  hostFaultMs,
   type Capability,
   type Circuit,
   type CommandPlace,
@@ -69,10 +70,16 @@ export class LocalFaults<J extends Judge = Circuit> {
 
   /** True if another instance offers the capability and does not report it as failing. */
   othersWork(capability: string): boolean {
+    return this.healthyPeers(capability).length > 0;
+  }
+
+  /** The ids of the other instances that offer the capability and do not report it as failing. */
+  healthyPeers(capability: string): string[] {
     const { agent, instance } = this.#info;
     return this.#runtime.directory
       .candidates(agent, capability)
-      .some(({ id, info }) => id !== instance && info.failing?.[capability] === undefined);
+      .filter(({ id, info }) => id !== instance && info.failing?.[capability] === undefined)
+      .map(({ id }) => id);
   }
 
   /** Sets the weight in the instance's registry record. */
@@ -115,7 +122,7 @@ export class LocalFaults<J extends Judge = Circuit> {
    * @param place the key and partition of an entity's command
    */
   note(capability: string, error: MeshError | undefined, startedMs: number, place = NOWHERE): void {
-    const conduct = error === undefined ? "sound" : conductOf(error.code);
+    const conduct = error === undefined ? "sound" : ownConduct(error);
     let own = this.#own.get(capability);
     if (conduct === "neutral" || (own === undefined && conduct === "sound")) return;
     if (own === undefined) {
@@ -154,6 +161,11 @@ export class LocalFaults<J extends Judge = Circuit> {
     const info = failing === undefined ? this.#info : { ...this.#info, failing };
     if (recordFits(info, link.maxPayload)) directory.put(info); // otherwise callers must detect the failures themselves
   }
+}
+
+/** Callers see only the code, by which a refused API key looks like the refusal of a caller. */
+function ownConduct(error: MeshError): ReturnType<typeof conductOf> {
+  return hostFaultMs(error) === undefined ? conductOf(error.code) : "fault";
 }
 
 /** The error with which callers will reject an answer, or undefined if it matches the contract. */
