@@ -1,11 +1,11 @@
 import { randomUUID } from "node:crypto";
-import { agent, topic, type MeshError } from "@plexus/core";
+import { MeshError, agent, entity, topic } from "@plexus/core";
 import { openModels, tool } from "@plexus/llm";
-import type { Handlers, TaskContext } from "@plexus/mesh";
+import type { EntityHandlers, Handlers, TaskContext } from "@plexus/mesh";
 import { describe, expect, test, vi } from "vitest";
 import { z } from "zod";
 import { useMeshes } from "../../../test/support/mesh.ts";
-import { scriptedModel, testContext } from "./testing.ts";
+import { scriptedModel, testContext, type TestContext } from "./testing.ts";
 
 const Parcel = z.object({ depot: z.string(), kilos: z.number().default(1) });
 const Parcels = topic("parcels.{depot}", { schema: Parcel, durable: true });
@@ -175,3 +175,95 @@ async function outcomeOf(run: () => unknown): Promise<unknown> {
     return { code: (error as MeshError).code, message: (error as MeshError).message };
   }
 }
+
+describe("a retry with the handler's error", () => {
+  const busy = new MeshError("RATE_LIMITED", "Busy.", { details: { retryAfterMs: 60_000 } });
+  const down = new Error("Down.", { cause: new Response(null, { status: 503 }) });
+  const bug = new TypeError("A bug.");
+
+  /** The attempts of a handler that always throws, up to the one after which it is given up. */
+  function attemptsOf(context: TestContext, error: Error): number[] {
+    const attempts: number[] = [];
+    expect(() => {
+      while (attempts.push(context.attempt) < 10_000) context = context.retry(error);
+    }).toThrow(error);
+    return attempts;
+  }
+
+  test("uses an attempt, waits or gives up by the error, the policy and the caller", () => {
+    const event = () => testContext({ defaults: "0.9" });
+    expect(attemptsOf(event(), bug)).toEqual([1, 2, 3, 4, 5]);
+    expect(attemptsOf(event(), new MeshError("INVALID_INPUT", "No."))).toEqual([1]);
+    expect(new Set(attemptsOf(event(), busy))).toEqual(new Set([1]));
+    expect(attemptsOf(event(), down).slice(0, 7)).toEqual([1, 2, 3, 4, 5, 5, 5]);
+    expect(attemptsOf(testContext({ awaited: true }), down)).toEqual([1, 2, 3, 4, 5]);
+    expect(attemptsOf(testContext({ retry: { attempts: 2, wait: 0 } }), busy)).toEqual([1, 2]);
+  });
+
+  test("begins its wait again after a new record", async () => {
+    let context = testContext({ retry: { wait: "3m" } });
+    for (let page = 0; page < 10; page++) {
+      await context.effect(["page", page], () => page);
+      context = context.retry(busy);
+    }
+    expect(attemptsOf(context, busy).length).toBeLessThan(4);
+  });
+
+  test("ignores the error in a test that has not asked for more", async () => {
+    const context = testContext({ defaults: "0.8", attempt: 5 });
+    for (const error of [busy, bug])
+      expect((await Promise.reject(error).catch(context.retry)).attempt).toBe(6);
+    expect(testContext({ defaults: "0.9" }).retry().attempt).toBe(2);
+  });
+});
+
+describe("the context of an entity's command", () => {
+  const Stock = entity("stock", {
+    state: z.object({ shelf: z.string(), count: z.number() }),
+    initial: (shelf) => ({ shelf, count: 0 }),
+    events: { added: z.object({ count: z.int().default(1) }) },
+    fold: { added: (state, { count }) => ({ ...state, count: state.count + count }) },
+    commands: { add: { input: z.number().optional(), output: z.number(), retry: { attempts: 2 } } },
+  });
+  const stock: EntityHandlers<typeof Stock> = {
+    async add(count, context) {
+      context.emit("added", await context.effect(["weigh"], () => ({ count })));
+      return context.state.count;
+    },
+  };
+
+  test("validates and folds events, from the initial state or a given one", async () => {
+    const first = testContext({ entity: Stock, key: "a7" });
+    expect(await stock.add(undefined, first)).toBe(1);
+    expect(first.emitted("added")).toEqual([{ count: 1 }]);
+    const second = testContext({ entity: Stock, state: first.state });
+    await stock.add(4, second);
+    expect(second.state).toEqual({ shelf: "a7", count: 5 });
+    await expect(stock.add(0.5, testContext({ entity: Stock }))).rejects.toMatchObject({
+      code: "INVALID_INPUT",
+    });
+    const inside = second.effect(["emit"], () => second.emit("added", {}));
+    await expect(inside).rejects.toThrow("inside an effect");
+  });
+
+  test("is retried as a durable command, with its records and without its events", async () => {
+    const first = testContext({ entity: Stock, command: "add" });
+    await stock.add(3, first);
+    const flaky = new MeshError("AGENT_FAILED", "Flaky.", { retryable: true });
+    const second = first.retry(flaky);
+    expect(await stock.add(9, second)).toBe(3);
+    expect(() => second.retry(flaky)).toThrow(flaky);
+    expect(() => first.retry(new Error("A refusal."))).toThrow("A refusal.");
+  });
+
+  test("refuses what does not fit the entity", () => {
+    // @ts-expect-error the state lacks a field
+    expect(() => testContext({ entity: Stock, state: { count: 1 } })).toThrow("shelf");
+    // @ts-expect-error there is no such command
+    expect(() => testContext({ entity: Stock, command: "take" })).toThrow("no command");
+    // @ts-expect-error a state needs an entity
+    expect(() => testContext({ state: {} })).toThrow("no option state");
+    // @ts-expect-error there is no such event
+    expect(() => testContext({ entity: Stock }).emitted("taken")).toThrow("no event");
+  });
+});

@@ -25,7 +25,12 @@ export type {
 } from "@plexus/testing";
 export { eventsHandled } from "./events-handled.ts";
 export { testContext } from "@plexus/mesh/testing";
-export type { TestContext, TestContextOptions } from "@plexus/mesh/testing";
+export type {
+  TestContext,
+  TestContextOptions,
+  TestEntityContext,
+  TestEntityOptions,
+} from "@plexus/mesh/testing";
 export { testChat } from "@plexus/assistant/testing";
 // oxfmt-ignore
 export type {

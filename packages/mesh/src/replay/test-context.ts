@@ -1,35 +1,41 @@
 import {
-  Effects,
   KINDS,
   MeshError,
-  UnrecordedEffects,
-  asRecorded,
-  canceledError,
+  asOwnFailure,
+  commandRetry,
   decodeCopy,
+  defaultsFrom,
   didYouMean,
-  encodeEffectResult,
   fillDefaults,
+  patienceOf,
+  policiesOf,
   quote,
   readKey,
+  resolveRetry,
   topicKey,
   topicPartition,
   topicSubject,
+  type DefaultsVersion,
   type EffectKey,
   type EffectOptions,
   type EffectRecord,
-  type NewEffect,
-  type RecordOrigin,
+  type Entity,
+  type RetryPolicy,
   type Topic,
 } from "@plexus/core";
 import type { z } from "zod";
 import type { EmitOptions } from "../base/context.ts";
-import { createLogger, type Logger } from "../base/log.ts";
+import type { Logger } from "../base/log.ts";
+import { explain } from "../base/schema-issues.ts";
+import { commandFailure } from "../runtime/scope/command-scope.ts";
 import { EmittingScope } from "../messaging/calls/emitting-scope.ts";
 import type { HandledEvent, ListenerContext } from "../messaging/calls/listener-context.ts";
 import { assertEmittable } from "../messaging/topics/emitted-events.ts";
 import { jsonEnvelope, jsonMessage } from "../messaging/topics/json-event.ts";
 import { eventPayload } from "../messaging/topics/publisher.ts";
 import { newId } from "../runtime/runtime.ts";
+import { SENDER, TestAttempt, recordOf, type TestWork } from "./test-attempt.ts";
+import { TestCommandScope, type TestEntityContext } from "./test-command.ts";
 
 /** The options of `testContext`. */
 export interface TestContextOptions {
@@ -43,6 +49,28 @@ export interface TestContextOptions {
   readonly principal?: string;
   /** Cancels the handler when it fires. */
   readonly signal?: AbortSignal;
+  /** The capability's `durable.retry`, by which `context.retry(error)` decides. */
+  readonly retry?: RetryPolicy;
+  /** True for a task that a program has submitted, which does not wait out an outage by default. */
+  readonly awaited?: boolean;
+  /** As for `connect`. Default: PLEXUS_DEFAULTS, else `"0.8"`. */
+  readonly defaults?: DefaultsVersion;
+}
+
+/** The options of `testContext` for a command of an entity. */
+export interface TestEntityOptions<E extends Entity = Entity> extends Pick<
+  TestContextOptions,
+  "records" | "attempt" | "principal" | "signal"
+> {
+  readonly entity: E;
+  /** The state before the command. Default: the entity's initial state. */
+  readonly state?: z.input<E["state"]> | z.output<E["state"]>;
+  /** Default "test". */
+  readonly key?: string;
+  /** Default 0. */
+  readonly version?: number;
+  /** The command whose `retry` policy counts. Default: that of the entity. */
+  readonly command?: keyof E["commands"] & string;
 }
 
 /**
@@ -54,15 +82,20 @@ export interface TestContext extends ListenerContext {
   readonly events: readonly (EmitOptions & { readonly topic: string; readonly value: unknown })[];
   /** Returns the values that were emitted on one topic, as its listeners would get them. */
   emitted<T extends Topic>(topic: T): z.output<T["schema"]>[];
-  /** Returns the context of the next attempt, which has the same id and all records so far. */
-  retry(): TestContext;
+  /**
+   * Returns the context of the next attempt, which has the same id and all records so far. Given
+   * the handler's error, it does what a host does: a wait repeats the attempt, and work that is
+   * given up throws the error. That needs the option `retry` or `awaited`, or `defaults: "0.9"`.
+   */
+  retry(error?: unknown): TestContext;
 }
 
-const OPTIONS = ["records", "event", "attempt", "principal", "signal"];
-const SENDER = "test";
-const NEEDS_KEY =
-  'Only a broker replays the string form of effect. Give the effect a key, as in effect(["ask"], …).';
+const SHARED_OPTIONS = ["records", "attempt", "principal", "signal"];
+const TASK_OPTIONS = ["event", "retry", "awaited", "defaults"];
+const ENTITY_OPTIONS = ["entity", "state", "key", "version", "command"];
 
+/** Makes the context of a durable command, whose `emit` validates and folds as a host does. */
+export function testContext<E extends Entity>(options: TestEntityOptions<E>): TestEntityContext<E>;
 /**
  * Makes a context with which a test calls a handler without a broker. Effects and `emit` follow the
  * rules of a task, but only a broker limits an event's size. Throws `INVALID_INPUT`.
@@ -79,13 +112,55 @@ const NEEDS_KEY =
  * assert.equal(await price("lamp", testContext({ records: [[["price", "lamp"], 40]] })), 40);
  * ```
  */
-export function testContext(options: TestContextOptions = {}): TestContext {
-  const unknown = Object.keys(options).find((option) => !OPTIONS.includes(option));
-  if (unknown !== undefined) refuse(`has no option ${unknown}.${didYouMean(unknown, OPTIONS)}`);
-  const { records = [], attempt = 1 } = options;
-  if (!Number.isInteger(attempt) || attempt < 1) refuse("takes an attempt from 1.");
+export function testContext(options?: TestContextOptions): TestContext;
+export function testContext(
+  options: TestContextOptions | TestEntityOptions = {},
+): TestContext | TestEntityContext {
+  const known = [...SHARED_OPTIONS, ...("entity" in options ? ENTITY_OPTIONS : TASK_OPTIONS)];
+  const unknown = Object.keys(options).find((option) => !known.includes(option));
+  if (unknown !== undefined) refuse(`has no option ${unknown}.${didYouMean(unknown, known)}`);
+  return "entity" in options ? commandContext(options) : taskContext(options);
+}
+
+function taskContext(options: TestContextOptions): TestContext {
+  const { retry, awaited, defaults } = options;
+  const policy = patienceOf(awaited ? "submitter" : "nobody", resolveRetry(retry));
+  // A released test may pass `retry` an error by accident, and expects the next attempt.
+  const { freesWaitingHandlers } = policiesOf(defaultsFrom(defaults));
+  const readsErrors = freesWaitingHandlers || (retry ?? awaited) !== undefined;
+  const attempt = firstAttempt(options, {
+    patience: readsErrors ? policy : undefined,
+    failure: (thrown) => ({ ...thrown, error: asOwnFailure(thrown.error), answerable: true }),
+  });
   const event = { id: newId(), key: "", sequence: 1, storedAt: Date.now(), ...options.event };
-  return new TestScope({ ...options, id: newId(), attempt, event }, givenRecords(records));
+  return new TestScope(event, attempt);
+}
+
+function commandContext(options: TestEntityOptions): TestEntityContext {
+  const { entity, command, key = "test", version = 0 } = options;
+  if (entity?.kind !== "entity") refuse("takes the result of entity() as its entity.");
+  if (command !== undefined && !Object.hasOwn(entity.commands, command))
+    refuse(`finds no command ${quote(command)} in entity ${entity.name}.`);
+  const state = options.state === undefined ? entity.initial(key) : stateOf(entity, options.state);
+  const patience = patienceOf("nobody", commandRetry(entity, command ?? ""));
+  const attempt = firstAttempt(options, { patience, failure: commandFailure });
+  return new TestCommandScope(entity, { key, version, state }, attempt);
+}
+
+function stateOf({ name, state }: Entity, given: unknown): unknown {
+  const parsed = state.safeParse(given);
+  if (!parsed.success) refuse(`has a state that ${name} refuses: ${explain(parsed.error)}`);
+  return parsed.data;
+}
+
+function firstAttempt(
+  { records = [], attempt = 1, principal, signal }: TestContextOptions,
+  rules: Pick<TestWork, "patience" | "failure">,
+): TestAttempt {
+  if (!Number.isInteger(attempt) || attempt < 1) refuse("takes an attempt from 1.");
+  const origin = { principal, sender: SENDER, trace: undefined, lineage: 0, depth: 0 };
+  const past = { attempt, records: givenRecords(records), history: [], now: Date.now() };
+  return new TestAttempt({ ...rules, signal, handled: { id: newId(), ...origin } }, past);
 }
 
 function refuse(problem: string): never {
@@ -108,11 +183,6 @@ function givenRecords(pairs: NonNullable<TestContextOptions["records"]>): Effect
   });
 }
 
-function recordOf(name: string, result: unknown, origin: RecordOrigin | undefined): EffectRecord {
-  const stored = encodeEffectResult(origin?.name ?? name, result, asRecorded);
-  return { name, origin, value: () => asRecorded(stored) };
-}
-
 /** Checks and encodes an event as a publisher does, and returns what a reader would parse. */
 function asStored(topic: Topic, value: unknown, key: string | undefined, log: Logger): Uint8Array {
   const whole = fillDefaults(topic.schema, value)?.value ?? value;
@@ -125,23 +195,16 @@ function asStored(topic: Topic, value: unknown, key: string | undefined, log: Lo
   return jsonEnvelope(topic, message, fields.id, 0).payload;
 }
 
-type Execution = TestContextOptions & { id: string; attempt: number; event: HandledEvent };
-
 /** A task's scope that keeps its records and events in memory. */
 class TestScope extends EmittingScope implements TestContext {
   readonly event: HandledEvent;
-  readonly #execution: Execution;
-  readonly #records: EffectRecord[];
+  readonly #attempt: TestAttempt;
   readonly #events: TestContext["events"][number][];
-  readonly #effects: Effects;
-  readonly #isReplayed: boolean;
 
-  constructor(execution: Execution, earlier: readonly EffectRecord[]) {
-    const { id, principal, signal } = execution;
-    const log = createLogger({ client: SENDER });
+  constructor(event: HandledEvent, attempt: TestAttempt) {
+    const { log } = attempt;
     const events: TestContext["events"][number][] = [];
-    const handled = { id, principal, sender: SENDER, trace: undefined, lineage: 0, depth: 0 };
-    super(handled, Infinity, log, {
+    super(attempt.work.handled, Infinity, log, {
       prepare(topic, value, options = {}) {
         assertEmittable(topic, options);
         const payload = asStored(topic, value, options.key, log);
@@ -150,28 +213,18 @@ class TestScope extends EmittingScope implements TestContext {
         return { topic, subject: topic.name, payload };
       },
     });
-    this.event = execution.event;
-    this.#execution = execution;
-    this.#records = [...earlier];
+    this.event = event;
+    this.#attempt = attempt;
     this.#events = events;
-    this.#isReplayed = earlier.length > 0;
-    this.#effects = new Effects({
-      earlier: () => earlier,
-      copy: asRecorded,
-      stringForm: ({ enclosing }) =>
-        new UnrecordedEffects({ owner: log, warn: (text) => log.warn({}, text) }, enclosing),
-    });
-    const cancel = () => this.cancel(canceledError("The test has canceled the task."));
-    if (signal?.aborted) cancel();
-    else signal?.addEventListener("abort", cancel, { once: true });
+    attempt.cancels(this);
   }
 
   override get attemptNumber(): number {
-    return this.#execution.attempt;
+    return this.#attempt.past.attempt;
   }
 
   get events(): TestContext["events"] {
-    if (this.#effects.broken) throw this.#effects.broken;
+    this.#attempt.assertSound();
     return [...this.#events];
   }
 
@@ -181,25 +234,14 @@ class TestScope extends EmittingScope implements TestContext {
     return own.map(({ value }) => value as z.output<T["schema"]>);
   }
 
-  retry(): TestContext {
-    if (this.#effects.broken) throw this.#effects.broken;
-    return new TestScope({ ...this.#execution, attempt: this.attemptNumber + 1 }, this.#records);
-  }
+  readonly retry = (error?: unknown): TestContext =>
+    new TestScope(this.event, this.#attempt.next(error));
 
   override effect<T>(
     key: EffectKey | string,
     run: (key: string) => T | Promise<T>,
     options?: EffectOptions,
   ): Promise<T> {
-    if (typeof key === "string" && this.#isReplayed)
-      this.#effects.stop(new MeshError("INVALID_CONTRACT", NEEDS_KEY));
-    return this.#effects.effect(key, this.asEffect(run), (one) => this.#carryOut(one), options);
-  }
-
-  async #carryOut(effect: NewEffect): Promise<unknown> {
-    const result = await effect.run(`${this.id}:${effect.id}`);
-    const record = recordOf(effect.id, result, effect.finished?.());
-    this.#records.push(record);
-    return record.value();
+    return this.#attempt.effect(key, this.asEffect(run), options);
   }
 }

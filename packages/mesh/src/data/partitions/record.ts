@@ -7,7 +7,6 @@ import {
   keyBucket,
   packEvent,
   unpackEvent,
-  type Entity,
   type Envelope,
   type EnvelopeFields,
   type RecordedEvent,
@@ -160,20 +159,6 @@ export function readFence(data: Uint8Array): FenceRecord {
     {}) as Partial<FenceRecord>;
   assertReadable(isNumber(epoch) && isNumber(cursor) && isNumber(next) && isNumber(tries));
   return { epoch, cursor, next, tries, ...(guest === true && { guest }) };
-}
-
-/** Converts recorded events to the contract's current version and folds them into a state. Throws `INCOMPATIBLE_EVENT`. */
-export function foldRecorded(
-  { fold, types }: Entity,
-  state: unknown,
-  events: readonly RecordedEvent[],
-): unknown {
-  let next = state;
-  for (const event of events) {
-    const data = types.read(event);
-    next = fold[event[0]]!(next, data);
-  }
-  return next;
 }
 
 function isNumber(value: number | undefined): value is number {

@@ -1,20 +1,17 @@
 import {
   BoundedMap,
   MeshError,
-  asRecorded,
   decodePayload,
   encodePayload,
   escapeKey,
-  isMeshError,
+  foldRecorded,
   sleep,
   type Entity,
-  type RecordedEvent,
 } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import {
   clearCommand,
   encryptCommand,
-  foldRecorded,
   readCommand,
   type CommandRecord,
 } from "../../data/partitions/record.ts";
@@ -203,20 +200,6 @@ export class ActiveKey {
   snapshotForHandover(): number {
     if (!this.#hasSnapshot || !this.#appended || this.pending > 0) return 0;
     return this.#records >= MIN_HANDOVER_RECORDS ? this.#takeSnapshot() : 0;
-  }
-
-  /** Applies a new event, and returns the new state and the event's recorded form. Throws `INVALID_INPUT` if it fails its schema. */
-  apply(state: unknown, name: string, data: unknown): { state: unknown; event: RecordedEvent } {
-    const [type, kept, version = 1] = this.#contract.types.record(name, data, true);
-    // Fold the event as the next owner will decode it, so that both owners reach the same state.
-    const event: RecordedEvent = [type, asRecorded(kept, true), version];
-    try {
-      return { state: foldRecorded(this.#contract, state, [event]), event };
-    } catch (cause) {
-      if (!isMeshError(cause, "INCOMPATIBLE_EVENT")) throw cause;
-      const text = `${this.#contract.name}: event ${name} could not be read again. Its schema must accept its own output, after that has been encoded and decoded: ${cause.message}`;
-      throw new MeshError("INVALID_INPUT", text, { cause });
-    }
   }
 
   get #snapshotSubject(): string {

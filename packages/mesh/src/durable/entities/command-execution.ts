@@ -2,10 +2,7 @@ import type { Arrived } from "../../data/partitions/command.ts";
 import {
   MeshError,
   decodeCopy,
-  isInterruption,
   isInOutage,
-  isUnclear,
-  outageOf,
   isMeshError,
   isSameInput,
   quote,
@@ -24,7 +21,11 @@ import { SlowCommand, type CommandResult } from "./slow-command.ts";
 import { noteRepeat } from "../../runtime/repeats.ts";
 import { warnOfVaryingInput } from "../../base/varying-values.ts";
 import { nowMs } from "../../base/clock.ts";
-import { CommandScope, type EntityContext } from "./command-scope.ts";
+import {
+  CommandScope,
+  commandFailure,
+  type EntityContext,
+} from "../../runtime/scope/command-scope.ts";
 
 import type { Outcome } from "../../data/partitions/record.ts";
 import { isMoved } from "../../data/partitions/partition-log.ts";
@@ -135,7 +136,14 @@ class CommandRun {
     const durable = isDurable(this.#arrived) ? this.#arrived : undefined;
     const id = durable ? sendersId(command.id) : command.id;
     const startedMs = nowMs();
-    const scope = new CommandScope(active, id, envelope, execution.deadlineMs, context.log);
+    const scope = new CommandScope(
+      context.host.contract,
+      active,
+      id,
+      envelope,
+      execution.deadlineMs,
+      context.log,
+    );
     scope.agent = context.entity;
     if (durable) {
       const personalKey = () =>
@@ -173,11 +181,7 @@ class CommandRun {
       const error = new MeshError("TIMEOUT", `${name} did not end in time.`);
       context.host.failedAt({ key, partition: context.partition }, name, error, startedMs);
     }
-    // A plain error is no accident, because handlers throw one to refuse a command.
-    const isStray = isInOutage() && isUnclear(outcome.error);
-    const isOutage =
-      outcome.accident === true && (isStray || outageOf(outcome.error) !== undefined);
-    return { error: outcome.error, accident: isOutage || isInterruption(outcome.error) };
+    return commandFailure(outcome, isInOutage());
   }
 
   #call(scope: CommandScope): WorkOutcome | Promise<WorkOutcome> {

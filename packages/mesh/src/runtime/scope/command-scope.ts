@@ -2,15 +2,21 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { hash } from "node:crypto";
 import {
   MeshError,
+  asRecorded,
+  foldRecorded,
+  isInterruption,
+  isMeshError,
+  isUnclear,
+  outageOf,
+  type AttemptFailure,
   type EffectKey,
   type EffectOptions,
   type Entity,
-  type Envelope,
   type RecordedEvent,
 } from "@plexus/core";
 import type { z } from "zod";
-import type { ActiveKey } from "./active-key.ts";
-import { Scope, type Context, type TaskContext } from "../../runtime/handler-context.ts";
+import type { Context, TaskContext } from "../../base/context.ts";
+import { Scope, type Handled } from "./scope.ts";
 import type { Logger } from "../../base/log.ts";
 
 /** The context of a command's handler, with the key's state and the `emit` function. Only a durable command records its effects. */
@@ -30,6 +36,14 @@ export interface EntityContext<E extends Entity = Entity>
   emit<K extends keyof E["events"] & string>(event: K, data: z.input<E["events"][K]>): void;
 }
 
+/** Returns the failure of a command's handler, as the rule of retries is to read it. */
+export function commandFailure({ error, accident }: AttemptFailure, isInOutage: boolean) {
+  // A plain error is no accident, because handlers throw one to refuse a command.
+  const isStray = isInOutage && isUnclear(error);
+  const isOutage = accident === true && (isStray || outageOf(error) !== undefined);
+  return { error, accident: isOutage || isInterruption(error) };
+}
+
 const inEffectOf = new AsyncLocalStorage<CommandScope>();
 
 /** The scope of one execution of a command. */
@@ -39,12 +53,19 @@ export class CommandScope extends Scope implements EntityContext {
   readonly version: number;
   readonly events: RecordedEvent[] = [];
   state: unknown;
-  readonly #active: ActiveKey;
+  readonly #contract: Entity;
 
-  constructor(active: ActiveKey, id: string, envelope: Envelope, deadlineMs: number, log: Logger) {
+  constructor(
+    contract: Entity,
+    active: Pick<EntityContext, "key" | "version" | "state">,
+    id: string,
+    envelope: Handled,
+    deadlineMs: number,
+    log: Logger,
+  ) {
     super(envelope, deadlineMs, log);
     this.id = id;
-    this.#active = active;
+    this.#contract = contract;
     this.key = active.key;
     this.version = active.version;
     this.state = active.state;
@@ -60,12 +81,17 @@ export class CommandScope extends Scope implements EntityContext {
     run: (key: string) => T | Promise<T>,
     options?: EffectOptions,
   ): Promise<T> {
-    return super.effect(key, (id) => inEffectOf.run(this, run, id), options);
+    return super.effect(key, this.asEffect(run), options);
+  }
+
+  /** Wraps an effect's function, so that `emit` knows that it is called inside the effect. */
+  protected asEffect<T>(run: (key: string) => T): (key: string) => T {
+    return (key) => inEffectOf.run(this, run, key);
   }
 
   emit(name: string, data: unknown): void {
     if (this.canceled) throw this.canceled;
-    if (this.recorded && inEffectOf.getStore() === this) {
+    if (this.durable && inEffectOf.getStore() === this) {
       const text = `emit(${name}) was called inside an effect, which a later execution skips. Return the value from there, and emit it afterwards.`;
       throw new MeshError("INVALID_CONTRACT", text);
     }
@@ -74,8 +100,16 @@ export class CommandScope extends Scope implements EntityContext {
         retryable: false,
       });
     }
-    const { state, event } = this.#active.apply(this.state, name, data);
-    this.state = state;
+    const [type, kept, version = 1] = this.#contract.types.record(name, data, true);
+    // Fold the event as the next owner will decode it, so that both owners reach the same state.
+    const event: RecordedEvent = [type, asRecorded(kept, true), version];
+    try {
+      this.state = foldRecorded(this.#contract, this.state, [event]);
+    } catch (cause) {
+      if (!isMeshError(cause, "INCOMPATIBLE_EVENT")) throw cause;
+      const text = `${this.#contract.name}: event ${name} could not be read again. Its schema must accept its own output, after that has been encoded and decoded: ${cause.message}`;
+      throw new MeshError("INVALID_INPUT", text, { cause });
+    }
     this.events.push(event);
   }
 }

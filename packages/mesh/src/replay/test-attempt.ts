@@ -1,0 +1,123 @@
+import {
+  Effects,
+  MeshError,
+  UnrecordedEffects,
+  asRecorded,
+  canceledError,
+  encodeEffectResult,
+  isMeshError,
+  keptOf,
+  nextAttempt,
+  toMeshError,
+  type AttemptFailure,
+  type EffectKey,
+  type EffectOptions,
+  type EffectRecord,
+  type NewEffect,
+  type PastFailure,
+  type Patience,
+  type RecordOrigin,
+} from "@plexus/core";
+import { createLogger } from "../base/log.ts";
+import type { Handled, Scope } from "../runtime/handler-context.ts";
+
+/** What the executions of one piece of work in a test have in common. */
+export interface TestWork {
+  readonly handled: Handled;
+  readonly signal: AbortSignal | undefined;
+  /** Undefined if `retry` ignores its argument, as it does for a program of release 0.8.0. */
+  readonly patience: Patience | undefined;
+  /** Reads a failure as this kind of work does. */
+  failure(thrown: AttemptFailure, isInOutage: boolean): AttemptFailure & { answerable?: true };
+}
+
+/** What an execution takes over from the one before it. */
+interface Past {
+  readonly attempt: number;
+  readonly records: readonly EffectRecord[];
+  readonly history: readonly PastFailure[];
+  /** The test's clock, in ms since the epoch. A pause advances it, and takes no time. */
+  readonly now: number;
+}
+
+export const SENDER = "test";
+const NO_BACKLOG = { add: () => 0 };
+const NEEDS_KEY =
+  'Only a broker replays the string form of effect. Give the effect a key, as in effect(["ask"], …).';
+
+export function recordOf(name: string, result: unknown, origin?: RecordOrigin): EffectRecord {
+  const stored = encodeEffectResult(origin?.name ?? name, result, asRecorded);
+  return { name, origin, value: () => asRecorded(stored) };
+}
+
+/** One execution of a handler in a test. It keeps its records in memory, and decides on the next. */
+export class TestAttempt {
+  readonly log = createLogger({ client: SENDER });
+  readonly work: TestWork;
+  readonly past: Past;
+  readonly #added: EffectRecord[] = [];
+  readonly #effects: Effects;
+
+  constructor(work: TestWork, past: Past) {
+    const { log } = this;
+    this.work = work;
+    this.past = past;
+    this.#effects = new Effects({
+      earlier: () => past.records,
+      copy: asRecorded,
+      stringForm: ({ enclosing }) =>
+        new UnrecordedEffects({ owner: log, warn: (text) => log.warn({}, text) }, enclosing),
+    });
+  }
+
+  /** Cancels the scope when the test's signal fires. */
+  cancels(scope: Scope): void {
+    const { signal } = this.work;
+    const cancel = () => scope.cancel(canceledError("The test has canceled the task."));
+    if (signal?.aborted) cancel();
+    else signal?.addEventListener("abort", cancel, { once: true });
+  }
+
+  /** Throws an error that would fail the work even if its handler has caught it. */
+  assertSound(): void {
+    if (this.#effects.broken) throw this.#effects.broken;
+  }
+
+  effect<T>(
+    key: EffectKey | string,
+    run: (key: string) => T | Promise<T>,
+    options?: EffectOptions,
+  ): Promise<T> {
+    if (typeof key === "string" && this.past.records.length > 0)
+      this.#effects.stop(new MeshError("INVALID_CONTRACT", NEEDS_KEY));
+    return this.#effects.effect(key, run, (one) => this.#carryOut(one), options);
+  }
+
+  /** Returns the execution that follows. Throws the handler's error if the work is given up. */
+  next(thrown: unknown): TestAttempt {
+    this.assertSound();
+    const { work, past } = this;
+    const { patience } = work;
+    const records = [...past.records, ...this.#added];
+    if (thrown === undefined || patience === undefined)
+      return new TestAttempt(work, { ...past, records, attempt: past.attempt + 1, history: [] });
+    const failure = work.failure(
+      { error: toMeshError(thrown), accident: !isMeshError(thrown) },
+      past.history[0]?.strays !== undefined,
+    );
+    const progressedAt = this.#added.length > 0 ? past.now : undefined;
+    const failed = { ...past, ...failure, patience, progressedAt };
+    const next = nextAttempt(failed, { now: past.now, pace: NO_BACKLOG });
+    if (next === undefined) throw thrown;
+    const history = [{ code: failure.error.code, ...keptOf(next) }];
+    const now = past.now + next.delayMs;
+    return new TestAttempt(work, { attempt: next.attempt, records, history, now });
+  }
+
+  async #carryOut(effect: NewEffect): Promise<unknown> {
+    const result = await effect.run(`${this.work.handled.id}:${effect.id}`);
+    const record = recordOf(effect.id, result, effect.finished?.());
+    this.#added.push(record);
+    return record.value();
+  }
+}
