@@ -150,7 +150,7 @@ export interface FailedAttempt {
   readonly strays?: number;
   /** @internal The questions for whose answers the task waits at the broker. */
   readonly questions?: readonly string[];
-  /** @internal The instances that have passed the task on, because a record did not fit their code. */
+  /** @internal The instances that have passed the task on, because of a record or their own model. */
   readonly unfit?: readonly string[] | undefined;
 }
 
