@@ -100,6 +100,9 @@ test("an old backlog still waits briefly, as for a rate limit", async () => {
   await expect.poll(() => seen, { timeout: 10_000 }).toEqual([0, 0, 1]);
 }, 60_000);
 
+const ask = (mesh: Mesh) => (context: { id: string }) =>
+  mesh.questions.ask("Print it?", { key: context.id });
+
 test("no event expires behind a handler that waits for a person, also after a deploy", async () => {
   const { handlers } = waitingLimit;
   onTestFinished(() => void (waitingLimit.handlers = handlers));
@@ -136,8 +139,6 @@ test("no event expires behind a handler that waits for a person, also after a de
       if (n === 0) await wait(context);
       handled.add(`${who} ${site} ${n}`);
     };
-  const ask = (mesh: Mesh) => (context: { id: string }) =>
-    mesh.questions.ask("Print it?", { key: context.id });
   const delegate = (mesh: Mesh) => async (context: { id: string }) =>
     (await mesh.submit(Desk, "child", context.id, { key: context.id })).result();
   async function release(): Promise<Mesh> {

@@ -176,26 +176,27 @@ async function outcomeOf(run: () => unknown): Promise<unknown> {
   }
 }
 
+/** The attempts of a handler that always throws, up to the one after which it is given up. */
+function attemptsOf(context: TestContext, error: Error): number[] {
+  const attempts: number[] = [];
+  expect(() => {
+    while (attempts.push(context.attempt) < 10_000) context = context.retry(error);
+  }).toThrow(error);
+  return attempts;
+}
+
+const ofEvent = () => testContext({ defaults: "0.9" });
+
 describe("a retry with the handler's error", () => {
   const busy = new MeshError("RATE_LIMITED", "Busy.", { details: { retryAfterMs: 60_000 } });
   const down = new Error("Down.", { cause: new Response(null, { status: 503 }) });
   const bug = new TypeError("A bug.");
 
-  /** The attempts of a handler that always throws, up to the one after which it is given up. */
-  function attemptsOf(context: TestContext, error: Error): number[] {
-    const attempts: number[] = [];
-    expect(() => {
-      while (attempts.push(context.attempt) < 10_000) context = context.retry(error);
-    }).toThrow(error);
-    return attempts;
-  }
-
   test("uses an attempt, waits or gives up by the error, the policy and the caller", () => {
-    const event = () => testContext({ defaults: "0.9" });
-    expect(attemptsOf(event(), bug)).toEqual([1, 2, 3, 4, 5]);
-    expect(attemptsOf(event(), new MeshError("INVALID_INPUT", "No."))).toEqual([1]);
-    expect(new Set(attemptsOf(event(), busy))).toEqual(new Set([1]));
-    expect(attemptsOf(event(), down).slice(0, 7)).toEqual([1, 2, 3, 4, 5, 5, 5]);
+    expect(attemptsOf(ofEvent(), bug)).toEqual([1, 2, 3, 4, 5]);
+    expect(attemptsOf(ofEvent(), new MeshError("INVALID_INPUT", "No."))).toEqual([1]);
+    expect(new Set(attemptsOf(ofEvent(), busy))).toEqual(new Set([1]));
+    expect(attemptsOf(ofEvent(), down).slice(0, 7)).toEqual([1, 2, 3, 4, 5, 5, 5]);
     expect(attemptsOf(testContext({ awaited: true }), down)).toEqual([1, 2, 3, 4, 5]);
     expect(attemptsOf(testContext({ retry: { attempts: 2, wait: 0 } }), busy)).toEqual([1, 2]);
   });

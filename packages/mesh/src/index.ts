@@ -173,7 +173,7 @@ export type {
   SentCommandHandle,
 } from "./durable/entities/client.ts";
 export type { CommandOptions } from "./durable/entities/command-route.ts";
-export type { EntityContext } from "./runtime/scope/command-scope.ts";
+export type { EntityContext } from "./runtime/attempts/command-scope.ts";
 export type { ShardInfo } from "./data/partitions/shards.ts";
 export type { Obstacle } from "./transport/permissions/active-refusals.ts";
 export { whatStops } from "./runtime/control/stopped-hosts.ts";

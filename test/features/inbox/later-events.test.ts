@@ -279,3 +279,20 @@ test("a role that may not read the topic learns the number from a host, or that 
     .toEqual({ topic: Secret.name, problem: expect.stringContaining("No host of desk") as string });
   expect(await textsOf(reader, id)).toEqual(["No suite after all."]);
 });
+
+test("a host's count includes the events that its listener's where leaves out", async () => {
+  const Mail = topic("mail.{text}", { schema, key: ({ guest }) => guest, durable: true });
+  const read = { on: { topic: Mail, where: { text: "book" } } };
+  const Picky = agent("desk", { capabilities: { read } });
+  const operates = ["questions"] as const;
+  const roles = [
+    role("desk", { hosts: [Picky], operates }),
+    role("approver", { operates, publishes: [Mail] }),
+  ];
+  await using site = await startSecured(roles, { log: silent });
+  const [host, approver] = [await site.join("desk", "desk"), await site.join("ada", "approver")];
+  await host.host(Picky, { read: asking(host) }, { drainTimeout: 1 });
+  for (const text of ["book", "cancel"]) await approver.publish(Mail, { guest: "kim", text });
+  const { id } = await nextQuestion(approver);
+  await expect.poll(() => laterOf(approver, id)).toEqual({ topic: Mail.name, count: 1 });
+});

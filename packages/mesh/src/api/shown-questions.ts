@@ -121,7 +121,7 @@ async function askHost(session: Session, origins: readonly Origin[]): Promise<La
   const whole = `${runtime.subjects.mesh}.evt.${topic.replaceAll(/\{\w+\}/g, "*")}`;
   const unfiltered = new Set<unknown>([whole, `${whole}.*`]); // the second has partitions
   if (hosts.every(({ info }) => unfiltered.has(info.listens![capability]!.filter))) return all;
-  return all.map((one) => (one.ignoresWhere ? one : { problem: FILTERED, ...one }));
+  return all.map((one) => (one.ignoresWhere ? one : Object.assign(one, { problem: FILTERED })));
 }
 
 /** The name of a hosted listener of an agent on a topic. Empty if there is none. */

@@ -1,6 +1,6 @@
 import { MeshError, quote, type EffectKey, type EffectOptions, type Entity } from "@plexus/core";
 import type { z } from "zod";
-import { CommandScope, type EntityContext } from "../runtime/scope/command-scope.ts";
+import { CommandScope, type EntityContext } from "../runtime/attempts/command-scope.ts";
 import type { TestAttempt } from "./test-attempt.ts";
 
 /** The context of a durable command's handler in a unit test. */
@@ -8,7 +8,7 @@ export interface TestEntityContext<E extends Entity = Entity> extends EntityCont
   /** Returns the data of the emitted events of one type, as the entity's `fold` has got it. */
   emitted<K extends keyof E["events"] & string>(event: K): z.output<E["events"][K]>[];
   /** Like `retry` of a task's context. The next execution begins with the same state as this one. */
-  retry(error?: unknown): TestEntityContext<E>;
+  retry(this: void, error?: unknown): TestEntityContext<E>;
 }
 
 type Start = Pick<EntityContext, "key" | "version" | "state">;

@@ -27,7 +27,7 @@ import type { z } from "zod";
 import type { EmitOptions } from "../base/context.ts";
 import type { Logger } from "../base/log.ts";
 import { explain } from "../base/schema-issues.ts";
-import { commandFailure } from "../runtime/scope/command-scope.ts";
+import { commandFailure } from "../runtime/attempts/command-scope.ts";
 import { EmittingScope } from "../messaging/calls/emitting-scope.ts";
 import type { HandledEvent, ListenerContext } from "../messaging/calls/listener-context.ts";
 import { assertEmittable } from "../messaging/topics/emitted-events.ts";
@@ -87,7 +87,7 @@ export interface TestContext extends ListenerContext {
    * the handler's error, it does what a host does: a wait repeats the attempt, and work that is
    * given up throws the error. That needs the option `retry` or `awaited`, or `defaults: "0.9"`.
    */
-  retry(error?: unknown): TestContext;
+  retry(this: void, error?: unknown): TestContext;
 }
 
 const SHARED_OPTIONS = ["records", "attempt", "principal", "signal"];

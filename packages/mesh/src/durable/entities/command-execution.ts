@@ -25,7 +25,7 @@ import {
   CommandScope,
   commandFailure,
   type EntityContext,
-} from "../../runtime/scope/command-scope.ts";
+} from "../../runtime/attempts/command-scope.ts";
 
 import type { Outcome } from "../../data/partitions/record.ts";
 import { isMoved } from "../../data/partitions/partition-log.ts";

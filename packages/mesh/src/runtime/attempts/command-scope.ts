@@ -15,9 +15,7 @@ import {
   type RecordedEvent,
 } from "@plexus/core";
 import type { z } from "zod";
-import type { Context, TaskContext } from "../../base/context.ts";
-import { Scope, type Handled } from "./scope.ts";
-import type { Logger } from "../../base/log.ts";
+import { Scope, type Context, type Handled, type TaskContext } from "../handler-context.ts";
 
 /** The context of a command's handler, with the key's state and the `emit` function. Only a durable command records its effects. */
 export interface EntityContext<E extends Entity = Entity>
@@ -61,7 +59,7 @@ export class CommandScope extends Scope implements EntityContext {
     id: string,
     envelope: Handled,
     deadlineMs: number,
-    log: Logger,
+    log: Context["log"],
   ) {
     super(envelope, deadlineMs, log);
     this.id = id;
