@@ -1,7 +1,8 @@
 import { agent, topic } from "@plexus/core";
 import type { AskOptions, Mesh, TaskContext } from "@plexus/mesh";
-import { expect, test, vi } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
+import { waitingLimit } from "../../../packages/mesh/src/durable/workers/waiting-tasks.ts";
 import { useMeshes } from "../../support/mesh.ts";
 
 const meshes = useMeshes();
@@ -25,11 +26,15 @@ async function stage(defaults: "0.8" | "0.9") {
     mesh,
     ended,
     open,
-    async deploy(handler: Handler) {
+    async deploy(handler: Handler, taskConcurrency = 8) {
       await hosted?.drain();
       const run = async (_: unknown, context: TaskContext) =>
         void ended.push(await handler(mesh, context));
-      hosted = await mesh.host(Desk, { check: run, review: run }, { drainTimeout: 1 });
+      hosted = await mesh.host(
+        Desk,
+        { check: run, review: run },
+        { drainTimeout: 1, taskConcurrency },
+      );
     },
     /** Waits until the inbox has only this question. */
     shown: (question: object) =>
@@ -71,6 +76,24 @@ test("an answered question is asked again in other words, and its effect does no
   const { id } = await shown({ text: "Pay $50?", problem: expect.stringMatching(/has changed/) });
   await mesh.questions.answer(id, true);
   await expect.poll(() => ended, patiently).toEqual([1]);
+});
+
+test("a handler that waits at the broker asks again when its old question is answered", async () => {
+  const { handlers } = waitingLimit;
+  onTestFinished(() => void (waitingLimit.handlers = handlers));
+  waitingLimit.handlers = 1;
+  const { mesh, deploy, open, ended } = await stage("0.8");
+  const texts = async () => (await open()).map(({ text }) => text).toSorted();
+  let interrupted = 0;
+  await deploy((own, context) => asking("Pay $5?")(own, context).finally(() => interrupted++), 1);
+  for (const id of ["a", "b"]) await mesh.publish(Claims, { id });
+  await expect.poll(() => interrupted, patiently).toBe(1);
+  await deploy(asking("Pay $50?"));
+  await expect.poll(texts, patiently).toEqual(["Pay $50?", "Pay $5?"]);
+  await mesh.questions.answer((await open()).find(({ text }) => text === "Pay $5?")!.id, true);
+  await expect.poll(texts, patiently).toEqual(["Pay $50?", "Pay $50?"]);
+  for (const { id } of await open()) await mesh.questions.answer(id, false);
+  await expect.poll(() => ended, patiently).toEqual([false, false]);
 });
 
 test("after a rollback, an old yes does not outweigh a later no", async () => {
