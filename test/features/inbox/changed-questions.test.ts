@@ -26,7 +26,7 @@ async function stage(defaults: "0.8" | "0.9") {
     mesh,
     ended,
     open,
-    async deploy(handler: Handler, taskConcurrency = 8) {
+    deploy: async (handler: Handler, taskConcurrency = 8) => {
       await hosted?.drain();
       const run = async (_: unknown, context: TaskContext) =>
         void ended.push(await handler(mesh, context));

@@ -33,13 +33,13 @@ export interface TaskContext extends Context {
   emit<T extends Topic>(topic: T, value: z.input<T["schema"]>, options?: EmitOptions): void;
   /**
    * An effect whose recorded result is parsed with `schema` in each execution. A result that does not fit fails the work with
-   * `INVALID_OUTPUT`, even if you catch the error, and the effect does not run again.
+   * `INVALID_OUTPUT`, even if you catch the error, and the effect does not run again. The older string form ignores the schema, and warns.
    */
-  effect<Schema extends z.ZodType>(
-    key: EffectKey,
+  effect<T>(
+    key: EffectKey | string,
     run: (idempotencyKey: string) => unknown,
-    options: { readonly schema: Schema },
-  ): Promise<z.output<Schema>>;
+    options: { readonly schema: z.ZodType<T> },
+  ): Promise<T>;
   /**
    * Runs `run` and records its result under `key`, such as `["charge", order.id]`, unless an earlier execution has recorded one. The key
    * alone identifies the effect. Using it twice in one execution fails the task with `INVALID_CONTRACT`, unless the first call has thrown.

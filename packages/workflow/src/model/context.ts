@@ -88,13 +88,13 @@ export interface NodeContext extends RouteContext {
   ): Promise<void>;
   /**
    * An effect whose recorded result is parsed with `schema` in each execution. A result that does not fit fails the node with
-   * `INVALID_OUTPUT`, even if you catch the error, and the effect does not run again.
+   * `INVALID_OUTPUT`, even if you catch the error, and the effect does not run again. The older string form ignores the schema, and warns.
    */
-  effect<Schema extends z.ZodType>(
-    key: EffectKey,
+  effect<Value>(
+    key: EffectKey | string,
     run: (idempotencyKey: string) => unknown,
-    options: { readonly schema: Schema },
-  ): Promise<z.output<Schema>>;
+    options: { readonly schema: z.ZodType<Value> },
+  ): Promise<Value>;
   /**
    * Calls `run` and records the result under `key`, such as `["charge", order.id]`. Later attempts of this execution get the recorded
    * result instead. Using a key twice in one attempt fails the node, unless the first call has thrown. If the process dies during `run`,

@@ -2,6 +2,7 @@ import { agent } from "@plexus/core";
 import { expect, expectTypeOf, test } from "vitest";
 import { z } from "zod";
 import { useMeshes } from "../../../../../test/support/mesh.ts";
+import type { TaskContext } from "../../base/context.ts";
 
 const meshes = useMeshes();
 const Shop = agent("shop", {
@@ -24,7 +25,7 @@ function releases() {
         return { held, name, attempt: context.attempt };
       },
       async quote(_, context) {
-        const price = context.effect(["price"], () => "4", { schema: z.number() });
+        const price = (context as TaskContext).effect(["price"], () => "4", { schema: z.number() });
         expectTypeOf(price).resolves.toBeNumber();
         return price.catch(() => 0);
       },
