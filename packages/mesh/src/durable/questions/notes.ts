@@ -3,6 +3,7 @@ import {
   backoffMs,
   decodePayload,
   encodePayload,
+  getOrInsert,
   mapConcurrently,
   overloaded,
   sleep,
@@ -13,6 +14,7 @@ import type { StoredValue } from "../../transport/stores/key-value-stream.ts";
 import type { Note } from "./note.ts";
 import type { QuestionRule } from "./question.ts";
 import { MAX_BYTES, pruned, withRoom } from "./retention.ts";
+import { ShardWatch } from "./shard-watch.ts";
 
 export type { Dependent, Note } from "./note.ts";
 
@@ -32,6 +34,7 @@ const NO_RULES: readonly QuestionRule[] = [];
 export class Notes {
   readonly #bucket: StoredBucket;
   readonly #places = new Map<string, { revision: number; items: readonly unknown[] }>();
+  readonly #watches = new Map<string, ShardWatch>();
   /** The bucket's creation time and rollback count. If either changes, the cache is stale. */
   #made: string | undefined;
   #sequence = 0;
@@ -139,7 +142,9 @@ export class Notes {
 
   /** Calls `listener` whenever the inbox's record of the question `id` may have changed. */
   watch(id: string, listener: () => void): Promise<() => void> {
-    return this.#bucket.watch(listener, placeOf(id));
+    const shard = placeOf(id);
+    const open = () => new ShardWatch(this.#bucket, shard, () => this.#watches.delete(shard));
+    return getOrInsert(this.#watches, shard, open).add(id, listener);
   }
 
   async #write<T>(
