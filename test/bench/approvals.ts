@@ -8,6 +8,8 @@ const HELD = 1_000;
 const PATIENCE_MS = 900_000;
 const OTHER = "another customer's event";
 const WAKE = "from an answer to its payout";
+const WORKED_OFF = "answers worked off";
+const DRAIN = "a drain with 1,000 open approvals";
 const MEMORY = "the host's peak memory";
 const ADDED = "messages that the approvals at the broker add";
 const UNDUE = "repeated drafts and payouts, and warnings";
@@ -37,6 +39,13 @@ export const approvals: Bench<Heap> = {
     atMost(MEMORY, 400),
     atMost(ADDED, 100),
     atMost(UNDUE, 0),
+    atMost(DRAIN, 5_000),
+    {
+      name: WORKED_OFF,
+      of: (value) => value("container", WORKED_OFF),
+      is: "at least",
+      target: 200,
+    },
     {
       name: `${MEMORY}, unlimited`,
       of: (value) => value("unlimited", MEMORY),
@@ -72,17 +81,28 @@ export const approvals: Bench<Heap> = {
     await people.ask("approve", 1);
     await counted("paid", 1);
     const wakeMs = now() - beganMs;
+    beganMs = now();
     for (let left = total - 1; left > 0; left -= 50) await people.ask("approve", 50);
     await counted("paid", total);
+    const rate = (total - 1) / ((now() - beganMs) / 1_000);
+    const megabytes = peakMegabytes(pid);
+
+    await people.ask("claim", total + 1, HELD, true);
+    await until(async () => (await people.ask("listOpen")) === HELD, 500);
+    const drainMs = await host.ask("deploy");
+    await people.ask("approve", HELD);
+    await counted("paid", total + HELD);
     await sleep(windowMs / 4);
     const { drafted, payouts, warnings } = await host.ask("counts");
     return [
       { name: OTHER, unit: "ms", value: otherMs },
       { name: WAKE, unit: "ms", value: wakeMs },
-      { name: MEMORY, unit: "MB", value: peakMegabytes(pid) },
+      { name: WORKED_OFF, unit: "1/s", value: rate },
+      { name: DRAIN, unit: "ms", value: drainMs },
+      { name: MEMORY, unit: "MB", value: megabytes },
       { name: "messages with 1,000 approvals", unit: "1/s", value: base },
       { name: ADDED, unit: "1/s", value: loaded - base },
-      { name: UNDUE, unit: "", value: drafted + payouts - 2 * total + warnings },
+      { name: UNDUE, unit: "", value: drafted + payouts - 2 * (total + HELD) + warnings },
     ];
   },
 };

@@ -14,6 +14,7 @@ const counts = { drafted: 0, payouts: 0, paid: 0, plain: 0, warnings: 0 };
 const paid = new Set<string>();
 const ids: string[] = [];
 let mesh: Mesh;
+let hosted: Awaited<ReturnType<typeof host>>;
 
 const quiet = (): void => undefined;
 const warn = (_: unknown, text?: string): void => {
@@ -21,26 +22,39 @@ const warn = (_: unknown, text?: string): void => {
 };
 const log: Logger = { debug: quiet, info: quiet, warn, error: warn, child: () => log };
 
+function host() {
+  return mesh.host(Desk, {
+    async settle({ customer, needsApproval }, context) {
+      if (!needsApproval) {
+        counts.plain++;
+        return;
+      }
+      await context.effect(["draft"], () => ++counts.drafted);
+      await mesh.questions.ask(`Pay ${customer}?`, { key: context.id, schema: z.boolean() });
+      counts.payouts++; // outside an effect, so that no record hides a second execution
+      counts.paid = paid.add(customer).size;
+    },
+  });
+}
+
 /** The same role is the host in one process, and the customers and the staff in another. */
 const approver = {
   async connect({ servers, namespace }: Place) {
-    mesh = await connect({ servers, mesh: namespace, http: false, log });
+    mesh = await connect({ servers, mesh: namespace, http: false, log, defaults: "0.9" });
   },
 
   async host() {
-    await mesh.host(Desk, {
-      async settle({ customer, needsApproval }, context) {
-        if (!needsApproval) {
-          counts.plain++;
-          return;
-        }
-        await context.effect(["draft"], () => ++counts.drafted);
-        await mesh.questions.ask(`Pay ${customer}?`, { key: context.id, schema: z.boolean() });
-        counts.payouts++; // outside an effect, so that no record hides a second execution
-        counts.paid = paid.add(customer).size;
-      },
-    });
+    hosted = await host();
     return process.pid;
+  },
+
+  /** Starts a second instance, and returns how long the drain of the first takes, in ms. */
+  async deploy() {
+    const old = hosted;
+    hosted = await host();
+    const beganMs = performance.now();
+    await old.drain();
+    return performance.now() - beganMs;
   },
 
   async counts() {

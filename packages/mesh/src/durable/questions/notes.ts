@@ -55,17 +55,36 @@ export class Notes {
     return this.#queued;
   }
 
-  async #read(): Promise<void> {
+  /**
+   * Reads only one question's shard and the rules, because a busy inbox changes faster than
+   * {@link refresh} can follow it. The waits of this process poll, so they share that refresh.
+   */
+  async refreshOne(id: string): Promise<void> {
+    const shard = placeOf(id);
+    if (this.#watches.get(shard)?.has(id)) return this.refresh();
+    const { made, last } = await this.#state();
+    if (made !== this.#made) return this.refresh();
+    if (last <= this.#sequence) return;
+    const entries = await Promise.all([shard, RULES].map((key) => this.#bucket.stream.read(key)));
+    if (made !== this.#made) return this.refresh();
+    for (const one of entries) if (one) this.#keep(one);
+  }
+
+  async #state(): Promise<{ made: string; last: number }> {
     const { stream } = this.#bucket;
     const info = await stream.info();
     await stream.history.checking;
-    const made = `${info?.created} ${stream.history.era}`;
+    return { made: `${info?.created} ${stream.history.era}`, last: info?.state.last_seq ?? 0 };
+  }
+
+  async #read(): Promise<void> {
+    const { stream } = this.#bucket;
+    const { made, last } = await this.#state();
     if (made !== this.#made) {
       this.#made = made;
       this.#places.clear();
       this.#sequence = 0;
     }
-    const last = info?.state.last_seq ?? 0;
     if (last <= this.#sequence) return;
     // Read to the very end of the stream, because a bucket entry that is rewritten meanwhile moves to the end.
     for (let step = 0; step <= ENTRIES; step++) {

@@ -77,7 +77,7 @@ export class QuestionReader {
   async find(id: string, signal?: AbortSignal): Promise<Sources> {
     const unread = new Set<string>();
     if (typeof id === "string" && /^[0-9a-f]{16}$/.test(id)) {
-      await this.#refresh(unread);
+      await this.#refresh(unread, id);
       const note = this.notes.of(id);
       if (note?.asked) return this.ofProgram(note);
       const mark = markOf(id);
@@ -189,8 +189,9 @@ export class QuestionReader {
       );
   }
 
-  async #refresh(unread: Set<string>): Promise<void> {
-    if (this.hasNotes) await this.notes.refresh().catch(passOver(unread, "programs"));
+  async #refresh(unread: Set<string>, only?: string): Promise<void> {
+    const read = () => (only === undefined ? this.notes.refresh() : this.notes.refreshOne(only));
+    if (this.hasNotes) await read().catch(passOver(unread, "programs"));
     else
       unread.add(
         'Claims, and the questions of programs, need operates: ["questions"] in this role.',

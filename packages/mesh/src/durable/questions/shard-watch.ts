@@ -23,6 +23,10 @@ export class ShardWatch {
     this.#subscribed = bucket.watch(({ value = [] }) => this.#changed(value as Note[]), shard);
   }
 
+  has(id: string): boolean {
+    return [...this.#waiters].some((waiter) => waiter.id === id);
+  }
+
   /** Returns the function that ends the calls of `listener`. */
   async add(id: string, listener: () => void): Promise<() => void> {
     const waiter = { id, listener };
