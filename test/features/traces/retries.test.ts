@@ -129,7 +129,7 @@ test("a loop that is asked again repeats no tool call, and makes its new ones", 
   const id = await deadTask(mesh);
   answer("Sold.", "mail", "pay");
   const { stderr } = await retry(id, "--run", "ask", "--yes");
-  expect(stderr).toMatch(/runs again: ask.1.model\nkept: +ask.1.tool.0/);
+  expect(stderr).toMatch(/kept: +ask.1.model\nkept: +ask.1.tool.0\nruns again: ask.2.model/);
   expect(await mesh.tasks.get(id).result()).toBe("Sold.");
   expect(ran).toEqual(["pay", "mail"]);
 });

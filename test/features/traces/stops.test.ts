@@ -114,6 +114,22 @@ test.each([
   await expect.poll(() => seen, PATIENT).toEqual([...mailed, 9]);
 });
 
+test.each([5, 6])(
+  "a stop names a group of %i if it cannot reach what that has sent",
+  async (size) => {
+    const mesh = await meshes.join();
+    for (const n of upTo(size)) await mesh.publish(Orders, n);
+    await mesh.host(Packer, { pack: (_, context) => context.emit(Receipts, 0) });
+    await counts(mesh).toMatchObject({ completed: 1 });
+    const [group] = await mesh.tasks.list();
+    const groups = size > 5 ? [{ id: group!.id, name: "packer.pack" }] : undefined;
+    expect((await mesh.tasks.stopCascade("orders#1")).groups).toEqual(groups);
+    const { stdout, stderr } = await cli("task", "cancel", "--cascade", `orders#${size}`, "--json");
+    expect((JSON.parse(stdout) as { groups?: unknown }).groups).toEqual(groups);
+    expect(stderr.includes(`plexus why ${group!.id}`)).toBe(size > 5);
+  },
+);
+
 test("a stopped loop below a group ends in a dead letter, whose retry goes one round", async () => {
   const [mesh, seen] = [await meshes.join(), [] as number[]];
   for (const n of [1, 2]) await mesh.publish(Orders, n);

@@ -14,6 +14,7 @@ interface ChoiceOptions extends FilterOptions {
   readonly cascade?: true;
   readonly input?: string;
   readonly run?: string[];
+  readonly dropFailures?: true;
 }
 
 /** Defines a command that acts on tasks, such as `retry` or `discard`. */
@@ -25,8 +26,8 @@ interface Decision {
   readonly done: string;
   /** Applies the action to one task, and prints the result. */
   readonly decide: (mesh: Mesh, id: string, options: ChoiceOptions) => Promise<void>;
-  /** Says what a bulk action will do. It may throw. */
-  readonly beforeAll?: (mesh: Mesh, tasks: FoundTask[], options: ChoiceOptions) => Promise<void>;
+  /** Says what a bulk action will do, and returns further fields for the JSON output. It may throw. */
+  readonly beforeAll?: (mesh: Mesh, tasks: FoundTask[], options: ChoiceOptions) => Promise<object>;
   /** Says what follows from a bulk action, and returns further fields for the JSON output. */
   readonly afterAll?: (mesh: Mesh, done: readonly string[]) => Promise<object>;
 }
@@ -71,7 +72,7 @@ async function decideAll(
     note(
       `Only the oldest event of each key of ${name} is a task. To skip the others: plexus topic skip <topic> ${name}`,
     );
-  if (tasks.length > 0) await beforeAll?.(mesh, tasks, options);
+  const planned = tasks.length > 0 ? await beforeAll?.(mesh, tasks, options) : {};
   if (tasks.length > 0 && !options.yes) {
     const many = `${tasks.length} ${verb === "cancel" ? "tasks" : "dead letters"}`;
     throw new UsageError(`This would ${verb} ${many}. Add --yes to confirm.`);
@@ -79,11 +80,11 @@ async function decideAll(
   const { done: succeeded, failed } = await mesh.tasks.bulkOn(
     verb,
     tasks,
-    { run: options.run },
+    { run: options.run, dropFailures: options.dropFailures },
     signal,
   );
   const more = succeeded.length > 0 ? await afterAll?.(mesh, succeeded) : {};
-  if (options.json) printJson({ [done]: succeeded, failed, ...more });
+  if (options.json) printJson({ [done]: succeeded, failed, ...planned, ...more });
   else {
     for (const { id, error } of failed) note(`${id}: ${error.code}: ${oneLine(error.message)}`);
     print(`${done} ${succeeded.length}${failed.length === 0 ? "" : `, failed ${failed.length}`}`);

@@ -5,40 +5,41 @@ import type { MeshOptions } from "../arguments/mesh-options.ts";
 import { readInput } from "../arguments/read-input.ts";
 import { note, plural, print, printJson } from "../terminal/output.ts";
 import { decisionCommand } from "./choice.ts";
+import { noteKeptFailures } from "./kept-failures.ts";
 import { confirmRerun } from "./rerun.ts";
 
 /** `plexus dlq retry`, `plexus task retry` */
 export function dlqRetryCommand(): Command {
   const another = "as a new task with this input: JSON, @file, or - for standard input";
   const again = "run these recorded effects again, or the model of these loops";
+  const drop = "run the tasks again whose failures the handler has kept";
   return decisionCommand({
     verb: "retry",
     description: "execute dead letters again, from their first attempt on",
     done: "retried",
-    async decide(mesh, id, { input, run, ...options }) {
-      if (run) await confirmRerun(mesh, [id], run, options.yes === true);
+    async decide(mesh, id, { input, run, dropFailures = false, ...options }) {
+      const plan = run && (await confirmRerun(mesh, [id], run, options.yes === true));
+      const kept = input === undefined && (await noteKeptFailures(mesh, [id], dropFailures));
       noteBudgets(
         [await mesh.tasks.deadLetters.get(id).catch(() => undefined)].map((one) => one?.reason),
       );
       const edit = input === undefined ? undefined : await editOf(mesh, id, input, options);
       const task = edit && (await mesh.tasks.deadLetters.retry(id, edit));
-      if (!task) await mesh.tasks.retry(id, { run });
-      if (options.json) printJson({ retried: [id], failed: [], ...(task && { task: task.id }) });
+      if (!task) await mesh.tasks.retry(id, { run, dropFailures });
+      if (options.json)
+        printJson({ retried: [id], failed: [], ...(task && { task: task.id }), ...plan, ...kept });
       else print(task ? `retried ${id} as ${task.id}` : `retried ${id}`);
     },
-    async beforeAll(mesh, letters, { run }) {
+    async beforeAll(mesh, letters, { run, dropFailures = false }) {
       noteBudgets(letters.map(({ error }) => error?.code));
-      if (run)
-        await confirmRerun(
-          mesh,
-          letters.map(({ id }) => id),
-          run,
-          true,
-        );
+      const ids = letters.map(({ id }) => id);
+      const plan = run && (await confirmRerun(mesh, ids, run, true));
+      return { ...plan, ...(await noteKeptFailures(mesh, ids, dropFailures)) };
     },
   })
     .addOption(new Option("--input <json>", another).conflicts("all"))
-    .addOption(new Option("--run <effects...>", again).conflicts("input"));
+    .addOption(new Option("--run <effects...>", again).conflicts("input"))
+    .addOption(new Option("--drop-failures", drop).conflicts("input"));
 }
 
 function noteBudgets(reasons: readonly (string | undefined)[]): void {

@@ -37,7 +37,7 @@ export function taskCancelCommand(): Command {
 }
 
 async function stopCascade(mesh: Mesh, typed: string, json: boolean | undefined): Promise<void> {
-  const { stopped, outdated, spared } = await mesh.tasks
+  const { stopped, outdated, spared, groups } = await mesh.tasks
     .stopCascade(typed)
     .catch(async (error: unknown) => {
       if (!isMeshError(error, "NO_TASK")) throw error;
@@ -47,8 +47,18 @@ async function stopCascade(mesh: Mesh, typed: string, json: boolean | undefined)
     });
   for (const agent of outdated)
     note(`${agent} has a host older than 0.7.0, which ignores the stop. Halt or upgrade it.`);
-  if (json) printJson({ stopped, outdated, ...(spared.length > 0 && { running: spared }) });
+  if (json)
+    printJson({
+      stopped,
+      outdated,
+      ...(spared.length > 0 && { running: spared }),
+      ...(groups && { groups }),
+    });
   else print(`stopped the cascade ${stopped}`);
+  for (const { id, name } of groups ?? [])
+    note(
+      `What a group of ${name} has sent goes on, because more than five cascades took part. List it with plexus why ${id}, and end it with plexus task cancel or plexus topic skip.`,
+    );
   if (spared.length > 0) note("These tasks go on, because other cascades need them too:");
   for (const id of spared) note(`  plexus task cancel ${id}`);
 }

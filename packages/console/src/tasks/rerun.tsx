@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import { Action, Card, Failure, Table, call, useData } from "../ui/index.ts";
+import { Action, Card, Failure, Table, call, useData, type Output } from "../ui/index.ts";
 
 /** Lets an operator choose the recorded effects of a dead letter that its retry runs again. */
 export function Rerun({ id }: { id: string }) {
@@ -16,19 +16,17 @@ export function Rerun({ id }: { id: string }) {
       rows={plan.data ?? []}
       columns={[
         { title: "Effect", cell: ({ name }) => name },
-        {
-          title: "In the retry",
-          cell: ({ runs, isLater }) =>
-            runs
-              ? "runs again"
-              : `kept${isLater ? ", although it may rest on the old answer" : ""}`,
-        },
+        { title: "In the retry", cell: fateOf },
       ]}
     />
   );
   return (
     <Card title="Ask again">
-      <p class="muted">A retry keeps all recorded effects. Choose those that should run again.</p>
+      <p class="muted">
+        A retry keeps all recorded effects. Choose those that should run again. A tool loop keeps
+        its steps up to the last tool that has run. A tool that the model then calls with another
+        input runs as a new call.
+      </p>
       <div class="row">
         {choices.map((name) => (
           <label key={name} class="row">
@@ -46,6 +44,41 @@ export function Rerun({ id }: { id: string }) {
         </Action>
       </div>
       <Failure error={plan.error} />
+    </Card>
+  );
+}
+
+function fateOf({ runs, isLater, mayRunAgain }: Output<"tasks/rerun-plan">[number]): string {
+  if (runs) return "runs again";
+  if (isLater)
+    return `kept, although it may rest on the old answer. It may run again ${mayRunAgain}`;
+  return mayRunAgain ? `may run again, ${mayRunAgain}` : "kept";
+}
+
+/** Names the failures that a dead letter's retry would get again, and offers to drop them. */
+export function KeptFailures({ id }: { id: string }) {
+  const failures = useData("tasks/kept-failures", { id }, 0).data ?? [];
+  if (failures.length === 0) return null;
+  return (
+    <Card title="Kept failures">
+      <Table
+        label="Kept failures"
+        rows={failures}
+        columns={[
+          { title: "Task", cell: (task) => `${task.name} ${task.id}` },
+          {
+            title: "Its failure",
+            cell: (task) => (task.isCertain ? "decides a retry" : "may decide a retry"),
+          },
+        ]}
+      />
+      <Action
+        run={() => call("tasks/retry", { id, dropFailures: true })}
+        confirm="These tasks run again, even if the handler has done their work in another way."
+        done="Queued again."
+      >
+        Drop the failures and retry
+      </Action>
     </Card>
   );
 }

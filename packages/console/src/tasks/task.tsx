@@ -22,7 +22,7 @@ import {
   type Output,
   type Problem,
 } from "../ui/index.ts";
-import { Rerun } from "./rerun.tsx";
+import { KeptFailures, Rerun } from "./rerun.tsx";
 import { TaskState } from "./tasks.tsx";
 import { Missing, RequestTree } from "../traces/request.tsx";
 
@@ -93,6 +93,7 @@ export function Task({ id }: { id: string }) {
               <Outcome task={task} />
             </div>
             {task.dead && session.value?.canWrite && <Rerun id={id} />}
+            {task.dead && session.value?.canWrite && <KeptFailures id={id} />}
             <Failure error={related.error} />
             {request &&
               (request.steps.length > 1 ||

@@ -91,15 +91,20 @@ export const taskRoutes = ({ mesh }: Backend) => ({
     whole: true as const,
   },
   "tasks/retry": write(
-    one.extend({ input: z.unknown().optional(), run: effects.optional() }),
+    one.extend({
+      input: z.unknown().optional(),
+      run: effects.optional(),
+      dropFailures: z.boolean().optional(),
+    }),
     idOf,
-    async ({ id, input, run }) => {
-      if (run && input !== undefined)
+    async ({ id, input, run, dropFailures }) => {
+      const hasTerms = run !== undefined || dropFailures === true;
+      if (hasTerms && input !== undefined)
         throw new MeshError(
           "INVALID_INPUT",
-          "Another input runs all effects again: leave run out.",
+          "Another input runs all effects again: leave run and dropFailures out.",
         );
-      if (run) return mesh.tasks.retry(id, { run }).then(() => ({ id }));
+      if (hasTerms) return mesh.tasks.retry(id, { run, dropFailures }).then(() => ({ id }));
       const edit =
         input === undefined ? input : { input: fromJson((await schemaOf(mesh, id)) ?? {}, input) };
       return { id: (await mesh.tasks.deadLetters.retry(id, edit)).id };
@@ -108,6 +113,7 @@ export const taskRoutes = ({ mesh }: Backend) => ({
   "tasks/rerun-plan": read(one.extend({ run: effects }), ({ id, run }) =>
     mesh.tasks.planRerun(id, run),
   ),
+  "tasks/kept-failures": read(one, ({ id }) => mesh.tasks.keptFailures(id)),
   "tasks/discard": write(one, idOf, async ({ id }) => {
     await mesh.tasks.deadLetters.discard(id);
     return { id };

@@ -11,8 +11,9 @@ import type { FoundTasks, TaskQuery } from "../durable/search/task-index.ts";
 import { planRerun } from "../durable/search/rerun-plan.ts";
 import { reportOn, type TaskReport } from "../durable/search/task-report.ts";
 import type { FailedWork, WorkOwner } from "../base/failed-work.ts";
+import { ignoring } from "../base/expected-errors.ts";
 import type { Session } from "../session.ts";
-import type { DeadLetters } from "../durable/dead-letters/dead-letters.ts";
+import type { DeadLetters, RetryTerms } from "../durable/dead-letters/dead-letters.ts";
 import { validateTaskId, type TaskHandle } from "../durable/tasks/handle.ts";
 import type { ListTasksOptions } from "../durable/search/list.ts";
 import type { TaskStatus } from "../durable/tasks/status.ts";
@@ -89,7 +90,7 @@ export class MeshTasks {
   bulkOn(
     action: BulkAction,
     tasks: readonly BulkTarget[],
-    terms: { id?: string | undefined; run?: readonly string[] | undefined },
+    terms: RetryTerms,
     signal?: AbortSignal,
   ): Promise<BulkOutcome> {
     return actOn(this, action, tasks, signal, terms);
@@ -99,13 +100,9 @@ export class MeshTasks {
    * Retries a dead letter, and runs the effects in `run` again if it has their records.
    * @internal
    */
-  async retry(
-    id: string,
-    terms: { id?: string | undefined; run?: readonly string[] | undefined },
-  ): Promise<void> {
-    const plan = terms.run?.length ? await this.planRerun(id, terms.run) : [];
-    const run = plan.some(({ runs }) => runs) ? terms.run : undefined;
-    await this.#session.tasks.retry(id, { ...terms, run });
+  async retry(id: string, terms: RetryTerms): Promise<void> {
+    const plan = terms.run?.length ? await this.#plan(id, terms.run) : undefined;
+    await this.#session.tasks.retry(id, { ...terms, run: plan?.entries });
   }
 
   /**
@@ -115,7 +112,21 @@ export class MeshTasks {
   async planRerun(
     id: string,
     run: readonly string[],
-  ): Promise<{ name: string; choice: string; runs: boolean; isLater: boolean }[]> {
+  ): Promise<
+    { name: string; choice: string; runs: boolean; isLater: boolean; mayRunAgain?: string }[]
+  > {
+    return (await this.#plan(id, run)).effects;
+  }
+
+  /**
+   * Lists the tasks whose failures the retry of a dead letter would get again.
+   * @internal
+   */
+  keptFailures(id: string): Promise<{ id: string; name: string; isCertain: boolean }[]> {
+    return this.#session.tasks.keptFailures(id);
+  }
+
+  async #plan(id: string, run: readonly string[]) {
     const letter = await this.deadLetters.get(id);
     return planRerun(this.#session.tasks.services(letter.agent), letter, run);
   }
@@ -147,7 +158,8 @@ export class MeshTasks {
    * does no harm. Rejects with `NO_TASK` if no stored event or task has the id.
    *
    * `stopped` names the cascade, `spared` its tasks that go on because other cascades need them,
-   * and `outdated` the agents with hosts older than 0.7.0, which ignore the stop.
+   * and `outdated` the agents with hosts older than 0.7.0, which ignore the stop. `groups` is
+   * present if groups of more than five cascades have sent something, which the stop does not reach.
    * @param id the `id` with which the first event was published, or that of a later event or task
    * @param options `topic` is the event's topic. Without it, the search goes back through all
    * topics and ends at a match, so it may miss an older event with the same id.
@@ -155,12 +167,20 @@ export class MeshTasks {
   async stopCascade(
     id: string,
     options: { readonly topic?: Topic; readonly signal?: AbortSignal } = {},
-  ): Promise<{ stopped: string; outdated: string[]; spared: string[] }> {
+  ): Promise<{
+    stopped: string;
+    outdated: string[];
+    spared: string[];
+    groups?: { id: string; name: string }[];
+  }> {
     checkStop(id, options);
     const { topic, signal } = options;
     const cascade = await raceSignal(this.requests.cascadeOf(id, topic?.name, signal), signal);
     this.#stops ??= new CascadeStops(this.#session);
-    return this.#stops.stop(cascade);
+    const stop = await this.#stops.stop(cascade);
+    // The stop is in force, so a role that may not read the cascade only misses this hint.
+    const groups = (await this.requests.largeGroups(cascade).catch(ignoring("UNAUTHORIZED"))) ?? [];
+    return groups.length > 0 ? { ...stop, groups } : stop;
   }
 
   /**

@@ -18,6 +18,7 @@ export const HOST_FEATURES = [
   "retry-terms", // runs the effects again that a retry names, and does not charge a retried task
   "answer-watch", // wakes the tasks of a listener that wait at the broker for an answer
   "later-events", // counts the later events of a key for an inbox that may not read the topic
+  "retry-steps", // keeps the first steps of a loop that a retry asks again, and drops kept failures if a retry says so
 ] as const;
 
 /** The name of something that a host can do and that hosts of earlier releases cannot. */

@@ -44,6 +44,7 @@ runningHandler.scope = () => (currentScope()?.ended ? undefined : currentScope()
 runningHandler.ledger = () => currentScope()?.ledger;
 runningHandler.waiting = waitingFor;
 runningHandler.sendsWithoutId = (what, cure) => currentScope()?.sendsWithoutId(what, cure);
+runningHandler.warnOfAttempts = (text) => currentScope()?.statedAttempts?.warn(text);
 runningHandler.heldLimits = () => currentScope()?.heldLimits() ?? [];
 runningHandler.followsRun = async (graph) => currentScope()?.addCancelLink(`run-${graph}`);
 

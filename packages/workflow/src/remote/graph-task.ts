@@ -8,6 +8,7 @@ import {
   truncate,
 } from "@plexus/core";
 import type { CompiledGraph } from "../graph/compiled-graph.ts";
+import type { NodePlan, Plan } from "../model/plan.ts";
 import type { StateSnapshot } from "../runner/history.ts";
 import type { GraphMesh } from "./graph-port.ts";
 import { remoteGraph } from "./remote-graph.ts";
@@ -109,9 +110,14 @@ export function graphTask<Input, Output>(
     await remote.cancel(thread, text);
     throw new MeshError("INVALID_INPUT", text);
   };
+  const undoes = compensatesInOutage(graph.plan);
   const handler = async (input: Input, context: TaskContext): Promise<Output> => {
     const { signal } = context;
     const wasReported = reportedBefore(context);
+    if (undoes)
+      runningHandler.warnOfAttempts(
+        `the nodes of graph ${remote.name} do not wait while a service is down, and the run compensates. Add wait: "1d" to let them wait, or wait: 0 if they must not`,
+      );
     await runningHandler.followsRun(remote.name);
     // The signal fires at the deadline of the task or call.
     return retrying(() => follow(input, context, wasReported), {
@@ -122,6 +128,22 @@ export function graphTask<Input, Output>(
   };
   runningHandler.followers.add(handler);
   return handler;
+}
+
+/** True if the graph has a compensation, and a node that leaves it to the task whether it waits. */
+function compensatesInOutage(plan: Plan): boolean {
+  const nodes = nodesOf(plan);
+  return nodes.some((node) => node.compensate ?? node.compensateStopped) && nodes.some(followsTask);
+}
+
+function nodesOf({ nodes }: Plan): NodePlan[] {
+  const own = [...nodes.values()];
+  return own.concat(own.flatMap(({ nested }) => (nested ? nodesOf(nested.plan) : [])));
+}
+
+function followsTask({ retry, tolerance, nested }: NodePlan): boolean {
+  if (tolerance ?? nested) return false;
+  return retry?.waitMs === undefined && !retry?.statesAttempts;
 }
 
 /** Whether the run was unreachable. A failure of the run itself may have any code, but always has `details.step`. */

@@ -90,6 +90,8 @@ export const runningHandler = {
   isPatient: (): boolean =>
     runningHandler.inPatientStep() ??
     (runningHandler.inUnattendedHandler() && runningHandler.statedPatience() === "patient"),
+  /** @internal Warns once if the running task would wait out an outage, did it not state `attempts`. */
+  warnOfAttempts: (_consequence: string): void => undefined,
   /** True inside a node of a graph. The graph runner implements this. */
   inNode: (): boolean => false,
   /** The run of the current node, unless the node has since called another handler. The graph runner implements this. */

@@ -29,6 +29,8 @@ export interface RequestStep {
   attempt?: number;
   /** The ids of the events that a group has handled. */
   group?: readonly string[] | undefined;
+  /** True for an event or an open task that no stop reaches, because a large group has sent it. */
+  isBeyondStops?: boolean;
   ledger?: LedgerState | undefined;
   /** Reads a task's effects and errors, and completes the inputs of the task and its children. */
   details?: () => Promise<{ effects: RecordedEffect[]; history: FailedAttempt[] }>;

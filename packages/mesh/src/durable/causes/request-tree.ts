@@ -3,6 +3,8 @@ import { editedTaskId } from "../../base/event-task-id.ts";
 import { ifReadable } from "../../base/expected-errors.ts";
 import { EXTERNAL_ID, SOURCE, causeOf } from "../../messaging/topics/event-labels.ts";
 import { eventSubject, generatedId } from "../../messaging/topics/read-stored.ts";
+import { readEnvelope } from "../../runtime/stored-envelope.ts";
+import { isBeyondStops } from "../listeners/task-lineage.ts";
 import { TaskLedger } from "../../runtime/sends/task-ledger.ts";
 import { effectsOf } from "../search/task-causes.ts";
 import { LEFT_OUT } from "./find-events.ts";
@@ -104,6 +106,7 @@ export class RequestTree {
         from: event.header(SOURCE) ?? envelope?.sender,
         at: event.storedAt,
         cascade: event.cascade,
+        isBeyondStops: isBeyondStops(envelope?.lineage),
         input: ifReadable(() => envelope?.value),
       },
       { up: () => this.#publisher(step, event), down: () => this.#handlers(step, event) },
@@ -126,6 +129,9 @@ export class RequestTree {
         attempt,
         group: handles?.ids?.filter((_, at) => !handles.stopped?.includes(at)),
         ledger: ledgerOf(task),
+        isBeyondStops:
+          !task.isResult &&
+          isBeyondStops(ifReadable(() => readEnvelope(task.message.data).lineage)),
         details: () => this.#details(step, task),
       },
       {

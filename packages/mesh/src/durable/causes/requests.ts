@@ -11,12 +11,14 @@ import {
 import type { Topics } from "../../messaging/topics/topics.ts";
 import type { TaskRouter } from "../isolation/task-router.ts";
 import { RequestRecords, type Listeners, type StoredEvent } from "./request-records.ts";
-import type { RequestStart } from "./request-step.ts";
+import type { RequestStart, RequestStep } from "./request-step.ts";
 import { RequestTree } from "./request-tree.ts";
 import { TopicSearch, type TopicMatches } from "./topic-search.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
 
 const AT_ONCE = 16;
+/** The most tasks and events that a stop reads in search of large groups. */
+const MAX_NEAR = 50;
 const MAX_CACHED = 2_000;
 
 /** Finds and reads requests, for `plexus why`. A request is an event and all that it has caused. */
@@ -91,6 +93,20 @@ export class Requests {
     const records = this.#records();
     const focus = await new RequestTree(records, most).read(start, signal);
     return { focus, missing: records.missing };
+  }
+
+  /** Finds the groups near a cascade's first event that have sent something which no stop reaches. */
+  async largeGroups(cascade: string): Promise<{ id: string; name: string }[]> {
+    const records = this.#records();
+    const { topic, sequence } = eventOfCascade(cascade);
+    if ((await records.event(topic, sequence))?.cascade !== cascade) return [];
+    const below = (step: RequestStep): { id: string; name: string }[] => {
+      const { id, name, group, children } = step;
+      const isLarge = id && group && children.some((one) => one.isBeyondStops);
+      return isLarge ? [{ id, name }] : children.flatMap(below);
+    };
+    const first = await new RequestTree(records, MAX_NEAR).read({ topic, sequence });
+    return first ? below(first) : [];
   }
 
   /**

@@ -1,5 +1,6 @@
 import { MeshError, isMeshError, isTopicAgent, resolveDurability, sleep } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
+import type { HostFeature } from "../../base/host-features.ts";
 import { hasExpired } from "../../transport/streams/stream-age.ts";
 import {
   LETTER,
@@ -13,7 +14,7 @@ import {
   type DeadLetter,
   type DeadLetterReport,
 } from "./dead-letter.ts";
-import { markerOf } from "./reruns.ts";
+import { DROP_FAILURES, markerOf } from "./reruns.ts";
 import { checkListOptions, type ListOptions } from "../tasks/list-options.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { newest } from "../../transport/jetstream/newest-messages.ts";
@@ -54,6 +55,8 @@ export interface RetryTerms {
   readonly id?: string | undefined;
   /** The names of the recorded effects that run again. */
   readonly run?: readonly string[] | undefined;
+  /** Whether the failures of the tasks that the work has awaited are dropped. */
+  readonly dropFailures?: boolean | undefined;
 }
 
 /** The dead letters in one stream. */
@@ -117,8 +120,12 @@ export class StoredLetters {
    * After step 4, a leftover copy is harmless: retrying it is refused while the task is queued and after it has succeeded.
    *
    * With another `input`, a new task replaces the old one, whose effects and key belong to the old input. The old task stays failed.
+   * With `dropFailures`, the tasks whose failures the handler would get once more run again. Their successes stay.
    */
-  async retry(id: string, edit?: { readonly input: unknown }): Promise<TaskHandle> {
+  async retry(
+    id: string,
+    edit?: { readonly input: unknown } | { readonly dropFailures: boolean },
+  ): Promise<TaskHandle> {
     const { runtime, js, store } = this.#services;
     if (runtime.domains.split) throw runtime.domains.split;
     const handle = this.#open(id);
@@ -139,9 +146,8 @@ export class StoredLetters {
       throw new MeshError("BAD_MESSAGE", `Dead letter ${id} does not tell where it was queued.`);
     }
 
-    const { id: retry = newId(), run = [] } = this.#terms;
-    const hosts = runtime.directory.candidates(agent, capability);
-    const knowsTerms = hosts.every(({ info }) => info.features?.includes("retry-terms"));
+    const { id: retry = newId(), run = [], dropFailures } = this.#terms;
+    const knowsTerms = allHostsKnow(this.#services, { agent, capability }, "retry-terms");
     if (run.length > 0 && !knowsTerms) {
       const text = `${agent} has a host older than 0.8.0, which would keep all records. Upgrade it.`;
       throw new MeshError("CONFLICT", text, { retryable: false });
@@ -182,7 +188,8 @@ export class StoredLetters {
       );
     } else {
       const kept = headersOf(letter, ...KEPT_HEADERS, ABOUT);
-      if (run.length > 0) kept[RERUN] = markerOf(newId(), run);
+      const entries = dropFailures ? [...run, DROP_FAILURES] : run;
+      if (entries.length > 0) kept[RERUN] = markerOf(newId(), entries);
       const ledger = new TaskLedger(kept[LEDGER]);
       ledger.retried(reason);
       await this.#queue(id, origin, again, { ...kept, [LEDGER]: ledger.format(Infinity) });
@@ -193,7 +200,8 @@ export class StoredLetters {
       target: `${agent}.${capability}`,
       details: {
         id,
-        ...(run.length > 0 && { run: run.join() }),
+        ...(run.length > 0 && { run: run.map((one) => one.replace(/^@/, "")).join() }),
+        ...(dropFailures && { dropFailures }),
         ...(next && { editedAs: next.id }),
       },
     });
@@ -287,6 +295,16 @@ export async function findLetter(
   const own = runtime.subjects.dead("*", "*", id);
   const last = (subject: string) => noneWithoutStream(js.last(store.dead, subject));
   return (await last(own)) ?? last(`${own}.*`);
+}
+
+/** True if each live host of a dead letter's capability announces the feature. */
+export function allHostsKnow(
+  { runtime }: TaskServices,
+  { agent, capability }: Pick<DeadLetter, "agent" | "capability">,
+  feature: HostFeature,
+): boolean {
+  const hosts = runtime.directory.candidates(agent, capability);
+  return hosts.every(({ info }) => info.features?.includes(feature));
 }
 
 export function noLetter(id: string): MeshError {

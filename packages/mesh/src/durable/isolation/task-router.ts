@@ -1,5 +1,6 @@
 import { hash } from "node:crypto";
 import {
+  MeshError,
   getOrInsert,
   isMeshError,
   toMs,
@@ -15,6 +16,7 @@ import { ownerOf, runtimeOf } from "../../runtime/isolation.ts";
 import { closedError, retryUntilDecided } from "../../runtime/retry-until-decided.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { TaskIndex, type FoundTasks, type TaskQuery } from "../search/task-index.ts";
+import { keptFailures, reopenFailures, type KeptFailure } from "../search/kept-failures.ts";
 import { balanceOf, type Balance } from "../search/balance.ts";
 import { Cancellation, type Reach } from "../tasks/cancellation.ts";
 import {
@@ -82,7 +84,17 @@ export class TaskRouter {
       assertWithinLimits(this.#runtime, letter);
       return letter;
     },
-    retry: (id, edit) => this.#decide(id, (letters) => letters.retry(id, edit)),
+    retry: async (id, edit) => {
+      // Check the shape of `edit`, because `ids.map(retry)` passes an index as the second argument.
+      const { dropFailures } = Object(edit) as RetryTerms;
+      if (dropFailures && "input" in edit!) {
+        const text =
+          "Another input starts a new task, which has kept nothing: leave dropFailures out.";
+        throw new MeshError("INVALID_INPUT", text);
+      }
+      if (dropFailures) return this.retry(id, { dropFailures });
+      return this.#decide(id, (letters) => letters.retry(id, edit));
+    },
     discard: (id) => this.#decide(id, (letters) => letters.discard(id)),
   };
 
@@ -303,19 +315,28 @@ export class TaskRouter {
   }
 
   /** Retries a dead letter as one of several. */
-  retry(id: string, terms: RetryTerms): Promise<unknown> {
-    return this.#decide(id, (letters) => letters.retry(id), terms);
+  retry(id: string, terms: RetryTerms): Promise<TaskHandle> {
+    const retry = async (letters: DeadLetters, services: TaskServices) => {
+      if (terms.dropFailures) await reopenFailures(this, services, id);
+      return letters.retry(id);
+    };
+    return this.#decide(id, retry, terms);
+  }
+
+  /** Lists the failures that the retry of a dead letter would get again. */
+  keptFailures(id: string): Promise<KeptFailure[]> {
+    return this.#decide(id, (_, services) => keptFailures(this, services, id));
   }
 
   async #decide<T>(
     id: string,
-    decide: (letters: DeadLetters) => Promise<T>,
+    decide: (letters: DeadLetters, services: TaskServices) => Promise<T>,
     terms?: RetryTerms,
   ): Promise<T> {
     const services = await this.#holding(id).catch(needingOf(undefined, "deadLetters"));
     if (services === undefined) throw noLetter(id);
     const { owner } = services.runtime.subjects;
-    return decide(this.#lettersIn(services, terms)).catch(
+    return decide(this.#lettersIn(services, terms), services).catch(
       needingOf(owner, "deadLetters", "retry or discard dead letters"),
     );
   }

@@ -32,6 +32,12 @@ export function cascadeIdOf(topic: string, event: PlacedEvent): string {
   return cascadeOf(event.envelope?.lineage)?.id ?? placeOf(topic, event);
 }
 
+/** True if a message comes from a group of so many cascades that no stop reaches it. */
+export function isBeyondStops(lineage: Envelope["lineage"]): boolean {
+  const cascade = cascadeOf(lineage);
+  return cascade?.members === undefined && cascade?.others?.endsWith(NEVER_STOPPED) === true;
+}
+
 function placeOf(topic: string, { message }: PlacedEvent): string {
   return `${topic}#${message.sequence}@${Math.floor(message.storedAt)}`;
 }

@@ -83,7 +83,7 @@ export async function actOn(
   action: BulkAction,
   targets: readonly BulkTarget[],
   signal: AbortSignal | undefined,
-  { id: retry = newId(), run }: RetryTerms,
+  { id: retry = newId(), ...terms }: RetryTerms,
 ): Promise<BulkOutcome> {
   assertBulkAction(action);
   const outcome: BulkOutcome = { done: [], failed: [] };
@@ -91,14 +91,16 @@ export async function actOn(
     signal?.throwIfAborted();
     const { id } = task;
     try {
-      if ((await ACTIONS[action](tasks, task, { id: retry, run })) !== false) outcome.done.push(id);
+      if ((await ACTIONS[action](tasks, task, { ...terms, id: retry })) !== false)
+        outcome.done.push(id);
     } catch (error) {
       if (!isMeshError(error, "NO_TASK")) outcome.failed.push({ id, error: toMeshError(error) });
     }
   };
   const all =
     action === "retry" ? await seriesOf(tasks, targets, signal) : targets.map((one) => [one]);
-  await mapConcurrently(all, AT_ONCE, async (series) => {
+  // Dropping a failure retries the failed task's dead letter, which may be among the targets.
+  await mapConcurrently(all, terms.dropFailures ? 1 : AT_ONCE, async (series) => {
     for (const task of series) await act(task);
   });
   return outcome;

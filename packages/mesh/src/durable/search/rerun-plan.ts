@@ -1,23 +1,48 @@
-import { FOLLOW_UP, MeshError, SENT, isTopicAgent, quote } from "@plexus/core";
+import { FOLLOW_UP, MeshError, SENT, decodeRecorded, isTopicAgent, quote } from "@plexus/core";
+import { ignoring } from "../../base/expected-errors.ts";
 import type { DeadLetter } from "../dead-letters/dead-letter.ts";
-import { choosing, loopEffectOf } from "../dead-letters/loop-records.ts";
-import { chosenBy, effectName, splitRecords } from "../dead-letters/reruns.ts";
+import { allHostsKnow } from "../dead-letters/dead-letters.ts";
+import { choosing, loopEffectOf, type LoopTurn } from "../dead-letters/loop-records.ts";
+import { RESUME, chosenBy, effectName, partOf, splitRecords } from "../dead-letters/reruns.ts";
+import { contentOf, effectOwner } from "../tasks/large-values.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { storedRecords } from "./task-causes.ts";
 
+type Letter = Pick<DeadLetter, "id" | "agent" | "capability" | "about">;
+type Stored = Awaited<ReturnType<typeof storedRecords>>[number];
+
+/** What a retry with `--run` does with one effect. */
+interface PlannedEffect {
+  readonly name: string;
+  /** The name that chooses the effect. */
+  readonly choice: string;
+  readonly runs: boolean;
+  /** True if its record is kept, but may rest on an answer that is replaced. */
+  readonly isLater: boolean;
+  /** Set if the effect may have taken place, and the new answer decides whether it does again. */
+  readonly mayRunAgain?: string;
+}
+
+const NEW_KEY = "if the new answer changes its key";
+const NEW_INPUT = "if the model calls the tool with another input";
+
 /**
- * Says what a retry with `--run` does with each record of a dead letter, in recorded order.
- * `choice` is the name that chooses the record. A kept record `isLater` if it may rest on an answer
- * that is replaced. Throws `INVALID_INPUT` if the named effects would not run.
+ * Says what a retry with `--run` does with each record of a dead letter, in recorded order, and
+ * returns the entries of its marker. Throws `INVALID_INPUT` if the named effects would not run.
  */
 export async function planRerun(
   services: TaskServices,
-  { id, agent, about }: Pick<DeadLetter, "id" | "agent" | "about">,
+  letter: Letter,
   names: readonly string[],
-) {
-  if (about !== undefined || isTopicAgent(agent)) return [];
+): Promise<{ effects: PlannedEffect[]; entries: string[] }> {
+  const { id, agent, about } = letter;
+  if (about !== undefined || isTopicAgent(agent)) return { effects: [], entries: [] };
   const { current } = splitRecords(await storedRecords(services, id, Infinity));
-  const chosen = new Set(chosenBy(names, current));
+  const steps = current.map(effectName).filter((name) => loopEffectOf(name));
+  const loops = new Set(steps.flatMap((name) => choosing(names, name)));
+  const prefix = allHostsKnow(services, letter, "retry-steps") ? RESUME : "";
+  const entries = names.map((name) => (loops.has(name) ? prefix + name : name));
+  const chosen = new Set(chosenBy(entries, current));
   const refuse = (why: string): never => {
     throw new MeshError("INVALID_INPUT", `Dead letter ${id}: ${why}`);
   };
@@ -31,21 +56,48 @@ export async function planRerun(
     if (loopEffectOf(effectName(record)) && record.origin?.order === undefined)
       refuse(`the loop of ${name} has no key, so its tools would run a second time.`);
   }
-  let isLater = false;
-  return current.flatMap((record) => {
+  const recorded = new Set(current.map(({ name }) => name));
+  const effects: PlannedEffect[] = [];
+  let isAfterRerun = false;
+  for (const record of current) {
     const isSend = record.name.startsWith(FOLLOW_UP) && record.name.endsWith(SENT);
-    if (!isSend && /^[#@]/.test(record.name)) return [];
+    if (!isSend && /^[#@]/.test(record.name)) continue;
     const name = isSend ? "a message that the handler has sent" : effectName(record);
     const part = loopEffectOf(name);
+    const choice = isSend ? "" : (part?.loop ?? name);
+    const isReplaced = chosen.has(record);
     // A tool does not run again for a call that the model repeats.
-    const runs = chosen.has(record) && choosing(names, name).length > 0 && part?.phase !== "tool";
-    const entry = {
-      name,
-      choice: isSend ? "" : (part?.loop ?? name),
-      runs,
-      isLater: isLater && !runs,
-    };
-    isLater ||= runs;
-    return entry;
-  });
+    if (isReplaced && choosing(names, name).length > 0 && part?.phase !== "tool") {
+      effects.push({ name, choice, runs: true, isLater: false });
+      for (const call of await unfinishedCalls(services, letter, record, recorded))
+        effects.push({ name: call, choice, runs: false, isLater: false, mayRunAgain: NEW_INPUT });
+      isAfterRerun = true;
+    } else if (isReplaced)
+      effects.push({ name, choice, runs: false, isLater: false, mayRunAgain: NEW_INPUT });
+    else if (isAfterRerun)
+      effects.push({ name, choice, runs: false, isLater: true, mayRunAgain: NEW_KEY });
+    else effects.push({ name, choice, runs: false, isLater: false });
+  }
+  return { effects, entries: chosen.size > 0 ? entries : [] };
+}
+
+/** Names the tool calls of a model's answer that have no result. They may have begun. */
+async function unfinishedCalls(
+  services: TaskServices,
+  { id, agent }: Letter,
+  record: Stored,
+  recorded: ReadonlySet<string>,
+): Promise<string[]> {
+  const part = partOf(record.name);
+  if (part?.phase !== "model") return [];
+  const tool = effectName(record).replace(/model$/, "tool");
+  const reading = contentOf(services, agent, effectOwner(id, record.name), record.payload);
+  const content = await reading.catch(ignoring("UNAUTHORIZED", "FORGOTTEN"));
+  if (content === undefined) return [`${tool}.*, which this role cannot read`];
+  const turn = decodeRecorded(content) as Partial<LoopTurn> | undefined;
+  return (turn?.toolCalls ?? []).flatMap(({ name }, index) =>
+    recorded.has(`${part.loop}.${part.step}.tool.${index}${part.tail}`)
+      ? []
+      : `${tool}.${index} (${name}), which has no result`,
+  );
 }

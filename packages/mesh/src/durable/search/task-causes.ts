@@ -58,7 +58,7 @@ export async function effectsOf(
   id: string,
 ): Promise<RecordedEffect[]> {
   const records = await storedRecords(services, id, MAX_EFFECTS);
-  const replaced = new Set(splitRecords(records).replaced.flat());
+  const replaced = new Set(splitRecords(records).retries.flatMap((one) => one.replaced));
   return Promise.all(
     records
       .filter(({ name }) => !isReservation(name) && !name.startsWith(FOLLOW_UP))

@@ -1,6 +1,13 @@
 // The form in which work keeps the results that its handler has awaited. A copy stays encrypted as
 // the result was, so it tells the readers of that work nothing, and `plexus forget` covers it.
-import { KINDS, runningNode, type AwaitedResults, type Envelope } from "@plexus/core";
+import {
+  KINDS,
+  runningNode,
+  type AwaitedResults,
+  type EffectRecord,
+  type Envelope,
+} from "@plexus/core";
+import { ifReadable } from "../../base/expected-errors.ts";
 import { isEncrypted } from "../../base/personal-key.ts";
 import { readBlob } from "../../data/blobs/blob.ts";
 import { isReference } from "../../data/blobs/reference.ts";
@@ -10,7 +17,7 @@ import { envelopeBytes } from "../../runtime/stored-envelope.ts";
 import type { Encrypted } from "../../runtime/trust.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { resultOwner } from "./large-values.ts";
-import { INPUT } from "./message.ts";
+import { INPUT, finalState, readResult } from "./message.ts";
 import type { TaskServices } from "./services.ts";
 
 /** The id that a submission's key leads to, and the fingerprint of its input. */
@@ -80,12 +87,30 @@ export async function findCopy(id: string, waiters = runningWaiters()): Promise<
 
 /** Returns such a copy in the form of a stored result, with the id of its task. */
 export async function keptResult(
-  { runtime: { trust, subjects } }: TaskServices,
+  services: TaskServices,
   id: string,
   waiters?: AwaitedResults[],
 ): Promise<{ readonly id: string; readonly result: StoredMessage } | undefined> {
   const copy = await findCopy(id, waiters);
-  if (copy === undefined) return undefined;
+  return copy && asStored(services, copy);
+}
+
+/** The task whose failure the record of a copy holds. Undefined for any other result. */
+export function failureIn(services: TaskServices, record: Pick<EffectRecord, "value">) {
+  return ifReadable(() => {
+    const kept = asStored(services, record.value() as Copy);
+    return kept && hasFailed(kept.result)
+      ? { ...kept, name: readResult(kept.result).name }
+      : undefined;
+  });
+}
+
+/** A cancellation is no failure here, because somebody has decided that the task shall not run. */
+export function hasFailed(result: StoredMessage): boolean {
+  return ["failed", "rejected"].includes(finalState(readResult(result)));
+}
+
+function asStored({ runtime: { trust, subjects } }: TaskServices, copy: Copy) {
   const { envelope, input, endedAt: storedAt } = copy;
   const data = envelope instanceof Uint8Array ? envelope : trust?.decrypt(envelope);
   const header = (name: string) => (name === INPUT ? input : undefined);

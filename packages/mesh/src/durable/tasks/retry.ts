@@ -1,6 +1,8 @@
 import {
   raceSignal,
+  resolveDurability,
   resolveRetry,
+  type Capability,
   type Caller,
   type ResolvedRetry,
   type RetryPolicy,
@@ -33,6 +35,15 @@ export function callerOf(task: Task): Caller {
 export function waitsOutOutages(task: Task, ofContract: ResolvedRetry): boolean {
   const { waitMs, statesAttempts } = policyOf(task, ofContract);
   return waitMs === undefined ? !statesAttempts && hasPatientCaller(task) : waitMs > 0;
+}
+
+/** True if a task's policy states neither `wait` nor `attempts`, so that its submitter decides. */
+export function leavesWaitOpen(
+  own: RetryPolicy | undefined,
+  durable: NonNullable<Capability["durable"]>,
+): boolean {
+  const { waitMs, statesAttempts } = own ? resolveRetry(own) : resolveDurability(durable).retry;
+  return waitMs === undefined && !statesAttempts;
 }
 
 /** Explains to a caller that its task waits for an absent agent. Empty if that is not known. */

@@ -23,6 +23,7 @@ import { nowMs, nowUs } from "../../base/clock.ts";
 import { currentScope, outgoingTrace } from "../../runtime/handler-context.ts";
 import type { Peer } from "../../runtime/directory.ts";
 import { currentOfKey, assertSameInput, keyedId } from "./keyed-task.ts";
+import { leavesWaitOpen } from "./retry.ts";
 import { keptResult } from "./kept-results.ts";
 import { brokerTime } from "../../transport/jetstream/broker-time.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
@@ -253,6 +254,8 @@ export class TaskSubmitter implements HandleOwner {
     }
     if (options.unattended) headers[UNATTENDED] = "1";
     else if (runningHandler.isPatient()) headers[UNATTENDED] = BY_PARENT;
+    else if (parent?.statedAttempts && leavesWaitOpen(options.retry, capability.durable))
+      parent.statedAttempts.submitted(id, task.name);
     if (options.onBehalfOf?.length) headers[ON_BEHALF_OF] = options.onBehalfOf.join();
     if (print !== undefined) headers[INPUT] = print;
     const start = key === undefined ? undefined : startOf(options);

@@ -19,6 +19,7 @@ import type { PersonalKey } from "../../base/personal-key.ts";
 import { envelopeBytes, readEnvelope } from "../../runtime/stored-envelope.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { Reruns, splitRecords } from "../dead-letters/reruns.ts";
+import { failureIn } from "../tasks/kept-results.ts";
 import { RERUN, resultFields } from "../tasks/message.ts";
 import { NewBlob, dropBlob, readBlob } from "../../data/blobs/blob.ts";
 import { isReference } from "../../data/blobs/reference.ts";
@@ -295,9 +296,10 @@ export class EffectRecords {
       await this.write(marker, true);
       records.push({ name: marker, value: () => true });
     }
-    const { current, replaced } = splitRecords(records);
-    if (replaced.length > 0) this.#reruns ??= new Reruns(current, replaced);
-    return current;
+    const { current, retries, dropped } = splitRecords(records);
+    if (retries.length === 0) return current;
+    this.#reruns ??= new Reruns(current, retries);
+    return current.filter((one) => !(dropped.has(one) && failureIn(this.#services, one)));
   }
 
   /**

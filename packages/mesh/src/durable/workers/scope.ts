@@ -19,6 +19,7 @@ import { mobilityOf, type Mobility } from "../../runtime/attempts/leaving.ts";
 import { personWaits, type PersonWait } from "../../runtime/attempts/person-waits.ts";
 import { newId } from "../../runtime/runtime.ts";
 import type { Once, Send } from "../../runtime/sends/follow-up.ts";
+import { StatedAttempts } from "../../runtime/sends/stated-attempts.ts";
 import { SEND_LOG, SendLog } from "../../runtime/sends/send-log.ts";
 import type { Logger } from "../../base/log.ts";
 import { WaitWatch } from "../dead-letters/wait-watch.ts";
@@ -28,7 +29,7 @@ import { EffectRecords, type Recording } from "./effect-records.ts";
 import type { HandledEvent } from "../../messaging/calls/listener-context.ts";
 import type { Delivery } from "../../transport/pulling/delivery.ts";
 import { LINKS, eventOf, isUnattended, HISTORY, parseHistory } from "../tasks/message.ts";
-import { policyOf, waitsOutOutages } from "../tasks/retry.ts";
+import { callerOf, policyOf, waitsOutOutages } from "../tasks/retry.ts";
 import { FollowUps } from "./follow-ups.ts";
 import type { GroupPart } from "./group-parts.ts";
 import type { Slot } from "./slot.ts";
@@ -103,6 +104,11 @@ export class TaskScope extends EmittingScope {
     const { delivered, durability } = execution;
     this.unattended = isUnattended(delivered) || waitsOutOutages(delivered, durability.retry);
     this.patience = patienceOf("nobody", policyOf(delivered, durability.retry));
+    if (this.patience.kind === "counted" && callerOf(delivered) !== "submitter") {
+      const work = () => `${this.agent}.${execution.address.capability}`;
+      const warn = (text: string) => this.log.warn({}, text);
+      this.statedAttempts = new StatedAttempts(work, { owner: execution.owner, warn });
+    }
     if (repeatsCalls(execution, this)) this.repeat = newId();
     this.#services = services;
     this.#execution = execution;
@@ -229,6 +235,7 @@ export class TaskScope extends EmittingScope {
 
   override waiting<T>(outcome: Promise<T>, task?: string): Promise<T> {
     this.#watch(outcome);
+    if (task) this.statedAttempts?.awaited(task);
     return this.#execution.slot.waiting(outcome, task);
   }
 
@@ -245,6 +252,7 @@ export class TaskScope extends EmittingScope {
 
   override returned(): Promise<unknown> | undefined {
     this.#effects?.startedStringForm?.returned();
+    this.statedAttempts?.returned();
     const sending = this.#endFollowUps();
     return sending && orCanceled(this, sending);
   }

@@ -25,6 +25,7 @@ import { UNDECIDED, traceIdOf } from "../../base/traceparent.ts";
 import type { Once, Send } from "../sends/follow-up.ts";
 import type { ScopeEffects } from "../sends/work-effects.ts";
 import type { TaskLedger } from "../sends/task-ledger.ts";
+import type { StatedAttempts } from "../sends/stated-attempts.ts";
 
 /** Version, trace id, parent span id and flags, in hexadecimal and with dashes (https://www.w3.org/TR/trace-context/). */
 const TRACEPARENT_LENGTH = 55;
@@ -256,6 +257,9 @@ export class Scope implements Omit<TaskContext, "emit"> {
   followUps(_id: string | undefined): Once | undefined {
     return undefined;
   }
+
+  /** Present in a task that would wait out outages, did it not state `attempts`. */
+  declare statedAttempts?: StatedAttempts;
 
   /** Warns a listener of a follow-up without an id. @param cure what to write instead */
   sendsWithoutId(_what: string, _cure: string): void {
