@@ -155,7 +155,7 @@ async function untilExpired(): Promise<void> {
   await vi.waitUntil(async () => {
     const { streams } = (await nats.request("$JS.API.STREAM.LIST")).json<Streams>();
     return streams.every(
-      ({ config, state }) => config.max_age !== SHORT_MS * 1e6 || state.messages === 0,
+      (one) => one.config.max_age !== SHORT_MS * 1e6 || one.state.messages === 0,
     );
   }, patiently);
 }

@@ -58,6 +58,11 @@ const after = async <T>(turns: number, value: T): Promise<T> => {
 const charging = (customers: string[]) => (effect: Effect) =>
   Promise.all(customers.map((one) => effect(["charge", one], () => `receipt of ${one}`)));
 
+const pricing = (schema: z.ZodType) => (effect: Effect) =>
+  effect(["price"], () => ({ euros: 4 }), { schema });
+const nesting = (used: z.ZodType) => (effect: Effect) =>
+  effect(["order"], () => effect(["price"], () => 4, { schema: used }).catch(() => "fallback"));
+
 const retrying = (effect: Effect) =>
   effect(["charge", 7], fail).catch(() => effect(["charge", 7], () => "paid"));
 
@@ -128,13 +133,11 @@ describe("a key", () => {
 
   test("gets its record as the schema of each execution parses it", async () => {
     const work = new Work();
-    const price = (schema: z.ZodType) => (effect: Effect) =>
-      effect(["price"], () => ({ euros: 4 }), { schema });
     const inCents = z.object({ euros: z.number() }).transform(({ euros }) => euros * 100);
-    expect(await work.execute(price(inCents))).toBe(400);
-    expect(await work.execute(price(inCents))).toBe(400);
+    expect(await work.execute(pricing(inCents))).toBe(400);
+    expect(await work.execute(pricing(inCents))).toBe(400);
     const withTax = z.object({ euros: z.number(), tax: z.number().default(0) });
-    expect(await work.execute(price(withTax))).toEqual({ euros: 4, tax: 0 });
+    expect(await work.execute(pricing(withTax))).toEqual({ euros: 4, tax: 0 });
     expect(work.ran).toEqual(["price"]);
   });
 
@@ -143,16 +146,14 @@ describe("a key", () => {
     ["throws at", z.number().transform((): string => JSON.parse("{") as string)],
   ])("keeps a result that its schema %s, and no catch hides that", async (_, schema) => {
     const work = new Work();
-    const order = (used: z.ZodType) => (effect: Effect) =>
-      effect(["order"], () => effect(["price"], () => 4, { schema: used }).catch(() => "fallback"));
     await expect(
-      work.execute((effect) => order(schema)(effect).catch(() => 0)),
+      work.execute((effect) => nesting(schema)(effect).catch(() => 0)),
     ).rejects.toMatchObject({
       code: "INVALID_OUTPUT",
       retryable: false,
       details: { effect: "price" },
     });
-    expect(await work.execute(order(z.number()))).toBe(4);
+    expect(await work.execute(nesting(z.number()))).toBe(4);
     expect(work.ran).toEqual(["order", "order/price", "order"]);
   });
 

@@ -44,14 +44,15 @@ async function updated(change: (now: Cart) => Cart, defaults: "0.8" | "0.9", for
   return { value: (await next.get("b"))!.value, warnings };
 }
 
+const rebuild = (now: Cart): Cart => ({
+  address: { town: "Linz" },
+  lines: Array.from(now.lines.toReversed(), (line) => ({ ...line, count: 9 })),
+  lists: { wish: { size: 5 } },
+  pay: { by: "card" },
+});
+
 test.each([false, true])("an update keeps newer fields (forgettable: %s)", async (forgettable) => {
-  const change = (now: Cart): Cart => ({
-    address: { town: "Linz" },
-    lines: now.lines.toReversed().map((line) => ({ ...line, count: 9 })),
-    lists: { wish: { size: 5 } },
-    pay: { by: "card" },
-  });
-  expect(await updated(change, "0.9", forgettable)).toEqual({
+  expect(await updated(rebuild, "0.9", forgettable)).toEqual({
     warnings: [],
     value: {
       frozen: true,
@@ -66,24 +67,26 @@ test.each([false, true])("an update keeps newer fields (forgettable: %s)", async
   });
 });
 
+const remove = (now: Cart): Cart => ({
+  lines: now.lines.slice(1),
+  lists: {},
+  pay: { by: "cash" },
+});
+
 test("newer fields go with their object, their item and their option of a union", async () => {
-  const change = (now: Cart): Cart => ({
-    lines: now.lines.slice(1),
-    lists: {},
-    pay: { by: "cash" },
-  });
-  expect(await updated(change, "0.9")).toEqual({
+  expect(await updated(remove, "0.9")).toEqual({
     warnings: [],
     value: { frozen: true, lines: [ink], lists: {}, pay: { by: "cash" } },
   });
 });
 
+const rebuildItems = (now: Cart) => ({
+  ...now,
+  lines: now.lines.map(({ item }) => ({ item, count: 0 })),
+});
+
 test("items that are built anew lose their newer fields, with one warning", async () => {
-  const change = (now: Cart) => ({
-    ...now,
-    lines: now.lines.map(({ item }) => ({ item, count: 0 })),
-  });
-  const { warnings } = await updated(change, "0.9");
+  const { warnings } = await updated(rebuildItems, "0.9");
   expect(warnings).toEqual([expect.stringContaining("erases the field lines.*.gift,")]);
 });
 
