@@ -117,7 +117,7 @@ export { FOLLOW_UP, SENT } from "./effects/follow-up-records.ts";
 export type { FollowUpCall, Intent, Turn } from "./effects/follow-up-records.ts";
 export { FollowUpGuesses } from "./guessing/follow-ups/guesses.ts";
 export { warnOnce, type WarningLog } from "./effects/warn-once.ts";
-export { isMisfitRecord, readRecord } from "./effects/effect-schema.ts";
+export { isMisfitRecord } from "./effects/effect-schema.ts";
 export { EffectNames } from "./effects/effect-names.ts";
 export { forPrompt, inputDigest, type EffectOptions } from "./effects/effect-input.ts";
 export { warnOfIgnoredOption } from "./contracts/unknown-options.ts";

@@ -15,7 +15,7 @@ const REOPENED = { closed: undefined, abandoned: undefined, claim: undefined, pr
 const MAX_ANSWERS = 3;
 
 /** The parts of a question that a deploy may change. `value` is JSON, and `schema` a JSON Schema. */
-export interface QuestionContent {
+interface QuestionContent {
   readonly value: unknown;
   readonly schema: unknown;
   readonly to: readonly string[];
@@ -42,7 +42,7 @@ export type Posting =
  * True if a stored question is not the one that is asked now.
  * @param comparesTerms true if another schema or other recipients count too, and not only other words
  */
-export function questionDiffers(note: Note, now: QuestionContent, comparesTerms: boolean): boolean {
+function questionDiffers(note: Note, now: QuestionContent, comparesTerms: boolean): boolean {
   if (!wasAskedAs(note.asked!.value, now.value)) return true;
   return comparesTerms && (hasOtherSchema(note, now.schema) || hasOtherPeople(note, now.to));
 }
