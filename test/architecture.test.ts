@@ -180,6 +180,8 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
   mesh: {
     replay: [
       ".",
+      "durable/questions",
+      "durable/releases",
       "api",
       "data/state",
       "durable/dead-letters",
@@ -192,6 +194,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
       ...MESH_BASE,
     ],
     api: [
+      "durable/releases",
       "durable/causes",
       "durable/dead-letters",
       ".",
@@ -311,7 +314,17 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
       "transport/streams",
       ...MESH_BASE,
     ],
+    "durable/releases": [
+      "durable/isolation",
+      "durable/listeners",
+      "durable/workers",
+      "durable/tasks",
+      "messaging/topics",
+      "transport/streams",
+      ...MESH_BASE,
+    ],
     hosting: [
+      "durable/releases",
       "durable/causes",
       "durable/listeners",
       "messaging/topics",

@@ -73,6 +73,7 @@ All of them unless some are named; --scale 0.1 runs a tenth of each. Exits 1 whe
 --seconds is the length of the outage in the campaign of that name, and of the whole campaign restarts.
 --faults chooses kinds of fault for agents: ${agentCampaign.faults?.join(", ")};
 for events: ${eventCampaign.faults?.join(", ")};
+for week: ${weekCampaign.faults?.join(", ")};
 for living-hosts: ${livingHostCampaign.faults?.join(", ")};
 for rules, rows and kinds of work, of which outage takes the kinds: ${ruleCampaign.faults?.join(", ")};
 and for stalled-callers: ${stalledCallerCampaign.faults?.join(", ")}.`;

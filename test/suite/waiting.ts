@@ -16,6 +16,7 @@ export const WAITING = [
   "mesh/src/mesh",
   "e2e/journal",
   "permission-table",
+  "replay/open-work",
   "late-hosts",
   "second-delivery",
   "suspects/bystanders",

@@ -95,10 +95,12 @@ import { forget, type ForgetOptions, type ForgetReport } from "./trust/forgettin
 export async function connect(options: ConnectOptions = {}): Promise<Mesh> {
   const replayed: unknown = Reflect.get(globalThis, REPLAY_MESH);
   if (replayed === undefined) return new Mesh(await Session.open(options));
-  if (replayed instanceof Mesh) return replayed;
+  if (replayed instanceof Mesh) return (replayed as Replayed).adopt(options);
   const text = "The program uses another copy of Plexus. Run the project's own: npx plexus replay.";
   throw new MeshError("INVALID_INPUT", text);
 }
+
+type Replayed = Mesh & { adopt(options: ConnectOptions): Mesh };
 
 /** `plexus replay` sets this global, so that no copy of Plexus in its process connects for real. */
 export const REPLAY_MESH = Symbol.for("plexus.replay");

@@ -1,12 +1,19 @@
 import type { Campaign } from "../campaign.ts";
 import { runMixedOutage, simulateMixedOutage } from "./mixed-outage.ts";
+import { runReleases } from "./releases.ts";
 import { runWeek } from "./run.ts";
 
 /** The troubles of a week in production, for a program as a new user writes it. */
 export const weekCampaign: Campaign = {
   summary:
-    'the program of "An agent with tools" on 1,000 events: 429s, outages, kills, a restart and a deploy',
-  async run({ seed, scale, log }) {
+    'the program of "An agent with tools" on 1,000 events: 429s, outages, kills, a restart and a deploy; then releases of changed code',
+  faults: ["releases"],
+  async run({ seed, scale, faults, log }) {
+    const releases = await runReleases(Math.max(2, Math.ceil(100 * scale)), log);
+    if (faults) {
+      const { lines, broken } = releases;
+      return { ok: broken.length === 0, lines: [...lines, ...broken], figures: { releases } };
+    }
     const customers = Math.max(3, Math.ceil(125 * scale));
     const outageMs = Math.max(4_000, Math.round(600_000 * scale));
     const report = await runWeek({ seed, customers, outageMs }, log);
@@ -21,7 +28,7 @@ export const weekCampaign: Campaign = {
       "a bug took over 30 s to make its dead letters": mixed.bugMs < 30_000,
     };
     const missed = Object.entries(bars).flatMap(([miss, holds]) => (holds ? [] : [miss]));
-    const broken = [...report.broken, ...missed];
+    const broken = [...report.broken, ...missed, ...releases.broken];
     const lines = [
       `tickets  ${report.events} of ${customers} customers, ${report.deadLetters} dead letters`,
       `refunds  ${report.approved} approved, ${report.refunds} made, ${report.repeatedRequests} requests repeated with their key`,
@@ -31,8 +38,8 @@ export const weekCampaign: Campaign = {
     ];
     return {
       ok: broken.length === 0,
-      lines: [...lines, ...broken.slice(0, 10)],
-      figures: { ...report, mixed, simulated },
+      lines: [...lines, ...releases.lines, ...broken.slice(0, 10)],
+      figures: { ...report, mixed, simulated, releases },
     };
   },
 };

@@ -3,6 +3,7 @@ import { whatStops, type BrokerReport, type CanaryStatus, type InstanceInfo } fr
 import { notChecked, type Check, type DoctorOptions } from "./check.ts";
 import { deadLetterChecks } from "./dead-letters.ts";
 import { listenerChecks } from "./listeners.ts";
+import { openWorkChecks } from "./open-work.ts";
 import { runChecks } from "./runs.ts";
 import { storageChecks } from "./storage.ts";
 import { joinMesh } from "../arguments/mesh-options.ts";
@@ -30,6 +31,7 @@ export async function hostChecks(
   await using mesh = joined;
   const stored = await Promise.all([
     runChecks(mesh),
+    openWorkChecks(mesh),
     deadLetterChecks(mesh),
     listenerChecks(mesh),
     storageChecks(mesh, storeLimit),

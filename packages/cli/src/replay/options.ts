@@ -7,6 +7,7 @@ export interface ReplayOptions extends MeshOptions, RecordingFilter, CapOptions 
   readonly from?: readonly string[];
   readonly skipInvalid?: boolean;
   readonly limit?: number;
+  readonly open?: true;
   readonly key?: string;
   readonly sample?: number;
   readonly run?: readonly string[];

@@ -24,6 +24,7 @@ import { dryRun } from "./dry-run.ts";
 import { replayEvents } from "./event-replay.ts";
 import { Findings, rounded } from "./findings.ts";
 import { ReplayModels } from "./models.ts";
+import { replayOpen } from "./open-replay.ts";
 import type { ReplayOptions } from "./options.ts";
 import { pageLines } from "./page.ts";
 import { PaidAnswers } from "./paid-answers.ts";
@@ -37,15 +38,18 @@ import { workingCopy } from "./working-copy.ts";
 const HELP = `
 Example: plexus replay support --since 7d --noise --html replay.html
          plexus replay triage.sort --since 12h --run ask --noise
+         plexus replay --open
 
 For an assistant, it runs no tool and writes to no conversation. With --from it needs no broker.
 A listener sends nothing, and runs no tool of llm.run or languageModel(llm). The effects that --run
 names really run, with all else that is in them, such as the tools of another client.
-Exit code 1 if steps have changed (with --noise: more than by chance), or if the replay is incomplete.`;
+Exit code 1 if steps have changed (with --noise: more than by chance), or if the replay is incomplete.
+With --open, it runs no effect, and exits with 1 if open work cannot continue or was not judged.`;
 
 /** The options that apply only when models are called, and so conflict with the modes that call none. */
 const ASKING = ["html", "fresh", "judge", "noise", "usd", "tokens", "dryRun"];
 
+const FOR_OPEN = new Set(["open", "limit", "definition", "meshFile"]);
 const FOR_LISTENERS = ["key", "sample", "run"];
 const FOR_ASSISTANTS = [
   "from",
@@ -95,6 +99,9 @@ export function replayCommand(): Command {
       ),
       option("--run <effects...>", "run these effects again, or the model of these loops"),
     ],
+    "Before a deploy:": [
+      option("--open", "try the code on open tasks and events; without a name, the whole project"),
+    ],
     "The candidate:": [
       option(
         "--definition <module>",
@@ -139,15 +146,26 @@ export function replayCommand(): Command {
       ),
     ],
   };
-  const command = meshCommand(
+  const command: Command = meshCommand(
     "replay",
     "try a changed assistant or listener on stored conversations or events",
   )
-    .argument("<name>", "an assistant, or a listener as agent.capability", targetArgument)
+    .argument("[name]", "an assistant, or a listener as agent.capability", targetArgument)
     .addHelpText("after", HELP);
   for (const [heading, options] of Object.entries(groups))
     for (const one of options) command.addOption(one.helpGroup(heading));
-  return command.action(async (assistant: string, options: ReplayOptions) => {
+  return command.action(async (assistant: string | undefined, options: ReplayOptions) => {
+    if (options.open) {
+      const isGiven = (key: string) => command.getOptionValueSource(key) === "cli";
+      const others = Object.values(groups)
+        .flat()
+        .filter((one) => !FOR_OPEN.has(one.attributeName()));
+      const unused = others.find((one) => isGiven(one.attributeName()));
+      if (unused) throw new UsageError(`${unused.long} is not for --open.`);
+      process.exitCode = await interruptible((signal) => replayOpen(assistant, options, signal));
+      return;
+    }
+    if (assistant === undefined) command.error("error: missing required argument 'name'");
     const isListener = assistant.includes(".");
     const foreign = (isListener ? FOR_ASSISTANTS : FOR_LISTENERS).find((one) => one in options);
     const flag = command.options.find((one) => one.attributeName() === foreign)?.long;

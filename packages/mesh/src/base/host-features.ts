@@ -16,6 +16,7 @@ export const HOST_FEATURES = [
   "call-counts", // charges a budget of calls at the broker for a role that may not
   "cascades", // passes on the first event of a cascade, and obeys a stop
   "retry-terms", // runs the effects again that a retry names, and does not charge a retried task
+  "open-work", // compares its contract with the open tasks and events, for plexus doctor
   "answer-watch", // wakes the tasks of a listener that wait at the broker for an answer
   "later-events", // counts the later events of a key for an inbox that may not read the topic
   "retry-steps", // keeps the first steps of a loop that a retry asks again, and drops kept failures if a retry says so

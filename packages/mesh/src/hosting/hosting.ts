@@ -34,6 +34,7 @@ import { countForInbox } from "../durable/causes/later-events.ts";
 import { Listener } from "../durable/listeners/listener.ts";
 import { watchOrphans } from "../durable/listeners/orphans.ts";
 import { listensInfo, type AnswerWaker } from "../durable/listeners/subscription.ts";
+import { ReleaseWatch } from "../durable/releases/release-check.ts";
 import type { Topics } from "../messaging/topics/topics.ts";
 import { watchUnmovedWork } from "../durable/isolation/unmoved-work.ts";
 
@@ -124,6 +125,7 @@ export class Hosting {
       leave: async () => {
         options.onDrain?.();
         for (const listener of listeners) listener.close();
+        release?.close();
         await context.registry.leave(info);
         this.#micro.remove(host);
       },
@@ -151,6 +153,9 @@ export class Hosting {
     const limitsRuns = (options.taskConcurrency ?? options.concurrency) !== undefined;
     const work = { contract, info, served, faults, slots, limitsRuns, drainLimits, activity };
     const tasks = TaskWorker.needed(work) ? context.tasks.of(contract.name) : undefined;
+    const release =
+      tasks && new ReleaseWatch({ contract, tasks: tasks.services, session: context });
+    host.checkOpenWork = release?.check;
     tasks?.listen();
     if (tasks) void watchUnmovedWork(runtime, host, "tasks");
     if (tasks) watchOrphans(tasks.services, context, contract, () => !host.draining);
@@ -162,6 +167,7 @@ export class Hosting {
       host.tasks = await tasks.work({ ...work, held, drained });
       if (host.draining) await host.tasks.drain(); // a drain that began meanwhile has missed this worker
       for (const listener of listeners) await listener.open();
+      if (!host.draining) release?.start();
     };
     return this.#entered(info, host, drain, begin, tasks !== undefined);
   }

@@ -18,13 +18,10 @@ import type { Session } from "../session.ts";
 import { DroppedCreation } from "../transport/connection/read-only.ts";
 import { effectsOf, ending, type Execution } from "./actions.ts";
 import { PastTasks, type PastTask } from "./past-tasks.ts";
-import { ReplayMesh, cannotSend } from "./replay-mesh.ts";
+import { CLOSE_MS, ReplayMesh, cannotSend } from "./replay-mesh.ts";
 import { ReplayScope, STRING_FORM, type Rerun } from "./replay-scope.ts";
 
 type Listener = Pick<Served, "name" | "capability" | "handler">;
-
-/** Closing a session waits until its writes are confirmed, and a dropped write never is. */
-const CLOSE_MS = 1_000;
 
 /** @internal Runs the handler of a program's listener on finished events, for `plexus replay`. */
 export class ListenerReplay implements AsyncDisposable {

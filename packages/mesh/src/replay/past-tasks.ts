@@ -161,7 +161,7 @@ export class PastTasks {
     const ended = readResult(result);
     if (!queuedAt || !event) return skipped(NOT_LOGGED, ended.kind !== KINDS.error);
     const { id, seq: attempt } = ended;
-    const stored = await EffectRecords.ofEnded(tasks, id).catch((cause: unknown) => {
+    const stored = await EffectRecords.ofTask(tasks, id).catch((cause: unknown) => {
       if (!isMeshError(cause, "UNAUTHORIZED")) throw cause;
       const text = `A replay needs ${contract.name} in this role's reads and its topic in subscribes. Then run plexus auth push.`;
       throw new MeshError("UNAUTHORIZED", text, { cause });

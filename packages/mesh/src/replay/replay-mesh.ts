@@ -1,22 +1,41 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { setTimeout as sleep } from "node:timers/promises";
-import { MeshError, quote, toolBan, type Agent, type Entity, type State } from "@plexus/core";
+import {
+  MeshError,
+  defaultsFrom,
+  isIsolated,
+  policiesOf,
+  quote,
+  toolBan,
+  type Agent,
+  type Entity,
+  type State,
+} from "@plexus/core";
 import type { z } from "zod";
+import { nowMs } from "../base/clock.ts";
 import type { ConnectOptions } from "../connect-options.ts";
 import type { SharedState } from "../data/state/shared-state.ts";
+import type { TaskHandle } from "../durable/tasks/handle.ts";
+import { keyedId } from "../durable/tasks/keyed-task.ts";
+import type { SubmitOptions } from "../durable/tasks/submit-options.ts";
 import { Mesh, REPLAY_MESH } from "../mesh.ts";
 import type { AnyHandler } from "../messaging/calls/served-call.ts";
 import { currentScope } from "../runtime/handler-context.ts";
 import { Session } from "../session.ts";
 import { dropWrites } from "../transport/connection/read-only.ts";
+import { OpenScope } from "./open-scope.ts";
 import { ReplayScope } from "./replay-scope.ts";
 
-interface Hosting {
+export interface Hosting {
   readonly contract: Agent;
   readonly handlers: Readonly<Record<string, AnyHandler | undefined>>;
 }
 
+/** Closing a session waits until its writes are confirmed, and a dropped write never is. */
+export const CLOSE_MS = 1_000;
 const LATE_HOST_MS = 3_000;
+const SLOW_HOST_MS = 10_000;
+const LOOK_MS = 50;
 const nothing = async (): Promise<void> => {};
 const IDLE = { drain: nothing, unsubscribe: nothing, [Symbol.asyncDispose]: nothing };
 
@@ -33,16 +52,26 @@ export function cannotSend(what: string): string {
  * every write, so no path through the API can send.
  */
 export class ReplayMesh extends Mesh {
-  readonly #agent: string;
+  /** What the program would have done where its loading has stopped, after it has hosted something. */
+  stoppedAt: string | undefined;
+  readonly #session: Session;
+  /** The agent at whose `host` the program stops. Undefined if it goes on to host them all. */
+  readonly #agent: string | undefined;
+  readonly #hostings: Hosting[] = [];
+  /** The names of all that the program has hosted or subscribed to, and when it last did. */
+  readonly #hosted: string[] = [];
+  #hostedMs = 0;
+  #given: ConnectOptions = {};
   readonly #hosting = Promise.withResolvers<Hosting>();
   readonly #loading = new AsyncLocalStorage<true>();
 
-  static async open(options: ConnectOptions, agent: string): Promise<ReplayMesh> {
+  static async open(options: ConnectOptions, agent: string | undefined): Promise<ReplayMesh> {
     return new ReplayMesh(await Session.open({ ...options, audit: false, traces: false }), agent);
   }
 
-  private constructor(session: Session, agent: string) {
+  private constructor(session: Session, agent: string | undefined) {
     super(session);
+    this.#session = session;
     this.#agent = agent;
     const { link, outbox } = session.requireOpen();
     link.eachConnection((one) => dropWrites(one, (subject) => void this.#refuse(subject)));
@@ -53,8 +82,64 @@ export class ReplayMesh extends Mesh {
     };
   }
 
+  /** Answers the program's `connect()`. Its handlers get the defaults that it names. */
+  adopt(options: ConnectOptions): this {
+    this.#given = options;
+    const policies = policiesOf(defaultsFrom(options.defaults));
+    Object.assign(this.#session.requireOpen(), { policies });
+    return this;
+  }
+
+  /** Throws `INVALID_INPUT` if the program keeps its work in other streams than this connection reads. */
+  assertSamePlace(): void {
+    const own = this.#session.requireOpen().isolated;
+    const { mesh = this.mesh, isolated = own } = this.#given;
+    const names = this.#hostings.map(({ contract }) => contract.name);
+    if (mesh !== this.mesh)
+      throw new MeshError(
+        "INVALID_INPUT",
+        `The program connects to mesh ${mesh}. Add --mesh ${mesh}.`,
+      );
+    if (names.some((name) => isIsolated(isolated, name) !== isIsolated(own, name)))
+      throw new MeshError(
+        "INVALID_INPUT",
+        "The program connects with `isolated`. Set PLEXUS_ISOLATED to the same.",
+      );
+  }
+
+  /** Runs a program until it has hosted the agent, or else all its agents. Throws `INVALID_INPUT` if it hosts none. */
+  async loadAll(start: () => Promise<unknown>, timeoutMs: number): Promise<Hosting[]> {
+    const signals = process.listenerCount("SIGTERM");
+    const beganMs = nowMs();
+    let hasEnded = false;
+    const loading = this.load(() => start().finally(() => (hasEnded = true)), timeoutMs);
+    // Nothing says that a service has hosted its last agent, but it then waits for a signal.
+    const isDone = (): boolean => {
+      const waits = hasEnded || this.stoppedAt || process.listenerCount("SIGTERM") > signals;
+      if (this.#hosted.length === 0) return Boolean(waits) && nowMs() - beganMs > SLOW_HOST_MS;
+      return nowMs() - this.#hostedMs > (waits ? LATE_HOST_MS : SLOW_HOST_MS);
+    };
+    if (this.#agent === undefined) {
+      const over = loading.then(() => true);
+      while (!isDone() && !(await Promise.race([over, sleep(LOOK_MS, false)])));
+    } else await loading;
+    const found = this.#agent === undefined ? this.#hosted : this.#hostings;
+    if (found.length > 0) return this.#hostings;
+    throw new MeshError("INVALID_INPUT", `The program does not host ${this.#wanted}.`);
+  }
+
+  get #wanted(): string {
+    return this.#agent ?? "an agent";
+  }
+
   /** Runs a program until it hosts the agent. Resolves with undefined if it ends without that. */
   load(start: () => Promise<unknown>, timeoutMs: number): Promise<Hosting | undefined> {
+    const slow = setTimeout(() => {
+      if (this.#agent === undefined && this.#hosted.length > 0) return;
+      const others = this.#hosted.length > 0 ? `, only ${this.#hosted.join(", ")}` : "";
+      const text = `The program has not hosted ${this.#wanted} so far${others}. Is it the right program? The replay waits until --timeout.`;
+      this.log.warn({}, text);
+    }, SLOW_HOST_MS).unref();
     Object.assign(globalThis, { [REPLAY_MESH]: this });
     toolBan.refuse = (tool) =>
       this.#stop(
@@ -66,24 +151,51 @@ export class ReplayMesh extends Mesh {
       .run(true, start)
       .then(() => sleep(LATE_HOST_MS, undefined, { ref: false }));
     const late = sleep(timeoutMs, undefined, { ref: false }).then(() => {
-      const text = `The program has not hosted ${this.#agent} within --timeout. Move what it waits for after mesh.host().`;
+      const text = `The program has not hosted ${this.#wanted} within --timeout. Move what it waits for after mesh.host().`;
       throw new MeshError("INVALID_INPUT", text);
     });
-    return Promise.race([this.#hosting.promise, ended, late]);
+    return Promise.race([this.#hosting.promise, ended, late]).finally(() => clearTimeout(slow));
   }
 
   override async host(contract: Agent | Entity, handlers: object): Promise<never> {
-    if (contract.kind !== "agent" || contract.name !== this.#agent) return IDLE as never;
-    this.#hosting.resolve({ contract, handlers: handlers as Hosting["handlers"] });
+    const idle = this.#idle(contract);
+    if (contract.kind !== "agent" || contract.name !== (this.#agent ?? contract.name)) return idle;
+    const hosting = { contract, handlers: handlers as Hosting["handlers"] };
+    if (!this.#hostings.some((one) => one.contract.name === contract.name))
+      this.#hostings.push(hosting);
+    if (this.#agent === undefined) return idle;
+    this.#hosting.resolve(hosting);
     return new Promise(() => {}); // the rest of the program would serve, publish or close
   }
 
-  override async hostThreads(): Promise<never> {
+  override async hostThreads(contract: Entity): Promise<never> {
+    return this.#idle(contract);
+  }
+
+  override async subscribe(topic: { readonly name: string }): Promise<never> {
+    return this.#idle(topic);
+  }
+
+  #idle({ name }: { readonly name: string }): never {
+    this.#hosted.push(name);
+    this.#hostedMs = nowMs();
     return IDLE as never;
   }
 
-  override async subscribe(): Promise<never> {
-    return IDLE as never;
+  /** A task's handler keeps no record of its children, and finds an open one by storing its key again. */
+  override async submit(
+    ...given: [Agent, string, unknown, SubmitOptions?] | unknown[]
+  ): Promise<never> {
+    const [contract, name, input, options] = given as [Agent, string, unknown, SubmitOptions?];
+    const scope = currentScope();
+    let child: TaskHandle | undefined;
+    if (scope instanceof OpenScope && !scope.once && options?.key !== undefined) {
+      const tasks = this.#session.tasks.of(contract.name);
+      const id = keyedId(contract.name, name, options.key);
+      if (await scope.reading(tasks.services.store.queued(id)))
+        child = tasks.open(id, contract.capabilities[name]);
+    }
+    return (child ?? (await super.submit(contract, name, input, options))) as never;
   }
 
   /** Answers `get` from the stream's leader. All other reads need a write or a consumer. */
@@ -121,8 +233,11 @@ export class ReplayMesh extends Mesh {
   #stop(inHandler: string, inProgram: string): Promise<never> {
     const scope = currentScope();
     if (scope instanceof ReplayScope) return scope.stop(inHandler);
-    if (this.#loading.getStore()) {
-      const text = `The program ${inProgram} before it hosts ${this.#agent}, which a replay cannot do. Move that after mesh.host().`;
+    if (scope instanceof OpenScope) return scope.stop({ at: "send", why: inHandler });
+    if (!this.#loading.getStore()) return new Promise(() => {});
+    if (this.#agent === undefined && this.#hosted.length > 0) this.stoppedAt ??= inProgram;
+    else {
+      const text = `The program ${inProgram} before it hosts ${this.#wanted}, which a replay cannot do. Move that after mesh.host().`;
       this.#hosting.reject(new MeshError("INVALID_INPUT", text));
     }
     return new Promise(() => {});

@@ -87,11 +87,15 @@ export class EffectRecords {
   }
 
   /**
-   * Reads the records of a task that has ended. It lists their subjects first, because the broker
+   * Reads the records of a task that this process does not execute. It lists their subjects first, because the broker
    * answers a read by wildcard by scanning a whole block of other tasks' records.
    */
-  static async ofEnded(services: TaskServices, id: string): Promise<EffectRecord[]> {
-    const reader = { submittedAt: 0 } as Recording; // a read needs no more of an execution
+  static async ofTask(
+    services: TaskServices,
+    id: string,
+    key?: PersonalKey,
+  ): Promise<EffectRecord[]> {
+    const reader = { submittedAt: 0, key } as Recording; // a read needs no more of an execution
     const records = new EffectRecords(services, reader, { id });
     const { js, store, runtime } = services;
     const all = await js.subjects(store.effects, runtime.subjects.effect(id, "*"));

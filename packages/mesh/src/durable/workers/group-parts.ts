@@ -33,7 +33,7 @@ type Handle = (input: unknown, part?: GroupPart) => Promise<WorkOutcome>;
 /** The name of the record that says that a task's group is handled in parts. */
 export const IN_PARTS = `${FOLLOW_UP}parts`;
 const HANDLED = `${FOLLOW_UP}handled`;
-const STOPPED = `${FOLLOW_UP}stopped`;
+export const STOPPED = `${FOLLOW_UP}stopped`;
 const SUFFIX = /#events-(\d+)-(\d+)$/;
 
 /** Calls the handler for a group, in parts if it is retried and too large. */

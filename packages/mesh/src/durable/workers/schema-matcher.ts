@@ -42,12 +42,15 @@ interface InputMismatch {
   readonly history: readonly FailedAttempt[];
 }
 
+type Taker = Pick<Served, "capability">;
+type Task = Pick<Delivery, "header">;
+
 const ANSWER_MS = 1_000;
 const SILENCE_MS = 30_000; // longer than the registry takes to drop a hung instance
 const MAX_WARNINGS = 100;
 
 /** True if the input of a listener's task is an array of events. */
-export function hasGroup({ capability: { on } }: Served, task: Delivery, value: unknown): boolean {
+export function hasGroup({ capability: { on } }: Taker, task: Task, value: unknown): boolean {
   const event = Array.isArray(value) && eventOf(task);
   if (!on || !event) return false;
   if (event.ids !== undefined) return true;
@@ -57,7 +60,7 @@ export function hasGroup({ capability: { on } }: Served, task: Delivery, value: 
 
 /** Parses a task's input. A listener's task may be from before a deploy that has added or removed `gather`. */
 export function readTaskInput(
-  task: { served: Served; delivered: Delivery; input: unknown; isGroup: boolean },
+  task: { served: Taker; delivered: Task; input: unknown; isGroup: boolean },
   contentType?: string,
 ): Reading {
   const { on, input: schema } = task.served.capability;

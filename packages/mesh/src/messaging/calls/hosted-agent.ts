@@ -67,6 +67,8 @@ export class HostedAgent implements AsyncDisposable, CallOwner {
     | undefined;
   /** Counts the later events of some keys of a listener, for an inbox. */
   countLater: ((request: unknown) => Promise<unknown>) | undefined;
+  /** Compares the contract with the open tasks and events, for `plexus doctor`. */
+  checkOpenWork: (() => Promise<unknown>) | undefined;
   /** True while the instance is in the registry. */
   entered = false;
   readonly drainLimits: DrainLimits;
@@ -358,6 +360,8 @@ export class HostedAgent implements AsyncDisposable, CallOwner {
         return answerWith(this.tasks?.charge(ifReadable(() => envelope.value)));
       case "later":
         return answerWith(this.countLater?.(ifReadable(() => envelope.value)));
+      case "open":
+        return answerWith(this.checkOpenWork?.());
       case "missing":
         this.respond(answer, KINDS.response, this.#missing(envelope.value));
         return;

@@ -48,7 +48,12 @@ export class Topics {
   readonly #subscribers = new Set<NamedMember>();
   readonly #subscriptions: NamedSubscriptions;
 
-  constructor(runtime: Runtime, subscriptions: NamedSubscriptions) {
+  /** @param lossesByKeep describes the unhandled events that a contract's `keep` would delete */
+  constructor(
+    runtime: Runtime,
+    subscriptions: NamedSubscriptions,
+    lossesByKeep: (topic: Topic) => Promise<string[]>,
+  ) {
     this.#subscriptions = subscriptions;
     const { link, subjects, client } = runtime;
     const inbox = `${subjects.inbox(client)}.evtjs`;
@@ -58,6 +63,7 @@ export class Topics {
       subjects,
       (text) => runtime.log.warn({}, text),
       (subject) => this.#streamsOn(subject),
+      lossesByKeep,
     );
     this.#services = new StoreClient(runtime, js, store, {
       reopen: async () => store.forget(),

@@ -13,6 +13,7 @@ export type ControlVerb =
   | "later"
   | "look"
   | "missing"
+  | "open"
   | "ping"
   | "pull"
   | "state";

@@ -66,16 +66,22 @@ export class TopicStore extends CursorStore {
   readonly #warned = new Set<string>();
   readonly #warn: (text: string) => void;
   readonly #streamsOn: (subject: string) => Promise<string[]>;
+  readonly #lossesByKeep: (topic: Topic) => Promise<string[]>;
 
-  /** @param streamsOn names the streams that take a subject, as far as this user may know them */
+  /**
+   * @param streamsOn names the streams that take a subject, as far as this user may know them
+   * @param lossesByKeep describes the unhandled events that a contract's `keep` would delete
+   */
   constructor(
     link: Link,
     subjects: Subjects,
     warn: (text: string) => void = () => undefined,
     streamsOn: (subject: string) => Promise<string[]> = async () => [],
+    lossesByKeep: (topic: Topic) => Promise<string[]> = async () => [],
   ) {
     super(link);
     this.#streamsOn = streamsOn;
+    this.#lossesByKeep = lossesByKeep;
     this.#warn = warn;
     this.#subjects = subjects;
   }
@@ -310,6 +316,7 @@ export class TopicStore extends CursorStore {
       );
     const names = Object.keys(wanted) as (keyof typeof wanted)[];
     if (names.some((limit) => info.config[limit] !== wanted[limit])) {
+      for (const loss of await this.#lossesByKeep(topic)) this.#warn(loss);
       await this.#change(stream, wanted, info.config);
     }
   }

@@ -175,6 +175,7 @@ function create(session: Session, js: JetStream, store: Store): Promise<unknown>
   const { link, subjects } = runtime;
   const { name } = store;
   const schema = z.never();
+  const warn = (text: string) => runtime.log.warn({}, text);
   switch (store.kind) {
     case "ballots":
       return new BallotStore(link, subjects.mesh).open();
@@ -187,7 +188,7 @@ function create(session: Session, js: JetStream, store: Store): Promise<unknown>
     case "traces":
       return openTraceStore(runtime, js).make();
     case "topic":
-      return new TopicStore(link, subjects).open({
+      return new TopicStore(link, subjects, warn, undefined, session.lossesByKeep).open({
         ...topic(name, { schema, ...defined({ subject: store.subject, stream: store.stream }) }),
         durable: store.durable!,
       });

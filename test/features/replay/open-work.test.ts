@@ -1,0 +1,200 @@
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { jetstreamManager } from "@nats-io/jetstream";
+import { role } from "@plexus/core";
+import type { Mesh } from "@plexus/mesh";
+import { afterAll, expect, test } from "vitest";
+import { openWorkChecks } from "../../../packages/cli/src/doctor/open-work.ts";
+import type { OpenReport } from "../../../packages/cli/src/replay/open-replay.ts";
+import { plexus, startPlexus } from "../../support/cli.ts";
+import { silent, useMeshes } from "../../support/mesh.ts";
+import { startSecured } from "../../support/secured.ts";
+import { hostShop, shopContracts } from "./shop.ts";
+
+const meshes = useMeshes();
+const cwd = mkdtempSync(join(tmpdir(), "plexus-open-test-"));
+afterAll(() => rmSync(cwd, { recursive: true }));
+const PROGRAM = join(import.meta.dirname, "shop-program.ts");
+const SLOW = { timeout: 240_000 };
+const PATIENT = { timeout: 60_000 };
+const { Orders, Parcels, Packer, Shop } = shopContracts();
+const nothing = (): void => {};
+
+/** Leaves 8 open: three events of one order, a group, a tool loop, a parent, the string form and a delayed task. */
+async function leaveOpen(host: Mesh, client = host): Promise<void> {
+  const did: string[] = [];
+  await hostShop(host, [], (what) => void did.push(what));
+  for (const id of ["1", "1", "1"]) await client.publish(Orders, { id });
+  for (const id of ["a", "b"]) await client.publish(Parcels, { id });
+  for (const name of ["advise", "parent", "named"] as const) await client.submit(Shop, name, "x");
+  await client.submit(Shop, "remind", { id: "1" }, { delay: "1h" });
+  await expect.poll(async () => (await client.questions.list()).questions, PATIENT).toHaveLength(4);
+  await expect.poll(() => did, PATIENT).toEqual(expect.arrayContaining(["reserve", "note"]));
+  await sleep(1_100); // the events are now older than the shorter `keep`
+}
+
+async function replay(changes: string, args = ["shop", "--definition", PROGRAM], more = {}) {
+  const env = {
+    PLEXUS_SERVERS: meshes.broker.url,
+    PLEXUS_MESH: meshes.name,
+    CHANGES: changes,
+    ...more,
+  };
+  const { stdout, stderr, code } = await plexus(["replay", "--open", "--json", ...args], {
+    cwd,
+    env,
+    alone: true,
+  });
+  expect(stdout || stderr).toContain("verdict");
+  expect(stderr).not.toContain("RAN");
+  const { findings, ...report } = JSON.parse(stdout) as OpenReport;
+  const found = findings.map(({ queue, verdict, why }) => `${queue} ${verdict}: ${why}`).toSorted();
+  return { ...report, code, found };
+}
+
+const like = (...patterns: RegExp[]) => patterns.map((one) => expect.stringMatching(one) as string);
+
+function listening() {
+  const warnings: string[] = [];
+  const log = { ...silent, warn: (_: object, text = "") => void warnings.push(text) };
+  return { warnings, log: { ...log, child: () => log } };
+}
+
+test(
+  "replay --open names what each change does to open work, and changes nothing",
+  SLOW,
+  async () => {
+    const mesh = await meshes.join();
+    await leaveOpen(mesh);
+    const manager = await jetstreamManager(await meshes.nats());
+    const stored = async () =>
+      (await manager.streams.list().next())
+        .filter(
+          ({ config }) =>
+            config.name.includes(meshes.name) && /-evt-|questions|effects|tasks/.test(config.name),
+        )
+        .map(({ config, state }) => [config.name, config.max_age, state.last_seq]);
+    const before = await stored();
+
+    expect(await replay("")).toMatchObject({
+      code: 0,
+      verdict: "continues",
+      open: 8,
+      tried: 8,
+      found: [],
+    });
+    expect(await replay("reword", undefined, { PLEXUS_DEFAULTS: "0.9" })).toMatchObject({
+      code: 0,
+      found: like(/named notice.*anew/, /order notice.*anew/, /ship notice.*anew/),
+    });
+    expect(await replay("reword,key,keep", undefined, { PLEXUS_DEFAULTS: "0.8" })).toMatchObject({
+      code: 1,
+      verdict: "fails",
+      found: like(
+        /advise unjudged.*"ask.1.model"/,
+        /named fails.*CONFLICT/,
+        /order fails.*key of the recorded effect "charge"/,
+        /order fails.*shorter keep.*deletes 2 events/,
+        /ship notice/,
+      ),
+    });
+    expect((await replay("required")).found).toEqual(
+      like(/order fails.*note/, /order fails.*note/, /order fails.*note/, /remind fails.*note/),
+    );
+    expect((await replay("result,child key")).found).toEqual(
+      like(/order fails.*"charge".*cents/, /parent unjudged/),
+    );
+    expect((await replay("removed", ["shop.order", "--definition", PROGRAM])).found).toEqual(
+      like(/order fails.*no longer reaches.*"reserve"/),
+    );
+    const renamed = await replay("rename", ["store", "--definition", PROGRAM]);
+    expect(renamed.found).toEqual(
+      like(/advise fails/, /named fails/, /parent fails/, /remind fails.*does not host/),
+    );
+    expect(await replay("", ["shop", "--definition", PROGRAM, "--limit", "1"])).toMatchObject({
+      code: 1,
+      verdict: "incomplete",
+      open: 8,
+      tried: 2,
+    });
+    expect(await stored()).toEqual(before);
+  },
+);
+
+test(
+  "without a name, it tries each process of the mesh file under the file's defaults",
+  SLOW,
+  async () => {
+    await leaveOpen(await meshes.join());
+    const file = join(cwd, "project.ts");
+    writeFileSync(join(cwd, "broken.ts"), `throw new Error("No start.");`);
+    const agents = { main: { module: PROGRAM }, other: { module: "./broken.ts" } };
+    writeFileSync(file, `export default ${JSON.stringify({ defaults: "0.9", agents })};`);
+    expect(await replay("reword", ["--mesh-file", file])).toMatchObject({
+      code: 1,
+      verdict: "incomplete",
+      agents: ["shop"],
+      tried: 8,
+      found: like(/other unjudged.*No start/s, /named notice/, /order notice/, /ship notice/),
+    });
+  },
+);
+
+test("a replay says so if its program waits without hosting the agent", SLOW, async () => {
+  const env = { PLEXUS_SERVERS: meshes.broker.url, PLEXUS_MESH: meshes.name, CHANGES: "" };
+  await using running = startPlexus(["replay", "desk.answer", "--definition", PROGRAM], {
+    cwd,
+    env,
+  });
+  await expect.poll(() => running.output.stderr, PATIENT).toContain("has not hosted desk so far");
+});
+
+test(
+  "a starting host and doctor name open work that the contract does not take",
+  SLOW,
+  async () => {
+    const mesh = await meshes.join();
+    await leaveOpen(mesh);
+    expect(await openWorkChecks(mesh)).toMatchObject([
+      { status: "ok", detail: expect.stringContaining("8 of 8") },
+    ]);
+    const { warnings, log } = listening();
+    await hostShop(await meshes.join({ log }), ["required", "rename"], nothing);
+    const about = (pattern: RegExp) => warnings.filter((text) => pattern.test(text));
+    await expect.poll(() => about(/1 of 8 open .* wait for shop\.remind/), PATIENT).toHaveLength(1);
+    expect(about(/does not fit the schema of \w+\.order.*note/)).toHaveLength(2);
+    const said = (await openWorkChecks(mesh)).filter(({ status }) => status === "warn");
+    expect(said.map(({ detail }) => detail)).toContainEqual(
+      expect.stringMatching(/event 2, event 3/),
+    );
+
+    const publisher = await meshes.join({ log });
+    await publisher.publish(shopContracts(["keep"]).Orders, { id: "2" });
+    expect(about(/shorter keep .* deletes 2 events that shop\.order/)).toHaveLength(1);
+  },
+);
+
+test("the role of an isolated agent may do all three checks", SLOW, async () => {
+  const roles = [role("shop", { hosts: [Shop], submits: [Packer], operates: ["questions"] })];
+  await using site = await startSecured(roles, { log: silent, isolated: true });
+  const { warnings, log } = listening();
+  const admin = await site.join("admin", "admin");
+  await leaveOpen(await site.join("old", "shop", { log }), admin);
+  expect(await openWorkChecks(admin)).toMatchObject([{ status: "ok" }]);
+  const env = {
+    PLEXUS_SERVERS: site.url,
+    PLEXUS_MESH: "plexus",
+    PLEXUS_CREDS: await site.issue("new", "shop"),
+  };
+  expect(await replay("", undefined, env)).toMatchObject({ code: 0, tried: 8, found: [] });
+  expect(warnings.filter((text) => /may not|permission/i.test(text))).toEqual([]);
+  // A role changes no `keep`, so the events are still there when its host warns.
+  await hostShop(await site.join("next", "shop", { log }), ["keep"], nothing);
+  await expect.poll(() => warnings.join("\n"), PATIENT).toMatch(/shorter keep .* deletes 2 events/);
+  expect(await replay("keep", undefined, env)).toMatchObject({
+    code: 1,
+    found: like(/deletes 2 events/),
+  });
+});
