@@ -165,7 +165,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     "guessing/pools": ["guessing/execution", "effects", "base"],
     "guessing/follow-ups": ["effects", "wire", "base"],
     "guessing/execution": ["effects", "base"],
-    effects: ["resilience", "contracts", "json", "wire", "base", "base/ambient"],
+    effects: ["resilience", "contracts", "json", "outages", "wire", "base", "base/ambient"],
     shards: ["placement", "base"],
     placement: ["base"],
     wire: ["base", "base/ambient"],

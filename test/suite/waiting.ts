@@ -28,6 +28,7 @@ export const WAITING = [
   "assistant/unattended",
   "assistant/waiting-tools",
   "e2e/tool-waits",
+  "repeats/unsafe-repeats",
   "e2e/awaited-results",
   "e2e/waits-and-expiry",
   "drained-model-calls",

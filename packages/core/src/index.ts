@@ -107,12 +107,9 @@ export type { Repeat, RepeatCause } from "./contracts/repeat.ts";
 export { asInTask, directEffects } from "./effects/direct-effects.ts";
 export { outermostCall, startReplayed } from "./effects/handler-start.ts";
 export { encodeEffectResult } from "./effects/effect-result.ts";
-export {
-  AwaitedResults,
-  isAwaitedResult,
-  runningNode,
-  type ResultRecords,
-} from "./effects/awaited-results.ts";
+export { AwaitedResults, isAwaitedResult, type ResultRecords } from "./effects/awaited-results.ts";
+export { runningNode } from "./effects/running-node.ts";
+export { UnsafeSends, type RepeatableWork, type RepeatedSend } from "./effects/unsafe-sends.ts";
 export { FOLLOW_UP, SENT } from "./effects/follow-up-records.ts";
 export type { FollowUpCall, Intent, Turn } from "./effects/follow-up-records.ts";
 export { FollowUpGuesses } from "./guessing/follow-ups/guesses.ts";
@@ -264,7 +261,6 @@ export { WAIT_DETAILS, waitReasonOf } from "./failures/classify.ts";
 export type { WaitReason } from "./failures/failure.ts";
 export type { PastFailure, Refusals } from "./failures/history.ts";
 export { patienceOf, type Caller, type Patience } from "./failures/patience.ts";
-export { warnOfRepeat } from "./failures/repeat-warnings.ts";
 export { isInOutage, noteProgress } from "./failures/current-wait.ts";
 export { inheritUnsafeCall, unsafeCallOf } from "./failures/unsafe-call.ts";
 export { endsAllWork, keptOf, nextAttempt } from "./failures/next-attempt.ts";

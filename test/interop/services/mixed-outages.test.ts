@@ -52,7 +52,7 @@ const KINDS: Record<string, (mesh: Mesh, book: () => null) => Promise<unknown>> 
   "a named subscription": (mesh, book) =>
     mesh.subscribe(Parcels, () => void book(), { name: "pickups", retry: QUICK }),
   async "a listener that calls another agent"(mesh, book) {
-    const Rates = agent("rates", { capabilities: { quote: shape } });
+    const Rates = agent("rates", { capabilities: { quote: { ...shape, idempotent: true } } });
     await (await meshes.join()).host(Rates, { quote: book });
     await mesh.host(depot(), { ship: (parcel) => mesh.get(Rates).quote(parcel) });
   },

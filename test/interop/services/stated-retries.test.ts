@@ -4,7 +4,7 @@ import type { Mesh } from "@plexus/mesh";
 import { END, START, StateGraph, graphTask, hostGraph } from "@plexus/workflow";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
-import { useMeshes } from "../../support/mesh.ts";
+import { silent, useMeshes } from "../../support/mesh.ts";
 
 const meshes = useMeshes();
 const Visits = topic("visits", { schema: z.string(), durable: true });
@@ -142,12 +142,15 @@ describe("the retry of stored commands", () => {
 
 describe("a repeat that can cost money", () => {
   test.each([
-    ["an outage", false, ["retry: { wait: 0 }"]],
-    ["a signal", false, ["option timeout"]],
+    ["an outage", false, ["has met an outage"]],
+    ["a signal", false, ["was interrupted"]],
     ["an outage", true, []],
-  ])("after %s warns once, unless idempotent is %s", async (cause, idempotent, cures) => {
+  ])("after %s warns once, unless idempotent is %s", async (cause, idempotent, reasons) => {
     const name = `${cause === "a signal" ? "abort" : "outage"}-${idempotent}`;
-    const [mesh, found, bank] = [await meshes.join(), warnings(new RegExp(name)), service(2)];
+    const found: string[] = [];
+    const warn = (_: unknown, text = "") =>
+      void (text.includes("has repeated") && found.push(text));
+    const [mesh, bank] = [await meshes.join({ log: { ...silent, warn } }), service(2)];
     const Bank = agent(name, { capabilities: { debit: { ...job, idempotent } } });
     let abort = new AbortController();
     await mesh.host(Bank, {
@@ -163,7 +166,7 @@ describe("a repeat that can cost money", () => {
     });
     await mesh.publish(Visits, "a");
     await expect.poll(() => bank.calls).toBe(3);
-    expect(found()).toEqual(cures.map((cure) => expect.stringContaining(cure)));
+    expect(found).toEqual(reasons.map((why) => expect.stringContaining(why)));
   });
 
   test.each([

@@ -46,8 +46,8 @@ const KINDS: Record<string, (mesh: Mesh, pay: Pay) => Promise<unknown>> = {
   async "a node of a task"(mesh, pay) {
     const graph = graphOf(pay);
     await hostGraph(mesh, graph);
-    const run = graphTask(mesh, graph);
-    await mesh.host(Shop, { pay: (_, context) => run({}, context).then(noop) });
+    const follow = graphTask(mesh, graph);
+    await mesh.host(Shop, { pay: (_, context) => follow({}, context).then(noop) });
   },
   async "a graph that a listener invokes"(mesh, pay) {
     await hostGraph(mesh, graphOf(pay));

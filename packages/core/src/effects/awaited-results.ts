@@ -24,11 +24,8 @@ interface AwaitedResult {
   copy(): Promise<unknown>;
 }
 
-const RESULT = `${FOLLOW_UP}result `;
+export const RESULT = `${FOLLOW_UP}result `;
 const MAX_CAUSES = 16;
-
-/** Gives the mesh the results of the current node. The graph runner implements this. */
-export const runningNode = { results: (): AwaitedResults | undefined => undefined };
 
 /** True if a record with this name is the copy of a task's result, and so no effect. */
 export function isAwaitedResult(name: string): boolean {

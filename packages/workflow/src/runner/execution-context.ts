@@ -1,5 +1,4 @@
 import {
-  AwaitedResults,
   noteProgress,
   afterMicrotasks,
   callerPosition,
@@ -27,6 +26,7 @@ import {
   type PollOptions,
 } from "../waits/node-waits.ts";
 import { Races } from "../waits/races.ts";
+import { NodeRecords } from "./node-records.ts";
 import { effectsOf } from "./task-replay.ts";
 import type { Takeover } from "../threads/takeover.ts";
 import { Suspension, type Suspensions } from "../waits/suspension.ts";
@@ -88,7 +88,7 @@ export class ExecutionContext implements NodeContext {
   /** The number of effects that are about to start, or have started and are not recorded yet. */
   #due = 0;
   #hasRecorded = false;
-  #results: AwaitedResults | undefined;
+  #kept: NodeRecords | undefined;
   #hasReturned = false;
 
   constructor(node: string, id: string, task: Task, around: ExecutionServices) {
@@ -265,20 +265,21 @@ export class ExecutionContext implements NodeContext {
     }
   }
 
-  /** Keeps the results of the tasks that the node awaits, while it runs. */
-  awaited(): AwaitedResults | undefined {
+  /** Keeps the results of the tasks that the node awaits, and its unsafe sends, while it runs. */
+  get kept(): NodeRecords | undefined {
     if (this.#left || this.#hasReturned) return undefined;
-    const { effects } = this.#task;
-    return (this.#results ??= new AwaitedResults({
-      earlier: () => Object.keys(effects).map((name) => ({ name, value: () => effects[name] })),
+    return (this.#kept ??= new NodeRecords({
+      task: this.#task,
+      isTakenOver: this.#around.takeover !== undefined,
+      hasEnded: () => this.#left || this.#hasReturned,
       keepFirst: (name, value) => this.#around.note({ name, value }),
       warn: (text) => this.log.warn({}, text),
     }));
   }
 
-  /** Records those results, because the node may run again. Undefined if it has awaited none. */
+  /** Records those, because the node may run again. Undefined if it has none. */
   keepResults(thrown?: unknown): Promise<void> | undefined {
-    return this.#results && this.#track(this.#results.interrupted(thrown));
+    return this.#kept && this.#track(this.#kept.interrupted(thrown));
   }
 
   /** Whether the attempt is in the middle of an effect. */
@@ -314,7 +315,7 @@ export class ExecutionContext implements NodeContext {
   /** Whether the node is suspended even though its function has returned. Throws {@link broken}. */
   waits(): boolean {
     this.#hasReturned = true;
-    this.#results?.returned();
+    this.#kept?.results.returned();
     if (this.suspended) this.leave();
     else this.#started?.returned();
     if (this.broken) throw this.broken;

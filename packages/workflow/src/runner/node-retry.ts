@@ -11,7 +11,6 @@ import {
   patienceOf,
   resolveRetry,
   waitReasonOf,
-  warnOfRepeat,
   type Caller,
   type NextAttempt,
 } from "@plexus/core";
@@ -48,9 +47,7 @@ export function nextOfNode(
     progressedAt: node.progressedAt,
     patience: patienceOf(caller, policy ?? ONE_ATTEMPT),
   };
-  const next = nextAttempt(failed, environment);
-  if (next) warnOfRepeat(`Node ${task.node}`, failed, error, next);
-  return next;
+  return nextAttempt(failed, environment);
 }
 
 /** The kind of caller that waits for the nodes of a run that belongs to a task. */

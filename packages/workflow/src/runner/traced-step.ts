@@ -7,7 +7,6 @@ import {
   runningNode,
   silence,
   tracing,
-  type AwaitedResults,
   type OpenSpan,
   type RunningStep,
   type WorkExecution,
@@ -15,6 +14,7 @@ import {
 import type { RunEvent } from "../model/event.ts";
 import type { Plan } from "../model/plan.ts";
 import { tenantOf, type RunState, type Task } from "../model/run.ts";
+import type { NodeRecords } from "./node-records.ts";
 import { runName, type RunChildren } from "../stopping/run-children.ts";
 
 type Outcome = RunEvent | Promise<RunEvent>;
@@ -30,7 +30,7 @@ interface Attempt {
   readonly client: string | undefined;
   readonly children: RunChildren;
   readonly execution: {
-    readonly context: WorkExecution & { awaited(): AwaitedResults | undefined };
+    readonly context: WorkExecution & { readonly kept: NodeRecords | undefined };
     readonly unattended: boolean;
     readonly isPatient: boolean;
     run(): Outcome;
@@ -76,10 +76,10 @@ currentStep.execution = () => {
   if (node === undefined || node.handler !== runningHandler.identity()) return undefined;
   return node.attempt?.execution.context ?? node.execution;
 };
-runningNode.results = () => {
-  const node = nodes.getStore();
-  if (node === undefined || node.handler !== runningHandler.identity()) return undefined;
-  return node.attempt?.execution.context.awaited();
+runningNode.results = () => runningAttempt()?.execution.context.kept?.results;
+runningNode.sends = () => {
+  const attempt = runningAttempt();
+  return attempt?.execution.context.kept?.sends(attempt.plan.name);
 };
 runningHandler.run = () => {
   const node = nodes.getStore();
@@ -113,6 +113,11 @@ runningHandler.node = () => {
     },
   };
 };
+
+function runningAttempt(): Attempt | undefined {
+  const node = nodes.getStore();
+  return node?.handler === runningHandler.identity() ? node?.attempt : undefined;
+}
 
 /** For each execution of a node, the last time at which a model call has reported that it is still running. */
 const renewedMs = new WeakMap<object, number>();

@@ -1,5 +1,6 @@
 import { LANGGRAPH_PREFIX } from "@plexus/core";
 import { currentScope } from "../../runtime/handler-context.ts";
+import { afterStallCheck, sendUnsafely } from "../../runtime/unsafe-sends.ts";
 import { storedIds } from "../../transport/jetstream/stored-ids.ts";
 import type { Append, Appended } from "./append.ts";
 import { eventId } from "./record.ts";
@@ -16,10 +17,23 @@ export function appendOnce(
   haveIds: boolean,
   write: () => Promise<Appended[]>,
 ): Promise<Appended[]> {
-  const id = haveIds ? appends.map((append) => append.id).join(" ") : undefined;
   // A checkpointer's appends follow from what it has read, so it repeats none.
-  const once = journal.startsWith(LANGGRAPH_PREFIX) ? undefined : currentScope()?.followUps(id);
-  if (once === undefined) return write();
+  if (journal.startsWith(LANGGRAPH_PREFIX)) return write();
+  const id = haveIds ? appends.map((append) => append.id).join(" ") : undefined;
+  const start = () => asFollowUp(services, journal, appends, id, write);
+  const send = { runtime: services.runtime, kind: "append", target: journal } as const;
+  return haveIds ? start() : sendUnsafely(send, start);
+}
+
+function asFollowUp(
+  services: JournalServices,
+  journal: string,
+  appends: readonly [Append, ...Append[]],
+  id: string | undefined,
+  write: () => Promise<Appended[]>,
+): Promise<Appended[]> {
+  const once = currentScope()?.followUps(id);
+  if (once === undefined) return afterStallCheck(write);
   // Only the first sequence is recorded, because a key may name a person.
   const stored = once({
     name: `append ${journal}`,

@@ -1,5 +1,6 @@
 import type { Policies } from "@plexus/core";
 import { type Logger } from "../../base/log.ts";
+import type { UnsafeSend } from "../../runtime/unsafe-sends.ts";
 import type { Quorum } from "../../transport/jetstream/quorum.ts";
 import { StateStore } from "../../transport/stores/state-store.ts";
 import { StateBarrier } from "./barrier.ts";
@@ -15,4 +16,5 @@ export interface StateParts {
   readonly quorum: Quorum;
   readonly log: Logger;
   readonly policies: Policies;
+  readonly runtime: UnsafeSend["runtime"];
 }

@@ -8,6 +8,8 @@ import {
   type Duration,
   type State,
 } from "@plexus/core";
+import { currentScope } from "../../runtime/handler-context.ts";
+import { sendUnsafely } from "../../runtime/unsafe-sends.ts";
 import type { z } from "zod";
 import { Deadline, type DeadlineOptions } from "../../runtime/deadline.ts";
 import {
@@ -154,7 +156,13 @@ export class StateAccess implements SharedState<z.ZodType> {
     change: (value: unknown) => unknown,
     options: WriteStateOptions = {},
   ): Promise<StateEntry<unknown> | undefined> {
-    return this.#update(key, change, options, "once");
+    const send = {
+      runtime: this.#parts.runtime,
+      kind: "update",
+      target: this.#contract.name,
+    } as const;
+    const start = () => this.#update(key, change, options, "once");
+    return sendUnsafely(send, start, (entry) => entry !== undefined);
   }
 
   #update(
@@ -209,7 +217,7 @@ export class StateAccess implements SharedState<z.ZodType> {
     const note = (value: unknown): undefined => {
       present = value !== undefined;
     };
-    await this.update(key, note, options);
+    await this.#update(key, note, options, "once");
     return present;
   }
 
@@ -248,7 +256,10 @@ export class StateAccess implements SharedState<z.ZodType> {
     const { writer, quorum } = this.#parts;
     const what = `State ${this.#contract.name}, key ${key}`;
     const deadline = new Deadline(what, options, quorum, kind === "repeatable");
+    const scope = currentScope();
     const done = writer.inTurn(key, async () => {
+      const owning = scope?.checkStall?.();
+      if (owning) await deadline.race(owning);
       const { checking } = this.#parts.store.history;
       if (checking) await deadline.race(checking); // the state's local copy may hold writes that the broker has lost
       deadline.throwIfExpired();

@@ -97,6 +97,7 @@ export class States {
       quorum: this.#runtime.quorum,
       log: this.#runtime.log,
       policies: this.#runtime.policies,
+      runtime: this.#runtime,
     };
   }
 }

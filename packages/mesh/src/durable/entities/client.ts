@@ -10,6 +10,7 @@ import {
   keyBucket,
   overloaded,
   partitionOf,
+  runningHandler,
   toMs,
   ulidToTraceparent,
   validate,
@@ -22,6 +23,7 @@ import {
 import { z } from "zod";
 import { nowMs, nowUs } from "../../base/clock.ts";
 import { isSecret, type Once } from "../../runtime/sends/follow-up.ts";
+import { afterStallCheck, sendUnsafely } from "../../runtime/unsafe-sends.ts";
 import { outsideSchema } from "../../base/schema-issues.ts";
 import { currentScope, outgoingTrace } from "../../runtime/handler-context.ts";
 import { EntityCall } from "./command-call.ts";
@@ -134,11 +136,15 @@ export class EntityCaller {
     for (const name of this.#routes.keys()) {
       const call = async (input: unknown, options?: CommandOptions): Promise<unknown> => {
         const once = this.#once();
-        if (once === undefined) return this.#execute(name, key, input, options);
-        // Record the output as it has arrived, because its schema may transform it.
+        if (this.#isUnwatched()) return this.#execute(name, key, input, options);
         const route = this.#routes.get(name)!;
         let wasRead = false;
         const onRead = () => void (wasRead = true);
+        if (once === undefined) {
+          const execute = () => this.#execute(name, key, input, options, { ...route, onRead });
+          return this.#watched(name, options?.id, execute, () => !wasRead);
+        }
+        // Record the output as it has arrived, because its schema may transform it.
         const output = await once({
           name: `command ${route.entity}.${name}`,
           target: key,
@@ -178,6 +184,30 @@ export class EntityCaller {
 
   #once(): Once | undefined {
     return makesOwnIds(this.#entity) ? undefined : currentScope()?.once;
+  }
+
+  /** True outside of handlers and nodes, and for Plexus's own entities, whose clients make the ids. */
+  #isUnwatched(): boolean {
+    return makesOwnIds(this.#entity) || !(currentScope() ?? runningHandler.inNode());
+  }
+
+  /** Sends a command that is no follow-up. Without an id, another execution would repeat it. */
+  #watched<T>(
+    name: string,
+    id: string | undefined,
+    send: () => Promise<T>,
+    hasActed?: () => boolean,
+  ): Promise<T> {
+    if (this.#isUnwatched()) return send();
+    const start = () => afterStallCheck(send);
+    const isRead = this.#entity.commands[name]!.readOnly === true;
+    if (id !== undefined || isRead) return start();
+    const target = `${this.#entity.name}.${name}`;
+    return sendUnsafely(
+      { runtime: this.#services.runtime, kind: "command", target },
+      start,
+      hasActed,
+    );
   }
 
   #execute(
@@ -248,7 +278,7 @@ export class EntityCaller {
         secret: isSecret(this.#entity),
         send: (own, value, changed) =>
           this.#enqueue(name, key, value, withId(options, own, changed)),
-      }) ?? this.#enqueue(name, key, input, options);
+      }) ?? this.#watched(name, options.id, () => this.#enqueue(name, key, input, options));
     const { log } = this.#services.runtime;
     const { id, print, sequence } = await (options.anyInput ? sending : watchId(log, use, sending));
     if (once) this.#noteSent(this.#partition(key), sequence); // another process may have sent it

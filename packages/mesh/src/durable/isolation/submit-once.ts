@@ -1,5 +1,6 @@
 import { DEFAULT_TENANT, isMeshError } from "@plexus/core";
 import { currentScope, currentTenant } from "../../runtime/handler-context.ts";
+import { afterStallCheck } from "../../runtime/unsafe-sends.ts";
 import type { TaskHandle } from "../tasks/handle.ts";
 import { startOf, type SubmitOptions } from "../tasks/submit-options.ts";
 
@@ -18,7 +19,7 @@ export async function submitOnce<H extends TaskHandle>(
   route: Route<H>,
 ): Promise<H> {
   const scope = currentScope();
-  if (scope?.once === undefined) return route.submit(input, options);
+  if (scope?.once === undefined) return afterStallCheck(() => route.submit(input, options));
   let submitAgain: (() => Promise<H>) | undefined;
   const { id, found } = await scope.once({
     name: `submit ${name}`,

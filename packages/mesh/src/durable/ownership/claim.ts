@@ -32,6 +32,8 @@ export class Claim {
   unbegun = false;
   /** True if an event's handler has started before the verdict. */
   began = false;
+  /** The number of verdicts that have left the task with this execution after a stall. */
+  stalls = 0;
 
   constructor(services: TaskServices, peers: WorkerPeers, delivered: Delivery) {
     this.#services = services;
@@ -48,7 +50,12 @@ export class Claim {
 
   /** True if the broker may have missed this worker's heartbeats since the last verdict. */
   get hasLapsed(): boolean {
-    return this.#lapses !== this.#peers.lapses || this.#peers.isCutOff;
+    return this.hasStalled || this.#peers.isCutOff;
+  }
+
+  /** True if this process or its connection has stood still since the last verdict, and is back. */
+  get hasStalled(): boolean {
+    return this.#lapses !== this.#peers.lapses;
   }
 
   get standing(): ExecutionRank {
@@ -124,6 +131,7 @@ export class Claim {
       if (await this.#hasEnded()) return "ended";
       const reliable = lapses === peers.lapses && !peers.isCutOff && !(patient && unsettledMs > 0);
       if (reliable || round === MAX_ROUNDS) {
+        if (this.#lapses !== lapses) this.stalls++;
         this.#lapses = lapses;
         this.#doubted = others.length > 0; // keep checking ownership until the task's other executions have stopped
         this.#owns = true;

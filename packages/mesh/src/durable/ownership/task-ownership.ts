@@ -1,8 +1,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import {
+  allowUnhandled,
   canceledError,
+  settledWithin,
   type NextAttempt,
-  type Permit,
   type RepeatCause,
   type StoredWork,
   type MeshError,
@@ -14,8 +15,8 @@ import { SUSPECT_FROM } from "../../runtime/suspects/quarantine.ts";
 import { Claim, type Verdict } from "./claim.ts";
 import { otherCopy, type Copy } from "./copies.ts";
 import { EffectGate } from "./effect-gate.ts";
-import type { LaneHistory, Sighting } from "./lane-history.ts";
-import type { WorkerPeers } from "./worker-peers.ts";
+import type { HeldRun, OwningWorker } from "./held-run.ts";
+import type { Sighting } from "./lane-history.ts";
 import { EVENT, RECHECK } from "../tasks/message.ts";
 import {
   NAK_LATER,
@@ -28,41 +29,14 @@ import {
   type Mark,
   type Past,
 } from "../tasks/negative-ack.ts";
-import type { TaskServices } from "../tasks/services.ts";
 import type { ExecutionRank } from "../tasks/host-query.ts";
-import { poolAt, type TaskAddress } from "../../transport/tasks/task-lane.ts";
+import { poolAt } from "../../transport/tasks/task-lane.ts";
 import type { MovedTasks } from "../tenants/moved-tasks.ts";
 import { dropOriginal } from "../tenants/pool.ts";
 import { allPool } from "../tenants/retirement.ts";
 
-/** The parts of the worker that `TaskOwnership` uses. */
-export interface OwningWorker {
-  readonly services: TaskServices;
-  readonly agent: string;
-  readonly peers: WorkerPeers;
-  readonly history: LaneHistory;
-  readonly lanes: {
-    readonly contested: ReadonlySet<string>;
-    movedTasks(run: HeldRun): MovedTasks | undefined;
-  };
-  /** If this worker is moving the task to its own lane, resolves when the task has left the old lane. Otherwise undefined. */
-  moved(task: string): Promise<unknown> | undefined;
-}
-
-/** The parts of a task's execution that `TaskOwnership` uses. */
-export interface HeldRun {
-  readonly address: TaskAddress;
-  readonly delivered: Delivery;
-  /** True if the handler only waits for work that is recorded elsewhere. */
-  readonly follows: boolean;
-  readonly permit: Permit | undefined;
-  cancel(reason: MeshError): void;
-  acknowledge(): void;
-  /** Called when the execution has released its task. */
-  ended(): void;
-}
-
 const REGISTER_MS = 1_000; // by then, new hosts know of one that has reconnected
+const RECORD_MS = 1_000; // for the record of a handler's sends, before its task is returned
 const LAST_STEP_MS = 1_000; // time for a handler to return after its last effect, once a drain has timed out
 
 /** An execution's ownership of its task, from checking whether it may start until the delivery is acknowledged or returned. */
@@ -88,6 +62,8 @@ export class TaskOwnership {
   /** The pending decision on which execution keeps the task. Set if the handler was started while a silent instance delays the decision. */
   #verdict: Promise<Verdict> | undefined;
   #leaving: NodeJS.Timeout | undefined;
+  /** Set once this execution has lost or returned its task. */
+  #loss: MeshError | undefined;
 
   constructor(owner: OwningWorker, run: HeldRun) {
     const { delivered } = run;
@@ -270,6 +246,21 @@ export class TaskOwnership {
     return (this.#gate ??= new EffectGate()).pass(() => this.#confirm(), work);
   }
 
+  get stalls(): number {
+    return this.#claim.stalls;
+  }
+
+  /** Call before a send. Returns a promise after a stall, which rejects if the task is lost. */
+  checkStall(): Promise<void> | undefined {
+    // Without a broker, a send fails or waits by its own rules.
+    if (!this.#claim.hasStalled || !this.#owner.services.runtime.link.connected) return undefined;
+    return Promise.resolve(this.#confirm()).then(() => {
+      if (this.#loss === undefined) return;
+      allowUnhandled(this.#loss);
+      throw this.#loss;
+    });
+  }
+
   /** Call before the next attempt is queued. */
   yieldToRetry(): void {
     (this.#gate ??= new EffectGate()).yieldToRetry();
@@ -305,7 +296,11 @@ export class TaskOwnership {
   handBack(reason: MeshError, why: Mark): void {
     if (this.#release()) {
       const mark = this.#phase === "taken" ? undefined : why;
-      void giveBack(this.#owner.services, this.#run.delivered, mark).then(() => this.#run.ended());
+      const { delivered, scope } = this.#run;
+      const leave = () => giveBack(this.#owner.services, delivered, mark);
+      const recording = scope?.unsafeSends?.interrupted(reason);
+      const leaving = recording ? settledWithin(recording, RECORD_MS).then(leave) : leave();
+      void leaving.then(() => this.#run.ended());
     }
     this.#stop(reason);
   }
@@ -357,6 +352,7 @@ export class TaskOwnership {
     if (verdict === "own") return;
     const gate = (this.#gate ??= new EffectGate());
     const text = `Task ${this.#run.address.id} has ended, or another instance has taken it over.`;
+    this.#loss = canceledError(text);
     const leave = (): void => {
       if (this.released) return gate.refuse(canceledError(text));
       if (gate.underway > 0 && this.#phase === "handling") return;
@@ -373,6 +369,7 @@ export class TaskOwnership {
   }
 
   #stop(reason: MeshError): void {
+    this.#loss ??= reason;
     this.#run.cancel(reason);
     (this.#gate ??= new EffectGate()).refuse(reason);
   }

@@ -1,4 +1,5 @@
 import { ChurnSet, canceledError, type Topic, type MeshError } from "@plexus/core";
+import { keepResults } from "../../runtime/attempts/run-handler.ts";
 import type { Cell } from "../../base/metrics/histogram.ts";
 import type { TopicServices } from "../../messaging/topics/services.ts";
 import type {
@@ -71,7 +72,9 @@ export class Executions implements Member {
       scope.handOn(() => {
         if (event.state !== "running") return;
         scope.cancel(subscriptionEnded());
-        this.outcomes.handBack(event);
+        const keeping = keepResults(scope, scope.canceled);
+        if (keeping) void keeping.then(() => this.outcomes.handBack(event));
+        else this.outcomes.handBack(event);
       });
     }
   }

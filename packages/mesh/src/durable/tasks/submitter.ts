@@ -19,6 +19,7 @@ import {
   type EnvelopeFields,
   validate,
 } from "@plexus/core";
+import { noteUnsafeSend } from "../../runtime/unsafe-sends.ts";
 import { nowMs, nowUs } from "../../base/clock.ts";
 import { currentScope, outgoingTrace } from "../../runtime/handler-context.ts";
 import type { Peer } from "../../runtime/directory.ts";
@@ -173,6 +174,7 @@ export class TaskSubmitter implements HandleOwner {
         details: { id: found?.id ?? id },
       });
       currentScope()?.ledger?.sent("task", task.name, found?.id ?? id);
+      if (key === undefined) noteUnsafeSend({ runtime, kind: "task", target: task.name })?.(true);
       const keyed = key === undefined ? undefined : { id: firstId, input: print };
       const handle = new Handle(this, found?.id ?? id, !found, capability, !keyed, keyed);
       if (found) handle.found = found.result ? finalState(readResult(found.result)) : "open";

@@ -47,7 +47,10 @@ export interface Recording {
   /** The encryption key of the person whom the task is about. */
   readonly key: PersonalKey | undefined;
   /** Absent for an event of a named subscription, which is in no task queue. */
-  readonly ownership?: Pick<TaskOwnership, "doubt" | "effect" | "effectsUnderway" | "past">;
+  readonly ownership?: Pick<
+    TaskOwnership,
+    "checkStall" | "doubt" | "effect" | "effectsUnderway" | "past" | "stalls"
+  >;
   readonly delivered?: Pick<StoredMessage, "header">;
   readonly ledger?: TaskLedger;
   readonly room?: TaskRoom | undefined;
@@ -136,13 +139,24 @@ export class EffectRecords {
     return this.#execution.repeated ? this.#services.retryUntilDecided(() => this.#all()) : [];
   }
 
+  /** Reads the records again, as another execution may have added some. */
+  async reread(): Promise<EffectRecord[]> {
+    return this.#own(await this.#services.retryUntilDecided(() => this.#all()));
+  }
+
+  #own(records: readonly EffectRecord[]): EffectRecord[] {
+    const suffix = this.#suffix;
+    const unsuffixed = (one: EffectRecord) => ({
+      ...one,
+      name: one.name.slice(0, one.name.length - suffix.length),
+    });
+    return records.filter(({ name }) => name.endsWith(suffix)).map(unsuffixed);
+  }
+
   /** Returns the records of one of several calls of the handler in a task. */
   async part(suffix: string): Promise<EffectRecords> {
     const part = new EffectRecords(this.#services, this.#execution, this.#task, suffix);
-    const unsuffixed = (one: EffectRecord) => ({ ...one, name: one.name.slice(0, -suffix.length) });
-    part.#loaded = (await this.earlier())
-      .filter(({ name }) => name.endsWith(suffix))
-      .map(unsuffixed);
+    part.#loaded = part.#own(await this.earlier());
     part.#reruns = this.#reruns;
     return part;
   }

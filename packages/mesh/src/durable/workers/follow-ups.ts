@@ -17,7 +17,13 @@ import type { EmittingScope } from "../../messaging/calls/emitting-scope.ts";
 import { newId } from "../../runtime/runtime.ts";
 import { EntityReads } from "../../runtime/sends/entity-reads.ts";
 import type { FollowUp } from "../../runtime/sends/follow-up.ts";
+import type { TaskOwnership } from "../ownership/task-ownership.ts";
 import type { EffectRecords } from "./effect-records.ts";
+
+type Stalls = Pick<TaskOwnership, "checkStall" | "stalls">;
+
+/** For a replay, which owns no task. */
+const NEVER_STALLS: Stalls = { checkStall: () => undefined, stalls: 0 };
 
 /**
  * Makes the follow-ups of a task take effect once, in the order of their calls. Each has two records among the task's effects: its
@@ -36,8 +42,16 @@ export class FollowUps {
   #guesses: FollowUpGuesses | undefined;
   /** Resolves when all calls so far have begun to send, or need not send. */
   #begun: Promise<unknown> | undefined;
+  readonly #ownership: Stalls;
+  /** For each stall: the results that other executions have recorded, by the id of their intent. */
+  readonly #rivals = new Map<number, Promise<Map<string, () => unknown>>>();
 
-  constructor(scope: EmittingScope, records: () => EffectRecords) {
+  constructor(
+    scope: EmittingScope,
+    records: () => EffectRecords,
+    ownership: Stalls = NEVER_STALLS,
+  ) {
+    this.#ownership = ownership;
     this.#scope = scope;
     this.#records = records;
   }
@@ -115,8 +129,11 @@ export class FollowUps {
       print,
       terms,
       send: async (intent, isNew, { before, begin }) => {
-        const found = isNew ? undefined : await followUp.find?.(id ?? intent.id, intent.at);
+        let found = isNew ? undefined : await followUp.find?.(id ?? intent.id, intent.at);
         await before;
+        const checking = this.#ownership.checkStall();
+        if (checking) await checking;
+        if (this.#ownership.stalls > 0) found ??= await this.#sentDuringStall(intent);
         const send = () => {
           const sending = found
             ? found.result
@@ -137,6 +154,21 @@ export class FollowUps {
       },
       replayed: (intent) => followUp.replayed?.(id ?? intent.id, copy),
     };
+  }
+
+  /** An execution that has since yielded may have sent it, and the target may have forgotten the id. */
+  async #sentDuringStall({ id }: Intent): Promise<{ readonly result: unknown } | undefined> {
+    const read = async () => {
+      const records = new Map((await this.#records().reread()).map((one) => [one.name, one]));
+      const results = new Map<string, () => unknown>();
+      for (const [name, intent] of records) {
+        const sent = records.get(name + SENT);
+        if (sent) results.set((intent.value() as Intent).id, () => sent.value());
+      }
+      return results;
+    };
+    const result = (await getOrInsert(this.#rivals, this.#ownership.stalls, read)).get(id);
+    return result && { result: result() };
   }
 
   async #loadReads(): Promise<EntityReads> {

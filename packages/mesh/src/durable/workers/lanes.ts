@@ -27,7 +27,7 @@ import type { Pulling } from "./pull-breaker.ts";
 import { OWN_LANE } from "../tasks/placement.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import type { LaneHistory } from "../ownership/lane-history.ts";
-import type { HeldRun } from "../ownership/task-ownership.ts";
+import type { HeldRun } from "../ownership/held-run.ts";
 import { MovedTasks } from "../tenants/moved-tasks.ts";
 import { MAX_CONTESTED, RETIRING_MS, makeRoom, type Retiring } from "../tenants/retirement.ts";
 

@@ -13,6 +13,7 @@ import {
   type MeshError,
   type EffectOptions,
   type NewEffect,
+  type RepeatableWork,
 } from "@plexus/core";
 import { EmittingScope } from "../../messaging/calls/emitting-scope.ts";
 import { mobilityOf, type Mobility } from "../../runtime/attempts/leaving.ts";
@@ -39,7 +40,11 @@ import { orCanceled } from "../../runtime/deadline.ts";
 
 /** The parts of an execution that a `TaskScope` uses. */
 export interface Execution extends Required<Recording> {
-  readonly address: { readonly tenant: string; readonly capability: string };
+  readonly address: {
+    readonly agent: string;
+    readonly tenant: string;
+    readonly capability: string;
+  };
   readonly durability: ResolvedDurability;
   readonly delivered: Delivery;
   readonly slot: Slot;
@@ -62,6 +67,11 @@ function repeatsCalls(
   if (ownership.past.began || last?.outage || last?.postponed) return true;
   // If the request begins with this task, each attempt begins a new count anyway.
   return attempt > 1 && hasCountedCalls(lineage);
+}
+
+function pastOf({ ownership, repeated }: Execution): RepeatableWork["past"] {
+  if (ownership.past.cause === "host_lost") return "lost";
+  return repeated ? "recorded" : "none";
 }
 
 /** The scope of a handler that executes a task. */
@@ -110,6 +120,9 @@ export class TaskScope extends EmittingScope {
       this.statedAttempts = new StatedAttempts(work, { owner: execution.owner, warn });
     }
     if (repeatsCalls(execution, this)) this.repeat = newId();
+    const { agent, capability } = execution.address;
+    const past = pastOf(execution);
+    this.repeatable = { owner: agent, handler: `${agent}.${capability}`, past };
     this.#services = services;
     this.#execution = execution;
     this.#part = part;
@@ -186,6 +199,10 @@ export class TaskScope extends EmittingScope {
   override noteUnsafeSend(): void {
     const deeds = this.#deedsOf(this.effectKey);
     if (deeds) deeds.hasUnsafeWork = true;
+  }
+
+  override checkStall(): Promise<void> | undefined {
+    return this.#execution.ownership.checkStall();
   }
 
   #deedsOf(effect: string | undefined): Deeds | undefined {
@@ -319,7 +336,7 @@ export class TaskScope extends EmittingScope {
   }
 
   get #sender(): FollowUps {
-    return (this.#followUps ??= new FollowUps(this, () => this.records));
+    return (this.#followUps ??= new FollowUps(this, () => this.records, this.#execution.ownership));
   }
 
   protected override get resultRecords(): EffectRecords {

@@ -70,10 +70,7 @@ export abstract class Exchange implements Pending {
   start(signal?: AbortSignal): void {
     if (signal?.aborted) this.cancel(signal.reason);
     else if (this.request.bound?.canceled) this.cancel(this.request.bound.canceled);
-    else {
-      const { runtime, agent, name } = this.route;
-      runtime.chains.dispatch(this, this.request.bound, agent, name, this.request.budget);
-    }
+    else this.request.dispatch(this);
   }
 
   depart(lineage: Heritage | undefined): void {
@@ -166,8 +163,7 @@ export abstract class Exchange implements Pending {
 
   lost(why: "instance" | "request" | "connection" | "closing"): void {
     if (why === "closing") {
-      this.cancel(new Error("this connection to the mesh is closing"));
-      return;
+      return this.cancel(new Error("this connection to the mesh is closing"));
     }
     const error = lostError(this.route, why, this.target);
     if (this.peer && why !== "connection") this.#note(this.peer, error.code);
@@ -283,10 +279,7 @@ export abstract class Exchange implements Pending {
       return;
     }
     const refusal = runtime.link.refusal ?? runtime.inbox.refusal;
-    if (refusal) {
-      this.#finish(refusal);
-      return;
-    }
+    if (refusal) return this.#finish(refusal);
     const { connected, pauseDetector } = runtime.link;
     if (pauseDetector.inDoubt() && connected) return this.#hold((go) => pauseDetector.whenSafe(go));
     if (!connected) return this.#hold((go) => runtime.whenConnected(go));

@@ -16,11 +16,12 @@ import { nowMs, nowUs } from "../../base/clock.ts";
 import type { Peer } from "../../runtime/directory.ts";
 import { currentScope, outgoingTrace, type Scope } from "../../runtime/handler-context.ts";
 import { depthBelow } from "../../runtime/chains/chain-rules.ts";
-import type { Budget } from "../../runtime/message-chains.ts";
+import type { Budget, Dispatched } from "../../runtime/message-chains.ts";
 import { assertTransferable } from "../../runtime/outbox.ts";
 import { OutgoingTransfer } from "../../runtime/parts/outgoing-transfer.ts";
 import { leewayField, renewedMs } from "../../runtime/chains/renewal.ts";
 import { newId } from "../../runtime/runtime.ts";
+import { noteUnsafeSend } from "../../runtime/unsafe-sends.ts";
 import { isBounded, type CallOptions, type Route } from "./route.ts";
 
 function isHarmless({ capability }: Route): boolean {
@@ -55,6 +56,8 @@ export class CallRequest {
   readonly #effect: string | undefined;
   readonly #payload: Uint8Array;
   readonly #parent: string | undefined;
+  /** Set if the call is unsafe to repeat, and its caller may run again. */
+  readonly #ended: ((hasActed: boolean) => void) | undefined;
   #firstId: string | undefined;
   #span: OpenSpan | undefined;
 
@@ -75,7 +78,10 @@ export class CallRequest {
     this.scope = scope;
     this.#effect = scope?.effectKey;
     scope?.ledger?.sent("call", `${route.agent}.${route.name}`);
-    if (route.capability.idempotent !== true) scope?.noteUnsafeSend?.();
+    if (!isHarmless(route)) {
+      const target = `${route.agent}.${route.name}`;
+      this.#ended = noteUnsafeSend({ runtime: route.runtime, kind: "call", target });
+    }
     const { spans } = route.runtime;
     this.#parent = spans ? spans.running() : outgoingTrace(scope);
     const bound = options.detached === true ? undefined : scope;
@@ -110,6 +116,15 @@ export class CallRequest {
     this.deadlineMs = renewedMs(this.deadlineMs, this.limitMs, now);
     this.scope?.renew(this.#effect);
     this.#tools?.renew();
+  }
+
+  /** Lets the call depart once its budgets allow it, and a host that has stalled still has its task. */
+  dispatch(call: Dispatched): void {
+    const { runtime, agent, name } = this.#route;
+    const go = () => runtime.chains.dispatch(call, this.bound, agent, name, this.budget);
+    const checking = this.#ended && this.scope?.checkStall?.();
+    if (checking) checking.then(go, (loss: MeshError) => call.refused(loss));
+    else go();
   }
 
   /** The id of a new attempt. The first one opens the span of the call. */
@@ -183,6 +198,7 @@ export class CallRequest {
   /** Counts the call as answered, and ends its span. */
   succeeded(now: number): void {
     const { metrics } = this.#route;
+    this.#ended?.(true);
     metrics.ok.value++;
     this.#span?.end();
     metrics.duration.observe((now - this.#startedMs) / 1_000);
@@ -191,6 +207,7 @@ export class CallRequest {
   /** Counts the call as failed, and ends its span. */
   failed(error: MeshError): void {
     const { metrics, agent, name, runtime } = this.#route;
+    this.#ended?.(this.deliveries > 0);
     if (this.deliveries > 0 && !isHarmless(this.#route)) {
       const call = { capability: `${agent}.${name}`, givesUp: runtime.policies.givesUpUnsafeCalls };
       unsafeCalls.set(error, call);

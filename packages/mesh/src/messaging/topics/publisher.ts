@@ -1,5 +1,6 @@
 import { setImmediate as turn } from "node:timers/promises";
 import {
+  ASSISTANT_PREFIX,
   BoundedMap,
   KINDS,
   brokerSubject,
@@ -8,6 +9,7 @@ import {
   validate,
   plainHops,
 } from "@plexus/core";
+import { noteUnsafeSend, type UnsafeSend } from "../../runtime/unsafe-sends.ts";
 import { MeshError, warnOfIgnoredOption } from "@plexus/core";
 import { encodeChecked, fillDefaults } from "@plexus/core";
 import { topicSubject } from "@plexus/core";
@@ -63,6 +65,8 @@ export class Publisher {
   readonly #runtime: Runtime;
   readonly #topic: Topic;
   readonly #published: Cell;
+  /** Undefined for the streams of assistants and graphs, whose readers expect a new execution. */
+  readonly #asSend: UnsafeSend | undefined;
   readonly #subjects = new Map<string, string>();
   /** Subjects on which the broker has accepted an event. */
   readonly #proven = new Set<string>();
@@ -78,6 +82,9 @@ export class Publisher {
     this.#runtime = runtime;
     this.#topic = topic;
     this.#published = runtime.metrics.published.with({ topic: topic.name });
+    const isStream =
+      topic.name.startsWith(ASSISTANT_PREFIX) || topic.name.startsWith("workflow-streams");
+    this.#asSend = isStream ? undefined : { runtime, kind: "plain-event", target: topic.name };
     const prefix = topic.subject ? 0 : runtime.subjects.event("").length;
     runtime.link.refusals.listen((subject, error) => {
       if (!this.#subjects.has(subject.slice(prefix))) return false;
@@ -92,22 +99,29 @@ export class Publisher {
       const whole = fillDefaults(this.#topic.schema, value)?.value ?? value;
       const fields = eventFields(this.#runtime, this.#topic, whole, options);
       const subject = this.#subject(value);
-      currentScope()?.noteUnsafeSend?.();
-      if (plainHops(fields.lineage) !== undefined) return this.#send(subject, fields);
-      return unheard(this.#sendCounted(subject, { ...fields, payload: fields.payload.slice() }));
+      const checking = currentScope()?.checkStall?.();
+      if (!checking && plainHops(fields.lineage) !== undefined) return this.#send(subject, fields);
+      const kept = { ...fields, payload: fields.payload.slice() };
+      return unheard(this.#sendLater(subject, kept, checking));
     } catch (error) {
       return refusal(error);
     }
   }
 
-  /** Calls {@link #send} once the budget of the causing request allows it. */
-  async #sendCounted(subject: string, fields: EnvelopeFields): Promise<void> {
+  /** Calls {@link #send} once a stall is checked, and the budget of the causing request allows it. */
+  async #sendLater(
+    subject: string,
+    fields: EnvelopeFields,
+    checking?: Promise<void>,
+  ): Promise<void> {
+    if (checking) await checking;
     await this.#runtime.chains.charge(fields.lineage);
     await this.#send(subject, fields);
   }
 
   #send(subject: string, fields: EnvelopeFields): Promise<void> {
     const { pauseDetector } = this.#runtime.link;
+    if (this.#asSend) noteUnsafeSend(this.#asSend)?.(this.#runtime.link.connected);
     if (!pauseDetector.inDoubt()) return this.#sendNow(subject, fields);
     const kept = { ...fields, payload: fields.payload.slice() };
     const send = async (): Promise<void> => this.#sendNow(subject, kept);

@@ -26,6 +26,8 @@ export function runHandler<Input, S extends Scope>(
   const start = (): Ending => {
     try {
       if (scope.canceled) throw scope.canceled;
+      // The sends of a lost execution stay in doubt, even if this one does not get as far.
+      if (scope.repeatable?.past === "lost") scope.sends();
       const call = () => runInScope(scope, handler, input, scope);
       const result = scope.durable ? startReplayed(call) : call();
       if (!isThenable(result)) return returned(scope, result);
@@ -41,10 +43,11 @@ export function runHandler<Input, S extends Scope>(
   return loading ? orCanceled(scope, loading).then(start, start) : start();
 }
 
-/** Keeps the results that a failed attempt has awaited, for the attempts that follow. */
+/** Keeps what a failed attempt has awaited and sent, for the attempts that follow. */
 export function keepResults(scope: Scope, thrown: unknown): Promise<unknown> | undefined {
-  const results = scope.awaitedResults;
-  return results && settledWithin(results.interrupted(thrown), COPY_MS);
+  const { awaitedResults, unsafeSends } = scope;
+  const keeping = [awaitedResults, unsafeSends].flatMap((one) => one?.interrupted(thrown) ?? []);
+  return keeping.length > 0 ? settledWithin(Promise.all(keeping), COPY_MS) : undefined;
 }
 
 function returned(scope: Scope, value: unknown): Ending {

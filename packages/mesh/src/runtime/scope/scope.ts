@@ -1,5 +1,7 @@
 import {
   AwaitedResults,
+  UnsafeSends,
+  type RepeatableWork,
   asInTask,
   directEffects,
   readLineage,
@@ -96,8 +98,14 @@ export class Scope implements Omit<TaskContext, "emit"> {
   declare awaitedResults?: AwaitedResults;
   /** True once `runHandler` has the handler's outcome. */
   declare hasOutcome?: true;
-  /** Set in a task. Notes a plain event or a call that is not idempotent, which may be repeated. */
+  /** Set in a task. The function of this name in `unsafe-sends.ts` calls it. */
   noteUnsafeSend?(): void;
+  /** Set in a task. Returns a promise after a stall, which rejects if another host has the task. */
+  checkStall?(): Promise<void> | undefined;
+  /** Set in the handler of a task, a stored event or a stored command. */
+  declare repeatable?: RepeatableWork;
+  /** Set once such a handler has sent something that is unsafe to repeat. */
+  declare unsafeSends?: UnsafeSends;
   /** Set in a task. Counts a call or a command as under way, until the returned function is called. */
   beginSend?(): () => void;
   /** Set in a task. */
@@ -215,6 +223,12 @@ export class Scope implements Omit<TaskContext, "emit"> {
   awaited(): AwaitedResults | undefined {
     const records = this.hasOutcome ? undefined : this.resultRecords;
     return records && (this.awaitedResults ??= new AwaitedResults(records));
+  }
+
+  /** Counts the handler's unsafe sends, while it runs and if its work may run again. */
+  sends(): UnsafeSends | undefined {
+    const work = this.hasOutcome && !this.#canceled ? undefined : this.repeatable;
+    return work && (this.unsafeSends ??= new UnsafeSends(work, () => this.resultRecords!));
   }
 
   protected get resultRecords(): ResultRecords | undefined {
@@ -353,6 +367,7 @@ export class Scope implements Omit<TaskContext, "emit"> {
     if (this.#canceled) return;
     this.#canceled = reason;
     if (!this.hasOutcome) void this.awaitedResults?.interrupted();
+    if (!this.hasOutcome) void this.unsafeSends?.interrupted(reason);
     this.#controller?.abort(reason);
     for (const listener of this.#listeners ?? []) listener(reason);
     this.#listeners = undefined;

@@ -1,0 +1,35 @@
+import type { MeshError, Permit, UnsafeSends } from "@plexus/core";
+import type { Delivery } from "../../transport/pulling/delivery.ts";
+import type { TaskAddress } from "../../transport/tasks/task-lane.ts";
+import type { TaskServices } from "../tasks/services.ts";
+import type { MovedTasks } from "../tenants/moved-tasks.ts";
+import type { LaneHistory } from "./lane-history.ts";
+import type { WorkerPeers } from "./worker-peers.ts";
+
+/** The parts of the worker that `TaskOwnership` uses. */
+export interface OwningWorker {
+  readonly services: TaskServices;
+  readonly agent: string;
+  readonly peers: WorkerPeers;
+  readonly history: LaneHistory;
+  readonly lanes: {
+    readonly contested: ReadonlySet<string>;
+    movedTasks(run: HeldRun): MovedTasks | undefined;
+  };
+  /** If this worker is moving the task to its own lane, resolves when the task has left the old lane. Otherwise undefined. */
+  moved(task: string): Promise<unknown> | undefined;
+}
+
+/** The parts of a task's execution that `TaskOwnership` uses. */
+export interface HeldRun {
+  readonly address: TaskAddress;
+  readonly delivered: Delivery;
+  /** True if the handler only waits for work that is recorded elsewhere. */
+  readonly follows: boolean;
+  readonly permit: Permit | undefined;
+  readonly scope?: { readonly unsafeSends?: UnsafeSends } | undefined;
+  cancel(reason: MeshError): void;
+  acknowledge(): void;
+  /** Called when the execution has released its task. */
+  ended(): void;
+}

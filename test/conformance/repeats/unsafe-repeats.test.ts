@@ -1,0 +1,275 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
+import { MeshError, agent, type DefaultsVersion } from "@plexus/core";
+import type { Mesh } from "@plexus/mesh";
+import { END, START, StateGraph } from "@plexus/workflow";
+import * as fc from "fast-check";
+import { expect, test, vi } from "vitest";
+import { z } from "zod";
+import { fired, gate, metric, silent, useMeshes } from "../../support/mesh.ts";
+import { NODE_ON_SOURCES, startProcess } from "../../support/processes.ts";
+import { sized } from "../../support/size.ts";
+import { ACK_WAIT_MS, Cart, Orders, PLACES, SENDS, Till, WORKS } from "./program.ts";
+import { hostShop, targetsOf, type Hooks, type Work } from "./program.ts";
+
+const meshes = useMeshes();
+const patiently = { timeout: 60_000, interval: 100 };
+const STALLING_HOST = fileURLToPath(new URL("stalling-host.ts", import.meta.url));
+const Mail = agent("mail", {
+  capabilities: { send: { input: z.null(), output: z.void(), idempotent: true } },
+});
+const status = (code: number) => Object.assign(new Error(`HTTP ${code}`), { status: code });
+
+const throwing = (failure: Error) => (): never => {
+  throw failure;
+};
+
+interface Cell {
+  readonly work: Work;
+  readonly cause: string;
+  readonly defaults: DefaultsVersion;
+  /** Whether the execution is cut short inside its last effect, or after it. */
+  readonly at: "inside" | "between";
+  readonly stallMs: number;
+}
+
+/** The hosts of one cell, and what they have reported. */
+class Site {
+  readonly warnings: string[] = [];
+  readonly hosts: Mesh[] = [];
+  readonly struck = gate();
+  isDone = false;
+  readonly cell: Cell;
+  readonly mesh: Mesh;
+
+  constructor(cell: Cell, mesh: Mesh) {
+    this.cell = cell;
+    this.mesh = mesh;
+  }
+
+  /** Starts a host whose executions meet these faults, one each. */
+  async host(...faults: ((mesh: Mesh, signal: AbortSignal) => unknown)[]) {
+    const warn = (_: unknown, text?: string) => void this.warnings.push(text!);
+    const { defaults, work, at } = this.cell;
+    const mesh = await meshes.join({ defaults, log: { ...silent, warn } });
+    this.hosts.push(mesh);
+    const meet = (signal: AbortSignal) => (this.struck.open(), faults.shift()?.(mesh, signal));
+    const hooks: Hooks = {
+      strike: (signal) => at === "inside" && meet(signal),
+      between: (signal) => at === "between" && meet(signal),
+      done: () => void (this.isDone = true),
+    };
+    return hostShop(mesh, work, hooks);
+  }
+
+  async start(): Promise<void> {
+    const { mesh, cell } = this;
+    if (cell.work === "task") await mesh.submit(Till, "pay", null);
+    else if (cell.work === "command") await mesh.get(Cart, "key").pay.send(null);
+    else await mesh.publish(Orders, null);
+  }
+
+  async fail(...errors: Error[]): Promise<void> {
+    await this.host(...errors.map(throwing));
+    await this.start();
+  }
+
+  /** Retries dead letters until the handler has succeeded. */
+  async finish(): Promise<void> {
+    const { deadLetters } = this.mesh.tasks;
+    const isDone = async () => {
+      for (const { id } of await deadLetters.list()) await deadLetters.retry(id);
+      return this.isDone;
+    };
+    await vi.waitUntil(isDone, patiently);
+  }
+}
+
+const untilCanceled = (_: Mesh, signal: AbortSignal) =>
+  fired(signal).then((why) => Promise.reject(why));
+
+const ask = (mesh: Mesh) => mesh.questions.ask("Go on?", { key: "go" });
+
+const CAUSES: Record<string, (site: Site) => Promise<void>> = {
+  outage: (site) => site.fail(status(503)),
+  stray: (site) => site.fail(status(503), status(500)),
+  budget: (site) =>
+    site.fail(new MeshError("BUDGET_EXCEEDED", "Spent.", { details: { renewsAt: Date.now() } })),
+  "dead letter": (site) => site.fail(...Array.from({ length: 10 }, () => new TypeError("A bug."))),
+  async drain(site) {
+    const first = await site.host(untilCanceled);
+    await site.start();
+    await site.struck.opened;
+    await site.host();
+    await first[Symbol.asyncDispose]();
+  },
+  async parking(site) {
+    const first = await site.host(ask);
+    await site.start();
+    const open = async () => (await site.mesh.questions.list()).questions;
+    await expect.poll(open, patiently).toHaveLength(1);
+    await site.host(ask);
+    await first[Symbol.asyncDispose]();
+    await site.mesh.questions.answer((await open())[0]!.id, true);
+  },
+  async halt(site) {
+    const stopped = gate();
+    await site.host((mesh, signal) => untilCanceled(mesh, signal).finally(() => stopped.open()));
+    await site.start();
+    await site.struck.opened;
+    const whom = site.cell.work === "subscription" ? "*" : "shop";
+    await site.mesh.halt(whom, { reason: "a drill" });
+    await stopped.opened;
+    await site.mesh.resume(whom);
+  },
+  async "hanging brokers"(site) {
+    await site.mesh.host(Mail, { send: () => undefined });
+    const ended = gate();
+    await site.host(async (mesh) => {
+      await meshes.broker.pause();
+      await mesh
+        .get(Mail)
+        .send(null, { timeout: site.cell.stallMs })
+        .finally(() => ended.open());
+    });
+    await site.start();
+    await ended.opened;
+    meshes.broker.resume();
+  },
+  stall: (site) => stall(site, () => sleep(site.cell.stallMs)),
+};
+
+/** Runs the work on a host that stalls until `meanwhile` has ended, while a second host starts. */
+async function stall(site: Site, meanwhile: () => Promise<unknown>): Promise<void> {
+  const { work, at, defaults } = site.cell;
+  const command = [...NODE_ON_SOURCES, STALLING_HOST, meshes.broker.url, meshes.name, work, at];
+  await using first = startProcess(command, { env: { ...process.env, PLEXUS_DEFAULTS: defaults } });
+  const said = (word: string) => first.output.stdout.split("\n").includes(word);
+  await expect.poll(() => said("ready"), patiently).toBe(true);
+  await site.start();
+  await expect.poll(() => said("stalls"), patiently).toBe(true);
+  await site.host();
+  await meanwhile();
+  first.child.kill("SIGCONT");
+  await expect.poll(() => said("has sent"), patiently).toBe(true);
+  await expect.poll(() => (site.isDone ||= said("done")), patiently).toBe(true);
+  first.child.kill("SIGTERM");
+  site.warnings.push(...(await first.result).stdout.split("\n"));
+}
+
+/** Hosts the targets of one place. Returns a function that counts what each has executed. */
+async function countAt(mesh: Mesh, place: Parameters<typeof targetsOf>[0]) {
+  const to = targetsOf(place);
+  const counts = { call: 0, command: 0, task: 0, event: 0, "plain-event": 0 };
+  await Promise.all([
+    mesh.host(to.call, { act: () => void counts.call++ }),
+    mesh.host(to.command, {
+      act: (_, context) => (counts.command++, context.emit("added", null)),
+      look: () => undefined,
+    }),
+    mesh.host(to.task, { act: () => void counts.task++ }),
+    mesh.subscribe(to.event, () => void counts.event++, { from: "all" }),
+    mesh.subscribe(to["plain-event"], () => void counts["plain-event"]++),
+  ]);
+  return async () => ({
+    ...counts,
+    update: (await mesh.state(to.update).get("key", { consistency: "strong" }))?.value ?? 0,
+    append: (await Array.fromAsync(mesh.journal(to.append).read())).length,
+  });
+}
+
+const seed = Number(process.env["PLEXUS_SIM_SEED"] ?? 1);
+const anyCell = fc.record({
+  work: fc.constantFrom(...WORKS),
+  defaults: fc.constantFrom("0.8", "0.9"),
+  at: fc.constantFrom("inside", "between"),
+  stallMs: fc.noBias(fc.integer({ min: 100, max: 6 * ACK_WAIT_MS })),
+});
+/** At full size, each cause meets each kind of work with and without the defaults. */
+const FIXED = sized<Partial<Cell>[]>(
+  [{}],
+  WORKS.flatMap((work) => [{ work, defaults: "0.8" } as const, { work, defaults: "0.9" } as const]),
+);
+const cells = Object.keys(CAUSES).flatMap((cause, row): Cell[] => {
+  const drawn = fc.sample(anyCell, { seed: seed + row, numRuns: FIXED.length });
+  return drawn.map((cell, n) => Object.assign({}, cell, { cause }, FIXED[n]));
+});
+
+test.each(cells)(
+  "after $cause $at effects, each send of a $work is made once or has its warning ($defaults)",
+  { timeout: 180_000 },
+  async (cell) => {
+    const site = new Site(cell, await meshes.join());
+    const counters = await Promise.all(PLACES.map((place) => countAt(site.mesh, place)));
+    const countSafe = await countAt(site.mesh, "safe");
+    await CAUSES[cell.cause]!(site);
+    await site.finish();
+    const about = (target: string) =>
+      site.warnings.filter((text) => text.includes(` ${target}`) && text.includes("repeated"));
+    const wrong = async () => {
+      const found: string[] = [];
+      for (const [index, place] of PLACES.entries()) {
+        const counts = await counters[index]!();
+        for (const send of SENDS) {
+          const [count, said] = [counts[send], about(`${place}-${send}`)];
+          const isAccused = said.some((text) => text.includes("has repeated"));
+          const isRight = count === 1 ? !isAccused : count > 1 && said.length > 0;
+          // Two hosts that execute the work side by side may each give the warning.
+          if (!isRight || said.length > (cell.cause === "stall" ? 2 : 1))
+            found.push(`${place} ${send}: ${count} times, with ${JSON.stringify(said)}`);
+        }
+      }
+      return found;
+    };
+    await expect.poll(wrong, { timeout: sized(30_000, 5_000) }).toEqual([]);
+    expect(about("safe-")).toEqual([]);
+    expect(await countSafe()).toMatchObject({ command: 1, task: 1, event: 1, append: 1 });
+    if (cell.cause !== "outage") return;
+    const labels = { agent: "shop", kind: "call", target: "outside-call.act" };
+    expect(await metric(site.hosts[0]!, "plexus_unsafe_repeats_total", labels)).toBe(1);
+    expect(about("outside-call")[0]).toContain("has met an outage (HTTP 503)");
+  },
+);
+
+test("a host that has lost its task in a stall makes none of its remaining sends", async () => {
+  const cell = {
+    work: "task",
+    cause: "stall",
+    defaults: "0.8",
+    at: "between",
+    stallMs: 0,
+  } as const;
+  const site = new Site(cell, await meshes.join());
+  const [, , , countLate] = await Promise.all(PLACES.map((place) => countAt(site.mesh, place)));
+  await countAt(site.mesh, "safe");
+  await stall(site, () => site.finish());
+  await expect.poll(countLate!).toEqual(Object.fromEntries(SENDS.map((send) => [send, 1])));
+  expect(site.warnings).toContainEqual(
+    expect.stringContaining("may have repeated the call outside"),
+  );
+}, 120_000);
+
+test("a node is warned of the call that its retry repeats, and not of one that it reaches first", async () => {
+  const warnings: string[] = [];
+  const mesh = await meshes.join({
+    log: { ...silent, warn: (_, text) => void warnings.push(text) },
+  });
+  const [early, late] = [targetsOf("outside").call, targetsOf("late").call];
+  for (const bank of [early, late]) await mesh.host(bank, { act: () => undefined });
+  const pay = async (_: unknown, { attempt }: { attempt: number }) => {
+    await mesh.get(early).act(null);
+    if (attempt < 3) throw status(500);
+    await mesh.get(late).act(null);
+    return {};
+  };
+  await new StateGraph({ note: z.string().optional() }, { name: "checkout" })
+    .addNode("pay", pay, { retry: { attempts: 3, first: "1ms" } })
+    .addEdge(START, "pay")
+    .addEdge("pay", END)
+    .compile()
+    .invoke({});
+  expect(warnings).toEqual([
+    expect.stringMatching(/^Node pay of graph checkout has repeated the call outside-call.act/),
+  ]);
+  expect(await metric(mesh, "plexus_unsafe_repeats_total")).toBe(2);
+});
