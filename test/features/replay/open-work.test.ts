@@ -148,7 +148,7 @@ test("a replay says so if its program waits without hosting the agent", SLOW, as
     cwd,
     env,
   });
-  await expect.poll(() => running.output.stderr, PATIENT).toContain("has not hosted desk so far");
+  await expect.poll(() => running.stderr(), PATIENT).toContain("has not hosted desk so far");
 });
 
 test(
