@@ -2,6 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { agent, topic, type DefaultsVersion } from "@plexus/core";
 import { tool } from "@plexus/llm";
 import type { Mesh, TaskContext } from "@plexus/mesh";
+import { END, START, StateGraph, hostGraph, remoteGraph } from "@plexus/workflow";
 import { expect, test, vi } from "vitest";
 import { z } from "zod";
 import { metric, silent, upTo, useMeshes } from "../../support/mesh.ts";
@@ -64,6 +65,8 @@ async function deploy(defaults: DefaultsVersion, handlers: Record<string, Handle
 const review: Handler = async (mesh, id, context) =>
   (await mesh.submit(Lender, "review", id, { key: context.id })).result();
 
+const refuse = () => Promise.reject(new Error("Refused."));
+
 async function openModel() {
   const server = await models.server();
   const llm = await models.open({ groups: { default: { deployments: [deployment(server)] } } });
@@ -87,6 +90,11 @@ test("handlers that only wait for a person leave a draining host, and repeat not
       await context.effect(["debit"], () => mesh.get(Bank).debit(id));
       await ask(mesh, id);
     },
+    async covered(mesh, id, context) {
+      const debit = () => mesh.get(Bank).debit(id).then(refuse);
+      await context.effect(["outer"], () => context.effect(["inner"], debit).catch(() => null));
+      await ask(mesh, id);
+    },
     catcher: (mesh, id, context) =>
       ask(mesh, id).catch(() => context.effect(["refuse"], () => steps.push("refused"))),
     loop(mesh, _, effects) {
@@ -97,7 +105,7 @@ test("handlers that only wait for a person leave a draining host, and repeat not
   await drained;
   await expect.poll(restarted, patiently).toEqual(ids);
   await approve();
-  expect(steps).toEqual(["debit", "tool"]);
+  expect(steps.toSorted()).toEqual(["covered", "debit", "tool"]);
   expect(server.calls).toHaveLength(2);
 }, 120_000);
 
@@ -105,6 +113,12 @@ test("a handler stays if starting it again would repeat something", async () => 
   const debits: string[] = [];
   const { server, llm } = await openModel();
   await (await meshes.join()).host(Bank, { debit: (id) => void debits.push(id), rate() {} });
+  const graph = new StateGraph({ id: z.string() }, { name: "payout" })
+    .addNode("debit", ({ id }) => (debits.push(id), {}))
+    .addEdge(START, "debit")
+    .addEdge("debit", END)
+    .compile();
+  await hostGraph(await meshes.join(), graph);
   const { approve, restarted } = await deploy("0.9", {
     call: (mesh, id) =>
       mesh
@@ -125,12 +139,16 @@ test("a handler stays if starting it again would repeat something", async () => 
           .then(() => ask(mesh, id)),
       ),
     async failed(mesh, id, context) {
-      const debit = () =>
-        mesh
-          .get(Bank)
-          .debit(id)
-          .then(() => Promise.reject(new Error("Late.")));
+      const debit = () => mesh.get(Bank).debit(id).then(refuse);
       await context.effect(["debit"], debit).catch(() => ask(mesh, id));
+    },
+    async draft(mesh, id, context) {
+      const draft = () => llm.generate("lender", "Why?").then(refuse);
+      await context.effect(["draft"], draft).catch(() => ask(mesh, id));
+    },
+    async run(mesh, id) {
+      await remoteGraph(mesh, graph).invoke({ id });
+      await ask(mesh, id);
     },
     // Its child would ask a second question elsewhere, so the child stays. The parent may go.
     keyless: review,
@@ -138,8 +156,8 @@ test("a handler stays if starting it again would repeat something", async () => 
   await expect.poll(restarted, patiently).toEqual(["keyless"]);
   await approve();
   expect(restarted()).toEqual(["keyless"]);
-  expect(debits.toSorted()).toEqual(["call", "failed", "parent", "unfinished"]);
-  expect(server.calls).toHaveLength(1);
+  expect(debits.toSorted()).toEqual(["call", "failed", "parent", "run", "unfinished"]);
+  expect(server.calls).toHaveLength(2);
 }, 120_000);
 
 test("work beside a question finishes before its handler leaves", async () => {

@@ -2,7 +2,11 @@ import { MeshError, quote } from "./errors.ts";
 
 /** The behaviors that `defaults` selects. The code gets these, and never compares a version. */
 export interface Policies {
-  /** A handler that only waits for a person holds no slot, and leaves a draining host at once. */
+  /**
+   * A handler that only waits for a person leaves a draining host at once, and so does work whose
+   * host cannot use its model. A wait for a task or a run ends before events expire behind it.
+   * `retry` of a test's context reads its error.
+   */
   readonly freesWaitingHandlers: boolean;
   /** All stored work asks a changed question again, and also for another schema or recipient. */
   readonly asksChangedQuestions: boolean;

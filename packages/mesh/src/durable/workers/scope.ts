@@ -361,9 +361,15 @@ export class TaskScope extends EmittingScope {
       unfinished.set((own = key), deeds);
       return run(key);
     });
+    const outer = this.effectKey;
+    // Another execution runs a failed effect again, unless an effect around it is recorded.
     const failed = (): void => {
       unfinished.delete(own);
-      this.hasUnsafeWork ||= deeds.hasUnsafeWork; // another execution runs a failed effect again
+      const around = this.#deedsOf(outer);
+      if (around === undefined) return;
+      around.hasUnsafeWork ||= deeds.hasUnsafeWork;
+      if (this.#services.runtime.policies.freesWaitingHandlers)
+        around.hasUnrecordedWork ||= deeds.hasUnrecordedWork;
     };
     const carryOut = (one: NewEffect): Promise<unknown> => {
       const recording = records.carryOut(one);
