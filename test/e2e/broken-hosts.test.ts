@@ -1,4 +1,4 @@
-import { agent, topic, type DefaultsVersion } from "@plexus/core";
+import { MeshError, agent, ofHost, topic, type DefaultsVersion } from "@plexus/core";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { upTo, useMeshes } from "../support/mesh.ts";
@@ -51,6 +51,24 @@ test.for([401, 402, 404])("a host whose model answers %i passes its work on", as
   expect([...healthy.attempts]).toEqual([1]);
   expect(await mesh.tasks.deadLetters.list()).toEqual([]);
 });
+
+test("a tenant's task outlasts the probes of a broken host while the healthy one is busy", async () => {
+  const [healthy, broken] = [await meshes.join(), await meshes.join({ defaults: "0.9" })];
+  const gate = Promise.withResolvers<number>();
+  const check = (n: number) => (n === 0 ? gate.promise : n);
+  await healthy.host(Reader, { read() {}, check }, { taskConcurrency: 1 });
+  const busy = await healthy.submit(Reader, "check", 0, { tenant: "acme" });
+  await expect.poll(async () => (await busy.status()).state, PATIENCE).toBe("working");
+  let passes = 0;
+  const refused = () => {
+    if (++passes > 5) gate.resolve(0);
+    throw ofHost(new MeshError("UNAUTHORIZED", "The key is refused."), 0);
+  };
+  await broken.host(Reader, { read() {}, check: refused });
+  await expect.poll(() => broken.agents("reader")).toHaveLength(2);
+  const task = await healthy.submit(Reader, "check", 1, { tenant: "acme" });
+  expect(await task.result().finally(() => gate.resolve(0))).toBe(1);
+}, 120_000);
 
 test("without the defaults, it stops taking work, and no handler runs twice", async () => {
   const [healthy, broken] = [await host("0.8"), await host("0.8", 401)];

@@ -1,10 +1,8 @@
-import { hostFaultMs, type Envelope, type MeshError, type ResolvedDurability } from "@plexus/core";
+import { hostFaultMs, type MeshError } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import type { TaskLane } from "../../transport/tasks/task-lane.ts";
 import type { LocalFaults } from "../../runtime/membership/local-faults.ts";
-import type { EndingRun } from "../outcomes/ending-run.ts";
-import { queueForPeer } from "../outcomes/later-attempt.ts";
-import { HISTORY, parseHistory } from "../tasks/message.ts";
+import { passToUntried, type FailedRun } from "../outcomes/misfit-record.ts";
 import { OWN_LANE } from "../tasks/placement.ts";
 
 /** The operations with which `PullBreaker` pauses and resumes a worker's fetching from task queues. */
@@ -14,17 +12,9 @@ export interface Pulling {
   takeOne(lane: TaskLane): void;
 }
 
-/** An execution whose handler has failed. */
-interface FailedRun extends EndingRun {
-  readonly envelope: Envelope;
-  readonly durability: ResolvedDurability;
-  readonly released: boolean;
-  readonly scope: { readonly hasUnsafeWork: boolean } | undefined;
-}
-
 const LOOK_EVERY_MS = 100;
 /** Bounds the tour of a task whose model is broken on every host of a large fleet. */
-const MAX_PASSES = 4;
+const MAX_HOSTS = 5;
 
 /**
  * Stops an instance from pulling tasks that it keeps failing. Failing is fast, so the instance would otherwise take most of the tasks. It
@@ -33,7 +23,7 @@ const MAX_PASSES = 4;
 export class PullBreaker {
   readonly #faults: LocalFaults;
   readonly #pulling: Pulling;
-  /** Until when a probe of each capability would only make a dead letter. */
+  /** Until when a probe of each capability would fail again. */
   readonly #lockedUntil = new Map<string, number>();
   #timer: NodeJS.Timeout | undefined;
   #closed = false;
@@ -52,26 +42,15 @@ export class PullBreaker {
    * Gives a task to a healthy peer, without using an attempt, if it has failed because of this
    * host's own settings. Returns false if the failure stands.
    */
-  async passOn(run: FailedRun, error: MeshError): Promise<boolean> {
+  async passOn(run: FailedRun, error: MeshError, hasUnsafeWork: boolean): Promise<boolean> {
     const lastsMs = hostFaultMs(error);
-    if (lastsMs === undefined || run.released) return false;
-    const before = parseHistory(run.delivered.header(HISTORY)).at(-1)?.unfit ?? [];
-    const unfit = [...before, run.instance];
-    const peer = this.#untriedPeer(run, unfit);
-    if (peer === undefined) {
-      this.#lockedUntil.set(run.address.capability, nowMs() + lastsMs);
-      return false;
-    }
-    run.ownership.yieldToRetry();
-    await queueForPeer(run, error, run.envelope, peer, run.durability, unfit);
-    return true;
-  }
-
-  #untriedPeer({ owner, scope, address }: FailedRun, unfit: readonly string[]): string | undefined {
-    if (!owner.services.runtime.policies.freesWaitingHandlers) return undefined;
-    if (scope?.hasUnsafeWork || unfit.length > MAX_PASSES) return undefined;
-    const peers = this.#faults.healthyPeers(address.capability).filter((id) => !unfit.includes(id));
-    return peers[Math.floor(Math.random() * peers.length)];
+    if (lastsMs === undefined) return false;
+    const { capability } = run.address;
+    this.#lockedUntil.set(capability, nowMs() + lastsMs);
+    if (hasUnsafeWork || !run.owner.services.runtime.policies.freesWaitingHandlers) return false;
+    const peers = this.#faults.healthyPeers(capability);
+    const first = Math.floor(Math.random() * peers.length); // spreads the work over the peers
+    return passToUntried(run, error, [...peers.splice(first), ...peers], MAX_HOSTS);
   }
 
   close(): void {

@@ -261,10 +261,15 @@ export class TaskRun implements AskingRun, AttemptedWork, Execution, GatedRun, H
     owner.executed(this, error);
     const confirming = ownership.conclude(error !== undefined && this.canceled === undefined);
     if (confirming) await confirming;
-    const mayFitPeer = isMisfitRecord(error) && !this.canceled && !this.released;
-    if (mayFitPeer && (await passOnMisfit(this, error!))) return "left";
-    if (error && (await owner.pullBreaker.passOn(this, error))) return "left";
+    if (error && (await this.#passOn(error))) return "left";
     return error ? { ...outcome, error: await ownError(this, error) } : outcome;
+  }
+
+  /** Gives the task to another host if this one's code or settings have caused the error. */
+  async #passOn(error: MeshError): Promise<boolean> {
+    if (this.canceled || this.released) return false;
+    if (isMisfitRecord(error)) return passOnMisfit(this, error);
+    return this.owner.pullBreaker.passOn(this, error, this.scope?.hasUnsafeWork === true);
   }
 
   lastFailure(): PastFailure | undefined {
