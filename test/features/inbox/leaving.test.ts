@@ -143,7 +143,7 @@ test("a handler stays if starting it again would repeat something", async () => 
       await context.effect(["debit"], debit).catch(() => ask(mesh, id));
     },
     async draft(mesh, id, context) {
-      const draft = () => llm.generate("lender", "Why?").then(refuse);
+      const draft = () => llm.generate("lender", `Why ${id}?`).then(refuse);
       await context.effect(["draft"], draft).catch(() => ask(mesh, id));
     },
     async run(mesh, id) {
