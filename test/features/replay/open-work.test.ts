@@ -144,10 +144,7 @@ test(
 
 test("a replay says so if its program waits without hosting the agent", SLOW, async () => {
   const env = { PLEXUS_SERVERS: meshes.broker.url, PLEXUS_MESH: meshes.name, CHANGES: "" };
-  await using running = startPlexus(["replay", "desk.answer", "--definition", PROGRAM], {
-    cwd,
-    env,
-  });
+  await using running = startPlexus(["replay", "desk.answer", "--definition", PROGRAM], env, cwd);
   await expect.poll(() => running.stderr(), PATIENT).toContain("has not hosted desk so far");
 });
 

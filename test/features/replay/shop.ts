@@ -6,10 +6,8 @@ import { z } from "zod";
 
 export function shopContracts(changes: readonly string[] = []) {
   const has = (change: string) => changes.includes(change);
-  const schema = z.object({
-    id: z.string(),
-    note: has("required") ? z.string() : z.string().optional(),
-  });
+  const lenient = z.object({ id: z.string(), note: z.string().optional() });
+  const schema = has("required") ? (lenient.required() as unknown as typeof lenient) : lenient;
   const durable = has("keep") ? ({ keep: "1s" } as const) : true;
   const Orders = topic("orders.{id}", { schema, durable });
   const Parcels = topic("parcels.{id}", { schema: z.object({ id: z.string() }), durable: true });
