@@ -1,5 +1,5 @@
 // The schema of an effect in each kind of work but tasks, which misfit-record.test.ts has.
-import { topic } from "@plexus/core";
+import { entity, topic } from "@plexus/core";
 import type { TaskContext } from "@plexus/mesh";
 import { testContext } from "@plexus/mesh/testing";
 import { END, START, StateGraph } from "@plexus/workflow";
@@ -37,4 +37,35 @@ test("it fails a handler's unit test", async () => {
   const context = testContext();
   await hiding(context);
   expect(() => context.events).toThrow('The effect "price" has run');
+});
+
+test("it fails an entity's command, which records no event", async () => {
+  const Till = entity("till", {
+    state: z.number(),
+    initial: 0,
+    events: { sold: z.object({}) },
+    fold: { sold: (count) => count + 1 },
+    commands: {
+      sell: { input: z.void(), output: z.void() },
+      count: { input: z.void(), output: z.number() },
+    },
+  });
+  const mesh = await meshes.join();
+  await mesh.host(Till, {
+    async sell(_, context) {
+      await hiding(context);
+      context.emit("sold", {});
+    },
+    count: (_, context) => context.state,
+  });
+  await expect(mesh.get(Till, "north").sell()).rejects.toMatchObject(MISFIT);
+  expect(await mesh.get(Till, "north").count()).toBe(0);
+});
+
+test("an effect without a key refuses a schema before it runs", async () => {
+  const context = testContext();
+  let runs = 0;
+  await context.effect("price", () => ++runs, { schema: z.string() }).catch(() => 0);
+  expect(runs).toBe(0);
+  expect(() => context.events).toThrow("needs a key for its schema");
 });

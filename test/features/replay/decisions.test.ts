@@ -104,3 +104,10 @@ test("no event and no program waits for a write that was dropped", SLOW, async (
   const { code, stderr } = await run({ "*": "early" });
   expect([code, stderr]).toEqual([2, expect.stringContaining("Move that after mesh.host()")]);
 });
+
+test("a result that does not fit its effect's new schema is a change", SLOW, async () => {
+  await record([{ id: "a", form: "foreign", steps: [] }]);
+  const { stdout, code } = await run({ a: "schema" });
+  expect(stdout).toContain("INVALID_OUTPUT");
+  expect(code).toBe(1);
+});

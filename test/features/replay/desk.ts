@@ -79,6 +79,7 @@ export async function hostDesk(mesh: Mesh, changes?: Record<string, string>) {
     async work({ id, form, steps }, context) {
       const change = changes?.[id] ?? changes?.["*"] ?? "";
       await mesh.state(change === "state" ? Unused : Settings).get("muted");
+      if (change === "schema") await context.effect(["ask"], () => 1, { schema: z.string() });
       if (change === "keys") await mesh.state(Settings).keys();
       const prompt = JSON.stringify(CHANGES[change]?.(steps) ?? steps);
       const left = steps.flat();
