@@ -68,3 +68,21 @@ test("a record that fits no host makes a dead letter, which fitting code or a re
   await mesh.tasks.retry(second, { run: ["reserve"] });
   expect(await mesh.tasks.get(second).result()).toMatchObject({ held: 3 });
 });
+
+test("a handler that has made an unsafe call outside an effect does not visit other hosts", async () => {
+  const Bank = agent("bank", { capabilities: { debit: { input: z.void(), output: z.number() } } });
+  const mesh = await meshes.join();
+  let debits = 0;
+  await mesh.host(Bank, { debit: () => ++debits });
+  for (const host of [mesh, await meshes.join()])
+    await host.host(Shop, {
+      async order(_, context) {
+        await host.get(Bank).debit();
+        return context.effect(["receipt"], () => 1, { schema: z.string() });
+      },
+      quote: () => 0,
+    });
+  const task = await mesh.submit(Shop, "order", undefined);
+  await expect(task.result()).rejects.toMatchObject({ code: "INVALID_OUTPUT" });
+  expect(debits).toBe(1);
+});

@@ -268,8 +268,10 @@ export class TaskRun implements AskingRun, AttemptedWork, Execution, GatedRun, H
   /** Gives the task to another host if this one's code or settings have caused the error. */
   async #passOn(error: MeshError): Promise<boolean> {
     if (this.canceled || this.released) return false;
-    if (isMisfitRecord(error)) return passOnMisfit(this, error);
-    return this.owner.pullBreaker.passOn(this, error, this.scope?.hasUnsafeWork === true);
+    const { hasUnsafeWork = false, hasUnrecordedWork = false } = this.scope ?? {};
+    if (!isMisfitRecord(error)) return this.owner.pullBreaker.passOn(this, error, hasUnsafeWork);
+    const wouldRepeat = hasUnsafeWork || hasUnrecordedWork;
+    return wouldRepeat ? false : passOnMisfit(this, error);
   }
 
   lastFailure(): PastFailure | undefined {
