@@ -200,3 +200,28 @@ test("an operator who may not read effects drops a failure", async () => {
   await expect.poll(() => state.booked, PATIENT).toBe(1);
   expect(state.debits).toEqual(["deposit", "rest"]);
 }, 60_000);
+
+test("a retry drops the failure that the handler has thrown, and none that it has not awaited", async () => {
+  const mesh = await meshes.join();
+  const debits: string[] = [];
+  let isMended = false;
+  await mesh.host(Bank, {
+    debit(part) {
+      if (!isMended) throw new Error("The account is locked.");
+      return String(debits.push(part));
+    },
+  });
+  await mesh.host(Travel, {
+    async plan() {
+      await mesh.submit(Bank, "debit", "tip", { key: "tip" });
+      return (await mesh.submit(Bank, "debit", "fare", { key: "fare" })).result();
+    },
+  });
+  const { id } = await mesh.submit(Travel, "plan", "Oslo");
+  await letters(mesh).toBe(3);
+  isMended = true;
+  expect(await mesh.tasks.keptFailures(id)).toHaveLength(1);
+  await (await mesh.tasks.deadLetters.retry(id, { dropFailures: true })).result();
+  expect(debits).toEqual(["fare"]);
+  await letters(mesh).toBe(1);
+});

@@ -29,7 +29,7 @@ export interface KeptFailure {
   readonly isCertain: boolean;
 }
 
-/** A task that the work has submitted or awaited. `result` is the copy of its failure. */
+/** A task that the work has awaited. `result` is the copy of its failure. */
 interface Candidate {
   readonly id: string;
   readonly name: string;
@@ -52,11 +52,14 @@ export async function keptFailures(
   const letter = await findLetter(services, id);
   if (letter === undefined) throw noLetter(id);
   const { sent = [] } = new TaskLedger(letter.header(LEDGER)).state;
-  const submitted = sent.flatMap(([, name, task]) => (task ? { id: task, name } : []));
-  if (submitted.length === 0 || !isOfTask(letter)) return [];
+  if (!sent.some(([kind]) => kind === "task") || !isOfTask(letter)) return [];
   const copies = await copiedFailures(services, letter).catch(ignoring("UNAUTHORIZED"));
   // A handler that has failed with a task's error has copied no failure, but the result may be stored.
-  const candidates: readonly Candidate[] = copies?.length ? copies : submitted;
+  const awaited = sent.flatMap(([, name, task, isAwaited]) =>
+    isAwaited ? { id: task!, name } : [],
+  );
+  const byId = new Map([...awaited, ...(copies ?? [])].map((one) => [one.id, one]));
+  const candidates: readonly Candidate[] = [...byId.values()];
   const found = await mapConcurrently(candidates, AT_ONCE, async (task) => {
     const { store } = tasks.services(agentOf(task));
     const stored = await store.find(task.id).catch(ignoring("UNAUTHORIZED"));

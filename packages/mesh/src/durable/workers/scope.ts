@@ -253,6 +253,7 @@ export class TaskScope extends EmittingScope {
   override waiting<T>(outcome: Promise<T>, task?: string): Promise<T> {
     this.#watch(outcome);
     if (task) this.statedAttempts?.awaited(task);
+    if (task) this.ledger?.awaited(task);
     return this.#execution.slot.waiting(outcome, task);
   }
 

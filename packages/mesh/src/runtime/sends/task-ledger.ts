@@ -6,8 +6,10 @@ export const LEDGER = "Plexus-Ledger";
 /** A task's events in one topic. None is after `last`, and none was sent before the time `since`. */
 export type Published = [topic: string, count: number, last: number, since: number];
 
-/** A task, a command or a call. Only a task has an id. */
-export type Sent = [kind: "task" | "command" | "call", name: string, id?: string];
+/** A task, a command or a call. Only a task has an id, and a mark if the handler has awaited it. */
+export type Sent = [kind: "task" | "command" | "call", name: string, id?: string, awaited?: 1];
+
+const keyOf = ([kind, name, id]: Sent): string => id ?? `${kind} ${name}`;
 
 /** The stored form of a ledger. It has names and ids, and never a key or a value. */
 export interface LedgerState {
@@ -79,7 +81,8 @@ export class TaskLedger {
     const { sent, deadLetters, ...sums } = fromRow(copy);
     if (Array.isArray(deadLetters) && deadLetters[0] > this.#letterCount)
       this.#state.deadLetters = deadLetters;
-    if (Array.isArray(sent)) for (const one of sent) this.#sent.set(String(one), one);
+    for (const one of Array.isArray(sent) ? sent.filter(Array.isArray) : [])
+      if (!this.#sent.get(keyOf(one))?.[3]) this.#sent.set(keyOf(one), one);
     if ((sums.version ?? 0) >= this.version) this.#state = { ...this.#state, ...sums };
   }
 
@@ -109,11 +112,16 @@ export class TaskLedger {
   }
 
   sent(...entry: Sent): void {
-    if (this.#sent.has(String(entry))) return;
-    this.#sent.set(String(entry), entry);
+    if (this.#sent.has(keyOf(entry))) return;
+    this.#sent.set(keyOf(entry), entry);
     const state = this.#change();
     if (state.entries !== undefined) state.entries++;
     if (entry[0] !== "task") state.calledAt ??= Date.now();
+  }
+
+  awaited(task: string): void {
+    const [, name] = this.#sent.get(task) ?? [];
+    if (name !== undefined) this.#sent.set(task, ["task", name, task, 1]);
   }
 
   /** Formats the header. If it is too long, the older entries are left out and only counted. */
