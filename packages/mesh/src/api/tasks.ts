@@ -1,4 +1,4 @@
-import { raceSignal, type Topic } from "@plexus/core";
+import { isMeshError, raceSignal, type Topic } from "@plexus/core";
 import {
   actOn,
   eligible,
@@ -11,7 +11,6 @@ import type { FoundTasks, TaskQuery } from "../durable/search/task-index.ts";
 import { planRerun } from "../durable/search/rerun-plan.ts";
 import { reportOn, type TaskReport } from "../durable/search/task-report.ts";
 import type { FailedWork, WorkOwner } from "../base/failed-work.ts";
-import { ignoring } from "../base/expected-errors.ts";
 import type { Session } from "../session.ts";
 import type { DeadLetters, RetryTerms } from "../durable/dead-letters/dead-letters.ts";
 import { validateTaskId, type TaskHandle } from "../durable/tasks/handle.ts";
@@ -178,8 +177,12 @@ export class MeshTasks {
     const cascade = await raceSignal(this.requests.cascadeOf(id, topic?.name, signal), signal);
     this.#stops ??= new CascadeStops(this.#session);
     const stop = await this.#stops.stop(cascade);
-    // The stop is in force, so a role that may not read the cascade only misses this hint.
-    const groups = (await this.requests.largeGroups(cascade).catch(ignoring("UNAUTHORIZED"))) ?? [];
+    // The stop is in force, so a failed search for this hint must not report it as failed.
+    const groups = await this.requests.largeGroups(cascade).catch((err: unknown) => {
+      if (!isMeshError(err, "UNAUTHORIZED"))
+        this.#session.log.warn({ err, cascade }, "a stopped cascade was not searched for groups");
+      return [];
+    });
     return groups.length > 0 ? { ...stop, groups } : stop;
   }
 
