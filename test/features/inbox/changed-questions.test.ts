@@ -167,3 +167,27 @@ test("a question that changes in each execution fails after three answers, until
   await mesh.questions.answer((await shown({ text: "Pay?" })).id, "yes");
   await expect.poll(() => ended, patiently).toEqual(["yes"]);
 });
+
+test("work that moves between live hosts of two wordings has one question at a time", async () => {
+  const { mesh, shown, ended } = await stage("0.9");
+  const host = async (text: string) => {
+    const own = await meshes.join({ defaults: "0.9" });
+    const run = async (_: unknown, context: TaskContext) =>
+      void ended.push([text, await asking(text)(own, context)]);
+    return own.host(Desk, { check: run, review: run });
+  };
+  const old = await host("Pay $5?");
+  await mesh.publish(Claims, { id: "a" });
+  const first = await shown({ text: "Pay $5?" });
+  const next = await host("Pay $50?");
+  await shown({ id: first.id });
+  await old.drain();
+  const second = await shown({ text: "Pay $50?" });
+  await expect(mesh.questions.answer(first.id, true)).rejects.toThrow(/changed question/);
+  await host("Pay $5?");
+  await next.drain();
+  await shown({ id: first.id });
+  await expect(mesh.questions.answer(second.id, true)).rejects.toThrow(/changed question/);
+  await mesh.questions.answer(first.id, false);
+  await expect.poll(() => ended, patiently).toEqual([["Pay $5?", false]]);
+});
