@@ -3,7 +3,7 @@ import { entity, topic } from "@plexus/core";
 import type { TaskContext } from "@plexus/mesh";
 import { testContext } from "@plexus/mesh/testing";
 import { END, START, StateGraph } from "@plexus/workflow";
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { z } from "zod";
 import { useMeshes } from "../support/mesh.ts";
 
@@ -62,10 +62,8 @@ test("it fails an entity's command, which records no event", async () => {
   expect(await mesh.get(Till, "north").count()).toBe(0);
 });
 
-test("an effect without a key refuses a schema before it runs", async () => {
-  const context = testContext();
-  let runs = 0;
-  await context.effect("price", () => ++runs, { schema: z.string() }).catch(() => 0);
-  expect(runs).toBe(0);
-  expect(() => context.events).toThrow("needs a key for its schema");
+test("an effect without a key warns that it ignores a schema", async () => {
+  const warn = vi.spyOn(process, "emitWarning").mockImplementation(() => undefined);
+  expect(await testContext().effect("price", () => 1, { schema: z.string() })).toBe(1);
+  expect(String(warn.mock.calls[0]?.[0])).toContain("needs a key for its schema");
 });

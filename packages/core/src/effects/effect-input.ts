@@ -66,7 +66,10 @@ export function checkEffectOptions(name: string, options: EffectOptions): string
   }
   for (const key of Object.keys(options)) {
     if (OPTIONS.has(key)) continue;
-    const text = `An effect has no option ${quote(key)}. It takes { input }.`;
+    const text =
+      key === "schema"
+        ? `The effect ${quote(name)} needs a key for its schema, as in effect([${quote(name)}], run, { schema }).`
+        : `An effect has no option ${quote(key)}. It takes { input }.`;
     if (closest(key, ["input"])) throw new MeshError("INVALID_INPUT", text);
     warnOfIgnoredOption(text);
   }

@@ -12,20 +12,9 @@ export function schemaOption(name: string, options: object | undefined): z.ZodTy
     const text = `The effect ${quote(name)} has a key, and so takes only the option schema. Put its input into the key.`;
     throw new MeshError("INVALID_INPUT", text);
   }
-  if (schema === undefined || isSchema(schema)) return schema;
+  if (schema === undefined || typeof schema?.safeParse === "function") return schema;
   const text = `The schema of the effect ${quote(name)} must be a zod schema, such as z.string().`;
   throw new MeshError("INVALID_INPUT", text);
-}
-
-/** The error for a schema on an effect without a key, whose record would reach the handler unchecked. */
-export function schemaWithoutKey(name: string, options: { schema?: unknown } | undefined) {
-  if (!isSchema(options?.schema)) return undefined;
-  const text = `The effect ${quote(name)} needs a key for its schema, as in effect([${quote(name)}], run, { schema }).`;
-  return new MeshError("INVALID_CONTRACT", text, { retryable: false });
-}
-
-function isSchema(value: unknown): boolean {
-  return typeof (value as z.ZodType | undefined)?.safeParse === "function";
 }
 
 /** Parses a recorded result with its effect's schema. If it does not fit, the error is `INVALID_OUTPUT` and names the effect. */

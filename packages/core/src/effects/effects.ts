@@ -2,7 +2,7 @@ import { MeshError, quote } from "../base/errors.ts";
 import { allowUnhandled, paced } from "./abandoned-branches.ts";
 import type { EffectOptions } from "./effect-input.ts";
 import type { EffectKey, ReadKey } from "./effect-key.ts";
-import { readRecord, schemaOption, schemaWithoutKey } from "./effect-schema.ts";
+import { readRecord, schemaOption } from "./effect-schema.ts";
 import { enclosingEffect, enclosingEffects, type EnclosingEffect } from "./enclosing-effect.ts";
 import { KeyedEffects, type KeyedExecution } from "./keyed-effects.ts";
 import type { EffectRecord, NewEffect } from "./record.ts";
@@ -87,8 +87,6 @@ export class Effects<Form extends StringForm = StringForm> {
       this.#inside({ id: effect.id, effect, hasKey, parent, owner: this }, carryOut);
     if (hasKey) return this.#withKey(key as EffectKey, run, inside, options) as Promise<T>;
     this.claimName(key as string, false);
-    const unchecked = schemaWithoutKey(key as string, options);
-    if (unchecked) this.stop(unchecked);
     if (this.#broken) return this.#throw(this.#broken);
     // The promise is returned as it is, because the string form reads who awaits it.
     return this.stringForm.effect(key as string, run, inside, options);

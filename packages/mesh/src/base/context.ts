@@ -33,7 +33,7 @@ export interface TaskContext extends Context {
   emit<T extends Topic>(topic: T, value: z.input<T["schema"]>, options?: EmitOptions): void;
   /**
    * An effect whose recorded result is parsed with `schema` in each execution. A result that does not fit fails the work with
-   * `INVALID_OUTPUT`, even if you catch the error, and the effect does not run again. The older string form refuses a schema.
+   * `INVALID_OUTPUT`, even if you catch the error, and the effect does not run again. The older string form ignores the schema, and warns.
    */
   effect<T>(
     key: EffectKey | string,

@@ -88,7 +88,7 @@ export interface NodeContext extends RouteContext {
   ): Promise<void>;
   /**
    * An effect whose recorded result is parsed with `schema` in each execution. A result that does not fit fails the node with
-   * `INVALID_OUTPUT`, even if you catch the error, and the effect does not run again. The older string form refuses a schema.
+   * `INVALID_OUTPUT`, even if you catch the error, and the effect does not run again. The older string form ignores the schema, and warns.
    */
   effect<Value>(
     key: EffectKey | string,
