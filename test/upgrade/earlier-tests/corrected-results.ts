@@ -2,6 +2,14 @@ import type { CorrectedResult } from "./judge.ts";
 
 /** The tests of earlier releases that fail today on purpose. CONTRIBUTING.md says when to add one. */
 export const CORRECTED_RESULTS: readonly CorrectedResult[] = [
+  // Its page on dead letters says that `--run` "keeps the other records".
+  {
+    release: "0.8.0",
+    file: "test/features/traces/retries.test.ts",
+    test: "a loop that is asked again repeats no tool call, and makes its new ones",
+    error: "runs again: ask.1.model",
+    changelog: "keeps a tool loop's steps up to the last tool",
+  },
   // Its guarantees say of work that "is postponed after a recorded step" that it "does not pay for
   // that step again", with no exception.
   {
