@@ -33,6 +33,11 @@ const RECORD = `${RESULT}0 @sends-`;
 /** Two kinds of entries among the counts are flags. */
 const [LOST, REPORTED] = ["@lost", "@reported "];
 
+/** True if a record with this name only counts sends, so that no later execution depends on it. */
+export function isSendCount(name: string): boolean {
+  return name.startsWith(RECORD);
+}
+
 /**
  * Counts the sends of one execution that are unsafe to repeat, by their name and their effect, and
  * compares them with those of earlier executions. Only an execution that is cut short writes a record.
@@ -105,7 +110,7 @@ export class UnsafeSends {
       const records = this.work.past === "none" ? [] : await this.#records().earlier();
       const counts = new Map<string, number>();
       let after: string | undefined;
-      for (const record of records.filter(({ name }) => name.startsWith(RECORD))) {
+      for (const record of records.filter(({ name }) => isSendCount(name))) {
         const sent = record.value() as { after: string; counts: [string, number][] };
         for (const [key, more] of sent.counts)
           counts.set(key, Math.max(more, count(counts, key, 0)));

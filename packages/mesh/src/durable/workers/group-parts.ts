@@ -2,6 +2,7 @@ import {
   FOLLOW_UP,
   MeshError,
   isOfOperation,
+  isSendCount,
   resolveGather,
   toMeshError,
   type WorkOutcome,
@@ -41,7 +42,8 @@ export async function handleGroup(run: GatedRun, handle: Handle): Promise<WorkOu
   const events = run.input as unknown[];
   const { records } = run;
   try {
-    const names = ((await records?.earlier()) ?? []).map(({ name }) => name);
+    const earlier = (await records?.earlier()) ?? [];
+    const names = earlier.map(({ name }) => name).filter((name) => !isSendCount(name));
     if (records && (names.includes(IN_PARTS) || (names.length === 0 && maySplit(run)))) {
       await records.keepFirst(IN_PARTS, true);
       return await handleParts(run, records, names, handle);
