@@ -4,7 +4,7 @@ import type { Mesh } from "@plexus/mesh";
 import { END, START, StateGraph, graphTask, hostGraph, remoteGraph } from "@plexus/workflow";
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
-import { metric, useMeshes } from "../../support/mesh.ts";
+import { fired, metric, useMeshes } from "../../support/mesh.ts";
 import { deployment, useModels } from "../../support/models.ts";
 
 const meshes = useMeshes();
@@ -74,6 +74,8 @@ const KINDS: Record<string, (mesh: Mesh, pay: Pay) => Promise<unknown>> = {
 
 function noop(): void {}
 
+const ended = (signal: AbortSignal) => fired(signal).then(noop);
+
 /** Runs work whose bank fails with these errors, and then succeeds. */
 async function run(kind: string, defaults: "0.8" | "0.9", failures: Error[], wraps = false) {
   const mesh = await meshes.join({ defaults });
@@ -133,4 +135,61 @@ test("with 0.9, work waits for an absent callee, but not for one whose own calle
   await mesh.host(Bank, { debit: (id) => (debits++, mesh.get(Mail).send(id)) });
   await expect.poll(() => mesh.tasks.deadLetters.list(), { timeout: 30_000 }).toHaveLength(1);
   expect(debits).toBe(1);
+});
+
+test.each(Object.keys(KINDS))(
+  "with 0.9, %s does not repeat a call that it aborts",
+  async (kind) => {
+    const mesh = await meshes.join({ defaults: "0.9" });
+    let [debits, limit] = [0, new AbortController()];
+    await mesh.host(Bank, { debit: (_, { signal }) => (debits++, limit.abort(), ended(signal)) });
+    await mesh.publish(Orders, "a");
+    await KINDS[kind]!(mesh, () => {
+      limit = new AbortController();
+      return mesh.get(Bank).debit("a", { signal: limit.signal });
+    });
+    await expect.poll(() => mesh.tasks.deadLetters.list(), { timeout: 30_000 }).toHaveLength(1);
+    expect(debits).toBe(1);
+  },
+);
+
+test.each(["an event", "a subscription"])(
+  "with 0.9, %s whose call a drain aborts continues elsewhere",
+  async (kind) => {
+    const first = await meshes.join({ defaults: "0.9" });
+    const second = await meshes.join({ defaults: "0.9" });
+    let debits = 0;
+    await second.host(Bank, { debit: (_, { signal }) => (++debits > 1 ? noop() : ended(signal)) });
+    await first.agents.waitFor(Bank);
+    const host = (mesh: Mesh) => {
+      const pay = (id: string, { signal }: { signal: AbortSignal }) =>
+        mesh.get(Bank).debit(id, { signal });
+      return kind === "an event"
+        ? mesh.host(Shop, { pay }, { drainTimeout: 1 })
+        : mesh.subscribe(Orders, pay, { name: "s", from: "all", retry, drainTimeout: 1 });
+    };
+    const draining = await host(first);
+    await first.publish(Orders, "a");
+    await expect.poll(() => debits, { timeout: 30_000 }).toBe(1);
+    await host(second);
+    await draining[Symbol.asyncDispose]();
+    await expect.poll(() => debits, { timeout: 30_000 }).toBe(2);
+    expect(await second.tasks.deadLetters.list()).toEqual([]);
+  },
+);
+
+test.each([
+  [false, 1],
+  [true, 2],
+])("an OVERLOADED that a callee passes on (idempotent: %s) costs %i", async (idempotent, cost) => {
+  const mesh = await meshes.join();
+  const Mail = agent("mail", { capabilities: { send: job } });
+  const Till = agent("till", { capabilities: { debit: { ...job, idempotent } } });
+  await mesh.host(Mail, { send: () => Promise.reject(new MeshError("OVERLOADED", "Full.")) });
+  let debits = 0;
+  const debit = (id: string) => (debits++, mesh.get(Mail).send(id));
+  await mesh.host(Till, { debit });
+  await mesh.host(Till, { debit });
+  await expect(mesh.get(Till).debit("a")).rejects.toMatchObject({ code: "OVERLOADED" });
+  expect(debits).toBe(cost);
 });

@@ -8,6 +8,7 @@ export const Library = agent("library", {
       description: "Finds pages by a subject and an aspect, such as: tea history",
       input: z.object({ query: z.string() }),
       output: z.array(z.object({ title: z.string(), url: z.string(), text: z.string() })),
+      idempotent: true, // a search may be repeated, so work that calls it can wait out an outage
     },
   },
 });

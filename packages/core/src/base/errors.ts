@@ -189,6 +189,8 @@ export interface UnsafeCall {
   readonly capability: string;
   /** The policy `givesUpUnsafeCalls` of the process that has made the call. */
   readonly givesUp: boolean;
+  /** True if the caller's own signal has ended the call, and not a drain or a cancellation. */
+  readonly wasAborted: boolean;
 }
 
 /** The errors with which such calls have ended. */

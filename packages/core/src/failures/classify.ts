@@ -66,6 +66,9 @@ export function classify(thrown: ThrownError, now = Date.now()): Failure {
   const kind = reason && kindOf(reason, step?.ms);
   const isHostLost = Boolean(detailsOf(cause)["hostLost"]);
   const facts = { isRetryable, step, isHostLost, unsafeCall: unsafeCallOf(error) };
+  // The caller's own signal is a time limit, which leaves open whether the callee has acted.
+  if (facts.unsafeCall?.givesUp && facts.unsafeCall.wasAborted)
+    return { ...facts, kind: "unclear", reason: "provider", evidence: "unclear" };
   const found = evidenceOf(error);
   const evidence = found === "received" ? "unclear" : found;
   if (reason && kind) {

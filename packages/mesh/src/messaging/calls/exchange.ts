@@ -141,8 +141,9 @@ export abstract class Exchange implements Pending {
       return;
     }
     this.#triedAt(peer);
-    if (full) this.#elsewhere("rejected", error, "overloaded");
-    else this.#elsewhere("unknown", error, "failed");
+    // A handler that passes on another agent's OVERLOADED may have acted before.
+    const outcome = full && !this.request.isUnsafeToRepeat ? "rejected" : "unknown";
+    this.#elsewhere(outcome, error, full ? "overloaded" : "failed");
   }
 
   #mayDoBetter(peer: Peer, code: MeshError["code"]): boolean {

@@ -3,6 +3,7 @@ import {
   MAX_TIMER_MS,
   enclosingWaiter,
   encodePayload,
+  isMeshError,
   lasting,
   toMs,
   ulidToTraceparent,
@@ -56,6 +57,7 @@ export class CallRequest {
   readonly #effect: string | undefined;
   readonly #payload: Uint8Array;
   readonly #parent: string | undefined;
+  readonly #signal: AbortSignal | undefined;
   /** Set if the call is unsafe to repeat, and its caller may run again. */
   readonly #ended: ((hasActed: boolean) => void) | undefined;
   #firstId: string | undefined;
@@ -76,6 +78,7 @@ export class CallRequest {
     this.budget = options.budget;
     const scope = currentScope();
     this.scope = scope;
+    this.#signal = options.signal;
     this.#effect = scope?.effectKey;
     scope?.ledger?.sent("call", `${route.agent}.${route.name}`);
     if (!isHarmless(route)) {
@@ -204,12 +207,20 @@ export class CallRequest {
     metrics.duration.observe((now - this.#startedMs) / 1_000);
   }
 
+  /** True if an attempt may have run, and the capability is neither idempotent nor read-only. */
+  get isUnsafeToRepeat(): boolean {
+    return this.deliveries > 0 && !isHarmless(this.#route);
+  }
+
   /** Counts the call as failed, and ends its span. */
   failed(error: MeshError): void {
     const { metrics, agent, name, runtime } = this.#route;
     this.#ended?.(this.deliveries > 0);
-    if (this.deliveries > 0 && !isHarmless(this.#route)) {
-      const call = { capability: `${agent}.${name}`, givesUp: runtime.policies.givesUpUnsafeCalls };
+    if (this.isUnsafeToRepeat) {
+      // Plexus aborts its own signals, such as `context.signal`, with a `MeshError`.
+      const wasAborted = this.#signal?.aborted === true && !isMeshError(this.#signal.reason);
+      const givesUp = runtime.policies.givesUpUnsafeCalls;
+      const call = { capability: `${agent}.${name}`, givesUp, wasAborted };
       unsafeCalls.set(error, call);
       // The timeout of an attempt ends the call too, and the attempt then fails with its own error.
       const expired = this.bound?.canceled;

@@ -98,7 +98,7 @@ export class Scope implements Omit<TaskContext, "emit"> {
   declare awaitedResults?: AwaitedResults;
   /** True once `runHandler` has the handler's outcome. */
   declare hasOutcome?: true;
-  /** Set in a task. The function of this name in `unsafe-sends.ts` calls it. */
+  /** Set in a task. Notes a send that another execution would repeat, so that the handler stays. */
   noteUnsafeSend?(): void;
   /** Set in a task. Returns a promise after a stall, which rejects if another host has the task. */
   checkStall?(): Promise<void> | undefined;
