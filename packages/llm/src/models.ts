@@ -1,4 +1,4 @@
-import { jsonDigest, MeshError, isMeshError } from "@plexus/core";
+import { jsonDigest, MeshError, isMeshError, toolBan } from "@plexus/core";
 import type { z } from "zod";
 import type { Models, ModelsOptions, ObjectOptions } from "./models-api.ts";
 import { interception, namesMcpServers } from "./call-interceptor.ts";
@@ -207,7 +207,7 @@ class OpenModels implements Models {
       };
       const open = () => this.#route.stream({ group, request, call, check: options.check });
       const parts = OutageWaits.of(options, call.signal)?.stream(open, call.time) ?? open();
-      const opening = this.#groups.ready(group);
+      const opening = toolBan.refuseModel?.() ?? this.#groups.ready(group);
       return { call, parts: opening ? after(opening, parts) : parts, ended, relay: request.relay };
     });
   }
@@ -284,6 +284,7 @@ class OpenModels implements Models {
     options: CallOptions,
     checking?: Check,
   ): Promise<VectorAnswer> {
+    if (toolBan.refuseModel) return toolBan.refuseModel();
     const ask = () => this.#askNow(route, request, options, checking);
     const asked =
       interception.current?.ask([this.quote(route, ONE_TOKEN), request], ask) ??

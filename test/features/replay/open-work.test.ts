@@ -11,6 +11,7 @@ import type { OpenReport } from "../../../packages/cli/src/replay/open-replay.ts
 import { plexus, startPlexus } from "../../support/cli.ts";
 import { silent, useMeshes } from "../../support/mesh.ts";
 import { startSecured } from "../../support/secured.ts";
+import { Clerk, Pauses, hostClerk } from "./clerk.ts";
 import { hostShop, shopContracts } from "./shop.ts";
 
 const meshes = useMeshes();
@@ -141,6 +142,51 @@ test(
     });
   },
 );
+
+test("unchanged code passes, and no model or agent is called for it", SLOW, async () => {
+  const mesh = await meshes.join({ defaults: "0.9" });
+  const did: string[] = [];
+  await hostClerk(mesh, (what) => void did.push(what));
+  for (const name of ["parent", "calls", "drafts", "streams"] as const)
+    await mesh.submit(Clerk, name, "x");
+  await expect.poll(async () => (await mesh.questions.list()).questions, PATIENT).toHaveLength(4);
+  did.length = 0;
+  const args = ["clerk", "--definition", PROGRAM];
+  expect(await replay("clerk", args, { PLEXUS_DEFAULTS: "0.9" })).toMatchObject({
+    code: 0,
+    tried: 4,
+    found: like(/calls notice/, /drafts notice.*a model/, /streams notice.*a model/),
+  });
+  expect(did).toEqual([]);
+});
+
+test("a task that ends while it is tried does not stop the release", SLOW, async () => {
+  const mesh = await meshes.join();
+  await hostClerk(mesh, nothing);
+  const questions = async () => (await mesh.questions.list({ state: "open" })).questions;
+  const task = await mesh.submit(Clerk, "pauses", "x");
+  await expect.poll(questions, PATIENT).toHaveLength(1);
+  await mesh.state(Pauses).set("all", true);
+  const env = { PLEXUS_SERVERS: meshes.broker.url, PLEXUS_MESH: meshes.name, CHANGES: "clerk" };
+  const args = ["replay", "--open", "clerk", "--definition", PROGRAM];
+  await using running = startPlexus(args, env, cwd);
+  await expect.poll(() => running.stderr(), PATIENT).toContain("RAN pause");
+  await mesh.questions.withdraw((await questions())[0]!.id);
+  await task.cancel();
+  await task.result().catch(nothing);
+  await mesh.state(Pauses).set("all", false);
+  expect(await running.waitForLine("Tried", PATIENT.timeout)).toMatch(/1 of 1 .* All can continue/);
+});
+
+test("a starting host and doctor read only a part of a backlog of big tasks", SLOW, async () => {
+  const mesh = await meshes.join();
+  await hostClerk(mesh, nothing);
+  const input = "x".repeat(100_000);
+  for (let at = 0; at < 200; at++) await mesh.submit(Clerk, "child", input, { delay: "1h" });
+  expect(await openWorkChecks(mesh)).toMatchObject([
+    { status: "unknown", detail: expect.stringMatching(/of [1-9]\d+ of 200 open/) },
+  ]);
+});
 
 test("a replay says so if its program waits without hosting the agent", SLOW, async () => {
   const env = { PLEXUS_SERVERS: meshes.broker.url, PLEXUS_MESH: meshes.name, CHANGES: "" };

@@ -28,7 +28,7 @@ export function shopContracts(changes: readonly string[] = []) {
 }
 
 /** Calls the tool `refund` whatever it is asked. @param did hears of each call */
-function modelThat(did: (what: string) => void) {
+export function modelThat(did: (what: string) => void) {
   const content = [{ type: "tool-call", toolCallId: "1", toolName: "refund", input: "{}" }];
   const usage = { inputTokens: { total: 1 }, outputTokens: { total: 1 } };
   const answer = { content, finishReason: { unified: "tool-calls" }, usage, warnings: [] };
@@ -40,6 +40,7 @@ function modelThat(did: (what: string) => void) {
     supportedUrls: {},
     price: { input: 0, output: 1 },
     doGenerate,
+    doStream: () => (did("model"), Promise.reject(new Error("This model does not stream."))),
   };
 }
 

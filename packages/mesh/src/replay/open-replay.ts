@@ -152,7 +152,7 @@ class Trials {
         const found = await this.#try(release, handlers, one).catch(unjudged);
         this.open++;
         this.tried++;
-        if (found.verdict !== "continues")
+        if (found.verdict !== "continues" && !(await hasEnded(release, one)))
           this.findings.push({ ...found, queue: one.queue, id: one.id });
       }
     };
@@ -187,8 +187,9 @@ class Trials {
     if (handler === undefined)
       return { verdict: "fails", why: `The program has no handler ${name}.` };
     if (task === undefined) return CONTINUES;
-    const records = await EffectRecords.ofTask(tasks, id, task.key);
+    // The task may be running. In this order, no wait is read without the records before it.
     const waits = this.#waitsOf(id, await cancelLinksOf(tasks, id));
+    const records = await EffectRecords.ofTask(tasks, id, task.key);
     // Work that has left no trace may not have begun, and a replay must not be the first to run it.
     if (records.length + waits.questions.length + waits.children.length === 0) return CONTINUES;
     if (emittedIn(records)) return CONTINUES; // its handler has ended
@@ -242,6 +243,16 @@ class Trials {
     const { asksChangedQuestions } = this.#session.policies;
     return judge(scope, waits, asksChangedQuestions || capability.on !== undefined);
   }
+}
+
+/** A task that ends while it is tried loses its questions and its large input, and needs no host. */
+async function hasEnded({ tasks }: Release, work: OpenWork): Promise<boolean> {
+  const isTask = work.is === "fitting" ? work.task !== undefined : work.is === "unreadable";
+  if (!isTask) return false;
+  return tasks.store.queued(work.id).then(
+    (queued) => queued === undefined,
+    () => false, // the finding then stands
+  );
 }
 
 function errorOf(taker: Taker, outcome: WorkOutcome): MeshError | undefined {

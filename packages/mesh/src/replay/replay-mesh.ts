@@ -109,6 +109,8 @@ export class ReplayMesh extends Mesh {
 
   /** Runs a program until it has hosted the agent, or else all its agents. Throws `INVALID_INPUT` if it hosts none. */
   async loadAll(start: () => Promise<unknown>, timeoutMs: number): Promise<Hosting[]> {
+    toolBan.refuseModel = () =>
+      this.#stop("it would ask a model outside an effect", "asks a model");
     const signals = process.listenerCount("SIGTERM");
     const beganMs = nowMs();
     let hasEnded = false;

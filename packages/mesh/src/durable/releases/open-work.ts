@@ -61,7 +61,8 @@ interface Bounds {
   readonly limit: number;
   /** Reads only the work of this capability. */
   readonly only?: string | undefined;
-  readonly skipsLarge?: boolean;
+  /** The size after which no more is read. It also leaves out the tasks with large inputs. */
+  readonly bytes?: number;
 }
 
 const PAGE = 64;
@@ -107,10 +108,12 @@ export class OpenWorkReader {
   readonly #listeners: ListenerSubscription[];
   /** The tasks and events read so far. A retry stores its task again, and an event becomes a task. */
   readonly #seen = new Set<string>();
+  #bytesLeft: number;
 
   constructor(release: Release, bounds: Bounds) {
     this.#release = release;
     this.#bounds = bounds;
+    this.#bytesLeft = bounds.bytes ?? Infinity;
     this.#heirs = listenersOf(release);
     this.#listeners = this.#heirs.filter(
       ({ capability }) => capability === (bounds.only ?? capability),
@@ -151,7 +154,7 @@ export class OpenWorkReader {
       this.#seen.add(id);
       if (event) this.#seen.add(`${taker} ${event.sequence}`);
       if (taker === undefined) yield { is: "left", queue, id };
-      else if (this.#bounds.skipsLarge && isLargeLane(laneOf(message, priority))) this.skipped++;
+      else if (this.#bounds.bytes && isLargeLane(laneOf(message, priority))) this.skipped++;
       else yield { ...(await this.#readTask(taker, message).catch(unreadable)), queue, id };
     }
   }
@@ -192,12 +195,17 @@ export class OpenWorkReader {
     };
     const waiting = waitingIn(position);
     const chosen = waiting.slice(0, this.#bounds.limit);
-    this.skipped += waiting.length - chosen.length;
-    for (let at = 0; at < chosen.length;) {
-      const some = chosen.slice(at, (at += reader.fetchesAtOnce));
-      for (const found of await Promise.all(some.map((one) => reader.fetch(one))))
-        if (typeof found !== "number") yield* judge(found);
+    let at = 0;
+    while (at < chosen.length && this.#bytesLeft > 0) {
+      const some = chosen.slice(at, at + reader.fetchesAtOnce);
+      at += some.length;
+      for (const found of await Promise.all(some.map((one) => reader.fetch(one)))) {
+        if (typeof found === "number") continue;
+        this.#bytesLeft -= found.message.data.length;
+        yield* judge(found);
+      }
     }
+    this.skipped += waiting.length - at;
     // The dispatcher has not read the rest, so this contract's `where` selects it.
     const progress = { ...position.progress, filters: [] };
     const source = { js: topics.js, stream, subject, isPaged: on.topic.stream === undefined };
@@ -223,7 +231,7 @@ export class OpenWorkReader {
       const end = (await noneWithoutStream(js.last(stream, subject)))?.sequence ?? 0;
       if (end <= read) return;
       while (read < end) {
-        if (left === 0) {
+        if (left === 0 || this.#bytesLeft <= 0) {
           this.skipped += isPaged ? await js.count(stream, subject, read + 1) : end - read;
           return;
         }
@@ -232,6 +240,7 @@ export class OpenWorkReader {
           : [await js.next(stream, subject, read + 1)].filter((one) => one !== undefined);
         read = page.at(-1)?.sequence ?? end;
         left -= page.length;
+        for (const { data } of page) this.#bytesLeft -= data.length;
         yield* page;
       }
     }

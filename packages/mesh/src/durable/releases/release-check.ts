@@ -12,7 +12,7 @@ export interface ReleaseCheck {
   readonly problems: readonly { readonly text: string; readonly remedy: string }[];
 }
 
-const BOUNDS = { limit: 1_000, skipsLarge: true };
+const BOUNDS = { limit: 1_000, bytes: 8 * 1024 * 1024 };
 const MOST_NAMED = 5;
 const FIRST_LOOK_MS = 2_000;
 const REFUSED =
