@@ -642,6 +642,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     "a2a-import": ["imports", ...EDGE],
     http: ["models", "webhooks", ...EDGE],
     senders: ["http", ...EDGE],
+    forward: ["models", ...EDGE],
     models: EDGE,
     webhooks: EDGE,
     anp: EDGE,

@@ -1,8 +1,9 @@
-// HTTP, MCP and A2A, into a mesh and out of it.
+// HTTP, MCP and A2A, into a mesh and out of it, and handlers in other languages.
 export {
   a2aAgent,
   consoleRole,
   createApiKey,
+  forward,
   gatewayRole,
   importedAgent,
   serveMcp,
@@ -10,6 +11,7 @@ export {
 } from "@plexus/gateway";
 export type {
   ConsoleRoleOptions,
+  ForwardOptions,
   Gateway,
   GatewayOptions,
   McpChange,

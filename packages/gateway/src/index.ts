@@ -1,6 +1,8 @@
 export { a2aAgent } from "./a2a-import/contract.ts";
 export { createApiKey } from "./callers/api-key.ts";
 export { consoleRole, type ConsoleRoleOptions } from "./console/role.ts";
+export { forward } from "./forward/forward.ts";
+export type { ForwardOptions } from "./forward/options.ts";
 export { startGateway, type Gateway } from "./gateway.ts";
 export { importedAgent } from "./imports/options.ts";
 export { checkGatewayOptions, type GatewayOptions } from "./options.ts";

@@ -268,7 +268,10 @@ export class Mesh extends EarlierNames implements AsyncDisposable {
     if (contract?.kind === "entity") {
       return hosting.entity(contract, handlers as Record<string, CommandHandler>, options);
     }
-    return hosting.agent(contract, handlers as Record<string, AnyHandler>, options);
+    return hosting.agent(contract, handlers as Record<string, AnyHandler>, {
+      ...options,
+      mesh: this,
+    });
   }
 
   /** Returns a client for an agent, `mesh.get(Analyst).score(window)`, or an entity key, `mesh.get(Account, "ada").deposit(5)`. */

@@ -22,15 +22,20 @@ const OF_PROVIDER: Partial<Record<ErrorCode, string>> = {
   TIMEOUT: "it has taken too long",
 };
 
+/** Returns the refusal for a model failure after which the caller has to change its request. */
+export function requestFault(err: unknown): Refusal | undefined {
+  if (!isMeshError(err)) return undefined;
+  const { kind } = (err.details ?? {}) as { kind?: FailureKind };
+  if (kind === "tooLong") return new TooLong(err.message);
+  return OF_REQUEST.has(kind) ? new Refusal(400, "INVALID_INPUT", err.message) : undefined;
+}
+
 /** Converts a model failure for the caller, with the headers that tell clients whether and when to retry. */
 export function callerFailure(err: unknown, group: string, log: Logger): unknown {
   if (!isMeshError(err) || err instanceof Refusal) return err;
-  const { kind, retryAfterMs } = (err.details ?? {}) as {
-    kind?: FailureKind;
-    retryAfterMs?: number;
-  };
-  if (kind === "tooLong") return new TooLong(err.message);
-  if (OF_REQUEST.has(kind)) return new Refusal(400, "INVALID_INPUT", err.message);
+  const fault = requestFault(err);
+  if (fault) return fault;
+  const { retryAfterMs } = (err.details ?? {}) as { retryAfterMs?: number };
   const waitMs = err.retryable && Number.isFinite(retryAfterMs) ? Math.ceil(retryAfterMs!) : 0;
   const headers = {
     "x-should-retry": String(err.retryable),

@@ -9,10 +9,10 @@ const PURPOSE = "tool calls";
  * requests, and must not alter it, because it becomes provider options.
  */
 export class MetadataSealer {
-  readonly #secrets: Secrets;
+  readonly #secrets: Pick<Secrets, "key">;
   readonly #owner: string;
 
-  constructor(secrets: Secrets, owner: string) {
+  constructor(secrets: Pick<Secrets, "key">, owner: string) {
     this.#secrets = secrets;
     this.#owner = owner;
   }

@@ -28,18 +28,23 @@ export class Replier {
 
   /** Yields the frames of a streamed answer, or of a complete answer that was checked first. */
   async *frames(source: AnswerStream | Promise<Answer>): AsyncGenerator<string> {
-    const { writer } = this.#chat;
     const isWhole = source instanceof Promise;
-    if (isWhole) for (const one of this.#sectionsOf(await source)) yield this.#piece(one.text, one);
-    else for await (const text of source) yield this.#piece(text, source.label);
-    const answer = await (isWhole ? source : source.answer);
-    const problem = isWhole ? undefined : this.#constraints.problem(answer);
-    if (problem !== undefined)
-      throw new MeshError(
-        "INVALID_OUTPUT",
-        `Model ${answer.model}: the answer fails its check: ${problem}`,
-      );
-    yield writer.end(await this.#ending(answer));
+    if (isWhole) for (const one of this.#sectionsOf(await source)) yield this.piece(one.text, one);
+    else for await (const text of source) yield this.piece(text, source.label);
+    yield await this.end(isWhole ? await source : this.checked(await source.answer));
+  }
+
+  /** Returns a streamed answer, or throws `INVALID_OUTPUT` if it breaks the request's constraints. */
+  checked(answer: Answer): Answer {
+    const problem = this.#constraints.problem(answer);
+    if (problem === undefined) return answer;
+    const text = `Model ${answer.model}: the answer fails its check: ${problem}`;
+    throw new MeshError("INVALID_OUTPUT", text);
+  }
+
+  /** The frames that follow the text of a stream. */
+  async end(answer: Answer): Promise<string> {
+    return this.#chat.writer.end(await this.#ending(answer));
   }
 
   #sectionsOf(answer: Answer): readonly TextSection[] {
@@ -48,7 +53,8 @@ export class Replier {
     return text === answer.text ? sections : [{ ...sections.at(-1), text }];
   }
 
-  #piece(text: string, label: SectionLabel = {}): string {
+  /** The frames for one piece of a stream's text. */
+  piece(text: string, label: SectionLabel = {}): string {
     const { writer } = this.#chat;
     const isNext = text !== "" && this.#label !== undefined && this.#label.id !== label.id;
     if (text !== "") this.#label = label;

@@ -48,7 +48,7 @@ export class EventStream {
   #ended = false;
   #backlog: Backlog | undefined;
 
-  constructor(c: Exchange) {
+  constructor(c: { readonly env: { readonly outgoing: ServerResponse } }) {
     this.#response = c.env.outgoing;
   }
 

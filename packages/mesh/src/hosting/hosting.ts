@@ -99,7 +99,7 @@ export class Hosting {
   async agent(
     contract: Agent,
     handlers: Record<string, AnyHandler>,
-    options: HostOptions,
+    options: HostOptions & { readonly mesh: object },
   ): Promise<Hosted> {
     const context = this.#context;
     const runtime = context.requireNotClosing();

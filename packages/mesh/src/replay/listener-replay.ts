@@ -21,7 +21,7 @@ import { PastTasks, type PastTask } from "./past-tasks.ts";
 import { CLOSE_MS, ReplayMesh, cannotSend } from "./replay-mesh.ts";
 import { ReplayScope, STRING_FORM, type Rerun } from "./replay-scope.ts";
 
-type Listener = Pick<Served, "name" | "capability" | "handler">;
+type Listener = Pick<Served, "name" | "capability" | "handler" | "mesh">;
 
 /** @internal Runs the handler of a program's listener on finished events, for `plexus replay`. */
 export class ListenerReplay implements AsyncDisposable {
@@ -60,7 +60,12 @@ export class ListenerReplay implements AsyncDisposable {
         on: spec.on,
         ...services,
       });
-      return new ListenerReplay(session, past, { name: capability, capability: spec, handler });
+      return new ListenerReplay(session, past, {
+        name: capability,
+        capability: spec,
+        handler,
+        mesh,
+      });
     } catch (error) {
       await settledWithin(session.close(), CLOSE_MS);
       throw error;
@@ -75,6 +80,7 @@ export class ListenerReplay implements AsyncDisposable {
 
   async execute(task: PastTask, rerun: Rerun, timeout: Duration): Promise<Execution> {
     const scope = new ReplayScope(this.#session.requireOpen(), task, rerun);
+    scope.hosted = this.#listener;
     const startedAt = Date.now();
     const timer = setTimeout(
       () => void scope.stop("the handler did not end within --timeout"),

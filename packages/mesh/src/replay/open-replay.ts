@@ -89,7 +89,7 @@ export async function replayOpenWork(
     const hostings = await mesh.loadAll(start, toMs(options.timeout));
     mesh.assertSamePlace();
     const agents = hostings.map(({ contract }) => contract.name);
-    const trials = new Trials(session, { ...options, others: [...options.others, ...agents] });
+    const trials = new Trials(mesh, { ...options, others: [...options.others, ...agents] });
     await trials.readInbox();
     for (const hosting of hostings) await trials.tryAgent(hosting);
     const { open, tried, findings } = trials;
@@ -103,15 +103,17 @@ class Trials {
   open = 0;
   tried = 0;
   readonly findings: OpenFinding[] = [];
+  readonly #mesh: ReplayMesh;
   readonly #session: Session;
   readonly #options: TrialOptions;
   /** The questions that each task has waited for. A posted question has no cancel link. */
   readonly #awaited = new Map<string, CancelLink[]>();
 
-  constructor(session: Session, options: TrialOptions) {
-    this.#session = session;
+  constructor(mesh: ReplayMesh, options: TrialOptions) {
+    this.#mesh = mesh;
+    this.#session = sessionOf(mesh);
     this.#options = options;
-    pretendInbox(session.questionNotes);
+    pretendInbox(this.#session.questionNotes);
   }
 
   async readInbox(): Promise<void> {
@@ -197,6 +199,7 @@ class Trials {
       return { verdict: "unjudged", why: "Its group of events is handled in parts." };
     const scope = new OpenScope(this.#session, task, records);
     scope.agent = contract.name;
+    scope.hosted = { capability: contract.capabilities[name]!, mesh: this.#mesh };
     try {
       return await this.#run(
         scope,
@@ -206,6 +209,7 @@ class Trials {
       );
     } finally {
       scope.ended = true;
+      scope.stopped.resolve();
     }
   }
 

@@ -43,6 +43,8 @@ export class OpenScope extends EmittingScope {
   readonly stops: Stop[] = [];
   /** The questions and children that the handler has come to, as cancel links. */
   readonly followed = new Set<CancelLink>();
+  /** Resolves when the replay gives the handler up. */
+  readonly stopped = Promise.withResolvers<void>();
   readonly event: HandledEvent | undefined;
   readonly #session: Session;
   readonly #task: FittingTask;

@@ -167,7 +167,7 @@ export class Asking {
   /** Waits for a question's answer, and keeps waiting through broker outages. */
   async wait<A>(
     id: string,
-    { schema, signal: given }: AskOptions<A>,
+    { schema, signal: given, onWait }: AskOptions<A>,
     terms: Pick<PersonWait, "hasOwnSignal" | "isWholeEffect">,
   ): Promise<QuestionAnswer<A>> {
     const signal = AbortSignal.any([this.#session.ended, ...(given ? [given] : [])]);
@@ -177,6 +177,7 @@ export class Asking {
     // A replay finds its answer at once, and must not count as a wait.
     const known = await raceSignal(read(), signal).catch(unlessOutage);
     const answer = known && isClosed(known) && (await this.#take(known, schema));
+    if (!answer) onWait?.(id);
     return answer || awaitPerson(wait, () => this.#watch(id, read, schema, signal));
   }
 

@@ -96,6 +96,8 @@ export interface AskOptions<Answer = unknown> {
   readonly otherwise?: unknown;
   /** Aborts the wait. Also withdraws the question if it has no `key`. */
   readonly signal?: AbortSignal | undefined;
+  /** @internal Called with the question's id if it has no answer yet. */
+  readonly onWait?: (id: string) => void;
 }
 
 /** The answer that an asking program receives. */

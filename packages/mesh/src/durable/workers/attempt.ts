@@ -52,6 +52,7 @@ export class Attempt {
       part,
     );
     this.scope.agent = agent;
+    this.scope.hosted = served;
     this.#owner = owner;
     this.#served = served;
     this.#execution = execution;

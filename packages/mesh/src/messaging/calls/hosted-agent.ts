@@ -88,7 +88,7 @@ export class HostedAgent implements AsyncDisposable, CallOwner {
     runtime: Runtime,
     contract: Agent,
     handlers: Record<string, AnyHandler>,
-    options: HostOptions,
+    options: HostOptions & Pick<Served, "mesh">,
     info: InstanceInfo,
     presence: Presence,
   ) {
@@ -111,7 +111,8 @@ export class HostedAgent implements AsyncDisposable, CallOwner {
       const metrics = runtime.metrics.requests(contract.name, name, "server");
       const timeoutMs = routeTimeoutMs(capability);
       const tally = this.#calls.of(name);
-      this.served.set(name, { name, capability, handler, metrics, tally, timeoutMs });
+      const { mesh } = options;
+      this.served.set(name, { name, capability, handler, mesh, metrics, tally, timeoutMs });
     }
   }
 

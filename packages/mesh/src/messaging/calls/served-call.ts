@@ -37,6 +37,8 @@ export interface Served {
   readonly name: string;
   readonly capability: Capability;
   readonly handler: AnyHandler;
+  /** The `Mesh` that hosts the capability. */
+  readonly mesh: object;
   readonly metrics: RequestMetrics;
   readonly tally: Tally;
   /** The time limit for calls that carry no deadline. */
@@ -251,6 +253,7 @@ export class ServedCall implements WaitingCall {
       : new Scope(this.#envelope, this.deadlineMs, runtime.log);
     this.#scope = scope;
     scope.agent = this.#host.contract.name;
+    scope.hosted = this.#served;
     scope.renewable(renewalOf(runtime, this, this.#envelope, this.arrivedMs, this.#askedMs));
     if (capability.stream) {
       this.#stream(scope, handler, parsed.data);

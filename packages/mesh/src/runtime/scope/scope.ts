@@ -8,6 +8,7 @@ import {
   renewalMs,
   ulidToHex,
   ulidToTraceparent,
+  type Capability,
   type Envelope,
   type Heritage,
   type MeshError,
@@ -75,6 +76,8 @@ export class Scope implements Omit<TaskContext, "emit"> {
   durable = false;
   /** The agent that the handler belongs to. Undefined for a subscriber's handler. */
   agent: string | undefined;
+  /** Set in a capability's handler: the capability, and the `Mesh` that hosts it. */
+  declare hosted?: { readonly capability: Capability; readonly mesh: object };
   declare waitedForModel?: true; // also set by a wait for another handler that waits for a model
   declare absence?: MeshError; // set by a command that had found no host when time ran out
   /** Set in a repeated execution: the id under which its calls are counted. */

@@ -1,0 +1,65 @@
+// The JSON that a host and its service exchange.
+import type { IncomingMessage } from "node:http";
+import {
+  LongInteger,
+  fromJson,
+  getOrInsert,
+  isPlainObject,
+  parseJsonBody,
+  toJsonSchema,
+} from "@plexus/core";
+import type { z } from "zod";
+import { Refusal } from "../base/errors.ts";
+
+const MAX_MIB = 32;
+const TOO_LARGE = `A body may have ${MAX_MIB} MiB. Send a reference to what is larger.`;
+const LIMITS = { values: 4_000_000, levels: 64 };
+
+const described = new WeakMap<z.ZodType, unknown>();
+
+/** Reads a request or a response. Rejects with a `Refusal` as soon as it is too large. */
+export function readBody(message: IncomingMessage): Promise<Buffer> {
+  return new Promise((resolve, reject) => {
+    const chunks: Buffer[] = [];
+    let size = 0;
+    // The rest of a large body is read and dropped, so that its sender gets to see the refusal.
+    message.on("data", (chunk: Buffer) => {
+      size += chunk.length;
+      if (size <= MAX_MIB * 1_048_576) chunks.push(chunk);
+      else if (chunks.splice(0).length > 0)
+        reject(new Refusal(413, "MESSAGE_TOO_LARGE", TOO_LARGE));
+    });
+    message.on("end", () => resolve(Buffer.concat(chunks))).on("error", reject);
+  });
+}
+
+/** Parses a body. With `long`, integers beyond 2^53 become `LongInteger`. Throws a `Refusal`. */
+export function parseBody(body: Buffer, long = true): unknown {
+  return parseJsonBody(body, { ...LIMITS, long });
+}
+
+/** Converts parsed JSON to the values that a contract's schema expects, such as dates. */
+export function valueFor(schema: z.ZodType, json: unknown): unknown {
+  // Most languages have only null for the absence of a value.
+  if (json === null || json === undefined) return schema.safeParse(null).success ? null : undefined;
+  return fromJson(
+    getOrInsert(described, schema, () => toJsonSchema(schema, "input")),
+    json,
+  );
+}
+
+/** Converts parsed JSON that has no schema, so that it can be stored without rounding. */
+export function withBigints(json: unknown): unknown {
+  if (json instanceof LongInteger) return BigInt(json.digits);
+  if (Array.isArray(json)) return json.map(withBigints);
+  if (!isPlainObject(json)) return json;
+  return Object.fromEntries(Object.entries(json).map(([key, one]) => [key, withBigints(one)]));
+}
+
+/** Writes JSON in which a bigint is a number again, as the service has sent it. */
+export function stringify(value: unknown): string {
+  const { rawJSON } = JSON as unknown as { rawJSON: (text: string) => object };
+  return JSON.stringify(value, (_, one: unknown) =>
+    typeof one === "bigint" ? rawJSON(String(one)) : one,
+  );
+}

@@ -1,0 +1,113 @@
+import type { ServerResponse } from "node:http";
+import { MeshError, fingerprint, getOrInsert, quote, readKey, type EffectKey } from "@plexus/core";
+import type { Round } from "./round.ts";
+
+/** The name of a model call's effect. With a key of the service, it is `model:<key>`. */
+export const MODEL = "model";
+
+const UNUSED =
+  "a repeated handler has paid for a new model call, and has left a recorded one unused. If its " +
+  "prompt changes by itself, as with the present time, name the call in the header Plexus-Key";
+
+/** A request for a call that the host makes and records. */
+export interface Wanted {
+  readonly name: string;
+  /** What is asked, without anything that differs between executions. */
+  readonly content: unknown;
+  /** The key that the service has chosen, if any. */
+  readonly key: EffectKey | undefined;
+  readonly response: ServerResponse;
+}
+
+/** Calls `then` if the client leaves before it has its response, and so may ask again. */
+export function ifUnanswered(response: ServerResponse, then: () => void): void {
+  if (response.destroyed) return then();
+  response.once("close", () => response.writableEnded || then());
+}
+
+/** The error for a key that one round uses for two things. It names no id, which may be personal. */
+export function usedTwice([name]: EffectKey): MeshError {
+  const text = `The service has used the key ${quote(name)} twice. Add what tells the steps apart, such as an item's id. To try an effect again, first finish it with an error.`;
+  return new MeshError("INVALID_CONTRACT", text, { retryable: false });
+}
+
+/** Gives the calls of one round their keys, by which a later round finds their records. */
+export class RecordedCalls {
+  /**
+   * A list for each effect that the service is running. A call may be inside any of them, and a
+   * later round skips it with that effect. The newest list gets the call's key.
+   */
+  readonly enclosing: EffectKey[][] = [];
+  readonly #round: Round;
+  /** For each content, the numbers of the equal requests that have or await their response. */
+  readonly #taken = new Map<string, Set<number>>();
+  /** The content of each call of this round, by the id of its record. */
+  readonly #contents = new Map<string, string>();
+  readonly #skipped = new Set<string>();
+  #hasPaid = false;
+
+  constructor(round: Round) {
+    this.#round = round;
+  }
+
+  /** Like {@link Round.record}, for a call that need not have a key. */
+  async record<T>(
+    { name, content, key: given, response }: Wanted,
+    run: (idempotencyKey: string) => Promise<T>,
+    isFatal: (error: unknown) => boolean,
+  ): Promise<T> {
+    const digest = fingerprint([name, content]);
+    const taken = getOrInsert(this.#taken, digest, () => new Set<number>());
+    let count = 0;
+    while (taken.has(count)) count++;
+    // The prefix keeps a call apart from an effect of the service that has the same key.
+    const [own, ...ids] = given ?? [];
+    const key: EffectKey = given ? [`${name}:${own}`, ...ids] : [name, digest, count];
+    const { id } = readKey(key);
+    if (getOrInsert(this.#contents, id, () => digest) !== digest)
+      throw this.#round.fail(usedTwice(key));
+    // A client that has timed out repeats its request, and must get the call that is under way.
+    let isTaken = given === undefined;
+    const release = (): void => {
+      if (isTaken) taken.delete(count);
+      isTaken = false;
+    };
+    if (isTaken) taken.add(count);
+    ifUnanswered(response, release);
+    const paying = (idempotencyKey: string): Promise<T> => {
+      this.#hasPaid ||= key[0] === MODEL;
+      return run(idempotencyKey);
+    };
+    try {
+      const result = await this.#round.record(key, paying, isFatal);
+      this.enclosing.at(-1)?.push(key);
+      return result;
+    } catch (error) {
+      release();
+      this.#contents.delete(id);
+      throw error;
+    }
+  }
+
+  /** Reads the records of calls that a recorded effect stands for, so that none counts as unused. */
+  async skip(keys: readonly EffectKey[]): Promise<void> {
+    for (const key of keys) this.#skipped.add(readKey(key).id);
+    await Promise.allSettled(
+      keys.map(async (key) => this.#round.record(key, missing, () => false)),
+    );
+  }
+
+  /** Warns if a prompt seems to differ between executions. Call it when the round has ended well. */
+  async warnOfUnused(): Promise<void> {
+    if (!this.#hasPaid) return;
+    const { context, host, results } = this.#round.execution;
+    const ids = new Set([...(await host.earlier()).map(({ name }) => name), ...results.keys()]);
+    for (const used of [...this.#contents.keys(), ...this.#skipped]) ids.delete(used);
+    const unused = [...ids].filter((id) => id.startsWith(`${MODEL}@`)).length;
+    if (unused > 0) context.log.warn({ unused }, UNUSED);
+  }
+}
+
+function missing(): Promise<never> {
+  return Promise.reject(new Error("The call has no record."));
+}

@@ -1,0 +1,174 @@
+import {
+  isMeshError,
+  outageOf,
+  raceSignal,
+  readKey,
+  settledWithin,
+  waitReasonOf,
+  type EffectKey,
+} from "@plexus/core";
+import type { HandlerHost, ListenerContext } from "@plexus/mesh";
+import type { Refusal } from "../base/errors.ts";
+import { ended } from "./addresses.ts";
+import type { ForwardOptions } from "./options.ts";
+import type { Answer, Posted } from "./service.ts";
+
+/** How long the work under way may take after an interruption, which is what a drain allows. */
+const GRACE_MS = 5 * 60_000;
+/** How long the service then has to end its handler, before its request is closed. */
+const UNWIND_MS = 1_000;
+
+/** One call of a forwarded handler. It has one round, and another after each wait for a person. */
+export interface Execution {
+  readonly context: ListenerContext;
+  readonly host: HandlerHost;
+  readonly options: ForwardOptions;
+  /** The effects of all rounds by their ids, because a context takes each key only once. */
+  readonly results: Map<string, Promise<unknown>>;
+  /** The same for questions. */
+  readonly answers: Map<string, { readonly content: string; readonly answer: Promise<unknown> }>;
+}
+
+/** True for an error after which work waits. The service could only lose that meaning. */
+export function concernsHost(error: unknown): boolean {
+  if (!isMeshError(error) || error.code === "BUDGET_EXCEEDED") return true;
+  return waitReasonOf(error) !== undefined || outageOf(error) !== undefined;
+}
+
+/**
+ * One request to the service, with the work that the service asks of the host meanwhile. A failure or
+ * an open question interrupts the round. No further work starts then, and the service's answer is
+ * ignored, because the service may have taken the refusal for a result.
+ */
+export class Round {
+  readonly execution: Execution;
+  /** Set once the round is interrupted or over. It answers each request for more work. */
+  refusal: Refusal | undefined;
+  /** The last error that the service was told, which may explain why it has failed. */
+  lastError: Error | undefined;
+  /** Resolves when the service's request has ended. */
+  readonly over: Promise<void>;
+  readonly #end: () => void;
+  readonly #interrupted = Promise.withResolvers<void>();
+  readonly #underWay = new Set<Promise<unknown>>();
+  readonly #questions: Promise<unknown>[] = [];
+  #failure: { readonly error: unknown } | undefined;
+  #unneeded: AbortController | undefined;
+
+  constructor(execution: Execution) {
+    this.execution = execution;
+    ({ promise: this.over, resolve: this.#end } = Promise.withResolvers<void>());
+  }
+
+  /** Fires when the service has succeeded, and so needs no call that is still running. */
+  get signal(): AbortSignal {
+    return (this.#unneeded ??= new AbortController()).signal;
+  }
+
+  /** Makes the execution fail with this error, whatever the service answers. Returns its refusal. */
+  fail(error: unknown): Refusal {
+    this.#failure ??= { error };
+    return this.#interrupt(`This execution has ended: ${(error as Error).message}`);
+  }
+
+  /** Interrupts the round, so that the service holds nothing while a person is asked. */
+  waitFor(question: string, answer: Promise<unknown>): void {
+    this.#questions.push(answer);
+    this.#interrupt(`The work waits for a person: plexus inbox answer ${question} <answer>.`);
+  }
+
+  /** Registers work that must settle before the round ends. */
+  awaits<T>(work: Promise<T>): Promise<T> {
+    const forget = () => void this.#underWay.delete(settled);
+    const settled: Promise<void> = work.then(forget, forget);
+    this.#underWay.add(settled);
+    return work;
+  }
+
+  /**
+   * Returns the result of an effect, which runs unless an earlier round or execution has recorded it.
+   * @param isFatal says which errors of `run` fail the execution. All errors of recording do.
+   */
+  record<T>(
+    key: EffectKey,
+    run: (idempotencyKey: string) => Promise<T>,
+    isFatal: (error: unknown) => boolean,
+  ): Promise<T> {
+    if (this.refusal) throw this.refusal;
+    const { context, results } = this.execution;
+    const { id } = readKey(key);
+    const known = results.get(id);
+    if (known) return known as Promise<T>;
+    let harmless: unknown;
+    const noted = (error: unknown): never => {
+      if (!isFatal(error)) harmless = error;
+      throw error;
+    };
+    const result = context
+      .effect(key, (idempotencyKey) => run(idempotencyKey).catch(noted))
+      .catch((error: unknown) => {
+        results.delete(id);
+        throw error === harmless ? error : this.fail(error);
+      });
+    results.set(id, result);
+    return this.awaits(result);
+  }
+
+  /**
+   * Resolves with the service's answer, or with the promise of the answers that it waits for.
+   * @param address ends with the request
+   */
+  async outcome(
+    posted: Posted,
+    address: Disposable,
+  ): Promise<{ readonly answer: Answer } | { readonly waiting: Promise<unknown> }> {
+    const { context, host } = this.execution;
+    const responded = Promise.allSettled([posted.answer]);
+    const ends: Promise<unknown>[] = [responded, this.#unwound(responded)];
+    let isInterrupted: boolean;
+    try {
+      await raceSignal(
+        Promise.race(host.abandoned ? [...ends, host.abandoned] : ends),
+        context.signal,
+      );
+    } finally {
+      isInterrupted = this.refusal !== undefined;
+      this.refusal ??= ended("This execution has ended.");
+      address[Symbol.dispose]();
+      posted.close();
+      this.#end();
+    }
+    const [response] = await responded;
+    const hasSucceeded = response.status === "fulfilled" && !isInterrupted;
+    if (hasSucceeded) this.#unneeded?.abort();
+    // Even after a failure, calls that are being paid for finish and are recorded.
+    if (this.#underWay.size > 0) await raceSignal(this.#idle(), context.signal);
+    if (hasSucceeded) return { answer: response.value };
+    if (this.#failure) throw this.#failure.error;
+    if (this.#questions.length > 0) return { waiting: Promise.allSettled(this.#questions) };
+    throw this.#explained((response as PromiseRejectedResult).reason as Error);
+  }
+
+  #interrupt(why: string): Refusal {
+    this.#interrupted.resolve();
+    return (this.refusal ??= ended(why));
+  }
+
+  /** Resolves when an interrupted service has had the time to finish its effects and to respond. */
+  async #unwound(responded: Promise<unknown>): Promise<void> {
+    await this.#interrupted.promise;
+    await settledWithin(Promise.race([this.#idle(), this.over]), GRACE_MS);
+    await settledWithin(responded, UNWIND_MS);
+  }
+
+  async #idle(): Promise<void> {
+    while (this.#underWay.size > 0) await Promise.all(this.#underWay);
+  }
+
+  #explained(failure: Error): Error {
+    const told = this.lastError?.message;
+    if (told !== undefined && !failure.message.includes(told))
+      failure.message += ` (Before that, the host had refused a request of it: ${told})`;
+    return failure;
+  }
+}

@@ -1,0 +1,126 @@
+import { Agent, request, type IncomingMessage, type OutgoingHttpHeaders } from "node:http";
+import { Agent as TlsAgent, request as tlsRequest } from "node:https";
+import { ERROR_CODES, MeshError, defined, fromWireError, outageOf, truncate } from "@plexus/core";
+import { z } from "zod";
+import { Refusal } from "../base/errors.ts";
+import { parseBody, readBody } from "./bodies.ts";
+import { problemsOf } from "./options.ts";
+
+/** Below the idle time of common servers (gunicorn: 2 s), which would reset the next request. */
+const IDLE_MS = 1_000;
+const EXCERPT = 500;
+
+const Answer = z.strictObject({
+  output: z.unknown().optional(),
+  emit: z
+    .array(z.strictObject({ topic: z.string(), value: z.unknown(), key: z.string().nullish() }))
+    .nullish(),
+});
+/** The body of a service's successful response. */
+export type Answer = z.output<typeof Answer>;
+
+const CodedError = z.object({
+  error: z.object({
+    code: z.string().refine((code) => Object.hasOwn(ERROR_CODES, code)),
+    message: z.string(),
+    retryable: z.boolean().optional(),
+  }),
+});
+
+/** A request that is under way. */
+export interface Posted {
+  readonly answer: Promise<Answer>;
+  /** Closes the connection, unless the response is complete. */
+  close(): void;
+}
+
+/** The HTTP service that executes a forwarded handler. */
+export class Service {
+  /** Names the service in errors. The rest of its URL may hold a secret. */
+  readonly name: string;
+  readonly #url: URL;
+  readonly #agent: Agent;
+  readonly #request: typeof request;
+  readonly #headers: OutgoingHttpHeaders;
+
+  constructor(url: string, secret: string | undefined) {
+    this.#url = new URL(url);
+    this.name = `The service at ${this.#url.origin}${this.#url.pathname}`;
+    const isTls = this.#url.protocol === "https:";
+    this.#agent = new (isTls ? TlsAgent : Agent)({ keepAlive: true, timeout: IDLE_MS });
+    this.#request = isTls ? tlsRequest : request;
+    this.#headers = {
+      "content-type": "application/json",
+      ...(secret !== undefined && { authorization: `Bearer ${secret}` }),
+    };
+  }
+
+  post(body: object, traceparent: string | undefined): Posted {
+    const headers = { ...this.#headers, ...(traceparent && { traceparent }) };
+    const sent = this.#request(this.#url, { method: "POST", agent: this.#agent, headers });
+    const responded = new Promise<IncomingMessage>((resolve, reject) => {
+      sent.on("response", resolve).on("error", reject).end(JSON.stringify(body));
+    });
+    const answer = responded
+      .then(async (response) => ({ response, bytes: await readBody(response) }))
+      .then(
+        ({ response, bytes }) => this.#answerIn(response, bytes),
+        (cause: NodeJS.ErrnoException) => {
+          if (cause instanceof Refusal) throw this.invalid(cause.message);
+          throw new Error(`${this.name} gave no answer: ${cause.code ?? cause.message}`, { cause });
+        },
+      );
+    return { answer, close: () => void sent.destroy() };
+  }
+
+  /** The error for an answer outside the protocol or the contract. It uses an attempt, as a bug does. */
+  invalid(problem: string): MeshError {
+    const text = `${this.name} gave an unusable answer. ${problem}`;
+    return new MeshError("INVALID_OUTPUT", text, { retryable: true });
+  }
+
+  #answerIn(response: IncomingMessage, bytes: Buffer): Answer {
+    const status = response.statusCode!;
+    if (status >= 300) throw this.#failure(response, bytes);
+    if (bytes.length === 0) return {};
+    let json: unknown;
+    try {
+      json = parseBody(bytes);
+    } catch (error) {
+      throw this.invalid(`${(error as Error).message} It is ${describe(response, bytes)}`);
+    }
+    const { data, error } = Answer.safeParse(json ?? {});
+    if (error) throw this.invalid(`It must be { "output", "emit" }: ${problemsOf(error)}`);
+    return data;
+  }
+
+  /** Makes an error with the fields from which Plexus reads an outage and its `Retry-After`. */
+  #failure(response: IncomingMessage, bytes: Buffer): Error {
+    const { statusCode: status, headers } = response;
+    const said = headers.location ? `a redirect to ${headers.location}` : describe(response, bytes);
+    const error = Object.assign(new Error(`${this.name} has answered ${status} with ${said}`), {
+      status,
+      headers: defined({ "retry-after": headers["retry-after"] }),
+      url: this.#url.origin,
+    });
+    return outageOf(error) ? error : (codedErrorIn(bytes) ?? error);
+  }
+}
+
+function codedErrorIn(bytes: Buffer): MeshError | undefined {
+  try {
+    return fromWireError(CodedError.parse(parseBody(bytes)).error);
+  } catch {
+    return undefined; // any other body is only quoted
+  }
+}
+
+/** Quotes the beginning of a body, and of an HTML page only its text. */
+function describe({ headers }: IncomingMessage, bytes: Buffer): string {
+  const text = bytes.toString("utf8", 0, 16 * EXCERPT).trim();
+  if (text === "") return "an empty body.";
+  const isPage = text.startsWith("<") || headers["content-type"]?.includes("html");
+  const words = isPage ? text.replaceAll(/<(style|script)[^]*?(<\/\1>|$)|<[^<>]*>/gi, " ") : text;
+  const excerpt = truncate(words.replaceAll(/\s+/g, " ").trim(), EXCERPT);
+  return `${isPage ? "an HTML page" : "this body"}: ${excerpt}`;
+}

@@ -1,0 +1,32 @@
+import type { Capability, EffectRecord } from "@plexus/core";
+import type { Context } from "../base/context.ts";
+import type { TaskScope } from "../durable/workers/scope.ts";
+import type { Mesh } from "../mesh.ts";
+import type { ReplayScope } from "./replay-scope.ts";
+
+/** What a handler of Plexus's own, such as `forward`, needs to know beyond its context. */
+export interface HandlerHost {
+  /** Undefined for the context of a unit test, as `capability` is. */
+  readonly mesh: Mesh | undefined;
+  readonly capability: Capability | undefined;
+  /** Unlike `context.attempt`, this causes no warning about fallbacks by the attempt. */
+  readonly attempt: number;
+  readonly traceparent: string | undefined;
+  /** Resolves when a replay gives the handler up. Its pending effects then never settle. */
+  readonly abandoned: Promise<unknown> | undefined;
+  /** Reads the records of a task's earlier executions. */
+  earlier(): Promise<readonly EffectRecord[]>;
+}
+
+/** Describes where the handler with this context runs. */
+export function hostOf(context: Context): HandlerHost {
+  const scope = context as Partial<TaskScope> & Partial<Pick<ReplayScope, "stopped">>;
+  return {
+    mesh: scope.hosted?.mesh as Mesh | undefined,
+    capability: scope.hosted?.capability,
+    attempt: scope.attemptNumber ?? 1,
+    traceparent: scope.traceparent,
+    abandoned: scope.stopped?.promise,
+    earlier: async () => (await scope.records?.earlier()) ?? [],
+  };
+}
