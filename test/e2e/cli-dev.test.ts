@@ -100,6 +100,37 @@ it("runs every replica on a broker of its own, and drains them on Ctrl-C", async
   expect((await plexus(["--server", url!, "--timeout", "100ms", "agents", "ls"])).code).toBe(4);
 });
 
+it("runs an entry's command, restarts it with its children, and stops it after the module", async () => {
+  const script = join(folder, "service.sh");
+  writeFileSync(script, 'sleep 600 & echo "$WORD $!"; wait');
+  const greeter = { module: "./greeter.ts", command: ["sh", "service.sh"], env: { WORD: "child" } };
+  writeFileSync(
+    join(folder, "mesh.ts"),
+    `export default ${JSON.stringify({ agents: { greeter } })};`,
+  );
+  const args = ["dev", join(folder, "mesh.ts"), "--port", "0", "--json"];
+  await using running = startPlexus(args, {}, folder);
+  const { events, seen, reading } = follow(running);
+  const name = "greeter.command";
+  await seen("ready", 1);
+  await seen("line", 1, name);
+  process.kill(events.find((one) => one.process === name)!.pid!, "SIGKILL");
+  await seen("started", 2, name);
+  await vi.waitFor(() => expect(children()).toHaveLength(2), 90_000);
+  writeFileSync(script, `${readFileSync(script, "utf8")}\n`);
+  await vi.waitFor(() => expect(children()).toHaveLength(3), 90_000);
+
+  await running.kill("SIGINT");
+  await reading;
+  const stopped = events.filter(({ event }) => event === "stopped").map((one) => one.process);
+  expect(stopped).toEqual([name, "greeter", name]);
+  await expect.poll(() => children().filter(isAlive)).toEqual([]);
+
+  function children(): number[] {
+    return events.flatMap(({ line }) => /^child (\d+)/.exec(line ?? "")?.[1] ?? []).map(Number);
+  }
+});
+
 it("starts a crashed process again, later each time", async () => {
   only("clerk");
   const process = start("--json");

@@ -29,6 +29,10 @@ export function agentValues(draft: Draft, scaler: Scaler): Record<string, object
     draft.notes.push(
       `No role says what these host: ${unknown.join(", ")}. One that hosts nothing answers no probe, and needs agents.<name>.probes: false.`,
     );
+  for (const [name] of entries.filter(([, { command }]) => command))
+    draft.notes.push(
+      `${name}: the chart does not run its command. Start that service in the same pod, as with-service.ts of the template python does.`,
+    );
   return Object.fromEntries(
     entries.map(([name, entry]) => {
       const { module, graphs, args, scale, replicas } = entry;

@@ -33,9 +33,9 @@ export class ImportWatch implements Disposable {
     return `--import=${hook.href}`;
   }
 
-  /** Starts watching a process with its entry file, and forgets the files of its previous run. */
-  begin(name: string, file: string): void {
-    this.#loaded.set(name, new Map([[file, stampOf(file)]]));
+  /** Starts watching a process with its entry files, and forgets the files of its previous run. */
+  begin(name: string, ...files: string[]): void {
+    this.#loaded.set(name, new Map(files.map((file) => [file, stampOf(file)])));
   }
 
   /** Watches files that `plexus dev` itself has loaded, starting from the metadata fingerprints that they had when they were loaded. */

@@ -20,6 +20,11 @@ import { loadAfresh } from "./load-afresh.ts";
 export interface AgentEntry {
   /** Path of the script that hosts the agent, relative to the mesh file. The script calls `connect()` without `servers` and `mesh`. */
   readonly module: string;
+  /**
+   * The program and arguments of the service to which the module forwards its handlers, such as `["python3", "desk.py"]`. `plexus dev`
+   * runs it once for all replicas, in the mesh file's folder and with `env`, and restarts it when a file that it names changes.
+   */
+  readonly command?: readonly string[];
   /** True if the module exports graphs, which `plexus workflow serve` then hosts. */
   readonly graphs?: boolean;
   /** The permissions of the agent's processes under `plexus dev --secure`. */
@@ -85,7 +90,11 @@ const schema = z
     agents: z.record(
       name,
       z.strictObject({
-        module: z.string().min(1),
+        module: z.string("Invalid input: expected the script that hosts the agent").min(1),
+        command: z
+          .array(z.string(), 'must be a list, such as ["python3", "desk.py"]')
+          .refine(([program]) => Boolean(program), "must begin with a program")
+          .optional(),
         graphs: z.boolean().optional(),
         role: z.custom<Role>(isRole, 'must be made by role("name", { … })').optional(),
         replicas: z.int().min(1).max(MAX_REPLICAS).default(1),

@@ -5,6 +5,7 @@ import { settledWithin, type Role } from "@plexus/core";
 import { Supervisor, type ProcessEvent, type ProcessSpec } from "@plexus/local";
 import type { InstanceInfo, Mesh } from "@plexus/mesh";
 import { REPLICA_ENV, type Driver, type Replicas } from "@plexus/ops";
+import { commandSpecs, namedFiles } from "./commands.ts";
 import type { DevGateway } from "./gateway.ts";
 import { ImportWatch, type Changes } from "./import-watch.ts";
 import { loadMeshFile, type LoadedMesh } from "./mesh-file.ts";
@@ -183,7 +184,9 @@ export class Project implements Driver, AsyncDisposable {
   #rewatch(name: string): void {
     const spec = this.#specs.get(name);
     this.#imports?.forget(name);
-    if (spec) this.#imports?.begin(name, spec.module);
+    if (spec === undefined) return;
+    const files = spec.isService ? namedFiles(spec, dirname(this.#options.file)) : [spec.module];
+    this.#imports?.begin(name, ...files);
   }
 
   #note(event: ProcessEvent): void {
@@ -285,6 +288,8 @@ export class Project implements Driver, AsyncDisposable {
     this.#stopping.delete(name);
     const spec = this.#specs.get(name);
     if (spec === undefined || this.#closed) return this.#imports?.forget(name);
+    if (spec.isService)
+      return this.#supervisor.start({ ...spec, cwd: dirname(this.#options.file) });
     const joined = new Promise<void>((resolve) => void this.#starting.set(name, resolve));
     // Agents resolve their packages the way this process does.
     const execArgv = process.execArgv.filter(
@@ -307,7 +312,7 @@ function numbered(entry: string, count: number): string[] {
   return Array.from({ length: count }, (_, index) => `${entry}-${index + 1}`);
 }
 
-/** One process for every replica of every agent, by name: `greeter`, or `greeter-1`, `greeter-2`. */
+/** One process for every replica of every agent, by name: `greeter`, or `greeter-1`, `greeter-2`. Commands come first. */
 export function processSpecs(
   { agents }: LoadedMesh,
   security?: DevSecurity,
@@ -332,5 +337,5 @@ export function processSpecs(
       }));
     },
   );
-  return new Map(specs.map((spec) => [spec.name, spec]));
+  return new Map([...commandSpecs(agents), ...specs].map((spec) => [spec.name, spec]));
 }

@@ -15,7 +15,7 @@ import { assertPosix } from "./platform.ts";
  * The wait for the pid to vanish is bounded, because a zombie may keep the pid forever where PID 1 does not reap.
  */
 const script = `
-dir=$1; shift
+dir=$1; group=$2; shift 2
 ( (
   trap '' INT TERM HUP
   pid=$$
@@ -26,7 +26,7 @@ dir=$1; shift
     esac
   done
   if [ -n "$pid" ]; then
-    kill -9 "$pid"
+    kill -9 "$group$pid"
     for _ in 1 2 3 4 5 6 7 8 9 10; do kill -0 "$pid" || break; sleep 0.02; done
   fi
   if [ -n "$dir" ]; then rm -rf -- "$dir"; fi
@@ -37,6 +37,8 @@ exec "$@" 3<&-
 export type GuardOptions = {
   /** Directory that is removed if this process dies; `release()` leaves it alone. */
   directory?: string;
+  /** Kills the program's whole process group if this process dies. That ends the guard too, so it excludes `directory`. */
+  group?: boolean;
   cwd?: string;
   env?: NodeJS.ProcessEnv;
   /** Default: no input. */
@@ -71,7 +73,7 @@ export function spawnGuarded(command: string, args: string[], options: GuardOpti
   if (options.ipc) stdio.push("ipc");
   const child = spawn(
     "/bin/sh",
-    ["-c", script, "guard", options.directory ?? "", command, ...args],
+    ["-c", script, "guard", options.directory ?? "", options.group ? "-" : "", command, ...args],
     {
       stdio,
       detached: options.detached ?? true,

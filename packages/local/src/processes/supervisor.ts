@@ -1,11 +1,14 @@
 import { backoffMs, settledWithin, type Backoff } from "@plexus/core";
+import { spawnGroup } from "./spawn-group.ts";
 import { spawnNode, type NodeProcess } from "./spawn-node.ts";
 
-/** A Node script to keep running. */
+/** A Node script or another program to keep running. */
 export interface ProcessSpec {
   /** Unique among the processes of a supervisor. */
   readonly name: string;
   readonly script: string;
+  /** True if `script` is a program that serves the scripts. It runs without Node, and stops last. */
+  readonly isService?: boolean;
   readonly args?: readonly string[];
   /** Added to this process's environment. */
   readonly env?: Readonly<Record<string, string>>;
@@ -99,7 +102,9 @@ export class Supervisor implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#closed = true;
-    await Promise.all([...this.#processes.values()].map((supervised) => supervised.stop()));
+    const all = [...this.#processes.values()];
+    await Promise.all(all.filter(({ spec }) => !spec.isService).map((one) => one.stop()));
+    await Promise.all(all.map((one) => one.stop()));
   }
 }
 
@@ -174,9 +179,9 @@ class Supervised {
   }
 
   #spawn(): void {
-    const { name, script, args = [], env = {}, cwd, execArgv = [] } = this.spec;
+    const { name, script, args = [], env = {}, cwd, execArgv = [], isService } = this.spec;
     this.#options.beforeStart(name);
-    const child = spawnNode(script, {
+    const child = (isService ? spawnGroup : spawnNode)(script, {
       args: [...args],
       env,
       execArgv: [...execArgv],
