@@ -41,6 +41,13 @@ export function providePython() {
   );
 }
 
+/** Python with the packages of the template `python`, LangGraph and two checkers. test/support/python.ts looks for it. */
+export function providePythonService() {
+  const specs = ["python=3.12", "fastapi", "uvicorn", "openai=2", "httpx", "langgraph=1"];
+  specs.push("langchain-openai=1", "ruff=0.16", "mypy");
+  return provide("test/interop/python", "python", "PLEXUS_SERVICE_PYTHON", "python-service", specs);
+}
+
 /**
  * Installs packages of conda-forge into a folder of `.cache`, unless the program is there or the variable names one.
  * @param {string[]} [setup] arguments with which the program runs once, to complete the installation

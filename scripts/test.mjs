@@ -11,7 +11,13 @@ import { tmpdir } from "node:os";
 import { join, relative } from "node:path";
 import { stripVTControlCharacters } from "node:util";
 import { Interrupted, dieWithParent, root, run } from "./child.mjs";
-import { provideHelm, provideLlama, providePostgres, providePython } from "./conda.mjs";
+import {
+  provideHelm,
+  provideLlama,
+  providePostgres,
+  providePython,
+  providePythonService,
+} from "./conda.mjs";
 import { prepare, prepareSources } from "./prepare.mjs";
 import { say, seconds } from "./say.mjs";
 import { planSystem } from "./system.mjs";
@@ -45,6 +51,7 @@ export async function test(given) {
     mayRun("llama") && (await provideLlama()),
     mayRun("recipes") && (await providePostgres()),
     mayRun("recipes") && (await providePython()),
+    mayRun("python") && (await providePythonService()),
   ];
   const wanted = args.length === 0 ? checks : [];
   const prepared = args.length === 0 ? prepare() : prepareFor(args);

@@ -16,6 +16,7 @@ import { fairness } from "./fairness.ts";
 import { fanOut } from "./fan-out.ts";
 import { files } from "./files.ts";
 import { fleet } from "./fleet.ts";
+import { forwarded } from "./forward.ts";
 import { gateway } from "./gateway.ts";
 import { growth } from "./growth.ts";
 import { quiet } from "./quiet.ts";
@@ -60,6 +61,7 @@ const benches: Record<string, Bench> = {
   runs,
   approvals,
   gateway,
+  forward: forwarded,
   console: consolePages,
   growth,
   replay,

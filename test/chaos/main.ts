@@ -13,6 +13,7 @@ import { jobCampaign } from "./job-trees/campaign.ts";
 import { linearizabilityCampaign } from "./linearizability.ts";
 import { livingHostCampaign } from "./living-hosts.ts";
 import { outageCampaign } from "./outage.ts";
+import { pythonCampaign } from "./python/campaign.ts";
 import { rateLimitCampaign } from "./rate-limit.ts";
 import { recoveryCampaign } from "./recovery.ts";
 import { simulatedReplicas } from "./replica-schedules.ts";
@@ -54,6 +55,8 @@ const campaigns: Record<string, Campaign> = {
   replay: replayCampaign,
   keys: keysCampaign,
   agents: agentCampaign,
+  python: pythonCampaign("stub"),
+  "python-llama": pythonCampaign("llama"),
   jobs: jobCampaign,
   rules: ruleCampaign,
   outage: outageCampaign,

@@ -14,7 +14,8 @@ test.skipIf(python === undefined)(
   "the manual's Python program publishes a ticket, and receives what the agent makes of it",
   async () => {
     const [, agent] = /```ts\n(\/\/ sorter\.ts\n.*?)```/s.exec(page)!;
-    const [, program, stdout] = /```python\n(.*?)```\n\n```text\n(.*?)```/s.exec(page)!;
+    const [, program, stdout] =
+      /```python\n(import asyncio, json, os, uuid\n.*?)```\n\n```text\n(.*?)```/s.exec(page)!;
     const folder = mkdtempSync(join(root, "test", ".page-"));
     onTestFinished(() => rmSync(folder, { recursive: true }));
     writeFileSync(join(folder, "sorter.ts"), agent!);

@@ -27,7 +27,7 @@ test.each([
 ])("called by %s, no README or Dockerfile has a command of npm's left", (agent, name, pinned) => {
   const manager = calledBy(agent);
   expect(manager.name).toBe(name);
-  for (const template of ["desk", "minimal", "pipeline", "research", "tickets"]) {
+  for (const template of ["desk", "minimal", "pipeline", "python", "research", "tickets"]) {
     const readme = adaptToManager(manager, read(`${template}/README.md`));
     expect(readme).not.toMatch(/\bnp[mx]\b| -- /);
     expect(readme).toContain(`\n${name} run test `);

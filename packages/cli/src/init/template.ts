@@ -1,3 +1,4 @@
+import { randomUUID } from "node:crypto";
 import { readFileSync, readdirSync } from "node:fs";
 import { basename, dirname, join, relative } from "node:path";
 
@@ -6,6 +7,7 @@ export const TEMPLATES = {
   desk: "a support assistant with a chat page, and agents that resolve tickets",
   minimal: "one agent that answers",
   pipeline: "prices on a topic, a strategy, positions as entities",
+  python: "an agent in Python that answers tickets, and refunds after an approval",
   research: "a lead that sends researchers out, chats meanwhile, and reports with sources",
   tickets: "agents that subscribe to tickets, ask a model, and outlast kills and outages",
 };
@@ -47,6 +49,10 @@ const SETTINGS: Readonly<Record<string, readonly string[]>> = {
     'ports: ["127.0.0.1:${CHAT_PORT:-4300}:4300"] # it asks for no login: publish it no further',
   ],
   "pipeline/feed": [NOT_SCRAPED],
+  "python/desk": [
+    "entrypoint: [node, --import, /app/first-process.mjs, --import, /app/with-service.ts]",
+    'environment: { <<: *environment, ALLOW_STAND_IN: "1" } # remove this line in production',
+  ],
   "tickets/customer": ["deploy: { replicas: 2 }"],
   "tickets/triage": [
     "deploy: { replicas: 3 }",
@@ -62,6 +68,7 @@ export function templateFiles(own: string, name: string): Map<string, string> {
     ...(name === "research" ? chatOfDesk(templates) : []),
     ...read(join(templates, name)),
   ]);
+  if (name === "python") completePython(files, templates);
   files.set("first-process.mjs", readFileSync(join(own, "deploy/image/first-process.mjs"), "utf8"));
   files.set("plexus-rules.yml", readFileSync(join(own, "deploy/monitoring/rules.yml"), "utf8"));
   const agents = [...files.keys()].filter((path) => dirname(path) === "agents").toSorted();
@@ -80,6 +87,14 @@ function chatOfDesk(templates: string): [string, string][] {
         .replace(/\bSupport\b/g, "Research")
         .replace('<Icon name="parcel"', '<Icon name="file"'),
     ]);
+}
+
+/** Adds what the template `python` shares with `tickets`, and the secret between its two sides. */
+function completePython(files: Map<string, string>, templates: string): void {
+  for (const [path, text] of read(join(templates, "tickets")))
+    if (dirname(path) === "production" && !files.has(path)) files.set(path, text);
+  files.delete(join("test", "start-mesh.ts")); // it starts no command
+  files.set(".env", `${files.get(".env")}SERVICE_SECRET=${randomUUID()}\n`);
 }
 
 function serviceOf(template: string, file: string): string {

@@ -1,0 +1,26 @@
+// What each agent may do. With `plexus dev --secure`, the broker refuses all else.
+import { role } from "plexus";
+import { Desk, Replies, Tickets } from "./contracts.ts";
+
+/** The Python service acts through its host, and so within this role. */
+export const desk = role("desk", {
+  hosts: [Desk], // includes the right to read the topic in its contract
+  publishes: [Replies],
+  operates: ["questions"], // to ask for approvals
+  models: true,
+});
+
+export const monitor = role("monitor", {
+  operates: ["inspect", "observe"],
+  reads: [Desk],
+  subscribes: [Tickets],
+});
+
+/** A person on call, and the service `cli` of compose.production.yaml. */
+export const operator = role("operator", {
+  operates: ["inspect", "observe", "drain", "halt", "audit", "questions"],
+  reads: [Desk],
+  deadLetters: [Desk],
+  publishes: [Tickets],
+  subscribes: [Tickets, Replies],
+});

@@ -1,0 +1,37 @@
+"""Uses the parts of the template's helper that its own agent does not."""
+
+import asyncio
+import os
+
+import uvicorn
+from fastapi import FastAPI
+
+import plexus
+
+app = FastAPI()
+
+
+async def slow(_key: str) -> str:
+    await asyncio.sleep(0.3)
+    print("slow effect")
+    return "slow"
+
+
+@plexus.handler(app, "/")
+async def run(what: str, context: plexus.Context) -> object:
+    if what == "hang":
+        try:
+            print("hanging")
+            await asyncio.Event().wait()
+        finally:
+            print("canceled")
+    if what == "call":
+        return await context.call("stock", "take", 9)
+    try:
+        await context.effect("divide", lambda _key: 1 / 0)
+    except ZeroDivisionError:
+        await context.effect("divide", lambda _key: 1)
+    return await asyncio.gather(context.effect("slow", slow), context.ask("ok", "Go on?"))
+
+
+uvicorn.run(app, port=int(os.environ["SERVICE_PORT"]), log_level="warning")

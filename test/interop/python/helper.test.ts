@@ -1,0 +1,67 @@
+import { join } from "node:path";
+import { MeshError, agent } from "@plexus/core";
+import { forward } from "@plexus/gateway";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { z } from "zod";
+import { freePort } from "../../support/free-port.ts";
+import { useMeshes } from "../../support/mesh.ts";
+import type { TestProcess } from "../../support/processes.ts";
+import { noPython, startPython } from "../../support/python.ts";
+
+const Runner = agent("runner", {
+  capabilities: { run: { input: z.string(), output: z.unknown(), durable: true } },
+});
+const Stock = agent("stock", { capabilities: { take: { input: z.int(), output: z.void() } } });
+
+describe.skipIf(noPython)("the helper of the template python", () => {
+  const t = useMeshes();
+  let service: TestProcess;
+  let url: string;
+  beforeAll(async () => {
+    const port = await freePort();
+    url = `http://127.0.0.1:${port}/`;
+    service = await startPython(join(import.meta.dirname, "helper.py"), port, {
+      SERVICE_SECRET: "ours",
+    });
+  });
+  afterAll(() => service?.kill());
+
+  async function hosted(secret = "ours") {
+    const mesh = await t.join();
+    await mesh.host(Runner, { run: forward(url, { secret, calls: [Stock] }) });
+    return mesh;
+  }
+
+  test("refuses a host with another secret", async () => {
+    await expect((await hosted("theirs")).get(Runner).run("call")).rejects.toThrow(/401.*SECRET/);
+  });
+
+  test("cancels the handler with its task", async () => {
+    const task = await (await hosted()).submit(Runner, "run", "hang");
+    await service.waitForLine("hanging", 60_000);
+    await task.cancel();
+    expect(await service.waitForLine("canceled", 60_000)).toBe("canceled");
+  });
+
+  test("passes the error of a called agent on with its code", async () => {
+    const mesh = await hosted();
+    await mesh.host(Stock, {
+      take: () => Promise.reject(new MeshError("INVALID_INPUT", "Too many.")),
+    });
+    const task = await mesh.submit(Runner, "run", "call");
+    await expect(task.result()).rejects.toMatchObject({
+      code: "INVALID_INPUT",
+      message: "Too many.",
+    });
+  });
+
+  test("tries a failed effect again, and finishes one that runs beside a question", async () => {
+    const mesh = await hosted();
+    const task = await mesh.submit(Runner, "run", "ask");
+    const open = async () => (await mesh.questions.list({ state: "open" })).questions;
+    await expect.poll(open, { timeout: 60_000 }).toHaveLength(1);
+    await mesh.questions.answer((await open())[0]!.id, true);
+    expect(await task.result()).toEqual(["slow", true]);
+    expect(service.output.stdout.match(/slow effect/g)).toHaveLength(1);
+  });
+});
