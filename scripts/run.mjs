@@ -25,10 +25,13 @@ const commands = {
     const names = args.filter((arg) => /^[a-z]|^--help/.test(arg));
     const runsTests = names.length === 0 || names.includes("tests");
     const needsEngine = names.includes("autoscale") || names.includes("week-secured");
+    const conda = await import("./conda.mjs");
+    if (runsTests || names.some((name) => name.startsWith("python")))
+      await conda.providePythonService();
+    if (runsTests || names.includes("python-llama")) await conda.provideLlama();
     if (!runsTests && !needsEngine) return campaigns();
     const { planSystem } = await import("./system.mjs");
     const system = await planSystem((need) => runsTests || need === "containers");
-    if (runsTests) await (await import("./conda.mjs")).provideLlama();
     return system.provide(campaigns);
   },
 };

@@ -83,6 +83,20 @@ describe("the service's answer", () => {
     expect(seen.map(({ attempt }) => attempt)).toEqual([1, 2]);
   });
 
+  test("a service that dies between its headers and its body has not succeeded", async () => {
+    const Reader = agent("reader", {
+      capabilities: { read: { input: z.void(), output: z.void(), durable: { retry } } },
+    });
+    const { url, seen } = await startService(({ attempt, request }) => {
+      if (attempt > 1) return {};
+      return void request.socket.end("HTTP/1.0 200 OK\r\n\r\n");
+    });
+    const mesh = await t.join();
+    await mesh.host(Reader, { read: forward(url) });
+    await (await mesh.submit(Reader, "read", undefined)).result();
+    expect(seen).toHaveLength(2);
+  });
+
   test("an error with a final code is not retried", async () => {
     const error = { code: "INVALID_INPUT", message: "No such order." };
     const { run, seen } = await hosted(
@@ -131,6 +145,7 @@ describe("the execution's address", () => {
           post("/effects/start", { key: "#own" }),
           post("/effects/start", " ".repeat(33 * 1_048_576)),
           post("/effects/finish", { key: "unstarted" }),
+          post("/effects/finish", { key: "unstarted", result: 1, error: "" }),
           post("/calls", { agent: "clerk", capability: "ping" }),
           post("/v1/chat/completions", { model: "a", messages: [] }),
           post("/other", {}),
@@ -139,10 +154,28 @@ describe("the execution's address", () => {
       },
       { secret: "s3" },
     );
-    expect(await run()).toBe("401,400,400,400,413,400,403,400,404");
+    expect(await run()).toBe("401,400,400,400,413,400,400,403,400,404");
     expect(seen[0]!.url).toMatch(/^http:\/\/127\.0\.0\.1:/);
     expect(seen[0]!.request.headers.authorization).toBe("Bearer s3");
     expect((await seen[0]!.post("/effects/start", { key: "a" })).status).toBe(410);
+  });
+
+  test("listen chooses its port and its URL, and a port that is taken is named", async () => {
+    const port = await freePort();
+    const listen = { host: "127.0.0.1", port, url: `http://localhost:${port}/` };
+    const { run, seen, url } = await hosted(
+      async ({ host }) => ({
+        output: String((await host("/effects/start", { key: "a" }))["done"]),
+      }),
+      { listen },
+    );
+    expect(await run()).toBe("false");
+    expect(seen[0]!.url).toMatch(new RegExp(`^http://localhost:${port}/[\\w-]+$`));
+
+    const Other = agent("other", { capabilities: { run: { input: z.void(), output: z.void() } } });
+    const mesh = await t.join();
+    await mesh.host(Other, { run: forward(url, { listen: { port } }) });
+    await expect(mesh.get(Other).run()).rejects.toThrow(/cannot listen .*EADDRINUSE/);
   });
 
   test("malformed options are refused at once", () => {

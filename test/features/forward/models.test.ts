@@ -155,6 +155,19 @@ test("a call inside a recorded effect causes no warning", async () => {
   expect(warnings()).toEqual([]);
 });
 
+test("a call inside a recorded effect does not answer an equal call that follows", async () => {
+  const { provider, run, warnings } = await hosted(async ({ attempt, say, host }) => {
+    const { done, idempotencyKey } = await host("/effects/start", { key: "draft" });
+    const headers = { "Plexus-Within": String(idempotencyKey) };
+    if (!done)
+      await host("/effects/finish", { key: "draft", result: await say("same", { headers }) });
+    return attempt === 1 ? undefined : say("same");
+  });
+  expect(await run()).toBe("answer number 1");
+  expect(provider.count).toBe(2);
+  expect(warnings()).toEqual([]);
+});
+
 test("one name for two calls fails the task", async () => {
   const { run } = await hosted(async ({ say }) => {
     for (const text of ["a", "b"]) await say(text, { headers: { "Plexus-Key": "one" } });

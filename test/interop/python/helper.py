@@ -27,6 +27,10 @@ async def run(what: str, context: plexus.Context) -> object:
             print("canceled")
     if what == "call":
         return await context.call("stock", "take", 9)
+    if what == "nest":
+        first = await context.effect("außen", lambda _key: context.call("stock", "take", 1))
+        await context.ask("ok", "Go on?")
+        return [first, await context.call("stock", "take", 1)]
     try:
         await context.effect("divide", lambda _key: 1 / 0)
     except ZeroDivisionError:

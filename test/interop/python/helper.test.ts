@@ -1,6 +1,7 @@
 import { join } from "node:path";
 import { MeshError, agent } from "@plexus/core";
 import { forward } from "@plexus/gateway";
+import type { Mesh } from "@plexus/mesh";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { z } from "zod";
 import { freePort } from "../../support/free-port.ts";
@@ -11,7 +12,13 @@ import { noPython, startPython } from "../../support/python.ts";
 const Runner = agent("runner", {
   capabilities: { run: { input: z.string(), output: z.unknown(), durable: true } },
 });
-const Stock = agent("stock", { capabilities: { take: { input: z.int(), output: z.void() } } });
+const Stock = agent("stock", { capabilities: { take: { input: z.int(), output: z.int() } } });
+
+async function approve(mesh: Mesh): Promise<void> {
+  const open = async () => (await mesh.questions.list({ state: "open" })).questions;
+  await expect.poll(open, { timeout: 60_000 }).toHaveLength(1);
+  await mesh.questions.answer((await open())[0]!.id, true);
+}
 
 describe.skipIf(noPython)("the helper of the template python", () => {
   const t = useMeshes();
@@ -55,12 +62,19 @@ describe.skipIf(noPython)("the helper of the template python", () => {
     });
   });
 
+  test("keeps a call inside an effect apart from an equal one after a wait", async () => {
+    const mesh = await hosted();
+    let taken = 0;
+    await mesh.host(Stock, { take: () => ++taken });
+    const task = await mesh.submit(Runner, "run", "nest");
+    await approve(mesh);
+    expect(await task.result()).toEqual([1, 2]);
+  });
+
   test("tries a failed effect again, and finishes one that runs beside a question", async () => {
     const mesh = await hosted();
     const task = await mesh.submit(Runner, "run", "ask");
-    const open = async () => (await mesh.questions.list({ state: "open" })).questions;
-    await expect.poll(open, { timeout: 60_000 }).toHaveLength(1);
-    await mesh.questions.answer((await open())[0]!.id, true);
+    await approve(mesh);
     expect(await task.result()).toEqual(["slow", true]);
     expect(service.output.stdout.match(/slow effect/g)).toHaveLength(1);
   });

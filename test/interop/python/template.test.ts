@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { topic } from "@plexus/core";
 import { connect } from "@plexus/mesh";
-import { spawnNode, startBroker } from "@plexus/testing";
+import { spawnNode, startBroker, startModelServer } from "@plexus/testing";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { z } from "zod";
 import { isAlive } from "../../support/cli.ts";
@@ -15,6 +15,8 @@ import { PYTHON, PYTHON_ENV, noPython } from "../../support/python.ts";
 const root = join(import.meta.dirname, "..", "..", "..");
 const BIN = join(root, "dist", "lib", "plexus.js");
 const SLOW = 240_000;
+const schema = z.object({ customer: z.string(), text: z.string() });
+const Tickets = topic("tickets.{customer}", { schema, durable: true });
 
 describe.skipIf(noPython)("the template python", { timeout: SLOW }, () => {
   let folder: string;
@@ -28,9 +30,13 @@ describe.skipIf(noPython)("the template python", { timeout: SLOW }, () => {
   };
 
   /** Runs a script as the entry point of the service `desk` does. */
-  const startContainer = async (servers: string, script: string, ...args: string[]) => {
+  const startContainer = async (
+    given: Record<string, string>,
+    script: string,
+    ...args: string[]
+  ) => {
     const own = { SERVICE_PORT: String(await freePort()), PLEXUS_DEFAULTS: "0.9" };
-    const env = { ...PYTHON_ENV, ...own, PLEXUS_SERVERS: servers, PLEXUS_LLM_MODEL: "" };
+    const env = { ...PYTHON_ENV, ...own, PLEXUS_LLM_MODEL: "", ...given };
     const execArgv = ["--import", "./with-service.ts"];
     const node = spawnNode(script, { cwd: folder, args, execArgv, env });
     const python = Number((await node.waitForLine("runs as process", SLOW)).split(" ").at(-1));
@@ -71,9 +77,14 @@ describe.skipIf(noPython)("the template python", { timeout: SLOW }, () => {
   test("a container checks open work with its own service, and refunds nothing", async () => {
     await using broker = await startBroker();
     await using mesh = await connect({ servers: broker.url, http: false });
-    const { node: host, python } = await startContainer(broker.url, "agents/desk.ts");
-    const schema = z.object({ customer: z.string(), text: z.string() });
-    const Tickets = topic("tickets.{customer}", { schema, durable: true });
+    // The check must not miss an effect that is inside a recorded one.
+    const desk = join(folder, "service", "desk.py");
+    const text = readFileSync(desk, "utf8");
+    onTestFinished(() => writeFileSync(desk, text));
+    const nested = 'await context.effect("a", lambda _: context.effect("b", lambda _: 1))';
+    writeFileSync(desk, text.replace("for step in", `${nested}\n    for step in`));
+    const env = { PLEXUS_SERVERS: broker.url };
+    const { node: host, python } = await startContainer(env, "agents/desk.ts");
     await mesh.publish(Tickets, { customer: "ada", text: "Please refund A7." });
     await host.waitForLine("waits for a person", SLOW);
     await host.kill("SIGTERM");
@@ -82,17 +93,31 @@ describe.skipIf(noPython)("the template python", { timeout: SLOW }, () => {
     await mesh.questions.answer(question!.id, true);
 
     const args = ["replay", "--open", "--definition", "agents/desk.ts"];
-    const { node: check } = await startContainer(broker.url, BIN, ...args);
+    const { node: check } = await startContainer(env, BIN, ...args);
     const said = (await Array.fromAsync(check.lines())).join("\n");
     expect(await check.exited).toMatchObject({ code: 0 });
     expect(said).toContain("Tried 1 of 1");
     expect(said).not.toContain("refunding");
   });
 
-  test("a container ends when its Python dies", async () => {
+  test("a container whose Python dies records its model call, and then ends", async () => {
     await using broker = await startBroker();
-    const { node, python } = await startContainer(broker.url, "agents/desk.ts");
+    await using mesh = await connect({ servers: broker.url, http: false });
+    await using provider = await startModelServer();
+    provider.always({ kind: "reply", text: "Hello", latencyMs: 2_000 });
+    const model = { PLEXUS_LLM_BASE_URL: provider.url, PLEXUS_LLM_MODEL: "stub-model" };
+    const env = { PLEXUS_SERVERS: broker.url, ...model };
+    const { node, python } = await startContainer(env, "agents/desk.ts");
+    const replies: unknown[] = [];
+    const Replies = topic("replies.{customer}", { schema, durable: true });
+    await mesh.subscribe(Replies, (reply) => void replies.push(reply));
+    await mesh.publish(Tickets, { customer: "ada", text: "Hi" });
+    await expect.poll(() => provider.count, { timeout: SLOW }).toBe(1);
     process.kill(python, "SIGKILL");
     expect(await node.exited).toMatchObject({ code: 1 });
+
+    await startContainer(env, "agents/desk.ts");
+    await expect.poll(() => replies, { timeout: SLOW }).toHaveLength(1);
+    expect(provider.count).toBe(1);
   });
 });

@@ -10,7 +10,8 @@ process.env["SERVICE_SECRET"] = randomUUID();
 const service = spawn("python3", ["-B", "-u", "service/desk.py"], { stdio: "inherit" });
 service.on("exit", (code, signal) => {
   console.error(`The Python service has ended with ${signal ?? code}.`);
-  process.exit(1);
+  process.exitCode = 1;
+  process.kill(process.pid, "SIGTERM"); // the host drains, and so records its model calls
 });
 process.on("exit", () => service.kill());
 

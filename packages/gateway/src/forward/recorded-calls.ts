@@ -1,4 +1,5 @@
 import type { ServerResponse } from "node:http";
+import { unescape } from "node:querystring";
 import { MeshError, fingerprint, getOrInsert, quote, readKey, type EffectKey } from "@plexus/core";
 import type { Round } from "./round.ts";
 
@@ -19,6 +20,13 @@ export interface Wanted {
   readonly response: ServerResponse;
 }
 
+/** An effect that the service is running, with the keys of what is recorded inside it. */
+export interface RunningEffect {
+  readonly id: string;
+  readonly idempotencyKey: string;
+  readonly calls: EffectKey[];
+}
+
 /** Calls `then` if the client leaves before it has its response, and so may ask again. */
 export function ifUnanswered(response: ServerResponse, then: () => void): void {
   if (response.destroyed) return then();
@@ -33,11 +41,8 @@ export function usedTwice([name]: EffectKey): MeshError {
 
 /** Gives the calls of one round their keys, by which a later round finds their records. */
 export class RecordedCalls {
-  /**
-   * A list for each effect that the service is running. A call may be inside any of them, and a
-   * later round skips it with that effect. The newest list gets the call's key.
-   */
-  readonly enclosing: EffectKey[][] = [];
+  /** A call that names none of these may be inside any of them, and the newest gets its key. */
+  readonly running: RunningEffect[] = [];
   readonly #round: Round;
   /** For each content, the numbers of the equal requests that have or await their response. */
   readonly #taken = new Map<string, Set<number>>();
@@ -50,13 +55,21 @@ export class RecordedCalls {
     this.#round = round;
   }
 
+  /** The effect that a request names as the one that it is inside of. */
+  enclosing({ req }: ServerResponse): RunningEffect | undefined {
+    const named = unescape(String(req.headers["plexus-within"] ?? ""));
+    return named ? this.running.find((one) => one.idempotencyKey === named) : undefined;
+  }
+
   /** Like {@link Round.record}, for a call that need not have a key. */
   async record<T>(
     { name, content, key: given, response }: Wanted,
     run: (idempotencyKey: string) => Promise<T>,
     isFatal: (error: unknown) => boolean,
   ): Promise<T> {
-    const digest = fingerprint([name, content]);
+    // A later round skips the calls of a recorded effect, so each effect counts its own.
+    const outer = this.enclosing(response);
+    const digest = fingerprint([name, content, outer?.id ?? null]);
     const taken = getOrInsert(this.#taken, digest, () => new Set<number>());
     let count = 0;
     while (taken.has(count)) count++;
@@ -80,7 +93,7 @@ export class RecordedCalls {
     };
     try {
       const result = await this.#round.record(key, paying, isFatal);
-      this.enclosing.at(-1)?.push(key);
+      (outer ?? this.running.at(-1))?.calls.push(key);
       return result;
     } catch (error) {
       release();

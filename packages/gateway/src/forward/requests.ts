@@ -19,7 +19,8 @@ const key = z
   .transform((one) => (typeof one === "string" ? [one] : one) as unknown as EffectKey);
 
 const Start = z.strictObject({ key });
-const Finish = z.strictObject({ key, result: optional(anyJson), error: optional(z.string()) });
+const reason = z.string().min(1, "expected the reason of the failure, or null after a success");
+const Finish = z.strictObject({ key, result: optional(anyJson), error: optional(reason) });
 const Ask = z.strictObject({
   key,
   question: anyJson,

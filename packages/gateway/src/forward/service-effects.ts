@@ -1,14 +1,19 @@
 import type { ServerResponse } from "node:http";
 import { getOrInsert, quote, readKey, type EffectKey } from "@plexus/core";
 import { Refusal } from "../base/errors.ts";
-import { ifUnanswered, usedTwice, type RecordedCalls } from "./recorded-calls.ts";
+import {
+  ifUnanswered,
+  usedTwice,
+  type RecordedCalls,
+  type RunningEffect,
+} from "./recorded-calls.ts";
 import type { Round } from "./round.ts";
 
 type Started =
   | { readonly done: true; readonly result: unknown }
   | { readonly done: false; readonly idempotencyKey: string };
 
-/** The record of an effect. `calls` has the keys of the calls that were made while it ran. */
+/** The record of an effect. `calls` has the keys of the calls and effects inside it. */
 interface Stored {
   readonly result: unknown;
   readonly calls?: readonly EffectKey[];
@@ -36,7 +41,8 @@ export class ServiceEffects {
 
   /** Returns the recorded result, or else the idempotency key with which to run the effect. */
   start(key: EffectKey, response: ServerResponse): Promise<Started> {
-    const effect = getOrInsert(this.#effects, readKey(key).id, () => this.#open(key));
+    const outer = this.#calls.enclosing(response);
+    const effect = getOrInsert(this.#effects, readKey(key).id, () => this.#open(key, outer));
     if (effect.isTaken) throw this.#round.fail(usedTwice(key));
     effect.isTaken = true;
     ifUnanswered(response, () => (effect.isTaken = false));
@@ -60,27 +66,29 @@ export class ServiceEffects {
     await effect?.recorded.catch(() => this.#effects.delete(id));
   }
 
-  #open(key: EffectKey): Effect {
+  #open(key: EffectKey, outer: RunningEffect | undefined): Effect {
     const outcome = Promise.withResolvers<unknown>();
     const begun = Promise.withResolvers<Started>();
     outcome.promise.catch(() => undefined); // an effect that has a record never reads it
     void this.#round.over.then(() => outcome.reject(this.#round.refusal));
     const run = async (idempotencyKey: string): Promise<Stored> => {
-      const { enclosing } = this.#calls;
+      const { running } = this.#calls;
       const calls: EffectKey[] = [];
-      enclosing.push(calls);
+      const own = { id: readKey(key).id, idempotencyKey, calls };
+      running.push(own);
       begun.resolve({ done: false, idempotencyKey });
       try {
         const result = await outcome.promise;
         return calls.length > 0 ? { result, calls } : { result };
       } finally {
-        enclosing.splice(enclosing.lastIndexOf(calls), 1);
+        running.splice(running.lastIndexOf(own), 1);
       }
     };
     const recorded = this.#round
       .record(key, run, () => false)
       .then(async ({ result, calls = [] }) => {
         await this.#calls.skip(calls);
+        outer?.calls.push(key, ...calls);
         return result;
       });
     const found = recorded.then((result) => ({ done: true, result }) as const);

@@ -82,7 +82,9 @@ export class Service {
   #answerIn(response: IncomingMessage, bytes: Buffer): Answer {
     const status = response.statusCode!;
     if (status >= 300) throw this.#failure(response, bytes);
-    if (bytes.length === 0) return {};
+    // With another status, an empty body may be that of a service that has died after its headers.
+    if (status === 204) return {};
+    if (bytes.length === 0) throw this.invalid("The body is empty. Send {}, or the status 204.");
     let json: unknown;
     try {
       json = parseBody(bytes);

@@ -4,7 +4,7 @@ import { openModels } from "plexus/llm";
 import { Desk, Replies } from "../contracts.ts";
 import { standIn } from "../stand-in.ts";
 
-const { SERVICE_PORT, SERVICE_SECRET: secret } = process.env;
+const { SERVICE_PORT = "8000", SERVICE_SECRET: secret } = process.env;
 
 const mesh = await connect({ name: "desk" });
 // With `fleet`, all processes share one circuit breaker. While it is open, tickets wait at the broker.

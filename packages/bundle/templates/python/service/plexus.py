@@ -7,7 +7,9 @@ import inspect
 import os
 import traceback
 from collections.abc import Callable, Coroutine
+from contextvars import ContextVar
 from typing import Any, get_type_hints
+from urllib.parse import quote
 
 import httpx
 from fastapi import FastAPI, Request, Response
@@ -20,6 +22,14 @@ Handler = Callable[[Any, "Context"], Coroutine[Any, Any, Any]]
 
 # For all requests to the host, which sets the timeouts and is not behind a proxy.
 http = httpx.AsyncClient(timeout=None, trust_env=False, limits=httpx.Limits(max_connections=None))
+within = ContextVar("within", default="")  # the idempotency key of the running effect
+
+
+async def name_effect(request: httpx.Request) -> None:
+    request.headers["plexus-within"] = quote(within.get())
+
+
+http.event_hooks["request"].append(name_effect)
 
 
 class Context:
@@ -57,6 +67,7 @@ class Context:
         started = await self._post("effects/start", key=key)
         if started["done"]:
             return started["result"]
+        within.set(started["idempotencyKey"])
         try:
             result = run(started["idempotencyKey"])
             result = await result if inspect.isawaitable(result) else result
