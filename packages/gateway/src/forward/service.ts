@@ -121,7 +121,7 @@ function codedErrorIn(bytes: Buffer): MeshError | undefined {
 function describe({ headers }: IncomingMessage, bytes: Buffer): string {
   const text = bytes.toString("utf8", 0, 16 * EXCERPT).trim();
   if (text === "") return "an empty body.";
-  const isPage = text.startsWith("<") || headers["content-type"]?.includes("html");
+  const isPage = /^<[^]*<\//.test(text) || headers["content-type"]?.includes("html");
   const words = isPage ? text.replaceAll(/<(style|script)[^]*?(<\/\1>|$)|<[^<>]*>/gi, " ") : text;
   const excerpt = truncate(words.replaceAll(/\s+/g, " ").trim(), EXCERPT);
   return `${isPage ? "an HTML page" : "this body"}: ${excerpt}`;
