@@ -1,5 +1,4 @@
 import {
-  MeshError,
   declareOutage,
   didYouMean,
   isBadRequest,
@@ -125,11 +124,7 @@ export function breaker<A extends unknown[], R>(
   };
   const guarded = async (...args: A): Promise<R> => {
     const isAdmitted = service ? await service.admit() : true;
-    if (!isAdmitted || own.refuses) {
-      const retryAfterMs = Math.max(0, Math.ceil(own.openedMs + resetMs - performance.now()));
-      const text = `${name} is not called: its breaker is ${own.state}, as too many calls have failed.`;
-      throw new MeshError("BREAKER_OPEN", text, { details: { retryAfterMs } });
-    }
+    if (!isAdmitted || own.refuses) throw service?.postpone(own.refusal()) ?? own.refusal();
     const isTrial = own.state === "half-open";
     const startedMs = performance.now();
     try {

@@ -22,6 +22,8 @@ export type WorkOutcome = { readonly value: unknown } | AttemptFailure;
 export interface RunningAttempt {
   readonly permit: Permit | undefined;
   readonly workEnd: WorkEnd;
+  /** Set if a shared service still has no room. The attempt ends with this, without its handler. */
+  readonly refusal?: MeshError | undefined;
 }
 
 /** Names a piece of work in the log. */

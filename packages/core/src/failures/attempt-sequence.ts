@@ -10,6 +10,8 @@ import {
 import { MAX_DEATHS, type Permit, type StoredWork } from "../resilience/deaths.ts";
 import { afterFailure } from "./current-wait.ts";
 import type { PastFailure } from "./history.ts";
+import { postponement } from "./postponement.ts";
+import { keeperOf } from "./turns.ts";
 import { WorkEnd } from "../resilience/work-end.ts";
 
 /** A gate lets the work pass (nothing), has disposed of it (`left`), or fails the attempt. */
@@ -63,8 +65,8 @@ export async function runAttempt<End, Work>(
 }
 
 /**
- * The sequence of an attempt: claim, admit, prepare, run and conclude. It stays synchronous until
- * a step has to wait. The result is undefined if the work has left.
+ * The sequence of an attempt: claim, admit, prepare, check its turn, run and conclude. It stays
+ * synchronous until a step has to wait. The result is undefined if the work has left.
  */
 export function executeAttempt<Work, Outcome extends object, Count extends Deaths, End>(
   quarantine: Quarantine<Count>,
@@ -73,10 +75,24 @@ export function executeAttempt<Work, Outcome extends object, Count extends Death
   conclude: (outcome: Outcome | AttemptFailure, workEnd: WorkEnd) => End | Promise<End>,
 ): End | undefined | Promise<End | undefined> {
   const workEnd = new WorkEnd();
+  let last: PastFailure | undefined;
+  let refusal: MeshError | undefined;
+  const checkTurn = (): Promise<void> | undefined => {
+    last = work.lastFailure();
+    const turn = last?.turn;
+    if (turn === undefined) return undefined;
+    return keeperOf(turn)
+      ?.check(turn)
+      .then((error) => {
+        const { step } = turn;
+        if (error) refusal = step ? postponement(error, step.ms, step.subject) : error;
+        else last = { ...last, turn: { ...turn, isGranted: true } };
+      });
+  };
   const start = () =>
-    afterFailure(work.lastFailure(), workEnd, () => work.run({ permit: work.permit, workEnd }));
+    afterFailure(last, workEnd, () => work.run({ permit: work.permit, workEnd, refusal }));
   const run = () => (work.permit ? work.permit.run(start) : start());
-  const steps = [...claim, () => admit(quarantine, work), ...prepare, run];
+  const steps = [...claim, () => admit(quarantine, work), ...prepare, checkTurn, run];
   const proceed = (result: GateResult | Outcome): End | undefined | Promise<End | undefined> => {
     while (result !== "left" && !work.released) {
       if (result) return conclude(result, workEnd);

@@ -1,6 +1,7 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import type { WorkEnd } from "../resilience/work-end.ts";
 import type { PastFailure } from "./history.ts";
+import type { ServiceTurn } from "./turns.ts";
 
 const repeated = new AsyncLocalStorage<{ last: PastFailure; end: WorkEnd } | undefined>();
 
@@ -18,6 +19,16 @@ export function isInOutage(): boolean {
 /** The subject of the tool calls that have postponed the running work. Empty if none has. */
 export function waitingCalls(): string {
   return repeated.getStore()?.last.subject ?? "";
+}
+
+/** The turn at a shared service for which the running work has waited. */
+export function runningTurn(): ServiceTurn | undefined {
+  return repeated.getStore()?.last.turn;
+}
+
+/** When work that runs again has last recorded an effect or got an answer, in ms since the epoch. */
+export function lastProgress(): number | undefined {
+  return repeated.getStore()?.end.progressedAt;
 }
 
 /** Notes that the running work has recorded an effect or got an answer, which ends its wait. */

@@ -1,4 +1,5 @@
 import type { Failure, PassingFailure } from "./failure.ts";
+import type { ServiceTurn } from "./turns.ts";
 
 /** The state of consecutive postponements. Keep it with the failure, and pass it back in `history`. */
 export interface Refusals {
@@ -18,6 +19,8 @@ export interface PastFailure extends Partial<Refusals> {
   readonly code?: string;
   /** Present during a stated outage: the number of unclear failures in a row. */
   readonly strays?: number | undefined;
+  /** Present if the work waits for a shared service. */
+  readonly turn?: ServiceTurn | undefined;
 }
 
 /** The attempt and the earlier failures of a piece of work. */

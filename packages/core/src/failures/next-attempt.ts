@@ -1,11 +1,13 @@
 import type { MeshError } from "../base/errors.ts";
+import { statedWaitOf } from "../resilience/pushback.ts";
 import { classify, type ThrownError } from "./classify.ts";
 import { decide, forbidsRepeat } from "./decide.ts";
 import type { WaitReason } from "./failure.ts";
-import type { History, Refusals } from "./history.ts";
+import type { History, PastFailure, Refusals } from "./history.ts";
 import type { Patience } from "./patience.ts";
-import { pause, type Spread } from "./pause.ts";
+import { pause, untilCheck, type Spread } from "./pause.ts";
 import { RetryPace } from "./retry-pace.ts";
+import { givenTurn, type ServiceTurn } from "./turns.ts";
 
 /** An execution that has failed. */
 export interface FailedExecution extends ThrownError, History {
@@ -23,6 +25,8 @@ export interface NextAttempt {
   readonly waitsFor?: WaitReason;
   /** Present during a stated outage. Keep it with the failure, and pass it back in `history`. */
   readonly strays?: number;
+  /** @internal Present if the work waits for a shared service. Keep it in the same way. */
+  readonly turn?: ServiceTurn;
 }
 
 /** The clock, in ms since the epoch, and the chance that {@link nextAttempt} reads. */
@@ -41,9 +45,14 @@ export function nextAttempt(
   const { attempt, leftMs = Infinity } = failed;
   const work = { ...failed, leftMs, now };
   const verdict = decide(classify(failed, now), work);
-  const delayMs = pause(verdict, work, { random, pace });
+  const usualMs = pause(verdict, work, { random, pace });
+  const given = givenTurn(failed.error);
+  const checkMs = given && untilCheck(given, usualMs, verdict);
+  const delayMs = checkMs ?? usualMs;
   if (delayMs === undefined || verdict.kind === "give up") return undefined;
-  const next = { delayMs, ...(verdict.strays !== undefined && { strays: verdict.strays }) };
+  const turn =
+    checkMs === undefined ? undefined : { ...given!.turn, step: statedWaitOf(failed.error) };
+  const next = { delayMs, ...keptOf({ strays: verdict.strays, turn }) };
   if (verdict.kind === "retry") return { ...next, attempt: attempt + 1 };
   return { ...next, attempt, refusals: verdict.refusals, waitsFor: verdict.failure.reason };
 }
@@ -57,6 +66,9 @@ export function endsAllWork(error: MeshError): boolean {
 export function keptOf({
   refusals,
   strays,
-}: Partial<NextAttempt>): Partial<Refusals & { strays: number }> {
-  return { ...refusals, ...(strays !== undefined && { strays }) };
+  turn,
+}: Pick<PastFailure, "strays" | "turn"> & Pick<NextAttempt, "refusals">): Partial<
+  Refusals & Pick<NextAttempt, "strays" | "turn">
+> {
+  return { ...refusals, ...(strays !== undefined && { strays }), ...(turn && { turn }) };
 }

@@ -3,6 +3,7 @@ import { pushbackMs } from "../resilience/pushback.ts";
 import { backoffMs } from "../resilience/retry.ts";
 import type { FailedWork, Verdict } from "./decide.ts";
 import type { RetryPace } from "./retry-pace.ts";
+import type { GivenTurn } from "./turns.ts";
 
 const POLL = { firstMs: 1_000, maxMs: 300_000, factor: 4 };
 const BUDGET_POLL = { firstMs: 2_000, maxMs: 60_000 };
@@ -13,6 +14,7 @@ const BATCH_MS = 5_000;
 /** A pause for a host, a store or a service is at least this share of the time waited so far. */
 const SHORTAGE_GROWTH = 0.1;
 const MIN_TURN_MS = 50; // a postponement uses no attempt, so it must not repeat without a pause
+const LAST_CHECK_MS = 1_000; // with less time left, a free place would come too late
 const PAST_MS = 50; // schedule just after the deadline, since a check just before it is cut off
 
 /** The jitter of a pause, and the pace of the process's other retries. */
@@ -30,6 +32,24 @@ export function pause(verdict: Verdict, work: FailedWork, spread: Spread): numbe
   if (verdict.failure.kind === "question") return untilAnswer(verdict);
   if (verdict.failure.kind === "budget") return untilRenewal(verdict, work, spread);
   return verdict.failure.isExact ? untilTurn(verdict) : afterRefusal(verdict, work, spread);
+}
+
+/**
+ * Shortens the pause of work that waits for a shared service, because its turn is only an estimate.
+ * Returns undefined if the usual pause stands.
+ */
+export function untilCheck(
+  { checkMs, soonestMs }: GivenTurn,
+  usualMs: number | undefined,
+  verdict: Verdict,
+): number | undefined {
+  if (verdict.kind !== "wait") {
+    // A retry may ignore the service's pause, or have a longer back-off, which must still hold.
+    const pauses = (usualMs ?? 0) / soonestMs;
+    return pauses > 0.9 && pauses <= 2 ? checkMs : undefined;
+  }
+  if (soonestMs + LAST_CHECK_MS >= verdict.leftMs) return undefined;
+  return Math.min(checkMs, usualMs ?? Math.ceil(verdict.leftMs / 2));
 }
 
 /** Backs off, and obeys `Retry-After` unless that outlasts the deadline or the policy's `wait`. */

@@ -9,6 +9,8 @@ import type { Log } from "./log.ts";
 export interface Fleet {
   /** The id of this process, unique within the fleet. */
   readonly client: string;
+  /** @internal The name of the mesh, which is the same in all its processes. */
+  readonly mesh?: string;
   bucket(name: string, options?: BucketOptions): Bucket;
   /** True once the fleet is closed, after which waiting for its buckets is pointless. */
   readonly closed?: boolean;

@@ -1,4 +1,5 @@
 import { EventEmitter } from "node:events";
+import { MeshError } from "@plexus/core";
 import CircuitBreaker from "opossum";
 import { Failure } from "../base/failure.ts";
 import type { Origin } from "./origin.ts";
@@ -52,6 +53,7 @@ export class Breaker {
   readonly windowMs: number;
   /** When the breaker last opened or restarted its reset timer, on the `performance.now()` clock. */
   openedMs = 0;
+  readonly #name: string;
   readonly #neutral: (error: unknown) => boolean;
   readonly #opossum: CircuitBreaker<
     [work: () => Promise<unknown>, period: number, key?: string | undefined]
@@ -77,6 +79,7 @@ export class Breaker {
       minimumCalls = MINIMUM_CALLS,
       resetMs = 10_000,
     } = options;
+    this.#name = name;
     this.resetMs = resetMs;
     this.#probeAt = Math.min(minimumCalls, MINIMUM_CALLS) - 1;
     this.windowMs = options.windowMs ?? Math.max(MIN_WINDOW_MS, WINDOW_ATTEMPTS * attemptMs);
@@ -130,6 +133,18 @@ export class Breaker {
   /** True if {@link run} would reject at once, unless the breaker {@link spares} the request. A half-open breaker takes one call. */
   get refuses(): boolean {
     return !this.#opossum.closed && !this.#opossum.pendingClose;
+  }
+
+  /** The time until an open breaker allows its next trial, or else 0. */
+  get untilTrialMs(): number {
+    if (this.state === "closed") return 0;
+    return Math.max(0, Math.ceil(this.openedMs + this.resetMs - performance.now()));
+  }
+
+  /** The error for a call that the breaker of a function refuses. */
+  refusal(): MeshError {
+    const text = `${this.#name} is not called: its breaker is ${this.state}, as too many calls have failed.`;
+    return new MeshError("BREAKER_OPEN", text, { details: { retryAfterMs: this.untilTrialMs } });
   }
 
   /** Whether the breaker is open or half-open only for a different request. */

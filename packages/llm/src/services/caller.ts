@@ -1,8 +1,23 @@
-import { enclosingTimeouts, runningHandler, tracing } from "@plexus/core";
-import type { Claim } from "./timetable.ts";
+import { enclosingTimeouts, runningHandler, runningTurn, tracing } from "@plexus/core";
+import { PATIENCE_MS, laneName, type Claim } from "./timetable.ts";
 
-/** The longest wait in place, for work that can be postponed and for a call that stays. */
-const PATIENCE_MS = { postponed: 5_000, stays: 10_000 };
+/** The lane of the running work, if that is stored work which can check for its turn. */
+export function checkingLane(): string | undefined {
+  const isStep = runningHandler.inPatientStep() !== undefined;
+  return !isStep && isPostponable() ? runningLane() : undefined;
+}
+
+function runningLane(): string {
+  const agent = tracing.attempt()?.graph ?? runningHandler.scope()?.agent ?? "";
+  return laneName(agent, runningHandler.tenant());
+}
+
+function isPostponable(): boolean {
+  return (
+    runningHandler.inPatientStep() ??
+    (runningHandler.inTask() && runningHandler.statedPatience() !== "no-wait")
+  );
+}
 
 /** The work that calls a service. Its timeouts stand still until this is disposed. */
 export class Caller implements Disposable {
@@ -10,26 +25,35 @@ export class Caller implements Disposable {
   /** The signal of the running attempt of a node or a handler, which also identifies it. */
   readonly attempt = (runningHandler.run() ?? this.#scope)?.signal;
   readonly signal: AbortSignal;
-  readonly #lane = tracing.attempt()?.graph ?? this.#scope?.agent ?? "";
-  readonly #returns =
-    runningHandler.inPatientStep() ??
-    (runningHandler.inTask() && runningHandler.statedPatience() !== "no-wait");
-  readonly #waited = runningHandler.isRepeat() ? "returning" : "new";
+  readonly #lane = runningLane();
+  readonly #returns = isPostponable();
+  /** True if the work was postponed before, and would be postponed again. */
+  readonly isReturning = this.#returns && runningHandler.isRepeat();
+  readonly #turn;
   readonly #handlerPause = this.#scope?.pauseTimeout?.();
   readonly #timeouts = enclosingTimeouts();
 
-  constructor(closing: AbortSignal) {
+  /** @param service the name by which turns know the service */
+  constructor(service: string, closing: AbortSignal) {
     this.signal = AbortSignal.any(this.attempt ? [this.attempt, closing] : [closing]);
+    const turn = runningTurn();
+    this.#turn = turn?.service === service ? turn : undefined;
     for (const timeout of this.#timeouts) timeout.pause();
+  }
+
+  /** The time until the work's deadline. */
+  get leftMs(): number {
+    return this.#scope?.timeLeftMs ?? Infinity;
   }
 
   /** @param hasCalled true if this attempt has had a place, so that a postponement may waste one */
   claim(hasCalled: boolean): Claim {
-    const returns = this.#returns;
-    const stays = hasCalled || !returns;
-    const leftMs = this.#scope?.timeLeftMs ?? Infinity;
-    const patienceMs = Math.min(PATIENCE_MS[stays ? "stays" : "postponed"], leftMs);
-    return { lane: this.#lane, kind: stays ? "stays" : this.#waited, patienceMs, returns };
+    const [lane, returns] = [this.#lane, this.#returns];
+    const stays = hasCalled || !returns || this.#turn?.isGranted;
+    const patienceMs = Math.min(PATIENCE_MS[stays ? "stays" : "postponed"], this.leftMs);
+    if (stays) return { lane, kind: "stays", patienceMs, returns };
+    const kind = this.isReturning ? "returning" : "new";
+    return { lane, kind, patienceMs, returns, turnMs: this.#turn?.atMs };
   }
 
   [Symbol.dispose](): void {

@@ -1,7 +1,7 @@
 import { isMeshError, onAbort } from "@plexus/core";
 import { isBrokerTransient } from "../base/call-time.ts";
 import type { Bucket, Entry } from "../base/fleet.ts";
-import { book, toleranceMs } from "./timetable.ts";
+import { PATIENCE_MS, book, toleranceMs } from "./timetable.ts";
 import type { Booking, Claim, Limit, Timetable } from "./timetable.ts";
 
 /** The fleet's record of a service's limit. */
@@ -51,6 +51,8 @@ export class SharedLimit {
   /** How long the last write took, if that would have made a request miss its place. */
   #slowMs = 0;
   #aloneUntilMs = 0;
+  /** The work that has passed a check will book until `untilMs`, unless it has not by `staleMs`. */
+  #expected = { untilMs: 0, staleMs: 0 };
   #hasLeft = false;
   #round: "idle" | "running" | "running, and wanted again" = "idle";
   #timer: NodeJS.Timeout | undefined;
@@ -74,9 +76,19 @@ export class SharedLimit {
     return performance.now() + this.#offsetMs;
   }
 
+  get intervalMs(): number {
+    return intervalOf(this.limit);
+  }
+
+  /** The time until the first place that no call has booked, however long the backlog is. */
+  get soonestMs(): number {
+    const kept = Array.from(this.#record.lanes.values(), ({ keptMs = Infinity }) => keptMs);
+    return Math.max(Math.min(this.#record.freeMs, ...kept) - this.nowMs, this.#parts.pausedMs());
+  }
+
   /** True if a request would be sent too long after its place, as when the process has stalled. */
   isMissed({ atMs }: Booking): boolean {
-    return this.nowMs - atMs > toleranceMs(intervalOf(this.limit));
+    return this.nowMs - atMs > toleranceMs(this.intervalMs);
   }
 
   /** Resolves with a place or a refusal. Rejects with the signal's reason, or a broker's refusal. */
@@ -90,6 +102,31 @@ export class SharedLimit {
     });
     void this.update();
     return promise.finally(stop);
+  }
+
+  /** Tells waiting work whether its call would get a place. Only a new turn costs a write. */
+  async check(lane: string, turnMs: number | undefined, signal: AbortSignal): Promise<Booking> {
+    const patienceMs = PATIENCE_MS.postponed;
+    const claim: Claim = {
+      lane,
+      kind: "returning",
+      patienceMs,
+      returns: true,
+      turnMs,
+      isCheck: true,
+    };
+    for (;;) {
+      const tried = this.#bookIn(structuredClone(this.#record), [claim], this.intervalMs)[0]!;
+      if (tried.kind === "place") {
+        this.#expected = {
+          untilMs: tried.atMs + this.intervalMs,
+          staleMs: tried.atMs + patienceMs,
+        };
+        return tried;
+      }
+      const booking = tried.atMs === turnMs ? tried : await this.ask(claim, signal);
+      if (booking.kind === "refused") return booking;
+    }
   }
 
   /** Books the waiting calls, and states this process's limit. */
@@ -143,7 +180,7 @@ export class SharedLimit {
         this.#aloneUntilMs = nowMs + Math.max(ALONE_MS, 3 * (nowMs - beganMs));
       }
     }
-    const intervalMs = intervalOf(this.limit) * Math.max(1, this.#record.members.size);
+    const intervalMs = this.intervalMs * Math.max(1, this.#record.members.size);
     return this.#bookIn(this.#record, claims, intervalMs);
   }
 
@@ -177,8 +214,10 @@ export class SharedLimit {
 
   #bookIn(table: Timetable, claims: readonly Claim[], intervalMs: number): Booking[] {
     const { nowMs } = this;
-    const fromMs = nowMs + Math.max(this.#parts.pausedMs(), this.#slowMs);
-    return book(table, claims, { nowMs, fromMs, intervalMs });
+    const pausedMs = this.#parts.pausedMs();
+    const fromMs = nowMs + Math.max(pausedMs, this.#slowMs);
+    const expectedMs = nowMs < this.#expected.staleMs ? this.#expected.untilMs : 0;
+    return book(table, claims, { nowMs, fromMs, isPaused: pausedMs > 0, intervalMs, expectedMs });
   }
 
   #see(entry: Entry | undefined): void {

@@ -1,21 +1,41 @@
-import { MeshError, canceledError, declareOutage, outageOf, sleep } from "@plexus/core";
+import {
+  MeshError,
+  canceledError,
+  declareOutage,
+  giveTurn,
+  lastProgress,
+  outageOf,
+  sleep,
+  turnKeepers,
+  type ServiceTurn,
+  type TurnKeeper,
+} from "@plexus/core";
 import { isBrokerTransient } from "../base/call-time.ts";
 import { newMember } from "../base/fleet.ts";
 import { silentLog, type Log } from "../base/log.ts";
 import type { Breaker } from "../resilience/breaker.ts";
 import { Health, type Service } from "../resilience/health.ts";
 import { PushbackGate } from "../resilience/pushback-gate.ts";
-import { Caller } from "./caller.ts";
+import { Caller, checkingLane } from "./caller.ts";
 import { MEMBERSHIP_MS, SharedLimit } from "./shared-limit.ts";
 import type { Sharing } from "./sharing-options.ts";
-import type { Claim, Limit } from "./timetable.ts";
+import { CHECK_MS, PATIENCE_MS, checkPeriodMs, type Claim, type Limit } from "./timetable.ts";
 
 /** Without a limit, the calls after a pause double at this interval. */
 const DOUBLING_MS = 500;
+const FIRST_CHECK_MS = 1_000;
+
+/** The calls of one running attempt. */
+interface Calls {
+  readonly first: Promise<void>;
+  /** When the latest call was let through, in ms since the epoch. */
+  sentAt: number;
+}
 
 /** A service behind `breaker()` whose breaker, limit and pause a fleet shares. */
-export class SharedService implements Service {
+export class SharedService implements Service, TurnKeeper {
   readonly id: string;
+  readonly #fleet: Sharing["fleet"];
   readonly sharedKey: string;
   readonly breaker: Breaker;
   readonly gate = new PushbackGate(() => Infinity, Math.random, DOUBLING_MS);
@@ -23,8 +43,8 @@ export class SharedService implements Service {
   readonly #health: Health;
   readonly #limit: SharedLimit;
   readonly #closing = new AbortController();
-  /** The first call of each running attempt, by the attempt's signal, unless it was refused. */
-  readonly #firstCalls = new WeakMap<AbortSignal, Promise<void>>();
+  /** The calls of each running attempt, by the attempt's signal, unless the first was refused. */
+  readonly #calls = new WeakMap<AbortSignal, Calls>();
   readonly #timer: NodeJS.Timeout;
   #stopWatch: (() => void) | undefined;
   /** Undefined after a failure, so that the next call tries again. */
@@ -34,6 +54,8 @@ export class SharedService implements Service {
 
   constructor(name: string, breaker: Breaker, { fleet, limit }: Sharing) {
     this.id = name;
+    this.#fleet = fleet;
+    if (this.name) turnKeepers.add(this);
     this.sharedKey = `${name}.service`;
     this.breaker = breaker;
     this.#log = fleet.log ?? silentLog;
@@ -50,7 +72,7 @@ export class SharedService implements Service {
     });
     // The first call reports a refusal of the broker.
     const announce = (): void => {
-      if (fleet.closed) return clearInterval(this.#timer);
+      if (fleet.closed) return this.#retire();
       const update = () => limit && this.#limit.update();
       this.#open().then(update, () => undefined);
     };
@@ -58,17 +80,45 @@ export class SharedService implements Service {
     announce();
   }
 
+  /** The name of the service in turns. Empty unless it is shared in a mesh that is open. */
+  get name(): string {
+    const { mesh, closed } = this.#fleet;
+    return mesh === undefined || closed ? "" : `${mesh} ${this.id}`;
+  }
+
   /**
    * Waits until a call may be sent. Resolves with false if another process makes the breaker's
    * trial, and rejects with `RATE_LIMITED` if the wait would be long.
    */
   async admit(): Promise<boolean> {
-    const opening = this.#open();
-    if (this.#isBrokerAway) opening.catch(() => undefined);
-    else await opening;
+    await this.#ready();
     if (this.breaker.refuses) return false;
     if (!this.gate.open || this.#limit.limit) await this.#waitInTurn();
     return this.breaker.state !== "half-open" || this.#health.mayTry(this);
+  }
+
+  async check({ lane, atMs }: ServiceTurn): Promise<MeshError | undefined> {
+    try {
+      await this.#ready();
+      if (this.breaker.untilTrialMs > CHECK_MS.most)
+        return this.postpone(this.breaker.refusal(), lane);
+      if (this.#limit.limit === undefined)
+        return this.gate.pausedMs > PATIENCE_MS.postponed ? this.#refuseForPause(lane) : undefined;
+      const booking = await this.#limit.check(lane, atMs, this.#closing.signal);
+      return booking.kind === "place" ? undefined : this.#refuseUntil(booking.atMs, lane, atMs);
+    } catch {
+      return undefined; // the handler's call reports the same error
+    }
+  }
+
+  /** Lets the work that fails with this error notice when an operator ends a long wait early. */
+  postpone<Thrown>(error: Thrown, lane = checkingLane()): Thrown {
+    const soonestMs = Math.max(this.gate.pausedMs, this.breaker.untilTrialMs);
+    if (this.name && lane !== undefined && soonestMs > CHECK_MS.most) {
+      const checkMs = Math.ceil(CHECK_MS.most * (1 - Math.random() / 4));
+      giveTurn(error, { turn: { service: this.name, lane }, checkMs, soonestMs });
+    }
+    return error;
   }
 
   /** Notes what the function has returned, which may be a response that refuses the request. */
@@ -88,16 +138,28 @@ export class SharedService implements Service {
       if (this.gate.pausedMs === 0)
         this.#log.info({ service: this.id, reason: outage.text }, `${this.id} asks for a pause`);
       this.#health.coolDown(this, this.gate.pauseAfter(outage.afterMs));
+      this.postpone(outcome);
     }
     return isLimit;
   }
 
   dispose(): void {
-    clearInterval(this.#timer);
+    this.#retire();
     this.#closing.abort(canceledError(`The breaker of ${this.id} is disposed.`));
     this.gate.dispose();
     this.#limit.leave();
     this.#stop();
+  }
+
+  #retire(): void {
+    clearInterval(this.#timer);
+    turnKeepers.delete(this);
+  }
+
+  async #ready(): Promise<void> {
+    const opening = this.#open();
+    if (this.#isBrokerAway) opening.catch(() => undefined);
+    else await opening;
   }
 
   #open(): Promise<void> {
@@ -123,32 +185,66 @@ export class SharedService implements Service {
 
   /** An attempt's later calls follow its first. Otherwise one with many would never get to its end. */
   async #waitInTurn(): Promise<void> {
-    using caller = new Caller(this.#closing.signal);
+    using caller = new Caller(this.name, this.#closing.signal);
     const { attempt } = caller;
-    const first = attempt && this.#firstCalls.get(attempt);
-    const waited = first?.then(() => this.#wait(caller, true)) ?? this.#wait(caller, false);
-    if (attempt && !first) {
-      this.#firstCalls.set(attempt, waited);
-      waited.catch(() => this.#firstCalls.delete(attempt));
+    const calls = attempt && this.#calls.get(attempt);
+    const waited = calls?.first.then(() => this.#wait(caller, calls)) ?? this.#wait(caller);
+    const own = calls ?? { first: waited, sentAt: Date.now() };
+    if (attempt && !calls) {
+      this.#calls.set(attempt, own);
+      waited.catch(() => this.#calls.delete(attempt));
     }
     await waited;
+    own.sentAt = Date.now();
   }
 
-  async #wait(caller: Caller, hasCalled: boolean): Promise<void> {
+  /** @param earlier the attempt's calls before this one */
+  async #wait(caller: Caller, earlier?: Calls): Promise<void> {
     const { signal } = caller;
-    for (let claim = caller.claim(hasCalled); ; claim = caller.claim(true)) {
+    for (let claim = caller.claim(earlier !== undefined); ; claim = caller.claim(true)) {
       if (this.#limit.limit === undefined) return this.#passGate(claim, signal);
-      const booking = await this.#limit.ask(claim, signal);
+      // Another postponement would repeat a call that no effect has recorded, and so never end.
+      const mustStay =
+        caller.isReturning &&
+        (earlier?.sentAt ?? 0) > (lastProgress() ?? 0) &&
+        this.gate.pausedMs < PATIENCE_MS.stays;
+      const booking = await this.#limit.ask(
+        mustStay ? { ...claim, returns: false } : claim,
+        signal,
+      );
       const waitMs = Math.ceil(booking.atMs - this.#limit.nowMs);
-      if (booking.kind === "refused") throw this.#refusal(Math.max(0, waitMs), true);
-      if (waitMs > 0) await sleep(waitMs, signal);
-      if (this.gate.pausedMs === 0 && !this.#limit.isMissed(booking)) return;
+      if (booking.kind === "place") {
+        if (waitMs > 0) await sleep(waitMs, signal);
+        if (this.gate.pausedMs === 0 && !this.#limit.isMissed(booking)) return;
+      } else if (mustStay && waitMs + PATIENCE_MS.stays < caller.leftMs) {
+        // Ask again before the postponed work that is due at that place.
+        const aheadMs = Math.max(waitMs - PATIENCE_MS.postponed, FIRST_CHECK_MS);
+        await sleep(Math.min(aheadMs, CHECK_MS.most), signal);
+      } else throw this.#refuseUntil(booking.atMs, checkingLane(), claim.turnMs);
     }
   }
 
   async #passGate({ patienceMs }: Claim, signal: AbortSignal): Promise<void> {
     if (!(await this.gate.pass(performance.now() + patienceMs, signal)))
-      throw this.#refusal(Math.ceil(this.gate.pausedMs), false);
+      throw this.#refuseForPause(checkingLane());
+  }
+
+  #refuseForPause(lane: string | undefined): MeshError {
+    return this.postpone(this.#refusal(Math.ceil(this.gate.pausedMs), false), lane);
+  }
+
+  /** Refuses a call, and gives its work the turn `atMs`. @param earlierMs the turn that it had */
+  #refuseUntil(atMs: number, lane: string | undefined, earlierMs: number | undefined): MeshError {
+    const { nowMs, soonestMs, intervalMs } = this.#limit;
+    const waitMs = Math.max(0, Math.ceil(atMs - nowMs));
+    const error = this.#refusal(waitMs, true);
+    if (!this.name || lane === undefined) return error;
+    // The first checks of a backlog are spread over a whole period, and the later ones stay so.
+    const share = 1 - Math.random() * (earlierMs === undefined ? 1 : 0.25);
+    const spreadMs = Math.max(share * checkPeriodMs(soonestMs, waitMs, intervalMs), FIRST_CHECK_MS);
+    const checkMs = waitMs > CHECK_MS.least ? Math.ceil(spreadMs) : Infinity;
+    giveTurn(error, { turn: { service: this.name, lane, atMs }, checkMs, soonestMs });
+    return error;
   }
 
   /** @param isExact true if the work is to return at that very time, without jitter */

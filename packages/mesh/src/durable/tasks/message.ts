@@ -9,6 +9,7 @@ import {
   type Kind,
   type TaskState,
   type MeshError,
+  type ServiceTurn,
 } from "@plexus/core";
 import { ifReadable } from "../../base/expected-errors.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
@@ -148,6 +149,8 @@ export interface FailedAttempt {
   readonly outage?: true;
   /** @internal Present during a stated outage: the number of unclear failures in a row. */
   readonly strays?: number;
+  /** @internal Present while the work waits for a shared service. */
+  readonly turn?: ServiceTurn;
   /** @internal The questions for whose answers the task waits at the broker. */
   readonly questions?: readonly string[];
   /** @internal The instances that have passed the task on, because of a record or their own model. */

@@ -23,6 +23,7 @@ export function runHandler<Input, S extends Scope>(
   input: Input,
   wait = (handling: PromiseLike<unknown>): Promise<unknown> => Promise.resolve(handling),
 ): Ending {
+  if (scope.work?.refusal) return { error: scope.canceled ?? scope.work.refusal };
   const start = (): Ending => {
     try {
       if (scope.canceled) throw scope.canceled;
