@@ -3,6 +3,7 @@ import {
   didYouMean,
   isBadRequest,
   isMeshError,
+  isUnclear,
   toTimerMs,
   type Duration,
 } from "@plexus/core";
@@ -120,7 +121,9 @@ export function breaker<A extends unknown[], R>(
     // opossum must see a success, which also ends a trial.
     if (isLimited || isBadRequest(error, service ? "any 4xx" : "content"))
       return new UncountedError(error);
-    throw service && isCancellation(error) ? new UncountedError(error) : error;
+    throw service && (isCancellation(error) || args.some(hasLeft))
+      ? new UncountedError(error)
+      : error;
   };
   const guarded = async (...args: A): Promise<R> => {
     const isAdmitted = service ? await service.admit() : true;
@@ -165,6 +168,14 @@ export function breaker<A extends unknown[], R>(
 /** True if the work was canceled. Any other abort may be a timeout, which counts. */
 function isCancellation(error: unknown): boolean {
   return [error, (error as Error | undefined)?.cause].some((one) => isMeshError(one, "CANCELED"));
+}
+
+/** True for an argument that is or has the signal of a caller who has left before any timeout. */
+function hasLeft(argument: unknown): boolean {
+  const signal = argument instanceof AbortSignal ? argument : (argument as Request | null)?.signal;
+  if (!(signal instanceof AbortSignal && signal.aborted)) return false;
+  const reason: unknown = signal.reason;
+  return isMeshError(reason) ? reason.code === "CANCELED" : !isUnclear(reason);
 }
 
 /** Wraps an error that the breaker must not count as a failure. */
