@@ -125,11 +125,19 @@ export function breaker<A extends unknown[], R>(
       ? new UncountedError(error)
       : error;
   };
+  const reopen = (): void => {
+    if (own.state === "half-open") own.open();
+  };
+  const close = (): void => {
+    if (own.state !== "closed") own.close();
+  };
   const guarded = async (...args: A): Promise<R> => {
     const isAdmitted = service ? await service.admit() : true;
     if (!isAdmitted || own.refuses) throw service?.postpone(own.refusal()) ?? own.refusal();
     const isTrial = own.state === "half-open";
     const startedMs = performance.now();
+    // Nothing can end a call that hangs, so the breaker opens again and allows another trial.
+    const overdue = isTrial ? setTimeout(reopen, resetMs).unref() : undefined;
     try {
       const result = await own.run(async () => {
         try {
@@ -138,6 +146,7 @@ export function breaker<A extends unknown[], R>(
           return sorted(error, args);
         }
       });
+      if (isTrial) close(); // a slow trial may end after the breaker has opened again
       if (result instanceof UncountedError) throw result;
       service?.answered(result);
       streak.answered(performance.now());
@@ -153,6 +162,8 @@ export function breaker<A extends unknown[], R>(
       const text = `${name} is failing`;
       declareOutage(error, { text, kind: isTrial ? "trial" : kind, service: service?.id });
       throw error;
+    } finally {
+      clearTimeout(overdue);
     }
   };
   const dispose = (): void => {
