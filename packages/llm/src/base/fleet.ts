@@ -76,6 +76,8 @@ export interface Bucket {
     value: unknown,
     options?: { readonly revision?: number; readonly ttl?: Duration },
   ): Promise<number>;
+  /** @internal How long ago the key's value was written, by the broker's clock. */
+  ageMs?(key: string): Promise<number>;
   /** Whether any process has created the bucket. This check does not create it. */
   exists?(): Promise<boolean>;
   keys(): Promise<string[]>;

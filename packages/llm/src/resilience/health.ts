@@ -48,6 +48,7 @@ interface Shared {
 }
 
 type Updates = Map<Bucket, (shared: Shared) => void>;
+type Hear = (shared: Shared, entry: Entry, ageMs: number) => void;
 
 /**
  * Shares the health of services across a fleet: open breakers, cool-downs, and which process makes the trial call. Without the broker,
@@ -106,33 +107,44 @@ export class Health {
 
   /** Starts watching the shared state. Resolves once the current entries are loaded. */
   async open(): Promise<void> {
-    type Hear = (shared: Shared, entry: Entry, ageMs: number) => void;
-    const listen = async (bucket: Bucket, hear: Hear) => {
-      this.#stops.push(
-        await bucket.watch((entry) => {
-          if (LOCK.test(entry.key)) {
-            if (entry.value === undefined)
-              this.#shared.get(entry.key.replace(LOCK, ""))?.service.unlock?.();
-            return;
-          }
-          if (entry.value === undefined) return void this.#unused.get(entry.key)?.delete(bucket);
-          const shared = this.#shared.get(entry.key);
-          if (shared !== undefined) return hear(shared, entry, 0);
-          const heardMs = performance.now();
-          const latest: Updates = this.#unused.get(entry.key) ?? new Map();
-          latest.set(bucket, (added) => hear(added, entry, performance.now() - heardMs));
-          this.#unused.set(entry.key, latest);
-        }),
-      );
+    const hearBreaker: Hear = (shared, { value, revision }) =>
+      this.#apply(shared, { type: "seen", record: value as SharedState, revision });
+    const watching = this.#breakers.watch((entry) => this.#see(this.#breakers, entry, hearBreaker));
+    await Promise.all([watching.then((stop) => this.#stops.push(stop)), this.#watchPauses()]);
+  }
+
+  /** A stored pause counts from when it was written, which may be long before this process began. */
+  async #watchPauses(): Promise<void> {
+    const earlier = new Map<string, Entry>();
+    let isLoading = true;
+    const stop = await this.#cooling.watch((entry) => {
+      earlier.delete(entry.key);
+      if (isLoading && entry.value !== undefined) earlier.set(entry.key, entry);
+      else this.#see(this.#cooling, entry, hearPause);
+    });
+    isLoading = false;
+    this.#stops.push(stop);
+    const load = async (entry: Entry): Promise<void> => {
+      // If the age cannot be read, the whole pause is the safe side.
+      const ageMs = await this.#cooling.ageMs?.(entry.key).catch(() => 0);
+      if (earlier.has(entry.key)) this.#see(this.#cooling, entry, hearPause, ageMs);
     };
-    await Promise.all([
-      listen(this.#breakers, (shared, { value, revision }) =>
-        this.#apply(shared, { type: "seen", record: value as SharedState, revision }),
-      ),
-      listen(this.#cooling, ({ service }, { value }, ageMs) => {
-        if ((value as number) > ageMs) service.gate.pause((value as number) - ageMs);
-      }),
-    ]);
+    await Promise.all(Array.from(earlier.values(), load));
+  }
+
+  #see(bucket: Bucket, entry: Entry, hear: Hear, ageMs = 0): void {
+    if (LOCK.test(entry.key)) {
+      if (entry.value === undefined)
+        this.#shared.get(entry.key.replace(LOCK, ""))?.service.unlock?.();
+      return;
+    }
+    if (entry.value === undefined) return void this.#unused.get(entry.key)?.delete(bucket);
+    const shared = this.#shared.get(entry.key);
+    if (shared !== undefined) return hear(shared, entry, ageMs);
+    const writtenMs = performance.now() - ageMs;
+    const latest: Updates = this.#unused.get(entry.key) ?? new Map();
+    latest.set(bucket, (added) => hear(added, entry, performance.now() - writtenMs));
+    this.#unused.set(entry.key, latest);
   }
 
   /** Pauses this service for `ms` in all processes of the fleet. */
@@ -222,6 +234,10 @@ export class Health {
       shared.applying = false;
     }
   }
+}
+
+function hearPause({ service }: Shared, { value }: Entry, ageMs: number): void {
+  if ((value as number) > ageMs) service.gate.pause((value as number) - ageMs);
 }
 
 function buckets(fleet: Pick<Fleet, "bucket">): { breakers: Bucket; cooling: Bucket } {

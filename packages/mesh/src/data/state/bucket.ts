@@ -214,6 +214,15 @@ export class StoredBucket implements Bucket {
     }
   }
 
+  /** How long ago the key's value was written, by the broker's clock. Infinity if it has none. */
+  async ageMs(key: string): Promise<number> {
+    const [found, info] = await Promise.all([
+      this.#store.read(this.#tokensOf(key)),
+      this.#store.info(),
+    ]);
+    return found && info?.ts ? Math.max(0, Date.parse(info.ts) - found.storedAt) : Infinity;
+  }
+
   /** Whether the bucket exists at the broker. This check does not create it. */
   async exists(): Promise<boolean> {
     return (await this.#store.info()) !== undefined;
