@@ -35,6 +35,8 @@ export interface HealthReport {
 
 const STATES: Record<BreakerState, number> = { closed: 0, "half-open": 1, open: 2 };
 const MAX_COOL_MS = 3_600_000;
+/** Replaces a pause that an operator has lifted. A missing key could be a bucket that was lost. */
+const LIFTED = 0;
 /** A lock is stored among the cool-downs, under its deployment's key with this suffix. So it pauses no other process. */
 const LOCK = /-locked-\w+$/;
 const lockKey = (sharedKey: string, kind: string): string => `${sharedKey}-locked-${kind}`;
@@ -237,7 +239,8 @@ export class Health {
 }
 
 function hearPause({ service }: Shared, { value }: Entry, ageMs: number): void {
-  if ((value as number) > ageMs) service.gate.pause((value as number) - ageMs);
+  if (value === LIFTED) service.gate.lift();
+  else if ((value as number) > ageMs) service.gate.pause((value as number) - ageMs);
 }
 
 function buckets(fleet: Pick<Fleet, "bucket">): { breakers: Bucket; cooling: Bucket } {
@@ -251,11 +254,15 @@ function buckets(fleet: Pick<Fleet, "bucket">): { breakers: Bucket; cooling: Buc
 export async function readHealth(fleet: Pick<Fleet, "bucket">): Promise<HealthReport[]> {
   const { breakers, cooling } = buckets(fleet);
   if ((await breakers.exists?.()) === false) return [];
-  const paused = await cooling.keys();
+  const entries = await Promise.all((await cooling.keys()).map((key) => cooling.get(key)));
+  const pauses = new Map(
+    entries.flatMap((one) => (one?.value ? [[one.key, one.value as number]] : [])),
+  );
+  const paused = [...pauses.keys()];
   const keys = new Set([...(await breakers.keys()), ...paused.map((key) => key.replace(LOCK, ""))]);
   return Promise.all(
     [...keys].toSorted().map(async (sharedKey) => {
-      const [state, cool] = await Promise.all([breakers.get(sharedKey), cooling.get(sharedKey)]);
+      const state = await breakers.get(sharedKey);
       const record = (state?.value as SharedState | undefined) ?? { state: "closed" };
       const at = sharedKey.lastIndexOf(".");
       const [model, key] = [sharedKey.slice(0, at), sharedKey.slice(at + 1)];
@@ -267,14 +274,14 @@ export async function readHealth(fleet: Pick<Fleet, "bucket">): Promise<HealthRe
       return Object.assign(
         report,
         trial,
-        cool && { coolingMs: cool.value as number },
+        pauses.has(sharedKey) && { coolingMs: pauses.get(sharedKey) },
         lock && { locked: lock[1] },
       );
     }),
   );
 }
 
-/** Closes a deployment's breaker in all processes, without a trial call, and lifts its lock. Returns false if it has neither. */
+/** Closes a deployment's breaker in all processes, without a trial call, and lifts its lock and its pause. Returns false if it has none of these. */
 export async function closeBreaker(
   fleet: Pick<Fleet, "bucket" | "audit">,
   { model, key }: Pick<HealthReport, "model" | "key">,
@@ -283,9 +290,11 @@ export async function closeBreaker(
   const sharedKey = `${model}.${key}`;
   const locks = (await cooling.keys()).filter((one) => one.startsWith(lockKey(sharedKey, "")));
   for (const lock of locks) await cooling.put(lock, undefined);
+  const pauseMs = (await cooling.get(sharedKey))?.value as number | undefined;
+  if (pauseMs) await cooling.put(sharedKey, LIFTED, { ttl: pauseMs });
   if (await breakers.get(sharedKey))
     await breakers.put(sharedKey, { state: "closed" } satisfies SharedState);
-  else if (locks.length === 0) return false;
+  else if (locks.length === 0 && !pauseMs) return false;
   fleet.audit?.record({ action: "breaker.close", target: model });
   return true;
 }

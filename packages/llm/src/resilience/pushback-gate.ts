@@ -76,6 +76,14 @@ export class PushbackGate {
     return true;
   }
 
+  /** Ends a pause now. The traffic ramps up as after any other. */
+  lift(): void {
+    this.#resumesMs = Math.min(this.#resumesMs, performance.now());
+    clearTimeout(this.#timer);
+    this.#timer = undefined;
+    this.#arm();
+  }
+
   /** Records that the provider answered a call, which resets the backoff. */
   answered(): void {
     this.#answeredMs = awakeMs();
