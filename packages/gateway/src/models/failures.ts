@@ -22,6 +22,10 @@ const OF_PROVIDER: Partial<Record<ErrorCode, string>> = {
   TIMEOUT: "it has taken too long",
 };
 
+/** No provider was asked. A shared pause does not say whether a 429 or an outage has begun it. */
+const HELD_BACK =
+  "it is not asked for now, because its provider wants a pause or its quota is used";
+
 /** Returns the refusal for a model failure after which the caller has to change its request. */
 export function requestFault(err: unknown): Refusal | undefined {
   if (!isMeshError(err)) return undefined;
@@ -44,7 +48,8 @@ export function callerFailure(err: unknown, group: string, log: Logger): unknown
       "retry-after-ms": String(waitMs),
     }),
   };
-  const reason = OF_PROVIDER[err.code];
+  const isHeldBack = err.code === "RATE_LIMITED" && kind === undefined;
+  const reason = isHeldBack ? HELD_BACK : OF_PROVIDER[err.code];
   if (reason !== undefined || statusOf(err) === 502) {
     // While a breaker is open, the log has the cause already.
     log[err.code === "BREAKER_OPEN" ? "debug" : "warn"](
