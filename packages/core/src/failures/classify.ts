@@ -18,6 +18,7 @@ export interface ThrownError {
 export const WAIT_DETAILS = new Set([
   "retryAfterMs",
   "exact",
+  "unavailable",
   "renewsAt",
   "neverFits",
   "broker",
@@ -77,8 +78,19 @@ export function classify(thrown: ThrownError, now = Date.now()): Failure {
     const afterMs = pushbackOf(error)?.afterMs ?? outage?.afterMs;
     const isExact = cause.code === "RATE_LIMITED" && detailsOf(cause)["exact"] === true;
     const ofTool = kind === "tool-wait" ? (step?.isStray ? "unclear" : "stated") : undefined;
+    // An open `breaker()` or a pause states the outage that other work has met.
+    const ofBreaker = detailsOf(cause)["unavailable"] === true ? "stated" : undefined;
     const renewsAt = renewalOf(cause);
-    return { ...facts, kind, reason, afterMs, isExact, outage, renewsAt, evidence: ofTool };
+    return {
+      ...facts,
+      kind,
+      reason,
+      afterMs,
+      isExact,
+      outage,
+      renewsAt,
+      evidence: ofTool ?? ofBreaker,
+    };
   }
   const outage = outageOf(error, now);
   // A called agent's failure is not retried, but its outage is this work's outage too.

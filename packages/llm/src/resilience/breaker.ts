@@ -144,7 +144,8 @@ export class Breaker {
   /** The error for a call that the breaker of a function refuses. */
   refusal(): MeshError {
     const text = `${this.#name} is not called: its breaker is ${this.state}, as too many calls have failed.`;
-    return new MeshError("BREAKER_OPEN", text, { details: { retryAfterMs: this.untilTrialMs } });
+    const details = { retryAfterMs: this.untilTrialMs, unavailable: true };
+    return new MeshError("BREAKER_OPEN", text, { details });
   }
 
   /** Whether the breaker is open or half-open only for a different request. */

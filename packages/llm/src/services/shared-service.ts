@@ -252,7 +252,12 @@ export class SharedService implements Service, TurnKeeper {
     const { limit } = this.#limit;
     const isPaused = this.gate.pausedMs > 0 || limit === undefined;
     const why = isPaused ? "it has asked for a pause" : `its limit is ${inWords(limit)}`;
-    const details = { service: this.id, retryAfterMs: afterMs, ...(isExact && { exact: true }) };
+    const details = {
+      service: this.id,
+      retryAfterMs: afterMs,
+      ...(isExact && { exact: true }),
+      ...(isPaused && { unavailable: true }),
+    };
     return new MeshError("RATE_LIMITED", `${this.id} is not called yet: ${why}.`, { details });
   }
 

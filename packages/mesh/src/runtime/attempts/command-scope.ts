@@ -8,6 +8,7 @@ import {
   isMeshError,
   isUnclear,
   outageOf,
+  unsafeCallOf,
   type AttemptFailure,
   type EffectKey,
   type EffectOptions,
@@ -37,7 +38,7 @@ export interface EntityContext<E extends Entity = Entity>
 /** Returns the failure of a command's handler, as the rule of retries is to read it. */
 export function commandFailure({ error, accident }: AttemptFailure, isInOutage: boolean) {
   // A plain error is no accident, because handlers throw one to refuse a command.
-  const isStray = isInOutage && isUnclear(error);
+  const isStray = isInOutage && isUnclear(error) && !unsafeCallOf(error);
   const isOutage = accident === true && (isStray || outageOf(error) !== undefined);
   return { error, accident: isOutage || isInterruption(error) };
 }
