@@ -14,6 +14,8 @@ export interface Policies {
   readonly keepsUnknownFields: boolean;
   /** Work becomes a dead letter instead of repeating a call that may have run and is not idempotent. */
   readonly givesUpUnsafeCalls: boolean;
+  /** A stored command that states no `retry` is retried after an unclear failure, as an event is. */
+  readonly retriesUnclearCommands: boolean;
 }
 
 /** A release whose defaults a process can ask for. Every later release keeps their meaning. */
@@ -27,12 +29,14 @@ const POLICIES: Record<DefaultsVersion, Policies> = {
     asksChangedQuestions: false,
     keepsUnknownFields: false,
     givesUpUnsafeCalls: false,
+    retriesUnclearCommands: false,
   },
   "0.9": {
     freesWaitingHandlers: true,
     asksChangedQuestions: true,
     keepsUnknownFields: true,
     givesUpUnsafeCalls: true,
+    retriesUnclearCommands: true,
   },
 };
 

@@ -184,7 +184,10 @@ class CommandRun {
       const error = new MeshError("TIMEOUT", `${name} did not end in time.`);
       context.host.failedAt({ key, partition: context.partition }, name, error, startedMs);
     }
-    return commandFailure(outcome, isInOutage());
+    const { contract, services } = context.host;
+    const statesRetry = (contract.commands[name]?.retry ?? contract.retry) !== undefined;
+    const retriesUnclear = statesRetry || services.runtime.policies.retriesUnclearCommands;
+    return commandFailure(outcome, isInOutage(), retriesUnclear);
   }
 
   #call(scope: CommandScope): WorkOutcome | Promise<WorkOutcome> {

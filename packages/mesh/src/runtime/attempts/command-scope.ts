@@ -35,12 +35,19 @@ export interface EntityContext<E extends Entity = Entity>
   emit<K extends keyof E["events"] & string>(event: K, data: z.input<E["events"][K]>): void;
 }
 
-/** Returns the failure of a command's handler, as the rule of retries is to read it. */
-export function commandFailure({ error, accident }: AttemptFailure, isInOutage: boolean) {
+/**
+ * Returns the failure of a command's handler, as the rule of retries is to read it.
+ * @param retriesUnclear true if an unclear failure is retried outside of an outage too
+ */
+export function commandFailure(
+  { error, accident }: AttemptFailure,
+  isInOutage: boolean,
+  retriesUnclear = false,
+) {
   // A plain error is no accident, because handlers throw one to refuse a command.
-  const isStray = isInOutage && isUnclear(error) && !unsafeCallOf(error);
-  const isOutage = accident === true && (isStray || outageOf(error) !== undefined);
-  return { error, accident: isOutage || isInterruption(error) };
+  const mayBeStray = isInOutage && !unsafeCallOf(error);
+  const isOfService = outageOf(error) ? true : isUnclear(error) && (retriesUnclear || mayBeStray);
+  return { error, accident: (accident === true && isOfService) || isInterruption(error) };
 }
 
 const inEffectOf = new AsyncLocalStorage<CommandScope>();
