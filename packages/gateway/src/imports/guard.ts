@@ -19,7 +19,7 @@ import { unserved } from "./refusal.ts";
 interface AdmittedCall extends Disposable {
   readonly signal: AbortSignal;
   /** Records a failure, and returns the error for the caller. */
-  failed(error: unknown): unknown;
+  failed(error: unknown, isIdempotent?: boolean): unknown;
 }
 
 const LONGEST_PAUSE = 8; // the longest breaker pause, as a multiple of the first
@@ -102,7 +102,7 @@ export class Guard {
     let fault: boolean | undefined = false;
     return {
       signal: own.signal,
-      failed: (error) => {
+      failed: (error, isIdempotent) => {
         if (own.signal.aborted) {
           // An abort counts as a failure only after a third of the timeout, so that an impatient caller cannot open the breaker for
           // everyone.
@@ -111,7 +111,12 @@ export class Guard {
         }
         const told = isMeshError(error)
           ? error
-          : unserved("AGENT_LOST", `${target} has not answered: ${reasonOf(error)}`, error);
+          : unserved(
+              "AGENT_LOST",
+              `${target} has not answered: ${reasonOf(error)}`,
+              error,
+              isIdempotent,
+            );
         fault = told.code !== "AGENT_FAILED" && conductOf(told.code) === "fault";
         return told;
       },

@@ -194,7 +194,8 @@ export class Imported {
   async #call(name: string, input: unknown, context: TaskContext): Promise<unknown> {
     using admitted = await this.#guard.admit(name, context.signal);
     const { signal } = admitted;
-    const run = async () => (await this.#find(name, signal)).run(input, signal, context);
+    let found: RemoteCapability | undefined;
+    const run = async () => (found = await this.#find(name, signal)).run(input, signal, context);
     // Retry once if the connection was stale, because then nothing has run.
     const again = (error: unknown) => {
       if (isMeshError(error, "AGENT_LOST") && error.retryable && !this.#remote) return run();
@@ -203,7 +204,7 @@ export class Imported {
     try {
       return await raceSignal(run().catch(again), signal);
     } catch (error) {
-      throw admitted.failed(error);
+      throw admitted.failed(error, found?.idempotent);
     }
   }
 
