@@ -48,12 +48,33 @@ export const SIGNS: readonly Sign[] = [
   ["rate-limit",  { code: ["slack_webapi_rate_limited_error"] }],
   ["rate-limit",  { "data.error": ["ratelimited"], code: ["slack_webapi_platform_error"] }],
   ["down",        { "data.error": ["service_unavailable"], code: ["slack_webapi_platform_error"] }],
+  // SendGrid has the status in `code`.
+  ["rate-limit",  { code: [429], "response.headers": true }],
+  ["down",        { code: [502, 503], "response.headers": true }],
   // Anthropic, inside a stream that has begun with a 200
   ["down",        { "error.error.type": ["overloaded_error"] }],
   ["rate-limit",  { "error.error.type": ["rate_limit_error"] }],
   // PostgreSQL starts, stops or has too many connections. MySQL has too many connections.
   ["down",        { code: ["57P03", "53300"], severity: true }],
   ["down",        { code: ["ER_CON_COUNT_ERROR", "ER_TOO_MANY_USER_CONNECTIONS"] }],
+  ["down",        { code: ["ER_SERVER_SHUTDOWN", "ER_SERVER_OFFLINE_MODE"] }],
+  ["rate-limit",  { code: ["ER_USER_LIMIT_REACHED"] }],
+  // Prisma reaches no database, or one that has too many connections.
+  ["down",        { code: ["P1001", "P2037"], clientVersion: true }],
+  ["down",        { errorCode: ["P1001", "P2037"], clientVersion: true }],
+  // MongoDB's driver finds no server, or one that stops or is no longer the primary.
+  ["down",        { name: ["MongoServerSelectionError"] }],
+  ["down",        { codeName: ["NotWritablePrimary", "NotPrimaryNoSecondaryOk", "NotPrimaryOrSecondary", "ShutdownInProgress"] }],
+  // ioredis has failed to connect too often.
+  ["down",        { name: ["MaxRetriesPerRequestError"] }],
+  // Elasticsearch's client drops the socket's error, so a reset connection looks the same.
+  ["down",        { name: ["ConnectionError", "NoLivingConnectionsError"], "meta.statusCode": [0] }],
+  // Supabase's PostgREST answers these with a 503, or a 504 before it has a connection.
+  ["down",        { code: ["PGRST000", "PGRST001", "PGRST002", "PGRST003"] }],
+  // Nodemailer could not connect, or the server takes no mail for now. Other 4xx concern one mail.
+  ["down",        { code: ["ESOCKET"], syscall: ["connect"] }],
+  ["down",        { code: ["EDNS"], command: ["CONN"] }],
+  ["down",        { responseCode: [421], command: true }],
   // Node.js and undici could not connect.
   ["down",        { code: ["ECONNREFUSED", "ENOTFOUND", "EAI_AGAIN", "EHOSTUNREACH", "ENETUNREACH", "UND_ERR_CONNECT_TIMEOUT"] }],
   ["down",        { code: ["ETIMEDOUT"], syscall: ["connect"] }],
