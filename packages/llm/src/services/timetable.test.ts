@@ -93,7 +93,7 @@ test("a backlog that was canceled does not delay later work", () => {
   const burst = (count: number, nowMs: number) =>
     book(table, many(count, claim), { nowMs, fromMs: nowMs, intervalMs: 200 }).at(-1)!;
   expect(burst(10_000, 0).atMs).toBeGreaterThan(1_900_000);
-  expect(burst(10, 5_000)).toEqual({ kind: "refused", atMs: 6_300 });
+  expect(burst(10, 5_000)).toEqual({ kind: "refused", atMs: 6_050 });
 });
 
 const momentAt = (nowMs: number, intervalMs: number) => ({ nowMs, fromMs: nowMs, intervalMs });

@@ -78,9 +78,9 @@ const MAX_LANES = 128;
 const MIN_TOLERANCE_MS = 50;
 const MAX_TOLERANCE_MS = 1_000;
 /** The time between the checks of waiting work. */
-export const CHECK_MS = { least: 5_000, most: 45_000 };
+export const CHECK_MS = { least: 10_000, most: 45_000 };
 /** A check costs a requeue, so work checks less often for each place that is ahead of it. */
-const CHECK_MS_PER_PLACE = { near: 100, far: 5 };
+const CHECK_MS_PER_PLACE = { near: 150, far: 5 };
 
 /** Names a lane. The name of an agent has no space. */
 export function laneName(agent: string, tenant: string | undefined): string {
@@ -99,7 +99,11 @@ export function toleranceMs(intervalMs: number): number {
 /** The longest time until work checks again, from the waits for the first free place and its turn. */
 export function checkPeriodMs(soonestMs: number, turnMs: number, intervalMs: number): number {
   const ahead = (turnMs - soonestMs) / intervalMs;
-  const nearMs = Math.max(CHECK_MS.least, soonestMs, ahead * CHECK_MS_PER_PLACE.near);
+  const nearMs = Math.max(
+    CHECK_MS.least,
+    soonestMs + 3 * intervalMs,
+    ahead * CHECK_MS_PER_PLACE.near,
+  );
   return Math.max(Math.min(nearMs, CHECK_MS.most), ahead * CHECK_MS_PER_PLACE.far);
 }
 
