@@ -35,6 +35,7 @@ export const WAITING = [
   "assistant/route-streams",
   "stopped-hosts",
   "services/outages",
+  "services/waiting-work",
   "services/shared",
   "e2e/leases",
   "jetstream/quorum",

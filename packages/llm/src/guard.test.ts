@@ -147,3 +147,21 @@ test("work that a limit postpones returns at its turn, however often it has wait
   const next = nextAttempt({ error, patience, attempt: 1, history });
   expect(next).toMatchObject({ attempt: 1, delayMs: retryAfterMs, waitsFor: "rate-limit" });
 });
+
+test("a trial that hangs gives way to the next, and one that is only slow closes the breaker", async () => {
+  const slow = Promise.withResolvers<void>();
+  const answers = [
+    () => Promise.reject(new Error("down")),
+    () => new Promise(() => {}),
+    () => slow.promise,
+  ];
+  using call = breaker(() => answers.shift()!(), { minimumCalls: 1, reset: 50 });
+  await call().catch(() => undefined);
+  for (const left of [1, 0])
+    await expect
+      .poll(() => (call().catch(() => undefined), answers.length), { interval: 20 })
+      .toBe(left);
+  await new Promise((resolve) => setTimeout(resolve, 60));
+  slow.resolve();
+  await expect.poll(() => call.state).toBe("closed");
+});

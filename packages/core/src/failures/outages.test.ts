@@ -174,3 +174,37 @@ test("progress since a wait began gives the next wait its whole time", () => {
   expect(after(503, 47 * HOUR)?.refusals).toEqual({ postponed: 1, since: 48 * HOUR });
   expect(after(500, 47 * HOUR)?.strays).toBe(1);
 });
+
+test.each([
+  ["an open breaker", { unavailable: true }, 10],
+  ["a limit", {}, 1],
+])("after work has waited behind %s, its last attempt meets 500s", (_, details, times) => {
+  const waits = new MeshError("RATE_LIMITED", "no", { details: { retryAfterMs: 1, ...details } });
+  const { steps } = untilGivenUp((now) => (now === 0 ? waits : refusal(500)), {}, { attempt: 5 });
+  expect(steps).toHaveLength(times);
+});
+
+test.each<[object, boolean]>([
+  [{ code: 503, response: { headers: {} } }, true],
+  [{ code: 400, response: { headers: {} } }, false],
+  [{ code: "ESOCKET", syscall: "connect", command: "CONN" }, true],
+  [{ code: "ESOCKET", syscall: "read", command: "CONN" }, false],
+  [{ code: "EENVELOPE", responseCode: 421, command: "MAIL FROM" }, true],
+  [{ code: "EENVELOPE", responseCode: 550, command: "RCPT TO" }, false],
+  [{ name: "NoLivingConnectionsError", meta: { statusCode: 0 } }, true],
+  [{ name: "ResponseError", statusCode: 400, meta: { statusCode: 400 } }, false],
+  [{ name: "MaxRetriesPerRequestError" }, true],
+  [{ name: "ReplyError" }, false],
+  [{ errorCode: "P1001", clientVersion: "6.0.0" }, true],
+  [{ code: "P2002", clientVersion: "7.0.0" }, false],
+  [{ code: 91, codeName: "ShutdownInProgress" }, true],
+  [{ code: 11_000, codeName: "DuplicateKey" }, false],
+  [{ code: "ER_USER_LIMIT_REACHED" }, true],
+  [{ code: "ER_DUP_ENTRY" }, false],
+  [{ code: "PGRST001" }, true],
+  [{ code: "PGRST116" }, false],
+  [{ cause: { status: 503 } }, true],
+])("an event whose client throws %o waits: %s", (fields, waits) => {
+  const error = toMeshError(Object.assign(new Error("no"), fields));
+  expect(untilGivenUp(() => error).hours).toBe(waits ? 24 : 0);
+});
