@@ -55,6 +55,11 @@ export function reasonOf(error: unknown): string {
   return tidy(error.message.includes(cause) ? error.message : `${error.message} (${cause})`);
 }
 
+/** Tells the caller, who may have no contract, that it can safely call `target` again. */
+function asRepeatable({ code, message, retryable, cause }: MeshError, target: string): MeshError {
+  return new MeshError(code, message, { retryable, cause, details: { repeatable: target } });
+}
+
 /** The breaker, the budget and the timeout of one import. */
 export class Guard {
   readonly #name: string;
@@ -84,14 +89,14 @@ export class Guard {
   /** Admits a call and starts its timeout. Rejects with `BREAKER_OPEN` or `BUDGET_EXCEEDED`. */
   async admit(capability: string, caller: AbortSignal): Promise<AdmittedCall> {
     const circuit = this.#circuit;
+    const target = `${this.#name}.${capability}`;
     const began = performance.now();
     if (circuit.open && !circuit.tryNow(began)) {
       const retryAfterMs = Math.ceil(circuit.dueMs - began);
       const text = `${this.#name} has left too many calls unanswered. Try again in ${Math.ceil(retryAfterMs / 1_000)} s.`;
-      throw new MeshError("BREAKER_OPEN", text, { details: { retryAfterMs } });
+      throw new MeshError("BREAKER_OPEN", text, { details: { retryAfterMs, repeatable: target } });
     }
     await this.#spend?.(caller);
-    const target = `${this.#name}.${capability}`;
     const own = new AbortController();
     const unlink = onAbort(caller, () => own.abort(caller.reason));
     const timer = setTimeout(() => {
@@ -118,7 +123,9 @@ export class Guard {
               isIdempotent,
             );
         fault = told.code !== "AGENT_FAILED" && conductOf(told.code) === "fault";
-        return told;
+        // With NO_AGENT, nothing was sent.
+        const isRepeatable = told.code === "AGENT_LOST" ? isIdempotent : told.code === "NO_AGENT";
+        return isRepeatable ? asRepeatable(told, target) : told;
       },
       [Symbol.dispose]: () => {
         clearTimeout(timer);

@@ -216,11 +216,14 @@ export class CallRequest {
   failed(error: MeshError): void {
     const { metrics, agent, name, runtime } = this.#route;
     this.#ended?.(this.deliveries > 0);
-    if (this.isUnsafeToRepeat) {
+    const capability = `${agent}.${name}`;
+    // An imported tool says so in its error if it is idempotent, or was not reached.
+    const { repeatable } = Object(error.details) as Record<string, unknown>;
+    if (this.isUnsafeToRepeat && repeatable !== capability) {
       // Plexus aborts its own signals, such as `context.signal`, with a `MeshError`.
       const wasAborted = this.#signal?.aborted === true && !isMeshError(this.#signal.reason);
       const givesUp = runtime.policies.givesUpUnsafeCalls;
-      const call = { capability: `${agent}.${name}`, givesUp, wasAborted };
+      const call = { capability, givesUp, wasAborted };
       unsafeCalls.set(error, call);
       // The timeout of an attempt ends the call too, and the attempt then fails with its own error.
       const expired = this.bound?.canceled;
