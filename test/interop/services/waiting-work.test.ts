@@ -10,6 +10,12 @@ const Sync = agent("sync", {
 });
 const refusal = (status: number, headers = {}) =>
   new Error("The shop has refused.", { cause: new Response(null, { status, headers }) });
+const leftMs = (call: () => Promise<void>) =>
+  call().then(
+    () => 0,
+    (error: { details: { retryAfterMs: number } }) => error.details.retryAfterMs,
+  );
+const aborted = (_options: { signal: AbortSignal }) => AbortSignal.abort().throwIfAborted();
 
 test("a waiting task checks without its handler, and uses a limit that a deploy raises", async () => {
   const mesh = await meshes.join();
@@ -34,11 +40,6 @@ test("a new process knows what is left of a pause, and an operator lifts it in a
   const request = (): void => {
     if (requests++ === 0) throw refusal(429, { "retry-after": "600" });
   };
-  const leftMs = (call: () => Promise<void>) =>
-    call().then(
-      () => 0,
-      (error: { details: { retryAfterMs: number } }) => error.details.retryAfterMs,
-    );
   using old = breaker(request, { fleet: first, name: "shop" });
   await expect(old()).rejects.toThrow("refused");
   await expect.poll(() => readHealth(second)).toHaveLength(1);
@@ -57,8 +58,7 @@ test.each([
   ["times out", AbortSignal.abort(new DOMException("Late.", "TimeoutError")), "open"],
   ["has no part in the abort", new AbortController().signal, "open"],
 ])("a caller who %s leaves a shared breaker in the right state", async (_, signal, state) => {
-  const request = (_options: { signal: AbortSignal }) => AbortSignal.abort().throwIfAborted();
-  using shop = breaker(request, { fleet: await meshes.join(), name: "shop", minimumCalls: 1 });
+  using shop = breaker(aborted, { fleet: await meshes.join(), name: "shop", minimumCalls: 1 });
   await expect(shop({ signal })).rejects.toMatchObject({ name: "AbortError" });
   expect(shop.state).toBe(state);
 });

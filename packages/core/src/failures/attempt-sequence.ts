@@ -11,7 +11,7 @@ import { MAX_DEATHS, type Permit, type StoredWork } from "../resilience/deaths.t
 import { afterFailure } from "./current-wait.ts";
 import type { PastFailure } from "./history.ts";
 import { postponement } from "./postponement.ts";
-import { keeperOf } from "./turns.ts";
+import { keeperOf, type ServiceTurn, type TurnKeeper } from "./turns.ts";
 import { WorkEnd } from "../resilience/work-end.ts";
 
 /** A gate lets the work pass (nothing), has disposed of it (`left`), or fails the attempt. */
@@ -77,17 +77,17 @@ export function executeAttempt<Work, Outcome extends object, Count extends Death
   const workEnd = new WorkEnd();
   let last: PastFailure | undefined;
   let refusal: MeshError | undefined;
+  const ask = async (keeper: TurnKeeper, turn: ServiceTurn): Promise<void> => {
+    const { step } = turn;
+    const error = await keeper.check(turn);
+    if (error) refusal = step ? postponement(error, step.ms, step.subject) : error;
+    else last = { ...last, turn: { ...turn, isGranted: true } };
+  };
   const checkTurn = (): Promise<void> | undefined => {
     last = work.lastFailure();
     const turn = last?.turn;
-    if (turn === undefined) return undefined;
-    return keeperOf(turn)
-      ?.check(turn)
-      .then((error) => {
-        const { step } = turn;
-        if (error) refusal = step ? postponement(error, step.ms, step.subject) : error;
-        else last = { ...last, turn: { ...turn, isGranted: true } };
-      });
+    const keeper = turn && keeperOf(turn);
+    return keeper && ask(keeper, turn);
   };
   const start = () =>
     afterFailure(last, workEnd, () => work.run({ permit: work.permit, workEnd, refusal }));

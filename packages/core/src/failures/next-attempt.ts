@@ -51,7 +51,9 @@ export function nextAttempt(
   const delayMs = checkMs ?? usualMs;
   if (delayMs === undefined || verdict.kind === "give up") return undefined;
   const turn =
-    checkMs === undefined ? undefined : { ...given!.turn, step: statedWaitOf(failed.error) };
+    given && checkMs !== undefined
+      ? { ...given.turn, step: statedWaitOf(failed.error) }
+      : undefined;
   const next = { delayMs, ...keptOf({ strays: verdict.strays, turn }) };
   if (verdict.kind === "retry") return { ...next, attempt: attempt + 1 };
   return { ...next, attempt, refusals: verdict.refusals, waitsFor: verdict.failure.reason };

@@ -178,10 +178,10 @@ test("progress since a wait began gives the next wait its whole time", () => {
 test.each([
   ["an open breaker", { unavailable: true }, 10],
   ["a limit", {}, 1],
-])("after work has waited behind %s, its last attempt meets 500s", (_, details, times) => {
+])("after work has waited behind %s, its last attempt meets 500s", (_, details, waitCount) => {
   const waits = new MeshError("RATE_LIMITED", "no", { details: { retryAfterMs: 1, ...details } });
   const { steps } = untilGivenUp((now) => (now === 0 ? waits : refusal(500)), {}, { attempt: 5 });
-  expect(steps).toHaveLength(times);
+  expect(steps).toHaveLength(waitCount);
 });
 
 test.each<[object, boolean]>([

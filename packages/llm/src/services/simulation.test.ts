@@ -252,6 +252,7 @@ class World implements Disposable {
   }
 }
 
+const lost = ({ end, deadlineAt }: Job) => end?.how === "given up" && deadlineAt === Infinity;
 const endOf = (jobs: readonly Job[]) => Math.max(...jobs.map(({ end }) => end?.at ?? Infinity));
 
 test.each(SEEDS)(
@@ -269,7 +270,7 @@ test.each(SEEDS)(
         deadlineAt: random() < 0.25 ? Date.now() + (1 + below(4)) * MINUTE : Infinity,
       });
     const batches = [submit(2), submit(2), world.submit(base * 3)];
-    const changes = [
+    const changes: (() => unknown)[] = [
       () => batches.push(submit(random() * 3)),
       () => world.cancel(batches[below(batches.length)]!),
       () => world.cancel(world.jobs.filter(() => random() < 0.2)),
@@ -286,7 +287,6 @@ test.each(SEEDS)(
     await world.pass(300 * MINUTE);
 
     const used = world.requests.length / world.offered;
-    const lost = ({ end, deadlineAt }: Job) => end?.how === "given up" && deadlineAt === Infinity;
     expect(world.jobs.filter((job) => job.end === undefined || lost(job))).toEqual([]);
     expect(world.excess).toBeLessThanOrEqual(1);
     expect(used).toBeGreaterThanOrEqual(0.9);
@@ -319,7 +319,7 @@ test("work behind a canceled backlog, and its deadline, do not wait for the back
 });
 
 test.each([
-  ["a raised limit", (world: World) => world.deploy(6_000)],
+  ["a raised limit", async (world: World) => world.deploy(6_000)],
   ["a lifted pause", (world: World) => world.lift()],
 ])("%s reaches all of a backlog within a minute", async (what, change) => {
   const isPaused = what.includes("pause");
