@@ -2,14 +2,18 @@ import { once } from "node:events";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { text } from "node:stream/consumers";
-import { isUnclear, outageOf, pushbackOf, type MeshError } from "@plexus/core";
+import { isUnclear, outageOf, pushbackOf, unsafeCallOf, type MeshError } from "@plexus/core";
 import { a2aAgent, importedAgent } from "@plexus/gateway";
 import { expect, onTestFinished, test } from "vitest";
 import { useGateways } from "../../support/gateway.ts";
 
 const t = useGateways();
+const TOOLS = [
+  { name: "refund", inputSchema: { type: "object" } },
+  { name: "find", inputSchema: { type: "object" }, annotations: { readOnlyHint: true } },
+];
 
-/** An MCP server and an A2A agent that describe themselves, and refuse each call. */
+/** An MCP server and an A2A agent that describe themselves, and refuse each call. The status 0 breaks its connection. */
 async function refusing(status: number, headers: Record<string, string>): Promise<string> {
   async function answer(request: IncomingMessage, response: ServerResponse) {
     const json = (body: object) =>
@@ -23,8 +27,9 @@ async function refusing(status: number, headers: Record<string, string>): Promis
     const serverInfo = { name: "shop", version: "1.0.0" };
     const result = {
       initialize: { protocolVersion: "2025-11-25", capabilities: { tools: {} }, serverInfo },
-      "tools/list": { tools: [{ name: "refund", inputSchema: { type: "object" } }] },
+      "tools/list": { tools: TOOLS },
     }[method];
+    if (!result && status === 0) return response.destroy();
     return result
       ? json({ jsonrpc: "2.0", id, result })
       : response.writeHead(status, headers).end();
@@ -36,14 +41,19 @@ async function refusing(status: number, headers: Record<string, string>): Promis
   return url;
 }
 
-async function errorOf(protocol: string, status: number, headers = {}): Promise<MeshError> {
+async function errorOf(
+  protocol: string,
+  status: number,
+  headers = {},
+  tool = "refund",
+): Promise<MeshError> {
   const url = await refusing(status, headers);
   const mcp = { shop: { url: `${url}/mcp`, era: "legacy" as const } };
   await t.gateway({ import: protocol === "MCP" ? { mcp } : { a2a: { shop: { url } } } });
   const mesh = await t.join();
   const call =
     protocol === "MCP"
-      ? mesh.get(importedAgent("shop", ["refund"]))["refund"]!({})
+      ? mesh.get(importedAgent("shop", [tool]))[tool]!({})
       : mesh.get(a2aAgent("shop")).send("Refund it.");
   return call.then(
     () => expect.unreachable(),
@@ -69,4 +79,13 @@ test.each(["MCP", "A2A"])("the 504 of an imported %s agent is unclear", async (p
 test.each(["MCP", "A2A"])("an imported %s agent names the pause of a 429", async (protocol) => {
   const error = await errorOf(protocol, 429, { "retry-after": "7" });
   expect([error.code, pushbackOf(error)]).toEqual(["RATE_LIMITED", { afterMs: 7_000 }]);
+});
+
+test.each([
+  ["find", true],
+  ["refund", false],
+])("after a broken connection, the tool %s may be called again: %s", async (tool, isSafe) => {
+  const error = await errorOf("MCP", 0, {}, tool);
+  expect(error).toMatchObject({ code: "AGENT_LOST", retryable: isSafe });
+  expect(unsafeCallOf(error) === undefined).toBe(isSafe);
 });

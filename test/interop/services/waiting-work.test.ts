@@ -19,9 +19,10 @@ const aborted = (_options: { signal: AbortSignal }) => AbortSignal.abort().throw
 
 test("a waiting task checks without its handler, and uses a limit that a deploy raises", async () => {
   const mesh = await meshes.join();
-  const open = (per: "8s" | "10ms") =>
+  const open = (per: "1h" | "10ms") =>
     breaker((n: number) => n, { fleet: mesh, name: "shop", limit: { requests: 1, per } });
-  let shop = open("8s");
+  // No second place comes, so the deploy cannot cancel a call that waits for one.
+  let shop = open("1h");
   const runs = new Map<number, number>();
   await mesh.host(Sync, { one: (n) => (runs.set(n, (runs.get(n) ?? 0) + 1), shop(n)) });
   const tasks = await Promise.all(upTo(30).map((n) => mesh.submit(Sync, "one", n)));

@@ -3,7 +3,7 @@ import { pushbackMs } from "../resilience/pushback.ts";
 import { backoffMs } from "../resilience/retry.ts";
 import type { FailedWork, Verdict } from "./decide.ts";
 import type { RetryPace } from "./retry-pace.ts";
-import type { GivenTurn } from "./turns.ts";
+import { keeperOf, type GivenTurn } from "./turns.ts";
 
 const POLL = { firstMs: 1_000, maxMs: 300_000, factor: 4 };
 const BUDGET_POLL = { firstMs: 2_000, maxMs: 60_000 };
@@ -39,15 +39,20 @@ export function pause(verdict: Verdict, work: FailedWork, spread: Spread): numbe
  * Returns undefined if the usual pause stands.
  */
 export function untilCheck(
-  { checkMs, soonestMs }: GivenTurn,
+  { turn, checkMs, soonestMs, toldMs }: GivenTurn,
   usualMs: number | undefined,
   verdict: Verdict,
 ): number | undefined {
+  // The handler has disposed of its breaker, so each check would run the handler.
+  if (keeperOf(turn) === undefined) return undefined;
   if (verdict.kind !== "wait") {
+    if (turn.atMs !== undefined) return undefined; // a retry does not wait for a place
     // A retry may ignore the service's pause, or have a longer back-off, which must still hold.
     const pauses = (usualMs ?? 0) / soonestMs;
     return pauses > 0.9 && pauses <= 2 ? checkMs : undefined;
   }
+  // The handler has asked for a longer wait, in an error of its own.
+  if ((verdict.failure.afterMs ?? 0) > toldMs + LAST_CHECK_MS) return undefined;
   if (soonestMs + LAST_CHECK_MS >= verdict.leftMs) return undefined;
   return Math.min(checkMs, usualMs ?? Math.ceil(verdict.leftMs / 2));
 }

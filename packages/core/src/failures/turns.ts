@@ -22,6 +22,8 @@ export interface GivenTurn {
   readonly checkMs: number;
   /** The earliest time at which the service could be called. */
   readonly soonestMs: number;
+  /** The wait that the error names. */
+  readonly toldMs: number;
 }
 
 /** A shared service, as waiting work asks it before its handler runs. */

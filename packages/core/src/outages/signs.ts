@@ -54,23 +54,21 @@ export const SIGNS: readonly Sign[] = [
   // Anthropic, inside a stream that has begun with a 200
   ["down",        { "error.error.type": ["overloaded_error"] }],
   ["rate-limit",  { "error.error.type": ["rate_limit_error"] }],
-  // PostgreSQL starts, stops or has too many connections. MySQL has too many connections.
+  // PostgreSQL starts, stops or has too many connections. MySQL stops or has too many connections.
   ["down",        { code: ["57P03", "53300"], severity: true }],
-  ["down",        { code: ["ER_CON_COUNT_ERROR", "ER_TOO_MANY_USER_CONNECTIONS"] }],
-  ["down",        { code: ["ER_SERVER_SHUTDOWN", "ER_SERVER_OFFLINE_MODE"] }],
-  ["rate-limit",  { code: ["ER_USER_LIMIT_REACHED"] }],
+  ["down",        { code: ["ER_CON_COUNT_ERROR", "ER_TOO_MANY_USER_CONNECTIONS", "ER_SERVER_SHUTDOWN"] }],
   // Prisma reaches no database, or one that has too many connections.
   ["down",        { code: ["P1001", "P2037"], clientVersion: true }],
   ["down",        { errorCode: ["P1001", "P2037"], clientVersion: true }],
-  // MongoDB's driver finds no server, or one that stops or is no longer the primary.
+  // MongoDB's driver finds no server, or one that is no longer the primary.
   ["down",        { name: ["MongoServerSelectionError"] }],
-  ["down",        { codeName: ["NotWritablePrimary", "NotPrimaryNoSecondaryOk", "NotPrimaryOrSecondary", "ShutdownInProgress"] }],
+  ["down",        { codeName: ["NotWritablePrimary"] }],
   // ioredis has failed to connect too often.
   ["down",        { name: ["MaxRetriesPerRequestError"] }],
   // Elasticsearch's client drops the socket's error, so a reset connection looks the same.
   ["down",        { name: ["ConnectionError", "NoLivingConnectionsError"], "meta.statusCode": [0] }],
-  // Supabase's PostgREST answers these with a 503, or a 504 before it has a connection.
-  ["down",        { code: ["PGRST000", "PGRST001", "PGRST002", "PGRST003"] }],
+  // Supabase's PostgREST answers these with a 503.
+  ["down",        { code: ["PGRST000", "PGRST001", "PGRST002"] }],
   // Nodemailer could not connect, or the server takes no mail for now. Other 4xx concern one mail.
   ["down",        { code: ["ESOCKET"], syscall: ["connect"] }],
   ["down",        { code: ["EDNS"], command: ["CONN"] }],

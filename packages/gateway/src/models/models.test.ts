@@ -305,6 +305,15 @@ test("failures tell a client whether and when to repeat, and nothing of the comp
   expect(await told("our/own", 401)).toEqual([502, "false", null]);
 });
 
+test("a pause after a provider's outage is not blamed on a rate limit", async () => {
+  const { chat } = await start();
+  stub.always({ kind: "status", status: 503, retryAfter: "600" });
+  await failure(chat.create(hello));
+  const { message } = await failure(chat.create(hello));
+  expect(message).toContain("wants a pause");
+  expect(message).not.toContain("rate limit");
+});
+
 test("each caller has its budget, which outlives the gateway and follows its options", async () => {
   const modelBudget = { usd: 0.001, per: "month" as const };
   const { chat, bob, gateway } = await start({ modelBudget });

@@ -116,7 +116,8 @@ export class SharedService implements Service, TurnKeeper {
     const soonestMs = Math.max(this.gate.pausedMs, this.breaker.untilTrialMs);
     if (this.name && lane !== undefined && soonestMs > CHECK_MS.most) {
       const checkMs = Math.ceil(CHECK_MS.most * (1 - Math.random() / 4));
-      giveTurn(error, { turn: { service: this.name, lane }, checkMs, soonestMs });
+      const turn = { service: this.name, lane };
+      giveTurn(error, { turn, checkMs, soonestMs, toldMs: soonestMs });
     }
     return error;
   }
@@ -243,7 +244,8 @@ export class SharedService implements Service, TurnKeeper {
     const share = 1 - Math.random() * (earlierMs === undefined ? 1 : 0.25);
     const spreadMs = Math.max(share * checkPeriodMs(soonestMs, waitMs, intervalMs), FIRST_CHECK_MS);
     const checkMs = waitMs > CHECK_MS.least ? Math.ceil(spreadMs) : Infinity;
-    giveTurn(error, { turn: { service: this.name, lane, atMs }, checkMs, soonestMs });
+    const turn = { service: this.name, lane, atMs };
+    giveTurn(error, { turn, checkMs, soonestMs, toldMs: waitMs });
     return error;
   }
 

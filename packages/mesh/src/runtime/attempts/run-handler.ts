@@ -23,12 +23,15 @@ export function runHandler<Input, S extends Scope>(
   input: Input,
   wait = (handling: PromiseLike<unknown>): Promise<unknown> => Promise.resolve(handling),
 ): Ending {
-  if (scope.work?.refusal) return { error: scope.canceled ?? scope.work.refusal };
+  const refusal = scope.work?.refusal;
+  const wasLost = scope.repeatable?.past === "lost";
+  if (refusal && !wasLost) return { error: scope.canceled ?? refusal };
   const start = (): Ending => {
     try {
       if (scope.canceled) throw scope.canceled;
       // The sends of a lost execution stay in doubt, even if this one does not get as far.
-      if (scope.repeatable?.past === "lost") scope.sends();
+      if (wasLost) scope.sends();
+      if (refusal) throw refusal;
       const call = () => runInScope(scope, handler, input, scope);
       const result = scope.durable ? startReplayed(call) : call();
       if (!isThenable(result)) return returned(scope, result);
