@@ -22,6 +22,8 @@ async function refused(per: "8s" | "1h") {
   return { error, [Symbol.dispose]: () => shop[Symbol.dispose]() };
 }
 
+const own = (cause?: unknown) => new MeshError("CONFLICT", "Busy.", { retryable: true, cause });
+
 function after(error: MeshError) {
   const retry = resolveRetry({ first: "12s" });
   const failed = { error, patience: patienceOf("nobody", retry), attempt: 1, history: [] };
@@ -30,7 +32,6 @@ function after(error: MeshError) {
 
 test("a handler that turns a refusal into its own error is retried after its back-off", async () => {
   using call = await refused("8s");
-  const own = (cause?: unknown) => new MeshError("CONFLICT", "Busy.", { retryable: true, cause });
   expect(after(own(call.error))).toEqual(after(own()));
 });
 
