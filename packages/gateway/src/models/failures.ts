@@ -39,7 +39,10 @@ export function callerFailure(err: unknown, group: string, log: Logger): unknown
   if (!isMeshError(err) || err instanceof Refusal) return err;
   const fault = requestFault(err);
   if (fault) return fault;
-  const { retryAfterMs } = (err.details ?? {}) as { retryAfterMs?: number };
+  const { kind, retryAfterMs } = (err.details ?? {}) as {
+    kind?: FailureKind;
+    retryAfterMs?: number;
+  };
   const waitMs = err.retryable && Number.isFinite(retryAfterMs) ? Math.ceil(retryAfterMs!) : 0;
   const headers = {
     "x-should-retry": String(err.retryable),
