@@ -568,3 +568,5 @@ export {
 export { mayBeOneBranch } from "./guessing/execution/branch.ts";
 /** @deprecated The names of version 0.5.0 that no other package uses any more. */
 export type { Lead as ReplayLead } from "./guessing/execution/leads.ts";
+/** @deprecated The names of version 0.8.0 that no other package uses any more. */
+export { warnOfRepeat } from "./failures/repeat-warnings.ts";

@@ -1,8 +1,9 @@
 import { agent, resolveDurability, topic } from "@plexus/core";
-import { expect, test } from "vitest";
+import { beforeEach, expect, test, vi } from "vitest";
 import { z } from "zod";
 import { gate, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
 import { sessions } from "../../session-of.ts";
+import { ReleaseWatch } from "../releases/release-check.ts";
 import { PositionLog } from "./position-log.ts";
 import { PositionWatch } from "./position-watch.ts";
 import { positionSubject } from "./subscription.ts";
@@ -11,6 +12,9 @@ const PATIENT = { timeout: 20_000 };
 const meshes = useMeshes();
 const News = topic("news", { schema: z.number(), durable: true });
 const reader = (n: number) => agent(`reader-${n}`, { capabilities: { read: { on: News } } });
+
+// These tests count the dispatcher's reads. A starting host's check of open work makes its own.
+beforeEach(() => void vi.spyOn(ReleaseWatch.prototype, "start").mockReturnValue());
 
 /** Returns a function that gives the bodies of the API requests since its last call. */
 async function tap(api: string) {

@@ -1,8 +1,9 @@
 import { jetstreamManager } from "@nats-io/jetstream";
 import { agent, topic } from "@plexus/core";
-import { expect, test } from "vitest";
+import { beforeEach, expect, test, vi } from "vitest";
 import { z } from "zod";
 import { gate, inTurn, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
+import { ReleaseWatch } from "../releases/release-check.ts";
 
 const PATIENT = { timeout: 60_000 };
 const BYTES = 200_000;
@@ -10,6 +11,9 @@ const meshes = useMeshes();
 const schema = z.object({ owner: z.string(), n: z.number(), text: z.string() });
 const Scans = topic("scans.{owner}", { schema, durable: true });
 const Reader = agent("reader", { capabilities: { read: { on: Scans } } });
+
+// These tests count the dispatcher's reads. A starting host's check of open work makes its own.
+beforeEach(() => void vi.spyOn(ReleaseWatch.prototype, "start").mockReturnValue());
 
 async function sentBytes(): Promise<number> {
   const answer = await fetch(`${meshes.broker.monitorUrl}/varz`);
