@@ -10,7 +10,7 @@ import { EXIT, UsageError, rethrowInvalid } from "../terminal/exit-codes.ts";
 import { escapeControls, note, print, printJson } from "../terminal/output.ts";
 import type { ReplayOptions } from "./options.ts";
 
-/** What `plexus replay --open --json` prints. */
+/** The output of `plexus replay --open --json`. */
 export interface OpenReport extends Omit<OpenTrial, "stoppedAt"> {
   /** With `incomplete`, nothing has failed, but some work was not tried or could not be judged. */
   readonly verdict: "continues" | "fails" | "incomplete";

@@ -1,7 +1,7 @@
 import type { MeshError } from "../base/errors.ts";
 import type { StatedWait } from "../resilience/pushback.ts";
 
-/** What postponed work stores about its wait for a shared service. */
+/** The stored state of postponed work that waits for a shared service. */
 export interface ServiceTurn {
   /** The name under which a {@link TurnKeeper} is registered. */
   readonly service: string;

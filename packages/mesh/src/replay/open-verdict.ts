@@ -2,13 +2,13 @@ import { quote } from "@plexus/core";
 import type { CancelLink } from "../durable/tasks/cancel-links.ts";
 import type { OpenScope, Stop } from "./open-scope.ts";
 
-/** What becomes of one open task or event under the new code. */
+/** The verdict on one open task or event under the new code. */
 export type OpenVerdict =
   | { readonly verdict: "continues"; readonly why?: undefined }
   /** With `notice`, the work continues too. With `unjudged`, it is unknown whether it does. */
   | { readonly verdict: "notice" | "fails" | "unjudged"; readonly why: string };
 
-/** What a task has waited for under the earlier code. */
+/** The children and questions that a task has waited for under the earlier code. */
 export interface Waits {
   readonly children: readonly CancelLink[];
   readonly questions: readonly CancelLink[];

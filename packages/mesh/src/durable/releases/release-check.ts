@@ -4,7 +4,7 @@ import { listenerNamed } from "../listeners/subscription.ts";
 import { OpenWorkReader, isAbandoned, listenersOf, type Release } from "./open-work.ts";
 import { lossByKeep } from "./shorter-keep.ts";
 
-/** What a host has found out about the open work of its agent, without running a handler. */
+/** The result of a host's check of its agent's open work, which runs no handler. */
 export interface ReleaseCheck {
   /** How many tasks and events it has read, and how many are open. */
   readonly checked: number;

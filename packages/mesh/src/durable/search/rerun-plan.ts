@@ -11,7 +11,7 @@ import { storedRecords } from "./task-causes.ts";
 type Letter = Pick<DeadLetter, "id" | "agent" | "capability" | "about">;
 type Stored = Awaited<ReturnType<typeof storedRecords>>[number];
 
-/** What a retry with `--run` does with one effect. */
+/** One effect in the plan of a retry with `--run`. */
 interface PlannedEffect {
   readonly name: string;
   /** The name that chooses the effect. */

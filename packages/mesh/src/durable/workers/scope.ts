@@ -55,7 +55,7 @@ export interface Execution extends Required<Recording> {
   progress(fraction: number, note: string | undefined): void;
 }
 
-/** What a handler, or one of its effects, has done that another execution would do again. */
+/** Flags for the work of a handler or an effect that another execution would repeat. */
 type Deeds = Pick<TaskScope, "hasUnrecordedWork" | "hasUnsafeWork">;
 
 /** True if an earlier execution has charged the count of calls that this one would use. */
