@@ -60,7 +60,7 @@ const setupFiles = [
 
 /**
  * The phases of a run, in their order. Each has as many workers as keep two cores busy without starving the tests that measure time.
- * The first two leave time for the linter, and for building images and earlier releases.
+ * The first two leave time for building images and earlier releases.
  */
 const phases: NonNullable<TestProjectInlineConfiguration["test"]>[][] = [
   [{ name: "waiting", include: waiting, setupFiles, maxWorkers: 10 }],

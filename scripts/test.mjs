@@ -24,17 +24,24 @@ import { planSystem } from "./system.mjs";
 
 const logFile = join(root, ".cache", "test.log");
 
-/** What is checked before any test runs; each counts as one test. The first writes the declarations that the others read. */
-const checks = [
-  { name: "types", command: ["tsc", "-b", "--checkers", "2"] }, // each further checker works out the same types again
-  { name: "lint", command: ["oxlint", "--type-aware", "--deny-warnings"] },
-  { name: "format", command: ["oxfmt", "--check"] },
-  { name: "unused code", command: ["knip"] },
+/**
+ * The checks that precede the tests, in stages whose members run side by side. Each counts as one
+ * test. The last stage reads the declarations that `tsc` writes.
+ */
+const stages = [
+  [{ name: "format", command: ["oxfmt", "--check"] }],
+  // Each further checker works out the same types again.
+  [{ name: "types", command: ["tsc", "-b", "--checkers", "2"] }],
+  [
+    { name: "lint", command: ["oxlint", "--type-aware", "--deny-warnings"] },
+    { name: "unused code", command: ["knip"] },
+  ],
 ];
 
 /**
- * Sets up what is missing and checks the types. If they pass, runs the tests beside the other checks: the quick selection, or with
- * `--all` every test. With other arguments it runs only vitest, which gets them. Ends with the line `N passed, N failed, N skipped`.
+ * Runs the checks. If they pass, sets up what is missing and runs the quick selection of tests, or
+ * with `--all` every test. With other arguments it runs only vitest, which gets them.
+ * Ends with the line `N passed, N failed, N skipped`.
  * @returns {Promise<number>} exit code
  */
 export async function test(given) {
@@ -45,6 +52,8 @@ export async function test(given) {
   const mayRun = (name) =>
     isWhole || args.some((arg) => arg.includes(name) || existsSync(join(root, arg, name)));
   const system = await planSystem(mayRun); // first, while the person who could answer is still there
+  const checks = args.length === 0 ? await passStages((await prepareSources()).env) : [];
+  if (checks.some(hasFailed)) return summary(...checks);
   // One after the other, since micromamba locks its cache.
   const fromConda = async () => [
     mayRun("chart") && (await provideHelm()),
@@ -53,24 +62,18 @@ export async function test(given) {
     mayRun("recipes") && (await providePython()),
     mayRun("python") && (await providePythonService()),
   ];
-  const wanted = args.length === 0 ? checks : [];
-  const prepared = args.length === 0 ? prepare() : prepareFor(args);
-  const [{ node, env }, types, lacks] = await Promise.all([
-    prepared,
-    prepared.then((tools) => pass(wanted.slice(0, 1), tools.env)),
+  const [{ node, env }, lacks] = await Promise.all([
+    args.length === 0 ? prepare() : prepareFor(args),
     fromConda(),
     system.install(),
   ]);
-  if (types.failed > 0) return summary(types, { skipped: wanted.length }); // vitest counts as one
-  const [others, tests] = await Promise.all([
-    // They fill the time in which tests wait. On one thread, the linter works out each type only once.
-    pass(wanted.slice(1), { ...env, GOMAXPROCS: "1" }, { yields: !isQuick }),
+  const [tests] = await Promise.all([
     system.provide(() => vitest(node, { ...env, PLEXUS_TEST_RUN: isQuick ? "quick" : "" }, args)),
     isWhole && buildReleases(node, env),
   ]);
   for (const note of [...system.skipped, ...lacks.filter(Boolean)]) say(note);
   if (isQuick) console.log("This was the quick run. `npm test -- --all` runs every test.");
-  return summary(types, others, tests);
+  return summary(...checks, tests);
 }
 
 /** Builds only if these arguments of vitest may choose a test that starts a process. */
@@ -91,21 +94,32 @@ async function prepareFor(args) {
  * @returns {Promise<number>} exit code
  */
 export async function check({ node, env }, args) {
-  const wanted = args.length === 0 ? checks : [];
-  const types = await pass(wanted.slice(0, 1), env);
-  if (types.failed > 0) return summary(types, { skipped: wanted.length });
-  const others = await pass(wanted.slice(1), env);
-  if (others.failed > 0) return summary(types, others, { skipped: 1 });
-  return summary(types, others, await vitest(node, { ...env, PLEXUS_TEST_RUN: "check" }, args));
+  const checks = args.length === 0 ? await passStages(env) : [];
+  if (checks.some(hasFailed)) return summary(...checks);
+  return summary(...checks, await vitest(node, { ...env, PLEXUS_TEST_RUN: "check" }, args));
+}
+
+/** Runs the stages until one fails. The later checks then count as skipped, and vitest as one more. */
+async function passStages(env) {
+  const results = [];
+  for (const [at, stage] of stages.entries()) {
+    const result = await pass(stage, env);
+    results.push(result);
+    if (hasFailed(result)) return [...results, { skipped: stages.slice(at + 1).flat().length + 1 }];
+  }
+  return results;
+}
+
+function hasFailed({ failed }) {
+  return failed > 0;
 }
 
 /** Runs checks side by side, and prints the output of those that fail. */
-async function pass(wanted, env, options = {}) {
+async function pass(wanted, env) {
   const failureOf = async ({ name, command }) => {
     const startedMs = performance.now();
     const [program, ...rest] = command;
     const { code, output } = await run(program, rest, {
-      ...options,
       cwd: root,
       env: { GOGC: "400", ...env }, // tsc and the linter then collect less often
       capture: true,
