@@ -19,6 +19,7 @@ import { fleet } from "./fleet.ts";
 import { forwarded } from "./forward.ts";
 import { gateway } from "./gateway.ts";
 import { growth } from "./growth.ts";
+import { heap } from "./heap.ts";
 import { quiet } from "./quiet.ts";
 import { record } from "./records.ts";
 import { replay } from "./replay.ts";
@@ -67,6 +68,7 @@ const benches: Record<string, Bench> = {
   replay,
   retention,
   "long-run": longRun,
+  heap,
   start,
   takeover,
 };
