@@ -1,4 +1,4 @@
-import { globSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { globSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
@@ -27,6 +27,14 @@ test("every page under docs is in the index, and so in the sidebar and in llms.t
   const pages = globSync("docs/**/*.md", { cwd: root });
   expect(pages.length).toBeGreaterThan(50);
   expect(pages.filter((page) => !listed.has(page))).toEqual([]);
+});
+
+test("the path at the top of the index has at most 30,000 words, code included", () => {
+  const { title, entries } = readContents(root)[0]!;
+  const words = entries.flatMap(({ path }) => readFileSync(join(root, path), "utf8").match(/\S+/g));
+  expect(title).toMatch(/^The path/);
+  expect(readFileSync(join(root, INDEX), "utf8")).toContain(`The first ${entries.length} pages`);
+  expect(words.length).toBeLessThanOrEqual(30_000);
 });
 
 test("llms.txt has the sections of the index, the pages of a listed folder, and no page that is left out", () => {

@@ -72,7 +72,7 @@ test("the sources that pages name exist", () => {
   const missing = current.flatMap((page) =>
     [
       ...readFileSync(join(root, page), "utf8").matchAll(
-        /`((?:packages|test|scripts|deploy)\/[\w./-]+)`/g,
+        /(?:`|vitest run )((?:packages|test|scripts|deploy)\/[\w./-]+)`/g,
       ),
     ]
       .map(([, path]) => path!)

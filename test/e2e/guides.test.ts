@@ -1,9 +1,11 @@
-import { globSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { execFileSync } from "node:child_process";
+import { cpSync, globSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { beforeAll, describe, expect, test } from "vitest";
+import { beforeAll, describe, expect, onTestFinished, test } from "vitest";
+import { applyDiff } from "../distribution/install/tutorial.ts";
 import { CAMPAIGNS } from "../suite/campaigns.ts";
-import { testPage, type PageOptions } from "../support/page.ts";
+import { compile, testPage, type PageOptions } from "../support/page.ts";
 import { sized } from "../support/size.ts";
 import { forAssistants, forModels, useModel } from "./page-models.ts";
 
@@ -12,25 +14,30 @@ const root = join(import.meta.dirname, "..", "..");
 /** How many programs each page has at least. */
 const PAGES = {
   "security/audit": 2,
-  "guides/deploying": 1,
+  "workflow/releasing": 1,
   "guides/agreement": 2,
   "security/production": 1,
   "guides/listeners": 4,
   "guides/topics": 1,
   "guides/replaying-conversations": 1,
-  "guides/tasks": 3,
+  "guides/tasks": 2,
+  "guides/flow": 1,
   "guides/replay": 1,
   "guides/schedules": 1,
   "guides/entities": 2,
   "guides/journals": 3,
   "guides/state-and-locks": 2,
-  "workflow/patterns": 6,
+  "workflow/patterns": 7,
   "operating/listeners": 1,
-  "operating/monitoring": 1,
+  "operating/tracing": 1,
+  patterns: 4,
 };
+
+const described = new Set<string>();
 
 /** At full size, each program has a process of its own. */
 function describePage(path: string, programs: number, options: PageOptions = {}): void {
+  described.add(path);
   describe(`the page ${path}`, () => {
     testPage(path, programs, { shared: sized(true, false), ...options });
   });
@@ -39,7 +46,7 @@ function describePage(path: string, programs: number, options: PageOptions = {})
 for (const [name, programs] of Object.entries(PAGES)) describePage(`docs/${name}.md`, programs);
 describePage("docs/gateway/a2a.md", 1, { fragments: 2 });
 describePage("docs/gateway/mcp.md", 1, { fragments: 2 });
-describePage("docs/security/roles.md", 1, { fragments: 3 });
+describePage("docs/security/roles.md", 1, { fragments: 2 });
 describePage("packages/core/README.md", 1);
 
 describe("about models,", () => {
@@ -95,6 +102,41 @@ describe("about assistants,", () => {
     env: () => ({ ...env(), PLEXUS_LLM_PRICE: "1,1" }),
     fragments: 2,
   });
+});
+
+const textOf = (path: string): string => readFileSync(join(root, path), "utf8");
+
+test("each command of the page of patterns runs a program that a test runs too", () => {
+  const page = textOf("docs/patterns.md");
+  const printing = /^show\(\) \{[^]*?^\}/m.exec(page)![0].replace(/npx node .*/, "cat");
+  const rows = [...page.matchAll(/^\| \[.+?\]\((.*?)(?:#.*?)?\).*`(show (\S+) .*)`/gm)];
+  expect(rows.length).toBe(page.match(/`show /g)!.length);
+  for (const [, link, command, name] of rows) {
+    const path = `docs/${name}.md`;
+    expect(`docs/${link || "patterns.md"}`).toBe(path);
+    const program = String(execFileSync("sh", ["-c", `${printing}\n${command}`], { cwd: root }));
+    if (program.startsWith("// review.ts\n")) continue; // readme.test.ts runs it
+    expect(described).toContain(path);
+    expect(textOf(path), command).toContain(`\`\`\`ts\n${program}\`\`\`\n\n\`\`\`text\n`);
+  }
+});
+
+test("the changes of the tutorial with an approval fit the template, and compile", async () => {
+  const page = textOf("docs/guides/first-job.md");
+  const template = join(root, "packages/bundle/templates/tickets");
+  const [, agent = "", handler = ""] = /```ts\n\/\/ (\S+)\n([^]*?)```/.exec(page)!;
+  const folder = mkdtempSync(join(tmpdir(), "plexus-job-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  cpSync(template, folder, { recursive: true });
+  const path = (name: string) => join(folder, name);
+  const write = (name: string, text: string) => writeFileSync(path(name), text);
+
+  write(agent, handler);
+  applyDiff({ path, write }, page);
+
+  const sources = globSync(["*.ts", agent], { cwd: folder });
+  const texts = sources.map((name) => [name, readFileSync(path(name), "utf8")] as const);
+  expect(await compile(new Map(texts))).toBe("");
 });
 
 const find = (...patterns: string[]): string[] =>

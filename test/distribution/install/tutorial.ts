@@ -17,7 +17,7 @@ export function followTutorial(project: Project): void {
   }
 }
 
-export function applyDiff(project: Project, text: string): void {
+export function applyDiff(project: Pick<Project, "path" | "write">, text: string): void {
   for (const [, path = "", lines = ""] of text.matchAll(/^@@ (\S+) @@\n((?:[ +-].*\n)+)/gm)) {
     const without = (sign: RegExp) => lines.replaceAll(sign, "").replaceAll(/^./gm, "");
     const parts = readFileSync(project.path(path), "utf8").split(without(/^\+.*\n/gm));
