@@ -8,6 +8,7 @@ export const WAITING = [
   "assistant/job-endings",
   "guessing/tests/pools",
   "threads/threads",
+  "backup/lost-broker",
   "host-renewal",
   "e2e/graphs",
   "e2e/graph-handover",

@@ -1,5 +1,6 @@
 import { StorageType, type StreamInfo } from "@nats-io/jetstream";
-import { MeshError } from "@plexus/core";
+import { MeshError, mapConcurrently } from "@plexus/core";
+import { ignoring } from "../../base/expected-errors.ts";
 import { assertRestored } from "../streams/restore-mark.ts";
 import { Cut } from "./cut.ts";
 import { NewFolder, type Manifest, type SavedStream, type Write } from "./folder.ts";
@@ -12,9 +13,9 @@ import {
   type BackupOptions,
   type BackupSummary,
 } from "./progress.ts";
-import { takeSnapshot } from "./snapshot.ts";
+import { isGivenUp, takeSnapshot } from "./snapshot.ts";
 import { readTail, writeLines } from "./tail.ts";
-import { BackupConnection, type BrokerAccess } from "./backup-connection.ts";
+import { AT_ONCE, BackupConnection, type BrokerAccess } from "./backup-connection.ts";
 
 /** How many instants a backup tries, before it accepts one at which it has missed a message. */
 const TRIES = 8;
@@ -152,15 +153,15 @@ class Taking {
     const before = await connection.own();
     await this.#catchUp(before);
     const acknowledged = new Map<string, SavedStream["acknowledged"]>();
-    for (const { config, state } of before) {
-      if (kindOf(connection.mesh, config.name) !== "topics") continue;
+    const topics = before.filter(({ config }) => kindOf(connection.mesh, config.name) === "topics");
+    await mapConcurrently(topics, AT_ONCE, async ({ config, state }) => {
       const consumers =
         state.consumer_count > 0 ? await connection.durableConsumers(config.name) : [];
       acknowledged.set(
         config.name,
         consumers.map(({ name, ack_floor }) => [name, ack_floor.stream_seq]),
       );
-    }
+    });
     const cut = await Cut.now(connection, before);
     const streams = await connection.own();
     const missedIn: string[] = [];
@@ -199,14 +200,30 @@ class Taking {
     const connection = this.#connection;
     if (this.#taken.has(stream)) return this.#taken.get(stream)!;
     this.#meter.next(stream, among.filter((one) => isLasting(connection.mesh, one)).length);
-    await connection.info(stream); // wait for a leader, without which the snapshot request gets no answer
-    let described!: Pick<SavedStream, "config" | "state">;
-    const snapshot = await this.#folder.add(stream, "snapshot", async (write) => {
-      described = await takeSnapshot(connection, stream, this.#counted(write));
-    });
-    const taken = { saved: { ...described, snapshot, tails: [] }, last: described.state.last_seq };
+    const whole = await this.#snapshot(stream).catch(ignoring(isGivenUp));
+    const saved = whole ?? (await this.#snapshotBesideConsumers(stream));
+    const taken = { saved, last: saved.state.last_seq };
     this.#taken.set(stream, taken);
     return taken;
+  }
+
+  async #snapshot(stream: string, options?: { no_consumers: boolean }): Promise<SavedStream> {
+    await this.#connection.info(stream); // wait for a leader, without which the snapshot request gets no answer
+    let described!: Pick<SavedStream, "config" | "state">;
+    const snapshot = await this.#folder.add(stream, "snapshot", async (write) => {
+      described = await takeSnapshot(this.#connection, stream, this.#counted(write), options);
+    });
+    return { ...described, snapshot, tails: [] };
+  }
+
+  /** Saves the durable consumers in the manifest, and so does without the cursors of a dead broker. */
+  async #snapshotBesideConsumers(stream: string): Promise<SavedStream> {
+    const durable = await this.#connection.durableConsumers(stream);
+    const consumers = durable.map(({ config, ack_floor }) => ({
+      config,
+      floor: ack_floor.stream_seq,
+    }));
+    return { ...(await this.#snapshot(stream, { no_consumers: true })), consumers };
   }
 
   async #tail(taken: Taken, upTo?: number): Promise<void> {

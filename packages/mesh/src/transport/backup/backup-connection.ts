@@ -6,12 +6,12 @@ import {
   type Msg,
   type MsgHdrs,
 } from "@nats-io/transport-node";
-import { MeshError, createSubjects, isMeshError, raceSignal, sleep } from "@plexus/core";
+import { MeshError, createSubjects, isMeshError, raceSignal, retrying, sleep } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
-import { getMessage, listAll } from "../jetstream/broker-api.ts";
+import { getMessage, listAll, type BrokerApi } from "../jetstream/broker-api.ts";
 import { denialIn, unauthorized } from "../permissions/denial.ts";
 import { Link, type LinkOptions } from "../connection/link.ts";
-import { apiAnswer } from "../jetstream/error.ts";
+import { apiAnswer, isNoMessage, isNoStream } from "../jetstream/error.ts";
 import { assertJetStream } from "../jetstream/require-jetstream.ts";
 import type { ApiMessage } from "../jetstream/stored-message.ts";
 import { CURSOR } from "../stores/cursor-store.ts";
@@ -28,6 +28,8 @@ export const AT_ONCE = 256;
 /** How long a request is repeated while nothing listens. A broker of a cluster may name a subject before the others know of it. */
 const UNROUTED_MS = 10_000;
 const AGAIN_MS = 25;
+/** The timeout of a read that is repeated. A list takes 4 s if a broker does not answer. */
+const READ_MS = 10_000;
 
 /** The error for a transfer in which the broker has been silent for `SILENCE_MS`. */
 export function stoppedSending(what: string): MeshError {
@@ -44,6 +46,16 @@ export class BackupConnection implements AsyncDisposable {
   readonly streams: Streams;
   readonly signal: AbortSignal;
   readonly #inbox: string;
+  /** Repeats requests that only read, because a cluster drops or refuses them during an election. */
+  readonly #reads: BrokerApi = {
+    api: (name, body) =>
+      retrying(() => this.api(name, body, READ_MS), {
+        when: isUnanswered,
+        forMs: SILENCE_MS,
+        pause: AGAIN_MS,
+        signal: this.signal,
+      }),
+  };
 
   private constructor(link: Link, mesh: string, inbox: string, signal: AbortSignal) {
     this.link = link;
@@ -124,29 +136,31 @@ export class BackupConnection implements AsyncDisposable {
     await this.api(`STREAM.PURGE.${name}`, { filter: subject });
   }
 
-  /** A stream's durable consumers. Waits for those that have no leader just now, which a cluster's list omits. */
+  /** A stream's durable consumers. Waits for those that have no leader just now. */
   async durableConsumers(stream: string): Promise<ConsumerInfo[]> {
-    for (const giveUpAt = nowMs() + SILENCE_MS; nowMs() < giveUpAt; await sleep(AGAIN_MS)) {
-      const names = await listAll(this, `CONSUMER.NAMES.${stream}`);
-      const all = await this.streams.consumers(stream);
-      const led = new Set(
-        all.filter(({ cluster }) => !cluster || cluster.leader).map(({ name }) => name),
-      );
-      if (names.every((name) => led.has(name) || CURSOR.test(name)))
-        return all.filter(({ config }) => config.durable_name !== undefined);
+    for (const giveUpAt = nowMs() + SILENCE_MS; ; await sleep(AGAIN_MS)) {
+      const names = await listAll(this.#reads, `CONSUMER.NAMES.${stream}`);
+      if (names.every((name) => CURSOR.test(name))) return [];
+      const all = await listAll<ConsumerInfo>(this.#reads, `CONSUMER.LIST.${stream}`);
+      const settled = all.filter((one) => !isDurable(one) || !one.cluster || one.cluster.leader);
+      const known = new Set(settled.map(({ name }) => name));
+      const silent = names.filter((name) => !known.has(name) && !CURSOR.test(name));
+      if (silent.length === 0) return settled.filter(isDurable);
+      if (nowMs() < giveUpAt) continue;
+      const text = `No broker answers for these consumers of ${stream}: ${silent.join(", ")}. Start the brokers that hold them, or delete those that you do not need.`;
+      throw new MeshError("TIMEOUT", text);
     }
-    throw new MeshError("TIMEOUT", `A consumer of ${stream} does not answer.`);
   }
 
   /** Calls the JetStream API, and throws if the answer is an error. */
-  async api<T>(name: string, body: object = {}): Promise<T> {
-    const text = await this.request(`${this.link.api}.${name}`, JSON.stringify(body));
+  async api<T>(name: string, body: object = {}, timeout = SILENCE_MS): Promise<T> {
+    const text = await this.request(`${this.link.api}.${name}`, JSON.stringify(body), { timeout });
     return apiAnswer(name, text) as T;
   }
 
   /** Reads a message from the stream's leader. Returns undefined if there is none. */
   message(stream: string, query: object): Promise<ApiMessage | undefined> {
-    return getMessage(this, stream, query);
+    return getMessage(this.#reads, stream, query);
   }
 
   /** Throws `CONFLICT` if the stream is gone. */
@@ -156,8 +170,12 @@ export class BackupConnection implements AsyncDisposable {
     throw new MeshError("CONFLICT", `Stream ${stream} was deleted meanwhile.`);
   }
 
-  /** Yields the messages that arrive at a new inbox, after `ask` has requested them. Throws `TIMEOUT` after `SILENCE_MS` of silence. */
-  async *answers(what: string, ask: (inbox: string) => unknown): AsyncGenerator<Msg, void> {
+  /** Yields the messages that arrive at a new inbox, after `ask` has requested them. Throws `TIMEOUT` after `silenceMs` of silence. */
+  async *answers(
+    what: string,
+    ask: (inbox: string) => unknown,
+    silenceMs = SILENCE_MS,
+  ): AsyncGenerator<Msg, void> {
     const inbox = this.newInbox();
     const subscription = this.link.connection.subscribe(inbox);
     const arriving = subscription[Symbol.asyncIterator]();
@@ -165,7 +183,7 @@ export class BackupConnection implements AsyncDisposable {
       await ask(inbox);
       for (;;) {
         const silent = new AbortController();
-        const timer = setTimeout(() => silent.abort(stoppedSending(what)), SILENCE_MS);
+        const timer = setTimeout(() => silent.abort(stoppedSending(what)), silenceMs);
         const next = await raceSignal(
           arriving.next().catch((cause: unknown) => Promise.reject(explained(inbox, cause))),
           AbortSignal.any([this.signal, silent.signal]),
@@ -180,11 +198,11 @@ export class BackupConnection implements AsyncDisposable {
 
   /** The mesh's streams, and the names of unresponsive streams that may belong to it, which a cluster's list omits. */
   async list(): Promise<{ streams: StreamInfo[]; silent: string[] }> {
-    const all = await listAll<StreamInfo>(this, "STREAM.LIST");
+    const all = await listAll<StreamInfo>(this.#reads, "STREAM.LIST");
     const answering = all.filter(({ cluster }) => !this.link.clustered || cluster?.leader);
     const foreign = all.filter((one) => !belongsTo(this.mesh, one));
     const known = new Set([...answering, ...foreign].map(({ config }) => config.name));
-    const silent = (await listAll(this, "STREAM.NAMES")).filter(
+    const silent = (await listAll(this.#reads, "STREAM.NAMES")).filter(
       (name) => name.replace(/^(?:KV|OBJ)_/, "").startsWith(`${this.mesh}-`) && !known.has(name),
     );
     return { streams: answering.filter((one) => belongsTo(this.mesh, one)), silent };
@@ -203,6 +221,14 @@ export class BackupConnection implements AsyncDisposable {
   [Symbol.asyncDispose](): Promise<void> {
     return this.link.close();
   }
+}
+
+function isDurable({ config }: ConsumerInfo): boolean {
+  return config.durable_name !== undefined;
+}
+
+function isUnanswered(error: unknown): boolean {
+  return isMeshError(error, "NOT_CONNECTED") && !isNoMessage(error) && !isNoStream(error);
 }
 
 function explained(subject: string, cause: unknown): MeshError {

@@ -2,7 +2,7 @@ import { createHash, hash } from "node:crypto";
 import { createReadStream } from "node:fs";
 import { mkdir, open, readFile, readdir, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
-import type { StreamConfig, StreamState } from "@nats-io/jetstream";
+import type { ConsumerConfig, StreamConfig, StreamState } from "@nats-io/jetstream";
 import {
   MAX_TEXT_BYTES,
   MeshError,
@@ -14,8 +14,8 @@ import {
 import { z } from "zod";
 
 const MANIFEST = "backup.json";
-/** Format 2 has logs that the restore must trim. Any other backup is written as format 1, which earlier releases restore too. */
-const FORMAT = 2;
+/** The newest format that this release restores. See {@link formatOf}. */
+const FORMAT = 3;
 
 const isObject = (value: unknown): boolean => typeof value === "object" && value !== null;
 const Part = z.object({
@@ -35,6 +35,10 @@ const SavedStream = z.object({
   end: z.number().optional(),
   /** The durable consumers of a topic, each with the sequence up to which it had finished just before the backup's instant. */
   acknowledged: z.array(z.tuple([z.string(), z.number()])).optional(),
+  /** The durable consumers that the snapshot lacks, each with the sequence up to which it had finished. */
+  consumers: z
+    .array(z.object({ config: z.custom<ConsumerConfig>(isObject), floor: z.number() }))
+    .optional(),
 });
 const Manifest = z.object({
   mesh: z.string(),
@@ -102,7 +106,7 @@ export class NewFolder {
   }
 
   async finish(backup: Manifest): Promise<void> {
-    const format = backup.streams.some(({ end }) => end !== undefined) ? FORMAT : 1;
+    const format = formatOf(backup);
     const whole = { format, sha256: hash("sha256", JSON.stringify(backup)), backup };
     await this.#write(MANIFEST, (write) => write(Buffer.from(JSON.stringify(whole, null, 2))));
     await using folder = await open(this.#path);
@@ -123,10 +127,19 @@ export class NewFolder {
       digest.update(chunk);
       bytes += chunk.length;
       await handle.appendFile(chunk);
+    }).catch(async (error: unknown) => {
+      await rm(join(this.#path, file));
+      throw error;
     });
     await handle.sync();
     return { file, bytes, sha256: digest.digest("hex") };
   }
+}
+
+/** The lowest format that fits, so that earlier releases restore a backup if they can do all of it. */
+function formatOf({ streams }: Manifest): number {
+  if (streams.some(({ consumers }) => consumers?.length)) return 3;
+  return streams.some(({ end }) => end !== undefined) ? 2 : 1;
 }
 
 export function partsOf({ snapshot, tails }: SavedStream): Part[] {

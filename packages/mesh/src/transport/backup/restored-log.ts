@@ -1,4 +1,4 @@
-import { DeliverPolicy, type ConsumerInfo } from "@nats-io/jetstream";
+import { DeliverPolicy, RetentionPolicy, type ConsumerInfo } from "@nats-io/jetstream";
 import { MeshError, isMeshError, readFrame } from "@plexus/core";
 import { ifReadable, ignoring } from "../../base/expected-errors.ts";
 import { brokerTime } from "../jetstream/broker-time.ts";
@@ -31,6 +31,17 @@ export async function trimLog(connection: BackupConnection, log: Restored): Prom
   // Readers take a missing last message that is older than its stream for a lost write, so give the stream's end a new time.
   await connection.skip(config, [[]]);
   await connection.streams.update(name, { deny_delete, duplicate_window });
+}
+
+/** Creates the durable consumers that a stream's snapshot lacks. */
+export async function addConsumers(connection: BackupConnection, stream: Restored): Promise<void> {
+  const { name, retention } = stream.config;
+  for (const { config, floor } of stream.consumers ?? []) {
+    const made = await connection.streams.addConsumer(name, config);
+    if (!made) throw new MeshError("CONFLICT", `Consumer ${config.name} of ${name} exists.`);
+    // A work queue has removed the finished messages, so its consumers need no position.
+    if (floor > 0 && retention !== RetentionPolicy.Workqueue) await reset(connection, made, floor);
+  }
 }
 
 /** Sets the named subscriptions of a topic back to the backup's instant. */

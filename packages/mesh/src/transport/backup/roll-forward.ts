@@ -4,7 +4,7 @@ import { isEventTask } from "../../base/event-task-id.ts";
 import { RECHECK } from "../tasks/task-lane.ts";
 import { readTailFile, type Manifest, type Restored, type TailMessage } from "./folder.ts";
 import { kindOf, overwrites, type Kind } from "./order.ts";
-import { MESSAGE_ID, rememberIds, resetConsumers, trimLog } from "./restored-log.ts";
+import { MESSAGE_ID, addConsumers, rememberIds, resetConsumers, trimLog } from "./restored-log.ts";
 import { AT_ONCE, type BackupConnection } from "./backup-connection.ts";
 import type { TimestampSigner } from "./timestamp-signer.ts";
 
@@ -42,6 +42,7 @@ export class RollForward {
     const { instant, began } = this.#manifest;
     // The manifest lists results before tasks if it has an instant, and after them if not. `#store` relies on both orders.
     for (const one of streams) {
+      await addConsumers(this.#connection, one);
       await trimLog(this.#connection, one);
       await this.#tails(one, kind(one), onRead);
       await resetConsumers(this.#connection, one);

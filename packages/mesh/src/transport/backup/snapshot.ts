@@ -18,19 +18,22 @@ type Snapshot = Pick<SavedStream, "config" | "state" | "end">;
 const CHUNK = 128 * 1_024;
 const ENDED = 204;
 const NO_FLOW = 408;
+const FAILED = 500;
 /** Timeout for the final answer: after the last chunk, nats-server 2.14 still has to unpack the whole snapshot. */
 const UNPACKING_MS = 30 * 60_000;
 
-/** Downloads a snapshot of a stream and its consumers from the broker. */
+/** Downloads a snapshot of a stream from the broker, by default with its consumers. */
 export async function takeSnapshot(
   connection: BackupConnection,
   stream: string,
   write: Write,
+  { no_consumers = false } = {},
 ): Promise<Snapshot> {
   let taken!: Snapshot;
   const ask = async (deliver_subject: string): Promise<void> => {
     const chunk_size = Math.min(CHUNK, connection.link.maxPayload);
-    taken = await connection.api(`STREAM.SNAPSHOT.${stream}`, { deliver_subject, chunk_size });
+    const request = { deliver_subject, chunk_size, no_consumers };
+    taken = await connection.api(`STREAM.SNAPSHOT.${stream}`, request);
   };
   let chunks = 0;
   for await (const chunk of connection.answers(`the snapshot of ${stream}`, ask)) {
@@ -41,7 +44,7 @@ export async function takeSnapshot(
         code === NO_FLOW
           ? " The disk or the network is too slow, or this user may not publish on $JS.SNAPSHOT.>."
           : "";
-      throw brokenOff(stream, `${description || "it is empty"}.${hint}`);
+      throw brokenOff(stream, `${description || "it is empty"}.${hint}`, code);
     }
     chunks++;
     // Every chunk but the last has a reply subject that ends with the chunk's number, which reveals a lost chunk.
@@ -53,8 +56,14 @@ export async function takeSnapshot(
   return { config: taken.config, state: taken.state };
 }
 
-function brokenOff(stream: string, why: string): MeshError {
-  return new MeshError("NOT_CONNECTED", `The snapshot of ${stream} was broken off: ${why}`);
+function brokenOff(stream: string, why: string, status?: number): MeshError {
+  const text = `The snapshot of ${stream} was broken off: ${why}`;
+  return new MeshError("NOT_CONNECTED", text, { details: status });
+}
+
+/** True if the broker has given a snapshot up, as 2.15 does if one consumer does not answer. */
+export function isGivenUp(error: unknown): boolean {
+  return isMeshError(error) && error.details === FAILED;
 }
 
 /** Restores a stream from its snapshot, with a replica count that suits this broker. Resolves with the stream's state. */

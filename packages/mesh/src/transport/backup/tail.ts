@@ -1,10 +1,13 @@
 import { RetentionPolicy, type ConsumerInfo, type StreamConfig } from "@nats-io/jetstream";
 import type { MsgHdrs } from "@nats-io/transport-node";
-import { MeshError, raceSignal } from "@plexus/core";
+import { MeshError, isMeshError, raceSignal } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
+import { ignoring } from "../../base/expected-errors.ts";
 import type { Delivery } from "../pulling/delivery.ts";
 import { PullRequests } from "../pulling/pull-requests.ts";
+import { ReplicaReads } from "../jetstream/replica-reads.ts";
 import { direct } from "../jetstream/stored-message.ts";
+import { cursorName } from "../stores/cursor-store.ts";
 import type { TailMessage, Write } from "./folder.ts";
 import { SILENCE_MS, stoppedSending, type BackupConnection } from "./backup-connection.ts";
 
@@ -17,6 +20,8 @@ interface Batch {
 const BATCH = 2_000;
 const BATCH_BYTES = 16 * 1_024 * 1_024;
 const PATIENCE_MS = 60_000;
+/** How long a replica may be silent before a direct get is sent again, perhaps to another. */
+const REPLICA_MS = 3_000;
 const INACTIVE_NS = 30e9;
 const END_OF_BATCH = 204;
 const NO_MORE = new Set([404, 408]);
@@ -57,14 +62,19 @@ export async function* tailBatches(
     const next = last < upTo && (await backup.message(name, { seq: last + 1, next_by_subj: ">" }));
     if (!next || next.seq > upTo) return;
     const { last_seq: known } = (await backup.info(name)).state;
-    const { messages, atEnd } = await read(backup, name, last + 1);
-    if (messages.length === 0) continue;
+    const batch = await read(backup, name, last + 1).catch(ignoring(isSilence));
+    if (!batch?.messages.length) continue;
+    const { messages, atEnd } = batch;
     yield messages;
     [last, movedMs] = [messages.at(-1)!.sequence, nowMs()];
     // A busy stream's leader always has more, so accept a replica's end if it has reached the leader's earlier last sequence.
     if (atEnd && last >= known) return;
   }
   throw new MeshError("TIMEOUT", `The newest messages of ${name} cannot be read.`);
+}
+
+function isSilence(error: unknown): boolean {
+  return isMeshError(error, "TIMEOUT");
 }
 
 export function headerOf({ headers }: TailMessage, name: string): string | undefined {
@@ -79,7 +89,7 @@ async function directly(backup: BackupConnection, stream: string, seq: number): 
     connection.publish(`${api}.DIRECT.GET.${stream}`, request, { reply });
   const messages: TailMessage[] = [];
   let bytes = 0;
-  for await (const one of backup.answers(`the tail of ${stream}`, ask)) {
+  for await (const one of backup.answers(`the tail of ${stream}`, ask, REPLICA_MS)) {
     const { headers } = one;
     if (!headers || headers.code !== 0) {
       const whole = headers?.code === END_OF_BATCH;
@@ -98,17 +108,7 @@ async function byConsumer(
   stream: string,
   opt_start_seq: number,
 ): Promise<Batch> {
-  const { name } = await backup.api<ConsumerInfo>(`CONSUMER.CREATE.${stream}`, {
-    stream_name: stream,
-    config: {
-      deliver_policy: "by_start_sequence",
-      opt_start_seq,
-      ack_policy: "none",
-      mem_storage: true,
-      num_replicas: 1,
-      inactive_threshold: INACTIVE_NS,
-    },
-  });
+  const name = await addCursor(backup, stream, opt_start_seq);
   const messages: TailMessage[] = [];
   const atEnd = Promise.withResolvers<boolean>();
   const what = `the tail of ${stream}`;
@@ -138,6 +138,31 @@ async function byConsumer(
     pull.end();
     await backup.streams.deleteConsumer(stream, name);
   }
+}
+
+/**
+ * Creates a consumer without replicas, and resolves with its name. A cluster places such consumers
+ * also on a broker whose death it has not noticed, so an unanswered request is followed by another.
+ */
+async function addCursor(backup: BackupConnection, stream: string, opt_start_seq: number) {
+  const asked: string[] = [];
+  const add = () => {
+    const config = {
+      name: cursorName(),
+      deliver_policy: "by_start_sequence",
+      opt_start_seq,
+      ack_policy: "none",
+      mem_storage: true,
+      num_replicas: 1,
+      inactive_threshold: INACTIVE_NS,
+    };
+    asked.push(config.name);
+    return backup.api<ConsumerInfo>(`CONSUMER.CREATE.${stream}`, { stream_name: stream, config });
+  };
+  const { name } = await new ReplicaReads().read(add);
+  // A dead broker does not confirm the deletion, so do not wait for it.
+  for (const other of asked) if (other !== name) void backup.streams.deleteConsumer(stream, other);
+  return name;
 }
 
 export function lineOf(

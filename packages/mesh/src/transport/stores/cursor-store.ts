@@ -29,6 +29,8 @@ const PATIENCE_MS = 0;
 const KEPT_MS = 60_000; // the broker deletes a reader's ephemeral consumer after it has been idle for this long
 /** Matches the names of the ephemeral consumers (cursors) through which streams are read in order. */
 export const CURSOR = /^c[0-9a-f]{12}$/;
+/** A name for a new cursor. It is short, because it is part of each delivery. */
+export const cursorName = (): string => `c${randomBytes(6).toString("hex")}`;
 export const NS_PER_MS = 1_000_000;
 
 /** Base class for stores whose streams are read in order through cursors. */
@@ -62,7 +64,7 @@ export class CursorStore {
     from: From,
     headersOnly = false,
   ): Promise<ConsumerAddress & { readonly from: Place; readonly pending: number }> {
-    const name = `c${randomBytes(6).toString("hex")}`; // short, because the name is part of each delivery
+    const name = cursorName();
     const start = await this.start(stream, from);
     const made = await this.streams.addConsumer(stream, {
       name,
