@@ -1,6 +1,13 @@
 import { spawnSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
-import { chownSync, copyFileSync, existsSync, readdirSync, writeFileSync } from "node:fs";
+import {
+  chownSync,
+  copyFileSync,
+  existsSync,
+  lstatSync,
+  readdirSync,
+  writeFileSync,
+} from "node:fs";
 
 /*
  * `node secure-setup.mjs <roles file> <broker>…`, the service `setup` of the secured Compose files: makes the authority in /authority, the
@@ -12,9 +19,9 @@ const CLI = ["node_modules/.bin/plexus", "plexus"].find((path) => existsSync(pat
 const [rolesFile, ...brokers] = process.argv.slice(2);
 const roles = readdirSync("/secrets");
 
-// New volumes are root's.
+// New volumes are root's, and keys that a restore has copied in may be anybody's.
 for (const volume of ["/authority", "/broker", ...roles.map((role) => `/secrets/${role}`)]) {
-  chownSync(volume, USER, USER);
+  giveToUser(volume);
 }
 process.setgroups([]);
 process.setgid(USER);
@@ -36,6 +43,15 @@ if (!existsSync("/broker/routes.conf")) {
 for (const role of roles) {
   const file = `/secrets/${role}/plexus.creds`;
   if (!existsSync(file)) auth("issue", role, "--role", role, "--out", file, "--offline");
+}
+
+function giveToUser(path) {
+  const found = lstatSync(path);
+  if (found.isDirectory() && found.uid !== USER) {
+    chownSync(path, 0, 0); // without its capabilities, root may list only its own folders
+    for (const name of readdirSync(path)) giveToUser(`${path}/${name}`);
+  }
+  chownSync(path, USER, USER);
 }
 
 function auth(...words) {

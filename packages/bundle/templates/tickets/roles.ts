@@ -23,7 +23,7 @@ export const monitor = role("monitor", {
 
 /** A person on call, and the service `cli` of compose.production.yaml. */
 export const operator = role("operator", {
-  operates: ["inspect", "observe", "drain", "halt", "audit"],
+  operates: ["inspect", "observe", "drain", "halt", "audit", "questions"],
   reads: [Triage, Customer, Replies],
   deadLetters: [Triage, Customer, Replies],
   publishes: [Tickets],

@@ -2,6 +2,7 @@ import {
   appendFileSync,
   existsSync,
   mkdirSync,
+  readFileSync,
   readdirSync,
   statSync,
   writeFileSync,
@@ -39,12 +40,15 @@ export function assertNoOverwrite(folder: string, files: ReadonlyMap<string, str
   );
 }
 
-/** Writes the files, and returns their paths. Appends to existing ignore files, and keeps an existing README.md, AGENTS.md or .env. */
+/** Writes the files, and returns their paths. Adds to existing ignore files, and keeps an existing README.md, AGENTS.md or .env. */
 export function writeProject(folder: string, files: ReadonlyMap<string, string>): string[] {
   return [...files].flatMap(([path, text]) => {
     const file = join(folder, path);
     mkdirSync(dirname(file), { recursive: true });
     if (!existsSync(file)) writeFileSync(file, text);
+    // The last matching line counts, so the user's exclusions must follow the template's list.
+    else if (path === ".dockerignore")
+      writeFileSync(file, `${text}\n${readFileSync(file, "utf8")}`);
     else if (LISTS.has(path)) appendFileSync(file, `\n${text}`);
     else return [];
     return path;
