@@ -50,9 +50,8 @@ export class OpenRequests {
   readonly #requests = new ChurnMap<string, OpenRequest>();
   /** Answered slow requests, oldest first, each with the tick at which it expires. */
   readonly #answered = new Map<string, number>();
-  /** A ring buffer of the ids of quickly answered requests, each with the timer tick at which it is forgotten. */
-  readonly #quick: ({ readonly id: string; readonly until: number } | undefined)[] = [];
-  #nextQuick = 0;
+  /** Quickly answered requests, oldest first, each with the tick at which it expires. */
+  readonly #quick: { readonly id: string; readonly until: number }[] = [];
   #ticks = 0;
 
   get(id: string): OpenRequest | undefined {
@@ -78,28 +77,24 @@ export class OpenRequests {
       this.#answered.set(id, until);
       return;
     }
-    const oldest = this.#quick[this.#nextQuick];
-    if (oldest) this.#forget(oldest.id);
-    this.#quick[this.#nextQuick] = { id, until };
-    this.#nextQuick = (this.#nextQuick + 1) % MAX_QUICK;
+    if (this.#quick.push({ id, until }) > MAX_QUICK) this.#forgetOldestQuick();
   }
 
   /** Expires old answers. Called every 100 ms. */
   tick(): void {
     this.#ticks++;
     if (this.#quick.length + this.#answered.size === 0) return;
-    for (const [at, quick] of this.#quick.entries()) {
-      if (quick === undefined || quick.until > this.#ticks) continue;
-      this.#forget(quick.id);
-      this.#quick[at] = undefined;
-    }
-    // Shrink the ring buffer of answered requests once it is empty, so that an idle partition has nothing to scan.
-    if (!this.#quick.some(Boolean)) this.#quick.length = this.#nextQuick = 0;
+    while ((this.#quick[0]?.until ?? Infinity) <= this.#ticks) this.#forgetOldestQuick();
     for (const [id, until] of this.#answered) {
       if (until > this.#ticks) return;
       this.#answered.delete(id);
       this.#forget(id);
     }
+  }
+
+  #forgetOldestQuick(): void {
+    const oldest = this.#quick.shift();
+    if (oldest) this.#forget(oldest.id);
   }
 
   #forget(id: string): void {

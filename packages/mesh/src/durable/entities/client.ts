@@ -132,7 +132,12 @@ export class EntityCaller {
   /** Returns the client of one key. */
   of(key: string): Record<string, unknown> {
     validateKey(key);
-    const client: Record<string, unknown> = { ...pastOf(this.#services, this.#entity, key) };
+    // Most clients send one command and never read the history, so its reader is made on demand.
+    const past = (): EntityHistory => pastOf(this.#services, this.#entity, key);
+    const client: Record<string, unknown> = {
+      at: (when, options) => past().at(when, options),
+      history: (options) => past().history(options),
+    } satisfies EntityHistory;
     for (const name of this.#routes.keys()) {
       const call = async (input: unknown, options?: CommandOptions): Promise<unknown> => {
         const once = this.#once();

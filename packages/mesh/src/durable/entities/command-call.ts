@@ -109,7 +109,8 @@ export class EntityCall implements Pending {
       this.#scope?.deadlineMs ?? Infinity,
     );
     this.deadlineMs = this.#finalDeadlineMs;
-    if (signal?.aborted === false) {
+    // The scope reports its own signal below. Adding a listener takes longer with each one it has.
+    if (signal?.aborted === false && signal !== this.#scope?.signal) {
       this.#cleanup.push(onAbort(signal, () => this.#cancel(signal.reason)));
     }
     if (this.#scope) this.#cleanup.push(this.#scope.onCancel((reason) => this.#cancel(reason)));
