@@ -1,18 +1,21 @@
 import { setImmediate } from "node:timers/promises";
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import type { OrderAnswer, PlacedOrder } from "../contracts/contracts.ts";
 import { OrderBatches } from "./order-batches.ts";
 
-const placed = (id: string) => ({ order: { id } }) as PlacedOrder;
+/** An id is a book's name and one digit. */
+const placed = (id: string) =>
+  ({ order: { id, strategy: "trend", symbol: id.slice(0, -1) } }) as PlacedOrder;
 const answerTo = (orderId: string) => ({ status: "filled", fill: { orderId } }) as OrderAnswer;
 
 /** @param stored the order ids of each batch, to which the strategy adds */
-function openStrategy(stored: string[][], answered = { value: 0 }) {
-  const batches = new OrderBatches(answered, async (number, orders) => {
+function openStrategy(stored: string[][], answered = { value: 0 }, everyMs?: number) {
+  const submit = async (number: number, orders: PlacedOrder[]) => {
     const ids = (stored[number] ??= orders.map(({ order }) => order.id));
     await setImmediate();
     return Object.fromEntries(ids.map((id) => [id, answerTo(id)]));
-  });
+  };
+  const batches = new OrderBatches(answered, submit, everyMs);
   return async function tradeBook(...ids: string[]): Promise<void> {
     for (const id of ids) expect(await batches.place(placed(id))).toEqual(answerTo(id));
   };
@@ -25,11 +28,38 @@ test("the orders that wait share a batch", async () => {
   expect(stored).toEqual([["a1", "b1", "c1"], ["a2", "b2"], ["a3"]]);
 });
 
+/** Makes the first period end in 1 ms. The next one would outlast the test. */
+function openPeriodic(stored: string[][]) {
+  const everyMs = 3_600_000;
+  const clock = vi
+    .spyOn(Date, "now")
+    .mockReturnValue(0)
+    .mockReturnValueOnce(everyMs - 1);
+  onTestFinished(() => clock.mockRestore());
+  const tradeBook = openStrategy(stored, { value: 0 }, everyMs);
+  return (...ids: string[]) => Promise.all(ids.map((id) => tradeBook(id)));
+}
+
+test("a batch takes four orders of a busy book, and the others follow in order at once", async () => {
+  const stored: string[][] = [];
+  await openPeriodic(stored)("a1", "a2", "a3", "a4", "a5", "a6", "b1", "b2");
+  expect(stored).toEqual([
+    ["a1", "b1", "a2", "b2", "a3", "a4"],
+    ["a5", "a6"],
+  ]);
+});
+
+test("a strategy reads the batches that another process has stored without a pause", async () => {
+  const stored = [["a1"], ["b1"]];
+  await openPeriodic(stored)("a1", "a2", "b1");
+  expect(stored).toEqual([["a1"], ["b1"], ["a2"]]);
+});
+
 test("the size of a batch is limited", async () => {
   const stored: string[][] = [];
   const tradeBook = openStrategy(stored);
-  await Promise.all(Array.from({ length: 300 }, (_, book) => tradeBook(`book${book}`)));
-  expect(stored.map(({ length }) => length)).toEqual([128, 128, 44]);
+  await Promise.all(Array.from({ length: 1_100 }, (_, book) => tradeBook(`book${book}-1`)));
+  expect(stored.map(({ length }) => length)).toEqual([512, 512, 76]);
 });
 
 test.each([0, 2, 3])(

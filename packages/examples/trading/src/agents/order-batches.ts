@@ -1,10 +1,13 @@
-import { setImmediate } from "node:timers/promises";
+import { setImmediate, setTimeout as sleep } from "node:timers/promises";
 import { mapConcurrently } from "@plexus/core";
 import type { OrderAnswer, PlacedOrder } from "../contracts/contracts.ts";
+import { bookKey } from "../strategies/decision.ts";
 import type { Counter } from "./station.ts";
 
 /** The limit keeps a task and its result far below the broker's message size. */
-const MAX_ORDERS = 128;
+const MAX_ORDERS = 512;
+/** A book's orders run one after the other, so a busy book would hold up the whole batch. */
+const MAX_OF_BOOK = 4;
 /** How many of its predecessor's batches a restarted strategy reads concurrently. */
 const READS = 64;
 
@@ -22,18 +25,23 @@ type Waiting = PromiseWithResolvers<OrderAnswer> & { readonly placed: PlacedOrde
 export class OrderBatches {
   readonly #answered: Counter;
   readonly #submit: Submit;
+  readonly #everyMs: number | undefined;
   readonly #waiting = new Map<string, Waiting>();
   readonly #earlyAnswers = new Map<string, OrderAnswer>();
   #next = 0;
   #isSubmitting = false;
 
-  /** @param answered counts the answered batches across restarts, and may lag behind after one */
-  constructor(answered: Counter, submit: Submit) {
+  /**
+   * @param answered counts the answered batches across restarts, and may lag behind after one
+   * @param everyMs the period of the batches. Without it, each follows the answer to the last.
+   */
+  constructor(answered: Counter, submit: Submit, everyMs?: number) {
+    this.#everyMs = everyMs;
     this.#answered = answered;
     this.#submit = submit;
   }
 
-  /** A batch's orders run concurrently, so await the answer before placing the book's next one. */
+  /** A book's orders are submitted in the order of these calls. */
   async place(placed: PlacedOrder): Promise<OrderAnswer> {
     const { id } = placed.order;
     const early = this.#earlyAnswers.get(id);
@@ -50,11 +58,14 @@ export class OrderBatches {
     try {
       const unread = Array.from({ length: this.#answered.value - this.#next });
       await mapConcurrently(unread, READS, () => this.#submitNext([]));
+      let isBehind = false;
       while (this.#waiting.size > 0) {
-        await setImmediate(); // the books that were just answered place their next orders
-        const oldest = [...this.#waiting.values()].slice(0, MAX_ORDERS);
-        await this.#submitNext(Array.from(oldest, ({ placed }) => placed));
+        await (isBehind ? setImmediate() : this.#nextPeriod());
+        const due = [...this.#waiting.keys()];
+        await this.#submitNext(this.#oldest());
         this.#answered.value = this.#next;
+        // Orders remain if the batch was full, or if another process had stored it first.
+        isBehind = due.some((id) => this.#waiting.has(id));
       }
       this.#isSubmitting = false;
     } catch (error) {
@@ -63,10 +74,33 @@ export class OrderBatches {
     }
   }
 
+  /**
+   * Waits for the next multiple of the period, so that all strategies wake the processes behind them
+   * together. Without a period, it lets the books that were just answered place their next orders.
+   */
+  #nextPeriod(): Promise<void> {
+    const everyMs = this.#everyMs;
+    return everyMs === undefined ? setImmediate() : sleep(everyMs - (Date.now() % everyMs));
+  }
+
+  #oldest(): PlacedOrder[] {
+    const waiting = Array.from(this.#waiting.values(), ({ placed }) => placed);
+    return inRounds(waiting).slice(0, MAX_OF_BOOK).flat().slice(0, MAX_ORDERS);
+  }
+
   async #submitNext(orders: PlacedOrder[]): Promise<void> {
     for (const [id, answer] of Object.entries(await this.#submit(this.#next++, orders))) {
       this.#waiting.get(id)?.resolve(answer);
       if (!this.#waiting.delete(id)) this.#earlyAnswers.set(id, answer);
     }
   }
+}
+
+/** Groups orders into rounds: each book's first order, then each book's second, and so on. */
+export function inRounds(orders: readonly PlacedOrder[]): PlacedOrder[][] {
+  const rounds: PlacedOrder[][] = [];
+  for (const book of Map.groupBy(orders, ({ order }) => bookKey(order)).values()) {
+    for (const [round, placed] of book.entries()) (rounds[round] ??= []).push(placed);
+  }
+  return rounds;
 }

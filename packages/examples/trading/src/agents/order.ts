@@ -10,8 +10,10 @@ import {
 import { bookKey, type Order } from "../strategies/decision.ts";
 import { fill } from "../books/fill.ts";
 import type { Review } from "../books/large-order.ts";
+import type { Assessment } from "../books/risk.ts";
 import type { LargeOrder } from "../contracts/large-order-graph.ts";
 import { nowMicros } from "../base/micros.ts";
+import { inRounds } from "./order-batches.ts";
 import { isVotedDownOn } from "./order-vote.ts";
 import type { Part } from "./part.ts";
 import { since, type Station } from "./station.ts";
@@ -52,18 +54,45 @@ export function openOrder(station: Station): Part {
   const leaving = new AbortController();
   let large: Promise<LargeOrderDesk> | undefined;
 
-  async function execute(order: Order, signal: AbortSignal): Promise<OrderAnswer> {
-    const { id } = order;
-    const key = bookKey(order);
+  async function assess(order: Order, signal: AbortSignal): Promise<Assessment> {
     const started = nowMicros();
-    const answer = await mesh.get(Risk, key).assess(order, { id, signal });
-    const assessed = nowMicros();
-    hops.assessed.observe(assessed - started);
+    const answer = await mesh.get(Risk, bookKey(order)).assess(order, { id: order.id, signal });
+    hops.assessed.observe(since(started));
+    return answer;
+  }
+
+  async function book(order: Order, answer: Assessment, signal: AbortSignal): Promise<OrderAnswer> {
     if (answer.status === "rejected") return { status: "rejected", reason: answer.reason };
+    const started = nowMicros();
     const fillOfOrder = fill(answer.order);
-    await mesh.get(Portfolio, key).record(fillOfOrder, { id, signal });
-    hops.booked.observe(since(assessed));
+    await mesh.get(Portfolio, bookKey(order)).record(fillOfOrder, { id: order.id, signal });
+    hops.booked.observe(since(started));
     return { status: "filled", fill: fillOfOrder, reduced: answer.reduced };
+  }
+
+  async function execute(order: Order, signal: AbortSignal): Promise<OrderAnswer> {
+    return book(order, await assess(order, signal), signal);
+  }
+
+  /** Books a round's orders when all are assessed, so that a partition's commands share messages. */
+  async function executeBatch(orders: PlacedOrder[], signal: AbortSignal) {
+    const answers: Record<string, OrderAnswer> = {};
+    for (const round of inRounds(orders)) {
+      const assessed = await Promise.all(
+        round.map(async (placed) => ({ placed, answer: await assess(placed.order, signal) })),
+      );
+      await Promise.all(
+        assessed.map(async ({ placed, answer }) => {
+          answers[placed.order.id] = timed(placed, await book(placed.order, answer, signal));
+        }),
+      );
+    }
+    return answers;
+  }
+
+  function timed({ dueAt }: PlacedOrder, answer: OrderAnswer): OrderAnswer {
+    if (answer.status === "filled") hops.total.observe(since(dueAt));
+    return answer;
   }
 
   /** Loads the large-order workflow on demand, because a run may have no large orders. */
@@ -100,27 +129,30 @@ export function openOrder(station: Station): Part {
     };
   }
 
-  async function serve(
-    { order, dueAt, sentAt, review }: PlacedOrder & { review?: Review | undefined },
+  async function executeAlone(
+    placed: PlacedOrder & { review?: Review | undefined },
     signal: AbortSignal,
   ): Promise<OrderAnswer> {
-    if (order.account === undefined) {
+    const { order, review } = placed;
+    if (review !== undefined) return (await (large ??= openLarge())).see({ order, review }, signal);
+    return timed(placed, await troubled(station.trouble, () => execute(order, signal)));
+  }
+
+  /** Counts a task's orders while `work` executes them, and makes its transient errors retryable. */
+  async function serve<T>(orders: readonly PlacedOrder[], work: () => Promise<T>): Promise<T> {
+    for (const { order, sentAt } of orders) {
+      if (order.account !== undefined) continue;
       hops.orders.observe(since(sentAt));
       executed.value += 1;
     }
-    station.inflight.value += 1;
+    station.inflight.value += orders.length;
     try {
-      if (review !== undefined) {
-        return await (await (large ??= openLarge())).see({ order, review }, signal);
-      }
-      const answer = await troubled(station.trouble, () => execute(order, signal));
-      if (answer.status === "filled") hops.total.observe(since(dueAt));
-      return answer;
+      return await work();
     } catch (error) {
       if (!isMeshError(error) || !PASSING.has(error.code)) throw error;
       throw new MeshError(error.code, error.message, { cause: error, retryable: true });
     } finally {
-      station.inflight.value -= 1;
+      station.inflight.value -= orders.length;
     }
   }
 
@@ -130,13 +162,10 @@ export function openOrder(station: Station): Part {
         OrderDesk,
         {
           status: () => station.status(),
-          execute: async (placed, { signal }) => told(placed.order, await serve(placed, signal)),
-          async executeBatch(orders, { signal }) {
-            const answers = orders.map(
-              async (one) => [one.order.id, await serve(one, signal)] as const,
-            );
-            return Object.fromEntries(await Promise.all(answers));
-          },
+          execute: async (placed, { signal }) =>
+            told(placed.order, await serve([placed], () => executeAlone(placed, signal))),
+          executeBatch: (orders, { signal }) =>
+            serve(orders, () => troubled(station.trouble, () => executeBatch(orders, signal))),
         },
         { concurrency: CONCURRENCY },
       ),

@@ -38,12 +38,13 @@ export function openStrategy(station: Station, name: StrategyName): Part {
   const join = new EventTimeJoin<SignalEvent>();
   const strategy = createStrategy(strategies[name], defaultRiskLimits.capitalCents);
   let largeOrders: LargeOrders | undefined;
-  let sharesTasks = false;
+  /** Undefined if each order has its own task. */
+  let batches: OrderBatches | undefined;
+  /** True if a book's next order may join a batch before the last one is answered. */
+  let placesAhead = false;
+  const answeredBatches = station.continuedCount("batches");
   // A batch serves many signals, so it is submitted outside the trace of any one of them.
-  const batches = new OrderBatches(
-    station.continuedCount("batches"),
-    AsyncLocalStorage.bind(submitBatch),
-  );
+  const submitUntraced = AsyncLocalStorage.bind(submitBatch);
   let owesClient = false;
   const lanes = new Ahead(MAX_PENDING, (error) => station.fail(error));
   const decisions = {
@@ -83,8 +84,8 @@ export function openStrategy(station: Station, name: StrategyName): Part {
     const sentAt = nowMicros();
     const placed = { order, dueAt, sentAt };
     // A large order may wait for a person, which must hold up no other book.
-    const isBatched = sharesTasks && review === undefined;
-    const answer = await (isBatched ? batches.place(placed) : submitAlone(placed, review));
+    const batched = review === undefined ? batches?.place(placed) : undefined;
+    const answer = await (batched ?? submitAlone(placed, review));
     if (isNew) toAnswer.observe(since(sentAt));
     station.inflight.value = lanes.pending - 1;
     if (answer.status === "rejected") {
@@ -128,7 +129,10 @@ export function openStrategy(station: Station, name: StrategyName): Part {
       sent.value += 1;
       if (owesClient) proposeToClient(order, input);
       const review = reviewOf(order, input, largeOrders);
-      wait = lanes.addInLane(order.symbol, () => submit(order, review, dueAt, isNew));
+      const place = () => submit(order, review, dueAt, isNew);
+      wait = placesAhead
+        ? lanes.add(place(), () => undefined)
+        : lanes.addInLane(order.symbol, place);
       station.inflight.value = lanes.pending;
     }
     return wait;
@@ -157,8 +161,11 @@ export function openStrategy(station: Station, name: StrategyName): Part {
       largeOrders: limits,
       clientOrder = false,
       batchOrders = false,
+      batchEveryMs,
     }) {
-      sharesTasks = batchOrders;
+      if (batchOrders) batches = new OrderBatches(answeredBatches, submitUntraced, batchEveryMs);
+      // A large order has a task of its own, which must not overtake the book's batched orders.
+      placesAhead = batchOrders && batchEveryMs !== undefined && limits === undefined;
       owesClient = clientOrder && name === "trend" && seat.index === 0;
       largeOrders = limits;
       const own = shardsOf(seat, shards);

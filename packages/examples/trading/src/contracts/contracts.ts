@@ -62,7 +62,7 @@ export const OrderDesk = agent("order", {
       durable,
     },
     executeBatch: {
-      description: "Sees orders of different books through, and answers by their ids",
+      description: "Sees orders through, those of a book in turn, and answers by their ids",
       input: z.array(PlacedOrder),
       output: z.record(z.string(), OrderAnswer),
       durable,

@@ -47,6 +47,11 @@ export const RunPlan = z.object({
    * restarted strategy finds its answers by the tasks' keys. A desk before 0.7.0 never sets it.
    */
   batchOrders: z.boolean().optional(),
+  /**
+   * The period of those tasks in ms. With it, a task may hold several orders of a book. A desk
+   * before 0.9.0 never sets it, and its order processes cannot run such tasks.
+   */
+  batchEveryMs: z.int().min(1).optional(),
   /** The number of shards into which the symbols are divided. */
   shards: z.int().min(1).max(MAX_SHARDS),
 });
@@ -54,6 +59,9 @@ export type RunPlan = z.infer<typeof RunPlan>;
 
 /** Default model timeout: long enough for a small model, and short enough not to hold up trading decisions. */
 const MODEL_WITHIN_MS = 3_000;
+
+/** A task costs as much as several orders, so orders wait up to this long to share one. */
+const BATCH_EVERY_MS = 50;
 
 /** One process of each role, or as many as asked for. */
 function replicasOf(asked: Partial<Record<Role, number>> = {}): Record<Role, number> {
@@ -72,7 +80,8 @@ export function planRun(
   const replicas = replicasOf(run.replicas);
   const shards = shardsFor(SHARDED.map((role) => replicas[role]));
   // The six real symbols have too few orders to share tasks, and `plexus why` explains each.
-  return { batchOrders: run.symbols > 0, ...run, replicas, modelWithinMs, shards };
+  const batching = { batchOrders: run.symbols > 0, batchEveryMs: BATCH_EVERY_MS };
+  return { ...batching, ...run, replicas, modelWithinMs, shards };
 }
 
 /** Batching window in ms: how long the first bar of an event may wait for the last one. */
