@@ -2,6 +2,7 @@
 // The broker and the mesh come from PLEXUS_SERVERS and PLEXUS_MESH.
 import { enableCompileCache } from "node:module";
 import { parseArgs } from "node:util";
+import { setFlagsFromString } from "node:v8";
 
 enableCompileCache();
 const { connect } = await import("@plexus/mesh");
@@ -42,6 +43,9 @@ const failed = (error: unknown): void => {
   process.exit(1);
 };
 const seated = await takeSeat(mesh, seat, failed);
+// By default, a dozen processes on a few cores would all run V8's slowest compiler in their first
+// seconds. Set this after the imports, because a flag invalidates their compile cache.
+setFlagsFromString("--invocation-count-for-turbofan=60000");
 await ended;
 await seated[Symbol.asyncDispose]();
 await mesh.close();

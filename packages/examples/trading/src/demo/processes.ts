@@ -4,6 +4,11 @@ import { TradingError } from "../base/errors.ts";
 import { Role } from "../contracts/run-plan.ts";
 
 const LEAVE_MS = 5_000;
+/**
+ * V8's defaults suit one process on a machine. A dozen would each grow a large young generation,
+ * and all would compact their heaps eight seconds after their start, while signals queue.
+ */
+const HEAP_FLAGS = ["--max-semi-space-size=16", "--no-memory-reducer"];
 
 /** Starts one process for every replica of every role of the trading mesh, all at once. */
 export async function startSeats(
@@ -17,6 +22,7 @@ export async function startSeats(
       name: `${role}-${index}`,
       script,
       args: [role, "--index", String(index), "--of", String(replicas[role])],
+      execArgv: [...HEAP_FLAGS, ...process.execArgv],
       env: { ...env, ...(await broker.accessFor(`${role}-${index}`, role)) },
     })),
   );
