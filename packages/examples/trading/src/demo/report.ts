@@ -72,7 +72,10 @@ export function reportJson(
   { chaos, scaling, llm, ledgerMatches }: Trials,
 ): Record<string, unknown> {
   const { closing, decisions, latency } = outcome;
-  const { mean = 0, p50 = 0, p99 = 0 } = latency["decision"] ?? {};
+  const summary = (hop: keyof typeof hopNames) => {
+    const { mean = 0, p50 = 0, p99 = 0 } = latency[hop] ?? {};
+    return rounded({ mean, p50, p99 });
+  };
   return {
     signals: outcome.signals,
     decisions: decisions.hold + decisions.buy + decisions.sell,
@@ -84,7 +87,8 @@ export function reportJson(
     ledgerHash: closing.ledgerHash,
     pnlCents: closing.total.pnlCents,
     buyAndHoldCents: closing.buyAndHoldCents,
-    latencyMs: { mean: round(mean), p50: round(p50), p99: round(p99) },
+    latencyMs: summary("decision"),
+    orderLatencyMs: summary("booked"),
     signalsPerSecond: round(outcome.signalsPerSecond),
     processes: outcome.processes,
     seconds: round(outcome.seconds),
