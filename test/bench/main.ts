@@ -20,6 +20,7 @@ import { forwarded } from "./forward.ts";
 import { gateway } from "./gateway.ts";
 import { growth } from "./growth.ts";
 import { heap } from "./heap.ts";
+import { headroom } from "./headroom.ts";
 import { quiet } from "./quiet.ts";
 import { record } from "./records.ts";
 import { replay } from "./replay.ts";
@@ -42,6 +43,7 @@ import { youngHeap } from "./young-heap.ts";
 const benches: Record<string, Bench> = {
   rpc,
   trading,
+  headroom,
   events,
   disks,
   previous,

@@ -48,6 +48,8 @@ export interface Bench<Contender extends string = string> {
   readonly rounds: { readonly full: number; readonly quick: number };
   /** Contenders that take part only in the first round, to save time. */
   readonly once?: readonly Contender[];
+  /** Like `once`, with the number of rounds in which a contender takes part. */
+  readonly firstRounds?: Readonly<Partial<Record<Contender, number>>>;
   readonly bars: readonly (Bar<Contender> | Target<Contender> | Figure<Contender>)[];
   /** What a contender runs on. Default: one broker with nats-server's own flush interval. */
   brokers?(contender: Contender): BrokerSetup | undefined;
@@ -100,6 +102,8 @@ export async function runRounds(
 ): Promise<Outcome> {
   const { quick, log } = options;
   const { once = [] } = bench;
+  const roundsOf = (contender: string): number =>
+    once.includes(contender) ? 1 : (bench.firstRounds?.[contender] ?? Infinity);
   const missing = new Map<string, string>();
   const peers = bench.contenders.filter((contender) => PEERS.test(contender));
   const unavailable = peers.length === 0 ? undefined : installPeers(log);
@@ -112,7 +116,7 @@ export async function runRounds(
     const round: Round = new Map();
     const order = rotated(bench.contenders, bench.inOrder ? 0 : index);
     for (const [place, contender] of order.entries()) {
-      if (missing.has(contender) || (index > 0 && once.includes(contender))) continue;
+      if (missing.has(contender) || index >= roundsOf(contender)) continue;
       log(`round ${index + 1} of ${count}: ${contender}`);
       // One after the other, or they would measure each other.
       await using brokers = await startBrokers(bench.brokers?.(contender));
@@ -141,7 +145,7 @@ export async function runRounds(
     rounds: count,
     ...(once.length > 0 && { once }),
     cases: bench.contenders.flatMap((contender) => casesOf(contender, rounds)),
-    ratios: bench.bars.map((bar) => judge(bar, rounds, once)),
+    ratios: bench.bars.map((bar) => judge(bar, rounds, roundsOf)),
     missing: [...missing].map(([contender, reason]) => ({ contender, reason })),
   };
 }
@@ -168,7 +172,7 @@ function casesOf(contender: string, rounds: readonly Round[]): Case[] {
 function judge(
   figure: Bar | Target | Figure,
   rounds: readonly Round[],
-  once: readonly string[],
+  roundsOf: (contender: string) => number,
 ): Ratio {
   const values = rounds.flatMap((round, index) => {
     const needed: string[] = [];
@@ -176,7 +180,7 @@ function judge(
       needed.push(contender);
       return round.get(contender)?.get(name)?.value ?? Number.NaN;
     });
-    return index > 0 && needed.some((contender) => once.includes(contender)) ? [] : [value];
+    return needed.some((contender) => index >= roundsOf(contender)) ? [] : [value];
   });
   const measured = values.every((value) => Number.isFinite(value));
   const { median, min, max } = spread(values);

@@ -100,6 +100,19 @@ function build(commit: Release): void {
   putInPlace(draft, folder);
 }
 
+/** The build of the latest release, with its trading demo, which only a bench needs. */
+export function latestDemo(): string {
+  const commit = RELEASES.at(-1)!;
+  buildReleases([commit]);
+  const folder = releasedBuild(commit);
+  const link = join(folder, "node_modules", "@plexus", "trading");
+  if (existsSync(link)) return folder;
+  const demo = join("packages", "examples", "trading");
+  execFileSync(join(modules, ".bin", "tsc"), ["-p", demo, "--noCheck"], { cwd: folder });
+  symlinkSync(join("..", "..", demo), link);
+  return folder;
+}
+
 /** Renames a finished folder, unless another process has been faster. */
 export function putInPlace(draft: string, folder: string): void {
   try {

@@ -1,6 +1,7 @@
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { rateOf } from "../durable/work.ts";
+import { HEADROOM } from "../headroom/figures.ts";
 import { type Medians, readRecord, RECORDS, rounded } from "../records.ts";
 import { SCALE_OUT } from "../scale-out/figures.ts";
 
@@ -19,6 +20,7 @@ const TABLES: Record<string, readonly [bench: string, rows: (record: Medians) =>
   "## Idle conversations": ["conversations", idle],
   "## Long conversations": ["conversations", long],
   "## The trading demo": ["trading", trading],
+  "### Cold runs": ["headroom", coldRuns],
   "## Events by key": ["events", events],
   "## Slow disks": ["events", disks],
   "## Calls": ["rpc", calls],
@@ -42,30 +44,42 @@ export function withCapacity(page: string): string {
   ]);
 }
 
-/** The README, with its table of speed made of the records of `events` and `trading`. */
+/** The README, with its table of speed made of the records of `events` and `headroom`. */
 export function withHeadlines(page: string): string {
-  const [ofEvents, demo] = [readRecord("events", RECORDS)!, readRecord("trading", RECORDS)!];
+  const ofEvents = readRecord("events", RECORDS)!;
   const besideRestate = (title: string, work: string) => [
     title,
     spread(ofEvents, "events", `plexus, ${work}`, "/s"),
     `Restate: ${spread(ofEvents, "events", `restate, ${work}`, "/s")}`,
     ofEvents.release,
   ];
-  const besideTarget = (title: string, name: string, unit: string, target: string) => [
-    title,
-    spread(demo, name, "plexus", unit),
-    `target: ${target}${unit}`,
-    demo.release,
-  ];
-  const cold = "mean at 10,000 signals/s, from a cold start";
   const rows = [
     ["measure", "Plexus", "for comparison", "release"],
     besideRestate("a listener's events, on a local disk", "quick"),
     besideRestate("the same with 4 ms a flush, as on a network volume", "quick, 4 ms"),
-    besideTarget("the trading demo's signals, sent in batches", "saturation", "/s", "10,000"),
-    besideTarget("its mean latency at 10,000/s, from a cold start", cold, " ms", "50"),
+    ...demoHeadlines(),
   ];
   return replaceTables(page, [["## Speed", rows]]);
+}
+
+function demoHeadlines(): Rows {
+  const demo = readRecord("headroom", RECORDS);
+  if (demo === undefined) return [["the trading demo", "not recorded"]];
+  const row = (title: string, figure: string, target?: string) => [
+    title,
+    figure,
+    target === undefined ? "" : `target: ${target}`,
+    demo.release,
+  ];
+  const { saturation, cpu, decision, order } = HEADROOM;
+  const flooded = spread(demo, saturation, "today, flooded", "/s");
+  const paced = (name: string, unit: string) => spread(demo, name, "today", unit);
+  return [
+    row("the trading demo's signals, sent in batches", flooded, "10,000/s"),
+    row("its mean decision at 10,000/s, from a cold start", paced(decision, " ms"), "50 ms"),
+    row("its mean order in those runs, until it is booked", paced(order, " ms")),
+    row("its CPU time in those runs, of one core", paced(cpu, " %")),
+  ];
 }
 
 function replaceTables(page: string, tables: readonly (readonly [string, Rows])[]): string {
@@ -306,6 +320,20 @@ function trading(record: Medians): Rows {
     ["program", "saturation", "mean latency", "in the first ten seconds", "at 10,000 signals/s"],
     [...row("the trading demo", "plexus"), cold, target],
     row("five hops of raw nats.js", "nats"),
+  ];
+}
+
+function coldRuns(record: Medians): Rows {
+  const row = (title: string, name: string, unit: string, load = "") => [
+    title,
+    ...["today", "previous"].map((build) => spread(record, name, `${build}${load}`, unit)),
+  ];
+  return [
+    ["measure", record.release, "the release before"],
+    row("CPU time of all processes, of one core", HEADROOM.cpu, " %"),
+    row("a decision's mean latency", HEADROOM.decision, " ms"),
+    row("an order's mean latency", HEADROOM.order, " ms"),
+    row("saturation", HEADROOM.saturation, " signals/s", ", flooded"),
   ];
 }
 
