@@ -117,7 +117,7 @@ test("each command of the page of patterns runs a program that a test runs too",
     const program = String(execFileSync("sh", ["-c", `${printing}\n${command}`], { cwd: root }));
     if (program.startsWith("// review.ts\n")) continue; // readme.test.ts runs it
     expect(described).toContain(path);
-    expect(textOf(path), command).toContain(`\`\`\`ts\n${program}\`\`\`\n\n\`\`\`text\n`);
+    expect(textOf(path)).toContain(`\`\`\`ts\n${program}\`\`\`\n\n\`\`\`text\n`);
   }
 });
 
