@@ -1,4 +1,4 @@
-// What agents offer. After a change, `npx node write-models.ts` writes service/models.py again.
+// The contracts. After a change, `npx node write-models.ts` writes service/models.py again.
 import { agent, topic } from "plexus";
 import { z } from "zod";
 

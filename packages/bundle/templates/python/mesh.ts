@@ -6,7 +6,7 @@ export { monitor, operator } from "./roles.ts";
 
 const { SERVICE_PORT = "8000", SERVICE_SECRET = randomUUID() } = process.env;
 
-// What `plexus dev` runs: the host of the agent, and the Python service to which it forwards.
+// `plexus dev` runs the host of the agent, and the Python service to which it forwards.
 export default defineMesh({
   defaults: "0.9", // keep it the same as PLEXUS_DEFAULTS in the Dockerfile
   agents: {

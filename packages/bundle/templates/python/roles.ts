@@ -1,4 +1,4 @@
-// What each agent may do. With `plexus dev --secure`, the broker refuses all else.
+// The rights of each agent. With `plexus dev --secure`, the broker refuses all else.
 import { role } from "plexus";
 import { Desk, Replies, Tickets } from "./contracts.ts";
 

@@ -90,7 +90,8 @@ export class UnsafeSends {
     const { after, counts } = await this.#load();
     const isKnown = nth <= (counts.get(key) ?? 0);
     const isNew = !counts.has(REPORTED + name) && !this.#begun.has(REPORTED + name);
-    const isPossible = isNew && (counts.has(LOST) || this.work.past === "lost");
+    const hasLostExecution = counts.has(LOST) || this.work.past === "lost";
+    const isPossible = isNew && hasLostExecution;
     if (!isKnown && !isPossible) return undefined;
     this.#begun.set(REPORTED + name, 1);
     return { after: isKnown ? after : undefined, isNew };

@@ -13,7 +13,7 @@ const UNUSED =
 /** A request for a call that the host makes and records. */
 export interface Wanted {
   readonly name: string;
-  /** What is asked, without anything that differs between executions. */
+  /** The request, without anything that differs between executions. */
   readonly content: unknown;
   /** The key that the service has chosen, if any. */
   readonly key: EffectKey | undefined;

@@ -21,7 +21,7 @@ interface Stored {
 
 interface Effect {
   readonly started: Promise<Started>;
-  /** What the service reports. */
+  /** The result or the error with which the service finishes the effect. */
   readonly outcome: PromiseWithResolvers<unknown>;
   readonly recorded: Promise<unknown>;
   /** True while a request has, or awaits, the response to its start. */

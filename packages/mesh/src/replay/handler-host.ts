@@ -4,7 +4,7 @@ import type { TaskScope } from "../durable/workers/scope.ts";
 import type { Mesh } from "../mesh.ts";
 import type { ReplayScope } from "./replay-scope.ts";
 
-/** What a handler of Plexus's own, such as `forward`, needs to know beyond its context. */
+/** The host of a built-in handler such as `forward`, which needs more than its context. */
 export interface HandlerHost {
   /** Undefined for the context of a unit test, as `capability` is. */
   readonly mesh: Mesh | undefined;

@@ -141,8 +141,8 @@ class Trials {
     assertSameIsolation(this.#session.requireOpen(), name);
     const release = { contract, tasks: this.#session.tasks.services(name), session: this.#session };
     for (const listener of listenersOf(release)) {
-      const why =
-        listener.capability === (only ?? listener.capability) && (await lossByKeep(listener));
+      const isChosen = only === undefined || only === listener.capability;
+      const why = isChosen ? await lossByKeep(listener) : undefined;
       if (why) this.findings.push({ verdict: "fails", why, queue: listener.name, id: "keep" });
     }
     const reader = new OpenWorkReader(release, { limit, only });
@@ -233,8 +233,10 @@ class Trials {
       runHandler(scope, capability.on ? listener : handler, task.input),
     );
     const untilMs = nowMs() + toMs(this.#options.timeout);
-    const isAtRest = () =>
-      scope.stops.length > 0 && (hasCaughtUp(scope, waits) || scope.quietMs > QUIET_MS);
+    const isAtRest = () => {
+      if (scope.stops.length === 0) return false;
+      return hasCaughtUp(scope, waits) || scope.quietMs > QUIET_MS;
+    };
     let outcome: WorkOutcome | undefined;
     do {
       this.#options.signal.throwIfAborted();

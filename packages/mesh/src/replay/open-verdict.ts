@@ -56,16 +56,18 @@ export function judge(scope: OpenScope, waits: Waits, asksChanged: boolean): Ope
       };
     return { verdict: "fails", why: `The handler no longer reaches ${effect}.` };
   }
-  if (has("send") && (scope.skipsSends || lacks(waits.children))) {
+  const missesEarlierSend = scope.skipsSends || lacks(waits.children);
+  if (has("send") && missesEarlierSend) {
     const why = `Before the handler reaches what the task has sent, ${obstacle}. If a key or an id has changed, it is sent twice.`;
     return { verdict: "unjudged", why };
   }
-  if (has("question") && waits.questions.length > 0 && lacks(waits.questions))
+  if (has("question") && lacks(waits.questions))
     return {
       verdict: "notice",
       why: "A question would be asked anew, and no earlier answer counts for it.",
     };
-  if (has("approval") || !lacks(waits.open)) return CONTINUES;
+  const waitsAsBefore = has("approval") || !lacks(waits.open);
+  if (waitsAsBefore) return CONTINUES;
   if (obstacle === undefined)
     return { verdict: "notice", why: "The handler no longer waits for its open question." };
   const why = `Its open question was not compared, because first ${obstacle}.`;

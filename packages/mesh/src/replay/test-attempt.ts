@@ -21,7 +21,7 @@ import {
 import { createLogger } from "../base/log.ts";
 import type { Handled, Scope } from "../runtime/handler-context.ts";
 
-/** What the executions of one piece of work in a test have in common. */
+/** The settings that all executions of one piece of work in a test share. */
 export interface TestWork {
   readonly handled: Handled;
   readonly signal: AbortSignal | undefined;
@@ -31,7 +31,7 @@ export interface TestWork {
   failure(thrown: AttemptFailure, isInOutage: boolean): AttemptFailure & { answerable?: true };
 }
 
-/** What an execution takes over from the one before it. */
+/** The state that an execution takes over from the one before it. */
 interface Past {
   readonly attempt: number;
   readonly records: readonly EffectRecord[];

@@ -8,7 +8,7 @@ interface RecordingNode extends Omit<ResultRecords, "earlier"> {
   hasEnded(): boolean;
 }
 
-/** What an attempt of a node keeps for the next one, besides its effects. */
+/** The records, other than effects, that an attempt of a node keeps for the next one. */
 export class NodeRecords {
   readonly results: AwaitedResults;
   readonly #node: RecordingNode;

@@ -51,7 +51,8 @@ function isErased(path: FieldPath, stored: unknown, next: unknown, keeps: boolea
     }
     [stored, next] = [partOf(stored, key), partOf(next, key)];
   }
-  return typeof next === "object" && next !== null && (isInArray || !keeps);
+  const hasContainer = typeof next === "object" && next !== null;
+  return hasContainer && (isInArray || !keeps);
 }
 
 function partOf(value: unknown, key: unknown): unknown {

@@ -116,7 +116,8 @@ function overrules({ closed: later }: Note, { closed }: Note): boolean {
 /** Takes work off an open version, and withdraws that unless other work waits for it. */
 function leave(note: Note, work: string): Note | undefined {
   if (note.closed) return undefined;
-  if (!note.dependents && note.readers?.some((one) => one !== work)) return undefined;
+  const hasOtherReader = note.readers?.some((one) => one !== work);
+  if (!note.dependents && hasOtherReader) return undefined;
   const dependents = note.dependents?.filter((one) => one.work !== work) ?? [];
   if (dependents.length > 0) return { ...note, dependents };
   const closed = { state: "withdrawn", at: Date.now() } as const;

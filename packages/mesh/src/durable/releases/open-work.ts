@@ -115,9 +115,7 @@ export class OpenWorkReader {
     this.#bounds = bounds;
     this.#bytesLeft = bounds.bytes ?? Infinity;
     this.#heirs = listenersOf(release);
-    this.#listeners = this.#heirs.filter(
-      ({ capability }) => capability === (bounds.only ?? capability),
-    );
+    this.#listeners = this.#heirs.filter(({ capability }) => this.#isChosen(capability));
   }
 
   /** Reads the positions before the tasks, so that it misses no event that becomes a task meanwhile. */
@@ -135,21 +133,20 @@ export class OpenWorkReader {
   async *#tasks(agent: string): AsyncGenerator<OpenWork> {
     const { contract, tasks } = this.#release;
     const { only, limit } = this.#bounds;
-    const isNarrow =
-      only !== undefined && agent === contract.name && !this.#listeners[0]?.on.replaces;
-    const subject = tasks.runtime.subjects.task(agent, isNarrow ? only : "*", "*", "*", "*");
+    const isOwnAgent = agent === contract.name;
+    const isNarrowed = only !== undefined && isOwnAgent;
+    // A listener that replaces another also takes tasks from that one's queue.
+    const isOneQueue = isNarrowed && !this.#listeners[0]?.on.replaces;
+    const subject = tasks.runtime.subjects.task(agent, isOneQueue ? only : "*", "*", "*", "*");
     const source = { js: tasks.js, stream: tasks.store.tasks, subject, isPaged: true };
     for await (const message of this.#scan(source, 0, limit)) {
       const { capability, priority, id } = addressOf(message.subject);
       const queue = `${agent}.${capability}`;
       const event = eventOf(message);
       const heir = event && this.#heirs.find(({ on }) => on.replaces === queue);
-      const isOwn = agent === contract.name && contract.capabilities[capability]?.durable;
+      const isOwn = isOwnAgent && contract.capabilities[capability]?.durable;
       const taker = isOwn ? capability : heir?.capability;
-      const isChosen =
-        taker === undefined
-          ? only === undefined || agent !== contract.name
-          : taker === (only ?? taker);
+      const isChosen = taker === undefined ? !isNarrowed : this.#isChosen(taker);
       if (!isChosen || this.#seen.has(id)) continue;
       this.#seen.add(id);
       if (event) this.#seen.add(`${taker} ${event.sequence}`);
@@ -157,6 +154,11 @@ export class OpenWorkReader {
       else if (this.#bounds.bytes && isLargeLane(laneOf(message, priority))) this.skipped++;
       else yield { ...(await this.#readTask(taker, message).catch(unreadable)), queue, id };
     }
+  }
+
+  #isChosen(capability: string): boolean {
+    const { only } = this.#bounds;
+    return only === undefined || only === capability;
   }
 
   async #readTask(capability: string, message: StoredMessage): Promise<Reading> {

@@ -84,7 +84,8 @@ export class ReleaseWatch {
     this.#lookSoon();
     if (formers.length === 0) return;
     this.#unwatch ??= directory.watch(({ type, instance: { agent } }) => {
-      if (type === "left" && formers.includes(agent) && !directory.has(agent)) this.#lookSoon();
+      const wasLastHost = type === "left" && !directory.has(agent);
+      if (wasLastHost && formers.includes(agent)) this.#lookSoon();
     });
   }
 

@@ -24,12 +24,17 @@ type Count = (position: Position) => Promise<number>;
  */
 async function counterFor(topics: TopicServices, topic: Topic): Promise<Count | undefined> {
   const { durable, stream: existing, name } = topic;
-  if (!durable || existing || !statedLimits(durable).includes("keepMs")) return undefined;
+  if (!durable) return undefined;
+  const setsKeep = !existing && statedLimits(durable).includes("keepMs");
+  if (!setsKeep) return undefined;
   const stream = topics.store.stream(name);
   const info = await noneWithoutStream(topics.js.info(stream));
-  if (!info || durable.keepMs >= (ageMsOf(info) || Infinity)) return undefined;
+  if (!info) return undefined;
+  const keptMs = ageMsOf(info) || Infinity; // 0 means no limit
+  if (durable.keepMs >= keptMs) return undefined;
   const time = Date.parse(info.ts!) - durable.keepMs;
-  if (info.state.messages === 0 || Date.parse(info.state.first_ts) > time) return undefined;
+  const deletesNothing = info.state.messages === 0 || Date.parse(info.state.first_ts) > time;
+  if (deletesNothing) return undefined;
   const upTo = await sequenceBefore(topics, stream, { time });
   return async (position) => {
     const waiting = waitingIn(position).filter((one) => one >= info.state.first_seq && one <= upTo);

@@ -52,7 +52,8 @@ export async function keptFailures(
   const letter = await findLetter(services, id);
   if (letter === undefined) throw noLetter(id);
   const { sent = [] } = new TaskLedger(letter.header(LEDGER)).state;
-  if (!sent.some(([kind]) => kind === "task") || !isOfTask(letter)) return [];
+  const hasSubmitted = sent.some(([kind]) => kind === "task");
+  if (!hasSubmitted || !isOfTask(letter)) return [];
   const copies = await copiedFailures(services, letter).catch(ignoring("UNAUTHORIZED"));
   // A handler that has failed with a task's error has copied no failure, but the result may be stored.
   const awaited = sent.flatMap(([, name, task, isAwaited]) =>
@@ -63,12 +64,15 @@ export async function keptFailures(
   const found = await mapConcurrently(candidates, AT_ONCE, async (task) => {
     const { store } = tasks.services(agentOf(task));
     const stored = await store.find(task.id).catch(ignoring("UNAUTHORIZED"));
-    const isCertain = task.result !== undefined && hasKey(task.result, letter);
+    const isCopied = task.result !== undefined;
+    const isCertain = isCopied && hasKey(task.result, letter);
     const failure = { id: task.id, name: task.name, isCertain };
-    const mayBeCopied = task.result !== undefined || copies === undefined;
+    const mayBeCopied = isCopied || copies === undefined;
     if (stored === undefined) return mayBeCopied ? [failure] : [];
-    if (!("result" in stored) || !hasFailed(stored.result)) return [];
-    return task.result || hasKey(stored.result, letter) ? [failure] : [];
+    const isStillFailed = "result" in stored && hasFailed(stored.result);
+    if (!isStillFailed) return [];
+    const reachesRetry = isCopied || hasKey(stored.result, letter);
+    return reachesRetry ? [failure] : [];
   });
   return found.flat();
 }

@@ -30,7 +30,9 @@ function isRefusal(error: MeshError): boolean {
 
 /** The `seq` of the answer to a call whose handler has failed. A refusal that it passes on is not its own. */
 export function seqOfFailure(error: MeshError, wasCanceled: boolean): number {
-  return wasCanceled || isOfOperation(error) || !isRefusal(error) ? HAS_BEGUN : 0;
+  if (wasCanceled) return HAS_BEGUN;
+  const isOwnRefusal = !isOfOperation(error) && isRefusal(error);
+  return isOwnRefusal ? 0 : HAS_BEGUN;
 }
 
 /** Hosts before 0.9.0 do not set `seq`, so the error alone may have to tell. */

@@ -1,7 +1,7 @@
 // The one rule for when a handler may leave its host before it has ended, in a drain or to wait at
 // the broker.
 
-/** What a running handler has under way, and what it has done so far. */
+/** The open waits and the past actions of a running handler. */
 export interface HandlerActivity {
   /** The numbers of its open waits. `other` is a wait for a run, or for memory. */
   readonly waits: { readonly questions: number; readonly tasks: number; readonly other: number };
