@@ -3,7 +3,6 @@ import {
   KINDS,
   MeshError,
   canceledError,
-  dropOldest,
   fromWireError,
   getOrInsert,
   ofOperation,
@@ -15,6 +14,7 @@ import type { LinkSubscription } from "../../transport/connection/link.ts";
 import { nowMs } from "../../base/clock.ts";
 import type { TaskListener } from "./events.ts";
 import { UNRECORDED, measuredDeadlineOf, readResult } from "./message.ts";
+import { EarlyResults } from "../../runtime/sends/early-results.ts";
 import { readEnvelope, submitterOf } from "../../runtime/stored-envelope.ts";
 import { unwrapResult } from "./large-result.ts";
 import { TaskNotificationFeed } from "./notifications.ts";
@@ -46,8 +46,6 @@ const MAX_CHECK_MS = 30_000;
 const SWEEP_MS = 250;
 const GRACE_MS = 1_000; // extra wait after a task's deadline, so that its host can record the failure
 const MAX_CHECKS_AT_ONCE = 256;
-const MAX_EARLY = 8_192; // the most submitted tasks whose result is buffered in case it arrives before anyone waits
-const MAX_EARLY_BYTES = 16 * 1024;
 
 /** Delivers task events and results to this process's waiters. Hosts push the results, and the store is polled as a fallback. */
 export class TaskWatch {
@@ -55,7 +53,7 @@ export class TaskWatch {
   readonly #stalled: StalledHosts;
   readonly #onEnd: (id: string, result?: Envelope) => void;
   readonly #watched = new ChurnMap<string, Watched>();
-  readonly #early = new ChurnMap<string, Envelope | undefined>();
+  readonly #early = new EarlyResults();
   readonly #feeds = new Map<string, Feed>();
   readonly #cancels: LinkSubscription | undefined;
   /** The instances that report that they cannot fetch some tasks. */
@@ -123,8 +121,7 @@ export class TaskWatch {
 
   /** Registers a task that is about to be submitted, so that a result which arrives before anyone waits is buffered. */
   expect(id: string): void {
-    if (this.#early.size >= MAX_EARLY) dropOldest(this.#early);
-    this.#early.set(id, undefined);
+    this.#early.expect(id, nowMs());
   }
 
   /**
@@ -136,10 +133,10 @@ export class TaskWatch {
       queueMicrotask(() => listener.unknown(closing()));
       return () => {};
     }
-    const early = fresh && this.#early.has(id);
+    const taken = this.#early.take(id);
     // A later handle reads the store, because a retry may have replaced the buffered failure.
-    const result = early && this.#early.get(id);
-    this.#early.delete(id);
+    const early = fresh ? taken : undefined;
+    const result = early?.result;
     if (result) {
       queueMicrotask(() => {
         if (result.kind === KINDS.event) listener.unknown(fromWireError(result.value));
@@ -215,15 +212,12 @@ export class TaskWatch {
     if (!unrecorded) this.#onEnd(id, envelope);
     if (watched && unrecorded) this.#giveUp(id, watched, fromWireError(envelope.value));
     else if (watched) this.#end(id, watched, envelope);
-    else if (this.#early.has(id)) {
-      if (envelope.payload.length <= MAX_EARLY_BYTES) this.#early.set(id, envelope);
-      else this.#early.delete(id);
-    }
+    else this.#early.offer(envelope);
   }
 
   /** Handles a cancel notice by polling the store, because only the hosts of an isolated agent are trusted to announce results. */
   #canceled(id: string): void {
-    this.#early.delete(id);
+    this.#early.take(id);
     this.#onEnd(id);
     const watched = this.#watched.get(id);
     if (watched) void this.#check(id, watched);
