@@ -8,6 +8,8 @@ export interface CampaignOptions {
   readonly faults?: readonly string[] | undefined;
   /** How long the faults last, for a campaign that goes by time. */
   readonly seconds?: number | undefined;
+  /** The name of the one run to repeat, for a campaign that names its runs. */
+  readonly only?: string | undefined;
   readonly log: (line: string) => void;
 }
 

@@ -24,6 +24,7 @@ import { ruleCampaign } from "./rules.ts";
 import { scheduleCampaign } from "./schedules.ts";
 import { shardCampaign } from "./shards.ts";
 import { stalledCallerCampaign } from "./stalled-callers.ts";
+import { isRunName, sweepCampaign } from "./sweep/campaign.ts";
 import { taskCampaign } from "./tasks.ts";
 import { agentCampaign } from "./tool-loops/campaign.ts";
 import { securedWeekCampaign } from "./week-secured/campaign.ts";
@@ -62,11 +63,12 @@ const campaigns: Record<string, Campaign> = {
   outage: outageCampaign,
   failing: failingCampaign,
   "rate-limit": rateLimitCampaign,
+  sweep: sweepCampaign,
   tests: fullTests,
 };
 
 const width = Math.max(...Object.keys(campaigns).map((name) => name.length));
-const usage = `Usage: npm run chaos [-- name…] [--seed <n>] [--scale <0…1>] [--faults <kind,…>] [--seconds <n>] [--json]
+const usage = `Usage: npm run chaos [-- name…] [--seed <n>] [--scale <0…1>] [--faults <kind,…>] [--seconds <n>] [--only <run>] [--json]
 
 ${Object.entries(campaigns)
   .map(([name, { summary }]) => `  ${name.padEnd(width)}  ${summary}`)
@@ -74,11 +76,13 @@ ${Object.entries(campaigns)
 
 All of them unless some are named; --scale 0.1 runs a tenth of each. Exits 1 when a promise does not hold.
 --seconds is the length of the outage in the campaign of that name, and of the whole campaign restarts.
+--only repeats one run of sweep, by the name that its failure has printed.
 --faults chooses kinds of fault for agents: ${agentCampaign.faults?.join(", ")};
 for events: ${eventCampaign.faults?.join(", ")};
 for week: ${weekCampaign.faults?.join(", ")};
 for living-hosts: ${livingHostCampaign.faults?.join(", ")};
 for rules, rows and kinds of work, of which outage takes the kinds: ${ruleCampaign.faults?.join(", ")};
+for sweep, scenarios and faults: ${sweepCampaign.faults?.join(", ")};
 and for stalled-callers: ${stalledCallerCampaign.faults?.join(", ")}.`;
 
 /** Undefined when the command line makes no sense. */
@@ -91,6 +95,7 @@ function readArguments() {
         scale: { type: "string", default: "1" },
         faults: { type: "string" },
         seconds: { type: "string" },
+        only: { type: "string" },
         json: { type: "boolean", default: false },
         help: { type: "boolean", default: false },
       },
@@ -106,7 +111,9 @@ function readArguments() {
     const seconds = values.seconds === undefined ? undefined : Number(values.seconds);
     const isTimed = names.includes("outage") || names.includes("restarts");
     if (seconds !== undefined && !(seconds > 0 && isTimed)) return undefined;
-    return { names, seed, scale, faults, seconds, json: values.json, help: values.help };
+    const { only } = values;
+    if (only !== undefined && !(names.join() === "sweep" && isRunName(only))) return undefined;
+    return { names, seed, scale, faults, seconds, only, json: values.json, help: values.help };
   } catch {
     return undefined;
   }
@@ -117,7 +124,7 @@ if (chosen === undefined || chosen.help) {
   console.error(usage);
   process.exitCode = chosen?.help ? 0 : 2;
 } else {
-  const { names, seed, scale, faults, seconds, json } = chosen;
+  const { names, seed, scale, faults, seconds, only, json } = chosen;
   for (const name of names) {
     const log = (line: string): void => console.error(`chaos ${name}: ${line}`);
     log(`seed ${seed}`);
@@ -126,6 +133,7 @@ if (chosen === undefined || chosen.help) {
       scale,
       faults,
       seconds,
+      only,
       log,
     });
     if (json) console.log(JSON.stringify({ chaos: name, seed, ok, ...figures }));
