@@ -226,6 +226,27 @@ it("shows a call as waiting for staff only until they answer, although its tool 
   expect(shown).toEqual(["Refund.", "tool-refund input-available", "Asked."]);
 });
 
+it("shows the result of an approved call on a page that has loaded while the tool ran", async () => {
+  const door = gate();
+  onTestFinished(() => door.open());
+  const { mesh, ran } = await hostShop(door.opened);
+  const send = through(mesh, "ada");
+  rig.provider.next(call("refund", "slow"), say("Asked."), say("Refunded."));
+  const chat = conversation(mesh, "shop", "c", { user: "ada" });
+  const { questions } = await chat.send("Refund.").result;
+  const { result } = chat.answer(questions[0]!.id, true);
+  await expect.poll(() => ran, WAIT).toEqual(["refund slow"]);
+  const server = { api: "/x", fetch: ((url, init) => send((url as string).slice(2), init)) as typeof fetch };
+  const page = new Chat({ id: "c", transport: new DefaultChatTransport(server) });
+  onTestFinished(followChat(page, server));
+  await expect.poll(() => page.status, WAIT).not.toBe("ready");
+  door.open();
+  await result;
+  await expect
+    .poll(() => linesOf(page), WAIT)
+    .toEqual(["Refund.", "tool-refund output-available slow done", "Asked.", "Refunded."]);
+});
+
 it("keeps two pages alike, loads nothing for a page's own turn, and sends what was typed offline", async () => {
   const { mesh } = await hostShop();
   const send = through(mesh, "ada");

@@ -352,6 +352,8 @@ class Follower<Message extends ShownMessage> {
     if (event.type === "answer") this.#approvals.answered(event.id!);
     if (["answer", "deleted", "rewind", "regenerate", "feedback"].includes(event.type))
       this.#isBehind = true;
+    // The call of a question may be in an earlier message, which no stream can change.
+    if (event.type === "tool-result" && event.question !== undefined) this.#isBehind = true;
     if (event.type === "title") queueMicrotask(() => this.#options.onTitle?.(event.title!));
     const named = event.type === "message" ? event.id : event.turn;
     if (named !== undefined) this.#named.add(named);

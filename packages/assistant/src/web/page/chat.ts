@@ -53,6 +53,7 @@ export interface FollowedEvent {
   readonly title?: string;
   readonly inputs?: readonly string[];
   readonly regenerates?: string;
+  readonly question?: string;
   readonly job?: ShownJob;
 }
 
