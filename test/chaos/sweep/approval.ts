@@ -42,8 +42,14 @@ export async function approval(run: Run, auditor: Mesh): Promise<void> {
     const response = await fetch(`${API}/c/messages`);
     return response.ok ? ((await response.json()) as Chat<UIMessage>).messages : undefined;
   };
+  /** Once staff are told that their answer is stored, a page that loads must know of it too. */
+  const checkNobodyIsAwaited = async (): Promise<void> => {
+    const isWaiting = callsOf((await load()) ?? []).some(({ labels }) => labels["waitingFor"]);
+    if (isWaiting) run.ledger.problems.push("a page shows an answered call as waiting");
+  };
   const page = new Chat({ id: "c", transport: new DefaultChatTransport({ api: API, fetch }) });
-  run.owned.defer(followChat(page, { api: API, fetch }));
+  const onError = ({ message }: Error) => run.log.push(`page: ${message}`);
+  run.owned.defer(followChat(page, { api: API, fetch, onError }));
   const chat = conversation(auditor, "desk", "c", USER);
   const [question] = (await chat.send("Refund it.").result).questions;
   run.ledger.accepted({ customer: "a", item: ITEM });
@@ -53,11 +59,13 @@ export async function approval(run: Run, auditor: Mesh): Promise<void> {
   run.begin();
   await Promise.race([old.mesh.close(), old.killed]);
   await run.command(staff, async (mesh) => {
-    await conversation(mesh, "desk", "c", USER).answer(question!.id, true, { by: "bob" }).result;
+    const turn = conversation(mesh, "desk", "c", USER).answer(question!.id, true, { by: "bob" });
+    for await (const { type } of turn) if (type === "answer") await checkNobodyIsAwaited();
   });
 
   await run.until("the page to show the outcome", async () => {
     const shown = callsOf(page.messages);
+    run.log.push(`page: ${page.status} ${page.error?.message ?? ""} ${JSON.stringify(shown)}`);
     for (const call of shown) if (call.output) run.ledger.recorded(ITEM, call.output);
     return page.status === "ready" && shown.some((call) => call.output !== undefined);
   });

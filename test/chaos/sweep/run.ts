@@ -11,7 +11,7 @@ import { startWire, withoutIds, type Direction, type Fate, type Wire } from "./w
 /** How long a silent host keeps its work. */
 export const LEASE_MS = 1_000;
 /** Ends a run that hangs. It is no promise of speed, so it leaves room for a busy machine. */
-const PATIENCE_MS = 90_000;
+const PATIENCE_MS = Number(process.env["PAT"] ?? 90_000);
 /** Later messages on one subject are no points: 64 partitions renew their leases all the time. */
 const MOST_ALIKE = 12;
 
