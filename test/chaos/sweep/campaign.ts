@@ -1,10 +1,7 @@
 import type { Campaign } from "../campaign.ts";
-import { FAULTS, type FaultName } from "./faults.ts";
-import { SCENARIOS, type ScenarioName } from "./scenarios.ts";
+import { FAULTS, FAULT_NAMES } from "./faults.ts";
+import { SCENARIOS, SCENARIO_NAMES } from "./scenarios.ts";
 import { Sweep, type RunName } from "./sweep.ts";
-
-const scenarios = Object.keys(SCENARIOS) as ScenarioName[];
-const kinds = Object.keys(FAULTS) as FaultName[];
 
 /** Those of the names that are chosen, or all if none is. */
 function chosen<Name extends string>(names: Name[], choice: readonly string[] = []): Name[] {
@@ -14,20 +11,21 @@ function chosen<Name extends string>(names: Name[], choice: readonly string[] = 
 
 export const sweepCampaign: Campaign = {
   summary: "six short scenarios, each once for every message and every fault",
-  faults: [...scenarios, ...kinds],
+  faults: [...SCENARIO_NAMES, ...FAULT_NAMES],
   async run({ seed, scale, faults, only, log }) {
     await using sweep = new Sweep();
     const beganMs = performance.now();
     const seconds = () => Math.round((performance.now() - beganMs) / 1_000);
     const { points, turns } = only
       ? { points: 1, turns: [[only as RunName]] }
-      : await sweep.plan(seed, chosen(scenarios, faults), chosen(kinds, faults));
+      : await sweep.plan(seed, chosen(SCENARIO_NAMES, faults), chosen(FAULT_NAMES, faults));
     const all = turns.flat();
     const names = all.slice(0, Math.ceil(all.length * scale));
     log(`${points} points, and ${names.length} of their ${all.length} runs`);
     let ended = 0;
     const outcomes = await sweep.runAll(names, ({ name, problems }) => {
-      if (problems.length > 0) log([`FAILED after ${seconds()} s: ${name}`, ...problems].join("\n  "));
+      if (problems.length > 0)
+        log([`FAILED after ${seconds()} s: ${name}`, ...problems].join("\n  "));
       if (++ended % 25 === 0) log(`${ended} runs after ${seconds()} s`);
     });
     const failed = outcomes.filter(({ problems }) => problems.length > 0).map(({ name }) => name);

@@ -46,6 +46,7 @@ export const FAULTS = {
 } satisfies Record<string, Fault>;
 
 export type FaultName = keyof typeof FAULTS;
+export const FAULT_NAMES = Object.keys(FAULTS) as FaultName[];
 
 async function stepDown(run: Run): Promise<void> {
   const ask = (stream: string) =>

@@ -11,7 +11,7 @@ import { startWire, withoutIds, type Direction, type Fate, type Wire } from "./w
 /** How long a silent host keeps its work. */
 export const LEASE_MS = 1_000;
 /** Ends a run that hangs. It is no promise of speed, so it leaves room for a busy machine. */
-const PATIENCE_MS = Number(process.env["PAT"] ?? 90_000);
+const PATIENCE_MS = 120_000;
 /** Later messages on one subject are no points: 64 partitions renew their leases all the time. */
 const MOST_ALIKE = 12;
 
@@ -190,6 +190,13 @@ export class Run implements AsyncDisposable {
     const keep = (_: object, text: string) => void this.log.push(`${name}: ${text}`);
     const log: Logger = { debug() {}, info() {}, warn: keep, error: keep, child: () => log };
     // Its ids begin with its name, and a digit makes each of them one that a point leaves out.
-    return connect({ servers, mesh: this.name, name: `${name}1`, http: false, timeout: "30s", log });
+    return connect({
+      servers,
+      mesh: this.name,
+      name: `${name}1`,
+      http: false,
+      timeout: "30s",
+      log,
+    });
   }
 }

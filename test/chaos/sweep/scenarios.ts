@@ -131,7 +131,9 @@ async function sellOverHttp(process: Process, { id, input, url, token }: Forward
   process.ledger.began(input, id);
   let effect = await post("start", {});
   if (effect.idempotencyKey !== undefined)
-    effect = await post("finish", { result: process.ledger.ran(input.item, effect.idempotencyKey) });
+    effect = await post("finish", {
+      result: process.ledger.ran(input.item, effect.idempotencyKey),
+    });
   process.ledger.recorded(input.item, effect.result);
   process.ledger.handled(input.item);
   return { emit: [{ topic: "receipts", value: input.item }] };
@@ -193,3 +195,4 @@ export const SCENARIOS = {
 } satisfies Record<string, Scenario>;
 
 export type ScenarioName = keyof typeof SCENARIOS;
+export const SCENARIO_NAMES = Object.keys(SCENARIOS) as ScenarioName[];

@@ -78,5 +78,7 @@ export async function audited(run: Run, play: (run: Run, auditor: Mesh) => Promi
 async function queued({ site, name, ledger }: Run): Promise<string[]> {
   if (ledger.tasks.size === 0) return [];
   const { state } = await site.manager.streams.info(`${name}-tasks`, { subjects_filter: ">" });
-  return Object.keys(state.subjects ?? {}).filter((one) => ledger.tasks.has(one.split(".").at(-1)!));
+  return Object.keys(state.subjects ?? {}).filter((one) =>
+    ledger.tasks.has(one.split(".").at(-1)!),
+  );
 }

@@ -21,12 +21,12 @@ export interface Outcome {
   readonly points: readonly string[];
 }
 
-const MOST_AT_ONCE = 16;
+const MOST_AT_ONCE = 24;
 
 /** Whether the event loop is idle for half of the next moment. */
 async function isCalm(): Promise<boolean> {
   const before = performance.eventLoopUtilization();
-  await sleep(200);
+  await sleep(100);
   return performance.eventLoopUtilization(before).utilization < 0.5;
 }
 
@@ -73,10 +73,9 @@ export class Sweep implements AsyncDisposable {
   async runAll(names: readonly RunName[], ended?: (outcome: Outcome) => void): Promise<Outcome[]> {
     const outcomes: Promise<Outcome>[] = [];
     let running = 0;
-    const hasRoom = async () => (await isCalm()) && running < MOST_AT_ONCE;
+    const hasRoom = async () => running === 0 || ((await isCalm()) && running < MOST_AT_ONCE);
     for (const name of names) {
-      // eslint-disable-next-line no-unmodified-loop-condition -- the runs lower it when they end
-      while (running > 0 && !(await hasRoom()));
+      while (!(await hasRoom()));
       const [scenario, fault, ...point] = name.split("/") as [ScenarioName, FaultName, string];
       const { needs, strike }: Fault = FAULTS[fault];
       running++;

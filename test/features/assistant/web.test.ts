@@ -236,7 +236,10 @@ it("shows the result of an approved call on a page that has loaded while the too
   const { questions } = await chat.send("Refund.").result;
   const { result } = chat.answer(questions[0]!.id, true);
   await expect.poll(() => ran, WAIT).toEqual(["refund slow"]);
-  const server = { api: "/x", fetch: ((url, init) => send((url as string).slice(2), init)) as typeof fetch };
+  const server = {
+    api: "/x",
+    fetch: ((url, init) => send((url as string).slice(2), init)) as typeof fetch,
+  };
   const page = new Chat({ id: "c", transport: new DefaultChatTransport(server) });
   onTestFinished(followChat(page, server));
   await expect.poll(() => page.status, WAIT).not.toBe("ready");

@@ -1,0 +1,15 @@
+import { expect, test } from "vitest";
+import { FAULT_NAMES } from "./sweep/faults.ts";
+import { SCENARIO_NAMES } from "./sweep/scenarios.ts";
+import { Sweep } from "./sweep/sweep.ts";
+
+const SEED = 1;
+
+test("each scenario keeps its promises under each fault, at one point of the sweep", async () => {
+  await using sweep = new Sweep();
+  const { turns } = await sweep.plan(SEED, SCENARIO_NAMES, FAULT_NAMES);
+  const outcomes = await sweep.runAll(turns[0]!);
+  const failed = outcomes.filter(({ problems }) => problems.length > 0);
+  expect(failed.map(({ name, problems }) => [name, ...problems].join("\n"))).toEqual([]);
+  expect(outcomes.filter(({ isReached }) => isReached).length).toBeGreaterThan(outcomes.length / 2);
+}, 600_000);
