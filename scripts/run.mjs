@@ -24,7 +24,7 @@ const commands = {
     const campaigns = () => script(tools, ["--conditions=plexus-source", chaos, ...args]);
     const names = args.filter((arg) => /^[a-z]|^--help/.test(arg));
     const runsTests = names.length === 0 || names.includes("tests");
-    const needsEngine = names.includes("autoscale") || names.includes("week-secured");
+    const needsEngine = ["autoscale", "week-secured", "trading"].some((one) => names.includes(one));
     const conda = await import("./conda.mjs");
     if (runsTests || names.some((name) => name.startsWith("python")))
       await conda.providePythonService();

@@ -1,4 +1,4 @@
-// `node deploy/monitoring/dashboards.ts` writes the files in grafana/dashboards, and the chart's copy of rules.yml.
+// `node deploy/monitoring/dashboards.ts` writes the dashboards' files, and the chart's copy of rules.yml.
 import { copyFileSync, writeFileSync } from "node:fs";
 import { VizLegendOptionsBuilder } from "@grafana/grafana-foundation-sdk/common";
 import {
@@ -21,6 +21,10 @@ const AGENT = '{agent=~"$agent"}';
 const max = (series: string, by: string): Query => [`max by (${by}) (${series})`, by];
 const sum = (series: string, by: string): Query => [`sum by (${by}) (${series})`, by];
 const rate = (series: string, by: string): Query => sum(`rate(${series}[$__rate_interval])`, by);
+const ratio = (part: string, whole: string): Query => [
+  `${rate(part, "mesh")[0]} / ${rate(whole, "mesh")[0]}`,
+  "mesh",
+];
 const p95 = (buckets: string, by: string): Query => [
   `histogram_quantile(0.95, ${rate(buckets, `${by}, le`)[0]})`,
   by,
@@ -105,10 +109,26 @@ const PANELS: Record<string, readonly Panel[]> = {
   ],
 };
 
+/** The three figures of the trading example, whose compose.yaml mounts this dashboard. */
+const TRADING: readonly Panel[] = [
+  ["Signals a second", "ops", rate("trading_signals_decided_total", "mesh")],
+  ["Mean decision", "s", ratio("trading_decision_seconds_total", "trading_decisions_total")],
+  [
+    "Availability: signals decided within a second",
+    "percentunit",
+    ratio("trading_signals_served_total", "trading_signals_due_total"),
+  ],
+  [
+    "Availability since the desk started",
+    "percentunit",
+    max("trading_signals_served_total / trading_signals_due_total", "mesh"),
+  ],
+];
+
 /** Restricts each series of an expression to the chosen meshes. */
 function inMesh(expr: string): string {
   return expr.replaceAll(
-    /\b((?:\w+:)?plexus_[\w:]+|process_\w+|ALERTS)(?:\{([^}]*)\})?/g,
+    /\b((?:\w+:)?plexus_[\w:]+|(?:process|trading)_\w+|ALERTS)(?:\{([^}]*)\})?/g,
     (_, name: string, matchers?: string) => `${name}{${MESH}${matchers ? `,${matchers}` : ""}}`,
   );
 }
@@ -161,8 +181,13 @@ export const dashboards = Object.entries(PANELS).map(([name, panels]) => ({
   json: JSON.stringify(dashboard(name, panels)),
 }));
 
+export const tradingDashboard = {
+  file: new URL("../../packages/examples/trading/monitoring/trading.json", import.meta.url),
+  json: JSON.stringify(dashboard("trading", TRADING)),
+};
+
 if (process.argv[1] === import.meta.filename) {
-  for (const { file, json } of dashboards) writeFileSync(file, json);
+  for (const { file, json } of [...dashboards, tradingDashboard]) writeFileSync(file, json);
   // Helm reads only files inside a chart, and npm packs no symbolic link.
   copyFileSync(
     new URL("rules.yml", import.meta.url),

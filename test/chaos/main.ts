@@ -27,6 +27,7 @@ import { stalledCallerCampaign } from "./stalled-callers.ts";
 import { isRunName, sweepCampaign } from "./sweep/campaign.ts";
 import { taskCampaign } from "./tasks.ts";
 import { agentCampaign } from "./tool-loops/campaign.ts";
+import { tradingCampaign } from "./trading/campaign.ts";
 import { securedWeekCampaign } from "./week-secured/campaign.ts";
 import { weekCampaign } from "./week/campaign.ts";
 import { workspaceCampaign } from "./workspaces.ts";
@@ -38,6 +39,7 @@ const campaigns: Record<string, Campaign> = {
   events: eventCampaign,
   week: weekCampaign,
   "week-secured": securedWeekCampaign,
+  trading: tradingCampaign,
   claims: claimCampaign,
   restarts: restartCampaign,
   backups: backupCampaign,
@@ -75,7 +77,8 @@ ${Object.entries(campaigns)
   .join("\n")}
 
 All of them unless some are named; --scale 0.1 runs a tenth of each. Exits 1 when a promise does not hold.
---seconds is the length of the outage in the campaign of that name, and of the whole campaign restarts.
+--seconds is the length of the outage in the campaign of that name, and of the whole campaigns restarts and trading.
+TRADING_RATE sets the signals a second of trading.
 --only repeats one run of sweep, by the name that its failure has printed.
 --faults chooses kinds of fault for agents: ${agentCampaign.faults?.join(", ")};
 for events: ${eventCampaign.faults?.join(", ")};
@@ -109,7 +112,7 @@ function readArguments() {
       names.every((name) => campaigns[name]!.faults?.includes(fault));
     if (faults?.every(isKnown) === false) return undefined;
     const seconds = values.seconds === undefined ? undefined : Number(values.seconds);
-    const isTimed = names.includes("outage") || names.includes("restarts");
+    const isTimed = ["outage", "restarts", "trading"].some((name) => names.includes(name));
     if (seconds !== undefined && !(seconds > 0 && isTimed)) return undefined;
     const { only } = values;
     if (only !== undefined && !(names.join() === "sweep" && isRunName(only))) return undefined;

@@ -17,7 +17,15 @@ export function composeWith(
   ...overrides: string[]
 ): (...args: string[]) => Promise<string> {
   const file = join(import.meta.dirname, "..", "..", "..", "deploy", "compose.yaml");
-  const files = [file, ...overrides].flatMap((one) => ["-f", one]);
+  return composeOf([file, ...overrides], variables);
+}
+
+/** The same for any Compose files. */
+export function composeOf(
+  paths: readonly string[],
+  variables: Record<string, string>,
+): (...args: string[]) => Promise<string> {
+  const files = paths.flatMap((one) => ["-f", one]);
   const env = { ...process.env, ...variables };
   const [program, ...args] = tool!;
   return async (...more) =>

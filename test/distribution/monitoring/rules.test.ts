@@ -11,7 +11,7 @@ import { planOf, startAutoscaler } from "@plexus/ops";
 import { startModelServer } from "@plexus/testing";
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
-import { dashboards } from "../../../deploy/monitoring/dashboards.ts";
+import { dashboards, tradingDashboard } from "../../../deploy/monitoring/dashboards.ts";
 import { testChat } from "../../../packages/assistant/src/testing/test-chat.ts";
 import { Project, root } from "../install/project.ts";
 import { gate, useMeshes } from "../../support/mesh.ts";
@@ -125,7 +125,7 @@ describe.skipIf(!hasPrometheus)("promtool", { timeout: 300_000 }, () => {
 });
 
 test("the dashboards' files are what their code makes", () => {
-  for (const { file, json } of dashboards)
+  for (const { file, json } of [...dashboards, tradingDashboard])
     expect(JSON.parse(readFileSync(file, "utf8"))).toEqual(JSON.parse(json));
 });
 

@@ -110,5 +110,6 @@ export { Latency, type LatencySummary } from "./base/latency.ts";
 export { type Figures, type Flow, hopNames, IN_TIME_MS, type Outcome } from "./desk/outcome.ts";
 export { MAX_REPLICAS, planRun, Role, RunPlan } from "./contracts/run-plan.ts";
 export { matchesCalmRun } from "./desk/calm-run.ts";
+export { planSession } from "./desk/session.ts";
 export { takeSeat } from "./agents/seat.ts";
 export { roles } from "./contracts/roles.ts";

@@ -1,4 +1,5 @@
 // One process of the trading application: node run.js <role> [--index i --of n]
+// The desk of compose.yaml: node run.js desk --rate <signals a second> --seconds <n>
 // The broker and the mesh come from PLEXUS_SERVERS and PLEXUS_MESH.
 import { enableCompileCache } from "node:module";
 import { parseArgs } from "node:util";
@@ -14,12 +15,27 @@ const { values, positionals } = parseArgs({
   options: {
     index: { type: "string", default: "0" },
     of: { type: "string", default: "1" },
+    rate: { type: "string" },
+    seconds: { type: "string" },
   },
 });
 if (positionals[0] === "adviser") {
   const { hostAdviser } = await import("./agents/adviser.ts");
   const mesh = await connect({ name: "adviser" });
   await hostAdviser(mesh);
+  await new Promise((resolve) => process.once("SIGTERM", resolve));
+  await mesh.close();
+  process.exit();
+}
+if (positionals[0] === "desk") {
+  const { runSession, Session } = await import("./desk/session.ts");
+  const session = Session.safeParse(values);
+  if (!session.success) {
+    process.stderr.write("Usage: run.js desk --rate <1 to 100000> --seconds <1 to 3300>\n");
+    process.exit(2);
+  }
+  const mesh = await connect({ name: "desk" });
+  await runSession(mesh, session.data);
   await new Promise((resolve) => process.once("SIGTERM", resolve));
   await mesh.close();
   process.exit();

@@ -69,7 +69,7 @@ export function openFeed(station: Station, feed: Feed): Part {
           lanes.get(shardOf(instrument.symbol, plan.shards)),
         ]),
       );
-      const together = slotsPerEvent(plan.rate);
+      const together = slotsPerEvent(plan);
       pace = new Pace(
         (position, dueAt) => {
           const { instrument, seq } = schedule.at(position);

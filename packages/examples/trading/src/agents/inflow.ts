@@ -25,7 +25,7 @@ export class Inflow {
 
   take(subject: string, { kind, number }: { kind: string; number: number }): Turn {
     const { handled, duplicates, missing } = this.#station;
-    const next = this.#next.get(subject) ?? 0;
+    const next = this.nextOf(subject);
     if (number < next) {
       duplicates.value += 1;
       return "repeated";
@@ -36,6 +36,10 @@ export class Inflow {
     if (number < (handled.get(subject) ?? 0)) return "known";
     handled.set(subject, number + 1);
     return "new";
+  }
+
+  nextOf(subject: string): number {
+    return this.#next.get(subject) ?? 0;
   }
 
   get ended(): boolean {

@@ -9,6 +9,8 @@ import type { Station } from "./station.ts";
 
 /** Months are published this far ahead, so that the analysts' views are ready when the next month's first bar arrives. */
 const LEAD_US = 100_000;
+/** Months and views have no live copies, so with standbys their lead outlasts an election. */
+const STANDBY_LEAD_US = 30_000_000;
 const LOOKS_PER_SECOND = 40;
 
 /** Publishes the monthly data that the bars need, a little ahead of them. Replicas take months in turn. */
@@ -55,7 +57,7 @@ export function openMacro(station: Station): Part {
     start(startAtUs) {
       station.enter("running");
       pace
-        ?.run(startAtUs, LEAD_US)
+        ?.run(startAtUs, station.hasStandbys ? STANDBY_LEAD_US : LEAD_US)
         .then(end)
         .catch((error: unknown) => station.fail(error));
     },

@@ -1,9 +1,13 @@
 import type { Topic } from "@plexus/core";
 import type * as z from "zod";
+import { openLive, type SendLive } from "./live.ts";
+import { sharedStore } from "./shared-store.ts";
 import type { Station } from "./station.ts";
 
 /** Maximum number of unacknowledged events per subject before the publisher has to wait. */
 const MAX_WAITING = 64;
+/** With standbys, a publisher goes on through an election: 25 events a second for a minute. */
+const MAX_WAITING_STANDBY = 1_500;
 
 type NumberedTopic = Topic<z.ZodType<{ number: number }>>;
 
@@ -20,6 +24,8 @@ export class Outflow<T extends NumberedTopic> {
   readonly #name: string;
   /** How many events are stored already. */
   readonly #stored: number;
+  #sendLive: SendLive | undefined;
+  #storeShared: ReturnType<typeof sharedStore> | undefined;
   #next = 0;
   #waiting = 0;
   #last: Promise<void> = Promise.resolve();
@@ -40,7 +46,10 @@ export class Outflow<T extends NumberedTopic> {
     where: { readonly [P in T["parameters"][number]]: string | number },
   ): Promise<Outflow<T>> {
     const last = await station.mesh.topics.last(topic, { where });
-    return new Outflow(station, topic, where, last?.value);
+    const outflow = new Outflow(station, topic, where, last?.value);
+    outflow.#sendLive = await openLive(station, topic, where);
+    if (station.hasStandbys) outflow.#storeShared = sharedStore(station, topic, where);
+    return outflow;
   }
 
   /** Whether the next event to publish was already stored before this process restarted. */
@@ -59,8 +68,11 @@ export class Outflow<T extends NumberedTopic> {
     this.#next += 1;
     if (number < this.#stored || this.#station.isLeaving) return undefined;
     this.#waiting += 1;
-    this.#last = this.#store(event(number), `${this.#name}:${number}`);
-    return this.#waiting < MAX_WAITING ? undefined : this.#last;
+    const value = event(number);
+    this.#sendLive?.(value as { number: number });
+    this.#last = this.#store(value, `${this.#name}:${number}`);
+    const most = this.#station.hasStandbys ? MAX_WAITING_STANDBY : MAX_WAITING;
+    return this.#waiting < most ? undefined : this.#last;
   }
 
   /** Publishes the subject's end marker, and resolves when everything is stored. */
@@ -77,7 +89,8 @@ export class Outflow<T extends NumberedTopic> {
   }
   async #store(event: z.input<T["schema"]>, id: string): Promise<void> {
     try {
-      await this.#station.mesh.publish(this.#topic, event, { id });
+      if (this.#storeShared) await this.#storeShared(event as { number: number }, id);
+      else await this.#station.mesh.publish(this.#topic, event, { id });
       this.#waiting -= 1;
     } catch (error) {
       this.#station.fail(error);

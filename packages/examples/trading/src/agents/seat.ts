@@ -6,6 +6,8 @@ import { type Seat, seatName, Station } from "./station.ts";
 import { agents } from "../contracts/contracts.ts";
 
 const STATUS_EVERY_MS = 500;
+/** With standbys, no desk watches the statuses, and only a restarted process reads one. */
+const STANDBY_STATUS_EVERY_MS = 5_000;
 
 type StatusRole = Exclude<keyof typeof agents, "order">;
 
@@ -43,8 +45,14 @@ export async function takeSeat(
   async function obey(command: Command): Promise<void> {
     switch (command.kind) {
       case "prepare":
+        station.hasStandbys = command.plan.standbys === true;
+        if (station.hasStandbys) {
+          clearInterval(timer);
+          timer = setInterval(report, STANDBY_STATUS_EVERY_MS);
+        }
         await part.prepare(command.plan);
         station.enter("ready");
+        if (station.hasStandbys) Promise.all(station.replays).then(sayUpToDate, fail);
         return;
       case "start":
         // Start only after replaying all stored commands, which may include a "stop".
@@ -65,10 +73,11 @@ export async function takeSeat(
     }
   }
   const fail = (error: unknown): void => station.fail(error);
+  const sayUpToDate = (): void => console.log(`${seat.role} is up to date`);
 
   const hosted = await (part.host?.() ??
     mesh.host(agents[seat.role as StatusRole], { status: () => station.status() }));
-  const timer = setInterval(report, STATUS_EVERY_MS);
+  let timer = setInterval(report, STATUS_EVERY_MS);
   report();
   const commands = await mesh.subscribe(Commands, (command) => obey(command).catch(fail), {
     from: "all",

@@ -46,6 +46,10 @@ export class Station {
   lastAt: number;
   /** Set during shutdown. The process stops publishing, submitting and reporting, and its successor does the remaining work. */
   isLeaving = false;
+  /** Whether other processes may do this seat's work too. The plan says so. */
+  hasStandbys = false;
+  /** Each resolves when this process has caught up with one of its inputs. */
+  readonly replays: Promise<void>[] = [];
   readonly #before: SeatStatus | undefined;
   readonly #sent = new Map<string, Counter>();
   readonly #received = new Map<string, Counter>();

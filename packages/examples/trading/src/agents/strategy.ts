@@ -20,6 +20,7 @@ import {
 import { type Arrival, follow } from "./follow.ts";
 import { Inflow } from "./inflow.ts";
 import { Ahead } from "./ahead.ts";
+import { tellDecisions } from "./live.ts";
 import { OrderBatches } from "./order-batches.ts";
 import type { Part } from "./part.ts";
 import { since, type Station } from "./station.ts";
@@ -58,6 +59,7 @@ export function openStrategy(station: Station, name: StrategyName): Part {
   const filled = station.count("filled");
   const reduced = station.count("reduced");
   const toDecision = station.latency("decision");
+  const tellDesk = tellDecisions(station, name);
   const toAnswer = station.latency("answers");
 
   async function submitAlone(placed: PlacedOrder, review: Review | undefined) {
@@ -122,6 +124,7 @@ export function openStrategy(station: Station, name: StrategyName): Part {
       if (isNew) {
         station.lastAt = nowMicros();
         toDecision.observe(station.lastAt - dueAt);
+        tellDesk(dueAt);
       }
       decisions[decision.action].value += 1;
       const order = toOrder(decision);

@@ -52,6 +52,8 @@ export const RunPlan = z.object({
    * before 0.9.0 never sets it, and its order processes cannot run such tasks.
    */
   batchEveryMs: z.int().min(1).optional(),
+  /** Whether several processes may have one seat and do the same work, as in compose.yaml. */
+  standbys: z.boolean().optional(),
   /** The number of shards into which the symbols are divided. */
   shards: z.int().min(1).max(MAX_SHARDS),
 });
@@ -86,14 +88,16 @@ export function planRun(
 
 /** Batching window in ms: how long the first bar of an event may wait for the last one. */
 const TOGETHER_MS = 20;
+/** With standbys, each event is sent three times to twice as many processes. */
+const STANDBY_TOGETHER_MS = 40;
 /** The limit keeps an event far below the broker's message size. */
 const MOST_TOGETHER = 1_000;
 
 /**
  * Returns how many bars share one event. Bars due within a few milliseconds are batched, because storage and delivery cost mostly per
- * event. The result depends only on the rate, so a restarted feed produces the same events again.
+ * event. The result depends only on the plan, so a restarted feed produces the same events again.
  */
-export function slotsPerEvent(rate: number): number {
-  const together = Math.floor((rate * TOGETHER_MS) / 1_000);
+export function slotsPerEvent({ rate, standbys }: RunPlan): number {
+  const together = Math.floor((rate * (standbys ? STANDBY_TOGETHER_MS : TOGETHER_MS)) / 1_000);
   return Math.min(Math.max(1, together), MOST_TOGETHER);
 }
