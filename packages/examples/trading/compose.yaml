@@ -12,8 +12,8 @@ x-plexus: &plexus
   environment:
     PLEXUS_SERVERS: nats://nats-1:4222,nats://nats-2:4222,nats://nats-3:4222
     PLEXUS_MESH: trading
-  # Each check starts a Node.js process, which adds up over 28 containers.
-  healthcheck: { interval: 2m }
+  # The image's check would start 28 Node.js processes every ten seconds. Prometheus watches instead.
+  healthcheck: { disable: true }
 
 x-after-desk: &after-desk
   <<: *plexus
