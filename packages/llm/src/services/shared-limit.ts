@@ -1,7 +1,7 @@
 import { isMeshError, onAbort } from "@plexus/core";
 import { isBrokerTransient } from "../base/call-time.ts";
 import type { Bucket, Entry } from "../base/fleet.ts";
-import { PATIENCE_MS, book, toleranceMs } from "./timetable.ts";
+import { PATIENCE_MS, book, intervalOf, toleranceMs } from "./timetable.ts";
 import type { Booking, Claim, Limit, Timetable } from "./timetable.ts";
 
 /** The fleet's record of a service's limit. */
@@ -150,6 +150,12 @@ export class SharedLimit {
       this.#timer = setTimeout(() => void this.update(), Math.max(MIN_ROUND_MS, againMs));
   }
 
+  /** States this process's limit again, unless a recent booking has. */
+  renew(): void {
+    const { untilMs = 0 } = this.#record.members.get(this.#parts.member) ?? {};
+    if (untilMs - this.nowMs < MEMBERSHIP_MS * 0.75) void this.update();
+  }
+
   /** Withdraws this process's limit. If that write fails, the membership expires. */
   leave(): void {
     this.#hasLeft = true;
@@ -207,7 +213,7 @@ export class SharedLimit {
     }
     const tookMs = performance.now() - beganMs;
     this.#slowMs = tookMs > toleranceMs(intervalMs) / 2 ? tookMs : 0;
-    const other = lowest(limits.filter((one) => intervalOf(one) !== intervalOf(limit)));
+    const other = lowest(limits.filter((one) => rateOf(one) !== rateOf(limit)));
     if (other && !this.#hasLeft) this.#parts.onOtherLimit(other);
     return bookings;
   }
@@ -231,14 +237,14 @@ export class SharedLimit {
   }
 }
 
+function rateOf(limit: Limit | undefined): number {
+  return limit ? limit.requests / limit.perMs : Infinity;
+}
+
 function limitsIn({ members }: SharedRecord): (Limit | undefined)[] {
   return Array.from(members.values(), ({ limit }) => limit);
 }
 
 function lowest(limits: readonly (Limit | undefined)[]): Limit | undefined {
   return limits.reduce((low, one) => (intervalOf(one) > intervalOf(low) ? one : low), undefined);
-}
-
-function intervalOf(limit: Limit | undefined): number {
-  return limit ? limit.perMs / limit.requests : 0;
 }

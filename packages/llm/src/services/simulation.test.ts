@@ -288,7 +288,7 @@ test.each(SEEDS)(
 
     const used = world.requests.length / world.offered;
     expect(world.jobs.filter((job) => job.end === undefined || lost(job))).toEqual([]);
-    expect(world.excess).toBeLessThanOrEqual(1);
+    expect(world.excess).toBeLessThanOrEqual(0);
     expect(used).toBeGreaterThanOrEqual(0.9);
   },
 );

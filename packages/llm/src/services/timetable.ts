@@ -77,6 +77,8 @@ const UNUSED_MS = 250;
 const MAX_LANES = 128;
 const MIN_TOLERANCE_MS = 50;
 const MAX_TOLERANCE_MS = 1_000;
+/** The share of a limit that is given up at most, to leave room for late requests. */
+const MAX_MARGIN = 0.02;
 /** The time between the checks of waiting work. */
 export const CHECK_MS = { least: 10_000, most: 45_000 };
 /** A check costs a requeue, so work checks less often for each place that is ahead of it. */
@@ -91,7 +93,17 @@ function agentOf(lane: string): string {
   return lane.split(" ", 1)[0]!;
 }
 
-/** How late a request may be sent. Within one interval, any period has at most one request more. */
+/**
+ * The time between two places. A request is sent a little after its place, and would then share a
+ * period with one too many, so the places of a period are spread over that much more time.
+ */
+export function intervalOf(limit: Limit | undefined): number {
+  if (limit === undefined) return 0;
+  const { requests, perMs } = limit;
+  return (perMs + Math.min(toleranceMs(perMs / requests), perMs * MAX_MARGIN)) / requests;
+}
+
+/** How late a request may be sent. */
 export function toleranceMs(intervalMs: number): number {
   return Math.min(Math.max(intervalMs, MIN_TOLERANCE_MS), MAX_TOLERANCE_MS);
 }
