@@ -2,6 +2,23 @@ import type { CorrectedResult } from "./judge.ts";
 
 /** The tests of earlier releases that fail today on purpose. CONTRIBUTING.md says when to add one. */
 export const CORRECTED_RESULTS: readonly CorrectedResult[] = [
+  // Its manual says: "Plexus repeats a call that may have run only if its capability is marked as
+  // idempotent." That overrules the page on outages, because users' code then runs less often.
+  {
+    release: "0.8.0",
+    file: "test/interop/services/mixed-outages.test.ts",
+    test: "a listener that calls another agent outlasts the stray answers of an outage",
+    error: "expected +0 to be 1",
+    changelog: "was made again after each 500 or timeout",
+  },
+  // The host still warns once, but in the mesh's log. No page names the warning's place or words.
+  ...["an outage", "a signal"].map((cause) => ({
+    release: "0.8.0",
+    file: "test/interop/services/stated-retries.test.ts",
+    test: `a repeat that can cost money > after ${cause} warns once, unless idempotent is false`,
+    error: "expected [] to deeply equal",
+    changelog: "replaces the process warning about a repeated call",
+  })),
   // Its page on dead letters says that `--run` "keeps the other records".
   {
     release: "0.8.0",
@@ -102,4 +119,6 @@ export const CORRECTED_RESULTS: readonly CorrectedResult[] = [
 ];
 
 /** Files of packages that have changed so that the tests of a release cannot import them any more. */
-export const CHANGED_INTERNALS: readonly { release: string; file: string }[] = [];
+export const CHANGED_INTERNALS: readonly { release: string; file: string }[] = [
+  { release: "0.8.0", file: "packages/llm/src/services/timetable.ts" },
+];
