@@ -600,6 +600,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     tools: ["answers", "base"],
     memory: ["tools", "answers", "base"],
     routing: [
+      "services",
       "providers/files",
       "providers/history",
       "answers",

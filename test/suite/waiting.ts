@@ -36,6 +36,7 @@ export const WAITING = [
   "assistant/route-streams",
   "stopped-hosts",
   "services/outages",
+  "services/waiting-steps",
   "services/waiting-work",
   "services/shared",
   "e2e/leases",

@@ -2,6 +2,7 @@ import type { ConnectOptions } from "./connect-options.ts";
 import { Features } from "./features.ts";
 import { openLink, type OpenLink } from "./open-link.ts";
 import { ADMIN, MeshError, defaultsFrom, isMeshError, policiesOf, toMs } from "@plexus/core";
+import { applyMoreFailures } from "@plexus/core";
 import { FailureDetector } from "./runtime/membership/failure-detector.ts";
 import { auditPolicy } from "./trust/audit/policy.ts";
 import { AuditTrail } from "./trust/audit/trail.ts";
@@ -118,6 +119,7 @@ export class Session extends Features implements HostingContext {
     });
     const { link } = opened;
     const session = (made = new Session(opened, { ...options, ...(maxHops && { maxHops }) }));
+    session.#ended.signal.addEventListener("abort", applyMoreFailures(session.policies));
     try {
       const joined = session.registry.start(
         options.absent === undefined,

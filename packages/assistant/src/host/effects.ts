@@ -1,6 +1,7 @@
 import {
   canceledError,
   onAbort,
+  noteProgress,
   raceSignal,
   runningHandler,
   type ConversationEntry,
@@ -198,6 +199,7 @@ export class Effects implements TurnEffects {
       else if (this.#holdsCalls) this.notePause();
       await log.stored();
       this.#hasRecorded = true;
+      noteProgress();
       this.stopIfDue();
       return recorded;
     } catch (error) {

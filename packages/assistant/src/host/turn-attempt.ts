@@ -4,9 +4,11 @@ import {
   executeAttempt,
   type AttemptFailure,
   type Permit,
+  type RunningAttempt,
 } from "@plexus/core";
 import { isEnding } from "../log/deferred.ts";
 import type { RunTurn, TurnContext, TurnOutcome } from "../turn/context/context.ts";
+import { mayPostpone } from "../turn/postponement.ts";
 import { postponedCalls } from "../turn/tools/postponed-calls.ts";
 import type { Effects } from "./effects.ts";
 
@@ -26,11 +28,15 @@ export async function execute(
     // The log names the waiting calls, because they may come from an earlier turn.
     lastFailure: () => ({
       strays: turn.postponed?.strays,
+      turn: turn.postponed?.hasProgressed ? undefined : turn.postponed?.turn,
       subject: postponedCalls(turn)
         .map(({ key }) => callDigest(key))
         .join(" "),
     }),
-    run: () => runTurn({ ...context, remarks: new Map() }),
+    run: ({ refusal }: RunningAttempt) =>
+      refusal && mayPostpone(turn, refusal)
+        ? { error: refusal }
+        : runTurn({ ...context, remarks: new Map() }),
   };
   const quarantine = { admit: () => effects.admitted(admit(turn.lost)) };
   const executing = async () =>

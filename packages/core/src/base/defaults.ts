@@ -14,8 +14,11 @@ export interface Policies {
   readonly keepsUnknownFields: boolean;
   /** Work becomes a dead letter instead of repeating a call that may have run and is not idempotent. */
   readonly givesUpUnsafeCalls: boolean;
-  /** A stored command that states no `retry` is retried after an unclear failure, as an event is. */
-  readonly retriesUnclearCommands: boolean;
+  /**
+   * A stored command that states no `retry` is retried after an unclear failure, as an event is.
+   * Further errors of clients state an outage, and the models' proxy answers 503 during one.
+   */
+  readonly readsMoreFailures: boolean;
 }
 
 /** A release whose defaults a process can ask for. Every later release keeps their meaning. */
@@ -29,14 +32,14 @@ const POLICIES: Record<DefaultsVersion, Policies> = {
     asksChangedQuestions: false,
     keepsUnknownFields: false,
     givesUpUnsafeCalls: false,
-    retriesUnclearCommands: false,
+    readsMoreFailures: false,
   },
   "0.9": {
     freesWaitingHandlers: true,
     asksChangedQuestions: true,
     keepsUnknownFields: true,
     givesUpUnsafeCalls: true,
-    retriesUnclearCommands: true,
+    readsMoreFailures: true,
   },
 };
 

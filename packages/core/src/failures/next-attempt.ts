@@ -46,7 +46,8 @@ export function nextAttempt(
   const work = { ...failed, leftMs, now };
   const verdict = decide(classify(failed, now), work);
   const usualMs = pause(verdict, work, { random, pace });
-  const given = givenTurn(failed.error);
+  // Each refused check would use an attempt of work that may not wait.
+  const given = failed.patience.kind === "no-wait" ? undefined : givenTurn(failed.error);
   const checkMs = given && untilCheck(given, usualMs, verdict);
   const delayMs = checkMs ?? usualMs;
   if (delayMs === undefined || verdict.kind === "give up") return undefined;

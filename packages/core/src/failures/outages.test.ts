@@ -1,7 +1,9 @@
 import { expect, test, vi } from "vitest";
+import { policiesOf } from "../base/defaults.ts";
 import { MeshError, toMeshError } from "../base/errors.ts";
 import { resolveRetry, type RetryPolicy } from "../contracts/task.ts";
 import { declareOutage } from "../outages/outage.ts";
+import { applyMoreFailures } from "../outages/more-failures.ts";
 import { countPause } from "./attempt-outcome.ts";
 import { keptOf, nextAttempt, type FailedExecution, type NextAttempt } from "./next-attempt.ts";
 import { patienceOf, type Caller } from "./patience.ts";
@@ -189,7 +191,6 @@ test.each<[object, boolean]>([
   [{ code: 400, response: { headers: {} } }, false],
   [{ code: "ESOCKET", syscall: "connect", command: "CONN" }, true],
   [{ code: "ESOCKET", syscall: "read", command: "CONN" }, false],
-  [{ code: "EENVELOPE", responseCode: 421, command: "MAIL FROM" }, true],
   [{ code: "EENVELOPE", responseCode: 550, command: "RCPT TO" }, false],
   [{ name: "NoLivingConnectionsError", meta: { statusCode: 0 } }, true],
   [{ name: "ResponseError", statusCode: 400, meta: { statusCode: 400 } }, false],
@@ -197,9 +198,7 @@ test.each<[object, boolean]>([
   [{ name: "ReplyError" }, false],
   [{ errorCode: "P1001", clientVersion: "6.0.0" }, true],
   [{ code: "P2002", clientVersion: "7.0.0" }, false],
-  [{ code: 10_107, codeName: "NotWritablePrimary" }, true],
   [{ code: 11_000, codeName: "DuplicateKey" }, false],
-  [{ code: "ER_SERVER_SHUTDOWN" }, true],
   [{ code: "ER_DUP_ENTRY" }, false],
   [{ code: "PGRST001" }, true],
   [{ code: "PGRST003" }, false],
@@ -208,4 +207,17 @@ test.each<[object, boolean]>([
 ])("an event whose client throws %o waits: %s", (fields, waits) => {
   const error = toMeshError(Object.assign(new Error("no"), fields));
   expect(untilGivenUp(() => error).hours).toBe(waits ? 24 : 0);
+});
+
+test.each([
+  { code: "EENVELOPE", responseCode: 421, command: "MAIL FROM" },
+  { code: 10_107, codeName: "NotWritablePrimary" },
+  { code: "ER_SERVER_SHUTDOWN" },
+])("an event whose client throws %o waits only with the defaults of 0.9", (fields) => {
+  const error = toMeshError(Object.assign(new Error("no"), fields));
+  const hours = (["0.9", "0.8"] as const).map((version) => {
+    using _ = { [Symbol.dispose]: applyMoreFailures(policiesOf(version)) };
+    return untilGivenUp(() => error).hours;
+  });
+  expect(hours).toEqual([24, 0]);
 });

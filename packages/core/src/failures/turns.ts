@@ -5,6 +5,8 @@ import type { StatedWait } from "../resilience/pushback.ts";
 export interface ServiceTurn {
   /** The name under which a {@link TurnKeeper} is registered. */
   readonly service: string;
+  /** Further paused models, any of which could serve the work. */
+  readonly others?: readonly string[];
   /** The agent and tenant whose share of the limit the work uses. */
   readonly lane: string;
   /** When the work is due, on the fleet's clock. Undefined if it only waits for a pause to end. */

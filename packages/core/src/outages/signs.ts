@@ -54,25 +54,23 @@ export const SIGNS: readonly Sign[] = [
   // Anthropic, inside a stream that has begun with a 200
   ["down",        { "error.error.type": ["overloaded_error"] }],
   ["rate-limit",  { "error.error.type": ["rate_limit_error"] }],
-  // PostgreSQL starts, stops or has too many connections. MySQL stops or has too many connections.
+  // PostgreSQL starts, stops or has too many connections. MySQL has too many connections.
   ["down",        { code: ["57P03", "53300"], severity: true }],
-  ["down",        { code: ["ER_CON_COUNT_ERROR", "ER_TOO_MANY_USER_CONNECTIONS", "ER_SERVER_SHUTDOWN"] }],
+  ["down",        { code: ["ER_CON_COUNT_ERROR", "ER_TOO_MANY_USER_CONNECTIONS"] }],
   // Prisma reaches no database, or one that has too many connections.
   ["down",        { code: ["P1001", "P2037"], clientVersion: true }],
   ["down",        { errorCode: ["P1001", "P2037"], clientVersion: true }],
-  // MongoDB's driver finds no server, or one that is no longer the primary.
+  // MongoDB's driver finds no server.
   ["down",        { name: ["MongoServerSelectionError"] }],
-  ["down",        { codeName: ["NotWritablePrimary"] }],
   // ioredis has failed to connect too often.
   ["down",        { name: ["MaxRetriesPerRequestError"] }],
   // Elasticsearch's client drops the socket's error, so a reset connection looks the same.
   ["down",        { name: ["ConnectionError", "NoLivingConnectionsError"], "meta.statusCode": [0] }],
   // Supabase's PostgREST answers these with a 503.
   ["down",        { code: ["PGRST000", "PGRST001", "PGRST002"] }],
-  // Nodemailer could not connect, or the server takes no mail for now. Other 4xx concern one mail.
+  // Nodemailer could not connect.
   ["down",        { code: ["ESOCKET"], syscall: ["connect"] }],
   ["down",        { code: ["EDNS"], command: ["CONN"] }],
-  ["down",        { responseCode: [421], command: true }],
   // Node.js and undici could not connect.
   ["down",        { code: ["ECONNREFUSED", "ENOTFOUND", "EAI_AGAIN", "EHOSTUNREACH", "ENETUNREACH", "UND_ERR_CONNECT_TIMEOUT"] }],
   ["down",        { code: ["ETIMEDOUT"], syscall: ["connect"] }],
@@ -91,4 +89,12 @@ export const SIGNS: readonly Sign[] = [
   ["unclear",     { name: ["MeshError"], code: ["TIMEOUT"] }],
 
   ["bad-request", { status: [400, 413, 422] }],
+];
+
+/** The signs under the policy `readsMoreFailures`. */
+export const MORE_SIGNS: readonly Sign[] = [
+  ["down", { code: ["ER_SERVER_SHUTDOWN"] }], // MySQL stops
+  ["down", { codeName: ["NotWritablePrimary"] }], // MongoDB elects another primary
+  ["down", { responseCode: [421], command: true }], // SMTP's other 4xx concern one mail
+  ...SIGNS,
 ];

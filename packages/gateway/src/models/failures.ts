@@ -1,4 +1,4 @@
-import { isMeshError, withRootCause, type ErrorCode } from "@plexus/core";
+import { isMeshError, readsMoreFailures, withRootCause, type ErrorCode } from "@plexus/core";
 import type { FailureKind } from "@plexus/llm";
 import type { Logger } from "@plexus/mesh";
 import { Refusal, statusOf } from "../base/errors.ts";
@@ -22,7 +22,7 @@ const OF_PROVIDER: Partial<Record<ErrorCode, string>> = {
   TIMEOUT: "it has taken too long",
 };
 
-/** No provider was asked. A shared pause does not say whether a 429 or an outage has begun it. */
+/** No provider was asked, because of a pause or of `rpm` and `tpm`. */
 const HELD_BACK =
   "it is not asked for now, because its provider wants a pause or its quota is used";
 
@@ -39,9 +39,10 @@ export function callerFailure(err: unknown, group: string, log: Logger): unknown
   if (!isMeshError(err) || err instanceof Refusal) return err;
   const fault = requestFault(err);
   if (fault) return fault;
-  const { kind, retryAfterMs } = (err.details ?? {}) as {
+  const { kind, retryAfterMs, isDown } = (err.details ?? {}) as {
     kind?: FailureKind;
     retryAfterMs?: number;
+    isDown?: true;
   };
   const waitMs = err.retryable && Number.isFinite(retryAfterMs) ? Math.ceil(retryAfterMs!) : 0;
   const headers = {
@@ -62,6 +63,7 @@ export function callerFailure(err: unknown, group: string, log: Logger): unknown
   }
   if (reason === undefined) return new Refusal(statusOf(err), err.code, err.message, headers);
   const text = `Model ${group} gave no answer: ${reason}. The gateway's log says more.`;
+  if (isDown && readsMoreFailures()) return new Refusal(503, "MODEL_FAILED", text, headers);
   return err.code === "UNAUTHORIZED"
     ? new Refusal(502, "MODEL_FAILED", text, headers)
     : new Refusal(statusOf(err), err.code, text, headers);

@@ -2,6 +2,7 @@ import { role } from "@plexus/core";
 import {
   budgetBucket,
   listBudgets,
+  readHealth,
   readUsage,
   setBudget,
   usageBucket,
@@ -312,6 +313,23 @@ test("a pause after a provider's outage is not blamed on a rate limit", async ()
   const { message } = await failure(chat.create(hello));
   expect(message).toContain("wants a pause");
   expect(message).not.toContain("rate limit");
+});
+
+test.each([
+  ["0.8", 503, 429],
+  ["0.9", 503, 503],
+  ["0.9", 429, 429],
+] as const)("with the defaults of %s, the pause after a %d is a %d", async (defaults, of, told) => {
+  stub.always({ kind: "status", status: of, retryAfter: "600" });
+  const open = () => t.gateway({ models: { groups: { fast: group("small") } } }, { defaults });
+  const first = await open();
+  await first.post("/v1/chat/completions", hello);
+  await expect.poll(() => readHealth(first.mesh)).toMatchObject([{ coolingMs: 600_000 }]);
+  for (const { post } of [first, await open()]) {
+    const { status, headers } = await post("/v1/chat/completions", hello);
+    expect([status, Number(headers.get("retry-after")) > 500]).toEqual([told, true]);
+  }
+  expect(stub.count).toBe(1);
 });
 
 test("each caller has its budget, which outlives the gateway and follows its options", async () => {

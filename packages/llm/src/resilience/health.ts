@@ -37,6 +37,8 @@ const STATES: Record<BreakerState, number> = { closed: 0, "half-open": 1, open: 
 const MAX_COOL_MS = 3_600_000;
 /** Replaces a pause that an operator has lifted. A missing key could be a bucket that was lost. */
 const LIFTED = 0;
+/** Added to the whole ms of an outage's pause, because earlier releases read only a number. */
+const OF_OUTAGE = 0.5;
 /** A lock is stored among the cool-downs, under its deployment's key with this suffix. So it pauses no other process. */
 const LOCK = /-locked-\w+$/;
 const lockKey = (sharedKey: string, kind: string): string => `${sharedKey}-locked-${kind}`;
@@ -150,11 +152,11 @@ export class Health {
   }
 
   /** Pauses this service for `ms` in all processes of the fleet. */
-  coolDown(service: Service, ms: number): void {
+  coolDown(service: Service, ms: number, isOutage = false): void {
     const bounded = Math.min(Math.ceil(ms), MAX_COOL_MS);
-    if (!service.gate.pause(bounded)) return;
+    if (!service.gate.pause(bounded, isOutage)) return;
     this.#cooling
-      .put(service.sharedKey, bounded, { ttl: bounded })
+      .put(service.sharedKey, bounded + (isOutage ? OF_OUTAGE : 0), { ttl: bounded })
       .catch((error: unknown) => this.#log.warn({ err: error }, "a cool-down could not be shared"));
   }
 
@@ -239,8 +241,9 @@ export class Health {
 }
 
 function hearPause({ service }: Shared, { value }: Entry, ageMs: number): void {
+  const ms = Math.floor(value as number);
   if (value === LIFTED) service.gate.lift();
-  else if ((value as number) > ageMs) service.gate.pause((value as number) - ageMs);
+  else if (ms > ageMs) service.gate.pause(ms - ageMs, ms !== value);
 }
 
 function buckets(fleet: Pick<Fleet, "bucket">): { breakers: Bucket; cooling: Bucket } {
@@ -256,7 +259,7 @@ export async function readHealth(fleet: Pick<Fleet, "bucket">): Promise<HealthRe
   if ((await breakers.exists?.()) === false) return [];
   const entries = await Promise.all((await cooling.keys()).map((key) => cooling.get(key)));
   const pauses = new Map(
-    entries.flatMap((one) => (one?.value ? [[one.key, one.value as number]] : [])),
+    entries.flatMap((one) => (one?.value ? [[one.key, Math.floor(one.value as number)]] : [])),
   );
   const paused = [...pauses.keys()];
   const keys = new Set([...(await breakers.keys()), ...paused.map((key) => key.replace(LOCK, ""))]);
@@ -291,7 +294,7 @@ export async function closeBreaker(
   const locks = (await cooling.keys()).filter((one) => one.startsWith(lockKey(sharedKey, "")));
   for (const lock of locks) await cooling.put(lock, undefined);
   const pauseMs = (await cooling.get(sharedKey))?.value as number | undefined;
-  if (pauseMs) await cooling.put(sharedKey, LIFTED, { ttl: pauseMs });
+  if (pauseMs) await cooling.put(sharedKey, LIFTED, { ttl: Math.ceil(pauseMs) });
   if (await breakers.get(sharedKey))
     await breakers.put(sharedKey, { state: "closed" } satisfies SharedState);
   else if (locks.length === 0 && !pauseMs) return false;

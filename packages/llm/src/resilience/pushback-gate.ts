@@ -16,6 +16,8 @@ interface Waiter {
 
 /** Holds calls back while a provider asks for a pause, then ramps the traffic up gradually. */
 export class PushbackGate {
+  /** True if a model's latest pause is for an outage, and not for a rate limit. */
+  isOutage = false;
   readonly #random: Random;
   readonly #doublingMs: number;
   /** Returns the number of free concurrency slots. The gate releases no more calls than that. */
@@ -61,11 +63,12 @@ export class PushbackGate {
   }
 
   /** Blocks all calls for `ms`. Returns false, and changes nothing, if a longer pause is already running. */
-  pause(ms: number): boolean {
+  pause(ms: number, isOutage = false): boolean {
     const now = performance.now();
     if (now + ms <= this.#resumesMs) return false;
     if (now >= this.#resumesMs) this.#refusals++;
     this.#resumesMs = now + ms;
+    this.isOutage = isOutage;
     this.#passed = 0;
     for (const waiter of this.#waiting) {
       if (waiter.untilMs <= this.#resumesMs) waiter.done(false);

@@ -4,6 +4,8 @@ import type { Deployment, Unavailable } from "./deployment.ts";
 import type { Failure, OtherFailure } from "../base/failure.ts";
 import type { ModelRequest } from "../base/model.ts";
 import type { Group } from "./group.ts";
+import { checkingLane } from "../services/caller.ts";
+import { ModelPause } from "./model-pause.ts";
 import { rank } from "./router.ts";
 
 /** Why a deployment was skipped. */
@@ -135,6 +137,14 @@ export class Candidates {
    * @param outageMs when to retry, if the reported failure is part of an outage
    */
   error(group: string, outageMs?: number): MeshError {
+    const error = this.#error(group, outageMs);
+    const all = this.#groups.flatMap(({ deployments }) => deployments);
+    const pauses = all.flatMap((one) => (this.#isOnlyDelayed(one) && one.pause) || []);
+    ModelPause.postpone(error, pauses, checkingLane());
+    return error;
+  }
+
+  #error(group: string, outageMs: number | undefined): MeshError {
     const told = this.failureToReport();
     if (told !== undefined) {
       const { deployment, failure } = told;
@@ -155,8 +165,9 @@ export class Candidates {
     });
     const mend = why === "locked" ? this.#lockOf(first!)?.rule : undefined;
     const message = `No model of group ${group} can be asked: ${list.join(", ")}.`;
+    const isDown = why === "cooling" && first!.gate.isOutage;
     const error = new MeshError(mend?.code ?? codes[why ?? "open"], message, {
-      details: { group, retryAfterMs: Math.min(...waits) },
+      details: { group, retryAfterMs: Math.min(...waits), ...(isDown && { isDown }) },
       ...(mend === undefined ? {} : { retryable: mend.retryable }),
     });
     return mend ? ofHost(error, Math.min(...waits)) : error;

@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import { Semaphore, expiredTimeoutMs, overloaded, toTimerMs } from "@plexus/core";
+import { Semaphore, expiredTimeoutMs, overloaded, toTimerMs, turnKeepers } from "@plexus/core";
 import { abortFailure, attempt, unanswered } from "../resilience/attempt.ts";
 import { Breaker } from "../resilience/breaker.ts";
 import type { DeploymentSpec } from "../providers/families/deployment-spec.ts";
@@ -17,6 +17,7 @@ import { providerModel } from "../providers/provider.ts";
 import { PushbackGate } from "../resilience/pushback-gate.ts";
 import { canProbe, contentKey, originOf, type Origin } from "../resilience/origin.ts";
 import type { RateLimit } from "../spending/rate-limit.ts";
+import type { ModelPause } from "./model-pause.ts";
 import { OutputLimit } from "./output-limit.ts";
 import { SilencePolicy } from "./silence-policy.ts";
 import { isUnproven, mayBeProvoked, probed } from "./probe.ts";
@@ -73,6 +74,7 @@ export class Deployment implements Candidate {
   latencyMs: number | undefined;
   /** Set if the deployment has `rpm` or `tpm`. */
   rateLimit: RateLimit | undefined;
+  pause: ModelPause | undefined;
   /** When an answer ended the last known outage, by `performance.now()`. Infinity during one. */
   downUntilMs = -Infinity;
   /** When a request or a probe was last answered, by `performance.now()`. */
@@ -267,6 +269,7 @@ export class Deployment implements Candidate {
   dispose(): void {
     this.breaker.dispose();
     this.gate.dispose();
+    if (this.pause) turnKeepers.delete(this.pause);
   }
 
   /** Returns the attempt's failure. If it is unclear whether the request or the deployment is at fault, a probe decides first. */

@@ -10,6 +10,7 @@ import { Deployment } from "./deployment.ts";
 import { chain, checkGroups, toGroup, type Group, type GroupSpec } from "./group.ts";
 import type { Health } from "../resilience/health.ts";
 import { isModelName, modelNameHint, toDeployment } from "./model-names.ts";
+import { ModelPause } from "./model-pause.ts";
 import { invalid } from "../base/invalid.ts";
 
 interface Parts {
@@ -168,6 +169,7 @@ export class OpenGroups {
     this.deployments.push(deployment);
     this.#unready.set(deployment, undefined);
     health.add(deployment);
+    deployment.pause = new ModelPause(fleet, deployment);
     if (spec.rpm || spec.tpm) {
       const bucket = fleet.bucket("rates", { storage: "memory" });
       deployment.rateLimit = new RateLimit(bucket, deployment.sharedKey, deployment.spec);

@@ -312,7 +312,7 @@ export class Route {
         log.warn(told, "the deployment keeps failing, and its breaker is open");
       } else if (error.busy) {
         if (deployment.gate.pausedMs === 0) log.info(told, "the provider asks for a pause");
-        health.coolDown(deployment, deployment.gate.pauseAfter(retryAfterMs));
+        health.coolDown(deployment, deployment.gate.pauseAfter(retryAfterMs), kind !== "rateLimit");
       }
       candidates.failed(deployment, error);
       this.#parts.onFailedAttempt?.(error.toMeshError(deployment.id));

@@ -1,10 +1,23 @@
-import { enclosingTimeouts, runningHandler, runningTurn, tracing } from "@plexus/core";
-import { PATIENCE_MS, laneName, type Claim } from "./timetable.ts";
+import { enclosingTimeouts, giveTurn, runningHandler, runningTurn, tracing } from "@plexus/core";
+import { currentStep, type ServiceTurn } from "@plexus/core";
+import type { Fleet } from "../base/fleet.ts";
+import { CHECK_MS, PATIENCE_MS, laneName, type Claim } from "./timetable.ts";
 
 /** The lane of the running work, if that is stored work which can check for its turn. */
 export function checkingLane(): string | undefined {
-  const isStep = runningHandler.inPatientStep() !== undefined;
-  return !isStep && isPostponable() ? runningLane() : undefined;
+  return (runningHandler.inUnattendedStep() ?? isPostponable()) ? runningLane() : undefined;
+}
+
+/** The name of a service in turns. Empty unless it is shared in a mesh that is open. */
+export function nameInTurns({ mesh, closed }: Fleet, id: string): string {
+  return mesh === undefined || closed ? "" : `${mesh} ${id}`;
+}
+
+/** Lets the work that fails with this error notice when an operator ends a long wait early. */
+export function checkDuringPause(error: unknown, turn: ServiceTurn, soonestMs: number): void {
+  if (!turn.service || soonestMs <= CHECK_MS.most) return;
+  const checkMs = Math.ceil(CHECK_MS.most * (1 - Math.random() / 4));
+  giveTurn(error, { turn, checkMs, soonestMs, toldMs: soonestMs });
 }
 
 function runningLane(): string {
@@ -22,13 +35,14 @@ function isPostponable(): boolean {
 /** The work that calls a service. Its timeouts stand still until this is disposed. */
 export class Caller implements Disposable {
   readonly #scope = runningHandler.scope();
-  /** The signal of the running attempt of a node or a handler, which also identifies it. */
-  readonly attempt = (runningHandler.run() ?? this.#scope)?.signal;
+  /** The signal of the running attempt of a node, a turn or a handler, which also identifies it. */
+  readonly attempt = (currentStep.execution() ?? this.#scope)?.signal;
   readonly signal: AbortSignal;
   readonly #lane = runningLane();
   readonly #returns = isPostponable();
   /** True if the work was postponed before, and would be postponed again. */
-  readonly isReturning = this.#returns && runningHandler.isRepeat();
+  readonly isReturning =
+    this.#returns && (runningHandler.isRepeat() || runningTurn() !== undefined);
   readonly #turn;
   readonly #handlerPause = this.#scope?.pauseTimeout?.();
   readonly #timeouts = enclosingTimeouts();

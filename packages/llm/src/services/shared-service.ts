@@ -16,7 +16,7 @@ import { silentLog, type Log } from "../base/log.ts";
 import type { Breaker } from "../resilience/breaker.ts";
 import { Health, type Service } from "../resilience/health.ts";
 import { PushbackGate } from "../resilience/pushback-gate.ts";
-import { Caller, checkingLane } from "./caller.ts";
+import { Caller, checkDuringPause, checkingLane, nameInTurns } from "./caller.ts";
 import { MEMBERSHIP_MS, SharedLimit } from "./shared-limit.ts";
 import type { Sharing } from "./sharing-options.ts";
 import { CHECK_MS, PATIENCE_MS, checkPeriodMs, type Claim, type Limit } from "./timetable.ts";
@@ -73,17 +73,15 @@ export class SharedService implements Service, TurnKeeper {
     // The first call reports a refusal of the broker.
     const announce = (): void => {
       if (fleet.closed) return this.#retire();
-      const update = () => limit && this.#limit.update();
-      this.#open().then(update, () => undefined);
+      const renew = () => limit && this.#limit.renew();
+      this.#open().then(renew, () => undefined);
     };
     this.#timer = setInterval(announce, MEMBERSHIP_MS / 3).unref();
     announce();
   }
 
-  /** The name of the service in turns. Empty unless it is shared in a mesh that is open. */
   get name(): string {
-    const { mesh, closed } = this.#fleet;
-    return mesh === undefined || closed ? "" : `${mesh} ${this.id}`;
+    return nameInTurns(this.#fleet, this.id);
   }
 
   /**
@@ -111,14 +109,10 @@ export class SharedService implements Service, TurnKeeper {
     }
   }
 
-  /** Lets the work that fails with this error notice when an operator ends a long wait early. */
+  /** Gives the work that fails with this error a turn, if a pause or the breaker lasts long. */
   postpone<Thrown>(error: Thrown, lane = checkingLane()): Thrown {
     const soonestMs = Math.max(this.gate.pausedMs, this.breaker.untilTrialMs);
-    if (this.name && lane !== undefined && soonestMs > CHECK_MS.most) {
-      const checkMs = Math.ceil(CHECK_MS.most * (1 - Math.random() / 4));
-      const turn = { service: this.name, lane };
-      giveTurn(error, { turn, checkMs, soonestMs, toldMs: soonestMs });
-    }
+    if (lane !== undefined) checkDuringPause(error, { service: this.name, lane }, soonestMs);
     return error;
   }
 

@@ -9,6 +9,7 @@ import {
   keptOf,
   nextAttempt,
   toMeshError,
+  applyMoreFailures,
   type AttemptFailure,
   type EffectKey,
   type EffectOptions,
@@ -16,6 +17,7 @@ import {
   type NewEffect,
   type PastFailure,
   type Patience,
+  type Policies,
   type RecordOrigin,
 } from "@plexus/core";
 import { createLogger } from "../base/log.ts";
@@ -24,6 +26,7 @@ import type { Handled, Scope } from "../runtime/handler-context.ts";
 /** The settings that all executions of one piece of work in a test share. */
 export interface TestWork {
   readonly handled: Handled;
+  readonly policies: Policies;
   readonly signal: AbortSignal | undefined;
   /** Undefined if `retry` ignores its argument, as it does for a program of release 0.8.0. */
   readonly patience: Patience | undefined;
@@ -101,6 +104,7 @@ export class TestAttempt {
     const records = [...past.records, ...this.#added];
     if (thrown === undefined || patience === undefined)
       return new TestAttempt(work, { ...past, records, attempt: past.attempt + 1, history: [] });
+    using _ = { [Symbol.dispose]: applyMoreFailures(work.policies) };
     const failure = work.failure(
       { error: toMeshError(thrown), accident: !isMeshError(thrown) },
       past.history[0]?.strays !== undefined,

@@ -154,13 +154,14 @@ function stateOf({ name, state }: Entity, given: unknown): unknown {
 }
 
 function firstAttempt(
-  { records = [], attempt = 1, principal, signal }: TestContextOptions,
+  { records = [], attempt = 1, principal, signal, defaults }: TestContextOptions,
   rules: Pick<TestWork, "patience" | "failure">,
 ): TestAttempt {
   if (!Number.isInteger(attempt) || attempt < 1) refuse("takes an attempt from 1.");
   const origin = { principal, sender: SENDER, trace: undefined, lineage: 0, depth: 0 };
   const past = { attempt, records: givenRecords(records), history: [], now: Date.now() };
-  return new TestAttempt({ ...rules, signal, handled: { id: newId(), ...origin } }, past);
+  const policies = policiesOf(defaultsFrom(defaults));
+  return new TestAttempt({ ...rules, policies, signal, handled: { id: newId(), ...origin } }, past);
 }
 
 function refuse(problem: string): never {

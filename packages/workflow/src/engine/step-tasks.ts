@@ -67,6 +67,7 @@ export class StepTasks {
   wake(task: Task, offer: Offer): void {
     task.offer = offer;
     delete task.refusedSince; // the node has got past its outage, so a later one has its own time
+    delete task.turn;
     this.ready(task);
   }
 

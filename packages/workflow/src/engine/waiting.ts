@@ -37,9 +37,14 @@ export function backOff(
     hostsLost,
     subject,
     strays,
-  }: Pick<Task, "subject" | "strays" | "refusedSince" | "renewsAt" | "hostsLost">,
+    turn,
+    isCheck,
+  }: Omit<Extract<RunEvent, { type: "failed" }>, "error">,
 ): void {
-  task.attempt++;
+  const runs = isCheck ? 0 : 1;
+  task.attempt += runs;
+  if (turn === undefined) delete task.turn;
+  else task.turn = turn;
   if (hostsLost === undefined) delete task.hostsLost;
   else task.hostsLost = hostsLost;
   if (strays === undefined) delete task.strays;
@@ -50,7 +55,7 @@ export function backOff(
   else task.renewsAt = renewsAt;
   if (refusedSince === undefined) delete task.refusedSince;
   else {
-    task.before = (task.before ?? 0) + 1;
+    task.before = (task.before ?? 0) + runs;
     task.refusedSince = refusedSince;
   }
   tasks.sleep(task, { is: "backoff", until: retryAt }, retryAt);

@@ -4,6 +4,7 @@ import {
   type RepeatCause,
   type WireError,
   type Cascade,
+  type ServiceTurn,
 } from "@plexus/core";
 import type { RecordedGraph } from "./recorded-graph.ts";
 import type {
@@ -80,6 +81,10 @@ export type RunEvent = (
       readonly subject?: string;
       /** Present during a stated outage: the number of unclear failures in a row. */
       readonly strays?: number;
+      /** @internal Present if the node waits for a shared service. */
+      readonly turn?: ServiceTurn;
+      /** @internal Set if the node has not run, because a shared service still had no room for it. */
+      readonly isCheck?: true;
       /** The fallback result, if the node tolerates the failure. */
       readonly instead?: TaskResult;
     }

@@ -2,6 +2,7 @@ import {
   type RunChild,
   type EffectOrigin,
   type ModelBudgets,
+  type ServiceTurn,
   type WaitOrigin,
   type WireError,
   type Cascade,
@@ -119,6 +120,8 @@ export interface Task {
   subject?: string;
   /** Present during a stated outage: the number of unclear failures in a row. */
   strays?: number;
+  /** @internal Present while the task waits for a shared service. */
+  turn?: ServiceTurn;
   /** The answers that the task has accepted, one for each completed wait. */
   answers: unknown[];
   /** The wait that each answer belongs to, by the answer's index. */

@@ -137,6 +137,7 @@ export function resetFailed(run: RunState): void {
       delete task.refusedSince;
       delete task.hostsLost;
       delete task.strays;
+      delete task.turn;
     }
   }
 }

@@ -239,11 +239,13 @@ export class Driver {
       permit: this.#permit,
       deathCount: () => this.#deathCount(),
       lastFailure: () => (located!.task.attempt > 1 ? located!.task : undefined),
-      run: ({ workEnd }: RunningAttempt) => {
+      run: ({ workEnd, refusal }: RunningAttempt) => {
+        // The run may have ended while the node checked for its turn.
+        if (located!.task.turn && (isDue() ?? hasPermit())) return "left" as const;
         const check = cancelingIfStopped(this.#handover?.stops, this) ?? this.#wanted;
         const wanted = located!.task.undoes === undefined ? check : undefined;
         const taskCaller = callerOfTask(this.run);
-        const services = { ...this.#services(id, located!, workEnd), taskCaller };
+        const services = { ...this.#services(id, located!, workEnd), taskCaller, refusal };
         execution = new Execution(id, located!, this.#host, services, wanted);
         return this.#run(id, located!, execution);
       },

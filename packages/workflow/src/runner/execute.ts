@@ -66,6 +66,7 @@ export class Execution {
   readonly #wanted: (() => Promise<void>) | undefined;
   /** The kind of caller that waits for the node, if its run belongs to a task. */
   readonly #taskCaller: Caller;
+  readonly #refusal: MeshError | undefined;
   #pause: NextAttempt | undefined;
 
   /** @param wanted is awaited before the attempt and before each of its effects, and rejects if the run must stop */
@@ -73,10 +74,11 @@ export class Execution {
     id: string,
     located: Located,
     host: Host,
-    around: ExecutionServices & { readonly taskCaller?: Caller },
+    around: ExecutionServices & { taskCaller?: Caller; refusal?: MeshError | undefined },
     wanted?: () => Promise<void>,
   ) {
     this.#wanted = wanted;
+    this.#refusal = around.refusal;
     const stored = () => Promise.resolve(around.stored()).then(wanted);
     this.#taskCaller = around.taskCaller ?? "submitter";
     this.#id = id;
@@ -232,6 +234,7 @@ export class Execution {
 
   /** Calls `work` under the node's timeout for one attempt. */
   #bounded(node: Pick<NodePlan, "name" | "timeoutMs" | "retry">, work: () => unknown): unknown {
+    if (this.#refusal) throw this.#refusal;
     const { timeoutMs } = node;
     const start = (): unknown => {
       const given = startReplayed(() => this.context.races.watch(work));
@@ -354,10 +357,11 @@ export class Execution {
     const { task } = this.#located;
     const described = nodeError(task.node, asOwnFailure(error));
     const now = this.#host.now();
+    const isCheck = this.#refusal !== undefined && error === this.#refusal;
     let next: NextAttempt | undefined;
     try {
       const { progressedAt } = this.context.workEnd;
-      const node = { progressedAt, task, policy, caller: this.#caller };
+      const node = { progressedAt, task, policy, caller: this.#caller, isCheck };
       next = nextOfNode(node, error, described, { now, random: () => this.#host.random() });
     } catch (worse) {
       return this.#failed(worse, undefined);
@@ -372,7 +376,8 @@ export class Execution {
       ...(stack !== undefined && { stack }),
       ...(next && { retryAt: now + Math.ceil(next.delayMs) }),
       ...(next?.strays !== undefined && { strays: next.strays }),
-      ...(next?.refusals && { refusedSince: next.refusals.since }),
+      ...(next?.turn && { turn: next.turn }),
+      ...(next?.refusals && { refusedSince: next.refusals.since, ...(isCheck && { isCheck }) }),
       ...(next?.refusals?.renewsAt !== undefined && { renewsAt: next.refusals.renewsAt }),
       ...(next?.refusals?.hostsLost !== undefined && { hostsLost: next.refusals.hostsLost }),
       ...(next?.refusals?.subject !== undefined && { subject: next.refusals.subject }),

@@ -23,6 +23,8 @@ interface FailedNode {
   readonly policy: NodePlan["retry"];
   readonly caller: Caller;
   readonly progressedAt: number | undefined;
+  /** True if the node has not run, so that its own `when` has no say. */
+  readonly isCheck?: boolean;
 }
 
 /** The retry policy of a node that has none. It only sets the pauses of a node that is postponed. */
@@ -36,7 +38,7 @@ export function nextOfNode(
   environment: { readonly now: number; readonly random: () => number },
 ): NextAttempt | undefined {
   const { task, policy, caller } = node;
-  const isRepeated = mayRepeat(node, thrown, error);
+  const isRepeated = node.isCheck || mayRepeat(node, thrown, error);
   if (!isRepeated && !mayBeOutlasted(node, error)) return undefined;
   const { attempt, before = 0, refusedSince: since = environment.now } = task;
   const failed = {

@@ -186,7 +186,7 @@ class CommandRun {
     }
     const { contract, services } = context.host;
     const statesRetry = (contract.commands[name]?.retry ?? contract.retry) !== undefined;
-    const retriesUnclear = statesRetry || services.runtime.policies.retriesUnclearCommands;
+    const retriesUnclear = statesRetry || services.runtime.policies.readsMoreFailures;
     return commandFailure(outcome, isInOutage(), retriesUnclear);
   }
 
