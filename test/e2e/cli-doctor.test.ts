@@ -332,7 +332,7 @@ test("dead letters are a warning, with their causes and the command that retries
   await expect.poll(() => retried.toSorted((a, b) => a - b)).toEqual([1, 2]);
 });
 
-test("under a role, it runs the checks that the role allows, and names the others", async () => {
+test("under a role, it runs the checks that the role allows, names the others, and violates nothing", async () => {
   const Claims = topic("claims", { schema: z.string(), durable: true });
   const Adjuster = agent("adjuster", { capabilities: { settle: { on: Claims } } });
   await using secured = await startSecured(
@@ -358,4 +358,7 @@ test("under a role, it runs the checks that the role allows, and names the other
     listeners: unchecked,
     "dead letters, listeners": unchecked,
   });
+  expect(secured.brokers[0]!.log(1_000)).not.toMatch(/violation/i);
+  const entries = await Array.fromAsync(secured.admin.audit.read());
+  expect(entries.filter(({ action }) => action.startsWith("broker."))).toEqual([]);
 });

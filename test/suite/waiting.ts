@@ -9,6 +9,7 @@ export const WAITING = [
   "guessing/tests/pools",
   "threads/threads",
   "backup/lost-broker",
+  "streams/stream-list",
   "host-renewal",
   "e2e/graphs",
   "e2e/graph-handover",

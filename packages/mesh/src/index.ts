@@ -29,7 +29,7 @@ export type { IssuedToken, IssueTokenOptions, MeshTokens, TokenSession } from ".
 export { storageReader } from "./observation/storage/storage.ts";
 export type { StorageOutlook } from "./observation/storage/outlook.ts";
 export { storedDataOf, type StoredData, type StoredEntry } from "./stored-data.ts";
-export { haltsOf } from "./session-of.ts";
+export { avoidViolations, haltsOf } from "./session-of.ts";
 export { hostOf, type HandlerHost } from "./replay/handler-host.ts";
 export { keyedId } from "./durable/tasks/keyed-task.ts";
 export { onClose } from "./on-close.ts";

@@ -1,6 +1,7 @@
 import { MeshError } from "@plexus/core";
 import type { Halts } from "./runtime/halts.ts";
 import type { Session } from "./session.ts";
+import { withholdForbidden } from "./transport/connection/forbidden-subjects.ts";
 
 /** The session behind each `Mesh` that `connect()` has returned. */
 export const sessions = new WeakMap<object, Session>();
@@ -10,6 +11,11 @@ export function sessionOf(mesh: object): Session {
   const session = sessions.get(mesh);
   if (session) return session;
   throw new MeshError("INVALID_INPUT", "Pass the mesh that `await connect()` returns.");
+}
+
+/** @internal Keeps a tool's requests that its user may not make from the broker and the audit trail. */
+export async function avoidViolations(mesh: object): Promise<void> {
+  await withholdForbidden(sessionOf(mesh).requireOpen().link);
 }
 
 /** @internal The halts that a `Mesh` knows of, for the packages that host work on it. */

@@ -199,9 +199,19 @@ test("the suggested prune spares the gateway's records of tasks", async () => {
   const text = "x".repeat(50_000);
   const task = { owner: "ann", id: "a", agent: "ocr", capability: "read", createdAt: 0 };
   await mesh.publish(TaskRecords, { ...task, meta: { text } });
-  await mesh.publish(topic("scans", { schema: z.string(), durable: true }), text);
-  const { command } = await storageReader(mesh, 100_000)();
-  expect(command).toMatch(/^plexus prune --topics 'scans=\w+'$/);
+  await mesh.publish(topic("scans", { schema: z.string(), durable: { dedupe: "1s" } }), text);
+  const command = async () => (await storageReader(mesh, 100_000)()).command;
+  await expect.poll(command, PATIENT).toMatch(/^plexus prune --topics 'scans=\w+'$/);
+});
+
+test("after a burst of fresh events, no prune is suggested, and the advice says what helps", async () => {
+  await using broker = await startBroker();
+  await using mesh = await connect({ servers: broker.url, http: false, log: silent });
+  const Clicks = topic("clicks", { schema: z.string(), durable: { dedupe: "30m" } });
+  await inTurn(upTo(16), () => mesh.publish(Clicks, "x".repeat(50_000)));
+  const { advice, command } = await storageReader(mesh, 1_000_000)();
+  expect(command).toBeUndefined();
+  expect(advice).toMatch(/^Raise max_file_store. No safe prune frees room now.* again in 30m/);
 });
 
 test("the suggested prune keeps dead letters and waiting events, and frees what it says", async () => {

@@ -27,15 +27,15 @@ export async function brokerChecks(options: DoctorOptions): Promise<BrokerChecks
   const { mesh = "plexus", identity, access } = brokerAccess(options, DEFAULT_TIMEOUT_MS);
   const { timeoutMs, inboxPrefix } = access;
   let report: BrokerReport;
-  let short: readonly ShortStream[] | undefined;
   try {
-    const looking = look(mesh, access);
-    [report, short] = await Promise.race([looking, silence(2 * timeoutMs + ANSWERS_MS)]);
+    const probing = probeBroker({ ...access, mesh });
+    report = await Promise.race([probing, silence(2 * timeoutMs + ANSWERS_MS)]);
   } catch (error) {
     if (!isMeshError(error) || error.code === "INVALID_INPUT" || error.code === "INVALID_CONTRACT")
       rethrowInvalid(error);
     return { reachable: false, checks: [unreachable(error), await embeddedCheck()] };
   }
+  const short = await shortOf(report, mesh, access);
   const settings = await jetstreamSettings(report, options.monitor);
   return {
     reachable: true,
@@ -71,16 +71,15 @@ export async function brokerChecks(options: DoctorOptions): Promise<BrokerChecks
 
 type Access = Omit<Parameters<typeof probeBroker>[0], "mesh">;
 
-/** Probes the broker, and lists the streams that lack replicas. The list is undefined without a cluster, or if it cannot be read. */
-async function look(
+/** The streams that lack replicas. Undefined without a cluster, or if they cannot be listed. */
+async function shortOf(
+  report: BrokerReport,
   mesh: string,
   access: Access,
-): Promise<[BrokerReport, readonly ShortStream[] | undefined]> {
-  const report = await probeBroker({ ...access, mesh });
-  if (report.cluster === undefined || "why" in report.jetstream) return [report, undefined];
+): Promise<readonly ShortStream[] | undefined> {
+  if (report.cluster === undefined || "why" in report.jetstream) return undefined;
   const inboxPrefix = createSubjects(mesh, access.inboxPrefix).inbox("doctor");
-  const short = await shortStreams(mesh, { ...access, inboxPrefix }).catch(() => undefined);
-  return [report, short];
+  return shortStreams(mesh, { ...access, inboxPrefix }).catch(() => undefined);
 }
 
 /** Rejects after `ms`, as a timeout for a broker that accepts the connection and then stops responding. */

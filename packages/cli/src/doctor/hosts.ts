@@ -1,5 +1,11 @@
 import { UNNAMED_DEFAULTS, isMeshError, toMeshError } from "@plexus/core";
-import { whatStops, type BrokerReport, type CanaryStatus, type InstanceInfo } from "@plexus/mesh";
+import {
+  avoidViolations,
+  whatStops,
+  type BrokerReport,
+  type CanaryStatus,
+  type InstanceInfo,
+} from "@plexus/mesh";
 import { notChecked, type Check, type DoctorOptions } from "./check.ts";
 import { deadLetterChecks } from "./dead-letters.ts";
 import { listenerChecks } from "./listeners.ts";
@@ -29,6 +35,7 @@ export async function hostChecks(
   const joined = await joinMesh({ timeout: 2_000, ...options }, quiet, quiet).catch(refusalChecks);
   if (Array.isArray(joined)) return joined;
   await using mesh = joined;
+  await avoidViolations(mesh);
   const stored = await Promise.all([
     runChecks(mesh),
     openWorkChecks(mesh),

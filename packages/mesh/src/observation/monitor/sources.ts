@@ -4,7 +4,8 @@ import type { Mesh } from "../../mesh.ts";
 import { BrokerStore } from "../../transport/diagnosis/broker-store.ts";
 import { storeUse } from "../../transport/diagnosis/store-use.ts";
 import { belongsTo } from "../../transport/streams/mesh-streams.ts";
-import { shortage } from "../../transport/streams/replicas.ts";
+import { shortages } from "../../transport/streams/replicas.ts";
+import { LIST_MS } from "../../transport/streams/stream-list.ts";
 import { Streams } from "../../transport/streams/streams.ts";
 import { sessionOf } from "../../session-of.ts";
 import { HostCounts } from "./hosts.ts";
@@ -20,7 +21,6 @@ export interface Source {
 }
 
 const MAX_QUESTIONS = 10_000;
-const LIST_MS = 6_000; // a cluster waits for 4 s for a lost node
 const STATES = ["active", "waiting", "paused", "done", "unattended", "failing", "late"];
 
 /** Creates the broker queries from which one monitor sets its gauges, by name. */
@@ -209,15 +209,15 @@ const STATELESS: Readonly<Record<string, Source>> = {
     ],
     async read(mesh) {
       const { link } = sessionOf(mesh).requireOpen();
-      const all = await new Streams(link, LIST_MS).list(">");
-      return all
-        .filter((info) => belongsTo(mesh.mesh, info))
-        .map((info) => {
-          const { name: stream, num_replicas: replicas } = info.config;
-          const { current = replicas, wanted = replicas } =
-            (link.clustered && shortage(info)) || {};
-          return [{ stream }, current, wanted];
-        });
+      const { found: all, silent } = await new Streams(link, LIST_MS).survey(">");
+      const found = all.filter((info) => belongsTo(mesh.mesh, info));
+      const copies = new Map<string, [current: number, wanted: number]>();
+      for (const { name, num_replicas } of found.map(({ config }) => config))
+        copies.set(name, [num_replicas, num_replicas]);
+      if (link.clustered)
+        for (const { stream, current, wanted } of shortages({ found, silent }))
+          copies.set(stream, [current, wanted]);
+      return [...copies].map(([stream, counts]) => [{ stream }, ...counts]);
     },
   },
   schedules: {

@@ -42,6 +42,7 @@ const SOON_MS = 7 * 24 * HOUR_MS;
 export const FILLING = 0.75; // the thresholds of the alerts
 const FULL = 0.95;
 const NAMED = 3;
+const NO_PRUNE = "No prune shortens the largest streams.";
 const OF_CLUSTER =
   "A cluster cannot prune once it refuses writes: then first raise max_file_store on each broker, and restart it. ";
 
@@ -80,15 +81,14 @@ export function withAdvice(
   { setting, losesLeaders }: Store,
   { prune, kept }: PruneAdvice,
 ): StorageOutlook {
+  if (prune?.command === undefined) {
+    if (outlook.state === "fine") return outlook;
+    const why = prune ? `No safe prune frees room now. ${prune.effect}` : NO_PRUNE;
+    return { ...outlook, advice: [`Raise ${setting}.`, why, ...kept].join(" ") };
+  }
   if (outlook.state === "fine") return { ...outlook, ...prune };
-  const sentences = prune
-    ? [
-        `${losesLeaders ? OF_CLUSTER : ""}To mend it for good, raise ${setting}, or shorten the retention, such as the keep of topics.`,
-        ...kept,
-        prune.effect,
-      ]
-    : [`Raise ${setting}. No prune shortens the largest streams.`, ...kept];
-  return { ...outlook, advice: sentences.join(" "), ...prune };
+  const lasting = `${losesLeaders ? OF_CLUSTER : ""}To mend it for good, raise ${setting}, or shorten the retention, such as the keep of topics.`;
+  return { ...outlook, advice: [lasting, ...kept, prune.effect].join(" "), ...prune };
 }
 
 function inWords(next: Forecast): string {

@@ -10,6 +10,7 @@ import { belongsTo } from "../../transport/streams/mesh-streams.ts";
 import { ageMsOf } from "../../transport/streams/stream-age.ts";
 import { sampleLayers, type Sample } from "./layers.ts";
 import type { Prunable } from "./suggested-prune.ts";
+import { age } from "./units.ts";
 
 const MOST_PRUNED = 12;
 const PRUNED_SHARE = 0.9;
@@ -92,11 +93,13 @@ async function measure(
     ignoring("NOT_CONNECTED", "TIMEOUT"), // it has no leader
   );
   const layers = sampled ?? (await sample(evenReader(info)));
+  const neededMs =
+    topic !== undefined && !unneeded ? await oldestOpenMs(mesh, topic, kept) : -Infinity;
   const deletesAll =
     unneeded !== undefined || kind === "audit" || (flags === results && aged === info);
   return {
     flags,
-    layers: layers.filter(({ sequence }) => sequence <= end),
+    layers: layers.filter(({ sequence, ageMs }) => sequence <= end && ageMs > neededMs),
     isExact: deletesAll && sampled !== undefined,
     leastMs,
     replacesMs: flags === results ? keepMs : undefined,
@@ -117,6 +120,21 @@ async function unneededEvents(mesh: Mesh, topic: string) {
   if (sessionOf(mesh).requireOpen().link.refusals.role) return undefined;
   const report = mesh.prune({ topics: { [topic]: "0s" } }, { dryRun: true });
   return (await report.catch(ignoring("UNAUTHORIZED", "NOT_CONNECTED", "TIMEOUT")))?.places[0];
+}
+
+/** For a user without a dry run: the age of the oldest event that a subscriber has not handled. */
+async function oldestOpenMs(mesh: Mesh, topic: string, kept: Set<string>): Promise<number> {
+  const lags = await mesh.topics
+    .lag(topic)
+    .catch(ignoring("UNAUTHORIZED", "NOT_CONNECTED", "TIMEOUT"));
+  const [slowest] = (lags ?? [])
+    .filter(({ replacedBy, pending, ackPending }) => !replacedBy && pending + ackPending > 0)
+    .toSorted((a, b) => b.oldestMs - a.oldestMs);
+  if (!slowest?.oldestMs) return -Infinity;
+  kept.add(
+    `The events of the last ${age(slowest.oldestMs)} are kept for ${slowest.subscription}. Prune when it has handled them: see plexus topic lag '${topic}'.`,
+  );
+  return slowest.oldestMs;
 }
 
 /** Also true if that is unknown. */

@@ -6,10 +6,11 @@ import type { TopicServices } from "../../messaging/topics/services.ts";
 import { sessionOf } from "../../session-of.ts";
 import { BrokerStore } from "../../transport/diagnosis/broker-store.ts";
 import { storeUse } from "../../transport/diagnosis/store-use.ts";
-import { listAll, type StreamInfo } from "../../transport/jetstream/broker-api.ts";
+import type { StreamInfo } from "../../transport/jetstream/broker-api.ts";
 import { HistoryEvidence } from "../../transport/jetstream/history-evidence.ts";
 import { belongsTo } from "../../transport/streams/mesh-streams.ts";
 import { ageMsOf } from "../../transport/streams/stream-age.ts";
+import { surveyStreams, whole } from "../../transport/streams/stream-list.ts";
 import {
   FILLING,
   outlookOf,
@@ -28,6 +29,8 @@ const SMALL_BYTES = 2 ** 20;
 const AT_ONCE = 8;
 /** The share of its room that a store should hold after a prune. */
 const AFTER_PRUNE = 0.5;
+/** The share of a store's bytes below which a prune is not suggested. */
+const WORTHWHILE = 0.01;
 /** A console asks all day, so the advice for a store that is fine is kept this long. */
 const SPARE_MS = 600_000;
 
@@ -42,7 +45,7 @@ export function storageReader(mesh: Mesh, limit?: number) {
   return async (): Promise<StorageOutlook> => {
     broker ??= new BrokerStore(mesh.log, limit);
     const { services } = sessionOf(mesh).topics;
-    const list = () => listAll<StreamInfo>(services.js, "STREAM.LIST");
+    const list = () => surveyStreams(services.js, mesh.mesh).then(whole);
     const listed = await ifAllowed(services, "STREAM.LIST", list);
     if (listed === undefined)
       throw new MeshError("UNAUTHORIZED", "This user may not list streams.");
@@ -55,7 +58,7 @@ export function storageReader(mesh: Mesh, limit?: number) {
     const [ofBroker] = await broker.use(all);
     const used = ofBroker?.share ?? Number(await hostsLackRoom(mesh));
     const losesLeaders = all.some(({ config }) => config.num_replicas > 1);
-    let whole: Store = {
+    let shared: Store = {
       title: "The store",
       setting: "max_file_store",
       streams,
@@ -68,9 +71,9 @@ export function storageReader(mesh: Mesh, limit?: number) {
       if (one && share > 0)
         sized.push({ title: store, setting: "max_bytes", streams: [one], share });
       else if (share > used || (!ofBroker && share >= FILLING))
-        whole = { title: "The account", setting: "max_file", streams, share };
+        shared = { title: "The account", setting: "max_file", streams, share };
     }
-    const outlooks = [whole, ...sized].map((store) => ({
+    const outlooks = [shared, ...sized].map((store) => ({
       store,
       outlook: outlookOf(store, ageMs),
     }));
@@ -88,7 +91,8 @@ export function storageReader(mesh: Mesh, limit?: number) {
 async function advise(mesh: Mesh, store: Store, all: readonly StreamInfo[]): Promise<PruneAdvice> {
   const own = all.filter(({ config }) => store.streams.some(({ name }) => name === config.name));
   const { streams, kept } = await measurePrunable(mesh, own, all);
-  return { prune: suggestPrune(streams, bytesOf(store) * (1 - AFTER_PRUNE / store.share)), kept };
+  const wanted = bytesOf(store) * (1 - AFTER_PRUNE / store.share);
+  return { prune: suggestPrune(streams, wanted, bytesOf(store) * WORTHWHILE), kept };
 }
 
 function bytesOf({ streams }: Store): number {

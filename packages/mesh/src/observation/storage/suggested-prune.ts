@@ -22,18 +22,21 @@ export interface Prunable {
 }
 
 export interface SuggestedPrune {
-  readonly command: string;
-  /** The room that the prune frees, and the ages that stay. */
+  /** Absent if all that a prune could delete is too young. */
+  readonly command?: string;
+  /** The room that the prune frees and the ages that stay, or else when a prune will help. */
   readonly effect: string;
 }
 
 /**
  * Chooses ages that delete at least half of each stream's bytes. It does no I/O.
  * @param wanted the bytes to free, if half is too little
+ * @param least the bytes that make a prune worthwhile
  */
 export function suggestPrune(
   largestFirst: readonly Prunable[],
   wanted: number,
+  least = 0,
 ): SuggestedPrune | undefined {
   const streams = largestFirst.filter(({ layers }) => layers.length > 0);
   if (streams.length === 0) return undefined;
@@ -46,22 +49,28 @@ export function suggestPrune(
     const { layers, leastMs, replacesMs } = group[0]!;
     const last = layers.find(({ bytes }) => bytes >= share * layers.at(-1)!.bytes)!;
     const chosen = toMs(age(last.ageMs)) < leastMs ? age(leastMs, Math.ceil) : age(last.ageMs);
-    flags.push(group[0]!.flags(chosen));
-    for (const one of group) freed[one.isExact ? "sure" : "unsure"] += bytesFrom(one, toMs(chosen));
     if (last.ageMs < toMs(chosen)) {
       freed.later += last.bytes - bytesFrom(group[0]!, toMs(chosen));
       freed.waitMs = Math.max(freed.waitMs, toMs(chosen) - last.ageMs);
     }
+    const now = group.reduce((sum, one) => sum + bytesFrom(one, toMs(chosen)), 0);
+    // An age that stays has a price, so it must be worthwhile by itself.
+    if (now <= (replacesMs === undefined ? 0 : least)) continue;
+    flags.push(group[0]!.flags(chosen));
+    for (const one of group) freed[one.isExact ? "sure" : "unsure"] += bytesFrom(one, toMs(chosen));
     if (replacesMs !== undefined)
       stays = `The age of results, and so of the keys of tasks, stays ${chosen} afterwards${wayBack(replacesMs)}.`;
   }
   const { sure, unsure, later, waitMs } = freed;
+  const again = `ask again in ${age(waitMs, Math.ceil)}`;
+  if (sure + unsure <= least) {
+    const effect = `The data that fills the store is within its dedupe, so ${again}, when a prune can free up to ${size(later)}.`;
+    return later > least ? { effect } : undefined;
+  }
   const amounts = [sure > 0 && `about ${size(sure)}`, unsure > 0 && `up to ${size(unsure)}`];
-  const now = amounts.filter(Boolean).join(" plus ") || "nothing";
+  const now = amounts.filter(Boolean).join(" plus ");
   const young =
-    later > 0
-      ? ` Data within its dedupe stays, so repeat it in ${age(waitMs, Math.ceil)} for ${size(later)} more.`
-      : "";
+    later > 0 ? ` Data within its dedupe stays, so ${again} for ${size(later)} more.` : "";
   const effect = `The prune frees ${now} now, and keeps unfinished work.${young} ${stays}`;
   return { command: `plexus prune ${flags.join(" ")}`, effect };
 }

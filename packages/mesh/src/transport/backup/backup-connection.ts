@@ -8,7 +8,7 @@ import {
 } from "@nats-io/transport-node";
 import { MeshError, createSubjects, isMeshError, raceSignal, retrying, sleep } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
-import { getMessage, listAll, type BrokerApi } from "../jetstream/broker-api.ts";
+import { getMessage, listAll, readList, type BrokerApi } from "../jetstream/broker-api.ts";
 import { denialIn, unauthorized } from "../permissions/denial.ts";
 import { Link, type LinkOptions } from "../connection/link.ts";
 import { apiAnswer, isNoMessage, isNoStream } from "../jetstream/error.ts";
@@ -16,6 +16,7 @@ import { assertJetStream } from "../jetstream/require-jetstream.ts";
 import type { ApiMessage } from "../jetstream/stored-message.ts";
 import { CURSOR } from "../stores/cursor-store.ts";
 import { belongsTo } from "../streams/mesh-streams.ts";
+import { surveyStreams } from "../streams/stream-list.ts";
 import { Streams } from "../streams/streams.ts";
 import type { TailMessage } from "./folder.ts";
 
@@ -141,7 +142,7 @@ export class BackupConnection implements AsyncDisposable {
     for (const giveUpAt = nowMs() + SILENCE_MS; ; await sleep(AGAIN_MS)) {
       const names = await listAll(this.#reads, `CONSUMER.NAMES.${stream}`);
       if (names.every((name) => CURSOR.test(name))) return [];
-      const all = await listAll<ConsumerInfo>(this.#reads, `CONSUMER.LIST.${stream}`);
+      const { found: all } = await readList<ConsumerInfo>(this.#reads, `CONSUMER.LIST.${stream}`);
       const settled = all.filter((one) => !isDurable(one) || !one.cluster || one.cluster.leader);
       const known = new Set(settled.map(({ name }) => name));
       const silent = names.filter((name) => !known.has(name) && !CURSOR.test(name));
@@ -196,16 +197,13 @@ export class BackupConnection implements AsyncDisposable {
     }
   }
 
-  /** The mesh's streams, and the names of unresponsive streams that may belong to it, which a cluster's list omits. */
+  /** The mesh's streams, and the names of unresponsive streams that may belong to it. */
   async list(): Promise<{ streams: StreamInfo[]; silent: string[] }> {
-    const all = await listAll<StreamInfo>(this.#reads, "STREAM.LIST");
-    const answering = all.filter(({ cluster }) => !this.link.clustered || cluster?.leader);
-    const foreign = all.filter((one) => !belongsTo(this.mesh, one));
-    const known = new Set([...answering, ...foreign].map(({ config }) => config.name));
-    const silent = (await listAll(this.#reads, "STREAM.NAMES")).filter(
-      (name) => name.replace(/^(?:KV|OBJ)_/, "").startsWith(`${this.mesh}-`) && !known.has(name),
-    );
-    return { streams: answering.filter((one) => belongsTo(this.mesh, one)), silent };
+    const { found, silent } = await surveyStreams(this.#reads, this.mesh);
+    const own = found.filter((one) => belongsTo(this.mesh, one));
+    const isLed = ({ cluster }: StreamInfo) => !this.link.clustered || cluster?.leader;
+    const leaderless = own.filter((one) => !isLed(one)).map(({ config }) => config.name);
+    return { streams: own.filter(isLed), silent: [...silent, ...leaderless] };
   }
 
   /** All streams of the mesh. Waits for those that have no leader just now. */

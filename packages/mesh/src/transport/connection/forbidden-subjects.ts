@@ -1,3 +1,4 @@
+import { PermissionViolationError, RequestError } from "@nats-io/transport-node";
 import type { Link } from "./link.ts";
 import { ASK_USER } from "./renewal.ts";
 
@@ -13,9 +14,50 @@ export async function askForbidden(
   link: Link,
 ): Promise<((subject: string) => boolean) | undefined> {
   const rules = (await askRules(link))?.publish;
-  if (!rules) return undefined;
-  const [allowed, denied] = [anyOf(rules.allow ?? [">"]), anyOf(rules.deny ?? [])];
+  return rules ? forbiddenBy(rules) : undefined;
+}
+
+/** Returns a test for subjects that these rules forbid, whatever the queue group. */
+export function forbiddenBy(rules: Rules["publish"]): (subject: string) => boolean {
+  const allowed = anyOf(rules?.allow?.map((rule) => rule.split(" ")[0]!) ?? [">"]);
+  const denied = anyOf(rules?.deny ?? []);
   return (subject) => denied.test(subject) || !allowed.test(subject);
+}
+
+/**
+ * Makes a link refuse by itself what its user may not publish, with the errors that the broker
+ * would cause. A tool can then try anything without violations in the broker's log or the audit
+ * trail. Resolves with the user's permissions, if the broker tells them.
+ */
+export async function withholdForbidden(link: Link): Promise<Rules | undefined> {
+  link.refusals.onDenied = undefined;
+  const rules = link.connection.info?.auth_required ? await askRules(link) : undefined;
+  if (!rules?.publish) return rules;
+  const forbids = forbiddenBy(rules.publish);
+  // The server of a JetStream domain checks a request without the domain, and others with it.
+  const isForbidden = (subject: string): boolean =>
+    forbids(subject) && forbids(subject.replace(`${link.api}.`, () => "$JS.API."));
+  link.eachConnection((connection) => {
+    const [publish, request] = [
+      connection.publish.bind(connection),
+      connection.request.bind(connection),
+    ];
+    connection.publish = (subject, ...rest) => {
+      if (!isForbidden(subject)) return publish(subject, ...rest);
+      queueMicrotask(() => link.refusals.handleError(violation(subject)));
+    };
+    connection.request = (subject, ...rest) => {
+      if (!isForbidden(subject)) return request(subject, ...rest);
+      const cause = violation(subject);
+      return Promise.reject(new RequestError(cause.message, { cause }));
+    };
+  });
+  return rules;
+}
+
+function violation(subject: string): PermissionViolationError {
+  const text = `Permissions Violation for Publish to "${subject}"`;
+  return new PermissionViolationError(text, "publish", subject);
 }
 
 /** The deny rules that silently filter an accepted wildcard subscription. Also empty if the user may not query its permissions. */

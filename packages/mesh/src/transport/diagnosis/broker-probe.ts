@@ -17,6 +17,7 @@ import {
 import { denialIn, unauthorized } from "../permissions/denial.ts";
 import { Dialer } from "../connection/dialer.ts";
 import type { Contact } from "../connection/first-contact.ts";
+import { withholdForbidden } from "../connection/forbidden-subjects.ts";
 import { mayBeTransient } from "../jetstream/error.ts";
 import { Link, type LinkOptions } from "../connection/link.ts";
 import { tryPermissions } from "./permission-probe.ts";
@@ -129,9 +130,10 @@ async function examine(
     const roundTripMs = await roundTrip(connection);
     const info = connection.info!; // the server reports the user's own max_payload after the login
     const { user, clock } = await askUser(link);
+    const rules = user && (await withholdForbidden(link));
     const [jetstream, permissions] = await Promise.all([
       probeJetStream(link, timeoutMs, clock),
-      tryPermissions(link, mesh, inbox.slice(0, inbox.lastIndexOf("."))),
+      tryPermissions(link, mesh, inbox.slice(0, inbox.lastIndexOf(".")), rules),
     ]);
     return {
       address: connection.getServer(),

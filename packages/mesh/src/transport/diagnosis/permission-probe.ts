@@ -1,5 +1,6 @@
 import { RPC_QUEUE } from "@plexus/core";
 import { isMissing } from "../streams/account.ts";
+import { forbiddenBy, type Rules } from "../connection/forbidden-subjects.ts";
 import type { Link } from "../connection/link.ts";
 import { permissionTable, type Permission } from "../permissions/permissions.ts";
 import { refusedAmong } from "../connection/permission-probe.ts";
@@ -12,11 +13,13 @@ const EFFECTIVE = /\.API\.STREAM\.(?:PURGE|DELETE)\.|^[^.]+\.tap$/;
  * Tests which subjects the broker denies this user, for each use of the mesh, such as hosting agents. It publishes messages that no process
  * receives and no stream stores, and briefly subscribes to unused subjects.
  * @param inboxPrefix the prefix on which this user's answers arrive
+ * @param rules the user's permissions, if known: a subscription that they forbid is not tried
  */
 export async function tryPermissions(
   link: Link,
   mesh: string,
   inboxPrefix: string,
+  rules?: Rules,
 ): Promise<readonly Permission[]> {
   const registry = `KV_${mesh}-registry`;
   // The first process to join must also be allowed to create the registry.
@@ -27,11 +30,19 @@ export async function tryPermissions(
     publish: activity === "join" ? publish.concat(first) : publish,
     subscribe,
   }));
-  const refused = await trySubjects(link, mesh, wanted);
+  const forbids = forbiddenBy(rules?.subscribe);
+  const isForbidden = (pattern: string): boolean => forbids(exampleOf(pattern));
+  const tried = wanted.map(({ publish, subscribe }) => ({
+    publish,
+    subscribe: subscribe.filter((pattern) => !isForbidden(pattern)),
+  }));
+  const refused = await trySubjects(link, mesh, tried);
   return wanted.map(({ activity, publish, subscribe }) => ({
     activity,
     publish: publish.filter((pattern) => refused.publish.has(pattern)),
-    subscribe: subscribe.filter((pattern) => refused.subscribe.has(pattern)),
+    subscribe: subscribe.filter(
+      (pattern) => isForbidden(pattern) || refused.subscribe.has(pattern),
+    ),
   }));
 }
 

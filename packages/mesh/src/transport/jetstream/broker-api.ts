@@ -19,18 +19,46 @@ export async function getMessage(
   return (await asked.catch(ignoring(isNoMessage)))?.message;
 }
 
-/** Reads all pages of a list of streams or consumers, such as `STREAM.NAMES`. */
-export async function listAll<T = string>(
+/** A list of streams or consumers. */
+export interface Listing<T> {
+  readonly found: T[];
+  /** The names of those for which no broker of a cluster has answered, as during an election. */
+  readonly silent: string[];
+}
+
+type Entry = string | { name?: string; config: { name?: string } };
+interface Page<T> {
+  readonly streams?: T[] | null;
+  readonly consumers?: T[] | null;
+  /** Also names the entries whose brokers are known to be down, which are listed without a state. */
+  readonly missing?: string[] | null;
+  readonly total: number;
+}
+
+/** Reads all pages of a list of streams or consumers, such as `STREAM.LIST`. */
+export async function readList<T extends Entry>(
   broker: BrokerApi,
   name: string,
   query: object = {},
-): Promise<T[]> {
-  type Page = { streams?: T[] | null; consumers?: T[] | null; total: number };
-  const found: T[] = [];
+): Promise<Listing<T>> {
+  const [found, silent]: [T[], string[]] = [[], []];
   for (;;) {
-    const page = await broker.api<Page>(name, { ...query, offset: found.length });
-    const items = page.streams ?? page.consumers ?? [];
-    found.push(...items);
-    if (items.length === 0 || found.length >= page.total) return found;
+    const offset = found.length + silent.length;
+    const page = await broker.api<Page<T>>(name, { ...query, offset });
+    const entries = page.streams ?? page.consumers ?? [];
+    const listed = new Set(entries.map(nameOf));
+    found.push(...entries);
+    silent.push(...(page.missing ?? []).filter((one) => !listed.has(one)));
+    const read = found.length + silent.length;
+    if (read === offset || read >= page.total) return { found, silent };
   }
+}
+
+function nameOf(entry: Entry): string | undefined {
+  return typeof entry === "string" ? entry : (entry.name ?? entry.config.name);
+}
+
+/** Reads a list of names, such as `STREAM.NAMES`. These lists also have what does not answer. */
+export async function listAll(broker: BrokerApi, name: string, query?: object): Promise<string[]> {
+  return (await readList<string>(broker, name, query)).found;
 }

@@ -107,10 +107,9 @@ export class TopicStatus {
     if (!info) return [own, []]; // its owner has deleted it
     info.state.subjects = own.state.subjects ?? {}; // given-up events are always noted in the topic's own stream
     const prefix = this.#store.consumerPrefix(topic, stream);
-    return [
-      info,
-      (await this.#streams.consumers(stream)).filter(({ name }) => name.startsWith(prefix)),
-    ];
+    const isPartition = (name: string) => name.startsWith(prefix) && /\+p\d+$/.test(name);
+    const all = await this.#streams.consumers(stream, isPartition);
+    return [info, all.filter(({ name }) => name.startsWith(prefix))];
   }
 
   async #info(topic: string): Promise<StreamInfo> {

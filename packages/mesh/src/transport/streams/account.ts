@@ -6,6 +6,7 @@ import type {
 } from "@nats-io/jetstream";
 import { apiError, isNoStream } from "../jetstream/error.ts";
 import type { Link } from "../connection/link.ts";
+import { isNamedFor } from "./stream-list.ts";
 
 /** An account's capacity for one storage type. Infinity means no limit. */
 export interface StorageQuota {
@@ -120,9 +121,7 @@ export async function streamCount(link: Link): Promise<string> {
 /** Names of the mesh's streams, as far as this user may know them. */
 export async function ownStreams(link: Link): Promise<string[]> {
   const found = await look(link, "STREAM.NAMES", (answer) => answer.json<{ streams?: string[] }>());
-  const isOwn = (name: string): boolean =>
-    name.replace(/^(KV|OBJ)_/, "").startsWith(`${link.mesh}-`);
-  return (found?.streams ?? []).filter(isOwn).toSorted();
+  return (found?.streams ?? []).filter((name) => isNamedFor(link.mesh, name)).toSorted();
 }
 
 /** True if the broker says that there is no such stream; false also if this user may not ask. */

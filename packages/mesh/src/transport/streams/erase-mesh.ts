@@ -1,3 +1,4 @@
+import { whole } from "./stream-list.ts";
 import { withMeshStreams } from "./with-streams.ts";
 import type { LinkOptions } from "../connection/link.ts";
 
@@ -11,7 +12,8 @@ export function eraseMesh(mesh: string, options: Omit<LinkOptions, "name">): Pro
     mesh,
     { ...options, name: "plexus-erase" },
     failure,
-    async (own, manager) => {
+    async (listing, manager) => {
+      const own = whole(listing);
       await Promise.all(own.map(({ config }) => manager.streams.delete(config.name)));
       return own.length;
     },

@@ -3,16 +3,17 @@ import { isMeshError, type Subjects } from "@plexus/core";
 import type { CellFamily } from "../../base/metrics/histogram.ts";
 import type { Logger } from "../../base/log.ts";
 import type { Link, LinkSubscription } from "../connection/link.ts";
+import type { Listing } from "../jetstream/broker-api.ts";
 import { UNCUT, isBeingPruned } from "./audit-prune.ts";
 import { belongsTo } from "./mesh-streams.ts";
-import { replicated, shortage, type ShortStream } from "./replicas.ts";
+import { replicated, shortages, type ShortStream } from "./replicas.ts";
+import { LIST_MS } from "./stream-list.ts";
 import { Streams, tooFewNodes } from "./streams.ts";
 
 const SOON_MS = 1_000;
 const AGAIN_MS = 1_000; // the first pause between checks of the streams' replica counts; doubles after each check
 const MAX_AGAIN_MS = 10_000; // the longest interval while streams lack replicas
 const PERIOD_MS = 120_000;
-const API_TIMEOUT_MS = 6_000; // a cluster waits 4 s for a lost node's answer
 const MOST_NAMED = 20; // how many streams get their own series in the missing-replicas gauge; the others share one
 
 /** The services that a {@link ReplicaRepair} needs from its process. */
@@ -42,7 +43,7 @@ export class ReplicaRepair {
 
   constructor(context: ReplicaRepairContext) {
     this.#context = context;
-    this.#streams = new Streams(context.link, API_TIMEOUT_MS, 0);
+    this.#streams = new Streams(context.link, LIST_MS, 0);
     this.#wait(SOON_MS);
     void this.#follow();
   }
@@ -91,12 +92,11 @@ export class ReplicaRepair {
     if (this.#looking || this.#ended) return;
     this.#looking = true;
     try {
-      const found = await this.#own();
-      const short = found.flatMap((info) => shortage(info) ?? []);
+      const short = shortages(await this.#own());
       this.#show(short);
       for (const { stream, replicas, wanted } of short)
         if (replicas < wanted) await this.#raise(stream, wanted); // one stream at a time
-      // Check again even if nothing is short: a cluster with a lost node omits streams from its list, and new ones may appear.
+      // Check again even if nothing is short: brokers may be lost, and new streams may appear.
       this.#lookAgain(short.length > 0 ? MAX_AGAIN_MS : PERIOD_MS);
     } catch (error) {
       this.#failed(error);
@@ -105,12 +105,15 @@ export class ReplicaRepair {
     }
   }
 
-  async #own(): Promise<StreamInfo[]> {
+  async #own(): Promise<Listing<StreamInfo>> {
     const { mesh } = this.#context.subjects;
-    const found: StreamInfo[] = [];
+    const lists = [];
     for (const subject of [`${mesh}.>`, "$KV.>", "$O.>"])
-      found.push(...(await this.#streams.list(subject)));
-    return found.filter((info) => belongsTo(mesh, info));
+      lists.push(await this.#streams.survey(subject));
+    return {
+      found: lists.flatMap(({ found }) => found).filter((info) => belongsTo(mesh, info)),
+      silent: lists.flatMap(({ silent }) => silent),
+    };
   }
 
   async #raise(stream: string, wanted: number): Promise<void> {

@@ -1,6 +1,6 @@
 import { withMeshStreams } from "./with-streams.ts";
 import type { LinkOptions } from "../connection/link.ts";
-import { shortage, type ShortStream } from "./replicas.ts";
+import { shortages, type ShortStream } from "./replicas.ts";
 
 /**
  * Lists a mesh's streams that lack replicas, without joining the mesh. The list is always empty for a single broker. Rejects with
@@ -11,7 +11,5 @@ export function shortStreams(
   options: Omit<LinkOptions, "name">,
 ): Promise<ShortStream[]> {
   const failure = `The streams of mesh ${mesh} cannot be listed`;
-  return withMeshStreams(mesh, { ...options, name: "plexus-replicas" }, failure, (own) =>
-    own.flatMap((info) => shortage(info) ?? []),
-  );
+  return withMeshStreams(mesh, { ...options, name: "plexus-replicas" }, failure, shortages);
 }

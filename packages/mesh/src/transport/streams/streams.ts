@@ -17,6 +17,7 @@ import {
   refusalIn,
   requestError,
 } from "../jetstream/error.ts";
+import { readList, type Listing } from "../jetstream/broker-api.ts";
 import { LeaderChanges } from "../jetstream/leader-changes.ts";
 import { ReplicaReads } from "../jetstream/replica-reads.ts";
 import { denialIn } from "../permissions/denial.ts";
@@ -24,6 +25,7 @@ import type { Link } from "../connection/link.ts";
 import { adjustConsumerConfig, adjustStreamConfig, refusing } from "./adjust-config.ts";
 import { MANY_CONSUMERS, withinAccountLimit } from "./consumer-limit.ts";
 import { REPLICAS, replicated } from "./replicas.ts";
+import { apiOf, surveyStreams, whole } from "./stream-list.ts";
 
 const API_TIMEOUT_MS = 10_000; // a cluster places a stream in a second or two, and takes longer after losing a node
 /** A cluster that has lost a leader elects another within seconds; on a machine that is busy, too, it takes longer. */
@@ -150,16 +152,27 @@ export class Streams {
     }
   }
 
-  /** The streams that have a subject in common with this one. */
+  /** The streams that have a subject in common with this one. Waits for silent ones of the mesh. */
   list(subject: string): Promise<StreamInfo[]> {
-    return this.#askAbout("list of streams", ({ streams }) =>
-      Array.fromAsync(streams.list(subject)),
-    );
+    return this.#askAbout("list of streams", () => this.#survey(subject).then(whole));
   }
 
-  consumers(stream: string): Promise<ConsumerInfo[]> {
-    const what = `list of consumers of ${stream}`;
-    return this.#askAbout(what, ({ consumers }) => Array.fromAsync(consumers.list(stream)));
+  /** Like {@link list}, but names the mesh's silent streams and does not wait for them. */
+  survey(subject: string): Promise<Listing<StreamInfo>> {
+    return this.#askAbout("list of streams", () => this.#survey(subject));
+  }
+
+  #survey(subject: string): Promise<Listing<StreamInfo>> {
+    return surveyStreams(apiOf(this.#link, this.#timeoutMs), this.#link.mesh, subject);
+  }
+
+  /** A stream's consumers. Waits for the silent ones that are needed, and leaves the others out. */
+  consumers(stream: string, isNeeded = (_name: string) => false): Promise<ConsumerInfo[]> {
+    return this.#askAbout(`list of consumers of ${stream}`, async () => {
+      const broker = apiOf(this.#link, this.#timeoutMs);
+      const { found, silent } = await readList<ConsumerInfo>(broker, `CONSUMER.LIST.${stream}`);
+      return whole({ found, silent: silent.filter(isNeeded) });
+    });
   }
 
   /** Creates a consumer, adjusted to the broker's limits. Returns undefined if one of that name exists with other settings. */
@@ -251,10 +264,10 @@ export class Streams {
     exactSize: boolean,
   ): Promise<StreamInfo> {
     // Refuse new messages when full even without a size limit, because an operator may set one later.
-    let whole = { storage: StorageType.File, allow_direct: true, ...refusing(config), ...config };
+    let sized = { storage: StorageType.File, allow_direct: true, ...refusing(config), ...config };
     const { streamBytes } = this.#link;
     if (streamBytes !== undefined && (config.max_bytes ?? -1) < 0) {
-      whole = { ...whole, max_bytes: streamBytes, ...refusing(whole) };
+      sized = { ...sized, max_bytes: streamBytes, ...refusing(sized) };
     }
     const { clustered } = this.#link;
     let num_replicas = clustered ? REPLICAS : 1;
@@ -263,7 +276,7 @@ export class Streams {
         // The loop tries an adjusted config only if the previous one was refused.
         const asked = {
           ...MANY_CONSUMERS,
-          ...whole,
+          ...sized,
           ...(clustered ? replicated(num_replicas, config.metadata) : { num_replicas }),
         };
         return await this.#ask((manager) =>
@@ -277,10 +290,10 @@ export class Streams {
       } catch (cause) {
         if (num_replicas > 1 && tooFewNodes(cause)) num_replicas = 1;
         else {
-          const fit = await adjustStreamConfig(this.#link, whole, cause);
-          if (fit === undefined || (exactSize && fit.max_bytes !== whole.max_bytes))
+          const fit = await adjustStreamConfig(this.#link, sized, cause);
+          if (fit === undefined || (exactSize && fit.max_bytes !== sized.max_bytes))
             throw await this.#explained(config.name, cause);
-          whole = fit;
+          sized = fit;
         }
       }
     }

@@ -1,9 +1,9 @@
-import type { StreamInfo } from "@nats-io/jetstream";
 import { Channels, isSealed, type KeyDirectory } from "@plexus/core";
-import { getMessage, listAll } from "../jetstream/broker-api.ts";
+import { getMessage } from "../jetstream/broker-api.ts";
 import type { JetStream } from "../jetstream/jetstream.ts";
 import { stored } from "../jetstream/stored-message.ts";
 import { belongsTo } from "./mesh-streams.ts";
+import { surveyStreams, whole } from "./stream-list.ts";
 
 const SAMPLE = 4; // how many of a stream's oldest messages are checked; some are unsigned barriers
 
@@ -14,7 +14,7 @@ export async function streamsWithUnsigned(
 ): Promise<string[]> {
   const channels = new Channels(directory);
   const found: string[] = [];
-  const streams = await listAll<StreamInfo>(js, "STREAM.LIST");
+  const streams = whole(await surveyStreams(js, directory.mesh));
   for (const { config } of streams.filter((one) => belongsTo(directory.mesh, one))) {
     if (await beginsUnsigned(js, channels, config.name)) found.push(config.name);
   }
