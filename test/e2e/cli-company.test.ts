@@ -50,7 +50,7 @@ test("compare reports quality by the page's check, cost, and what cheap first sa
     "llm compare prompts.csv --check check.ts --models small,home-made,large --cheap-first";
   const { code, stdout } = await plexus(args.split(" "), { cwd, env: models(), alone: false });
   expect(stdout).toMatch(/small +50.0 % +1 of 2 +0 +\$0.000200/);
-  expect(stdout).toMatch(/home-made .* unknown/);
+  expect(stdout).toMatch(/home-made .* unknown \(unpriced\)/);
   expect(stdout).toMatch(/small → large +100.0 % +2 of 2 +0 +\$0.001200/);
   expect(stdout).toContain("line 3: it is not just 391");
   expect(stdout).toContain("1 of 2 escalated; 40.0 % cheaper than large alone");

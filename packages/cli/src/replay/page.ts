@@ -59,7 +59,7 @@ function figure(name: string, value: string, remark: string): Markup {
 }
 
 function money(usd: number | null): string {
-  return usd === null ? "unknown" : `$${usd.toFixed(usd >= 0.1 ? 2 : 4)}`;
+  return usd === null ? "unpriced" : `$${usd.toFixed(usd >= 0.1 ? 2 : 4)}`;
 }
 
 function costChange(recorded: number | null, candidate: number | null): string {

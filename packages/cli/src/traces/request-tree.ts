@@ -60,6 +60,8 @@ function cost({
   unpriced,
 }: Pick<Request, "modelCalls" | "costUsd" | "unpriced">): string {
   if (modelCalls === 0) return "";
-  const usd = `$${Number(costUsd.toFixed(6))}${unpriced ? " + unknown" : ""}`;
+  const known = `$${Number(costUsd.toFixed(6))}`;
+  const partial = costUsd === 0 ? "unpriced" : `${known} + unpriced`;
+  const usd = unpriced ? partial : known;
   return modelCalls === 1 ? usd : `${usd} for ${modelCalls} model calls`;
 }

@@ -29,16 +29,18 @@ function Bars({
 }: {
   title: string;
   of: "count" | "errors" | "usd";
-  show: (value: number) => string;
+  show: (value: number, unpriced?: boolean) => string;
   minutes: Minutes;
 }) {
   const values = minutes.map((one) => one[of]);
   const [most, sum] = [Math.max(...values), values.reduce((a, b) => a + b)];
+  const unpriced = minutes.some((one) => one.unpriced);
   const height = (value: number) => (value ? Math.max(1, (value / most) * 20) : 0);
   return (
     <figure class={of === "errors" && sum ? "bad" : "info"}>
       <figcaption>
-        {title}: {show(sum)} <small class="muted">at most {show(most)} a minute</small>
+        {title}: {show(sum, unpriced)}{" "}
+        {!(of === "usd" && unpriced) && <small class="muted">at most {show(most)} a minute</small>}
       </figcaption>
       <svg
         viewBox="0 0 60 20"
@@ -46,9 +48,9 @@ function Bars({
         role="img"
         aria-label={`${title} by minute`}
       >
-        {minutes.map(({ at, [of]: value }, x) => (
+        {minutes.map(({ at, [of]: value, unpriced: isUnpriced }, x) => (
           <rect key={at} x={x} y={20 - height(value)} width={0.8} height={height(value)}>
-            <title>{`${new Date(at).toTimeString().slice(0, 5)}: ${show(value)}`}</title>
+            <title>{`${new Date(at).toTimeString().slice(0, 5)}: ${show(value, isUnpriced)}`}</title>
           </rect>
         ))}
       </svg>

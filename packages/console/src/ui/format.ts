@@ -25,7 +25,7 @@ const dollars = or((value) => `$${value > 0 && value < 0.1 ? short(value) : valu
 /** Formats a cost in US dollars. `unpriced` means that the figure leaves out models whose price is unknown. */
 export function usd(value: Figure, unpriced?: boolean): string {
   if (!unpriced) return dollars(value);
-  return value ? `${dollars(value)} + unknown` : "unknown";
+  return value ? `${dollars(value)} + unpriced` : "unpriced";
 }
 
 /** Quotes a user's text as one argument of a command that is copied into a shell. */

@@ -8,6 +8,7 @@ import {
   listBudgets,
   localFleet,
   openModels,
+  readLastHour,
   readModelCalls,
   readSavings,
   readUsage,
@@ -123,6 +124,7 @@ test("an unknown price is marked in quotes, answers, usage, savings, the log and
     expect(await llm.run("a", { prompt: "?", tools: [] })).toMatchObject(unknown);
   }
   expect(await readUsage(usageBucket(mesh))).toMatchObject([{ unpriced: true }]);
+  expect([...(await readLastHour(usageBucket(mesh))).values()]).toContainEqual([0, true]);
   expect(await readSavings(usageBucket(mesh))).toMatchObject([
     { unpricedCalls: 2, strongNanoUsd: 0 },
   ]);

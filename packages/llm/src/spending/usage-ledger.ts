@@ -26,9 +26,12 @@ export interface UsageRow {
 interface DayRecord {
   readonly rows: readonly UsageRow[];
   readonly savings?: readonly SavingsRow[];
-  /** Spending by minute for the hour before this record was written. Minutes without spending are left out. */
-  readonly minutes?: readonly (readonly [minute: number, nanoUsd: number])[];
+  /** Spending by minute for the hour before this record was written. Minutes without spending or unpriced attempts are left out. */
+  readonly minutes?: readonly (readonly [minute: number, nanoUsd: number, unpriced?: boolean])[];
 }
+
+/** What was spent in a minute, and whether that leaves out attempts without a price. */
+type Spent = readonly [nanoUsd: number, unpriced: boolean];
 
 const HOUR = 60;
 const minuteNow = (): number => Math.floor(Date.now() / 60_000);
@@ -48,7 +51,7 @@ export class UsageLedger {
   #day = "";
   #rows = new Map<string, UsageRow>();
   #savings = new Map<string, SavingsRow>();
-  readonly #minutes = new Map<number, number>();
+  readonly #minutes = new Map<number, Spent>();
   #timer: NodeJS.Timeout | undefined;
   #writing = Promise.resolve();
   /** Records not yet written, by key. The previous day's record may still be waiting for the broker. */
@@ -97,8 +100,7 @@ export class UsageLedger {
       ...cacheSums({}, { ...usage, cacheSavedNanoUsd: nanoSaved(usage) }),
       ...(unpriced && { unpriced }),
     });
-    const minute = minuteNow();
-    if (nanoUsd) this.#minutes.set(minute, (this.#minutes.get(minute) ?? 0) + nanoUsd);
+    if (nanoUsd || unpriced) addSpent(this.#minutes, minuteNow(), [nanoUsd, unpriced]);
     this.#timer ??= setTimeout(() => void this.flush(), WRITE_EVERY_MS).unref();
   }
 
@@ -118,7 +120,9 @@ export class UsageLedger {
     this.#unwritten.set(`${this.#day}.${this.#fleet.client}`, {
       rows: [...this.#rows.values()],
       ...(this.#savings.size > 0 && { savings: [...this.#savings.values()] }),
-      ...(this.#minutes.size > 0 && { minutes: [...this.#minutes] }),
+      ...(this.#minutes.size > 0 && {
+        minutes: [...this.#minutes].map(([minute, spent]) => [minute, ...spent] as const),
+      }),
     });
     return (this.#writing = this.#writing.then(() => this.#write()));
   }
@@ -161,15 +165,22 @@ export async function readSavings(bucket: Bucket, day?: string): Promise<Savings
   return [...sums.values()].toSorted((a, b) => b.calls - a.calls);
 }
 
-/** Reads the fleet's spending in the last hour: nano-dollars, keyed by the start of each minute in ms since the epoch. */
-export async function readLastHour(bucket: Bucket): Promise<Map<number, number>> {
+/** Reads the fleet's spending in the last hour, keyed by the start of each minute in ms since the epoch. */
+export async function readLastHour(bucket: Bucket): Promise<Map<number, Spent>> {
   const first = minuteNow() - HOUR + 1;
   const days = [first * 60_000, Date.now()].map((at) => new Date(at).toISOString().slice(0, 10));
   const records = await Promise.all([...new Set(days)].map((day) => readRecords(bucket, day)));
-  const sums = new Map<number, number>();
-  for (const [minute, nanoUsd] of records.flat().flatMap(({ minutes = [] }) => minutes))
-    if (minute >= first) sums.set(minute * 60_000, (sums.get(minute * 60_000) ?? 0) + nanoUsd);
+  const sums = new Map<number, Spent>();
+  for (const [minute, nanoUsd, unpriced = false] of records
+    .flat()
+    .flatMap(({ minutes = [] }) => minutes))
+    if (minute >= first) addSpent(sums, minute * 60_000, [nanoUsd, unpriced]);
   return sums;
+}
+
+function addSpent(sums: Map<number, Spent>, at: number, [nanoUsd, unpriced]: Spent): void {
+  const [before, wasUnpriced] = sums.get(at) ?? [0, false];
+  sums.set(at, [before + nanoUsd, wasUnpriced || unpriced]);
 }
 
 async function readRecords(bucket: Bucket, day: string | undefined): Promise<DayRecord[]> {

@@ -145,7 +145,7 @@ function row({ what, status, ms, costUsd, unpriced, said }: Trial): string[] {
     paint(COLOURS[status], status),
     what,
     status === "skipped" ? "-" : `${ms} ms`,
-    costUsd === 0 && !unpriced ? "-" : dollars(costUsd, unpriced),
+    costUsd === 0 ? (unpriced ? "unknown" : "-") : dollars(costUsd, unpriced),
     isAnswer ? truncate(line, SHOWN) : line,
   ];
 }

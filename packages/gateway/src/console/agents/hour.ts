@@ -20,7 +20,9 @@ export async function lastHour(mesh: Mesh) {
     const at = (now - HOUR + 1 + index) * MINUTE_MS;
     const sum = (of: "count" | "errors") =>
       (work.get(at) ?? []).reduce((all, one) => all + one[of], 0);
-    return { at, count: sum("count"), errors: sum("errors"), usd: (spent?.get(at) ?? 0) / 1e9 };
+    const [nanoUsd, unpriced] = spent?.get(at) ?? [0, false];
+    const cost = { usd: nanoUsd / 1e9, ...(unpriced && { unpriced }) };
+    return { at, count: sum("count"), errors: sum("errors"), ...cost };
   });
   return { minutes, seesSpending: spent !== undefined };
 }
