@@ -3,6 +3,7 @@ import type { Link } from "./link.ts";
 import { ASK_USER } from "./renewal.ts";
 
 const ANSWER_MS = 1_000;
+const ASKS = 3;
 
 /** A user's permissions, as the broker reports them. */
 export type Rules = Partial<
@@ -84,8 +85,16 @@ export function overlapping(rules: readonly string[] | undefined, pattern: strin
 async function askRules(link: Link): Promise<Rules | undefined> {
   const stop = link.refusals.listen((subject) => subject === ASK_USER); // suppress the log line if this request is refused
   try {
-    const answer = await link.connection.request(ASK_USER, "", { timeout: ANSWER_MS });
-    return answer.json<{ data: { permissions?: Rules } }>().data.permissions;
+    // Another server may answer first, with the permissions of its link to this one.
+    for (let left = ASKS; left > 0; left--) {
+      const answer = await link.connection.request(ASK_USER, "", { timeout: ANSWER_MS });
+      const { server, data } = answer.json<{
+        server: { id: string };
+        data: { permissions?: Rules };
+      }>();
+      if (server.id === link.connection.info?.server_id) return data.permissions;
+    }
+    return undefined;
   } catch {
     return undefined;
   } finally {
