@@ -121,7 +121,7 @@ export class UsageLedger {
       rows: [...this.#rows.values()],
       ...(this.#savings.size > 0 && { savings: [...this.#savings.values()] }),
       ...(this.#minutes.size > 0 && {
-        minutes: [...this.#minutes].map(([minute, spent]) => [minute, ...spent] as const),
+        minutes: Array.from(this.#minutes, ([minute, spent]) => [minute, ...spent] as const),
       }),
     });
     return (this.#writing = this.#writing.then(() => this.#write()));

@@ -217,7 +217,7 @@ const STATELESS: Readonly<Record<string, Source>> = {
       if (link.clustered)
         for (const { stream, current, wanted } of shortages({ found, silent }))
           copies.set(stream, [current, wanted]);
-      return [...copies].map(([stream, counts]) => [{ stream }, ...counts]);
+      return Array.from(copies, ([stream, counts]) => [{ stream }, ...counts]);
     },
   },
   schedules: {

@@ -10,7 +10,7 @@ import { belongsTo } from "../../transport/streams/mesh-streams.ts";
 import { ageMsOf } from "../../transport/streams/stream-age.ts";
 import { sampleLayers, type Sample } from "./layers.ts";
 import type { Prunable } from "./suggested-prune.ts";
-import { age } from "./units.ts";
+import { age as formatAge } from "./units.ts";
 
 const MOST_PRUNED = 12;
 const PRUNED_SHARE = 0.9;
@@ -132,7 +132,7 @@ async function oldestOpenMs(mesh: Mesh, topic: string, kept: Set<string>): Promi
     .toSorted((a, b) => b.oldestMs - a.oldestMs);
   if (!slowest?.oldestMs) return -Infinity;
   kept.add(
-    `The events of the last ${age(slowest.oldestMs)} are kept for ${slowest.subscription}. Prune when it has handled them: see plexus topic lag '${topic}'.`,
+    `The events of the last ${formatAge(slowest.oldestMs)} are kept for ${slowest.subscription}. Prune when it has handled them: see plexus topic lag '${topic}'.`,
   );
   return slowest.oldestMs;
 }

@@ -59,7 +59,7 @@ function shortage({ config, cluster }: StreamInfo): ShortStream | undefined {
  * load it is false for the slower follower, and at rest it stays true for one that hangs. `active`
  * is the time since the last answer, or 0 without any, and `offline` may come minutes late.
  */
-function keepsUp({ current, offline, active, lag = 0 }: PeerInfo): boolean {
+function keepsUp({ current, offline, active, lag }: PeerInfo): boolean {
   if (offline || active > SILENT_NS) return false;
   return current || (active > 0 && lag > 0 && lag <= MOST_LAG);
 }
