@@ -17,6 +17,7 @@ brokers: ""
 #     module: agents/triage.ts
 #     graphs: false      # true: `plexus workflow serve` hosts the module
 #     args: []
+#     imports: []        # modules that Node.js loads first, such as ./with-service.ts
 #     probes: true       # false for a process that hosts nothing, and so serves no HTTP
 #     image: ""          # another image than the one above
 #     pod: {}            # as `pod` below
@@ -134,6 +135,7 @@ nats:
       # With --secure, `plexus auth push` limits the account to 80% of it, so that a full mesh can be pruned.
       # With the default retention and the memory below, it carries 3 events of 2 kB a second through
       # four listeners, or 1 if each has subjects of its own. See docs/operating/capacity.md.
+      # To change it later, see "Enlarging the brokers' volumes" in docs/operating/kubernetes.md.
       fileStore: { pvc: { size: 20Gi } }
       # The registry and the leases are in memory.
       memoryStore: { enabled: true, maxSize: 1Gi }

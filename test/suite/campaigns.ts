@@ -25,6 +25,10 @@ export const CAMPAIGNS: Readonly<Record<string, readonly string[]>> = {
     "packages/core/src/workspace/machine.test.ts",
     "packages/workspace/src/client/workspace-conflicts.test.ts",
   ],
+  "test/distribution/chart/releases.test.ts": [
+    "test/distribution/chart/pods.test.ts",
+    "test/distribution/chart/templates.test.ts",
+  ],
   "test/distribution/containers/brokers.test.ts": [
     "test/e2e/cluster.test.ts",
     "test/e2e/tasks.test.ts",

@@ -11,6 +11,9 @@ workingDir: {{ quote . }}
 {{- end }}
 command: [node]
 args:
+  {{- range $workload.imports }}
+  - {{ include "plexus.text" (print "--import=" .) }}
+  {{- end }}
   {{- range $workload.command }}
   - {{ include "plexus.text" . }}
   {{- end }}

@@ -73,3 +73,10 @@ app.kubernetes.io/component: nats
 {{- define "plexus.text" -}}
 {{ . | replace "$" "$$" | quote | replace "<no value>" "\\x3cno value>" }}
 {{- end }}
+
+{{/* The bytes of a quantity of Kubernetes, whose API server spells 1.5Gi as 1536Mi. */}}
+{{- define "plexus.bytes" -}}
+{{- $units := dict "" 1 "m" 1e-3 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "P" 1e15 "Ki" 0x400 "Mi" 0x100000 "Gi" 0x40000000 "Ti" 0x10000000000 "Pi" 0x4000000000000 }}
+{{- $unit := toString . | regexFind "[a-zA-Z]*$" }}
+{{- toString . | trimSuffix $unit | mulf (get $units $unit) | ceil | int64 }}
+{{- end }}

@@ -18,7 +18,7 @@ import { main, plexus, type CliResult } from "../../support/cli.ts";
 
 export const root = join(import.meta.dirname, "..", "..", "..");
 
-const HELM =
+export const HELM =
   process.env["PLEXUS_HELM"] ||
   [...(process.env["PATH"] ?? "").split(delimiter), join(root, ".cache", "helm", "bin")]
     .map((folder) => join(folder, "helm"))

@@ -8,7 +8,11 @@ import { expanded, find, podOf, type Manifest, type Project } from "./helm.ts";
 
 /** What a cluster would give a pod. */
 export interface Surroundings {
-  readonly project: Project;
+  readonly project: Pick<Project, "folder" | "path">;
+  /** The project has the packed package in place of the sources. */
+  readonly isInstalled?: boolean;
+  /** The variables of the image, and of the Secrets in `envFrom`. */
+  readonly inherited?: Readonly<Record<string, string>>;
   readonly manifests: readonly Manifest[];
   /** In the place of the brokers' Service. */
   readonly servers: string;
@@ -32,7 +36,7 @@ const FIELDS: Readonly<Record<string, string>> = {
 
 /** Runs the container of a Deployment as a process, with free ports for its ports and folders for its volumes. */
 export async function startPod(
-  { project, manifests, servers, secrets }: Surroundings,
+  { project, isInstalled, inherited, manifests, servers, secrets }: Surroundings,
   name: string,
   moreArgs: readonly string[] = [],
 ): Promise<Pod> {
@@ -63,7 +67,8 @@ export async function startPod(
   for (const { name: variable, value, valueFrom } of env)
     variables[variable] =
       value === undefined ? FIELDS[valueFrom!.fieldRef!.fieldPath]! : here(value);
-  const [script, ...rest] = args.map(here);
+  const imports = args.filter((one) => one.startsWith("--import="));
+  const [script, ...rest] = args.slice(imports.length).map(here);
   const url = (port: string) =>
     `http://127.0.0.1:${here(String(ports.find((one) => one.name === port)!.containerPort))}`;
   const ask = async ({ httpGet }: IProbe) =>
@@ -77,12 +82,13 @@ export async function startPod(
         [startupProbe, livenessProbe, readinessProbe].flatMap((one) => (one ? ask(one) : [])),
       ),
     process: spawnNode(script!, {
-      execArgv: ["--conditions=plexus-source"],
+      execArgv: isInstalled ? imports : ["--conditions=plexus-source", ...imports],
       args: [...rest, ...moreArgs],
       cwd: project.folder,
       env: {
         ...neutral,
         KUBERNETES_SERVICE_HOST: undefined,
+        ...inherited,
         ...variables,
         PLEXUS_SERVERS: servers,
       },

@@ -31,7 +31,7 @@ export function agentValues(draft: Draft, scaler: Scaler): Record<string, object
     );
   for (const [name] of entries.filter(([, { command }]) => command))
     draft.notes.push(
-      `${name}: the chart does not run its command. Start that service in the same pod, as with-service.ts of the template python does.`,
+      `${name}: the chart does not run its command. Start that service with agents.${name}.imports, as production/values.yaml of the template python does.`,
     );
   return Object.fromEntries(
     entries.map(([name, entry]) => {

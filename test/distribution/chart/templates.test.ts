@@ -1,0 +1,45 @@
+import { mkdirSync } from "node:fs";
+import type { IDeployment } from "kubernetes-models/apps/v1";
+import { describe, expect, test } from "vitest";
+import { parse } from "yaml";
+import { templateFiles } from "../../../packages/cli/src/init/template.ts";
+import { Project, find, namesOf, noHelm, podOf, root } from "./helm.ts";
+
+type Services = Record<string, { command: string[]; deploy?: { replicas: number } }>;
+
+/** The manifests of a template's mesh file and values, and the services of its Compose file. */
+async function rendered(template: string) {
+  using project = new Project();
+  const files = templateFiles(root, template);
+  mkdirSync(project.path("agents"));
+  for (const [path, text] of files)
+    if (/^(agents\/)?[\w-]+\.ts$/.test(path)) project.write(path, text);
+  await project.plexus("auth", "init", "mesh.ts");
+  const { chart } = await project.render("--secure", "--release", "shop");
+  const all = await project.template(chart, parse(files.get("production/values.yaml")!) as object);
+  const compose = parse(files.get("compose.production.yaml")!, { merge: true }) as {
+    services: Services;
+  };
+  return { all, services: compose.services };
+}
+
+describe.skipIf(noHelm)("a template's values for the chart", () => {
+  test.each([
+    ["tickets", ["customer", "replies", "triage"], "triage"],
+    ["python", ["desk"], "desk"],
+  ])("run what the Compose file of %s runs", async (template, agents, withModel) => {
+    const { all, services } = await rendered(template);
+    const own = [...agents.map((name) => `agent-${name}`), "monitor", "provisioner", "pruner"];
+    expect(namesOf(all, "Deployment")).toEqual(own.map((name) => `shop-${name}`));
+    for (const name of agents) {
+      const { command, deploy } = services[name]!;
+      const { container } = podOf(all, `shop-agent-${name}`);
+      const imports = template === "python" ? ["--import=./with-service.ts"] : [];
+      expect(container.args).toEqual([...imports, ...command]);
+      expect(container.env!.map((one) => one.name)).not.toContain("SERVICE_SECRET");
+      expect(container.envFrom !== undefined).toBe(name === withModel);
+      const { spec } = find<IDeployment>(all, "Deployment", `shop-agent-${name}`);
+      expect(spec!.replicas).toBe(deploy?.replicas ?? 1);
+    }
+  });
+});
