@@ -66,18 +66,17 @@ async function release(stack: AsyncDisposableStack, template: string, name: stri
   // The ConfigMap is JSON, apart from sizes and variables. Addresses and folders are this machine's.
   const json = (await config()).replaceAll(/: (\d+Gi|\$\w+)/g, ': "$1"');
   const { operator, system_account, resolver, resolver_preload } = JSON.parse(json) as Record<
-    string,
+    "operator" | "system_account" | "resolver" | "resolver_preload",
     BrokerConfig
   >;
   const cluster = stack.use(
     await startCluster({
-      config: (index) =>
-        ({
-          operator,
-          system_account,
-          resolver_preload,
-          resolver: { ...resolver, dir: project.path(`accounts-${index}`) },
-        }) as BrokerConfig,
+      config: (index) => ({
+        operator,
+        system_account,
+        resolver_preload,
+        resolver: { ...resolver, dir: project.path(`accounts-${index}`) },
+      }),
     }),
   );
   project.write("broker", new URL(cluster.urls[0]!).host);
@@ -113,6 +112,14 @@ async function release(stack: AsyncDisposableStack, template: string, name: stri
   return { project, shell, operate, config, pods, deploy: deploy!, publish: publish! };
 }
 
+const shopPods = () => plane.list<IPod>("pods", "shop");
+const secretOf = (name: string) =>
+  plane.kubectl("get", "secret", `shop-${name}-creds`, "-ojsonpath={.data}");
+const claims = () => plane.list<IPersistentVolumeClaim>("pvc", "shop");
+const ids = async () =>
+  [...(await claims()), ...(await shopPods())].map((one) => one.metadata!.uid);
+const owners = async () => (await shopPods()).map((one) => one.metadata!.ownerReferences?.length);
+
 describe.skipIf(!KUBERNETES_BIN || !NATS_CHART)("on a real API server", SLOW, () => {
   const stack = new AsyncDisposableStack();
   afterAll(() => stack.disposeAsync(), SLOW.timeout);
@@ -143,7 +150,6 @@ describe.skipIf(!KUBERNETES_BIN || !NATS_CHART)("on a real API server", SLOW, ()
   describe("the template tickets", () => {
     const own = new AsyncDisposableStack();
     let shop: Awaited<ReturnType<typeof release>>;
-    const pods = () => plane.list<IPod>("pods", "shop");
     const upgrade = (set: string) =>
       shop.shell(
         `helm upgrade shop .plexus/chart -f production/values.yaml --set nats.config.jetstream.fileStore.pvc.${set}`,
@@ -152,7 +158,7 @@ describe.skipIf(!KUBERNETES_BIN || !NATS_CHART)("on a real API server", SLOW, ()
     beforeAll(async () => void (shop = await release(own, "tickets", "shop")), SLOW.timeout);
 
     test("gets all its pods admitted as restricted, and answers a ticket", async () => {
-      await expect.poll(pods, SOON).toHaveLength(3 + 6 + 3); // brokers, agents, and services
+      await expect.poll(shopPods, SOON).toHaveLength(3 + 6 + 3); // brokers, agents, and services
       await shop.operate(shop.publish);
       await shop.pods.get("agent-replies")!.process.waitForLine("to ada, #1", SOON.timeout);
       await shop.pods.get("provisioner")!.process.waitForLine("has the streams", SOON.timeout);
@@ -160,13 +166,11 @@ describe.skipIf(!KUBERNETES_BIN || !NATS_CHART)("on a real API server", SLOW, ()
     });
 
     test("renews the credentials whose file is gone, and no others", async () => {
-      const secret = (name: string) =>
-        plane.kubectl("get", "secret", `shop-${name}-creds`, "-ojsonpath={.data}");
-      const [triage, monitor] = [await secret("agent-triage"), await secret("monitor")];
+      const [triage, monitor] = [await secretOf("agent-triage"), await secretOf("monitor")];
       rmSync(shop.project.path(".plexus", "auth", "creds", "shop-agent-triage.creds"));
       await shop.operate(shop.deploy); // in a shell that has the operator's variables
-      expect(await secret("agent-triage")).not.toBe(triage);
-      expect(await secret("monitor")).toBe(monitor);
+      expect(await secretOf("agent-triage")).not.toBe(triage);
+      expect(await secretOf("monitor")).toBe(monitor);
     });
 
     test("is not handed to other keys", async () => {
@@ -193,9 +197,6 @@ describe.skipIf(!KUBERNETES_BIN || !NATS_CHART)("on a real API server", SLOW, ()
 
     test("gets larger volumes by the page's steps, once they have grown", async () => {
       const [request, wait, orphan, deploy] = commands("--cascade=orphan");
-      const claims = () => plane.list<IPersistentVolumeClaim>("pvc", "shop");
-      const ids = async () =>
-        [...(await claims()), ...(await pods())].map((one) => one.metadata!.uid);
       const before = await ids();
       const values = readFileSync(shop.project.path("production", "values.yaml"), "utf8");
       shop.project.write("production/values.yaml", values.replace("20Gi", "40Gi"));
@@ -211,7 +212,6 @@ describe.skipIf(!KUBERNETES_BIN || !NATS_CHART)("on a real API server", SLOW, ()
       await shop.shell(`${wait}\n${deploy}`);
       expect(await shop.config()).toContain('"max_file_store": 40Gi');
       expect(await ids()).toEqual(expect.arrayContaining(before.slice(0, 3)));
-      const owners = async () => (await pods()).map((one) => one.metadata!.ownerReferences?.length);
       await expect.poll(owners, SOON).not.toContain(undefined);
     });
   });
