@@ -167,7 +167,7 @@ describe.skipIf(!KUBERNETES_BIN || !NATS_CHART)("on a real API server", SLOW, ()
 
     test("renews the credentials whose file is gone, and no others", async () => {
       const [triage, monitor] = [await secretOf("agent-triage"), await secretOf("monitor")];
-      rmSync(shop.project.path(".plexus", "auth", "creds", "shop-agent-triage.creds"));
+      rmSync(shop.project.path(".plexus", "auth", "creds", "shop-agent-triage.triage.creds"));
       await shop.operate(shop.deploy); // in a shell that has the operator's variables
       expect(await secretOf("agent-triage")).not.toBe(triage);
       expect(await secretOf("monitor")).toBe(monitor);

@@ -25,12 +25,14 @@ logins=$(printf %s "$chart" | node -p 'const { notes, logins } = JSON.parse(fs.r
   logins.map(({ principal, role }) => `${principal}:${role}`).join(" ")')
 helm dependency update .plexus/chart
 
-# Credentials that exist are not issued again, so that a revocation lasts.
-for login in $logins operator:operator; do
-  name=${login%:*} file=$keys/creds/${login%:*}.creds
-  [ -f "$file" ] || plexus auth issue "$name" --role "${login#*:}" --offline >/dev/null
-  [ "$name" = operator ] || kubectl create secret generic "$name-creds" --from-file "plexus.creds=$file" \
-    --dry-run=client -o yaml | kubectl apply --server-side --force-conflicts -f -
+# Credentials that exist are not issued again, so that a revocation lasts. The file's name has the
+# role, so that an agent with another role does not keep its earlier rights.
+[ -f "$keys/creds/operator.creds" ] || plexus auth issue operator --role operator --offline >/dev/null
+for login in $logins; do
+  name=${login%:*} role=${login#*:} && file=$keys/creds/$name.$role.creds
+  [ -f "$file" ] || plexus auth issue "$name" --role "$role" --out "$file" --offline >/dev/null
+  kubectl create secret generic "$name-creds" --from-file "plexus.creds=$file" --dry-run=client -o yaml |
+    kubectl apply --server-side --force-conflicts -f -
 done
 helm upgrade --install "$release" .plexus/chart --values production/values.yaml "$@"
 
