@@ -204,14 +204,14 @@ test("the suggested prune spares the gateway's records of tasks", async () => {
   await expect.poll(command, PATIENT).toMatch(/^plexus prune --topics 'scans=\w+'$/);
 });
 
-test("after a burst of fresh events, no prune is suggested, and the advice says what helps", async () => {
+test("after a burst of fresh events, the advice says that no prune helps yet, and what does", async () => {
   await using broker = await startBroker();
   await using mesh = await connect({ servers: broker.url, http: false, log: silent });
   const Clicks = topic("clicks", { schema: z.string(), durable: { dedupe: "30m" } });
   await inTurn(upTo(16), () => mesh.publish(Clicks, "x".repeat(50_000)));
   const { advice, command } = await storageReader(mesh, 1_000_000)();
-  expect(command).toBeUndefined();
-  expect(advice).toMatch(/^Raise max_file_store. No safe prune frees room now.* again in 30m/);
+  expect(command).toBe("plexus prune --topics 'clicks=30m'");
+  expect(advice).toMatch(/^Raise max_file_store. No safe prune frees room now.* Wait 30m/);
 });
 
 test("the suggested prune keeps dead letters and waiting events, and frees what it says", async () => {

@@ -81,14 +81,12 @@ export function withAdvice(
   { setting, losesLeaders }: Store,
   { prune, kept }: PruneAdvice,
 ): StorageOutlook {
-  if (prune?.command === undefined) {
-    if (outlook.state === "fine") return outlook;
-    const why = prune ? `No safe prune frees room now. ${prune.effect}` : NO_PRUNE;
-    return { ...outlook, advice: [`Raise ${setting}.`, why, ...kept].join(" ") };
-  }
-  if (outlook.state === "fine") return { ...outlook, ...prune };
+  const offer = prune && { command: prune.command, effect: prune.effect };
+  if (outlook.state === "fine") return { ...outlook, ...offer };
   const lasting = `${losesLeaders ? OF_CLUSTER : ""}To mend it for good, raise ${setting}, or shorten the retention, such as the keep of topics.`;
-  return { ...outlook, advice: [lasting, ...kept, prune.effect].join(" "), ...prune };
+  const lead = !prune || prune.isEarly ? `Raise ${setting}.` : lasting;
+  const sentences = prune ? [lead, ...kept, prune.effect] : [lead, NO_PRUNE, ...kept];
+  return { ...outlook, advice: sentences.join(" "), ...offer };
 }
 
 function inWords(next: Forecast): string {

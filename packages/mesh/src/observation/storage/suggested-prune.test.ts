@@ -40,7 +40,7 @@ test.for<[string, Run[], string, number]>([
   ],
 ])("after %s, the prune frees what it says", async ([, runs, age, mib]) => {
   const { command, effect } = suggestPrune([await stream(runs)], 0)!;
-  const [, chosen] = /--topics (\d+)h$/.exec(command!)!;
+  const [, chosen] = /--topics (\d+)h$/.exec(command)!;
   expect(Number(chosen)).toBeLessThanOrEqual(Number.parseInt(age));
   const freed = runs.filter(([, , hours]) => hours >= Number(chosen));
   const bytes = freed.reduce((sum, [count, each]) => sum + count * each, 0);
@@ -64,7 +64,7 @@ test("no age is below dedupe, and the advice says when the rest can go", async (
   });
 });
 
-test("a prune that frees next to nothing is not suggested, and shortens no age", async () => {
+test("a prune that frees next to nothing is suggested only for later, and shortens no age", async () => {
   const burst = await stream([
     [1, 1_000, 9],
     [50, MIB, 0],
@@ -72,7 +72,9 @@ test("a prune that frees next to nothing is not suggested, and shortens no age",
   const more = { flags: (age: string) => `--results ${age}`, replacesMs: 24 * HOUR_MS };
   const results = await stream([[9, MIB, 0]], more);
   expect(suggestPrune([burst, results], 0, MIB)).toEqual({
-    effect: expect.stringContaining("ask again in 120s"),
+    command: "plexus prune --topics 120s",
+    effect: expect.stringMatching(/^No safe prune frees room now.* Wait 120s/),
+    isEarly: true,
   });
   const old = await stream([[40, MIB, 6]]);
   expect(suggestPrune([old, results], 0, MIB)?.command).toBe("plexus prune --topics 6h");

@@ -22,8 +22,9 @@ export interface Prunable {
 }
 
 export interface SuggestedPrune {
-  /** Absent if all that a prune could delete is too young. */
-  readonly command?: string;
+  readonly command: string;
+  /** Set if the data is too young, so that the command frees room only later. */
+  readonly isEarly?: true;
   /** The room that the prune frees and the ages that stay, or else when a prune will help. */
   readonly effect: string;
 }
@@ -44,6 +45,7 @@ export function suggestPrune(
   const share = Math.min(1, Math.max(0.5, wanted / total));
   const freed = { sure: 0, unsure: 0, later: 0, waitMs: 0 };
   const flags: string[] = [];
+  const laterFlags: string[] = [];
   let stays = "No age stays shortened afterwards.";
   for (const group of Map.groupBy(streams, (one) => one.flags("")).values()) {
     const { layers, leastMs, replacesMs } = group[0]!;
@@ -51,6 +53,7 @@ export function suggestPrune(
     const chosen = toMs(age(last.ageMs)) < leastMs ? age(leastMs, Math.ceil) : age(last.ageMs);
     if (last.ageMs < toMs(chosen)) {
       freed.later += last.bytes - bytesFrom(group[0]!, toMs(chosen));
+      if (replacesMs === undefined) laterFlags.push(group[0]!.flags(chosen));
       freed.waitMs = Math.max(freed.waitMs, toMs(chosen) - last.ageMs);
     }
     const now = group.reduce((sum, one) => sum + bytesFrom(one, toMs(chosen)), 0);
@@ -62,15 +65,18 @@ export function suggestPrune(
       stays = `The age of results, and so of the keys of tasks, stays ${chosen} afterwards${wayBack(replacesMs)}.`;
   }
   const { sure, unsure, later, waitMs } = freed;
-  const again = `ask again in ${age(waitMs, Math.ceil)}`;
+  const wait = age(waitMs, Math.ceil);
   if (sure + unsure <= least) {
-    const effect = `The data that fills the store is within its dedupe, so ${again}, when a prune can free up to ${size(later)}.`;
-    return later > least ? { effect } : undefined;
+    const effect = `No safe prune frees room now, because the data is within its dedupe. Wait ${wait}: then this one frees up to ${size(later)}, and keeps unfinished work.`;
+    const command = `plexus prune ${laterFlags.join(" ")}`;
+    return laterFlags.length > 0 && later > least ? { command, effect, isEarly: true } : undefined;
   }
   const amounts = [sure > 0 && `about ${size(sure)}`, unsure > 0 && `up to ${size(unsure)}`];
   const now = amounts.filter(Boolean).join(" plus ");
   const young =
-    later > 0 ? ` Data within its dedupe stays, so ${again} for ${size(later)} more.` : "";
+    later > 0
+      ? ` Data within its dedupe stays, so ask again in ${wait} for ${size(later)} more.`
+      : "";
   const effect = `The prune frees ${now} now, and keeps unfinished work.${young} ${stays}`;
   return { command: `plexus prune ${flags.join(" ")}`, effect };
 }
