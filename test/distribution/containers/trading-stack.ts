@@ -23,6 +23,13 @@ export async function until(what: string, isSo: () => Promise<boolean>): Promise
   }
 }
 
+/** Waits until a container has replayed the session since its last start. */
+async function untilUpToDate(id: string): Promise<void> {
+  const since = await docker("inspect", "--format", "{{.State.StartedAt}}", id);
+  const says = async () => (await docker("logs", "--since", since, id)).includes("is up to date");
+  await until(`${id} is up to date`, says);
+}
+
 /** The trading example's compose.yaml, without Grafana, of which no image can be built here. */
 export async function tradingStack(images: Images, session: { rate: number; seconds: number }) {
   const ports = { nats: await freePort(), desk: await freePort(), prometheus: await freePort() };
@@ -44,13 +51,6 @@ export async function tradingStack(images: Images, session: { rate: number; seco
     const label = `label=com.docker.compose.service=${service}`;
     const ids = await docker("ps", "--all", "--quiet", "--filter", project, "--filter", label);
     return ids.split("\n").toReversed();
-  }
-
-  /** Waits until a container has replayed the session since its last start. */
-  async function untilUpToDate(id: string): Promise<void> {
-    const since = await docker("inspect", "--format", "{{.State.StartedAt}}", id);
-    const says = async () => (await docker("logs", "--since", since, id)).includes("is up to date");
-    await until(`${id} is up to date`, says);
   }
 
   return {

@@ -28,7 +28,7 @@ test("a reader that has missed live copies gets them again, in order and once, w
   const reader = standbyOn(await meshes.join());
   const inflow = new Inflow(reader, 1);
   const taken: number[] = [];
-  await followLive<{ kind: string; number: number }>(
+  await followLive(
     reader,
     Bars,
     inflow,

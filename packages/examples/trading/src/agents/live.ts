@@ -6,6 +6,7 @@
 import { randomUUID } from "node:crypto";
 import type { Topic } from "@plexus/core";
 import type { EventContext, Mesh, Subscription } from "@plexus/mesh";
+import type * as z from "zod";
 import { Decided, Gaps, LIVE_PREFIX, liveTopics } from "../contracts/live-topics.ts";
 import type { StrategyName } from "../strategies/decision.ts";
 import type { Inflow } from "./inflow.ts";
@@ -52,11 +53,14 @@ export async function openLive(
 }
 
 /** Passes on each live copy that is the next event of its subject, and asks for missed ones. */
-export async function followLive<Event extends Numbered>(
+export async function followLive<T extends Topic<z.ZodType<Numbered>>>(
   { mesh, hasStandbys, replays }: Station,
-  { name }: Topic,
+  { name }: T,
   inflow: Inflow,
-  take: (event: Event, context: Pick<EventContext, "subject" | "sentAt">) => unknown,
+  take: (
+    event: z.output<T["schema"]>,
+    context: Pick<EventContext, "subject" | "sentAt">,
+  ) => unknown,
   where: Readonly<Record<string, string | number | undefined>>,
 ): Promise<Subscription | undefined> {
   const live = liveTopics.get(name);
@@ -67,7 +71,7 @@ export async function followLive<Event extends Numbered>(
   return mesh.subscribe(
     live,
     (value, { subject: liveSubject, sentAt }) => {
-      const event = value as Event;
+      const event = value as z.output<T["schema"]>;
       const subject = liveSubject.slice(LIVE_PREFIX.length);
       const number = inflow.nextOf(subject);
       if (event.number === number) {

@@ -32,9 +32,9 @@ export function sharedStore(
 
   return (event, id) => {
     round ??= nextRound();
-    previous = round.then(async (stored) => {
-      if (event.number >= stored) await mesh.publish(topic, event, { id, timeout: "2m" });
-    });
+    previous = round.then((stored) =>
+      event.number < stored ? undefined : mesh.publish(topic, event, { id, timeout: "2m" }),
+    );
     return previous;
   };
 }
