@@ -37,10 +37,10 @@ export function auditOf(plan: RunPlan) {
       orders: expected.size,
       fills: fills.length,
       lost:
-        expected.difference(placed).size +
+        calm.orders.filter(({ id }) => !placed.has(id)).length +
         calm.fills.filter(({ orderId }) => !filled.has(orderId)).length,
       twice: assessed.length - placed.size + fills.length - filled.size,
-      unexpected: placed.difference(expected).size,
+      unexpected: assessed.filter((id) => !expected.has(id)).length,
       isSameLedger: ledgerHash(fills) === calm.closing.ledgerHash,
     };
   };
