@@ -2,7 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Role } from "@plexus/trading";
 import { docker, type TradingStack, until } from "../../distribution/containers/trading-stack.ts";
 
-export interface Fault {
+interface Fault {
   readonly kind: string;
   readonly target: string;
   /** When it is due, in seconds of the session. It waits for the fault before it to end. */

@@ -1,7 +1,7 @@
 import { StrategyName } from "../strategies/decision.ts";
 
 /** A signal is served if every strategy's decision reaches the desk this soon after it was due. */
-export const SERVED_WITHIN_US = 1_000_000;
+const SERVED_WITHIN_US = 1_000_000;
 
 /** A signal's state has one bit for each strategy that has decided, and one for being served. */
 const SERVED = 1 << StrategyName.options.length;
