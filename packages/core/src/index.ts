@@ -265,7 +265,13 @@ export type { PastFailure, Refusals } from "./failures/history.ts";
 export { patienceOf, type Caller, type Patience } from "./failures/patience.ts";
 export { inheritUnsafeCall, unsafeCallOf } from "./failures/unsafe-call.ts";
 export { endsAllWork, keptOf, nextAttempt } from "./failures/next-attempt.ts";
-export { isInOutage, lastProgress, noteProgress, runningTurn } from "./failures/current-wait.ts";
+export {
+  hasWaitedForModel,
+  isInOutage,
+  lastProgress,
+  noteProgress,
+  runningTurn,
+} from "./failures/current-wait.ts";
 export { giveTurn, keeperOf, turnKeepers } from "./failures/turns.ts";
 export type { ServiceTurn, TurnKeeper } from "./failures/turns.ts";
 export type { NextAttempt } from "./failures/next-attempt.ts";

@@ -16,6 +16,12 @@ export function isInOutage(): boolean {
   return repeated.getStore()?.last.strays !== undefined;
 }
 
+/** True if the failure of a model has postponed the running work, on whichever host. */
+export function hasWaitedForModel(): boolean {
+  const last = repeated.getStore()?.last;
+  return last?.code === "MODEL_FAILED" && last.postponed !== undefined;
+}
+
 /** The subject of the tool calls that have postponed the running work. Empty if none has. */
 export function waitingCalls(): string {
   return repeated.getStore()?.last.subject ?? "";

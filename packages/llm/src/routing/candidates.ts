@@ -1,4 +1,4 @@
-import { MeshError, ofHost, type Random } from "@plexus/core";
+import { MeshError, hasWaitedForModel, ofHost, type Random } from "@plexus/core";
 import type { CallTime } from "../base/call-time.ts";
 import type { Deployment, Unavailable } from "./deployment.ts";
 import type { Failure, OtherFailure } from "../base/failure.ts";
@@ -88,7 +88,9 @@ export class Candidates {
    */
   afterOutage(deployment: Deployment): NextDeployment | undefined {
     if (this.#ended || this.#repeated) return undefined;
-    if (Math.min(deployment.downUntilMs, deployment.answeredMs) < this.#beganMs) return undefined;
+    // The work may have met the outage on another host, so that this process knows nothing of it.
+    const downUntilMs = hasWaitedForModel() ? Infinity : deployment.downUntilMs;
+    if (Math.min(downUntilMs, deployment.answeredMs) < this.#beganMs) return undefined;
     this.#repeated = deployment;
     this.#skipped.delete(deployment);
     this.#group = this.#groups.find(({ deployments }) => deployments.includes(deployment))!;
