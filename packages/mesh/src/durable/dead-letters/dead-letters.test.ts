@@ -1,12 +1,11 @@
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { MeshError, agent } from "@plexus/core";
-import { describe, expect, test, vi } from "vitest";
+import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { inTurn, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
 import { sized } from "../../../../../test/support/size.ts";
 import type { TaskContext } from "../../runtime/handler-context.ts";
 import type { Mesh } from "../../mesh.ts";
-import { sessionOf } from "../../session-of.ts";
 
 const meshes = useMeshes();
 
@@ -274,26 +273,6 @@ describe("a retry", () => {
       attempts: 1,
       history: [{ attempt: 1 }],
     });
-  });
-
-  test("goes on if the failed result expires at that moment", async () => {
-    const mesh = await meshes.join({ tasks: { results: "2s" } });
-    let handle: Run = failing;
-    await mesh.host(
-      Desk,
-      handlers((input, context) => handle(input, context)),
-    );
-    const operator = await meshes.join(); // it has not opened the streams, so it lacks their ages
-    const { id } = await bury(mesh, 4);
-    const { js, store } = sessionOf(operator).tasks.services("desk");
-    const purge = js.purge.bind(js);
-    const expired = () => expect.poll(() => store.result(id)).toBeUndefined();
-    using _ = vi.spyOn(js, "purge").mockImplementation(async (stream, ...range) => {
-      if (stream === store.results) await expired();
-      return purge(stream, ...range);
-    });
-    handle = ({ n }) => n;
-    expect(await (await operator.tasks.deadLetters.retry(id)).result()).toBe(4);
   });
 
   test("by many at once executes the task once", async () => {

@@ -205,7 +205,9 @@ export class StoredLetters {
         ...(next && { editedAs: next.id }),
       },
     });
-    await js.purge(store.dead, `${own}.*`, copied); // step 5: remove the dead letter's temporary copy
+    // Step 5: remove the copy, which would otherwise stay in the list although its task runs.
+    const removeCopy = () => js.purge(store.dead, `${own}.*`, copied);
+    await this.#services.retryUntilDecided(removeCopy, { untilMs: nowMs() + QUEUE_MS });
     if (next) await dropInput(this.#services, letter);
     return next ? this.#open(next.id) : handle;
   }
