@@ -42,11 +42,6 @@ export async function approval(run: Run, auditor: Mesh): Promise<void> {
     const response = await fetch(`${API}/c/messages`);
     return response.ok ? ((await response.json()) as Chat<UIMessage>).messages : undefined;
   };
-  /** Once staff are told that their answer is stored, a page that loads must know of it too. */
-  const checkNobodyIsAwaited = async (): Promise<void> => {
-    const isWaiting = callsOf((await load()) ?? []).some(({ labels }) => labels["waitingFor"]);
-    if (isWaiting) run.ledger.problems.push("a page shows an answered call as waiting");
-  };
   const page = new Chat({ id: "c", transport: new DefaultChatTransport({ api: API, fetch }) });
   const onError = ({ message }: Error) => run.log.push(`page: ${message}`);
   run.owned.defer(followChat(page, { api: API, fetch, onError }));
@@ -56,11 +51,20 @@ export async function approval(run: Run, auditor: Mesh): Promise<void> {
 
   await run.start("host", program);
   const staff = await run.start("staff");
+  /** What any reader has been told, a page that loads afterwards must know too. */
+  const read = async (signal: AbortSignal): Promise<void> => {
+    for await (const { type } of chat.follow({ signal })) {
+      if (type !== "answer") continue;
+      const isWaiting = callsOf((await load()) ?? []).some(({ labels }) => labels["waitingFor"]);
+      if (isWaiting) run.ledger.problems.push("a page shows an answered call as waiting");
+    }
+  };
+  const reading = run.owned.adopt(new AbortController(), (one) => one.abort());
+  read(reading.signal).catch(onError);
   run.begin();
   await Promise.race([old.mesh.close(), old.killed]);
   await run.command(staff, async (mesh) => {
-    const turn = conversation(mesh, "desk", "c", USER).answer(question!.id, true, { by: "bob" });
-    for await (const { type } of turn) if (type === "answer") await checkNobodyIsAwaited();
+    await conversation(mesh, "desk", "c", USER).answer(question!.id, true, { by: "bob" }).result;
   });
 
   await run.until("the page to show the outcome", async () => {

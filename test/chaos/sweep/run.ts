@@ -66,6 +66,7 @@ export class Run implements AsyncDisposable {
   lastCommand: Command | undefined;
   readonly #trap: Trap | undefined;
   readonly #counts = new Map<string, number>();
+  readonly #given: Command[] = [];
   readonly #untilMs = performance.now() + PATIENCE_MS;
   #isWatching = false;
 
@@ -150,13 +151,18 @@ export class Run implements AsyncDisposable {
    * somebody else has done the job is believed, so the audit fails if that is untrue.
    */
   async attempt(mesh: Mesh, command: Command): Promise<boolean> {
+    this.#given.push(command);
     try {
       await command(mesh);
       return true;
     } catch (error) {
       this.log.push(`command: ${String(error)}`);
       if (!isMeshError(error)) throw error;
-      if (["CONFLICT", "NO_TASK"].includes(error.code)) return !error.retryable;
+      if (error.code === "CONFLICT" || error.code === "NO_TASK") {
+        const isAlone = this.#given.filter((one) => one === command).length === 1;
+        if (isAlone) this.ledger.problems.push(`a command blames another: ${error.message}`);
+        return !error.retryable;
+      }
       if (error.retryable || error.code === "TIMEOUT") return false;
       throw error;
     }

@@ -12,7 +12,7 @@ import { z } from "zod";
 import { approval } from "./approval.ts";
 import type { Order } from "./ledger.ts";
 import type { Process, Run } from "./run.ts";
-import { HOSTING, Receipts, Shop, Till, order, selling } from "./shop.ts";
+import { HOSTING, Receipts, Shop, Till, order, queued, selling } from "./shop.ts";
 
 export interface Scenario {
   /** How many requests its service refuses in an outage. Undefined if it calls no service. */
@@ -153,10 +153,17 @@ async function retry(run: Run, auditor: Mesh): Promise<void> {
   run.ledger.accepted(one);
   const task = await auditor.submit(Till, "sell", one);
   await task.result().catch(() => undefined);
+  await run.until("the task to leave its queue", async () => (await queued(run)).length === 0);
   const operator = await run.start("operator");
   isMended = true;
+  const first = operator.current;
+  const command = (mesh: Mesh) => mesh.tasks.deadLetters.retry(task.id);
   run.begin();
-  await run.command(operator, (mesh) => mesh.tasks.deadLetters.retry(task.id));
+  await run.command(operator, command);
+  if (operator.current === first) return;
+  // A retry that is killed at its end leaves the letter listed, until a retry finds the task done.
+  await task.result({ timeout: "2m" });
+  await run.command(operator, command);
 }
 
 const Notes = topic("notes", { schema: z.string(), durable: true });
