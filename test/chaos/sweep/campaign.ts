@@ -26,7 +26,7 @@ export const sweepCampaign: Campaign = {
     const outcomes = await sweep.runAll(names, ({ name, problems }) => {
       if (problems.length > 0)
         log([`FAILED after ${seconds()} s: ${name}`, ...problems].join("\n  "));
-      if (++ended % 25 === 0) log(`${ended} runs after ${seconds()} s`);
+      if (++ended % 100 === 0) log(`${ended} runs after ${seconds()} s`);
     });
     const failed = outcomes.filter(({ problems }) => problems.length > 0).map(({ name }) => name);
     const reached = outcomes.filter(({ isReached }) => isReached).length;

@@ -32,7 +32,7 @@ export const FAULTS = {
       if (command === undefined) return "pass";
       const given = run.join().then((mesh) => run.attempt(mesh, command));
       const noted = given.catch((error) => run.ledger.problems.push(`the rival: ${error}`));
-      queueMicrotask(() => (run.struck = Promise.all([run.struck, noted])));
+      run.struck = noted;
       await Promise.race([noted, sleep(LEASE_MS / 2)]);
       return "pass";
     },

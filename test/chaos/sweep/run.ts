@@ -1,5 +1,6 @@
 // One run of a scenario, in a mesh of its own: its processes, its commands and its one fault.
 import { randomBytes } from "node:crypto";
+import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { JetStreamManager } from "@nats-io/jetstream";
 import type { NatsConnection } from "@nats-io/transport-node";
@@ -171,7 +172,7 @@ export class Run implements AsyncDisposable {
   /** Waits for a state. Gives up as soon as a promise is broken. */
   async until(what: string, holds: () => boolean | Promise<boolean>): Promise<void> {
     const late = AbortSignal.timeout(Math.max(0, Math.ceil(this.#untilMs - performance.now())));
-    const gaveUp = new Promise<false>((resolve) => (late.onabort = () => resolve(false)));
+    const gaveUp = once(late, "abort").then(() => false);
     for (let ms = 10; !(await Promise.race([holds(), gaveUp])); ms = Math.min(2 * ms, 500)) {
       if (late.aborted || this.ledger.problems.length > 0) throw new Error(`waited for ${what}`);
       await sleep(ms);
@@ -189,7 +190,7 @@ export class Run implements AsyncDisposable {
     await this.owned.disposeAsync();
     // A stream that stays costs an idle broker little, and it goes with the broker's store.
     const remove = (name: string) => this.site.manager.streams.delete(name).catch(() => false);
-    await Promise.all((await this.streams()).map(remove));
+    await Promise.all((await this.streams().catch(() => [])).map(remove));
   }
 
   #connect(servers: string, name: string): Promise<Mesh> {

@@ -12,7 +12,7 @@ import { z } from "zod";
 import { approval } from "./approval.ts";
 import type { Order } from "./ledger.ts";
 import type { Process, Run } from "./run.ts";
-import { HOSTING, Receipts, Shop, Till, order, queued, selling } from "./shop.ts";
+import { HOSTING, Receipts, Shop, Till, placeOrders, queued, selling } from "./shop.ts";
 
 export interface Scenario {
   /** How many requests its service refuses in an outage. Undefined if it calls no service. */
@@ -60,7 +60,7 @@ async function sell(
   await run.start("host", program);
   const client = await run.start("client");
   run.begin();
-  await order(run, client, ...items);
+  await placeOrders(run, client, ...items);
 }
 
 /** Events of one key ask a model in an effect, and emit. */
@@ -103,7 +103,10 @@ async function forwarded(run: Run): Promise<void> {
   const service = new Service(run);
   await sell(run, service, ["a1", "a2"], async (process) => {
     const server = createServer((request, response) => {
-      if (service.refuses()) return void response.writeHead(503).end();
+      if (service.refuses()) {
+        response.writeHead(503).end();
+        return;
+      }
       json(request)
         .then((work) => sellOverHttp(process, work as Forwarded))
         .then(
@@ -167,14 +170,14 @@ async function retry(run: Run, auditor: Mesh): Promise<void> {
 }
 
 const Notes = topic("notes", { schema: z.string(), durable: true });
+const host = (process: Process) => process.mesh.host(Shop, { sell: selling(process) }, HOSTING);
 
 /** An operator prunes all topics. Nobody needs the notes, but the shop has yet to see its orders. */
 async function prune(run: Run, auditor: Mesh): Promise<void> {
-  const host = (process: Process) => process.mesh.host(Shop, { sell: selling(process) }, HOSTING);
   const first = await run.start("host", host);
   await (await first.current).mesh.close();
   const operator = await run.start("operator");
-  await order(run, operator, "a1", "a2");
+  await placeOrders(run, operator, "a1", "a2");
   await auditor.publish(Notes, "old");
   run.begin();
   await run.command(operator, async (mesh) => {

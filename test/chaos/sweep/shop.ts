@@ -36,7 +36,7 @@ export function selling(process: Process, pay?: () => Promise<unknown>) {
 }
 
 /** Publishes an order for each item. An item's first letter is its customer. */
-export async function order(run: Run, client: Role, ...items: string[]): Promise<void> {
+export async function placeOrders(run: Run, client: Role, ...items: string[]): Promise<void> {
   for (const item of items) {
     const one = { customer: item[0]!, item };
     run.ledger.accepted(one);

@@ -104,6 +104,9 @@ export async function startWire(target: string, watcher: Watcher): Promise<Wire>
       server.off("connection", relay).on("connection", (socket) => socket.destroy());
       cut();
     },
-    [Symbol.dispose]: () => void (server.close(), cut()),
+    [Symbol.dispose]() {
+      server.close();
+      cut();
+    },
   };
 }
