@@ -6,7 +6,7 @@ import type { Order } from "./ledger.ts";
 import { LEASE_MS, type Process, type Role, type Run } from "./run.ts";
 
 const schema = z.object({ customer: z.string(), item: z.string() });
-export const Orders = topic("orders.{customer}", { schema, durable: true });
+const Orders = topic("orders.{customer}", { schema, durable: true });
 export const Receipts = topic("receipts", { schema: z.string(), durable: true });
 
 /** No fault of the sweep may use an attempt. With only one, a fault that does leaves a dead letter. */
