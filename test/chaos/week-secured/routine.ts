@@ -9,13 +9,12 @@ export async function until(what: string, holds: () => Promise<boolean>, ms = 18
     if (Date.now() > end) throw new Error(`Waited in vain until ${what}.`);
 }
 
-/** The steps 3 to 5 of "Going to production" by name, each with the commands of that page. */
+/** The steps 3, 5 and 6 of "Going to production" by name, each with the commands of that page. */
 export function routineOf(
   { project, compose, shell }: ProductionStack,
   deploys: number,
 ): Record<string, () => Promise<unknown>> {
-  const run = (lines: string[]) =>
-    shell(["export COMPOSE_FILE=compose.production.yaml", ...lines].join(" && "));
+  const run = (lines: string[]) => shell(lines.join(" && "));
   const healthy = async (service: string, count: number): Promise<void> => {
     await until(`${count} of ${service} are healthy`, async () => {
       const ids = (await compose(`ps -q ${service}`)).replaceAll("\n", " ");
@@ -27,7 +26,6 @@ export function routineOf(
   return {
     async deploys() {
       // A label makes a new image without installing the packages again, which takes a minute.
-      appendFileSync(project.path(".dockerignore"), "Dockerfile\n");
       // The first deploy replaces all agents, as the page does, and each later one replaces one.
       for (let at = 0; at < deploys; at++) {
         appendFileSync(project.path("Dockerfile"), `LABEL release=${at}\n`);

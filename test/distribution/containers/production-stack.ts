@@ -11,9 +11,11 @@ import { OWN } from "./leftovers.ts";
 import { buildPrometheus } from "./monitoring-images.ts";
 
 const PAGE = readFileSync(join(root, "docs/operating/production.md"), "utf8");
-const BLOCKS = [...PAGE.matchAll(/```sh\n(.*?)\n```/gs)].map(([, lines]) => lines!.split("\n"));
+const BLOCKS = [...PAGE.matchAll(/```(?:sh|ts)\n(.*?)\n```/gs)].map(([, lines]) =>
+  lines!.split("\n"),
+);
 
-/** Returns the commands of the block of "Going to production" that contains this text. */
+/** Returns the lines of the block of "Going to production" that contains this text. */
 export function pageBlock(text: string): string[] {
   const block = BLOCKS.find((lines) => lines.some((line) => line.includes(text)));
   if (block === undefined) throw new Error(`The page has no command with "${text}".`);
@@ -49,7 +51,12 @@ export async function productionStack(images: Images, variables: Record<string, 
     return (await promisify(execFile)("sh", ["-c", local], options)).stdout;
   };
   const compose = (line: string) => shell(`docker compose -f compose.production.yaml ${line}`);
-  opened.defer(async () => void (await compose("down --volumes --rmi local --timeout 0")));
+  opened.defer(async () => {
+    await compose("down --volumes --rmi local --timeout 0");
+    // Compose knows nothing of the names that deploy.sh gives to the previous images.
+    const named = `docker images --format '{{.Repository}}' "$COMPOSE_PROJECT_NAME*"`;
+    await shell(`${named} | xargs --no-run-if-empty docker rmi`);
+  });
   const all = opened.move();
   return {
     project,
