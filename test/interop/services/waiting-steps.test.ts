@@ -3,11 +3,13 @@ import { agent } from "@plexus/core";
 import { breaker, closeBreaker, openModels, readHealth, tool } from "@plexus/llm";
 import type { Mesh } from "@plexus/mesh";
 import { END, START, StateGraph, graphTask, hostGraph } from "@plexus/workflow";
+import { graphContract, readRun, readStep, taskThread } from "@plexus/workflow";
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
 import { turnKeepers } from "../../../packages/core/src/failures/turns.ts";
 import { CHECK_MS, PATIENCE_MS } from "../../../packages/llm/src/services/timetable.ts";
 import { useAssistants } from "../../support/assistants.ts";
+import { atRest, untilJobs } from "../../support/jobs.ts";
 import { refusal } from "../../support/service-tool.ts";
 
 const rig = useAssistants();
@@ -31,7 +33,7 @@ async function node(mesh: Mesh, work: Work, retry?: Retry) {
     .compile();
   await hostGraph(mesh, graph);
   await mesh.host(Desk, { take: graphTask(mesh, graph) });
-  await mesh.submit(Desk, "take", { id: "a" });
+  return mesh.submit(Desk, "take", { id: "a" });
 }
 
 /** Each starts stored work that calls `work`. */
@@ -146,4 +148,46 @@ test("a turn whose own model pauses goes on when the pause is lifted", async () 
   await lift(mesh, "stub");
   expect(await turn.result).toMatchObject({ status: "completed" });
   expect(rig.provider.count).toBe(2);
+});
+
+test("a call that a turn's tool has not awaited is sent after the turn's end", async () => {
+  const mesh = await rig.meshes.join();
+  const shop = shopOf(mesh, () => undefined, "10ms");
+  const ended = Promise.withResolvers<void>();
+  let later: Promise<unknown> | undefined;
+  await KINDS["an assistant's turn"]!(mesh, async () => {
+    later = ended.promise.then(() => shop());
+  });
+  await atRest(conversation(mesh, "clerk", "c"));
+  ended.resolve();
+  await expect(later).resolves.toBeUndefined();
+});
+
+test("a job does not wait for a model whose pause outlasts its deadline", async () => {
+  const model = { model: "paused", baseUrl: rig.provider.url };
+  await using llm = await openModels({ fleet: await rig.meshes.join(), model });
+  rig.provider.next({ kind: "status", status: 429, retryAfter: "3000" });
+  await expect(llm.generate("a", "Hello")).rejects.toThrow("429");
+  const run = async () => (await llm.generate("a", "Hello")).text;
+  const spec = { description: "Writes", input: z.object({}), timeout: "10m", run } as const;
+  const tools = [tool("write", { ...spec, background: true })];
+  const { mesh } = await rig.host(assistant("clerk", { tools }));
+  rig.provider.next({ kind: "reply", toolCalls: [{ name: "write", input: {} }] });
+  const chat = conversation(mesh, "clerk", "c");
+  await chat.send("Write it.").result;
+  await untilJobs(chat, "failed");
+});
+
+test("the report of a run does not count a node's checks as failures", async () => {
+  const mesh = await rig.meshes.join();
+  const obstacle = await OBSTACLES["a limit that is raised"]!(mesh);
+  const work = vi.fn<Work>(() => obstacle.call());
+  const task = await node(mesh, work);
+  await untilChecked();
+  await obstacle.free();
+  await task.result();
+  const [store, thread] = [mesh.threads(graphContract("orders")), taskThread(task.id)];
+  const step = (await readRun(store, thread)).steps.at(-1)!;
+  expect(step).toMatchObject({ node: "take", failures: work.mock.calls.length - 1 });
+  expect((await readStep(store, thread, step)).happened).toHaveLength(step.failures);
 });

@@ -3,6 +3,7 @@ import {
   isMeshError,
   nextAttempt,
   patienceOf,
+  pushbackOf,
   resolveRetry,
   runningHandler,
   sleep,
@@ -84,7 +85,10 @@ export class OutageWaits {
     if (!isMeshError(error)) throw error;
     const failed = { error, patience, attempt: 1, history: [{ ...this.#last?.refusals }] };
     const next = (this.#last = nextAttempt(failed));
-    if (next === undefined || Date.now() + next.delayMs >= this.#work.endsAt) throw error;
+    if (next === undefined) throw error;
+    // The delay may only last until the next check, and the model's pause longer.
+    const { afterMs = 0 } = pushbackOf(error) ?? {};
+    if (Date.now() + Math.max(next.delayMs, afterMs) >= this.#work.endsAt) throw error;
     using _ = { [Symbol.dispose]: this.#work.onWait(next, error) };
     await sleep(next.delayMs, this.#signal);
   }

@@ -49,7 +49,9 @@ export class Caller implements Disposable {
 
   /** @param service the name by which turns know the service */
   constructor(service: string, closing: AbortSignal) {
-    this.signal = AbortSignal.any(this.attempt ? [this.attempt, closing] : [closing]);
+    // A turn's signal also fires at its normal end, so only a call that may wait long heeds it.
+    const stop = this.isReturning ? this.attempt : (runningHandler.run() ?? this.#scope)?.signal;
+    this.signal = AbortSignal.any(stop ? [stop, closing] : [closing]);
     const turn = runningTurn();
     this.#turn = turn?.service === service ? turn : undefined;
     for (const timeout of this.#timeouts) timeout.pause();

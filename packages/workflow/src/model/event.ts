@@ -4,7 +4,6 @@ import {
   type RepeatCause,
   type WireError,
   type Cascade,
-  type ServiceTurn,
 } from "@plexus/core";
 import type { RecordedGraph } from "./recorded-graph.ts";
 import type {
@@ -13,6 +12,7 @@ import type {
   RunState,
   StoppedTask,
   Target,
+  Task,
   TaskResult,
   TiedChild,
   Wait,
@@ -82,7 +82,7 @@ export type RunEvent = (
       /** Present during a stated outage: the number of unclear failures in a row. */
       readonly strays?: number;
       /** @internal Present if the node waits for a shared service. */
-      readonly turn?: ServiceTurn;
+      readonly turn?: Task["turn"];
       /** @internal Set if the node has not run, because a shared service still had no room for it. */
       readonly isCheck?: true;
       /** The fallback result, if the node tolerates the failure. */

@@ -71,7 +71,7 @@ function inputOf({ plan, run, task }: Located): Pick<StepReport, "input" | "unre
 }
 
 function happeningOf(event: ThreadEvent): Happening | undefined {
-  if (event.type === "failed") {
+  if (event.type === "failed" && !event.isCheck) {
     return { what: "failed", name: event.error.code, value: event.error.message };
   }
   if (event.type === "effect" && !isReservation(event.name) && !isAwaitedResult(event.name))

@@ -117,7 +117,7 @@ export class StepLog {
     if (event.type === "enters") this.#choose(`${step.node}/${START}`, event.goto);
     if (event.type === "done") end("done", event.result.goto);
     if (event.type !== "failed") return;
-    step.failures++;
+    if (!event.isCheck) step.failures++;
     step.error = brief(event.error);
     if (event.retryAt !== undefined) return;
     const isFatal = run.error ?? locate(plan, run, step.task)?.task.state.is === "failed";
