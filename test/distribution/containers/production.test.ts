@@ -37,7 +37,7 @@ describe.skipIf(!images || !tool || !hasPrometheus)("Going to production", () =>
     return (await stack.shell(`docker inspect -f '{{.${field}}}' ${ids}`)).trim().split("\n");
   };
   const questions = async () =>
-    JSON.parse(await stack.shell(`${inbox} --json --limit 1000`)) as { id: string }[];
+    JSON.parse(await stack.shell(`${inbox} --json --limit 1000`)) as { id: string; text: string }[];
 
   test("answers a ticket on a secured cluster with the five commands of its page", async () => {
     expect([init, more]).toEqual([expect.stringMatching(/ init shop --template tickets$/), []]);
@@ -77,14 +77,15 @@ describe.skipIf(!images || !tool || !hasPrometheus)("Going to production", () =>
     const [released] = await inspect("Image", "replies");
     edit("contracts.ts", "const Reply = z.object({", "$& subject: z.string(),");
     await expect(stack.shell(deploy!.replace("triage customer ", ""))).rejects.toMatchObject({
-      stdout: expect.stringMatching(/cannot continue.*subject/),
+      stdout: expect.stringMatching(/cannot continue.*subject/s),
     });
     await stack.shell(scale!.replace("triage=6 triage", "replies=2 replies"));
     expect(await inspect("Image", "replies")).toEqual([released, released]);
   }, 600_000);
 
   test("restores a backup made under load with a broker down, with its open approval", async () => {
-    const [approval] = await questions();
+    const { id, text } = (await questions())[0]!;
+    expect(text).toContain("Send to bob");
     const read = `fs.readFileSync("/secrets/operator/plexus.creds", "utf8")`;
     const creds = await stack.compose(`exec -T authority node -p '${read}'`);
     const confirmed: string[] = [];
@@ -113,12 +114,16 @@ describe.skipIf(!images || !tool || !hasPrometheus)("Going to production", () =>
     await expect(stack.shell(restore!)).rejects.toThrow("this project has keys and data");
     await stack.shell(inProject("restore.sh").replace("--volumes", "$& --timeout 0"));
 
-    await stack.shell(answer!.replace("<id>", `'${approval!.id}'`));
+    await expect.poll(questions, patiently).toContainEqual(expect.objectContaining({ id, text }));
+    expect(await replies()).not.toContain("to bob, #1");
+    await stack.shell(answer!.replace("<id>", `'${id}'`));
     await expect.poll(replies, patiently).toContain("to bob, #1");
-    // On a starved machine, a call may time out during the election, which makes a dead letter.
+
+    // The tickets of the load are not lost either. On a starved machine, a call may time out
+    // during the election, and its ticket is then a dead letter.
     const lost = async () => {
-      const found =
-        JSON.stringify(await questions()) + (await stack.compose("run --rm cli dlq ls"));
+      const letters = await stack.compose("run --rm cli dlq ls --json --limit 1000");
+      const found = JSON.stringify(await questions()) + letters;
       return before.filter((customer) => !new RegExp(`${customer}\\b`).test(found));
     };
     await expect.poll(lost, patiently).toEqual([]);

@@ -4,6 +4,13 @@
 set -eu
 [ $# -ge 2 ] || { echo "Usage: sh production/kubernetes.sh <release> <image>" >&2; exit 2; }
 release=$1 image=$2 && shift 2
+# Only Helm would follow these options, and the keys and Secrets would be those of another release.
+for option; do
+  case $option in -n* | --namespace* | --kube-* | --kubeconfig*)
+    echo "Leave out $option, and choose the cluster and the namespace with kubectl config." >&2
+    exit 2 ;;
+  esac
+done
 keys=${PLEXUS_AUTH_DIR:-.plexus/auth} own=app.kubernetes.io/instance=$release
 export PATH="$PWD/node_modules/.bin:$PATH"
 
