@@ -17,5 +17,8 @@ test("each scenario keeps its promises under each fault, at one point of the swe
   const outcomes = await sweep.runAll([...turns[0]!, ...PINNED]);
   const failed = outcomes.filter(({ problems }) => problems.length > 0);
   expect(failed.map(({ name, problems }) => [name, ...problems].join("\n"))).toEqual([]);
-  expect(outcomes.filter(({ isReached }) => isReached).length).toBeGreaterThan(outcomes.length / 2);
+  const reached = outcomes.filter(({ isReached }) => isReached).map(({ name }) => name);
+  expect(reached.length).toBeGreaterThan(outcomes.length / 2);
+  // A run that misses its point meets no fault, so a pinned race would pass untried.
+  expect(PINNED.filter((name) => !reached.includes(name))).toEqual([]);
 }, 600_000);
