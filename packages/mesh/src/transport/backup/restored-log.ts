@@ -36,11 +36,14 @@ export async function trimLog(connection: BackupConnection, log: Restored): Prom
 /** Creates the durable consumers that a stream's snapshot lacks. */
 export async function addConsumers(connection: BackupConnection, stream: Restored): Promise<void> {
   const { name, retention } = stream.config;
+  const atInstant = stream.acknowledged && new Map(stream.acknowledged);
   for (const { config, floor } of stream.consumers ?? []) {
     const made = await connection.streams.addConsumer(name, config);
     if (!made) throw new MeshError("CONFLICT", `Consumer ${config.name} of ${name} exists.`);
     // A work queue has removed the finished messages, so its consumers need no position.
-    if (floor > 0 && retention !== RetentionPolicy.Workqueue) await reset(connection, made, floor);
+    if (retention === RetentionPolicy.Workqueue) continue;
+    // A topic's `floor` is later than the backup's instant, and `reset` may make it the start.
+    await reset(connection, made, atInstant ? (atInstant.get(made.name) ?? 0) : floor);
   }
 }
 
