@@ -1,5 +1,6 @@
 import { MeshError, type KeyDirectory } from "@plexus/core";
 import { streamsWithUnsigned } from "./transport/streams/unsigned-data.ts";
+import { Streams } from "./transport/streams/streams.ts";
 import { newId } from "./runtime/runtime.ts";
 import type { Mesh } from "./mesh.ts";
 import { sessionOf } from "./session-of.ts";
@@ -19,8 +20,9 @@ export async function publishKeyrings(
   const js = new JetStream(link, `${subjects.inbox(client)}.${newId()}`);
   try {
     const store = openKeyrings(link, js, subjects);
+    const streams = new Streams(link);
     const unsigned =
-      directory && !(await store.info()) ? await streamsWithUnsigned(js, directory) : [];
+      directory && !(await store.info()) ? await streamsWithUnsigned(js, streams, directory) : [];
     if (unsigned.length > 0) {
       const text = `The mesh has data without signatures (${unsigned.join(", ")}), which processes would refuse. Stop those that have no identity, then keep it readable: plexus auth policy --unsigned-until now`;
       throw new MeshError("UNTRUSTED", text);

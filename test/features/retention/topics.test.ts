@@ -199,9 +199,9 @@ test("the suggested prune spares the gateway's records of tasks", async () => {
   const text = "x".repeat(50_000);
   const task = { owner: "ann", id: "a", agent: "ocr", capability: "read", createdAt: 0 };
   await mesh.publish(TaskRecords, { ...task, meta: { text } });
-  await mesh.publish(topic("scans", { schema: z.string(), durable: { dedupe: "1s" } }), text);
-  const command = async () => (await storageReader(mesh, 100_000)()).command;
-  await expect.poll(command, PATIENT).toMatch(/^plexus prune --topics 'scans=\w+'$/);
+  await mesh.publish(topic("scans", { schema: z.string(), durable: true }), text);
+  const { command } = await storageReader(mesh, 100_000)();
+  expect(command).toMatch(/^plexus prune --topics 'scans=\w+'$/);
 });
 
 test("after a burst of fresh events, the advice says that no prune helps yet, and what does", async () => {

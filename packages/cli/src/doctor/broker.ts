@@ -36,6 +36,8 @@ export async function brokerChecks(options: DoctorOptions): Promise<BrokerChecks
     return { reachable: false, checks: [unreachable(error), await embeddedCheck()] };
   }
   const short = await shortOf(report, mesh, access);
+  // While a stream has no leader, lists are slow and cannot explain what the servers store.
+  const lacksLeader = short?.some(({ leaderless }) => leaderless);
   const settings = await jetstreamSettings(report, options.monitor);
   return {
     reachable: true,
@@ -64,7 +66,7 @@ export async function brokerChecks(options: DoctorOptions): Promise<BrokerChecks
       ...(identity ? [] : inboxChecks(inboxPrefix, mesh)),
       ...(await hostChecks(report, options, settings?.max_storage, identity?.role)),
       ...jetstreamChecks(report, mesh, settings, short),
-      ...(await storeChecks(report, mesh, access)),
+      ...(lacksLeader ? [] : await storeChecks(report, mesh, access)),
     ],
   };
 }

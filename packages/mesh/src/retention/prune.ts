@@ -90,8 +90,9 @@ async function* jobsOf(pass: Pass, policy: Retention): AsyncGenerator<Job> {
   const askers = (policy.threads ?? policy.conversations) ? await new Askers(session).all() : [];
   const isListing = policy.journals ?? policy.topics ?? policy.results ?? policy.deadLetters;
   const streams = isListing ? await streamNames(pass) : [];
-  const journals = policy.journals ? await session.journals.services.store.list() : [];
-  const topics = policy.topics ? await session.topics.list() : [];
+  const listing = { skipSilent: true }; // `streams` has the silent ones, which are reported below
+  const journals = policy.journals ? await session.journals.services.store.list(listing) : [];
+  const topics = policy.topics ? await session.topics.list(listing) : [];
   const names = {
     threads: askers.filter(({ kind }) => kind === "graph").map(({ name }) => name),
     conversations: askers.filter(({ kind }) => kind === "assistant").map(({ name }) => name),

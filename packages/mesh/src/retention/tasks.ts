@@ -9,7 +9,7 @@ const KINDS = { results: ["results", "effects"], deadLetters: ["dead"] } as cons
 /** Lists the streams that hold this kind of task data: the shared streams and those of isolated agents. */
 export async function taskStreams(pass: Pass, kind: keyof typeof KINDS): Promise<string[]> {
   const { mesh } = pass.session;
-  return (await pass.streams.list(`${mesh}.>`))
+  return (await pass.streams.list(`${mesh}.>`, { skipSilent: true }))
     .filter((info) => belongsTo(mesh, info) && isTaskStream(mesh, kind, info.config.name))
     .map(({ config }) => config.name);
 }

@@ -85,7 +85,7 @@ export class RequestRecords {
   topicNames(): Promise<string[]> {
     return this.#once("topics", async () => {
       const listed = await ifAllowed(this.#topics.services, "STREAM.LIST", () =>
-        this.#topics.list(),
+        this.#topics.list({ skipSilent: true }),
       );
       return [...new Set([...(await this.listeners()), ...(listed ?? [])].map((one) => one.topic))];
     });

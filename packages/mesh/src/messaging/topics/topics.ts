@@ -14,6 +14,7 @@ import { orderedAnswers } from "../../transport/jetstream/ordered-write.ts";
 import { JetStream } from "../../transport/jetstream/jetstream.ts";
 import { newest } from "../../transport/jetstream/newest-messages.ts";
 import { TopicStatus, type TopicInfo } from "../../transport/stores/topic-status.ts";
+import type { ListOptions } from "../../transport/streams/stream-list.ts";
 import { TopicStore } from "../../transport/stores/topic-store.ts";
 import { NamedControl } from "./named-control.ts";
 import type { NamedSubscriptions, NamedMember, TopicServices } from "./services.ts";
@@ -193,8 +194,8 @@ export class Topics {
     });
   }
 
-  list(): Promise<TopicInfo[]> {
-    return this.#ask(() => this.#status.topics());
+  list(options?: ListOptions): Promise<TopicInfo[]> {
+    return this.#ask(() => this.#status.topics(options));
   }
 
   /** Builds a contract for a durable topic from the broker's description, for processes that lack the real contract. */

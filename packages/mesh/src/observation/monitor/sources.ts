@@ -108,7 +108,8 @@ function subscriptionSource(): Source {
             Object.entries(listens).map(([name, { topic }]) => `${topic} ${agent}.${name}`),
           ),
       );
-      const rows = (await topics.list()).map(async ({ topic, keepMs }) =>
+      const listed = await sessionOf(mesh).topics.list({ skipSilent: true });
+      const rows = listed.map(async ({ topic, keepMs }) =>
         (await topics.lag(topic))
           .filter((lag) => !lag.replacedBy)
           .map((lag) => {
@@ -158,7 +159,7 @@ function storeSource(broker: BrokerStore): Source {
     ],
     async read(mesh) {
       const { link } = sessionOf(mesh).requireOpen();
-      const all = await new Streams(link, LIST_MS).list(">");
+      const all = await new Streams(link, LIST_MS).list(">", { skipSilent: true });
       const use = await storeUse(
         link,
         all.filter((info) => belongsTo(mesh.mesh, info)),

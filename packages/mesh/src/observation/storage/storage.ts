@@ -10,7 +10,7 @@ import type { StreamInfo } from "../../transport/jetstream/broker-api.ts";
 import { HistoryEvidence } from "../../transport/jetstream/history-evidence.ts";
 import { belongsTo } from "../../transport/streams/mesh-streams.ts";
 import { ageMsOf } from "../../transport/streams/stream-age.ts";
-import { surveyStreams, whole } from "../../transport/streams/stream-list.ts";
+import { surveyStreams } from "../../transport/streams/stream-list.ts";
 import {
   FILLING,
   outlookOf,
@@ -45,11 +45,11 @@ export function storageReader(mesh: Mesh, limit?: number) {
   return async (): Promise<StorageOutlook> => {
     broker ??= new BrokerStore(mesh.log, limit);
     const { services } = sessionOf(mesh).topics;
-    const list = () => surveyStreams(services.js, mesh.mesh).then(whole);
+    const list = () => surveyStreams(services.js, mesh.mesh);
     const listed = await ifAllowed(services, "STREAM.LIST", list);
     if (listed === undefined)
       throw new MeshError("UNAUTHORIZED", "This user may not list streams.");
-    const all = listed.filter(({ config }) => config.storage === "file");
+    const all = listed.found.filter(({ config }) => config.storage === "file");
     const own = all.filter((info) => belongsTo(mesh.mesh, info));
     const ageMs = Math.max(0, ...all.map((info) => since(info, info.created)));
     const streams = await mapConcurrently(all, AT_ONCE, (one) =>

@@ -119,7 +119,7 @@ export class AuditStore extends CursorStore {
   }
 
   async #consumers(named: RegExp): Promise<string[]> {
-    const all = await this.streams.consumers(this.stream, (name) => named.test(name));
+    const all = await this.streams.consumers(this.stream);
     return all.map(({ name }) => name).filter((name) => named.test(name));
   }
 

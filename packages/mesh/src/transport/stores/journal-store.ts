@@ -1,6 +1,7 @@
 import { DiscardPolicy, RetentionPolicy, type StreamInfo } from "@nats-io/jetstream";
 import type { Subjects } from "@plexus/core";
 import type { Link } from "../connection/link.ts";
+import type { ListOptions } from "../streams/stream-list.ts";
 import { CursorStore, NS_PER_MS } from "./cursor-store.ts";
 
 /** Statistics of a stored journal. */
@@ -53,9 +54,9 @@ export class JournalStore extends CursorStore {
     this.#opened.clear();
   }
 
-  async list(): Promise<JournalInfo[]> {
+  async list(options?: ListOptions): Promise<JournalInfo[]> {
     const { mesh } = this.#subjects;
-    const found = await this.streams.list(`${mesh}.journal.>`);
+    const found = await this.streams.list(`${mesh}.journal.>`, options);
     return found.flatMap((info) => describe(info) ?? []);
   }
 

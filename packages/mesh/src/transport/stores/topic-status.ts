@@ -1,6 +1,7 @@
 import type { ConsumerInfo, StreamInfo } from "@nats-io/jetstream";
 import { MeshError, type OutsideTopic, type Subjects } from "@plexus/core";
 import type { Link } from "../connection/link.ts";
+import type { ListOptions } from "../streams/stream-list.ts";
 import { Streams } from "../streams/streams.ts";
 import { placeOf } from "./topic-place.ts";
 import { PARTITIONS, TOPIC, type TopicStore } from "./topic-store.ts";
@@ -80,9 +81,9 @@ export class TopicStatus {
   }
 
   /** The durable topics of the mesh, by name. */
-  async topics(): Promise<TopicInfo[]> {
+  async topics(options?: ListOptions): Promise<TopicInfo[]> {
     this.#assertBroker();
-    const found = await this.#streams.list(this.#subjects.skipped("*", "*"));
+    const found = await this.#streams.list(this.#subjects.skipped("*", "*"), options);
     const own = found.filter(
       ({ config }) => config.name === this.#store.stream(topicOf(config) ?? ""),
     );

@@ -17,8 +17,7 @@ export function orphanedBytes(mesh: string, options: Omit<LinkOptions, "name">):
     mesh,
     { ...options, name: "plexus-orphans" },
     failure,
-    async ({ silent }, manager) => {
-      if (silent.length > 0) return 0;
+    async (_, manager) => {
       // A cluster without streams may be so new that its servers have not reported their usage yet.
       const isEmpty = (await manager.getAccountInfo()).streams === 0;
       if (!isEmpty && (await unexplained(manager)) === 0) return 0;

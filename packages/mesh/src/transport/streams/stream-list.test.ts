@@ -1,4 +1,5 @@
-import type { PeerInfo, StreamInfo } from "@nats-io/jetstream";
+import { jetstreamManager, type PeerInfo, type StreamInfo } from "@nats-io/jetstream";
+import { connect as connectNats } from "@nats-io/transport-node";
 import { topic } from "@plexus/core";
 import { startCluster } from "@plexus/testing";
 import { expect, test } from "vitest";
@@ -29,22 +30,14 @@ test.for<[string, Partial<PeerInfo>, boolean]>([
 
 test("a hanging broker is a missing copy, and no list omits a stream that only it has", async () => {
   await using cluster = await startCluster();
-  const leader = await cluster.ready();
-  await using mesh = await connect({ servers: leader.url, http: false, log: silent });
+  await cluster.ready();
+  const lone = "plexus-lone";
+  const holder = await addLoneStream(cluster.urls, lone);
+  const hanging = cluster.brokers.find((_, index) => holder === `plexus-${index + 1}`)!;
+  const { url } = cluster.brokers.find((one) => one !== hanging)!;
+  await using mesh = await connect({ servers: url, http: false, log: silent });
   await mesh.publish(topic("news", { schema: z.number(), durable: true }), 1);
   const streams = new Streams(sessionOf(mesh).requireOpen().link, LIST_MS, 0);
-  const { connection } = sessionOf(mesh).requireOpen().link;
-  const hanging = cluster.brokers.find((one) => one !== leader)!;
-  const holder = `plexus-${cluster.brokers.indexOf(hanging) + 1}`;
-  let lone = "";
-  for (let n = 0, placed = ""; placed !== holder; n++) {
-    lone = `plexus-lone${n}`;
-    const config = JSON.stringify({ name: lone, subjects: [`plexus.lone${n}`], num_replicas: 1 });
-    const made = await connection.request(`$JS.API.STREAM.CREATE.${lone}`, config, PATIENT);
-    placed = made.json<StreamInfo>().cluster!.leader!;
-    // A count that someone else has chosen is not raised.
-    await streams.update(lone, { metadata: { "plexus-replicas": "3" } });
-  }
   monitorMesh(mesh);
   const copies = async () => {
     const { values } = await mesh.metrics.getSingleMetric("plexus_stream_copies")!.get();
@@ -55,8 +48,25 @@ test("a hanging broker is a missing copy, and no list omits a stream that only i
   await hanging.pause();
   await expect.poll(copies, PATIENT).toMatchObject({ "plexus-evt-news": 2, [lone]: 0 });
   await expect(streams.list("plexus.>")).rejects.toThrow(new RegExp(`answers for .*${lone}`));
-  const { stdout, code } = await plexus(["doctor", "--server", leader.url, "--timeout", "10s"]);
+  // That stream stops neither a prune nor the figures of the store.
+  await mesh.prune({ results: "1h" });
+  const stores = async () => {
+    const { values } = await mesh.metrics.getSingleMetric("plexus_store_bytes")!.get();
+    return values.map(({ labels }) => labels["store"]);
+  };
+  await expect.poll(stores, PATIENT).toContain("plexus-evt-news");
+  const { stdout, code } = await plexus(["doctor", "--server", url, "--timeout", "10s"]);
   expect(stdout).toMatch(/^problem +replicas .*plexus-evt-news 2 of 3/m);
   expect(stdout).toMatch(new RegExp(`without a leader: .*${lone}`));
   expect(code).toBe(1);
 }, 180_000);
+
+/** Creates a stream with one replica, and resolves with the name of the broker that has it. */
+async function addLoneStream(servers: readonly string[], name: string): Promise<string> {
+  await using nats = await connectNats({ servers: [...servers] });
+  const { streams } = await jetstreamManager(nats, { timeout: PATIENT.timeout });
+  // A count that someone else has chosen is not raised.
+  const byHand = { num_replicas: 1, metadata: { "plexus-replicas": "3" } };
+  const { cluster } = await streams.add({ name, subjects: ["plexus.lone"], ...byHand });
+  return cluster!.leader!;
+}

@@ -6,6 +6,11 @@ import { readList, type BrokerApi, type Listing } from "../jetstream/broker-api.
 /** A cluster waits 4 s for a lost broker's part of a list. */
 export const LIST_MS = 6_000;
 
+export interface ListOptions {
+  /** Leaves silent streams out, for work that one stream without a leader must not stop. */
+  readonly skipSilent?: boolean;
+}
+
 /** The JetStream API with the errors of nats.js, whose own lists do not say what they omit. */
 export function apiOf({ connection, api }: Link, timeout = LIST_MS): BrokerApi {
   return {

@@ -25,7 +25,7 @@ import type { Link } from "../connection/link.ts";
 import { adjustConsumerConfig, adjustStreamConfig, refusing } from "./adjust-config.ts";
 import { MANY_CONSUMERS, withinAccountLimit } from "./consumer-limit.ts";
 import { REPLICAS, replicated } from "./replicas.ts";
-import { apiOf, surveyStreams, whole } from "./stream-list.ts";
+import { apiOf, surveyStreams, whole, type ListOptions } from "./stream-list.ts";
 
 const API_TIMEOUT_MS = 10_000; // a cluster places a stream in a second or two, and takes longer after losing a node
 /** A cluster that has lost a leader elects another within seconds; on a machine that is busy, too, it takes longer. */
@@ -153,7 +153,8 @@ export class Streams {
   }
 
   /** The streams that have a subject in common with this one. Waits for silent ones of the mesh. */
-  list(subject: string): Promise<StreamInfo[]> {
+  async list(subject: string, options?: ListOptions): Promise<StreamInfo[]> {
+    if (options?.skipSilent) return (await this.survey(subject)).found;
     return this.#askAbout("list of streams", () => this.#survey(subject).then(whole));
   }
 

@@ -3,19 +3,20 @@ import { getMessage } from "../jetstream/broker-api.ts";
 import type { JetStream } from "../jetstream/jetstream.ts";
 import { stored } from "../jetstream/stored-message.ts";
 import { belongsTo } from "./mesh-streams.ts";
-import { surveyStreams, whole } from "./stream-list.ts";
+import type { Streams } from "./streams.ts";
 
 const SAMPLE = 4; // how many of a stream's oldest messages are checked; some are unsigned barriers
 
 /** The streams whose oldest messages lack the signature that a directory demands of them. */
 export async function streamsWithUnsigned(
   js: JetStream,
+  streams: Streams,
   directory: KeyDirectory,
 ): Promise<string[]> {
   const channels = new Channels(directory);
   const found: string[] = [];
-  const streams = whole(await surveyStreams(js, directory.mesh));
-  for (const { config } of streams.filter((one) => belongsTo(directory.mesh, one))) {
+  const all = await streams.list(">");
+  for (const { config } of all.filter((one) => belongsTo(directory.mesh, one))) {
     if (await beginsUnsigned(js, channels, config.name)) found.push(config.name);
   }
   return found;
