@@ -32,7 +32,7 @@ export const heap: Bench<"plexus"> = {
   async sample(_, { servers, quick }) {
     const env = { NODE_OPTIONS: "--expose-gc --max-semi-space-size=16", PLEXUS_LOG_LEVEL: "error" };
     await using host = Remote.start<MixedHost>("mixed-host", { env });
-    await host.ask("host", String(servers));
+    await host.ask("host", servers);
     await using mesh = await connect({ servers, http: false });
     const perLook = TICKETS[quick ? "quick" : "full"] / LOOKS;
     const seen: number[] = [];
