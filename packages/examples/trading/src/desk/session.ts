@@ -45,7 +45,7 @@ export async function runSession(mesh: Mesh, session: Session): Promise<void> {
   let start = stored.find((command) => command.kind === "start");
   if (prepare === undefined) {
     const hosted = Object.values({ ...agents, ...entities });
-    await Promise.all(hosted.map((one) => mesh.waitFor(one, { timeout: "5m" })));
+    await Promise.all(hosted.map((one) => mesh.agents.waitFor(one, { timeout: "5m" })));
     prepare = { kind: "prepare", plan: planSession(session) };
     await mesh.publish(Commands, prepare);
   }
