@@ -54,7 +54,7 @@ services:
   desk:
     <<: *plexus
     build: { context: ../../.., dockerfile: deploy/Dockerfile }
-    command: trading desk --rate ${TRADING_RATE:-1000} --seconds ${TRADING_SECONDS:-3300}
+    command: trading desk --rate ${TRADING_RATE:-500} --seconds ${TRADING_SECONDS:-3300}
     ports: ["127.0.0.1:${DESK_PORT:-8080}:8080"]
     depends_on:
       nats-1: { condition: service_healthy }

@@ -21,7 +21,7 @@ const AUDITS = 6;
 export const tradingCampaign: Campaign = {
   summary: "the trading mesh in containers for 30 minutes: the share of signals that are served",
   async run({ seed, scale, seconds = Math.ceil(1_800 * scale), log }) {
-    const session = { rate: Number(process.env["TRADING_RATE"] ?? 1_000), seconds };
+    const session = { rate: Number(process.env["TRADING_RATE"] ?? 500), seconds };
     const plan = planSession(session);
     const folder = join(ROOT, ".cache", "chaos", `trading-${Date.now()}`);
     mkdirSync(folder, { recursive: true });
