@@ -30,7 +30,7 @@ interface DayRecord {
   readonly minutes?: readonly (readonly [minute: number, nanoUsd: number, unpriced?: boolean])[];
 }
 
-/** What was spent in a minute, and whether that leaves out attempts without a price. */
+/** The cost of one minute. `unpriced` is true if it leaves out attempts without a price. */
 type Spent = readonly [nanoUsd: number, unpriced: boolean];
 
 const HOUR = 60;
