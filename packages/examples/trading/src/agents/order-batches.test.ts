@@ -3,9 +3,7 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import type { OrderAnswer, PlacedOrder } from "../contracts/contracts.ts";
 import { OrderBatches } from "./order-batches.ts";
 
-/** An id is a book's name and one digit. */
-const placed = (id: string) =>
-  ({ order: { id, strategy: "trend", symbol: id.slice(0, -1) } }) as PlacedOrder;
+const placed = (id: string) => ({ order: { id } }) as PlacedOrder;
 const answerTo = (orderId: string) => ({ status: "filled", fill: { orderId } }) as OrderAnswer;
 
 /** @param stored the order ids of each batch, to which the strategy adds */
@@ -40,13 +38,11 @@ function openPeriodic(stored: string[][]) {
   return (...ids: string[]) => Promise.all(ids.map((id) => tradeBook(id)));
 }
 
-test("a batch takes four orders of a busy book, and the others follow in order at once", async () => {
+test("a full batch takes a busy book's oldest orders, and the others follow in order at once", async () => {
   const stored: string[][] = [];
-  await openPeriodic(stored)("a1", "a2", "a3", "a4", "a5", "a6", "b1", "b2");
-  expect(stored).toEqual([
-    ["a1", "b1", "a2", "b2", "a3", "a4"],
-    ["a5", "a6"],
-  ]);
+  const ids = Array.from({ length: 600 }, (_, number) => `a${number}`);
+  await openPeriodic(stored)(...ids);
+  expect(stored).toEqual([ids.slice(0, 512), ids.slice(512)]);
 });
 
 test("a strategy reads the batches that another process has stored without a pause", async () => {

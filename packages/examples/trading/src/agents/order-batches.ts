@@ -1,13 +1,10 @@
 import { setImmediate, setTimeout as sleep } from "node:timers/promises";
 import { mapConcurrently } from "@plexus/core";
 import type { OrderAnswer, PlacedOrder } from "../contracts/contracts.ts";
-import { bookKey } from "../strategies/decision.ts";
 import type { Counter } from "./station.ts";
 
 /** The limit keeps a task and its result far below the broker's message size. */
 const MAX_ORDERS = 512;
-/** A book's orders run one after the other, so a busy book would hold up the whole batch. */
-const MAX_OF_BOOK = 4;
 /** How many of its predecessor's batches a restarted strategy reads concurrently. */
 const READS = 64;
 
@@ -84,8 +81,7 @@ export class OrderBatches {
   }
 
   #oldest(): PlacedOrder[] {
-    const waiting = Array.from(this.#waiting.values(), ({ placed }) => placed);
-    return inRounds(waiting).slice(0, MAX_OF_BOOK).flat().slice(0, MAX_ORDERS);
+    return Array.from(this.#waiting.values(), ({ placed }) => placed).slice(0, MAX_ORDERS);
   }
 
   async #submitNext(orders: PlacedOrder[]): Promise<void> {
@@ -94,13 +90,4 @@ export class OrderBatches {
       if (!this.#waiting.delete(id)) this.#earlyAnswers.set(id, answer);
     }
   }
-}
-
-/** Groups orders into rounds: each book's first order, then each book's second, and so on. */
-export function inRounds(orders: readonly PlacedOrder[]): PlacedOrder[][] {
-  const rounds: PlacedOrder[][] = [];
-  for (const book of Map.groupBy(orders, ({ order }) => bookKey(order)).values()) {
-    for (const [round, placed] of book.entries()) (rounds[round] ??= []).push(placed);
-  }
-  return rounds;
 }

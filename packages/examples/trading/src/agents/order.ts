@@ -13,7 +13,6 @@ import type { Review } from "../books/large-order.ts";
 import type { Assessment } from "../books/risk.ts";
 import type { LargeOrder } from "../contracts/large-order-graph.ts";
 import { nowMicros } from "../base/micros.ts";
-import { inRounds } from "./order-batches.ts";
 import { isVotedDownOn } from "./order-vote.ts";
 import type { Part } from "./part.ts";
 import { since, type Station } from "./station.ts";
@@ -31,6 +30,11 @@ const PASSING = new Set(["AGENT_LOST", "NO_AGENT", "NOT_CONNECTED", "OVERLOADED"
 /** Runs large orders through their review graph. */
 interface LargeOrderDesk extends AsyncDisposable {
   see(large: LargeOrder, signal: AbortSignal): Promise<OrderAnswer>;
+}
+
+function answerTo(assessment: Assessment): OrderAnswer {
+  if (assessment.status === "rejected") return { status: "rejected", reason: assessment.reason };
+  return { status: "filled", fill: fill(assessment.order), reduced: assessment.reduced };
 }
 
 function told(order: Order, answer: OrderAnswer) {
@@ -54,40 +58,55 @@ export function openOrder(station: Station): Part {
   const leaving = new AbortController();
   let large: Promise<LargeOrderDesk> | undefined;
 
-  async function assess(order: Order, signal: AbortSignal): Promise<Assessment> {
-    const started = nowMicros();
-    const answer = await mesh.get(Risk, bookKey(order)).assess(order, { id: order.id, signal });
-    hops.assessed.observe(since(started));
-    return answer;
+  /**
+   * Assesses a book's orders in one command. A retried batch has the same orders, so the first
+   * one's id is the command's. A single order takes the command that processes before 0.9.0 have.
+   */
+  async function assess(key: string, orders: Order[], signal: AbortSignal): Promise<Assessment[]> {
+    const [first, risk, started] = [orders[0]!, mesh.get(Risk, key), nowMicros()];
+    const options = { id: first.id, signal };
+    const assessments =
+      orders.length === 1
+        ? [await risk.assess(first, options)]
+        : await risk.assessAll(orders, options);
+    hops.assessed.observe(since(started), orders.length);
+    return assessments;
   }
 
-  async function book(order: Order, answer: Assessment, signal: AbortSignal): Promise<OrderAnswer> {
-    if (answer.status === "rejected") return { status: "rejected", reason: answer.reason };
-    const started = nowMicros();
-    const fillOfOrder = fill(answer.order);
-    await mesh.get(Portfolio, bookKey(order)).record(fillOfOrder, { id: order.id, signal });
-    hops.booked.observe(since(started));
-    return { status: "filled", fill: fillOfOrder, reduced: answer.reduced };
+  /** Books the fills among a book's answers in one command, like {@link assess}. */
+  async function book(key: string, answers: OrderAnswer[], signal: AbortSignal): Promise<void> {
+    const fills = answers.flatMap((answer) => (answer.status === "filled" ? [answer.fill] : []));
+    const [first, portfolio, started] = [fills[0], mesh.get(Portfolio, key), nowMicros()];
+    if (first === undefined) return;
+    const options = { id: first.orderId, signal };
+    if (fills.length === 1) await portfolio.record(first, options);
+    else await portfolio.recordAll(fills, options);
+    hops.booked.observe(since(started), fills.length);
   }
 
   async function execute(order: Order, signal: AbortSignal): Promise<OrderAnswer> {
-    return book(order, await assess(order, signal), signal);
+    const answers = (await assess(bookKey(order), [order], signal)).map(answerTo);
+    await book(bookKey(order), answers, signal);
+    return answers[0]!;
   }
 
-  /** Books a round's orders when all are assessed, so that a partition's commands share messages. */
-  async function executeBatch(orders: PlacedOrder[], signal: AbortSignal) {
-    const answers: Record<string, OrderAnswer> = {};
-    for (const round of inRounds(orders)) {
-      const assessed = await Promise.all(
-        round.map(async (placed) => ({ placed, answer: await assess(placed.order, signal) })),
-      );
-      await Promise.all(
-        assessed.map(async ({ placed, answer }) => {
-          answers[placed.order.id] = timed(placed, await book(placed.order, answer, signal));
-        }),
-      );
-    }
-    return answers;
+  /** Books the fills when all books are assessed, so that a partition's commands share messages. */
+  async function executeBatch(batch: PlacedOrder[], signal: AbortSignal) {
+    const books = Map.groupBy(batch, ({ order }) => bookKey(order));
+    const assessed = await Promise.all(
+      Array.from(books, async ([key, placed]) => {
+        const orders = placed.map(({ order }) => order);
+        return { key, placed, answers: (await assess(key, orders, signal)).map(answerTo) };
+      }),
+    );
+    const byId: Record<string, OrderAnswer> = {};
+    await Promise.all(
+      assessed.map(async ({ key, placed, answers }) => {
+        await book(key, answers, signal);
+        for (const [at, one] of placed.entries()) byId[one.order.id] = timed(one, answers[at]!);
+      }),
+    );
+    return byId;
   }
 
   function timed({ dueAt }: PlacedOrder, answer: OrderAnswer): OrderAnswer {

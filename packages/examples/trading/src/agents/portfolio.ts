@@ -1,3 +1,5 @@
+import type { EntityContext } from "@plexus/mesh";
+import type { Fill } from "../books/fill.ts";
 import { Portfolio } from "../contracts/contracts.ts";
 import { TradingError } from "../base/errors.ts";
 import type { Part } from "./part.ts";
@@ -11,21 +13,27 @@ const PAGE = 1_000;
 export function openPortfolio(station: Station): Part {
   const { mesh } = station;
   const recorded = station.tally("fills");
+
+  function record(fill: Fill, ctx: EntityContext<typeof Portfolio>): "booked" | "duplicate" {
+    const expected = ctx.state.fills.length;
+    if (fill.number < expected) return "duplicate";
+    if (fill.number > expected) {
+      throw new TradingError(
+        "OUT_OF_ORDER",
+        `fill ${fill.number} of ${ctx.key} came before fill ${expected}`,
+      );
+    }
+    recorded.value += 1;
+    ctx.emit("booked", fill);
+    return "booked";
+  }
+
   return {
     host: () =>
       mesh.host(Portfolio, {
-        record(fill, ctx) {
-          const expected = ctx.state.fills.length;
-          if (fill.number < expected) return "duplicate";
-          if (fill.number > expected) {
-            throw new TradingError(
-              "OUT_OF_ORDER",
-              `fill ${fill.number} of ${ctx.key} came before fill ${expected}`,
-            );
-          }
-          recorded.value += 1;
-          ctx.emit("booked", fill);
-          return "booked";
+        record,
+        recordAll(fills, ctx) {
+          for (const fill of fills) record(fill, ctx);
         },
         fills: ({ from }, { state: { fills } }) => ({
           fills: fills.slice(from, from + PAGE),

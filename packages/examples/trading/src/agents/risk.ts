@@ -1,5 +1,7 @@
+import type { EntityContext } from "@plexus/mesh";
 import { Risk } from "../contracts/contracts.ts";
-import { assess, refuse } from "../books/risk.ts";
+import { assess, type Assessment, refuse } from "../books/risk.ts";
+import type { Order } from "../strategies/decision.ts";
 import type { Part } from "./part.ts";
 import type { Station } from "./station.ts";
 import { warmUp } from "./warm-up.ts";
@@ -8,15 +10,19 @@ import { warmUp } from "./warm-up.ts";
 export function openRisk(station: Station): Part {
   const { mesh } = station;
   const assessed = station.tally("assessments");
+
+  function judge(order: Order, ctx: EntityContext<typeof Risk>): Assessment {
+    assessed.value += 1;
+    const answer = assess(ctx.state, order);
+    ctx.emit("assessed", { order, answer });
+    return answer;
+  }
+
   return {
     host: () =>
       mesh.host(Risk, {
-        assess(order, ctx) {
-          assessed.value += 1;
-          const answer = assess(ctx.state, order);
-          ctx.emit("assessed", { order, answer });
-          return answer;
-        },
+        assess: judge,
+        assessAll: (orders, ctx) => orders.map((order) => judge(order, ctx)),
         refuse({ order, reason }, ctx) {
           assessed.value += 1;
           const answer = refuse(ctx.state, order, reason);

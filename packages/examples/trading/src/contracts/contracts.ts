@@ -83,6 +83,11 @@ export const Risk = entity("risk", {
   fold: { assessed: (state, event) => advance(state, event) },
   commands: {
     assess: { input: Order, output: Assessment },
+    assessAll: {
+      description: "Judges several orders of the book in turn, and stores the answers in one write",
+      input: z.array(Order),
+      output: z.array(Assessment),
+    },
     refuse: {
       description: "Notes that an order is refused for a reason that is not the book's",
       input: z.object({ order: Order, reason: RejectReason }),
@@ -106,6 +111,11 @@ export const Portfolio = entity("portfolio", {
       description: "Books a fill, once however often it is sent",
       input: Fill,
       output: z.enum(["booked", "duplicate"]),
+    },
+    recordAll: {
+      description: "Books several fills in turn, in one write",
+      input: z.array(Fill),
+      output: z.void(),
     },
     fills: {
       description: "Recorded fills from a number on, a page at a time",

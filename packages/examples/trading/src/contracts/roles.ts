@@ -33,7 +33,7 @@ export const roles: readonly Role[] = [
     hosts: [largeOrders],
     decides: [ORDER_VOTES],
     runs: [largeOrders],
-    commands: [only(Risk, "assess", "refuse"), only(Portfolio, "record")],
+    commands: [only(Risk, "assess", "assessAll", "refuse"), only(Portfolio, "record", "recordAll")],
     publishes: [ApprovalRequests],
     subscribes: [Approvals],
   }),
