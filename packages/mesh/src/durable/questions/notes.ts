@@ -27,13 +27,20 @@ const MAX_RULES = 200;
 const MAX_CONFLICTS = 50;
 const NO_RULES: readonly QuestionRule[] = [];
 
+/** Decoded records take several times the memory of their bytes, so the garbage collector may drop them. */
+interface CachedEntry {
+  readonly revision: number;
+  readonly bytes: Uint8Array;
+  decoded: WeakRef<unknown[]>;
+}
+
 /**
  * Stores the inbox's question records in 256 bucket entries (shards), by the last two digits of their ids. Each write removes old records
  * from its shard, which bounds the bucket without a TTL, since a bucket on disk has none. Reading does not create the bucket.
  */
 export class Notes {
   readonly #bucket: StoredBucket;
-  readonly #places = new Map<string, { revision: number; items: readonly unknown[] }>();
+  readonly #places = new Map<string, CachedEntry>();
   readonly #watches = new Map<string, ShardWatch>();
   /** The bucket's creation time and rollback count. If either changes, the cache is stale. */
   #made: string | undefined;
@@ -102,24 +109,20 @@ export class Notes {
   }
 
   get all(): Note[] {
-    return [...this.#places].flatMap(([key, { items }]) =>
-      key === RULES ? [] : (items as Note[]),
-    );
+    return [...this.#places.keys()].flatMap((key) => (key === RULES ? [] : this.#notesIn(key)));
   }
 
   get rules(): readonly QuestionRule[] {
-    return (this.#places.get(RULES)?.items ?? NO_RULES) as QuestionRule[];
+    return (this.#items(RULES) ?? NO_RULES) as QuestionRule[];
   }
 
   of(id: string): Note | undefined {
-    return (this.#places.get(placeOf(id))?.items as Note[] | undefined)?.find(
-      (one) => one.id === id,
-    );
+    return this.#notesIn(placeOf(id)).find((one) => one.id === id);
   }
 
   /** The versions of the question whose key has the id `first`. The first may have been dropped. */
   versionsOf(first: string): Note[] {
-    return versionsIn((this.#places.get(placeOf(first))?.items ?? []) as Note[], first);
+    return versionsIn(this.#notesIn(placeOf(first)), first);
   }
 
   /** Updates a question's record by compare-and-set. `change` runs again after a conflict, and may return undefined to change nothing. */
@@ -181,7 +184,22 @@ export class Notes {
 
   #keep({ key, revision, removed, value }: StoredValue): void {
     if (revision <= (this.#places.get(key)?.revision ?? 0)) return;
-    this.#places.set(key, { revision, items: removed ? [] : (decodePayload(value) as unknown[]) });
+    // Copy the value, because it is a view that would keep the socket's whole buffer in memory.
+    const bytes = new Uint8Array(removed ? encodePayload([]) : value);
+    const decoded = new WeakRef(decodePayload(bytes) as unknown[]);
+    this.#places.set(key, { revision, bytes, decoded });
+  }
+
+  #items(key: string): unknown[] | undefined {
+    const entry = this.#places.get(key);
+    if (entry === undefined) return undefined;
+    const items = entry.decoded.deref() ?? (decodePayload(entry.bytes) as unknown[]);
+    if (entry.decoded.deref() === undefined) entry.decoded = new WeakRef(items);
+    return items;
+  }
+
+  #notesIn(shard: string): Note[] {
+    return (this.#items(shard) ?? []) as Note[];
   }
 }
 
