@@ -1,3 +1,4 @@
+import { spawnSync } from "node:child_process";
 import { mkdirSync } from "node:fs";
 import type { IDeployment } from "kubernetes-models/apps/v1";
 import { describe, expect, test } from "vitest";
@@ -43,3 +44,13 @@ describe.skipIf(noHelm)("a template's values for the chart", () => {
     }
   });
 });
+
+test.each(["--namespace=other", "--kube-context=other", "--dry-run", "--dry-run=server"])(
+  "kubernetes.sh refuses %s, which only Helm would follow, before it runs any program",
+  (option) => {
+    const script = templateFiles(root, "tickets").get("production/kubernetes.sh")!;
+    const args = ["-c", script, "kubernetes.sh", "shop", "shop:1", option];
+    const { status, stderr } = spawnSync("/bin/sh", args, { encoding: "utf8", env: { PATH: "" } });
+    expect([status, stderr]).toEqual([2, expect.stringContaining(`Leave out ${option}`)]);
+  },
+);

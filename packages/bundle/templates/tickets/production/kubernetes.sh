@@ -9,6 +9,9 @@ for option; do
   case $option in -n* | --namespace* | --kube-* | --kubeconfig*)
     echo "Leave out $option, and choose the cluster and the namespace with kubectl config." >&2
     exit 2 ;;
+  --dry-run*)
+    echo "Leave out $option: only Helm would follow it, and the Secrets and roles would change." >&2
+    exit 2 ;;
   esac
 done
 keys=${PLEXUS_AUTH_DIR:-.plexus/auth} own=app.kubernetes.io/instance=$release
