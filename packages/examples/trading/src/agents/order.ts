@@ -24,8 +24,15 @@ import { ending, proposal } from "../books/order-story.ts";
 const CONCURRENCY = 256;
 /** The lease on a large order's run. If the owner dies, another process takes the run over after this time. */
 const LEASE = "2s";
-/** Transient errors that occur while an order's book has no owner. The order is retried after these. */
-const PASSING = new Set(["AGENT_LOST", "NO_AGENT", "NOT_CONNECTED", "OVERLOADED", "TIMEOUT"]);
+/** An order is retried after these. They occur while its book has no owner, or one before 0.9.0. */
+const PASSING = new Set([
+  "AGENT_LOST",
+  "NO_AGENT",
+  "NO_CAPABILITY",
+  "NOT_CONNECTED",
+  "OVERLOADED",
+  "TIMEOUT",
+]);
 
 /** Runs large orders through their review graph. */
 interface LargeOrderDesk extends AsyncDisposable {
@@ -43,7 +50,7 @@ function told(order: Order, answer: OrderAnswer) {
 
 /**
  * Processes orders: risk check, fill and booking. Large orders also need a vote and possibly human approval. The desk is stateless, so any
- * process can serve any order and may crash at any time. Risk and Portfolio use the order's id as an idempotency key, so a retried order
+ * process can serve any order and may crash at any time. Each command to Risk and Portfolio has an order's id as its idempotency key, so a retry
  * gets the recorded results.
  */
 export function openOrder(station: Station): Part {

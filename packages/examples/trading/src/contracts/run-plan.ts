@@ -49,7 +49,7 @@ export const RunPlan = z.object({
   batchOrders: z.boolean().optional(),
   /**
    * The period of those tasks in ms. With it, a task may hold several orders of a book. A desk
-   * before 0.9.0 never sets it, and its order processes cannot run such tasks.
+   * before 0.9.0 never sets it, and its order, risk and portfolio processes cannot run such tasks.
    */
   batchEveryMs: z.int().min(1).optional(),
   /** Whether several processes may have one seat and do the same work, as in compose.yaml. */

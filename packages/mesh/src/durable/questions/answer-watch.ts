@@ -3,7 +3,7 @@ import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import { wake } from "../tasks/requeue.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { awaitedQuestions, waiting } from "../tasks/status.ts";
-import type { Note, Notes } from "./notes.ts";
+import type { Notes } from "./notes.ts";
 
 const AT_ONCE = 32;
 
@@ -20,8 +20,8 @@ export class AnswerWatch {
   readonly #resting = new Map<string, number>();
   /** The postponed tasks whose messages must be read to learn their questions. */
   readonly #unread = new Set<string>();
-  /** When each open question expires. Working that out may validate the answer of a rule. */
-  #expiries = new WeakMap<Note, number>();
+  /** When the rules expire each awaited question. Working that out may validate a rule's answer. */
+  #expiries = new Map<string, number>();
   #rules: unknown;
   #isBusy = false;
 
@@ -85,13 +85,15 @@ export class AnswerWatch {
     const notes = this.#notes();
     await notes.refresh();
     const { rules } = notes;
-    if (rules !== this.#rules) [this.#rules, this.#expiries] = [rules, new WeakMap()];
+    const known = rules === this.#rules ? this.#expiries : new Map<string, number>();
+    [this.#rules, this.#expiries] = [rules, new Map()];
     const hasClosed = (id: string): boolean => {
       const note = notes.of(id);
       if (note?.asked === undefined || note.closed) return true;
-      const known = this.#expiries.get(note) ?? note.expiry?.at;
-      const expiresAt = known ?? expiryByRule(rules, note.asked)?.at ?? Infinity;
-      this.#expiries.set(note, expiresAt);
+      if (note.expiry) return note.expiry.at <= Date.now();
+      const key = `${id} ${note.asked.askedAt}`;
+      const expiresAt = known.get(key) ?? expiryByRule(rules, note.asked)?.at ?? Infinity;
+      this.#expiries.set(key, expiresAt);
       return expiresAt <= Date.now();
     };
     return [...this.#awaited]
