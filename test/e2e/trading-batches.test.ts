@@ -8,7 +8,7 @@ const meshes = useMeshes();
 test("a batch with many orders of each book trades as the simulation does, also when it runs again", async () => {
   const { orders, fills, rejections } = expected({ symbols: 2, seed: 1, bars: 6_000 });
   const books = Map.groupBy(fills, bookKey);
-  expect(Math.max(...books.values().map(({ length }) => length))).toBeGreaterThan(10);
+  expect(Math.max(...Array.from(books.values(), ({ length }) => length))).toBeGreaterThan(10);
   expect(rejections).not.toEqual([]);
   const mesh = await meshes.join();
   await using seats = new AsyncDisposableStack();
