@@ -3,7 +3,7 @@ import type { AskOptions, Mesh, TaskContext } from "@plexus/mesh";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
 import { waitingLimit } from "../../../packages/mesh/src/durable/workers/waiting-tasks.ts";
-import { useMeshes } from "../../support/mesh.ts";
+import { metric, useMeshes } from "../../support/mesh.ts";
 
 const meshes = useMeshes();
 const Claims = topic("claims.{id}", { schema: z.object({ id: z.string() }), durable: true });
@@ -88,6 +88,8 @@ test("a handler that waits at the broker asks again when its old question is ans
   await deploy((own, context) => asking("Pay $5?")(own, context).finally(() => interrupted++), 1);
   for (const id of ["a", "b"]) await mesh.publish(Claims, { id });
   await expect.poll(() => interrupted, patiently).toBe(1);
+  // A drain before the postponement is stored would run that task again too.
+  await expect.poll(() => metric(mesh, "plexus_tasks_running"), patiently).toBe(1);
   await deploy(asking("Pay $50?"));
   await expect.poll(texts, patiently).toEqual(["Pay $50?", "Pay $5?"]);
   await mesh.questions.answer((await open()).find(({ text }) => text === "Pay $5?")!.id, true);
