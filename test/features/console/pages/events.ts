@@ -142,19 +142,20 @@ export function eventsPages(openConsole: OpenConsole): void {
     for (const [at, on] of stages.entries()) {
       await mesh.host(agent(`station${at}`, { capabilities: { pass: { on } } }), {
         pass(part, context) {
-          if (part.n === 0) throw new MeshError("INVALID_INPUT", "Shelf 77 is empty.");
+          if (part.n === 0) throw new MeshError("INVALID_INPUT", "Shelf lu77 is empty.");
           if (at < 7) context.emit(stages[at + 1]!, part);
         },
       });
     }
-    await mesh.publish(stages[0]!, { account: "77", n: 1 });
-    await mesh.publish(stages[6]!, { account: "77", n: 2 });
+    // The search also reads errors, whose random ids may have any digits, but no l or u.
+    await mesh.publish(stages[0]!, { account: "lu77", n: 1 });
+    await mesh.publish(stages[6]!, { account: "lu77", n: 2 });
     await expect
       .poll(() => mesh.tasks.list({ agent: "station7", state: "completed" }))
       .toHaveLength(2);
     await mesh.publish(stages[7]!, { account: "5", n: 0 });
-    await t.visit("/tasks?q=77");
-    await page.getByRole("row", { name: /station7.pass 5 .*Shelf 77/ }).waitFor();
+    await t.visit("/tasks?q=lu77");
+    await page.getByRole("row", { name: /station7.pass 5 .*Shelf lu77/ }).waitFor();
     const rows = await page
       .getByRole("table", { name: "Tasks" })
       .getByRole("row")
@@ -166,7 +167,7 @@ export function eventsPages(openConsole: OpenConsole): void {
       expect.stringMatching(/^13 First event stage7/),
     ]);
     await t.check("search-by-first-event");
-    await t.visit("/why/77");
+    await t.visit("/why/lu77");
     await page.getByRole("link", { name: "stage0.{account}#1" }).click();
     await page.getByRole("link", { name: "station7.pass" }).waitFor();
 
