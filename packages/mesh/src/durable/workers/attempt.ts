@@ -140,11 +140,12 @@ export class Attempt {
       scope.deadlineMs = scope.limitMs = Math.min(finalMs, nowMs() + timeout.leftMs);
     };
     moveDeadline();
-    scope.pauseTimeout = () => {
+    const pause = (): Disposable => {
       timeout.pause();
       moveDeadline();
       return { [Symbol.dispose]: () => (timeout.resume(), moveDeadline()) };
     };
+    scope.pauseTimeout = pause; // through a variable, as in `TaskScope.withFollowUps`
     return [...timers, timeout];
   }
 

@@ -286,10 +286,13 @@ export class TaskScope extends EmittingScope {
   ): Promise<unknown> {
     this.unattended = true; // also if the task was submitted without an event
     this.#listener = listener;
-    this.once = (followUp) => {
+    // V8 allocates a function literal that is assigned to a property in the old generation, from
+    // where it would keep the whole task alive until a full GC. A variable avoids that.
+    const once: Once = (followUp) => {
       const start = () => this.#sender.once(followUp);
       return followUp.name === "ask" ? start() : this.logged(followUp, start); // the inbox logs its own
     };
+    this.once = once;
     try {
       return await outermostCall(handler);
     } finally {
