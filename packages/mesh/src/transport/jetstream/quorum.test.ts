@@ -11,7 +11,7 @@ const Desk = agent("desk", {
   capabilities: { run: { input: z.null(), output: z.null(), durable: true } },
 });
 
-test("without a majority of brokers, what times out names that reason", async () => {
+test("without a majority of brokers, what times out names that reason, and accepted work outlives it", async () => {
   await using cluster = await startCluster();
   const [own, ...others] = cluster.brokers;
   await using mesh = await connect({ servers: own!.url, http: false, log: silent });
@@ -31,5 +31,9 @@ test("without a majority of brokers, what times out names that reason", async ()
   operations.push(() => task.result({ timeout }));
   const said = await Promise.all(operations.map((operation) => operation().catch(String)));
   expect(said).toEqual(operations.map(() => expect.stringContaining("more than half")));
+
+  await Promise.all(others.map((broker) => broker.restart()));
+  await mesh.host(Desk, { run: () => null });
+  expect(await task.result()).toBeNull();
   await own!.kill();
 });
