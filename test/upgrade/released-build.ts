@@ -18,6 +18,7 @@ export const FIFTH_RELEASE = "3d0b797adecef029f423c023246d243e1a819440";
 export const SIXTH_RELEASE = "58708f283a50aca848688515dd58c50e51745556";
 export const SEVENTH_RELEASE = "5d6a26403ad2e65085a98c33809df3f53ed2ad27";
 export const EIGHTH_RELEASE = "a074be10da3383a5761a02f6c63cd2657347e059";
+export const NINTH_RELEASE = "10a5bf0f2b05fe129255a70a3dc89fd9339a467d";
 
 const BY_NAME = {
   FIRST_RELEASE,
@@ -28,6 +29,7 @@ const BY_NAME = {
   SIXTH_RELEASE,
   SEVENTH_RELEASE,
   EIGHTH_RELEASE,
+  NINTH_RELEASE,
 } as const;
 
 /** The released commits: what they stored must open, and their processes and programs must work beside today's. */
