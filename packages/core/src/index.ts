@@ -106,7 +106,7 @@ export type {
 } from "./loop/approval.ts";
 export type { Repeat, RepeatCause } from "./contracts/repeat.ts";
 export { asInTask, directEffects } from "./effects/direct-effects.ts";
-export { outermostCall, startReplayed } from "./effects/handler-start.ts";
+export { outermostCall } from "./effects/handler-start.ts";
 export { encodeEffectResult } from "./effects/effect-result.ts";
 export { AwaitedResults, isAwaitedResult, type ResultRecords } from "./effects/awaited-results.ts";
 export { runningNode } from "./effects/running-node.ts";
@@ -117,22 +117,23 @@ export type { FollowUpCall, Intent, Turn } from "./effects/follow-up-records.ts"
 export { FollowUpGuesses } from "./guessing/follow-ups/guesses.ts";
 export { warnOnce, type WarningLog } from "./effects/warn-once.ts";
 export { isMisfitRecord } from "./effects/effect-schema.ts";
-export { EffectNames } from "./effects/effect-names.ts";
-export { forPrompt, inputDigest, type EffectOptions } from "./effects/effect-input.ts";
+export { inputDigest, type EffectOptions } from "./effects/effect-input.ts";
 export { warnOfIgnoredOption } from "./contracts/unknown-options.ts";
 export type { EnclosingEffect } from "./effects/enclosing-effect.ts";
-export { Effects } from "./effects/effects.ts";
+export { ambiguousName, isParked, parked } from "./effects/counted-records.ts";
+export { Effects, type EffectStore } from "./effects/effects.ts";
 export { KeyedLoop, type KeyedContext } from "./effects/keyed-loop.ts";
-export { readKey, keyOption, type EffectKey, type ReadKey } from "./effects/effect-key.ts";
-export { isReservation, type NewEffect, type RecordOrigin } from "./effects/record.ts";
-export { EffectReplay, type EffectStore, type GuessedEffect } from "./guessing/effect-replay.ts";
-export type { Call as ReplayedCall } from "./guessing/execution/calls.ts";
-export { callerPosition } from "./guessing/execution/branch.ts";
-export { WaitMatching, type PlacedWait, type WaitOrigin } from "./guessing/wait-matching.ts";
+export {
+  readCall,
+  readKey,
+  keyOption,
+  type EffectKey,
+  type ReadKey,
+} from "./effects/effect-key.ts";
+export { isReservation } from "./effects/record.ts";
+export type { EffectRecord, NewEffect, RecordOrigin } from "./effects/record.ts";
 export { allowUnhandled, paced } from "./effects/abandoned-branches.ts";
-export { hasRacingCaller } from "./guessing/racing-callers.ts";
 export { afterMicrotasks } from "./effects/microtasks.ts";
-export type { EffectOrigin, EffectRecord } from "./guessing/execution/records.ts";
 export { fingerprint, isSameInput } from "./wire/fingerprint.ts";
 export { fromTaggedJson, toTaggedJson } from "./json/tagged-json.ts";
 export { notSchema } from "./contracts/schema.ts";
@@ -563,18 +564,5 @@ export {
   failedWorkRecords,
   type WorkKind,
 } from "./roles/failed-work.ts";
-/** @deprecated The names of version 0.5.0 that no other package uses any more. */
-export { UnrecordedEffects } from "./effects/unrecorded-effects.ts";
-/** @deprecated The names of version 0.5.0 that no other package uses any more. */
-export {
-  ANSWERED,
-  placeOf,
-  runningBranch,
-  type Place as CallPlace,
-} from "./guessing/execution/calls.ts";
-/** @deprecated The names of version 0.5.0 that no other package uses any more. */
-export { mayBeOneBranch } from "./guessing/execution/branch.ts";
-/** @deprecated The names of version 0.5.0 that no other package uses any more. */
-export type { Lead as ReplayLead } from "./guessing/execution/leads.ts";
 /** @deprecated The names of version 0.8.0 that no other package uses any more. */
 export { warnOfRepeat } from "./failures/repeat-warnings.ts";

@@ -1,6 +1,5 @@
 import { MeshError, quote } from "../base/errors.ts";
-import { warnOfIgnoredOption } from "../contracts/unknown-options.ts";
-import { inputDigest } from "./effect-input.ts";
+import { inputDigest, type EffectOptions } from "./effect-input.ts";
 
 /**
  * Identifies an effect or a wait within one task, event or execution of a node: a name, and the ids of whatever it works on, such as
@@ -14,7 +13,7 @@ export type EffectKey = readonly [
 /** A key in the terms of a record. */
 export interface ReadKey {
   readonly name: string;
-  /** The hash of the ids. One id hashes like the `input` of the string form, and several hash like a list as that input. */
+  /** The hash of the ids. Several ids hash like one list of them. */
   readonly input: string | undefined;
   /** The record's name, and the end of the idempotency key. */
   readonly id: string;
@@ -40,20 +39,69 @@ export function readKey(key: EffectKey, within?: string): ReadKey {
   return { name, input, id: within === undefined ? own : `${within}/${own}` };
 }
 
-const RUNS_AGAIN = "A changed key is another effect, so the first call will run again under it.";
-const NOT_CAUGHT =
-  "A wait throws to suspend its node, so keep it out of loops that retry every error.";
+/** The arguments of one call of `effect`. */
+export interface EffectCall extends ReadKey, Omit<EffectOptions, "input"> {
+  readonly key: EffectKey;
+  /** The id of the enclosing effect. */
+  readonly within: string | undefined;
+  readonly isString: boolean;
+  /**
+   * This effect and all around it have only a string name. Its id is then that name, without the
+   * enclosing id, because 0.9.0 may have begun it under that id and stored nothing.
+   */
+  readonly isBare: boolean;
+}
 
-/** The error for a key that one execution uses twice. It names no id, because ids may be personal data. */
-export function repeatedKey(kind: "effect" | "wait", [name, ...ids]: EffectKey): MeshError {
+/** Checks the key and the options of an effect. Throws `INVALID_INPUT`. */
+export function readCall(
+  given: EffectKey | string,
+  options: EffectOptions | undefined,
+  parent: { readonly id: string; readonly isBare: boolean } | undefined,
+): EffectCall {
+  const isString = typeof given === "string";
+  const hasInput = options instanceof Object && "input" in options;
+  const ids = hasInput ? [options.input as object] : [];
+  const key: EffectKey = isString ? [given, ...ids] : given;
+  const within = parent?.id;
+  const { name, input, id } = readKey(key, within);
+  if (options !== undefined) checkOptions(name, options, isString);
+  const { schema, use, cure } = options ?? {};
+  const isBare = isString && !hasInput && parent?.isBare !== false;
+  return { name, input, id, key, within, isString, isBare, schema, use, cure };
+}
+
+const OPTIONS = new Set(["schema", "use", "cure"]);
+
+function checkOptions(name: string, options: EffectOptions, isString: boolean): void {
+  const isKnown = (option: string) => OPTIONS.has(option) || (isString && option === "input");
+  if (typeof options !== "object" || options === null || !Object.keys(options).every(isKnown)) {
+    const text = `The effect ${quote(name)} takes only the option schema. Put its input into the key, as in effect([${quote(name)}, item.id], run).`;
+    throw new MeshError("INVALID_INPUT", text);
+  }
+  if (options.schema === undefined || typeof options.schema?.safeParse === "function") return;
+  const text = `The schema of the effect ${quote(name)} must be a zod schema, such as z.string().`;
+  throw new MeshError("INVALID_INPUT", text);
+}
+
+/**
+ * The error for a key that one execution uses twice. It names no id, because ids may be personal data.
+ * @param cure replaces the advice
+ */
+export function repeatedKey(
+  kind: "effect" | "wait",
+  [name, ...ids]: EffectKey,
+  cure?: string,
+): MeshError {
   const start = `${quote(name)}${", …".repeat(ids.length)}`;
-  const text = `The ${kind} [${start}] is called twice with the same key. Add what tells the calls apart, as in [${start}, item.id]. If they mean the same, call it once and keep the result. ${kind === "effect" ? RUNS_AGAIN : NOT_CAUGHT}`;
+  const advice = {
+    effect: `Add what tells the calls apart, as in effect([${start}, item.id], run). If they mean the same, call it once and keep the result. A changed key is another effect, so the first call will run again under it.`,
+    wait: `Add what tells the calls apart, as in { key: [${start}, item.id] }. If they mean the same, call it once and keep the result. A wait throws to suspend its node, so keep it out of loops that retry every error.`,
+  };
+  const text = `The ${kind} [${start}] is called twice with the same key. ${cure ?? advice[kind]}`;
   return new MeshError("INVALID_CONTRACT", text, { retryable: false });
 }
 
-/** Returns the option `key` of a wait or a loop. Anything but a list gets only a warning, because earlier releases have ignored it. */
-export function keyOption(key: unknown): EffectKey | undefined {
-  if (key === undefined || Array.isArray(key)) return key as EffectKey | undefined;
-  warnOfIgnoredOption('The key of a wait or a loop is a list, such as ["approve", order.id].');
-  return undefined;
+/** Reads the option `key` of a wait or a loop, where a string is a key of one part. */
+export function keyOption(key: EffectKey | string | undefined): EffectKey | undefined {
+  return typeof key === "string" ? [key] : key;
 }

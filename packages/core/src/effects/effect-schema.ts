@@ -5,18 +5,6 @@ import { validate } from "../contracts/validate.ts";
 const MAX_ISSUES = 5;
 const misfits = new WeakSet<Error>();
 
-/** Returns the schema of an effect with a key, if it states one. Throws `INVALID_INPUT` for any other option. */
-export function schemaOption(name: string, options: object | undefined): z.ZodType | undefined {
-  const { schema, ...others } = (options ?? {}) as { schema?: z.ZodType };
-  if (Object.keys(others).length > 0) {
-    const text = `The effect ${quote(name)} has a key, and so takes only the option schema. Put its input into the key.`;
-    throw new MeshError("INVALID_INPUT", text);
-  }
-  if (schema === undefined || typeof schema?.safeParse === "function") return schema;
-  const text = `The schema of the effect ${quote(name)} must be a zod schema, such as z.string().`;
-  throw new MeshError("INVALID_INPUT", text);
-}
-
 /** Parses a recorded result with its effect's schema. If it does not fit, the error is `INVALID_OUTPUT` and names the effect. */
 export function readRecord(
   name: string,

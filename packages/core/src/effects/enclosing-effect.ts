@@ -1,17 +1,17 @@
 import { AsyncLocalStorage } from "node:async_hooks";
-import type { NewEffect } from "./record.ts";
+import type { UsedKeys } from "./used-keys.ts";
 
-/** One run of an effect's function, in either form. */
+/** One run of an effect's function. */
 export interface EnclosingEffect {
   readonly id: string;
-  readonly effect: NewEffect;
-  readonly hasKey: boolean;
+  /** This effect and all around it have only a string name. */
+  readonly isBare: boolean;
   readonly parent: EnclosingEffect | undefined;
   /** The effects of the same execution. A graph that runs inside an effect has its own. */
   readonly owner: object;
-  /** The ids of the keys that this run has used. A retry of the effect may use them again. */
-  keys?: Set<string>;
-  /** The error of a wait inside the function that has suspended the node, or of a record that does not fit. The effect then has no result. */
+  /** The keys that this run has used. A retry of the effect may use them again. */
+  keys?: UsedKeys;
+  /** The error of a wait inside the function that has suspended the node, or that has broken the execution. The effect then has no result. */
   suspension?: Error;
 }
 

@@ -1,145 +1,114 @@
-import type { MeshError } from "../base/errors.ts";
 import { getOrInsert } from "../base/objects.ts";
-import { readKey, repeatedKey, type EffectKey, type ReadKey } from "./effect-key.ts";
-import { EffectNames } from "./effect-names.ts";
-import type { EnclosingEffect } from "./enclosing-effect.ts";
-import { effectBody } from "./handler-start.ts";
-import { KeyedRecords, beganWithoutKeys } from "./keyed-records.ts";
-import type { EffectRecord, NewEffect, RecordOrigin } from "./record.ts";
-import { ResultOrder, type OtherQueue, type Turn } from "./result-order.ts";
+import type { EffectCall } from "./effect-key.ts";
+import type { KeyedRecords, Slot } from "./keyed-records.ts";
+import { RESERVATION, type NewEffect, type RecordOrigin } from "./record.ts";
+import { ResultOrder, type Turn } from "./result-order.ts";
+import type { KeyUse } from "./used-keys.ts";
 
-/** The services that an execution provides to its effects with keys. */
-export interface KeyedExecution {
-  /** Returns the records of earlier executions. */
-  earlier(): readonly EffectRecord[] | Promise<readonly EffectRecord[]>;
+/** What the store of an execution does with values. */
+export interface EffectValues {
   /** Copies a result, in its recorded form. */
   copy(value: unknown): unknown;
-  /** Makes the execution fail with this error, even if the handler catches it. Returns the error to throw. */
-  stop(error: MeshError): MeshError;
-  /** The engine of the string form, if the handler has used that. */
-  stringForm(): { readonly queue?: OtherQueue; readonly nextRank?: number } | undefined;
+  /** Stores a record, and resolves when it is durable. Absent if nothing is recorded. */
+  write?(name: string, value: unknown): Promise<unknown>;
 }
 
-/** One call of `effect` with a key. */
-interface Call extends ReadKey {
-  readonly within: string | undefined;
-  readonly use: number;
+/** A call of `effect` whose record has been looked up. */
+export interface FoundCall {
+  readonly call: EffectCall;
+  readonly use: KeyUse;
+  readonly slot: Slot;
   readonly run: (key: string) => unknown;
   readonly carryOut: (effect: NewEffect) => Promise<unknown>;
   turn?: Turn;
 }
 
-/** Runs the effects of one execution that have keys. An effect is identified by its key and its enclosing effect, and by nothing else. */
+/** Gets the result of each call, from its record or by running it, and delivers it in order. */
 export class KeyedEffects {
-  readonly order = new ResultOrder(() => this.#execution.stringForm()?.queue);
-  /** One entry for each call that has thrown, latest last: its id and the number of its try. */
-  readonly failures: string[] = [];
-  readonly #tries = new EffectNames();
-  readonly #execution: KeyedExecution;
-  #records: KeyedRecords | undefined;
-  /** The keys that the handler has used outside any effect. */
-  readonly #outermost: Pick<EnclosingEffect, "keys"> = {};
-  readonly #parents = new Map<string, string>();
-  readonly #uses = new Map<string, number>();
-  /** The results of nested effects, by enclosing effect, until that has succeeded. A retry of it in this execution gets them again. */
+  readonly order = new ResultOrder();
+  readonly records: KeyedRecords;
+  readonly #values: EffectValues;
+  #nextPosition: number;
+  /** The results of nested effects, by enclosing effect, for a retry of that in this execution. */
   readonly #nested = new Map<string, Map<string, Promise<unknown>>>();
 
-  constructor(execution: KeyedExecution) {
-    this.#execution = execution;
+  constructor(records: KeyedRecords, values: EffectValues) {
+    this.records = records;
+    this.#values = values;
+    this.#nextPosition = records.positions.size;
   }
 
-  /** Returns the result that is recorded for the key. Without a record it calls `carryOut`, which runs the effect and stores its result. */
-  async effect(
-    key: EffectKey,
-    enclosing: EnclosingEffect | undefined,
-    run: Call["run"],
-    carryOut: Call["carryOut"],
-  ): Promise<unknown> {
-    const within = enclosing?.id;
-    const read = readKey(key, within);
-    const keys = ((enclosing ?? this.#outermost).keys ??= new Set());
-    // A name may contain the slash that joins a nested key to its enclosing effect.
-    const isTaken =
-      read.id.includes("/") &&
-      getOrInsert(this.#parents, read.id, () => within ?? "") !== (within ?? "");
-    if (isTaken || keys.has(read.id)) throw this.#execution.stop(repeatedKey("effect", key));
-    keys.add(read.id);
-    const call: Call = { ...read, within, use: this.#count(within, read.name), run, carryOut };
-    let hasResult = false;
+  async result(found: FoundCall): Promise<unknown> {
+    let state: KeyUse["state"] = "failed";
     try {
-      const result = await this.#result(call);
-      hasResult = true;
+      const result = await this.#result(found);
+      state = "done";
       return result;
     } finally {
-      await this.order.arrive(call.turn ?? this.#nextTurn(call));
-      if (!hasResult && keys.delete(read.id)) this.failures.push(this.#tries.next(read.id));
+      await this.order.arrive(found.turn ?? this.#takeTurn(found));
+      found.use.state = state;
     }
   }
 
-  /** Takes the key of a wait, which is apart from the keys of effects. */
-  claimWait(key: EffectKey, enclosing: EnclosingEffect | undefined): ReadKey {
-    const read = readKey(key, enclosing?.id);
-    const keys = ((enclosing ?? this.#outermost).keys ??= new Set());
-    if (keys.has(`#${read.id}`)) throw this.#execution.stop(repeatedKey("wait", key));
-    keys.add(`#${read.id}`);
-    return read;
-  }
-
-  /** Call it when an effect of either form has its result. */
-  succeeded(id: string): void {
-    this.#nested.delete(id);
-  }
-
-  async #result(call: Call): Promise<unknown> {
-    const earlier = await this.#execution.earlier();
-    this.#records ??= new KeyedRecords(earlier);
-    const found = this.#records.find(call, call.within);
-    if (found === "unknown") throw this.#execution.stop(beganWithoutKeys(call.name));
-    if (found?.result) {
-      call.turn = this.order.reserve({ id: found.id, order: found.order, ranked: found.ranked });
-      return found.result.value();
+  async #result(found: FoundCall): Promise<unknown> {
+    const { id, result } = found.slot;
+    // Let the calls that start together claim their keys first, so that a repeat runs for neither.
+    await Promise.resolve();
+    if (result) {
+      this.#takeTurn(found, this.records.positions.get(id));
+      return result.value();
     }
-    const id = found?.id ?? call.id;
-    if (call.within === undefined) return this.#execute(call, id);
-    const siblings = getOrInsert(this.#nested, call.within, () => new Map());
+    const { within } = found.call;
+    if (within === undefined) return this.#execute(found);
+    const siblings = getOrInsert(this.#nested, within, () => new Map());
     try {
-      return this.#execution.copy(await getOrInsert(siblings, id, () => this.#execute(call, id)));
+      return this.#values.copy(await getOrInsert(siblings, id, () => this.#execute(found)));
     } catch (error) {
       siblings.delete(id);
       throw error;
     }
   }
 
-  #execute(call: Call, id: string): Promise<unknown> {
-    const { name, input, within, use } = call;
-    return call.carryOut({
-      id,
-      run: (key) => effectBody(() => call.run(key)),
-      finished: (): RecordOrigin => {
-        const { order, ranked } = this.#nextTurn(call);
-        return {
-          order,
-          ...(ranked > 0 && { ranked }),
-          ...(name !== id && { name }),
-          ...(input !== undefined && { input }),
-          ...(within !== undefined && { within }),
-          ...(use > 0 && { use }),
-        };
+  async #execute(found: FoundCall): Promise<unknown> {
+    const { call, slot, run } = found;
+    const result = await found.carryOut({
+      id: slot.id,
+      prepare: () => (slot.needsReservation ? this.#reserve(found) : undefined),
+      run: async (key) => run(key),
+      finished: () => {
+        this.#takeTurn(found);
+        return this.#originOf(found, this.records.nextOrder++);
       },
+      owns: (origin) =>
+        origin === undefined ||
+        (origin.within === call.within && (origin.name ?? slot.id) === call.name),
     });
+    this.#nested.delete(slot.id);
+    return result;
   }
 
-  #nextTurn(call: Call): Turn {
-    const order = this.#records ? this.#records.nextOrder++ : 0;
-    const ranked = this.#execution.stringForm()?.nextRank ?? this.#records?.nextRank ?? 0;
-    return (call.turn = this.order.reserve({ id: call.id, order, ranked }));
+  /** Stores whose id this is, so that the effect keeps its idempotency key in any order of calls. */
+  async #reserve(found: FoundCall): Promise<void> {
+    await this.#values.write?.(RESERVATION + found.slot.id, this.#originOf(found, 0));
+    found.slot.needsReservation = false;
   }
 
-  /** Counts the calls of a name. Only the string form reads the count, if a rollback brings back code without keys. */
-  #count(within: string | undefined, name: string): number {
-    const place = `${within ?? ""}/${name}`;
-    const use = this.#uses.get(place) ?? 0;
-    this.#uses.set(place, use + 1);
-    return use;
+  #originOf({ call, slot, use: counted }: FoundCall, order: number): RecordOrigin {
+    const { name, input, within, use = counted.use } = call;
+    const { id, repeat } = slot;
+    const ranked = this.records.nextRank;
+    return {
+      order,
+      ...(ranked > 0 && { ranked }),
+      ...(name !== id && { name }),
+      ...(input !== undefined && { input }),
+      ...(within !== undefined && { within }),
+      ...(use > 0 && { use }),
+      ...(repeat > 0 && { repeat }),
+    };
+  }
+
+  #takeTurn(found: FoundCall, order = this.#nextPosition++): Turn {
+    return (found.turn = this.order.reserve({ id: found.call.id, order }));
   }
 }

@@ -1,78 +1,120 @@
-import { MeshError, quote } from "../base/errors.ts";
-import type { ReadKey } from "./effect-key.ts";
-import { RESERVATION, isReservation, type EffectRecord, type RecordOrigin } from "./record.ts";
+import { CountedRecords, parked } from "./counted-records.ts";
+import { repeatedKey, type EffectCall } from "./effect-key.ts";
+import { keyOf, placeOf, storedEffects, type EffectRecord, type StoredEffect } from "./record.ts";
+import type { KeyUse } from "./used-keys.ts";
 
-/** The record of one effect from an earlier execution. It has no result if the string form has only reserved its id. */
-export interface Earlier {
+/** Where a call's result is stored, or will be. */
+export interface Slot {
   readonly id: string;
-  readonly result: EffectRecord | undefined;
-  readonly order: number;
-  readonly ranked: number;
+  readonly repeat: number;
+  readonly result?: EffectRecord | undefined;
+  /** The id does not follow from the key, and no record says yet whose it is. */
+  needsReservation?: boolean;
 }
 
-/** Stands for the enclosing effect of a record without an origin, which may have been any. */
-const ANYWHERE = null;
-
-const place = (within: string | null | undefined, name: string, input = ""): string =>
-  JSON.stringify([within === undefined ? "" : within, name, input]);
-
-/** Finds the record of a key. That includes a record of the string form, if its name and input identify it. */
+/** Finds the record of each call of one execution, and gives the other calls their ids. */
 export class KeyedRecords {
-  /** The position of the next new result in the order of results. */
+  /** The `order` and `ranked` of the next new result. */
   nextOrder = 0;
-  /** The same for the string form. */
-  nextRank = 0;
-  readonly #byPlace = new Map<string, Earlier>();
-  readonly #ids = new Set<string>();
-  /** The places at which the string form has counted calls. No key can say which of their records is its own. */
-  readonly #counted = new Set<string>();
-  /** The places of the names that the string form has used without an input, and of those that it has used with one. */
-  readonly #withoutInput = new Set<string>();
-  readonly #withInput = new Set<string>();
+  readonly nextRank: number = 0;
+  /** The position of each recorded result in the order in which the handler has received them. */
+  readonly positions = new Map<string, number>();
+  readonly #counted: CountedRecords;
+  readonly #byPlace = new Map<string, Slot>();
+  /** The records without an origin, which only their ids identify. */
+  readonly #unplaced = new Map<string, EffectRecord | undefined>();
+  /** The ids that belong to a call or to something else. */
+  readonly #taken: Set<string>;
+  /** For each id that was taken: the last number that has been appended to it. */
+  readonly #numbers = new Map<string, number>();
 
-  constructor(records: Iterable<EffectRecord>) {
-    for (const record of records) {
-      if (!isReservation(record.name)) this.#add(record.name, record.origin, record);
-      else this.#add(record.name.slice(RESERVATION.length), record.value() as RecordOrigin);
+  constructor(records: Iterable<EffectRecord>, occupied?: Iterable<string>) {
+    const effects = storedEffects(records).toSorted(byArrival);
+    this.#counted = new CountedRecords(effects);
+    this.#taken = new Set(occupied);
+    for (const effect of effects) {
+      const { id, origin, result } = effect;
+      this.positions.set(id, this.positions.size);
+      if (origin === undefined) {
+        this.#unplaced.set(id, result);
+        continue;
+      }
+      const { repeat, ...key } = keyOf(effect);
+      const place = placeOf(key, repeat);
+      if (!this.#byPlace.get(place)?.result) this.#byPlace.set(place, { id, repeat, result });
+      this.#taken.add(id);
+      this.nextOrder = Math.max(this.nextOrder, (origin.order ?? -1) + 1);
+      this.nextRank = Math.max(this.nextRank, (origin.rank ?? -1) + 1);
     }
   }
 
-  /** Returns "unknown" if a record of the string form may or may not be this key's. */
-  find({ name, input, id }: ReadKey, within: string | undefined): Earlier | "unknown" | undefined {
-    if (this.#ids.size === 0) return undefined;
-    const isIn = (places: Set<string>, hash?: string): boolean =>
-      places.has(place(within, name, hash)) || places.has(place(ANYWHERE, name, hash));
-    const isOfOtherForm = isIn(input === undefined ? this.#withInput : this.#withoutInput);
-    if (isOfOtherForm || isIn(this.#counted, input)) return "unknown";
-    const own =
-      this.#byPlace.get(place(within, name, input)) ??
-      this.#byPlace.get(place(ANYWHERE, name, input));
-    if (own === undefined && this.#ids.has(id)) return "unknown";
-    return own;
+  /** Throws `INVALID_CONTRACT` for a repeated key, and the error of `parked` for a doubt. */
+  find(call: EffectCall, use: KeyUse): Slot {
+    if (call.use !== undefined) return this.#slot(call, call.use);
+    if (this.#counted.exist) return this.#byCount(call, use);
+    if (use.repeat > 0) throw repeatedKey("effect", call.key, call.cure);
+    return this.#slot(call, 0);
   }
 
-  #add(id: string, origin: RecordOrigin | undefined, result?: EffectRecord): void {
-    const within = origin ? origin.within : ANYWHERE;
-    const name = origin ? (origin.name ?? id) : id.replace(/#\d+$/, "");
-    const stated = origin?.timeless === undefined ? origin?.input : undefined;
-    const [input, repeat] = stated?.split("#") ?? [];
-    const here = place(within, name, input);
-    const known = this.#byPlace.get(here);
-    if (origin?.order === undefined) {
-      (input === undefined ? this.#withoutInput : this.#withInput).add(place(within, name));
-      const isLaterUse = input === undefined ? origin?.use : repeat;
-      if (isLaterUse || (known && known.id !== id)) this.#counted.add(here);
+  #byCount(call: EffectCall, use: KeyUse): Slot {
+    const counted = this.#counted;
+    const hadNoInput = counted.hadNoInput(call);
+    if (call.input === undefined) {
+      if (!hadNoInput && counted.hadInput(call)) throw parked(call.name);
+      // Only an id could tell the retry of a failed call from the call for the next item.
+      if (call.isString && use.followsFailure) throw parked(call.name);
+      return this.#repeated(call, use, hadNoInput ? use.use : use.repeat);
     }
-    const order = origin?.order ?? origin?.rank ?? -1;
-    const ranked = origin?.ranked ?? origin?.rank ?? 0;
-    if (!known?.result) this.#byPlace.set(here, { id, result, order, ranked });
-    this.nextRank = Math.max(this.nextRank, (origin?.rank ?? -1) + 1);
-    this.#ids.add(id);
-    this.nextOrder = Math.max(this.nextOrder, order + 1);
+    const hasGainedIds = hadNoInput && !counted.hadInput(call);
+    if (!hasGainedIds || use.repeat > 0 || this.#byPlace.has(placeOf(call)))
+      return this.#repeated(call, use, use.repeat);
+    const formerly = { ...call, input: undefined };
+    if (counted.of(formerly)?.isDoubtful) throw parked(call.name);
+    const recorded = this.#byPlace.get(placeOf(formerly, use.use));
+    return recorded ?? this.#slot(call, 0, call.name);
+  }
+
+  /** Returns the slot of a call in counted work, where a key may be repeated in sequence. */
+  #repeated(call: EffectCall, use: KeyUse, repeat: number): Slot {
+    const series = this.#counted.of(call);
+    const mayRepeat = call.isString || series?.isRepeated;
+    if (use.repeat > 0 && !mayRepeat) throw repeatedKey("effect", call.key, call.cure);
+    const isCounting = repeat > 0 || series?.isRepeated;
+    if (use.overlaps || (isCounting && series?.isDoubtful)) throw parked(call.name);
+    return this.#slot(call, repeat);
+  }
+
+  /** @param wanted the id that a new effect gets, followed by a number if it is taken */
+  #slot(call: EffectCall, repeat: number, wanted = call.isBare ? call.name : call.id): Slot {
+    const place = placeOf(call, repeat);
+    const known = this.#byPlace.get(place);
+    if (known) return known;
+    const id = this.#freeId(wanted);
+    const result = this.#unplaced.get(id);
+    const slot = { id, repeat, result, needsReservation: id !== call.id && call.use === undefined };
+    this.#byPlace.set(place, slot);
+    return slot;
+  }
+
+  #freeId(wanted: string): string {
+    let id = wanted;
+    while (this.#taken.has(id)) {
+      const number = (this.#numbers.get(wanted) ?? 1) + 1;
+      this.#numbers.set(wanted, number);
+      id = `${wanted}#${number}`;
+    }
+    this.#taken.add(id);
+    return id;
   }
 }
 
-export function beganWithoutKeys(name: string): MeshError {
-  const text = `This work began under the string name ${quote(name)}, and cannot continue under keys: the name was repeated or its input has changed, so it is unknown which record belongs to which key. Let the work end with its earlier code, or give the key a new name to run the effect again.`;
-  return new MeshError("INVALID_CONTRACT", text, { retryable: false });
+function byArrival(a: StoredEffect, b: StoredEffect): number {
+  const [first, second] = [arrivalOf(a), arrivalOf(b)];
+  return first.rank - second.rank || first.order - second.order;
+}
+
+/** A counted result came after the others whose `ranked` is its rank. */
+function arrivalOf({ origin = {} }: StoredEffect): { rank: number; order: number } {
+  if (origin.rank !== undefined) return { rank: origin.rank, order: Number.MAX_SAFE_INTEGER };
+  return { rank: origin.ranked ?? 0, order: origin.order ?? -1 };
 }

@@ -1,52 +1,111 @@
-/** These fields are stored beside an effect's result, and identify its call. The string form adds more. */
-export interface RecordOrigin {
+/** These fields are stored beside an effect's result, and identify its call. */
+export interface RecordOrigin extends CountedOrigin {
   /** The id of the enclosing effect, whose function made the call. */
   readonly within?: string | undefined;
   /** The name that the handler gave the effect, if it differs from the record's name. */
   readonly name?: string | undefined;
-  /** The hash of the effect's ids, input or prompt. */
+  /** The hash of the key's ids. In a counted record, `#2` follows it for the second equal call. */
   readonly input?: string | undefined;
-  /** Set if `input` is the hash of a prompt: the hash of that prompt without dates and times. */
-  readonly timeless?: string | undefined;
   /** Numbers the calls of this name within the enclosing effect, from 0. */
   readonly use?: number | undefined;
-  /** The position of a result of the string form in the order in which the handler received its results. */
-  readonly rank?: number | undefined;
-  /** The same for an effect with a key. The field is another one, so that the string form waits for no call that has a key. */
+  /** How many calls with the same key came before, if Plexus or counted work has repeated it. */
+  readonly repeat?: number | undefined;
+  /** The position of the result in the order of results. Only a counted record lacks it. */
   readonly order?: number | undefined;
-  /** For an effect with a key: the rank that the next result of the string form was to get. Default 0. */
+  /** The counted results with a lower `rank` came before this result. Default 0. */
   readonly ranked?: number | undefined;
 }
 
+/** The fields that Plexus still reads of a counted record, which 0.9.0 stores for a string name. */
+interface CountedOrigin {
+  /** The position of the result among the counted results. */
+  readonly rank?: number | undefined;
+  /** Set if `input` is the hash of a prompt, which is no part of a key. */
+  readonly timeless?: string | undefined;
+  /** How many calls of the name began together with this one. */
+  readonly batch?: number | undefined;
+  /** Branches of the handler had run in parallel. */
+  readonly parallel?: true | undefined;
+  /** The call followed I/O in a branch that `Promise.all` does not join. */
+  readonly detached?: true | undefined;
+  /** The number of the pool's item that began with this call. */
+  readonly begins?: number | undefined;
+  /** The previous call of the name had failed. */
+  readonly retry?: true | undefined;
+  /** The id of the latest effect after whose failure the handler had gone on. */
+  readonly caught?: string | undefined;
+  /** The id of the previous effect of the call's branch, if that had failed. */
+  readonly afterFailure?: string | undefined;
+}
+
 /** The stored record of an effect. Records of early releases lack `origin`. */
-export interface EffectRecord<Origin = RecordOrigin> {
+export interface EffectRecord {
   readonly name: string;
-  readonly origin?: Origin | undefined;
+  readonly origin?: RecordOrigin | undefined;
   /** Returns a copy of the recorded result, which the handler may keep. */
   value(): unknown;
 }
 
 /** An effect without a recorded result, as passed to the task's or run's store that executes it. */
 export interface NewEffect {
-  /** The record's name, and the end of the idempotency key. It is unique among the effects, and the same in every execution. */
+  /** The record's name, and the end of the idempotency key. It is the same in every execution. */
   readonly id: string;
   /** Stores whatever must be durable before the effect starts. */
   prepare?(): Promise<unknown> | undefined;
   run(key: string): Promise<unknown>;
   /** Call it once, when the result is available. Returns what to store beside the result. */
   finished?(): RecordOrigin;
-  /** Marks the effect as not starting in this execution, because its node waits. */
-  postpone?(): void;
-  /** Says that a wait inside the effect's function has suspended the node with this error. */
-  suspend?(suspension: Error): void;
-  /** Whether a record that another execution has meanwhile stored under the same id belongs to this effect. Default: it does. */
+  /** Whether a record that another execution has stored under this id is this effect's. */
   owns?(origin: RecordOrigin | undefined): boolean;
 }
 
-/** The name prefix of a record by which the string form reserves an id. Its value is the call's origin. */
+/** The name prefix of a record that reserves an effect's id. Its value is the call's origin. */
 export const RESERVATION = "#reserved ";
 
-/** True if a record with this name only reserves an effect's id. Such a record holds no result, and is not shown as an effect. */
+/** True if a record only reserves an effect's id. It holds no result, and is not shown. */
 export function isReservation(name: string): boolean {
   return name.startsWith(RESERVATION);
+}
+
+/** What earlier executions have stored about one effect. A reservation has no result. */
+export interface StoredEffect {
+  readonly id: string;
+  readonly origin: RecordOrigin | undefined;
+  readonly result: EffectRecord | undefined;
+}
+
+/** Joins results with their reservations, and leaves out the records that are Plexus's own. */
+export function storedEffects(records: Iterable<EffectRecord>): StoredEffect[] {
+  const effects = new Map<string, StoredEffect>();
+  for (const record of records) {
+    const reserves = isReservation(record.name);
+    const id = reserves ? record.name.slice(RESERVATION.length) : record.name;
+    if (/^[#@]/.test(id) || effects.get(id)?.result) continue;
+    const origin = reserves ? (record.value() as RecordOrigin) : record.origin;
+    effects.set(id, { id, origin, result: reserves ? undefined : record });
+  }
+  return [...effects.values()];
+}
+
+/** The parts of a key, as records store them. */
+export interface KeyParts {
+  readonly within: string | undefined;
+  readonly name: string;
+  readonly input: string | undefined;
+}
+
+/** Reads the key of a stored effect, and how many calls with that key came before it. */
+export function keyOf({ id, origin = {} }: StoredEffect): KeyParts & { readonly repeat: number } {
+  const { within, name = id, use = 0 } = origin;
+  if (origin.order !== undefined)
+    return { within, name, input: origin.input, repeat: origin.repeat ?? 0 };
+  if (origin.input === undefined || origin.timeless !== undefined)
+    return { within, name, input: undefined, repeat: use };
+  const [input, count = 1] = origin.input.split("#");
+  return { within, name, input, repeat: Number(count) - 1 };
+}
+
+/** A map key for one call. */
+export function placeOf({ within, name, input }: KeyParts, repeat = 0): string {
+  return JSON.stringify([within, name, input, repeat]);
 }

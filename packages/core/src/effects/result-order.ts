@@ -4,38 +4,20 @@ import { afterMicrotasks } from "./microtasks.ts";
 export interface Turn {
   readonly id: string;
   readonly order: number;
-  /** The results of the string form with a lower rank than this come first. */
-  readonly ranked: number;
   /** Set once the result is stored. */
   deliver?: () => void;
-}
-
-/** The queue of the other form. In a handler that uses both, the two take turns, so that a race between them keeps its winner too. */
-export interface OtherQueue {
-  /** Whether it has just delivered a result, or is about to deliver one that comes before this rank. */
-  goesBefore(rank: number): boolean;
 }
 
 /**
  * Gives the handler one result at a time, and lets it run as far as it can before the next. Of the results that it has asked for, the one
  * with the lowest order comes first, so a race has the same winner in every execution. No result waits for a call that has not been made.
  */
-export class ResultOrder implements OtherQueue {
+export class ResultOrder {
   /** The id of the effect whose result has resumed the running code. */
   waker: string | undefined;
   /** A binary min-heap. */
   readonly #turns: Turn[] = [];
   #isScheduled = false;
-  readonly #other: () => OtherQueue | undefined;
-
-  constructor(other: () => OtherQueue | undefined) {
-    this.#other = other;
-  }
-
-  goesBefore(rank: number): boolean {
-    const [first] = this.#turns;
-    return this.waker !== undefined || (first?.deliver !== undefined && first.ranked <= rank);
-  }
 
   /** Takes a place in the order. Later results wait until {@link arrive} has been called for it. */
   reserve(turn: Turn): Turn {
@@ -62,7 +44,6 @@ export class ResultOrder implements OtherQueue {
       const [first] = this.#turns;
       this.waker = undefined;
       if (first?.deliver === undefined) return;
-      if (this.#other()?.goesBefore(first.ranked)) return this.#schedule();
       this.waker = first.id;
       this.#removeFirst();
       first.deliver();

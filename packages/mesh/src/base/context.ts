@@ -33,7 +33,7 @@ export interface TaskContext extends Context {
   emit<T extends Topic>(topic: T, value: z.input<T["schema"]>, options?: EmitOptions): void;
   /**
    * An effect whose recorded result is parsed with `schema` in each execution. A result that does not fit fails the work with
-   * `INVALID_OUTPUT`, even if you catch the error, and the effect does not run again. The older string form ignores the schema, and warns.
+   * `INVALID_OUTPUT`, even if you catch the error, and the effect does not run again.
    */
   effect<T>(
     key: EffectKey | string,
@@ -46,7 +46,7 @@ export interface TaskContext extends Context {
    *
    * If the process dies between running and recording, the effect runs again. So pass the argument of `run`, which is the same in every
    * execution, to any API that accepts an idempotency key. The result always comes as it was recorded: bytes are a Buffer, and `undefined`
-   * in a list is null. A string in place of the key is the older form, whose calls are matched by their order. Only that takes `input`.
+   * in a list is null. A string is a key of one part.
    */
   effect<T>(
     key: EffectKey | string,

@@ -1,7 +1,9 @@
 import {
   MeshError,
+  ambiguousName,
   didYouMean,
   isTransient,
+  quote,
   settledWithin,
   toMs,
   validate,
@@ -16,10 +18,10 @@ import { runHandler } from "../runtime/attempts/run-handler.ts";
 import { sessionOf } from "../session-of.ts";
 import type { Session } from "../session.ts";
 import { DroppedCreation } from "../transport/connection/read-only.ts";
-import { effectsOf, ending, type Execution } from "./actions.ts";
+import { ending, type Execution } from "./actions.ts";
 import { PastTasks, type PastTask } from "./past-tasks.ts";
 import { CLOSE_MS, ReplayMesh, cannotSend } from "./replay-mesh.ts";
-import { ReplayScope, STRING_FORM, type Rerun } from "./replay-scope.ts";
+import { ReplayScope, type Rerun } from "./replay-scope.ts";
 
 type Listener = Pick<Served, "name" | "capability" | "handler" | "mesh">;
 
@@ -108,8 +110,8 @@ export class ListenerReplay implements AsyncDisposable {
 
   async #handle(task: PastTask, scope: ReplayScope): Promise<WorkOutcome> {
     const { capability, handler } = this.#listener;
-    if (effectsOf(task).some(({ origin }) => origin?.order === undefined))
-      return scope.stop(STRING_FORM);
+    const repeated = ambiguousName(task.records);
+    if (repeated) return scope.stop(`it has repeated ${quote(repeated)} without a key`);
     const gathers = Boolean(capability.on?.gather);
     if (!gathers && task.events.length > 1) return scope.stop("the listener no longer gathers");
     // Each execution gets a copy, because a handler may change its input.

@@ -81,8 +81,6 @@ export class OpenScope extends EmittingScope {
     }));
     const earlier = () => watched;
     this.#store = {
-      owner: this,
-      lastFailed: 0,
       earlier,
       write: nothing,
       keepFirst: nothing,

@@ -11,7 +11,7 @@ import {
   fromWireError,
   getOrInsert,
   quote,
-  readKey,
+  readCall,
   type EffectKey,
   type EffectOptions,
   type RecordOrigin,
@@ -46,8 +46,6 @@ export interface Rerun {
   ): Promise<unknown> | undefined;
 }
 
-export const STRING_FORM = `the handler uses the string form of effect. Give it a key, as in effect(["ask"], …)`;
-
 /** The context of a replayed handler. It answers from a task's records, and sends nothing. */
 export class ReplayScope extends EmittingScope {
   readonly actions: Action[] = [];
@@ -81,7 +79,6 @@ export class ReplayScope extends EmittingScope {
     this.#effects = new Effects({
       earlier: () => effectsOf(task).filter((one) => !this.#runsAgain(effectName(one))),
       copy: asRecorded,
-      stringForm: () => ({ effect: () => this.stop(STRING_FORM) }),
     });
   }
 
@@ -113,8 +110,7 @@ export class ReplayScope extends EmittingScope {
     run: (key: string) => T | Promise<T>,
     options?: EffectOptions,
   ): Promise<T> {
-    if (typeof key === "string") return this.stop(STRING_FORM);
-    const { name, input } = readKey(key);
+    const { name, input } = readCall(key, options, undefined);
     const runsAgain = this.#runsAgain(name);
     const origin = { input, within: this.#effects.enclosing()?.id };
     if (!runsAgain && this.effectKey === undefined) this.actions.push(effectAction(name, input));

@@ -1,7 +1,5 @@
 import {
   Effects,
-  MeshError,
-  UnrecordedEffects,
   asRecorded,
   canceledError,
   encodeEffectResult,
@@ -45,8 +43,6 @@ interface Past {
 
 export const SENDER = "test";
 const NO_BACKLOG = { add: () => 0 };
-const NEEDS_KEY =
-  'Only a broker replays the string form of effect. Give the effect a key, as in effect(["ask"], …).';
 
 export function recordOf(name: string, result: unknown, origin?: RecordOrigin): EffectRecord {
   const stored = encodeEffectResult(origin?.name ?? name, result, asRecorded);
@@ -62,14 +58,12 @@ export class TestAttempt {
   readonly #effects: Effects;
 
   constructor(work: TestWork, past: Past) {
-    const { log } = this;
     this.work = work;
     this.past = past;
     this.#effects = new Effects({
       earlier: () => past.records,
       copy: asRecorded,
-      stringForm: ({ enclosing }) =>
-        new UnrecordedEffects({ owner: log, warn: (text) => log.warn({}, text) }, enclosing),
+      write: async (name, value) => this.#added.push(recordOf(name, value)),
     });
   }
 
@@ -91,8 +85,6 @@ export class TestAttempt {
     run: (key: string) => T | Promise<T>,
     options?: EffectOptions,
   ): Promise<T> {
-    if (typeof key === "string" && this.past.records.length > 0)
-      this.#effects.stop(new MeshError("INVALID_CONTRACT", NEEDS_KEY));
     return this.#effects.effect(key, run, (one) => this.#carryOut(one), options);
   }
 
@@ -119,6 +111,7 @@ export class TestAttempt {
   }
 
   async #carryOut(effect: NewEffect): Promise<unknown> {
+    await effect.prepare?.();
     const result = await effect.run(`${this.work.handled.id}:${effect.id}`);
     const record = recordOf(effect.id, result, effect.finished?.());
     this.#added.push(record);

@@ -143,7 +143,6 @@ export class EventAttempts implements AttemptedWork<boolean> {
     scope.repeatable = { owner, handler: `Follower ${owner}`, past };
     scope.recorded = this.effects.begin(scope, {
       attempt: this.#attempt,
-      lastFailed: this.#attempt - 1,
       personalKey: () => personalKeyOf(runtime.personalKeys, this.#record),
     });
     const ended = metrics.work.running("follower", owner);

@@ -156,7 +156,6 @@ class CommandRun {
       scope.repeatable = { owner: context.entity, handler: `${context.entity}.${name}`, past };
       scope.recorded = durable.effects.begin(scope, {
         attempt,
-        lastFailed: attempt - 1,
         personalKey,
       });
     }

@@ -6,13 +6,6 @@ const within = new AsyncLocalStorage<EffectGate>();
 
 const FAILED = "The attempt has failed, so it starts no more effects.";
 
-/** The error for a branch that calls an effect after its handler has thrown. */
-export function attemptFailed(): MeshError {
-  const error = canceledError(FAILED);
-  allowUnhandled(error);
-  return error;
-}
-
 /** Lets an execution stop between effects. Once the gate is closed, no new effect starts, and running effects finish and are recorded. */
 export class EffectGate {
   /** The number of effects that have started and are not recorded yet. */

@@ -3,7 +3,6 @@ import {
   type EffectKey,
   type EffectOptions,
   type EffectRecord,
-  type EffectReplay,
   type Effects,
   type MeshError,
   type NewEffect,
@@ -11,7 +10,7 @@ import {
 import type { EffectAttempt, EffectScope, ScopeEffects } from "../../runtime/sends/work-effects.ts";
 import { EffectGate } from "../ownership/effect-gate.ts";
 import type { EffectRecords } from "../workers/effect-records.ts";
-import { recordedEffects, stopBranches } from "../workers/recorded-effects.ts";
+import { recordedEffects } from "../workers/recorded-effects.ts";
 
 /** The records that all attempts at one piece of work share. */
 interface Store {
@@ -31,7 +30,7 @@ export class AttemptEffects implements ScopeEffects {
   readonly #attempt: EffectAttempt;
   #opening: Promise<EffectRecords | undefined> | undefined;
   #loaded: readonly EffectRecord[] | undefined;
-  #effects: Effects<EffectReplay> | undefined;
+  #effects: Effects | undefined;
 
   constructor(store: Store, scope: EffectScope, attempt: EffectAttempt) {
     this.#store = store;
@@ -50,16 +49,10 @@ export class AttemptEffects implements ScopeEffects {
     return this.#read().then((records) => void (this.#loaded = records), nothing);
   }
 
-  returned(): void {
-    this.#effects?.startedStringForm?.returned();
-  }
-
-  threw(error: unknown): void {
-    if (!this.#attempt.isLast) {
-      if (this.#effects) stopBranches(this.#effects);
-      this.gate.yieldToRetry();
-    }
-    void this.#effects?.startedStringForm?.threw(error);
+  threw(): void {
+    if (this.#attempt.isLast) return;
+    if (this.#effects) this.#effects.hasFailed = true;
+    this.gate.yieldToRetry();
   }
 
   effect<T>(
@@ -68,10 +61,7 @@ export class AttemptEffects implements ScopeEffects {
     options?: EffectOptions,
   ): Promise<T> {
     this.#effects ??= recordedEffects({
-      lastFailed: this.#attempt.lastFailed,
       earlier: () => this.#loaded ?? this.#read(),
-      owner: this.#store.records,
-      warn: (text) => this.warn(text),
       write: async (id, value) => {
         const records = await this.#open();
         return records ? records.write(id, value) : this.#remember(id, value);
@@ -98,8 +88,7 @@ export class AttemptEffects implements ScopeEffects {
   async #carryOut(effect: NewEffect): Promise<unknown> {
     const records = await this.#open();
     if (this.#scope.canceled) throw this.#scope.canceled;
-    // The `await` keeps the handler in the async stack traces that the string form reads.
-    if (records) return await records.carryOut(effect);
+    if (records) return records.carryOut(effect);
     await effect.prepare?.();
     const value = await effect.run(`${await this.#store.work.id()}:${effect.id}`);
     this.#remember(effect.id, value, effect.finished?.());

@@ -64,7 +64,6 @@ export class PinnedEffects implements WorkEffects {
       ...attempt,
       submittedAt: 0, // no other work has this id, so no record is left over from any
       repeated,
-      owner: records,
       key,
       record: <T>(_stream: string, write: () => Promise<T>) => this.write(write),
     };

@@ -9,10 +9,10 @@ import {
   quote,
   readFrame,
   toMeshError,
-  type EffectOrigin,
   type EffectRecord,
   type Envelope,
   type NewEffect,
+  type RecordOrigin,
 } from "@plexus/core";
 import { ifReadable, ignoring } from "../../base/expected-errors.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
@@ -33,13 +33,7 @@ import { LEDGER, type TaskLedger } from "../../runtime/sends/task-ledger.ts";
 
 /** The parts of a task's execution that `EffectRecords` uses. */
 export interface Recording {
-  /** The same object for all work of one agent or subscription. */
-  readonly owner: object;
-  /** Absent for an event of a named subscription. */
-  readonly address?: { readonly capability: string };
   readonly attempt: number;
-  /** The number of the last attempt that ended with an error, or 0 if none did. */
-  readonly lastFailed: number;
   /** When the task was submitted: milliseconds since the epoch. */
   readonly submittedAt: number;
   /** True if an earlier execution may have recorded effects. */
@@ -106,18 +100,6 @@ export class EffectRecords {
     const stored = (await Array.fromAsync(js.lastPages(store.effects, effects))).flat();
     const read = await Array.fromAsync(inWrittenOrder(stored), ({ data }) => records.#read(data));
     return splitRecords(read).current;
-  }
-
-  get owner(): object {
-    return this.#execution.owner;
-  }
-
-  get capability(): string | undefined {
-    return this.#execution.address?.capability;
-  }
-
-  get lastFailed(): number {
-    return this.#execution.lastFailed;
   }
 
   /**
@@ -234,7 +216,7 @@ export class EffectRecords {
   async #storeLarge(
     effect: NewEffect,
     encoded: Uint8Array,
-    origin: EffectOrigin | undefined,
+    origin: RecordOrigin | undefined,
   ): Promise<unknown> {
     const { id } = effect;
     const execution = this.#execution;
@@ -339,7 +321,7 @@ export class EffectRecords {
     return this.#services.runtime.subjects.effect(this.#task.id, escapeKey(free));
   }
 
-  #encode(name: string, encoded: Uint8Array, origin?: EffectOrigin): Uint8Array {
+  #encode(name: string, encoded: Uint8Array, origin?: RecordOrigin): Uint8Array {
     const { attempt, key } = this.#execution;
     // No release reads the ids in these envelopes, and the subject names the task.
     const unnamed = { id: "", client: "", name: "" };
@@ -357,7 +339,7 @@ export class EffectRecords {
     const [result, origin] = envelopes;
     if (result === undefined) throw new MeshError("BAD_MESSAGE", "There is no envelope.");
     const { name } = result;
-    const record = { name, origin: origin?.value as EffectOrigin | undefined };
+    const record = { name, origin: origin?.value as RecordOrigin | undefined };
     const clear = ifReadable(() => this.#clear(result));
     if (clear === undefined || !isReference(clear))
       return { ...record, value: () => decodeRecorded(clear ?? this.#clear(result)) };

@@ -59,7 +59,6 @@ export interface GatedRun extends EndingRun {
   readonly canceled: MeshError | undefined;
   readonly follows: boolean;
   readonly repeated: boolean;
-  readonly lastFailed: number;
   envelope: Envelope;
   attempt: number;
   submittedAt: number;

@@ -126,10 +126,6 @@ export class TaskRun implements AskingRun, AttemptedWork, Execution, GatedRun, H
     return this.ownership.contested || this.attempt > 1;
   }
 
-  get lastFailed(): number {
-    return this.ending.history().findLast(({ postponed }) => !postponed)?.attempt ?? 0;
-  }
-
   get follows(): boolean {
     const known = this.owner.served(this.address.capability);
     return known !== undefined && onlyFollows(known.served);

@@ -1,5 +1,4 @@
 import {
-  type EffectReplay,
   type Effects,
   type EffectKey,
   allowUnhandled,
@@ -25,7 +24,7 @@ import { SEND_LOG, SendLog } from "../../runtime/sends/send-log.ts";
 import type { Logger } from "../../base/log.ts";
 import { WaitWatch } from "../dead-letters/wait-watch.ts";
 import type { CancelLink } from "../tasks/cancel-links.ts";
-import { recordedEffects, stopBranches } from "./recorded-effects.ts";
+import { recordedEffects } from "./recorded-effects.ts";
 import { EffectRecords, type Recording } from "./effect-records.ts";
 import type { HandledEvent } from "../../messaging/calls/listener-context.ts";
 import type { Delivery } from "../../transport/pulling/delivery.ts";
@@ -80,7 +79,7 @@ export class TaskScope extends EmittingScope {
   readonly #execution: Execution;
   readonly #part: GroupPart | undefined;
   readonly #tenant: string | undefined;
-  #effects: Effects<EffectReplay> | undefined;
+  #effects: Effects | undefined;
   #followUps: FollowUps | undefined;
   #sendLog: SendLog | undefined;
   #waitWatch: WaitWatch | undefined;
@@ -269,14 +268,13 @@ export class TaskScope extends EmittingScope {
   }
 
   override returned(): Promise<unknown> | undefined {
-    this.#effects?.startedStringForm?.returned();
     this.statedAttempts?.returned();
     const sending = this.#endFollowUps();
     return sending && orCanceled(this, sending);
   }
 
-  override threw(error: unknown): Promise<unknown> | undefined {
-    return this.#effects && stopBranches(this.#effects)?.threw(error);
+  override threw(): void {
+    if (this.#effects) this.#effects.hasFailed = true;
   }
 
   /** Runs a listener's handler, so that what it publishes, submits or commands takes effect once. */
@@ -378,7 +376,7 @@ export class TaskScope extends EmittingScope {
     const carryOut = (one: NewEffect): Promise<unknown> => {
       const recording = records.carryOut(one);
       recording.then(() => unfinished.delete(own), failed);
-      return recording; // and no later promise, because the string form matches effects by timing
+      return recording;
     };
     const { ownership } = this.#execution;
     this.#effects ??= recordedEffects(records);

@@ -1,7 +1,6 @@
 import {
   isMeshError,
   settledWithin,
-  startReplayed,
   toMeshError,
   isThenable,
   type WorkOutcome,
@@ -32,8 +31,7 @@ export function runHandler<Input, S extends Scope>(
       // The sends of a lost execution stay in doubt, even if this one does not get as far.
       if (wasLost) scope.sends();
       if (refusal) throw refusal;
-      const call = () => runInScope(scope, handler, input, scope);
-      const result = scope.durable ? startReplayed(call) : call();
+      const result = runInScope(scope, handler, input, scope);
       if (!isThenable(result)) return returned(scope, result);
       return wait(result).then(
         (value) => returned(scope, value),
@@ -71,8 +69,7 @@ function threw(scope: Scope, thrown: unknown): Ending {
     return { error: toMeshError(thrown), accident: true };
   };
   scope.hasOutcome = true;
-  const storing = scope.canceled ? undefined : scope.threw(thrown);
+  if (!scope.canceled) scope.threw();
   const keeping = keepResults(scope, thrown);
-  if (keeping) return Promise.allSettled([storing, keeping]).then(outcome);
-  return storing ? storing.then(outcome, outcome) : outcome();
+  return keeping ? keeping.then(outcome, outcome) : outcome();
 }

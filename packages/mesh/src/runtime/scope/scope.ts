@@ -217,7 +217,7 @@ export class Scope implements Omit<TaskContext, "emit"> {
     options?: EffectOptions,
   ): Promise<T> {
     if (this.recorded) return this.recorded.effect(key, run, options);
-    this.#effects ??= directEffects({ owner: this.#log, warn: (text) => this.log.warn({}, text) });
+    this.#effects ??= directEffects();
     const carryOut = (one: NewEffect) => one.run(`${this.workId}:${one.id}`).then(asInTask);
     return this.#effects.effect(key, run, carryOut, options);
   }
@@ -260,14 +260,12 @@ export class Scope implements Omit<TaskContext, "emit"> {
 
   /** Called when the handler has returned. Returns a promise if its outcome has to wait. */
   returned(): Promise<unknown> | undefined {
-    this.recorded?.returned();
     return undefined;
   }
 
-  /** Like {@link returned}, for a handler that has thrown. */
-  threw(error: unknown): Promise<unknown> | undefined {
-    this.recorded?.threw(error);
-    return undefined;
+  /** Called when the handler has thrown. */
+  threw(): void {
+    this.recorded?.threw();
   }
 
   /** Returns the function that sends an event or append with this id, if the handler's task has to record it or keep its order. */

@@ -21,8 +21,6 @@ export interface EffectOwner {
 /** The attempt whose effects are recorded. @internal */
 export interface EffectAttempt {
   readonly attempt: number;
-  /** The last attempt that ended with an error, or 0. */
-  readonly lastFailed: number;
   /** True if no retry follows, so that the branches of a failed handler may go on. */
   readonly isLast?: boolean;
   /** Fetches the encryption key of the person whom the work is about, if it is about one. */
@@ -39,8 +37,7 @@ export interface ScopeEffects extends ResultRecords, Pick<TaskContext, "effect">
   readonly broken: MeshError | undefined;
   /** Reads the effects of earlier attempts, if there are known to be some. Never rejects. */
   load(): Promise<void> | undefined;
-  returned(): void;
-  threw(error: unknown): void;
+  threw(): void;
 }
 
 /** The effects of one piece of work that is not a task, across its attempts. @internal */

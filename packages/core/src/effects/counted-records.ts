@@ -1,0 +1,99 @@
+// Up to 0.9.0, a handler could repeat a string name, and its records are counted: `charge`,
+// `charge#2`. Work that has such records continues by that count where the count is exact, and is
+// parked otherwise.
+import { MeshError, quote } from "../base/errors.ts";
+import { getOrInsert } from "../base/objects.ts";
+import { keyOf, placeOf, storedEffects } from "./record.ts";
+import type { EffectRecord, KeyParts, RecordOrigin, StoredEffect } from "./record.ts";
+
+/** The counted records of one key. */
+export interface Series {
+  readonly name: string;
+  readonly repeats: Set<number>;
+  isRepeated: boolean;
+  /** Timing or a failure may have decided which call has got which number. */
+  isDoubtful: boolean;
+}
+
+const DOUBTS = ["parallel", "detached", "begins", "retry", "caught", "afterFailure"] as const;
+/** An adapter numbers these names itself, and repeats one only after its recorded failure. */
+const ADAPTER_NAME = /\/.+ \d+$/;
+
+/** The counted records of one piece of work, by key. */
+export class CountedRecords {
+  /** Whether the work has such a record, and so began under the rules of an earlier release. */
+  exist = false;
+  readonly #series = new Map<string, Series>();
+  /** The places of the names that have a counted record with an input. */
+  readonly #withInput = new Set<string>();
+  /** The names of effects that have begun at an unknown place. */
+  readonly #unplaced = new Set<string>();
+
+  constructor(effects: readonly StoredEffect[]) {
+    const ids = new Set(effects.map(({ id }) => id));
+    for (const effect of effects) {
+      const { id, origin } = effect;
+      if (origin?.order !== undefined) continue;
+      this.exist = true;
+      if (origin === undefined) this.#unplaced.add(id.replace(/#\d+$/, ""));
+      else this.#add(effect, origin);
+      // An effect without a result is known only through the effects inside it.
+      if (origin?.within !== undefined && !ids.has(origin.within))
+        this.#unplaced.add(origin.within);
+    }
+  }
+
+  /** A repeated name whose records cannot be given to its calls by their count. */
+  get ambiguousName(): string | undefined {
+    return [...this.#series.values()].find(
+      ({ name, isRepeated, isDoubtful }) => isRepeated && isDoubtful && !ADAPTER_NAME.test(name),
+    )?.name;
+  }
+
+  of(key: KeyParts): Series | undefined {
+    return this.#series.get(placeOf(key));
+  }
+
+  /** Whether the key's name was called as a string without an input. */
+  hadNoInput(key: KeyParts): boolean {
+    return this.of({ ...key, input: undefined }) !== undefined || this.#unplaced.has(key.name);
+  }
+
+  hadInput(key: KeyParts): boolean {
+    return this.#withInput.has(placeOf({ ...key, input: undefined }));
+  }
+
+  #add(effect: StoredEffect, origin: RecordOrigin): void {
+    const { repeat, ...key } = keyOf(effect);
+    const series = getOrInsert(this.#series, placeOf(key), () => ({
+      name: key.name,
+      repeats: new Set<number>(),
+      isRepeated: false,
+      isDoubtful: false,
+    }));
+    if (key.input !== undefined) this.#withInput.add(placeOf({ ...key, input: undefined }));
+    const isTwin = series.repeats.has(repeat);
+    const hasSiblings = key.input === undefined && (origin.batch ?? 1) > 1;
+    if (repeat > 0 || isTwin || hasSiblings) series.isRepeated = true;
+    if (isTwin || DOUBTS.some((flag) => origin[flag] !== undefined)) series.isDoubtful = true;
+    series.repeats.add(repeat);
+  }
+}
+
+/** Returns the name of an effect for which work must be parked before its handler starts. */
+export function ambiguousName(records: Iterable<EffectRecord>): string | undefined {
+  return new CountedRecords(storedEffects(records)).ambiguousName;
+}
+
+class Parked extends MeshError {}
+
+/** The error of an execution whose work must wait for the release that began it. */
+export function parked(name: string): MeshError {
+  const text = `This work began under Plexus 0.9.0 or earlier, and it is unknown which record of ${quote(name)} belongs to which call. It waits for a host of 0.9.0 with the earlier code.`;
+  return new Parked("CONFLICT", text, { retryable: true, details: { parked: name } });
+}
+
+/** True for an error of {@link parked} in this process, and not for a copy from a child task. */
+export function isParked(error: unknown): error is MeshError {
+  return error instanceof Parked;
+}
