@@ -122,6 +122,7 @@ export { warnOfIgnoredOption } from "./contracts/unknown-options.ts";
 export type { EnclosingEffect } from "./effects/enclosing-effect.ts";
 export { ambiguousName, isParked, parked } from "./effects/counted-records.ts";
 export { Effects, type EffectStore } from "./effects/effects.ts";
+export { EffectLocal } from "./effects/effect-local.ts";
 export { KeyedLoop, type KeyedContext } from "./effects/keyed-loop.ts";
 export {
   readCall,

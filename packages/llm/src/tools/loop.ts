@@ -1,7 +1,6 @@
 import {
   KeyedLoop,
   MeshError,
-  forPrompt,
   isMeshError,
   runToolLoop,
   runningHandler,
@@ -51,10 +50,11 @@ export interface LoopOptions extends CallOptions, PromptOptions {
   readonly effects?: Effects;
   /**
    * Identifies the loop among those of one task or node, as a key identifies an effect: `["triage", ticket.id]`. It needs a handler's or
-   * node's context as `effects`. Default: the loop is recognized by its `name` and its prompt.
+   * node's context as `effects`. Default: `[name]`. A second loop with the same key fails, unless it
+   * tries again a loop that has thrown.
    */
   readonly key?: EffectKey;
-  /** For a loop without a key: distinguishes it from the other loops of one task. Default `llm`. */
+  /** The only part of the default key. Default `llm`. */
   readonly name?: string;
   /** Adds messages between steps: a `workspaceEditor`, or your own `{ news }`. */
   readonly live?: LiveContext;
@@ -103,32 +103,27 @@ interface LoopModels {
 /** Effects that record nothing. Idempotency keys are random, or a gateway would replay the answers of another loop. */
 const once: Effects = { effect: async (name, run) => run(`${crypto.randomUUID()}:${name}`) };
 
-/** Marks each effect of a loop with the loop's prompt, so that a replay tells it from the loops of other items. */
-function withPrompt(effects: Effects, prompt: unknown): Effects {
-  const options = forPrompt(prompt);
-  return {
-    effect: (name, run) => effects.effect(name, run, options),
-    ...(effects.interrupt && { interrupt: effects.interrupt.bind(effects) }),
-  };
-}
-
 /** Gives each effect and question of a loop a key. */
 function withKey(context: KeyedRecorder, loop: KeyedLoop): Effects {
   return {
     effect: (step, run) => loop.effect(step, run),
     ...(context.interrupt && {
       interrupt: (question, schema, { name }) =>
-        loop.question(name, (key) => context.interrupt!(question, schema, { key })),
+        loop.question(name, (options) => context.interrupt!(question, schema, options)),
     }),
   };
 }
 
-function keyedLoop({ effects, name }: LoopOptions, key: EffectKey): KeyedLoop {
-  const context: KeyedRecorder | undefined = effects;
-  if (context !== undefined && name === undefined) return new KeyedLoop(context, key);
-  const text =
-    "A loop with a key needs a handler's or node's context as effects, and takes no name.";
-  throw new MeshError("INVALID_INPUT", text);
+/** Returns undefined for a loop that records nothing. */
+function keyedLoop(options: LoopOptions, prompt: unknown): KeyedLoop | undefined {
+  const context: KeyedRecorder | undefined = options.effects;
+  const key = keyOption(options.key);
+  if (key && (context === undefined || options.name !== undefined)) {
+    const text =
+      "A loop with a key needs a handler's or node's context as effects, and takes no name.";
+    throw new MeshError("INVALID_INPUT", text);
+  }
+  return context && new KeyedLoop(context, { key, name: options.name ?? "llm", prompt });
 }
 
 /** Only a node and stored work run again later. The context of a direct call records nothing. */
@@ -159,17 +154,14 @@ export async function runTools(
   audit: Fleet["audit"],
 ): Promise<LoopAnswer> {
   const { maxSteps = 10, maxCostUsd = Infinity, effects: given, onStep } = options;
-  const key = keyOption(options.key);
-  const name = key?.[0] ?? options.name ?? "llm";
   const { tools, system, prompt: _prompt, attachments: _files, messages: _given, ...rest } = ask;
   checkNumber("INVALID_INPUT", "maxSteps", maxSteps, "1 or more");
   checkNumber("INVALID_INPUT", "maxCostUsd", maxCostUsd, "0 or more");
   const { signal, toolTimeout, live } = options;
   const messages = conversationOf(ask);
-  let effects = once;
-  const keyed = key && keyedLoop(options, key);
-  if (keyed) effects = withKey(given!, keyed);
-  else if (given) effects = withPrompt(given, [route, system, messages]);
+  const keyed = keyedLoop(options, [system, messages]);
+  const name = keyed?.name ?? "llm";
+  const effects = keyed ? withKey(given!, keyed) : once;
   const askPerson = personAsker(tools, effects, options.onApproval, signal, audit);
   let usage = NO_USAGE;
   let costUsd = 0;

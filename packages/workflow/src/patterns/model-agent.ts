@@ -11,7 +11,6 @@ import {
   type LoopMemory,
   type MemoryUse,
   type PromptOptions,
-  forPrompt,
   keyOption,
   type EffectKey,
 } from "@plexus/core";
@@ -88,7 +87,7 @@ export interface ModelAgentOptions extends PromptOptions {
   readonly tools?: readonly AgentTool[];
   /**
    * Identifies a turn within its node, as a key identifies an effect. Give a function if one node runs several turns, such as one for each
-   * item. Default: a turn is recognized by its route and its prompt.
+   * item. Default: `[route]`, so a second turn with the same route fails.
    */
   readonly key?: EffectKey | ((input: AgentInput, context: NodeContext) => EffectKey);
   /** Streams the model's text to callers that stream the run in mode `tokens`. Default: false. */
@@ -189,11 +188,8 @@ export function modelAgent(
     const messages = input.messages.map((one) => forModel(input, one));
     const key =
       typeof options.key === "function" ? options.key(input, context) : keyOption(options.key);
-    const keyed = key && new KeyedLoop(context, key);
-    const prefix = key?.[0] ?? route;
-    const prompted = keyed ? undefined : forPrompt([system, messages, input.task]);
-    const effect = <T>(name: string, work: (key: string) => T | Promise<T>) =>
-      keyed ? keyed.effect(name, work) : context.effect(name, work, prompted);
+    const prompt = [system, messages, input.task];
+    const keyed = new KeyedLoop(context, { key, name: route, prompt });
     const end = await runToolLoop({
       options,
       prompt: {
@@ -208,7 +204,7 @@ export function modelAgent(
         use: { ...use, source: `${input.agent}, thread ${context.thread}` },
         rank: models.rank && ((query, texts) => models.rank!(query, texts, use)),
         summarise: (name, ask) =>
-          effect(`${prefix}.${name}`, async (idempotencyKey) => {
+          keyed.effect(`${keyed.name}.${name}`, async (idempotencyKey) => {
             const writer = options.summary?.route ?? options.summary?.role ?? route;
             return (
               await models.generate(writer, ask.tools ? asStep(ask) : ask, {
@@ -223,17 +219,15 @@ export function modelAgent(
       maxSteps,
       outOfSteps: () =>
         new MeshError("STEP_LIMIT", `its model has not answered within ${maxSteps} calls`),
-      effects: { effect },
+      effects: keyed,
       durable: true,
-      records: recordsOf(prefix),
+      records: recordsOf(keyed.name),
       askPerson: (request, schema, name) =>
-        keyed
-          ? keyed.question(name, (own) => context.interrupt(request, schema, { key: own }))
-          : context.interrupt(request, schema, { name }),
+        keyed.question(name, (own) => context.interrupt(request, schema, own)),
       askModel: (request, idempotencyKey) => generate(asStep(request), context, idempotencyKey),
       leaves: ({ name }) => transfers.has(name),
     }).catch((error: unknown) => {
-      keyed?.threw();
+      keyed.threw();
       throw error;
     });
     const said = { text: end.answer.text, ...end.kept };
