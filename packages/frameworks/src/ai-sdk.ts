@@ -17,6 +17,7 @@ import type { HostAgentOptions, HostedAgent } from "./host.ts";
 import { effectScopes, type EffectScope } from "./effect-scope.ts";
 import { modelIn } from "./language-model.ts";
 import { either } from "./model-call.ts";
+import type { RunKey } from "./recording.ts";
 import { tracked } from "./run-context.ts";
 
 /** The argument that the AI SDK passes to an approval rule. */
@@ -35,11 +36,6 @@ type Rule<Given extends unknown[]> = (
 /** The settings of `generateText`, `streamText` and an agent that this adapter uses. */
 interface Settings {
   readonly id?: string;
-  readonly instructions?: unknown;
-  readonly system?: unknown;
-  readonly prompt?: unknown;
-  readonly messages?: unknown;
-  readonly options?: unknown;
   readonly tools?: ToolSet;
   readonly abortSignal?: AbortSignal;
   readonly prepareStep?: PrepareStepFunction<ToolSet>;
@@ -52,25 +48,20 @@ interface Settings {
 /**
  * Wraps a `ToolLoopAgent`, or the options of one `generateText` or `streamText` call, so that model calls and tools are recorded and
  * approvals go to the inbox. This applies inside a hosted agent or `withRecording`. Elsewhere the result behaves like the original.
+ * Give each run its own `key` if several run in parallel.
  */
-export function recorded<T extends object>(agentOrOptions: T): T {
-  if (!(agentOrOptions instanceof ToolLoopAgent)) return settingsIn(agentOrOptions) as T;
+export function recorded<T extends object>(agentOrOptions: T, { key }: RunKey = {}): T {
+  const open = (name = "agent") => effectScopes.getStore()?.open(name, key);
+  if (!(agentOrOptions instanceof ToolLoopAgent)) return settingsIn(agentOrOptions, open()) as T;
   const settings = agentOrOptions.settings as unknown as Settings;
   const prepareCall = async (call: Settings): Promise<Settings> => {
-    const scope = effectScopes.getStore()?.open(settings.id ?? "agent", requestOf(call));
+    const scope = open(settings.id);
     return settingsIn((await settings.prepareCall?.(call)) ?? call, scope);
   };
   return new ToolLoopAgent({ ...settings, prepareCall } as never) as T;
 }
 
-function requestOf({ instructions, system, prompt, messages, options }: Settings): unknown {
-  return [instructions ?? system, prompt ?? messages, options];
-}
-
-function settingsIn(
-  settings: Settings,
-  scope = effectScopes.getStore()?.open("agent", requestOf(settings)),
-): Settings {
+function settingsIn(settings: Settings, scope: EffectScope | undefined): Settings {
   if (scope === undefined) return settings;
   const tools = Object.entries(settings.tools ?? {}).map(
     ([name, tool]) => [name, toolIn(scope, name, tool as Tool)] as const,

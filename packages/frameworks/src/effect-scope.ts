@@ -1,16 +1,20 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { randomBytes } from "node:crypto";
 import {
+  EffectLocal,
   MeshError,
   approvalIn,
   approvalSchema,
+  getOrInsert,
   isMeshError,
   quote,
   raceSignal,
+  readKey,
   toJson,
-  forPrompt,
-  type EffectOptions,
+  type EffectKey,
+  type KeyedContext,
 } from "@plexus/core";
+import { nextUse, numberedEffect } from "./numbered.ts";
 import { aborted, type Recording } from "./recording.ts";
 import type { Change, Tracked } from "./run-context.ts";
 import { fromStored, revivedError, storedError, toStored, type StoredError } from "./stored.ts";
@@ -48,6 +52,15 @@ interface ToolRecord {
 /** Carries an error of the framework or of user code out of an effect, so that the caller receives it without ending the execution. */
 class CallersError extends Error {}
 
+/** The runs of agents that have the same name and key, and the same enclosing effect. */
+interface Namesakes {
+  readonly agent: string;
+  /** The scope of each call that is under way. */
+  readonly calls: EffectScope[];
+}
+
+const agentRuns = new EffectLocal<Namesakes>();
+
 /** Holds the `EffectScope` of the running agent or tool in the async context. */
 export const effectScopes = new AsyncLocalStorage<EffectScope>();
 
@@ -61,6 +74,7 @@ export class EffectScope {
   readonly #parent: EffectScope | undefined;
   /** True if the scope runs inside a tool's effect, which the recording waits for. */
   readonly #nested: boolean;
+  readonly #namesakes: Namesakes | undefined;
   readonly #home = AsyncLocalStorage.snapshot();
   readonly #counts = new Map<string, number>();
   /** Set once one of the scope's calls has been aborted. The scope's return value must then not be recorded as its result. */
@@ -70,22 +84,32 @@ export class EffectScope {
     recording: Recording,
     id: Promise<string> | string,
     parent?: EffectScope,
-    tool = false,
+    { isTool = false, namesakes }: { isTool?: boolean; namesakes?: Namesakes } = {},
   ) {
     this.recording = recording;
     this.#id = Promise.resolve(id);
     this.#id.catch(() => undefined); // each effect of the scope receives the rejection
     this.#parent = parent;
-    this.#nested = tool || (parent !== undefined && parent.#nested);
+    this.#namesakes = namesakes;
+    this.#nested = isTool || (parent !== undefined && parent.#nested);
   }
 
-  /** Opens a scope for an agent that is invoked now. A replay tells parallel invocations apart by their prompts and places. */
-  open(agent: string, prompt: unknown): EffectScope {
-    const id = this.inPlace(agent, () => `${agent} ${randomBytes(6).toString("base64url")}`, {
-      ...forPrompt(prompt),
-      builtIn: true,
-    });
-    return new EffectScope(this.recording, id, this);
+  /**
+   * Opens a scope for an agent that is invoked now. A replay tells the runs with one name and key
+   * apart by their order, so they must not overlap. Throws `INVALID_INPUT` for a bad key.
+   */
+  open(agent: string, key: EffectKey | undefined): EffectScope {
+    const context: KeyedContext = this.recording.context;
+    const name = key ? readKey([agent, readKey(key).id]).id : agent;
+    const newId = () => `${agent} ${randomBytes(6).toString("base64url")}`;
+    // The record keeps the agent's name, so that open work continues after a key has been added.
+    const id = this.#awaited(() =>
+      key
+        ? context.effect([agent, key, nextUse(context, name)], newId)
+        : numberedEffect(context, agent, newId),
+    );
+    const runs = getOrInsert(agentRuns.of(context), name, () => ({ agent, calls: [] }));
+    return new EffectScope(this.recording, id, this, { namesakes: runs });
   }
 
   /** Returns `name` followed by the count of its uses in this scope. */
@@ -100,21 +124,16 @@ export class EffectScope {
     this.#counts.set(name, this.#counts.get(name)! - 1);
   }
 
-  /** Runs an effect at the caller's own position in the replay order. If the effect rejects, the execution ends. */
-  inPlace<T>(
-    name: string,
-    run: (key: string) => T | Promise<T>,
-    options?: EffectOptions,
-  ): Promise<T> {
-    const { recording } = this;
-    return this.#guarded(() => recording.awaits(recording.context.effect(name, run, options)));
+  /** Runs an effect whose name does not depend on this scope. If it rejects, the execution ends. */
+  inPlace<T>(name: string, run: (key: string) => T | Promise<T>): Promise<T> {
+    return this.#awaited(() => numberedEffect(this.recording.context, name, run));
   }
 
   /** Runs an effect that is named within this scope. If the effect rejects, the execution ends. */
   effect<T>(name: string, run: (key: string) => T | Promise<T>): Promise<T> {
     const { recording } = this;
     return this.#atHome(name, (full) =>
-      recording.awaits(recording.context.effect(full, run, { unique: true })),
+      recording.awaits(numberedEffect(recording.context, full, run)),
     );
   }
 
@@ -122,13 +141,10 @@ export class EffectScope {
   stretch<T>(run: (scope: EffectScope) => Promise<T>): Promise<T> {
     const { recording } = this;
     return this.#atHome(this.numbered("stretch"), (full) =>
-      recording.context.effect(
-        full,
-        () =>
-          new EffectScope(recording, full, this)
-            .#whole(run)
-            .catch((error: unknown) => this.#pass(error)),
-        { unique: true },
+      numberedEffect(recording.context, full, () =>
+        new EffectScope(recording, full, this)
+          .#whole(run)
+          .catch((error: unknown) => this.#pass(error)),
       ),
     );
   }
@@ -146,22 +162,24 @@ export class EffectScope {
     for (;;) {
       let [ran, thrown]: [boolean, unknown] = [false, undefined];
       const record = await this.effect(effect, () =>
-        new EffectScope(recording, own, this, true).#whole(async (): Promise<ToolRecord> => {
-          ran = true;
-          const changed = context?.watch();
-          let outcome: ToolRecord;
-          try {
-            outcome = { value: toStored(await execute()) };
-          } catch (error) {
-            if (recording.signal.aborted) throw recording.signal.reason;
-            const spent = meshErrorIn(error, "BUDGET_EXCEEDED");
-            if (spent) throw spent;
-            thrown = error;
-            outcome = { error: storedError(error), ...(failsRun && { attempt }) };
-          }
-          const changes = changed?.() ?? [];
-          return { ...outcome, ...(changes.length > 0 && { changes }) };
-        }),
+        new EffectScope(recording, own, this, { isTool: true }).#whole(
+          async (): Promise<ToolRecord> => {
+            ran = true;
+            const changed = context?.watch();
+            let outcome: ToolRecord;
+            try {
+              outcome = { value: toStored(await execute()) };
+            } catch (error) {
+              if (recording.signal.aborted) throw recording.signal.reason;
+              const spent = meshErrorIn(error, "BUDGET_EXCEEDED");
+              if (spent) throw spent;
+              thrown = error;
+              outcome = { error: storedError(error), ...(failsRun && { attempt }) };
+            }
+            const changes = changed?.() ?? [];
+            return { ...outcome, ...(changes.length > 0 && { changes }) };
+          },
+        ),
       );
       if (!ran && (record.attempt ?? attempt) < attempt) continue;
       if (!ran) context?.apply(record.changes ?? []);
@@ -225,6 +243,22 @@ export class EffectScope {
     return result;
   }
 
+  #awaited<T>(begin: () => Promise<T>): Promise<T> {
+    return this.#guarded(() => this.recording.awaits(begin()));
+  }
+
+  /** Makes a call of this scope, unless a call of one of its namesakes is under way. */
+  async #alone<T>(begin: () => Promise<T>): Promise<T> {
+    if (this.#namesakes === undefined) return begin();
+    const { agent, calls } = this.#namesakes;
+    if (calls.some((scope) => scope !== this)) {
+      const text = `Two runs of the agent ${quote(agent)} overlap, so a replay could not tell them apart. Give each its own key, as in recorded(agent, { key: ["review", item.id] }) or recordedRun(agent, input, { key: ["review", item.id] }).`;
+      throw new MeshError("INVALID_CONTRACT", text, { retryable: false });
+    }
+    calls.push(this);
+    return begin().finally(() => calls.pop());
+  }
+
   async #guarded<T>(begin: () => Promise<T>): Promise<T> {
     const { failure, signal } = this.recording;
     if (failure) return this.end(failure.error);
@@ -240,8 +274,9 @@ export class EffectScope {
   /** Starts an effect in the scope's original async context and a new event loop turn, so that framework timing cannot affect replay. */
   async #atHome<T>(name: string, begin: (fullName: string) => Promise<T>): Promise<T> {
     const full = `${await this.#id}/${name}`;
+    const call = () => this.#guarded(() => this.#alone(() => begin(full)));
     return new Promise((resolve) => {
-      this.#home(() => setImmediate(() => resolve(this.#guarded(() => begin(full)))));
+      this.#home(() => setImmediate(() => resolve(call())));
     });
   }
 }

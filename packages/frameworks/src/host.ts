@@ -128,9 +128,7 @@ export function hostDriven<Input, Output>(
 ): Promise<HostedAgent<Input, Output>> {
   const invoke: AgentFunction<Input, Output> = async (input, { signal, context }) => {
     // Record whether the run streams, so that a deploy cannot change that during a replay.
-    const streams = await context.effect("streams", () => options.onText !== undefined, {
-      builtIn: true,
-    });
+    const streams = await context.effect("streams", () => options.onText !== undefined);
     const onText = (text: string): void => {
       context.token(text);
       options.onText?.(text, context);

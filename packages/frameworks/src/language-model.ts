@@ -21,6 +21,7 @@ import {
   type Asking,
   type Form,
 } from "./model-call.ts";
+import { numberedEffect } from "./numbered.ts";
 import { withoutTools } from "./without-tools.ts";
 
 /** Options of {@link languageModel}. */
@@ -124,13 +125,18 @@ export function languageModel(
         ...(signal && { signal }),
       };
       const ask = relay<P>(llm, route, { options, streams, live: streams }, { ...own, ...charged });
-      const store: Effects | undefined = scope ? { effect: scope.inPlace.bind(scope) } : effects;
+      const store = scope ? { effect: scope.inPlace.bind(scope) } : effects && numbering(effects);
       if (!store || answering.getStore()) return ask;
       // Name the effect by its request: the surrounding tools may not be recorded, so a replay may send a different request.
       const name = `model ${route} ${jsonDigest(toJson([asked, streams])).slice(0, 16)}`;
       return recorded(store, name, ask, form, scope?.end.bind(scope));
     },
   );
+}
+
+/** Identical requests are interchangeable, so their numbers are right even in parallel. */
+function numbering(effects: Effects): Effects {
+  return { effect: (name, run) => numberedEffect(effects, name, run) };
 }
 
 /** Wraps an AI SDK model so that its calls are recorded and limited as model calls of the scope. */

@@ -8,6 +8,7 @@ import { effectScopes, type EffectScope } from "./effect-scope.ts";
 import { STREAM } from "./language-model.ts";
 import { toolsIn, type Options, type Step } from "./mastra-tools.ts";
 import { afterFirstChunk, either, foreignCall } from "./model-call.ts";
+import type { RunKey } from "./recording.ts";
 
 /** A Mastra agent with any tools and output type. */
 export type MastraAgent = Pick<Agent, "id" | "name" | "getDescription">;
@@ -23,30 +24,51 @@ type StepModel = Pick<Step["model"], "provider" | "modelId"> &
 
 const known = new WeakSet<object>();
 
+/** The entry of a call's options in which a keyed view passes its key to the patched agent. */
+const KEY = Symbol("key");
+type KeyedOptions = Options & { readonly [KEY]?: RunKey["key"] };
+type Run = (messages: unknown, options?: KeyedOptions) => unknown;
+
 /**
  * Patches a Mastra agent and its sub-agents so that model calls and tools are recorded and approvals go to the inbox. This applies inside a
  * hosted agent or `withRecording`. Elsewhere the agents behave as before. Returns the same object.
+ * Give each run its own `key` if several run in parallel, and call the view that is then returned.
  */
-export function recorded<A extends MastraAgent>(given: A): A {
+export function recorded<A extends MastraAgent>(agent: A, { key }: RunKey = {}): A {
+  patch(agent);
+  if (key === undefined) return agent;
+  const view: A = new Proxy(agent, {
+    get(_, member) {
+      const value: unknown = Reflect.get(agent, member);
+      if (typeof value !== "function") return value;
+      const method = value.bind(agent) as Run;
+      const keyed: Run = (messages, options) => method(messages, { ...options, [KEY]: key });
+      return member === "generate" || member === "stream" ? keyed : method;
+    },
+  });
+  known.add(view);
+  return view;
+}
+
+function patch(given: MastraAgent): void {
   const agent = given as unknown as Agent;
-  if (known.has(agent) || typeof agent.getDefaultOptions !== "function") return given;
+  if (known.has(agent) || typeof agent.getDefaultOptions !== "function") return;
   known.add(agent);
   // Patch the agent in place, because Mastra finds and calls sub-agents itself.
   for (const method of ["generate", "stream"] as const) {
-    const original = agent[method].bind(agent) as (messages: unknown, options?: Options) => unknown;
-    const own = async (messages: unknown, options?: Options) => {
-      const scope = effectScopes.getStore()?.open(agent.id, messages);
+    const original = agent[method].bind(agent) as Run;
+    const own: Run = async (messages, options) => {
+      const scope = effectScopes.getStore()?.open(agent.id, options?.[KEY]);
       return original(messages, scope ? await optionsIn(scope, agent, options ?? {}) : options);
     };
     Object.assign(agent, { [method]: own });
   }
   const listAgents = agent.listAgents.bind(agent);
-  const marked = <All extends object>(all: All): All => (Object.values(all).forEach(recorded), all);
+  const marked = <All extends object>(all: All): All => (Object.values(all).forEach(patch), all);
   agent.listAgents = (options) => {
     const all = listAgents(options);
     return all instanceof Promise ? all.then(marked) : marked(all);
   };
-  return given;
 }
 
 async function optionsIn(scope: EffectScope, agent: Agent, options: Options): Promise<Options> {

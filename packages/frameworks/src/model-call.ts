@@ -152,9 +152,8 @@ export function inScope<P>(
   form: Form<P>,
   asker = "model",
 ): Asking<P> {
-  const effects: Effects = { effect: (name, run) => scope.effect(name, run) };
   return (tell) =>
-    recorded(effects, scope.numbered(asker), ask, form, (error) => scope.end(error))(tell).catch(
+    recorded(scope, scope.numbered(asker), ask, form, (error) => scope.end(error))(tell).catch(
       (error: unknown) => {
         scope.unnumber(asker);
         throw error;
@@ -164,6 +163,7 @@ export function inScope<P>(
 
 /**
  * Records a model call as an effect. A failure is recorded too, to keep the order of effects with this name, and a replay skips it.
+ * @param effects numbers the calls of a name
  * @param end receives the errors that the framework must not handle
  */
 export function recorded<P>(
@@ -188,22 +188,18 @@ export function recorded<P>(
         shown++;
         tell(piece);
       };
-      const record = await effects.effect(
-        name,
-        async (key) => {
-          try {
-            await answering.run(true, ask, hear, key);
-            return { by, form: form.name, pieces: toStored(form.kept(pieces)) };
-          } catch (error) {
-            const spent = meshErrorIn(error, "BUDGET_EXCEEDED");
-            if (spent) throw spent;
-            noteModelFailure(error);
-            thrown = error;
-            return { by, error: storedError(error) };
-          }
-        },
-        { unique: true },
-      );
+      const record = await effects.effect(name, async (key) => {
+        try {
+          await answering.run(true, ask, hear, key);
+          return { by, form: form.name, pieces: toStored(form.kept(pieces)) };
+        } catch (error) {
+          const spent = meshErrorIn(error, "BUDGET_EXCEEDED");
+          if (spent) throw spent;
+          noteModelFailure(error);
+          thrown = error;
+          return { by, error: storedError(error) };
+        }
+      });
       if (record.by === by) {
         if (record.error) throw thrown;
         return pieces.slice(shown).forEach((piece) => tell(piece));

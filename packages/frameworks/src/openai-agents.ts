@@ -19,6 +19,7 @@ import { either } from "./model-call.ts";
 import { modelOf } from "./openai-model.ts";
 import { toolOf } from "./openai-tool.ts";
 import { errorOf, tripwireIn, type Tripwire } from "./openai-tripwire.ts";
+import type { RunKey } from "./recording.ts";
 import { changesBetween, copyOf, isCopyable, tracked, type Change } from "./run-context.ts";
 import { fromStored, toStored, toStoredIfPossible } from "./stored.ts";
 
@@ -81,13 +82,15 @@ interface Stop {
 /**
  * Runs an agent of `@openai/agents` to its end, and resolves with its `finalOutput`. Its model calls and tools are recorded, and
  * its interruptions are asked in the inbox. With `onText` it streams. Call it within a hosted agent or `withRecording`.
+ * Give each run its own `key` if several runs of one agent are parallel.
  */
 export async function recordedRun(
   original: OpenAiAgent,
   input: string | AgentInputItem[],
-  options: OpenAiRunOptions & { readonly onText?: ((text: string) => void) | undefined } = {},
+  options: OpenAiRunOptions &
+    RunKey & { readonly onText?: ((text: string) => void) | undefined } = {},
 ): Promise<unknown> {
-  const scope = effectScopes.getStore()?.open(original.name, input);
+  const scope = effectScopes.getStore()?.open(original.name, options.key);
   if (scope === undefined)
     throw new MeshError(
       "INVALID_CONTRACT",

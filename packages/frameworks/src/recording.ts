@@ -1,3 +1,4 @@
+import type { EffectKey } from "@plexus/core";
 import type { Effects, Models, OnApproval, OwnLimits } from "@plexus/llm";
 
 /** The context of a task's handler, or of a graph's node. */
@@ -20,6 +21,15 @@ export interface RecordingOptions {
   readonly limits?: OwnLimits | false | undefined;
   /** Asks a person whether a tool may run. Default: a graph's node asks in the inbox, and a task cannot ask. */
   readonly onApproval?: OnApproval | undefined;
+}
+
+/** The second argument of `recorded()`. */
+export interface RunKey {
+  /**
+   * Tells this run from other runs of the same agent, as a key identifies an effect:
+   * `["review", item.id]`. Runs that overlap need different keys, and runs in a row need none.
+   */
+  readonly key?: EffectKey | undefined;
 }
 
 /**
