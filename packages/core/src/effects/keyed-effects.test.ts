@@ -1,54 +1,8 @@
 import { setImmediate as turn } from "node:timers/promises";
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
-import { asRecorded } from "../wire/recorded.ts";
-import { EffectReplay } from "../guessing/effect-replay.ts";
-import type { EffectOptions } from "./effect-input.ts";
 import type { EffectKey } from "./effect-key.ts";
-import { Effects } from "./effects.ts";
-import { startReplayed } from "./handler-start.ts";
-import type { EffectRecord, NewEffect, RecordOrigin } from "./record.ts";
-
-type Effect = <T>(
-  key: EffectKey | string,
-  run: (key: string) => T | Promise<T>,
-  options?: EffectOptions,
-) => Promise<T>;
-
-/** One piece of work, whose executions share their records. */
-class Work {
-  readonly records: EffectRecord[] = [];
-  /** The idempotency keys of the functions that have run. */
-  readonly ran: string[] = [];
-
-  keep(name: string, value: unknown, origin?: RecordOrigin): unknown {
-    const kept = asRecorded(value);
-    this.records.push({ name, origin, value: () => asRecorded(kept) });
-    return asRecorded(kept);
-  }
-
-  async execute<T>(handler: (effect: Effect) => Promise<T>): Promise<T> {
-    const earlier = [...this.records];
-    const write = async (name: string, value: unknown) => this.keep(name, value);
-    const store = { earlier: () => earlier, write, lastFailed: 0, owner: {}, warn() {} };
-    const effects = new Effects({
-      earlier: () => earlier,
-      copy: asRecorded,
-      stringForm: (shared) => new EffectReplay(store, shared),
-    });
-    const carryOut = async (one: NewEffect) => {
-      await one.prepare?.();
-      const value = await one.run(one.id);
-      return this.keep(one.id, value, one.finished!());
-    };
-    const effect: Effect = (key, run, options) =>
-      effects.effect(key, (id) => (this.ran.push(id), run(id)), carryOut, options);
-    const [outcome] = await Promise.allSettled([startReplayed(() => handler(effect))]);
-    if (effects.broken) throw effects.broken;
-    if (outcome.status === "rejected") throw outcome.reason;
-    return outcome.value;
-  }
-}
+import { Work, type Effect } from "../../../../test/support/effects-in-memory.ts";
 
 const fail = () => Promise.reject(new Error("503"));
 const after = async <T>(turns: number, value: T): Promise<T> => {
@@ -163,13 +117,58 @@ describe("a key", () => {
     await expect(execution).rejects.toThrow("must be a zod schema");
     expect(work.ran).toEqual([]);
   });
+});
 
-  test("may not share its name with a call that has none", async () => {
-    const execution = new Work().execute(async (effect) => {
-      await effect("charge", () => 1);
-      await effect(["charge", 2], () => 2);
+const looping = (effect: Effect) =>
+  Promise.resolve(effect("charge", () => 1)).then(() => effect("charge", () => 2).catch(() => 0));
+
+describe("a string", () => {
+  test("is a key of one part, and its input is the key's id", async () => {
+    const work = new Work();
+    await work.execute(async (effect) => {
+      await effect("ask", () => "asked");
+      await effect("charge", () => "paid", { input: [7, "visa"] });
+      await effect(["ship", 7], () => "shipped");
     });
-    await expect(execution).rejects.toThrow("both in a key and without one");
+    const results = await work.execute(async (effect) => [
+      await effect(["ask"], fail),
+      await effect(["charge", 7, "visa"], fail),
+      await effect("ship", fail, { input: 7, schema: z.string().toUpperCase() }),
+    ]);
+    expect(results).toEqual(["asked", "paid", "SHIPPED"]);
+  });
+
+  test("that is repeated fails every execution, and the error has the call with a key", async () => {
+    const work = new Work();
+    for (const _ of [1, 2])
+      await expect(work.execute(looping)).rejects.toThrow('effect(["charge", item.id], run)');
+    expect(work.ran).toEqual(["charge"]);
+  });
+
+  test("that is repeated inside an effect leaves no record of that effect's fallback", async () => {
+    const work = new Work();
+    const execution = work.execute((effect) => effect(["order"], () => looping(effect)));
+    await expect(execution).rejects.toThrow("same key");
+    expect(work.records.map(({ name }) => name)).toEqual(["order/charge"]);
+  });
+
+  test("keeps its idempotency key inside a string when the outer effects change places", async () => {
+    const work = new Work();
+    const keys: string[] = [];
+    const handler = (names: string[]) => async (effect: Effect) => {
+      for (const name of names) {
+        const charge = (key: string) => (keys.push(`${name} ${key}`), fail());
+        await effect(name, () => effect("charge", charge)).catch(() => 0);
+      }
+    };
+    await work.execute(handler(["a", "b"]));
+    await work.execute(handler(["c", "b", "a"]));
+    expect(keys).toEqual(["a charge", "b charge#2", "c charge#3", "b charge#2", "a charge"]);
+  });
+
+  test("takes no unknown option", async () => {
+    const execution = new Work().execute((effect) => effect("a", () => 1, { inptu: 1 } as never));
+    await expect(execution).rejects.toMatchObject({ code: "INVALID_INPUT" });
   });
 });
 
@@ -181,26 +180,6 @@ const racing = (turns: number[]) => async (effect: Effect) => {
 };
 
 describe("results", () => {
-  test.for([
-    [9, 1],
-    [1, 9],
-  ])(
-    "keep the winner of a race between the forms, whose steps take %i and %i turns",
-    async (turns) => {
-      const work = new Work();
-      const mixed = async (effect: Effect) => {
-        const branches = turns.map(async (count, form) => {
-          for (const step of "abc")
-            await effect(form ? `string ${step}` : ["key", step], () => after(count, 0));
-          return form;
-        });
-        return (await Promise.all([Promise.race(branches), ...branches]))[0];
-      };
-      const winner = turns.indexOf(1);
-      expect([await work.execute(mixed), await work.execute(mixed)]).toEqual([winner, winner]);
-    },
-  );
-
   test("keep the winner of a race, also against a call that now ends at once", async () => {
     const work = new Work();
     expect(await work.execute(racing([9, 5, 1]))).toBe(2);
@@ -271,64 +250,13 @@ describe("a nested effect", () => {
   });
 });
 
-const began = async (handler: (effect: Effect) => Promise<unknown>) => {
+test("a name with a slash does not share the record of a nested effect", async () => {
   const work = new Work();
-  await work.execute(handler).catch(() => undefined);
-  return work;
-};
-
-test("a name with a slash cannot share the record of a nested effect", async () => {
-  const execution = new Work().execute(async (effect) => {
-    await effect(["a"], () => effect(["b"], () => 1));
-    await effect(["a/b"], () => 2);
-  });
-  await expect(execution).rejects.toThrow("same key");
-});
-
-describe("work that began in the string form", () => {
-  test("keeps its records and idempotency keys under the matching keys", async () => {
-    const work = await began(async (effect) => {
-      await effect("ask", () => effect("inner", () => "old"));
-      await effect("outer", () => effect("inner", () => "nested").then(fail)).catch(() => 0);
-      await effect("charge", () => "paid", { input: [7, "visa"] });
-      await effect("charge", fail, { input: 8 });
-    });
-    const before = [...work.ran];
-    const results = await work.execute(async (effect) => [
-      await effect(["ask"], () => "new"),
-      await effect(["outer"], () => effect(["inner"], () => "new")),
-      await effect(["charge", 7, "visa"], () => "new"),
-      await effect(["charge", 8], () => "new"),
-    ]);
-    expect(results).toEqual(["old", "nested", "paid", "new"]);
-    expect(work.ran.slice(before.length)).toEqual(["outer", before.at(-1)]);
-  });
-
-  test.for([
-    { was: [undefined], key: ["charge", "ada"] },
-    { was: [undefined, undefined], key: ["charge"] },
-    { was: [{ input: 1 }, { input: 1 }], key: ["charge", 1] },
-    { was: [{ input: 1 }], key: ["charge"] },
-  ] as const)("with the calls $was cannot continue as $key", async ({ was, key }) => {
-    const work = await began(async (effect) => {
-      for (const options of was) await effect("charge", () => 1, options);
-    });
-    const execution = work.execute((effect) => effect(key, () => 2).catch(() => 0));
-    await expect(execution).rejects.toThrow("cannot continue under keys");
-    expect(work.ran).toHaveLength(was.length);
-  });
-
-  test("is read from records without an origin too", async () => {
-    const work = new Work();
-    for (const name of ["ask", "charge", "charge#2"]) work.keep(name, name);
-    expect(await work.execute((effect) => effect(["ask"], () => "new"))).toBe("ask");
-    const execution = work.execute((effect) => effect(["charge"], () => "new"));
-    await expect(execution).rejects.toThrow("cannot continue under keys");
-  });
-
-  test("gets the records of keys after a rollback", async () => {
-    const work = await began(charging(["ada", "bob"]));
-    const receipt = await work.execute((effect) => effect("charge", () => "new", { input: "bob" }));
-    expect(receipt).toBe("receipt of bob");
-  });
+  const nested = (effect: Effect) => effect(["a"], () => effect(["b"], () => 1).then(fail));
+  await work.execute((effect) => nested(effect).catch(() => effect(["a/b"], () => 2)));
+  const results = await work.execute(async (effect) => [
+    await effect(["a/b"], fail),
+    await effect(["a"], () => effect(["b"], fail)),
+  ]);
+  expect(results).toEqual([2, 1]);
 });

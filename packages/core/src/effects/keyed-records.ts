@@ -71,7 +71,7 @@ export class KeyedRecords {
     const formerly = { ...call, input: undefined };
     if (counted.of(formerly)?.isDoubtful) throw parked(call.name);
     const recorded = this.#byPlace.get(placeOf(formerly, use.use));
-    return recorded ?? this.#slot(call, 0, call.name);
+    return recorded ? { ...recorded, repeat: 0 } : this.#slot(call, 0, call.name);
   }
 
   /** Returns the slot of a call in counted work, where a key may be repeated in sequence. */
