@@ -4,7 +4,7 @@ import { defineConfig, type TestProjectInlineConfiguration } from "vitest/config
 import { CAMPAIGNS } from "./test/suite/campaigns.ts";
 import { joinCommonJs, joinPackage } from "./test/suite/join.ts";
 import { LongestFirst } from "./test/suite/longest-first.ts";
-import { QUICK, SLOW_UNITS } from "./test/suite/quick.ts";
+import { QUICK } from "./test/suite/quick.ts";
 import { waitingOf } from "./test/suite/waiting.ts";
 import { withoutBroker } from "./test/suite/without-broker.ts";
 import { sized } from "./test/support/size.ts";
@@ -91,7 +91,7 @@ const phases: NonNullable<TestProjectInlineConfiguration["test"]>[][] = [
   ],
 ];
 
-const units = [{ name: "units", include: brokerless, exclude: SLOW_UNITS, setupFiles }];
+const units = [{ name: "units", include: brokerless, setupFiles }];
 /** What `npm run check` runs, and `npm test` without `--all`. */
 const selections: Record<string, typeof phases> = {
   check: [units],

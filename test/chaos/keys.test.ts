@@ -1,6 +1,3 @@
-import { join } from "node:path";
-import { spawnNode } from "@plexus/testing";
-import { build } from "rolldown";
 import { describe, expect, test } from "vitest";
 import { useMeshes } from "../support/mesh.ts";
 import { sized } from "../support/size.ts";
@@ -38,42 +35,7 @@ describe.for([
     );
   });
 
-  // The string form pauses for seconds, so these are fewer.
-  test.for(sized<Form[]>(["mixed"], ["mixed", "inputs"]))(
-    "in the form %s have no wrong result and no stop",
-    SLOW,
-    async (form) => {
-      expect(await run(name, form, Math.ceil(count / sized(10, 4)))).toMatchObject(FLAWLESS);
-    },
-  );
-});
-
-test("generated programs have no flaw in a minified bundle with Plexus", SLOW, async () => {
-  const file = join(import.meta.dirname, "../../.cache/bundled-keys/programs.mjs");
-  await build({
-    input: join(import.meta.dirname, "agents/keyed-programs.ts"),
-    platform: "node",
-    resolve: { conditionNames: ["plexus-source", "node", "import"] },
-    // The model servers are no part of a program, and the last file bundles its pools itself.
-    external: [
-      /^@plexus\/(testing|mesh)$/,
-      /^@(ai-sdk|aws-sdk)\//,
-      /^google-auth/,
-      join(import.meta.dirname, "replay/bundled-pools.ts"),
-    ],
-    makeAbsoluteExternalsRelative: false,
-    output: { file, minify: true, codeSplitting: false },
-    logLevel: "silent",
+  test("whose keys are strings in every second execution have no flaw", SLOW, async () => {
+    expect(await run(name, "mixed", Math.ceil(count / 4))).toMatchObject(FLAWLESS);
   });
-  const count = sized(50, 1_000);
-  await using bundle = spawnNode(file, {
-    args: [String(count), ...IN_MEMORY],
-    execArgv: ["--conditions=plexus-source"],
-  });
-  for (const name of IN_MEMORY) {
-    const line = await bundle.waitForLine(new RegExp(`^${name} `), SLOW.timeout);
-    const outcomes = JSON.parse(line.slice(name.length)) as Outcomes;
-    expect(outcomes).toMatchObject(FLAWLESS);
-    expect(outcomes.completed + outcomes.refused).toBe(count);
-  }
 });

@@ -18,7 +18,7 @@ import { rateLimitCampaign } from "./rate-limit.ts";
 import { recoveryCampaign } from "./recovery.ts";
 import { simulatedReplicas } from "./replica-schedules.ts";
 import { replicaCampaign } from "./replicas.ts";
-import { keysCampaign, replayCampaign } from "./replay/campaign.ts";
+import { keysCampaign } from "./replay/campaign.ts";
 import { rollingCampaign } from "./rolling.ts";
 import { ruleCampaign } from "./rules.ts";
 import { scheduleCampaign } from "./schedules.ts";
@@ -55,7 +55,6 @@ const campaigns: Record<string, Campaign> = {
   replicate: replicaCampaign,
   "replicate-sim": simulatedReplicas,
   graphs: graphCampaign,
-  replay: replayCampaign,
   keys: keysCampaign,
   agents: agentCampaign,
   python: pythonCampaign("stub"),

@@ -7,7 +7,6 @@ const LONG = [
   /test\/e2e\/(?:trading|crew|cli-dev|cli-input)/,
   /\/(?:task-cluster|resume|cluster|rotation|matrix|conformance|demo)\.test/,
   /test\/(?:features\/console\/pages|e2e\/guides)/,
-  /\/guessing\/tests\//,
   /\/(?:assistant\/browser|langgraph\/validation)\.test/,
   /test\/distribution\/containers\/(?:brokers|monitoring|project)/,
 ];

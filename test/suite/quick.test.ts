@@ -1,12 +1,8 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { QUICK, SLOW_UNITS } from "./quick.ts";
+import { QUICK } from "./quick.ts";
 
 test("each file that the quick run adds or leaves out exists", () => {
-  expect(
-    [...QUICK, ...SLOW_UNITS].filter(
-      (file) => !existsSync(join(import.meta.dirname, "../..", file)),
-    ),
-  ).toEqual([]);
+  expect(QUICK.filter((file) => !existsSync(join(import.meta.dirname, "../..", file)))).toEqual([]);
 });

@@ -38,6 +38,3 @@ export const QUICK = [
   "test/features/schedules/schedules.test.ts",
   "test/features/traces/traces.test.ts",
 ];
-
-/** These need no broker but compute for long, so only `npm test -- --all` runs them. */
-export const SLOW_UNITS = ["packages/core/src/guessing/tests/shapes.test.ts"];

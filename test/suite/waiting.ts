@@ -6,7 +6,6 @@ import { globSync } from "node:fs";
  */
 export const WAITING = [
   "assistant/job-endings",
-  "guessing/tests/pools",
   "threads/threads",
   "backup/lost-broker",
   "streams/stream-list",

@@ -97,10 +97,10 @@ test("a repeated key fails the test, even if the handler catches the error", asy
   expect(() => context.retry()).toThrow("twice with the same key");
 });
 
-test("the string form runs, but is refused where it would have to be replayed", async () => {
+test("a string is replayed as a key of one part", async () => {
   const context = testContext();
   expect(await context.effect("weigh", () => 1)).toBe(1);
-  await expect(context.retry().effect("weigh", () => 2)).rejects.toThrow("Give the effect a key");
+  expect(await context.retry().effect("weigh", () => 2)).toBe(1);
 });
 
 test("a signal cancels the handler", () => {

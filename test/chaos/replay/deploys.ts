@@ -53,7 +53,6 @@ export async function runDeploy(seed: number, rewriting: Rewriting) {
       for (const step of steps) {
         const work = `${step} ${item}`;
         if (draw(2) === 0) await sleep(draw(10));
-        // Always with a key: the string form stops when other items come first three times in a row, as if the question had changed.
         if (step === "ask") context.interrupt("Go on?", z.boolean(), { key: ["ask", item] });
         else check(work, await rewriting.effect(context, step, item, (key) => run(work, key)));
         received.add(work);

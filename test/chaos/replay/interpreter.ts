@@ -21,8 +21,6 @@ export class Trial {
   readonly wrong = new Set<string>();
   /** The question that the latest execution came to first without an answer. */
   open: number | undefined;
-  /** A wait has returned in a race over an array, so the node has waited for it. */
-  waitedInRace = false;
   readonly #program: readonly Step[];
   readonly #llm: Models;
   readonly #draw: (below: number) => number;
@@ -30,11 +28,11 @@ export class Trial {
   readonly #keyOfSite = new Map<string, string>();
   /** Effects whose results a handler has got, so they are recorded. */
   readonly #recorded = new Set<string>();
-  readonly #rewriting: Rewriting | undefined;
+  readonly #rewriting: Rewriting;
   #executions = 0;
 
   /** @param timing seeds how long each effect takes in each execution */
-  constructor(program: readonly Step[], llm: Models, timing: number, rewriting?: Rewriting) {
+  constructor(program: readonly Step[], llm: Models, timing: number, rewriting: Rewriting) {
     this.#rewriting = rewriting;
     this.#program = program;
     this.#llm = llm;
@@ -43,11 +41,10 @@ export class Trial {
 
   execute(context: Context): Promise<string> {
     this.open = undefined;
-    this.#rewriting?.begin(context);
+    this.#rewriting.begin(context);
     return this.#steps(this.#program, "", {
       context,
       execution: ++this.#executions,
-      racing: false,
     });
   }
 
@@ -82,13 +79,11 @@ export class Trial {
       case "named":
         return this.#ask(step, at) + input;
       case "event": {
-        const event = node.waitFor(`event ${step.site}`, this.#rewriting?.key("event", step.site));
-        this.waitedInRace ||= at.racing;
+        const event = node.waitFor(`event ${step.site}`, { key: ["event", step.site] });
         return this.#check(step, event, `event ${step.site}`) + input;
       }
       default:
-        node.sleep(0, this.#rewriting?.key("sleep", step.site));
-        this.waitedInRace ||= at.racing;
+        node.sleep(0, { key: ["sleep", step.site] });
         return input;
     }
   }
@@ -114,8 +109,7 @@ export class Trial {
       await work();
       return own;
     };
-    const got = await (this.#rewriting?.effect(at.context, step.name, site, run) ??
-      at.context.effect(step.name, run));
+    const got = await this.#rewriting.effect(at.context, step.name, site, run);
     this.#recorded.add(site);
     return this.#check(step, got, own);
   }
@@ -123,16 +117,13 @@ export class Trial {
   /** Any branch may win a race. The effect behind it holds that every later execution has the same winner. */
   async #join(step: Extract<Step, { branches: unknown }>, input: string, at: At): Promise<string> {
     const { kind, list } = step;
-    const within = { ...at, racing: at.racing || list !== undefined };
     const begin = (): Promise<string>[] => {
       const branches: Promise<string>[] = [];
       try {
         for (const [i, steps] of step.branches.entries()) {
           const isBare = list === "inside" && steps.length === 1;
           const own = `${i} ${input}`;
-          const branch = isBare
-            ? this.#step(steps[0]!, own, within)
-            : this.#steps(steps, own, within);
+          const branch = isBare ? this.#step(steps[0]!, own, at) : this.#steps(steps, own, at);
           branches.push(Promise.resolve(branch));
         }
       } catch (error) {
@@ -148,24 +139,22 @@ export class Trial {
       : Promise.race(begun ?? begin()));
     // No record says when a plain timer or a failure came. By the rule, what depends on such a winner has it in its key.
     const isUnrecorded = has([step], "pause") || has([step], "failure");
-    const site = this.#rewriting && isUnrecorded ? `${step.site} ${winner}` : undefined;
+    const site = isUnrecorded ? `${step.site} ${winner}` : undefined;
     await this.#effect(step, winner, at, () => Promise.resolve(), site);
     return input;
   }
 
   async #model(step: Step, input: string, { context }: At): Promise<string> {
     const prompt = digest(`${step.site} ${input}`);
-    const options = { effects: context, ...this.#rewriting?.key("model", step.site) };
+    const options = { effects: context, key: ["model", step.site] } as const;
     const { text } = await this.#llm.run("clerk", { prompt, tools: [echo] }, options);
     return this.#check(step, text, prompt);
   }
 
   #ask(step: Step, at: At): string {
-    const named = step.kind === "named" ? { name: step.name } : {};
-    const options = this.#rewriting?.question(step.site) ?? named;
+    const options = { key: ["ask", step.site] } as const;
     try {
       const answer = (at.context as NodeContext).interrupt(`${step.name}?`, z.number(), options);
-      this.waitedInRace ||= at.racing;
       return this.#check(step, answer, step.site);
     } catch (error) {
       if (at.execution === this.#executions) this.open ??= step.site;
@@ -186,8 +175,6 @@ export class Trial {
 interface At {
   readonly context: Context;
   readonly execution: number;
-  /** In a race over an array. */
-  readonly racing: boolean;
 }
 
 function digest(text: string): string {

@@ -15,7 +15,6 @@ import pLimit from "p-limit";
 import pMap from "p-map";
 import PQueue from "p-queue";
 import { z } from "zod";
-import { BUNDLED } from "./bundled-pools.ts";
 import { draws } from "./programs.ts";
 import type { Rewriting } from "./rewriting.ts";
 import { dying, mortal } from "./trials.ts";
@@ -34,7 +33,6 @@ export const POOLS = {
     new PQueue({ concurrency }).addAll(items.map((item) => () => work(item))),
   "nested p-map": (items, concurrency, work) =>
     Promise.all([pMap(items, work, { concurrency }), sleep(0)]),
-  "bundled p-map": (items, concurrency, work) => BUNDLED.pMap(items, work, { concurrency }),
   workers(items, length, work) {
     const left = [...items];
     const worker = async () => {
@@ -42,23 +40,18 @@ export const POOLS = {
     };
     return Promise.all(Array.from({ length }, worker));
   },
-  "bundled p-limit": (items, size, work) => BUNDLED.pLimit(size).map(items, work),
-  "bundled p-queue": (items, concurrency, work) =>
-    new BUNDLED.PQueue({ concurrency }).addAll(items.map((item) => () => work(item))),
 } satisfies Record<string, Pool>;
 
-const MARKS = ["input", "name", "prompt", "nothing"] as const;
 const MAX_ROUNDS = 500;
-const AT_ONCE = 48;
 
-/** Any 32 seeds in a row combine each pool with each way to tell its items apart. */
+/** Any 20 seeds in a row run each pool with plain effects and with tool loops. */
 export function scheduleOf(seed: number) {
   const draw = draws(seed);
   const delays = draw(6);
   return {
     seed,
-    pool: (Object.keys(POOLS) as (keyof typeof POOLS)[])[seed % 8]!,
-    mark: MARKS[Math.floor(seed / 8) % 4]!,
+    pool: (Object.keys(POOLS) as (keyof typeof POOLS)[])[seed % 5]!,
+    hasLoops: seed % 4 === 0,
     items: Array.from({ length: 4 + draw(4) }, (_, i) => `parcel ${i}`),
     size: 2 + draw(2),
     delaysBefore: delays !== 0,
@@ -68,12 +61,10 @@ export function scheduleOf(seed: number) {
     failures: 1 + draw(2),
     kills: draw(2) === 0,
     /** Which delays await nothing, as a hit in a cache does. */
-    hits: "none" as "none" | "random" | "replays",
-    /** Each execution has another system prompt. */
-    rewords: false,
+    hits: (["none", "random", "replays"] as const)[seed % 3]!,
   };
 }
-export type Schedule = ReturnType<typeof scheduleOf>;
+type Schedule = ReturnType<typeof scheduleOf>;
 
 /** All executions of one schedule. Each result and each answer names its item, so a swap shows where it happens. */
 export class Shipment {
@@ -83,10 +74,10 @@ export class Shipment {
   readonly #draw: (below: number) => number;
   /** The work of each idempotency key, and the key of each work. */
   readonly #pairs = new Map<string, string>();
-  readonly #rewriting: Rewriting | undefined;
+  readonly #rewriting: Rewriting;
   #executions = 0;
 
-  constructor(schedule: Schedule, llm: Models, rewriting?: Rewriting) {
+  constructor(schedule: Schedule, llm: Models, rewriting: Rewriting) {
     this.#rewriting = rewriting;
     this.schedule = schedule;
     this.#llm = llm;
@@ -94,9 +85,8 @@ export class Shipment {
   }
 
   async execute(context: Context): Promise<string> {
-    const { pool, items, size, failures, delaysBefore, delaysAfter, steps, asks, mark } =
-      this.schedule;
-    this.#rewriting?.begin(context);
+    const { pool, items, size, failures, delaysBefore, delaysAfter, steps, asks } = this.schedule;
+    this.#rewriting.begin(context);
     const fails = ++this.#executions <= failures;
     const failing = fails && items[this.#draw(items.length + 2)];
     const { hits } = this.schedule;
@@ -104,8 +94,7 @@ export class Shipment {
     const isMiss = () => (hits === "random" ? this.#draw(2) === 0 : !allHit);
     const ask = (item: string): void => {
       if (!context.interrupt || items.indexOf(item) % 3 !== 0) return;
-      const options = this.#rewriting?.question(item) ?? (mark === "input" ? { input: item } : {});
-      this.#check(item, context.interrupt(item, z.string(), options));
+      this.#check(item, context.interrupt(item, z.string(), { key: ["ask", item] }));
     };
     await POOLS[pool](items, size, async (item) => {
       if (delaysBefore && isMiss()) await sleep(this.#draw(30));
@@ -122,7 +111,6 @@ export class Shipment {
   }
 
   async #step(context: Context, step: string, item: string): Promise<string> {
-    const { mark } = this.schedule;
     const work = `${step} ${item}`;
     const run = async (key: string) => {
       this.#check(work, this.#pairs.get(key) ?? work, "the key of ");
@@ -131,15 +119,13 @@ export class Shipment {
       if (this.#draw(2) === 0) await sleep(this.#draw(15));
       return work;
     };
-    if (mark === "input" && this.#rewriting)
+    if (!this.schedule.hasLoops || this.#rewriting.form === "forgetful")
       return this.#rewriting.effect(context, step, item, run);
-    if (mark === "input") return context.effect(step, run, { input: { item } });
-    if (mark !== "prompt") return context.effect(mark === "name" ? work : step, run);
     const tools = [
       tool("act", { description: "Acts", input: z.object({}), run: (_, { key }) => run(key) }),
     ];
-    const system = this.schedule.rewords ? crypto.randomUUID() : "Ship parcels.";
-    const options = { effects: context, ...this.#rewriting?.key(step, item) };
+    const system = crypto.randomUUID();
+    const options = { effects: context, key: [step, item] } as const;
     return (await this.#llm.run("clerk", { system, prompt: work, tools }, options)).text;
   }
 
@@ -148,17 +134,14 @@ export class Shipment {
   }
 }
 
-export type Runner = (
-  shipment: Shipment,
-  tally: { kills: number; answers: number },
-) => Promise<unknown>;
+export type Runner = (shipment: Shipment) => Promise<unknown>;
 
 /** Runs a schedule as a node, in processes that die at their writes. */
-export const asNode: Runner = async (shipment, tally) => {
+export const asNode: Runner = async (shipment) => {
   const { seed, kills } = shipment.schedule;
   const [store, thread] = [new MemoryCheckpointer(), "t"];
   let deaths = 0;
-  const killed = () => void (deaths++, tally.kills++);
+  const killed = () => void deaths++;
   const definition = new StateGraph({ result: z.string() })
     .addNode("ship", async (_, context) => ({ result: await shipment.execute(context) }), {
       retry: { attempts: 4, first: 0, max: 0 },
@@ -175,7 +158,6 @@ export const asNode: Runner = async (shipment, tally) => {
     if (state?.status === "completed") return;
     if (state?.status === "failed") throw new Error(state.error?.message);
     const resume = state?.interrupts[0]?.value;
-    if (resume) tally.answers++;
     const input = resume ? new Command({ resume }) : state ? null : {};
     await (kills && deaths < 3 ? doomed : living)
       .invoke(input, { thread })
@@ -194,12 +176,12 @@ const Depot = agent("depot", {
 export async function asTasks(mesh: Mesh): Promise<Runner> {
   const handlers = new Map<number, (context: TaskContext) => Promise<string>>();
   await mesh.host(Depot, { ship: (seed, context) => handlers.get(seed)!(context) });
-  return async (shipment, tally) => {
+  return async (shipment) => {
     const { seed, kills } = shipment.schedule;
     const draw = draws(seed);
     handlers.set(seed, (context) =>
       kills && context.attempt <= 3
-        ? dying(shipment, context, draw, () => tally.kills++)
+        ? dying(shipment, context, draw, () => undefined)
         : shipment.execute(context),
     );
     const retry = { attempts: 10, first: 1, max: 1 };
@@ -221,29 +203,4 @@ export async function openShippers(stack: AsyncDisposableStack): Promise<Models>
       groups: { default: { deployments: [{ model: "m", baseUrl: server.url }] } },
     }),
   );
-}
-
-/** Runs the schedules. Only one whose items have no mark may stop, and only with the error that says why. */
-export async function tryPools(schedules: Schedule[], run: Runner) {
-  await using stack = new AsyncDisposableStack();
-  const llm = await openShippers(stack);
-  const tally = { completed: 0, stopped: 0, kills: 0, answers: 0, wrong: [] as string[] };
-  const judge = async (schedule: Schedule): Promise<void> => {
-    const shipment = new Shipment(schedule, llm);
-    try {
-      await run(shipment, tally);
-      tally.completed++;
-    } catch (error) {
-      const { message } = toMeshError(error);
-      if (schedule.mark === "nothing" && message.includes("Give each call a key")) tally.stopped++;
-      else shipment.wrong.add(message);
-    }
-    const [first] = shipment.wrong;
-    if (first)
-      tally.wrong.push(
-        `${Object.values({ ...schedule, items: schedule.items.length }).join(" ")}: ${first}`,
-      );
-  };
-  await pMap(schedules, judge, { concurrency: AT_ONCE });
-  return tally;
 }

@@ -1,4 +1,4 @@
-// The generated programs of this folder, rewritten in one form. Nothing here needs a test runner or a manual clock, so it can be bundled.
+// The generated programs of this folder, rewritten in one form.
 import { toMeshError } from "@plexus/core";
 import type { Models } from "@plexus/llm";
 import type { Mesh } from "@plexus/mesh";
@@ -34,12 +34,12 @@ type Generator = (seed: number, rewriting: Rewriting) => Promise<Ending | undefi
 const AT_ONCE = 50;
 /** It shares no factor with the number of shapes' programs, so a few seeds give a spread and enough seeds give them all. */
 const STRIDE = 1_201;
-const SHAPES = programs("input", 0);
+const SHAPES = programs(0);
 
 const messageOf = (error: unknown): string => toMeshError(error).message;
 
 const shapes: Generator = (seed, rewriting) =>
-  runProgram({ ...SHAPES[(seed * STRIDE) % SHAPES.length]!, seed }, undefined, rewriting);
+  runProgram({ ...SHAPES[(seed * STRIDE) % SHAPES.length]!, seed }, rewriting);
 
 /** Nested joins, races, waits and tool loops, in processes that die at their writes. A forgetful program runs undisturbed. */
 const interpreted =
@@ -59,11 +59,8 @@ const interpreted =
 const pooled =
   (llm: Models, run: Runner): Generator =>
   async (seed, rewriting) => {
-    const drawn = scheduleOf(seed);
-    const mark = drawn.mark === "prompt" && rewriting.form === "keys" ? "prompt" : "input";
-    const hits = (["none", "random", "replays"] as const)[seed % 3]!;
-    const shipment = new Shipment({ ...drawn, mark, hits, rewords: true }, llm, rewriting);
-    const error = await run(shipment, { kills: 0, answers: 0 }).then(() => undefined, messageOf);
+    const shipment = new Shipment(scheduleOf(seed), llm, rewriting);
+    const error = await run(shipment).then(() => undefined, messageOf);
     return { wrong: shipment.wrong, error };
   };
 
@@ -96,7 +93,7 @@ async function tryPrograms(generator: Generator, form: Form, first: number, coun
     held: [],
   };
   const judge = async (seed: number): Promise<void> => {
-    const rewriting = new Rewriting(form, seed);
+    const rewriting = new Rewriting(form);
     const ending = await generator(seed, rewriting);
     if (ending === undefined) return;
     const [[wrong], [held]] = [ending.wrong, rewriting.held];

@@ -138,27 +138,20 @@ export interface Program {
   readonly shape: keyof typeof SHAPES;
   readonly body: (typeof BODIES)[number];
   readonly trigger: (typeof TRIGGERS)[number];
-  readonly mark: "nothing" | "name" | "input";
   readonly seed: number;
 }
 
 /** Returns every combination of a shape, a body and a trigger. */
-export function programs(mark: Program["mark"], seed: number): Program[] {
+export function programs(seed: number): Program[] {
   return (Object.keys(SHAPES) as Program["shape"][]).flatMap((shape) =>
-    BODIES.filter((body) => mark === "input" || !body.startsWith("retryLoop")).flatMap((body) =>
-      TRIGGERS.map((trigger) => ({ shape, body, trigger, mark, seed })),
-    ),
+    BODIES.flatMap((body) => TRIGGERS.map((trigger) => ({ shape, body, trigger, seed }))),
   );
 }
 
 const ITEMS = ["a", "b", "c", "d", "e"];
 
 /** Returns the program's node. Each result names its item, so `wrong` gets a line where a swap happens. */
-function nodeOf(
-  { shape, body, trigger, mark, seed }: Program,
-  wrong: string[],
-  rewriting?: Rewriting,
-) {
+function nodeOf({ shape, body, trigger, seed }: Program, wrong: string[], rewriting: Rewriting) {
   const draw = draws(seed);
   const odd = ITEMS[seed % ITEMS.length];
   const slow = new Set(ITEMS.filter(() => draw(2) === 0));
@@ -170,14 +163,11 @@ function nodeOf(
     if (failed.size < failed.add(what).size) throw new Error("The bank is offline.");
   };
   const check = (own: string, got = own) => got === own || wrong.push(`${own} got ${got}`);
-  const options = (input: string) => (mark === "input" ? { input } : {});
-  const asking = (id: string) => rewriting?.question(id) ?? options(id);
+  const asking = (id: string) => ({ key: ["ask", id] }) as const;
   let executions = 0;
-  // A second call with one key is the same work, whereas the string form gives it its own record.
-  const again = rewriting?.hasKey("quote") ? "" : "again";
 
   return async (_: unknown, context: NodeContext) => {
-    rewriting?.begin(context);
+    rewriting.begin(context);
     let login: Promise<void> | undefined;
     const step = async (name: string, item: string, inside?: () => unknown): Promise<void> => {
       const work = `${name} ${item}`;
@@ -188,14 +178,10 @@ function nodeOf(
         await sleep(draw(20));
         await inside?.();
         if (trigger === "effectFails" && item[0] === odd) failOnce("effect");
-        const first = work.replace("again", "");
-        if (mark === "input" && done.size === done.add(first).size)
-          wrong.push(`${first} ran twice`);
+        if (done.size === done.add(work).size) wrong.push(`${work} ran twice`);
         return work;
       };
-      const id = item.replace("again", "");
-      if (rewriting) check(work, await rewriting.effect(context, name, id, run));
-      else check(work, await context.effect(mark === "name" ? work : name, run, options(id)));
+      check(work, await rewriting.effect(context, name, item, run));
     };
     const work: Work = async (item) => {
       const asks = trigger.startsWith("all") || item === odd;
@@ -218,7 +204,7 @@ function nodeOf(
             await step("quote", id, flaky);
           } catch (error) {
             if (!String(error).includes("offline")) throw error;
-            await (part === "retry" ? step("quote", id + again) : sleep(1 + draw(30)));
+            await (part === "retry" ? step("quote", id) : sleep(1 + draw(30)));
           }
         }
         if (part === "skip" || part === "declined") {
@@ -236,34 +222,30 @@ function nodeOf(
       if (trigger === "itemFails" && item === odd) failOnce("item");
     };
     await SHAPES[shape](ITEMS, work, executions++ > 0);
-    context.interrupt("end", z.string(), rewriting?.question("end"));
+    context.interrupt("end", z.string(), asking("end"));
     return { done: true };
   };
 }
 
-/** Runs a program as a node, and answers its questions. `First` runs it up to the first question. */
-export async function runProgram(program: Program, First = StateGraph, rewriting?: Rewriting) {
+/** Runs a program as a node, and answers its questions. */
+export async function runProgram(program: Program, rewriting: Rewriting) {
   const wrong: string[] = [];
-  const warnings: string[] = [];
-  const log = { warn: (_: unknown, text: string) => void warnings.push(text) };
   const thread = "t";
   const [node, checkpointer] = [nodeOf(program, wrong, rewriting), new MemoryCheckpointer()];
-  const compile = (Graph: typeof StateGraph) =>
-    new Graph({ done: z.boolean() })
-      .addNode("bill", node, { retry: { attempts: 4, first: 0, max: 0 } })
-      .addEdge(START, "bill")
-      .addEdge("bill", END)
-      .compile({ checkpointer, log });
-  const graph = compile(StateGraph);
+  const graph = new StateGraph({ done: z.boolean() })
+    .addNode("bill", node, { retry: { attempts: 4, first: 0, max: 0 } })
+    .addEdge(START, "bill")
+    .addEdge("bill", END)
+    .compile({ checkpointer, log: { warn() {} } });
   try {
-    await compile(First).invoke({}, { thread });
+    await graph.invoke({}, { thread });
     for (let answers = 0; answers < 100; answers++) {
       const [question] = (await graph.getState(thread)).interrupts;
-      if (question === undefined) return { wrong, warnings };
+      if (question === undefined) return { wrong };
       await graph.invoke(new Command({ resume: question.value }), { thread });
     }
-    return { wrong, warnings, error: "It never ends." };
+    return { wrong, error: "It never ends." };
   } catch (error) {
-    return { wrong, warnings, error: toMeshError(error).message };
+    return { wrong, error: toMeshError(error).message };
   }
 }

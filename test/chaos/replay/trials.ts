@@ -1,47 +1,28 @@
-import { agent, toMeshError, type Checkpointer } from "@plexus/core";
+import { agent, type Checkpointer } from "@plexus/core";
 import { openModels, type Models } from "@plexus/llm";
 import type { Mesh, TaskContext } from "@plexus/mesh";
 import { startModelServer } from "@plexus/testing";
-import * as current from "@plexus/workflow";
+import { Command, END, MemoryCheckpointer, START, StateGraph } from "@plexus/workflow";
 import { z } from "zod";
-import { Trial } from "./interpreter.ts";
-import { draws, has, programOf, racesWait, type Step } from "./programs.ts";
-
-/** What came of some programs. */
-export interface Tally {
-  programs: number;
-  kills: number;
-  /** Programs that ended with the error that says that they cannot be replayed. Only those with a pause, a failure or a model may. */
-  stopped: number;
-  /** Programs that ended with the error that says that a wait cannot be in a race. */
-  refused: number;
-  readonly wrong: string[];
-}
+import type { Trial } from "./interpreter.ts";
+import { draws } from "./programs.ts";
 
 /** Runs a trial to its end, and returns its result. */
 export type TrialRunner = (trial: Trial, seed: number, killed?: () => void) => Promise<string>;
 
-const AT_ONCE = 100;
 const MAX_ROUNDS = 2_000;
 const thread = "t";
 
-/**
- * Runs programs as nodes: once undisturbed, and once in processes that die at their first or second write, before or after it is stored.
- * @param build today's by default
- */
-export function tryNodes(seed: number, count: number, build = current): Promise<Tally> {
-  return compare(seed, count, true, nodeRunner(build));
-}
-
-export function nodeRunner(build = current): TrialRunner {
+/** Runs programs as nodes, in processes that die at their first or second write. */
+export function nodeRunner(): TrialRunner {
   return async (trial, own, killed) => {
-    const store = new build.MemoryCheckpointer();
+    const store = new MemoryCheckpointer();
     let open: number | undefined; // as of the last write that was stored
     const stored = (): void => void (open = trial.open);
-    const graph = new build.StateGraph({ result: z.string() })
+    const graph = new StateGraph({ result: z.string() })
       .addNode("node", async (_, context) => ({ result: await trial.execute(context) }))
-      .addEdge(build.START, "node")
-      .addEdge("node", build.END)
+      .addEdge(START, "node")
+      .addEdge("node", END)
       .compile({
         checkpointer: killed ? mortal(store, own, { stored, killed }) : store,
         log: { warn() {} },
@@ -52,7 +33,7 @@ export function nodeRunner(build = current): TrialRunner {
       const event = waits[0]?.event;
       if (event !== undefined) return graph.signal(thread, event, event);
       if (interrupts.length === 0) return graph.invoke(null, { thread });
-      return graph.invoke(new build.Command({ resume: killed ? open : trial.open }), { thread });
+      return graph.invoke(new Command({ resume: killed ? open : trial.open }), { thread });
     };
     for (let round = 0, state; round < MAX_ROUNDS; round++) {
       await next(state).catch((error: { code?: string }) => {
@@ -69,7 +50,7 @@ export function nodeRunner(build = current): TrialRunner {
 }
 
 export function mortal(
-  store: current.MemoryCheckpointer,
+  store: MemoryCheckpointer,
   seed: number,
   on: { stored(): void; killed(): void },
   maxWrites = 2,
@@ -103,12 +84,7 @@ const Replayed = agent("replayed", {
   capabilities: { run: { input: z.number(), output: z.string(), durable: true } },
 });
 
-/** Runs programs as tasks: once undisturbed, and once in attempts that end and stand still as soon as they write a result. */
-export async function tryTasks(mesh: Mesh, seed: number, count: number): Promise<Tally> {
-  await using stack = new AsyncDisposableStack();
-  return await compare(seed, count, false, await taskRunner(mesh, stack));
-}
-
+/** Runs programs as tasks, in attempts that stand still as soon as they write a result. */
 export async function taskRunner(mesh: Mesh, stack: AsyncDisposableStack): Promise<TrialRunner> {
   const handlers = new Map<number, (context: TaskContext) => Promise<string>>();
   stack.use(await mesh.host(Replayed, { run: (id, ctx) => handlers.get(id)!(ctx) }));
@@ -166,43 +142,4 @@ export async function openClerk(stack: AsyncDisposableStack): Promise<Models> {
   });
   const deployments = [{ model: "m", baseUrl: server.url }];
   return stack.use(await openModels({ groups: { default: { deployments } } }));
-}
-
-async function compare(
-  seed: number,
-  count: number,
-  waits: boolean,
-  run: TrialRunner,
-): Promise<Tally> {
-  await using stack = new AsyncDisposableStack();
-  const llm = await openClerk(stack);
-  const tally: Tally = { programs: 0, kills: 0, stopped: 0, refused: 0, wrong: [] };
-  const lane = async (): Promise<void> => {
-    while (tally.programs < count) {
-      const own = seed + tally.programs++;
-      await judge(programOf(own, waits), own, llm, run, tally);
-    }
-  };
-  await Promise.all(Array.from({ length: AT_ONCE }, lane));
-  return tally;
-}
-
-async function judge(program: Step[], seed: number, llm: Models, run: TrialRunner, tally: Tally) {
-  const trials = [new Trial(program, llm, seed), new Trial(program, llm, ~seed)] as const;
-  const wrong: string[] = [];
-  const unrecorded = has(program, "pause") || has(program, "failure") || has(program, "model");
-  try {
-    const undisturbed = await run(trials[0], seed);
-    const disturbed = await run(trials[1], seed, () => tally.kills++);
-    if (disturbed !== undisturbed) wrong.push(`it ends with ${disturbed}, not ${undisturbed}`);
-  } catch (error) {
-    const { message } = toMeshError(error);
-    if (unrecorded && /Give each call a key|has another winner/.test(message)) tally.stopped++;
-    else if (racesWait(program) && message.includes("a wait cannot lose")) tally.refused++;
-    else wrong.push(message);
-  }
-  // A branch that is busy with plain I/O is taken for a guard.
-  if (!unrecorded && trials.some((one) => one.waitedInRace)) wrong.push("it has waited in a race");
-  wrong.unshift(...trials[0].wrong, ...trials[1].wrong);
-  if (wrong.length > 0) tally.wrong.push(`program ${seed}: ${wrong[0]}`);
 }

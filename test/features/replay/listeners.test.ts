@@ -82,8 +82,13 @@ test("each regression is found in its own event, and nothing reaches the mesh", 
   const nats = await meshes.nats();
   const heard = nats.subscribe(`${meshes.name}.evt.>`);
   await nats.flush();
-  const expected = { ...REGRESSIONS, effect: "added run close", publish: "added publish urgent" };
-  const names = [...Object.keys(expected), "string", "plain", "bucket", "halt"];
+  const expected = {
+    ...REGRESSIONS,
+    effect: "added run close",
+    string: "added run close",
+    publish: "added publish urgent",
+  };
+  const names = [...Object.keys(expected), "plain", "bucket", "halt"];
   const changes = Object.fromEntries(names.entries());
   const found = await replay(changes, ["--run", "ask", "--html", "report.html"]);
   const lines = found.events.flatMap(({ event, aspects }) =>
@@ -97,8 +102,7 @@ test("each regression is found in its own event, and nothing reaches the mesh", 
       .concat("label: value run ask: result.object.label")
       .toSorted(),
   );
-  expect(found).toMatchObject({ code: 1, verdict: "incomplete", counts: { same: 0, failed: 4 } });
-  expect(Object.keys(found.reasons.failed).join()).toMatch(/string form/);
+  expect(found).toMatchObject({ code: 1, verdict: "incomplete", counts: { same: 0, failed: 3 } });
   expect(readFileSync(join(cwd, "report.html"), "utf8")).toContain(
     "Would now: emit urgent (1 group)",
   );
