@@ -76,7 +76,7 @@ test("every kind of work keeps an awaited result while it is a dead letter", asy
   let isMended = false;
   const seen: string[] = [];
   async function work(kind: string, context: Pick<TaskContext, "effect">): Promise<string> {
-    await context.effect("before", () => kind); // the string form must not mistake the copies
+    await context.effect("before", () => kind);
     const [small, large] = [await printed(mesh, kind), await printed(mesh, `large ${kind}`)];
     if (!isMended) throw kind === "command" ? new Error("a bug") : bug();
     seen.push(`${await context.effect("after", () => small)}, ${large.trim()}, ${large.length}`);

@@ -60,18 +60,21 @@ describe.for(Object.keys(kinds))("in a %s", (kind) => {
     expect(new Set(Object.values(keys).flat()).size).toBe(4);
   });
 
-  test("a key that is used twice makes a dead letter of the first execution", async () => {
-    const [mesh, charged] = [await meshes.join(), [] as string[]];
-    await kinds[kind]!(mesh, async (context) => {
-      for (const customer of ["ada", "bob"])
-        await context.effect(["charge"], () => charged.push(customer)).catch(() => 0);
-    });
-    await vi.waitFor(async () => {
-      const [letter] = await mesh.tasks.deadLetters.list();
-      expect(letter).toMatchObject({ attempts: 1, reason: "INVALID_CONTRACT" });
-    }, 20_000);
-    expect(charged).toEqual(["ada"]);
-  });
+  test.for([[["charge"]], ["charge"]] as const)(
+    "%j twice makes a dead letter at once",
+    async ([key]) => {
+      const [mesh, charged] = [await meshes.join(), [] as string[]];
+      await kinds[kind]!(mesh, async (context) => {
+        for (const customer of ["ada", "bob"])
+          await context.effect(key, () => charged.push(customer)).catch(() => 0);
+      });
+      await vi.waitFor(async () => {
+        const [letter] = await mesh.tasks.deadLetters.list();
+        expect(letter).toMatchObject({ attempts: 1, reason: "INVALID_CONTRACT" });
+      }, 20_000);
+      expect(charged).toEqual(["ada"]);
+    },
+  );
 });
 
 test("a direct call follows the same rule, and records nothing", async () => {

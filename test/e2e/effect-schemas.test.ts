@@ -62,8 +62,7 @@ test("it fails an entity's command, which records no event", async () => {
   expect(await mesh.get(Till, "north").count()).toBe(0);
 });
 
-test("an effect without a key warns that it ignores a schema", async () => {
-  const warn = vi.spyOn(process, "emitWarning").mockImplementation(() => undefined);
-  expect(await testContext().effect("price", () => 1, { schema: z.string() })).toBe(1);
-  expect(String(warn.mock.calls[0]?.[0])).toContain("needs a key for its schema");
+test("an effect with a string for its key is checked too", async () => {
+  const pricing = testContext().effect("price", () => 1, { schema: z.string() });
+  await expect(pricing).rejects.toMatchObject({ code: "INVALID_OUTPUT" });
 });

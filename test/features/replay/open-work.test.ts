@@ -23,7 +23,7 @@ const PATIENT = { timeout: 60_000 };
 const { Orders, Parcels, Packer, Shop } = shopContracts();
 const nothing = (): void => {};
 
-/** Leaves 8 open: three events of one order, a group, a tool loop, a parent, the string form and a delayed task. */
+/** Leaves 8 open: three events of one order, a group, a tool loop, a parent, a string as a key and a delayed task. */
 async function leaveOpen(host: Mesh, client = host): Promise<void> {
   const did: string[] = [];
   await hostShop(host, [], (what) => void did.push(what));

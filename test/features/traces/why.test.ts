@@ -28,7 +28,7 @@ test("without a trace, a task tells its cause, its reasons, who approved, and wh
     plan: async (input) => (await mesh.submit(Clerk, "pay", input, { key: "bill 7" })).result(),
     async pay(_, context) {
       await context.effect("why", () => "It is overdue.");
-      await context.effect("why", () => ["It is small."]);
+      await context.effect(["why", 2], () => ["It is small."]);
       await mesh.questions.ask("Pay it?", { schema: z.boolean() });
       return context.traceId;
     },

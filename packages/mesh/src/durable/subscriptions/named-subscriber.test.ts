@@ -61,7 +61,9 @@ describe("effects", () => {
     const member = (finish: () => unknown) => (_: number, context: NamedEventContext) => {
       const charge = (item: number) =>
         context.effect("charge", (key) => keys[item]!.push(key) && finish());
-      return Promise.all(upTo(3).map((item) => context.effect("order", () => charge(item))));
+      return Promise.all(
+        upTo(3).map((item) => context.effect(["order", item], () => charge(item))),
+      );
     };
     const hanging = member(() => gate().opened);
     const first = await mesh.subscribe(Numbers, hanging, { name: "a", drainTimeout: 1 });

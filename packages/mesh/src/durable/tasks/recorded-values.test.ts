@@ -62,14 +62,14 @@ describe("an effect", () => {
     expect(new Set(seen).size).toBe(1);
   });
 
-  test("may have one name in a loop: each use is recorded, and has a key of its own, in tasks and calls", async () => {
+  test("may have one name in a loop: each item is recorded, and has a key of its own, in tasks and calls", async () => {
     const mesh = await meshes.join();
     const keys: string[] = [];
     const work = async (items: string[], context: TaskContext): Promise<string[]> => {
       const receipts: string[] = [];
       for (const item of items) {
         receipts.push(
-          await context.effect("charge", (key) => {
+          await context.effect(["charge", item], (key) => {
             keys.push(key);
             return `paid ${item}`;
           }),
@@ -83,7 +83,7 @@ describe("an effect", () => {
     await mesh.host(Clerk, { work });
     const task = await mesh.submit(Clerk, "work", ["a", "b", "c"]);
     expect(await task.result()).toEqual(["paid a", "paid b", "paid c"]);
-    expect(keys).toEqual([`${task.id}:charge`, `${task.id}:charge#2`, `${task.id}:charge#3`]);
+    expect(keys).toEqual(Array(3).fill(expect.stringContaining(`${task.id}:charge@`)));
     expect(await mesh.get(Clerk).work(["d", "e"])).toEqual(["paid d", "paid e"]);
     expect(new Set(keys).size).toBe(5);
   });
