@@ -3,21 +3,21 @@
 // parked otherwise.
 import { MeshError, quote } from "../base/errors.ts";
 import { getOrInsert } from "../base/objects.ts";
+import { isNumberedName, ranInARow } from "./counted-adapters.ts";
 import { keyOf, placeOf, storedEffects } from "./record.ts";
 import type { EffectRecord, KeyParts, RecordOrigin, StoredEffect } from "./record.ts";
 
 /** The counted records of one key. */
 export interface Series {
   readonly name: string;
-  readonly repeats: Set<number>;
+  /** The records, by how many calls came before each. */
+  readonly repeats: Map<number, StoredEffect>;
   isRepeated: boolean;
   /** Timing or a failure may have decided which call has got which number. */
   isDoubtful: boolean;
 }
 
 const DOUBTS = ["parallel", "detached", "begins", "retry", "caught", "afterFailure"] as const;
-/** An adapter numbers these names itself, and repeats one only after its recorded failure. */
-const ADAPTER_NAME = /\/.+ \d+$/;
 
 /** The counted records of one piece of work, by key. */
 export class CountedRecords {
@@ -41,13 +41,18 @@ export class CountedRecords {
       if (origin?.within !== undefined && !ids.has(origin.within))
         this.#unplaced.add(origin.within);
     }
+    for (const series of this.#series.values()) {
+      if (series.isDoubtful) continue;
+      const records = [...series.repeats.values()];
+      if (!records.some(hasDoubt) || isNumberedName(series.name)) continue;
+      series.isDoubtful = records.length === 1 || !ranInARow(series.name, records, effects);
+    }
   }
 
   /** A repeated name whose records cannot be given to its calls by their count. */
   get ambiguousName(): string | undefined {
-    return [...this.#series.values()].find(
-      ({ name, isRepeated, isDoubtful }) => isRepeated && isDoubtful && !ADAPTER_NAME.test(name),
-    )?.name;
+    return [...this.#series.values()].find(({ isRepeated, isDoubtful }) => isRepeated && isDoubtful)
+      ?.name;
   }
 
   of(key: KeyParts): Series | undefined {
@@ -67,7 +72,7 @@ export class CountedRecords {
     const { repeat, ...key } = keyOf(effect);
     const series = getOrInsert(this.#series, placeOf(key), () => ({
       name: key.name,
-      repeats: new Set<number>(),
+      repeats: new Map<number, StoredEffect>(),
       isRepeated: false,
       isDoubtful: false,
     }));
@@ -75,9 +80,13 @@ export class CountedRecords {
     const isTwin = series.repeats.has(repeat);
     const hasSiblings = key.input === undefined && (origin.batch ?? 1) > 1;
     if (repeat > 0 || isTwin || hasSiblings) series.isRepeated = true;
-    if (isTwin || DOUBTS.some((flag) => origin[flag] !== undefined)) series.isDoubtful = true;
-    series.repeats.add(repeat);
+    if (isTwin) series.isDoubtful = true;
+    series.repeats.set(repeat, effect);
   }
+}
+
+function hasDoubt({ origin }: StoredEffect): boolean {
+  return DOUBTS.some((flag) => origin?.[flag] !== undefined);
 }
 
 /** Returns the name of an effect for which work must be parked before its handler starts. */
