@@ -6,7 +6,7 @@ import { deployment, useModels } from "../../../../test/support/models.ts";
 import { useMeshes } from "../../../../test/support/mesh.ts";
 import type { Models } from "../models.ts";
 import { agentTool, tool, type Tool } from "./tool.ts";
-import type { LoopEvent } from "./loop.ts";
+import type { LoopEvent, LoopOptions } from "./loop.ts";
 
 const meshes = useMeshes();
 const models = useModels();
@@ -212,6 +212,48 @@ describe("a tool loop", () => {
     expect(answer).toMatchObject({ text: "2", steps: 3 });
     expect([server.count, executed]).toEqual([3, 2]);
     expect(keys).toEqual(["task:llm.1.tool.0", "task:llm.2.tool.0"]);
+  });
+});
+
+describe("tool loops without keys in one task", () => {
+  const Desk = agent("desk", {
+    capabilities: { work: { input: z.null(), output: z.unknown(), durable: true } },
+  });
+  type Loop = (prompt: string, options?: LoopOptions) => Promise<unknown>;
+
+  async function inTask(work: (loop: Loop) => Promise<unknown>): Promise<unknown> {
+    script([{ name: "sum", input: { a: 1, b: 2 } }]);
+    const mesh = await meshes.join();
+    await mesh.host(Desk, {
+      work: (_, effects) =>
+        work(
+          async (prompt, options) =>
+            (await llm.run("desk", { prompt, tools: [sum] }, { effects, ...options })).text,
+        ),
+    });
+    return (await mesh.submit(Desk, "work", null)).result();
+  }
+
+  const SHOWS_KEY = '{ key: ["llm", item.id] }';
+
+  test("work if their names differ", async () => {
+    const texts = await inTask((loop) => Promise.all([loop("a"), loop("b", { name: "other" })]));
+    expect([texts, server.count]).toEqual([["3", "3"], 4]);
+  });
+
+  test("fail at the second of one name, with an error that shows a key", async () => {
+    await expect(inTask((loop) => loop("a").then(() => loop("b")))).rejects.toThrow(SHOWS_KEY);
+    expect(server.count).toBe(2);
+  });
+
+  test("continue a loop that has thrown", async () => {
+    const text = await inTask((loop) => loop("a", { maxCostUsd: 1e-9 }).catch(() => loop("a")));
+    expect([text, server.count]).toEqual(["3", 2]);
+  });
+
+  test("never give the steps of a loop that has thrown to another prompt", async () => {
+    const working = inTask((loop) => loop("a", { maxCostUsd: 1e-9 }).catch(() => loop("b")));
+    await expect(working).rejects.toThrow(SHOWS_KEY);
   });
 });
 

@@ -310,6 +310,21 @@ test("turns with keys in one node keep their answers when a retry has other item
   expect(asked).toHaveLength(3);
 });
 
+test("turns without keys in one node need different routes, and the error shows a key", async () => {
+  const { models, asked } = scripted({
+    writer: () => ({ text: "a" }),
+    editor: () => ({ text: "b" }),
+  });
+  const front: AgentFunction = async (input, context) => {
+    for (const route of ["writer", "editor", "writer"])
+      await modelAgent(models, route)(input, context);
+    return "done";
+  };
+  const run = network({ agents: { front } }).compile().invoke(ask("Write"));
+  await expect(run).rejects.toThrow('{ key: ["writer", item.id] }');
+  expect(asked).toHaveLength(2);
+});
+
 test("a turn that has thrown continues under its key, and a finished one cannot be repeated", async () => {
   const { models, asked } = scripted({
     writer(_, nth) {
