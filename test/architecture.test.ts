@@ -730,7 +730,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     runner: ["waits", "stopping", "threads", "storage", "engine", "model"],
     threads: ["storage", "model"],
     stopping: ["model"],
-    storage: ["engine", "model"],
+    storage: ["waits", "engine", "model"],
     engine: ["model"],
     langgraph: ["model"],
     model: [],

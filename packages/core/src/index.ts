@@ -131,7 +131,7 @@ export {
   type EffectKey,
   type ReadKey,
 } from "./effects/effect-key.ts";
-export { isReservation } from "./effects/record.ts";
+export { RESERVATION, isReservation } from "./effects/record.ts";
 export type { EffectRecord, NewEffect, RecordOrigin } from "./effects/record.ts";
 export { allowUnhandled, paced } from "./effects/abandoned-branches.ts";
 export { afterMicrotasks } from "./effects/microtasks.ts";

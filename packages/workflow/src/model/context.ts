@@ -20,7 +20,8 @@ export type NodeLog = Readonly<
 export interface WaitOptions {
   /**
    * Identifies the wait, as a key identifies an effect: `["approve", order.id]`. Using a key twice in one execution fails the node.
-   * Default: the wait is matched by its position in the node, which a loop, a branch or a `catch` block can shift.
+   * Default: the wait's kind, which includes an event's name, and a question's value, `name` and
+   * `input`. So a node needs keys if it sleeps twice, or asks the same question twice.
    */
   readonly key?: EffectKey | undefined;
 }
@@ -88,7 +89,7 @@ export interface NodeContext extends RouteContext {
   ): Promise<void>;
   /**
    * An effect whose recorded result is parsed with `schema` in each execution. A result that does not fit fails the node with
-   * `INVALID_OUTPUT`, even if you catch the error, and the effect does not run again. The older string form ignores the schema, and warns.
+   * `INVALID_OUTPUT`, even if you catch the error, and the effect does not run again.
    */
   effect<Value>(
     key: EffectKey | string,
@@ -98,8 +99,7 @@ export interface NodeContext extends RouteContext {
   /**
    * Calls `run` and records the result under `key`, such as `["charge", order.id]`. Later attempts of this execution get the recorded
    * result instead. Using a key twice in one attempt fails the node, unless the first call has thrown. If the process dies during `run`,
-   * `run` is called again, so pass its argument to services that accept an idempotency key. A string in place of the key is the older
-   * form, whose calls are matched by their order. Only that takes `input`.
+   * `run` is called again, so pass its argument to services that accept an idempotency key. A string is a key of one part.
    */
   effect<Value>(
     key: EffectKey | string,

@@ -1,5 +1,5 @@
 import {
-  type EffectOrigin,
+  type RecordOrigin,
   type ModelBudgets,
   type RepeatCause,
   type WireError,
@@ -108,7 +108,7 @@ export type RunEvent = (
       readonly task: string;
       readonly name: string;
       readonly value: unknown;
-      readonly origin?: EffectOrigin;
+      readonly origin?: RecordOrigin;
     }
   /**
    * A node has started a child task or run that is canceled with this run or, if `tied` is absent, that child has ended. `task` is any task

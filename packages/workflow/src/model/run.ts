@@ -1,9 +1,8 @@
 import {
   type RunChild,
-  type EffectOrigin,
   type ModelBudgets,
+  type RecordOrigin,
   type ServiceTurn,
-  type WaitOrigin,
   type WireError,
   type Cascade,
 } from "@plexus/core";
@@ -15,9 +14,32 @@ export type Writes = Readonly<Record<string, unknown>>;
 /** A node to execute next: its name, or its name with an input of its own (a `Send`). */
 export type Target = string | { readonly node: string; readonly input: unknown };
 
+/** The stored fields of a wait without a key. */
+export interface WaitOrigin {
+  /** The id of the enclosing effect, whose function made the call. */
+  readonly within?: string | undefined;
+  /** Set if the task may have only one wait of this kind. Releases up to 0.9.0 allowed repeats. */
+  readonly once?: true;
+  /** Set if an effect had thrown before the call, so that a replay may skip the wait. */
+  readonly afterFailure?: true;
+  /** The effect whose result led to the wait. Only a host of 0.9.0 reads these two. */
+  readonly cause: string | number;
+  readonly after?: string;
+  /** Releases up to 0.9.0 set these three for a wait beside other branches. */
+  readonly parallel?: true;
+  readonly branch?: string;
+  readonly others?: number;
+  /** They set this for the first sleep or condition after an effect had thrown. */
+  readonly caught?: unknown;
+}
+
 /** Identifies the wait that an answer belongs to. */
 export interface Asked extends WaitOrigin {
-  /** The id of the wait's key, which then identifies it in place of a position. */
+  /** An id that is unique among the waits of the task. */
+  readonly id: string;
+  /** The kind of the wait, with the name of its event, or the name and digest of its question. */
+  readonly what: string;
+  /** The id of the wait's key. Default: its kind is its key. */
   readonly key?: string;
   readonly op: number;
   /** The number of answers that the task had when the wait began. `attempt` is the task's attempt at that time. */
@@ -35,7 +57,7 @@ export type Wait = { readonly asked?: Asked } & (
       /** The JSON Schema that an answer must match. */
       readonly takes?: unknown;
       readonly until?: number;
-      /** If set, the question is matched by this name instead of its position among the waits. */
+      /** The question's name, with a number if an earlier question of the task has it too. */
       readonly name?: string;
     }
   /** A timer. `deadline` is set when a condition is polled, and says when polling stops. */
@@ -133,7 +155,7 @@ export interface Task {
   /** The recorded results of the task's effects, by name. */
   effects: Record<string, unknown>;
   /** The call that produced each recorded effect, by effect name. */
-  origins?: Record<string, EffectOrigin>;
+  origins?: Record<string, RecordOrigin>;
   /** The names of the effects that returned `undefined`. */
   voids?: string[];
   offer?: Offer;

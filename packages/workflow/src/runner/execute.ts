@@ -2,7 +2,6 @@ import {
   MeshError,
   asOwnFailure,
   stackOf,
-  startReplayed,
   isThenable,
   type Caller,
   type NextAttempt,
@@ -234,10 +233,11 @@ export class Execution {
 
   /** Calls `work` under the node's timeout for one attempt. */
   #bounded(node: Pick<NodePlan, "name" | "timeoutMs" | "retry">, work: () => unknown): unknown {
+    this.context.assertNotParked();
     if (this.#refusal) throw this.#refusal;
     const { timeoutMs } = node;
     const start = (): unknown => {
-      const given = startReplayed(() => this.context.races.watch(work));
+      const given = this.context.races.watch(work);
       return isThenable(given) ? this.#withEffects(Promise.resolve(given), node.retry) : given;
     };
     if (timeoutMs === Infinity) return start();

@@ -1,15 +1,14 @@
 import {
   noteProgress,
   afterMicrotasks,
-  callerPosition,
+  Effects,
   type MeshError,
   paced,
+  parked,
   toMeshError,
   type Duration,
-  type EffectOrigin,
-  type EffectReplay,
   type EffectKey,
-  type GuessedEffect,
+  type RecordOrigin,
   type NewEffect,
   type EffectOptions,
   type WorkEnd,
@@ -25,9 +24,10 @@ import {
   type EventOptions,
   type PollOptions,
 } from "../waits/node-waits.ts";
+import { keptAnswers } from "../waits/recorded-waits.ts";
 import { Races } from "../waits/races.ts";
 import { NodeRecords } from "./node-records.ts";
-import { effectsOf } from "./task-replay.ts";
+import { effectRecords, parkedNameOfTask } from "../waits/parked-runs.ts";
 import type { Takeover } from "../threads/takeover.ts";
 import { Suspension, type Suspensions } from "../waits/suspension.ts";
 
@@ -35,7 +35,7 @@ import { Suspension, type Suspensions } from "../waits/suspension.ts";
 export interface Noted {
   readonly name: string;
   readonly value: unknown;
-  readonly origin?: EffectOrigin;
+  readonly origin?: RecordOrigin;
 }
 
 /** The services that the driver provides to an execution. */
@@ -72,7 +72,7 @@ export class ExecutionContext implements NodeContext {
   #given: Answers | undefined;
   #nodeWaits: NodeWaits | undefined;
   readonly #effects = new Set<Promise<unknown>>();
-  readonly races = new Races(() => this.#given?.effects.waker ?? this.#started?.calls.waker);
+  readonly races = new Races(() => this.#given?.effects.waker);
   #controller: AbortController | undefined;
   #aborted: MeshError | undefined;
   /** If set, new effects throw this error, while running effects continue. */
@@ -80,8 +80,6 @@ export class ExecutionContext implements NodeContext {
   #left = false;
   /** Set once the node has failed. Returns whether another attempt follows. */
   #isRetried: (() => boolean) | undefined;
-  /** Set once an effect with a key is left to the retry. A `catch` block must then run no fallback for it, in either form. */
-  #hasRefusedKey = false;
   #refusals = 0;
   /** The number of effects that have started and are not recorded yet. */
   #begun = 0;
@@ -151,8 +149,7 @@ export class ExecutionContext implements NodeContext {
   }
 
   sleep(duration: Duration, options?: WaitOptions): void {
-    // oxlint-disable-next-line typescript/unbound-method -- it only names a stack frame
-    this.#waits.sleep(duration, options?.key, () => callerPosition(this.sleep));
+    this.#waits.sleep(duration, options?.key);
   }
 
   waitFor<Value = unknown>(name: string, options: EventOptions<Value> = {}): Value | undefined {
@@ -182,18 +179,16 @@ export class ExecutionContext implements NodeContext {
       return paced(new Suspension(`the attempt of node ${this.node} has ended`), ++this.#refusals);
     const earlier = this.#suspension;
     const isInFirstTurn = earlier?.isInFirstTurn === true;
-    if (earlier && !Array.isArray(key)) this.#replay.calls.parallel = true;
-    if (Array.isArray(key) && key.length === 1) this.#answers.claimName(key[0], true);
-    // V8's async stack trace ends at a promise with two handlers, so the attempt tracks a promise of its own.
     const ended = Promise.withResolvers<void>();
     void this.#track(ended.promise);
-    // Tracking ends the traces of nested calls here, so that their recorded places do not depend on the branch of this effect.
-    const carryOut = (one: NewEffect) => this.#track(this.#carryOut(one, earlier, isInFirstTurn));
+    const carryOut = (one: NewEffect) => this.#carryOut(one, earlier, isInFirstTurn);
     try {
       return await this.#answers.effects.effect(key, run, carryOut, options);
     } catch (error) {
-      if (!(error instanceof Suspension)) throw error;
-      return paced(error, ++this.#refusals); // not awaited, so that the attempt can end during the pause
+      // The pause is not awaited, so that the attempt can end during it.
+      if (error instanceof Suspension) return paced(error, ++this.#refusals);
+      this.#answers.effectFailed();
+      throw error;
     } finally {
       ended.resolve();
     }
@@ -204,20 +199,13 @@ export class ExecutionContext implements NodeContext {
     earlier: Suspensions | undefined,
     wasInFirstTurn: boolean,
   ): Promise<unknown> {
-    const { call } = effect as Partial<GuessedEffect>;
     const { parent } = this.#answers.effects.enclosing()!;
-    if (earlier && !(await earlier.allows(call, wasInFirstTurn))) {
-      effect.postpone?.();
-      if (!call || parent?.hasKey) earlier.discardResults(parent);
+    if (earlier && !(await earlier.allows(wasInFirstTurn))) {
+      earlier.discardResults(parent);
       throw new Suspension(`node ${this.node} waits`);
     }
-    // The retry runs what the remaining branches ask for. The string form has its own rule, which does not see a refused key.
-    const isLeftToRetry = !call || this.#hasRefusedKey;
-    if (isLeftToRetry && this.#isRetried?.() && !parent) {
-      this.#hasRefusedKey = true;
-      effect.postpone?.();
-      throw new Suspension(`node ${this.node} has ended`);
-    }
+    // The retry runs what the remaining branches ask for.
+    if (this.#isRetried?.() && !parent) throw new Suspension(`node ${this.node} has ended`);
     if (this.#hasRecorded && this.#due === 0) this.#around.betweenEffects();
     this.#due++;
     try {
@@ -307,6 +295,12 @@ export class ExecutionContext implements NodeContext {
     return this.#given?.effects.broken;
   }
 
+  /** Breaks the attempt, before its node starts, if the task's records cannot be matched exactly. */
+  assertNotParked(): void {
+    const name = parkedNameOfTask(this.#task);
+    if (name !== undefined) throw this.#answers.effects.stop(parked(name));
+  }
+
   /** Whether a wait has thrown to suspend the node. */
   get suspended(): boolean {
     return this.#suspension !== undefined;
@@ -317,7 +311,6 @@ export class ExecutionContext implements NodeContext {
     this.#hasReturned = true;
     this.#kept?.results.returned();
     if (this.suspended) this.leave();
-    else this.#started?.returned();
     if (this.broken) throw this.broken;
     return this.suspended;
   }
@@ -325,12 +318,6 @@ export class ExecutionContext implements NodeContext {
   /** Notes that the node's function has thrown `error`. */
   threw(error: unknown, isRetried: () => boolean): void {
     if (!this.suspended) this.#isRetried = isRetried;
-    if (this.#started) {
-      this.#replay.stopLoops = () => new Suspension(`node ${this.node} has ended`);
-      this.#replay.runsAgain = () => this.suspended || isRetried();
-      const storing = this.#replay.threw(error);
-      if (storing) void this.#track(storing);
-    }
     this.#suspension?.reached(error);
   }
 
@@ -358,30 +345,25 @@ export class ExecutionContext implements NodeContext {
     this.#around.tell("tokens", text);
   }
 
-  get #replay(): EffectReplay {
-    return this.#answers.effects.stringForm;
-  }
-
-  /** The engine of the string form, if a call without a key has started it. */
-  get #started(): EffectReplay | undefined {
-    return this.#given?.effects.startedStringForm;
-  }
-
   // Created lazily, because most nodes have neither effects nor waits.
   get #answers(): Answers {
-    return (this.#given ??= new Answers(this.#task, (onReplay) =>
-      effectsOf(this.#task, this.#around, this, () => this.#assertActive(), onReplay),
-    ));
+    if (this.#given !== undefined) return this.#given;
+    const copy = (value: unknown) => this.#around.copy(value);
+    const records = effectRecords(this.#task, copy);
+    const effects = new Effects({
+      earlier: () => records,
+      occupied: keptAnswers(this.#task).map(({ asked }) => asked!.name),
+      copy,
+      write: (name, value) => this.#around.note({ name, value }),
+    });
+    return (this.#given = new Answers(this.#task, effects));
   }
 
   get #waits(): NodeWaits {
     return (this.#nodeWaits ??= new NodeWaits(this, this.#answers, {
       now: () => this.#around.now(),
       copy: (value) => this.#around.copy(value),
-      keepAnswer: (name, value) => {
-        if (this.#task.effects[name] !== value)
-          void this.#track(this.#around.note({ name, value }));
-      },
+      keepAnswer: (record) => void this.#track(this.#around.note(record)),
     }));
   }
 

@@ -1,22 +1,26 @@
 import { isDeepStrictEqual } from "node:util";
 import {
   MeshError,
-  WaitMatching,
   asRecorded,
   fingerprint,
   inputDigest,
   keyOption,
   quote,
   type EffectKey,
-  type EffectReplay,
   type Effects,
-  type PlacedWait,
   type ReadKey,
 } from "@plexus/core";
 import type { QuestionOptions } from "../model/context.ts";
 import type { Asked, Offer, Task, Wait } from "../model/run.ts";
 import { isKept, withSpare } from "../model/task.ts";
-import { KeyedWaits, questionOf, type RecordedWait } from "./keyed-waits.ts";
+import { KeyedWaits, type EarlierKinds, type Found } from "./keyed-waits.ts";
+import {
+  isCounted,
+  offersOf,
+  questionOf,
+  recordedWaits,
+  type RecordedWait,
+} from "./recorded-waits.ts";
 
 /** How often a question may come back changed after its answer before the node fails. */
 const MAX_CHANGES = 3;
@@ -24,13 +28,17 @@ const MAX_CHANGES = 3;
 const CHANGED =
   "The question has changed since it was answered, so the answer does not count for it.";
 
+/** Ends the name of the record of an answer, so that an effect may have the question's name. */
+const ANSWER = "#answer";
+
+/** The stored fields that identify a wait. */
+type Origin = Pick<Asked, "key" | "within" | "cause" | "after" | "once" | "afterFailure">;
+
 /** One call of `interrupt`, `sleep`, `waitFor` or `until`, with the earlier answer or new wake-up value that was found for it. */
-export interface Waiting {
+export interface Waiting extends Found {
   /** The kind of the wait, with the name of its event, or the name and digest of its question. */
   readonly what: string;
-  /** The id of the wait's key. A wait without a key has `place` instead. */
-  readonly key?: string;
-  readonly place?: PlacedWait;
+  readonly origin: Origin;
   /** The value that this wait returned in an earlier attempt. */
   readonly known?: { readonly answer: unknown; readonly late: boolean };
   /** A value or timeout that has arrived for this wait, but is not among the accepted answers yet. */
@@ -39,10 +47,8 @@ export interface Waiting {
 
 interface WaitTraits {
   readonly key?: EffectKey | undefined;
-  /** Whether the wait would accept an event that another wait has accepted. */
+  /** Whether the wait would accept an event that it has received before it got its key. */
   readonly fits?: (answer: unknown) => boolean;
-  /** For a wait without a key: returns the duration and the source position of a sleep, or the hash of a condition. */
-  readonly marks?: () => (number | string)[];
 }
 
 /** The answers that an attempt accepted before it was suspended, for its `waits` event. */
@@ -55,59 +61,49 @@ export interface Taken {
 
 /** Gives each wait of an attempt its recorded answer, and collects the answers that the attempt accepts. */
 export class Answers {
-  readonly effects: Effects<EffectReplay>;
-  readonly #task: Task;
+  readonly effects: Effects;
+  readonly task: Task;
   /** The earlier answers and new wake-up values that no wait of this attempt has used yet. */
-  readonly #left = new Map<number | Offer, RecordedWait>();
-  #keyed: KeyedWaits | undefined;
-  #placed: WaitMatching<RecordedWait> | undefined;
+  readonly #left: Map<number | Offer, RecordedWait>;
+  readonly #keyed: KeyedWaits;
   readonly #answered: unknown[] = [];
   readonly #asked: (Asked | null)[] = [];
   readonly #late: number[] = [];
-  /** Counts the unnamed waits, because earlier releases matched answers by this position. */
+  /** Counts the unnamed waits, because the earliest releases matched answers by this position. */
   #position = 0;
+  /** The same for the questions of each name. */
+  readonly #uses = new Map<string, number>();
 
-  /** @param effectsOf creates the attempt's effects, which call `onReplay` at the first effect or wait without a key */
-  constructor(
-    task: Task,
-    effectsOf: (onReplay: (replay: EffectReplay) => void) => Effects<EffectReplay>,
-  ) {
-    this.#task = task;
-    const { asked = {}, offer, spare = [], effects, origins = {} } = task;
-    const had = new Set<string>();
-    const add = (to: Asked | undefined, has: number | Offer): void => {
-      if (to === undefined || had.has(to.id)) return;
-      had.add(to.id);
-      this.#left.set(has, { to, has });
-    };
-    for (const [index, to] of Object.entries(asked)) add(to, Number(index));
-    for (const [name, value] of Object.entries(effects)) {
-      if (!Object.hasOwn(origins, name) && isKept(name, value)) add(value.to, value);
-    }
-    for (const one of offer ? [offer, ...spare] : spare) add(one.to, one);
-    this.effects = effectsOf((replay) => {
-      const unkeyed = [...this.#left.values()].filter(({ to }) => to.key === undefined);
-      this.#placed = new WaitMatching(replay, this.effects, unkeyed);
-    });
+  constructor(task: Task, effects: Effects) {
+    this.task = task;
+    this.effects = effects;
+    const recorded = recordedWaits(task);
+    this.#left = new Map(recorded.map((one) => [one.has, one]));
+    this.#keyed = new KeyedWaits(recorded, isCounted(task, recorded), effects);
   }
 
-  find(what: string, traits: WaitTraits = {}): Waiting {
-    const key = keyOption(traits.key);
-    if (key !== undefined) return this.#findByKey(key, () => [what], traits);
-    const place = this.#matching.arrive(what, { marks: traits.marks });
-    const waiting = { what, place };
-    const { answers, asked = {}, offer } = this.#task;
+  effectFailed(): void {
+    this.#keyed.hasEffectFailed = true;
+  }
+
+  find(what: string, { key: given, fits }: WaitTraits = {}): Waiting {
+    const key = keyOption(given);
+    if (key !== undefined) {
+      const read = this.effects.claimWait(key);
+      const kinds =
+        read.input === undefined
+          ? { sameItem: [what], anyItem: [] }
+          : { sameItem: [], anyItem: [what] };
+      return this.#findByKey(read, what, kinds, fits);
+    }
+    const { answers, asked = {}, offer } = this.task;
+    const found = this.#keyed.next(what);
     const position = this.#position++;
-    if (position < answers.length && asked[position] === undefined) {
-      return { ...waiting, known: this.#known(position) };
-    }
-    const has = this.#match(place, traits);
-    if (typeof has === "number") return { ...waiting, known: this.#known(has) };
+    if (position < answers.length && asked[position] === undefined)
+      return this.#waiting(what, this.#origin, { calls: found.calls! }, position);
     const isOld = offer !== undefined && offer.to === undefined && offer.asked === undefined;
-    if (has !== undefined || !isOld || position !== answers.length) {
-      return { ...waiting, offer: has };
-    }
-    return { ...waiting, offer };
+    const old = isOld && position === answers.length ? offer : undefined;
+    return this.#waiting(what, this.#origin, found, found.recorded?.has ?? old);
   }
 
   /** Finds the answer to a question. A named question's answer is stored among the effects, where earlier releases look for it. */
@@ -120,102 +116,119 @@ export class Answers {
         const text = `The question ${quote(key[0])} has a key, and so takes no name and no input.`;
         throw new MeshError("INVALID_INPUT", text);
       }
-      return this.#findByKey(key, (read) =>
-        [undefined, read.name].map((one) => questionOf(one, digest, read.input)),
-      );
+      const read = this.effects.claimWait(key);
+      const kinds = (input?: string) =>
+        [undefined, read.name].map((one) => questionOf(one, digest, input));
+      const sameItem = kinds(read.input);
+      return this.#findByKey(read, sameItem[0]!, { sameItem, anyItem: kinds() });
     }
     const what = questionOf(name, digest, inputDigest(name ?? question, options));
     if (name === undefined) return this.find(what);
-    this.claimName(name, false);
-    const place = this.#matching.arrive(what, {});
-    const counted = this.effects.stringForm.count(name);
-    const old = [this.#task.effects[counted], this.#task.offer].find(
+    const found = this.#keyed.next(what);
+    const old = this.#answerByPosition(name, question);
+    return this.#waiting(what, this.#origin, found, found.recorded?.has ?? old);
+  }
+
+  /** The earliest releases stored the nth answer of a name under `name#n`, without its wait. */
+  #answerByPosition(name: string, question: unknown): Offer | undefined {
+    const use = this.#uses.get(name) ?? 0;
+    this.#uses.set(name, use + 1);
+    const id = numbered(name, use);
+    return [this.task.effects[id], this.task.offer].find(
       (one): one is Offer =>
-        isKept(counted, one) &&
+        isKept(id, one) &&
         one.to === undefined &&
         isDeepStrictEqual(one.asked!.question, asRecorded(question)),
     );
-    return { what, place, offer: (this.#match(place, {}) as Offer | undefined) ?? old };
   }
 
-  /** A named question and an effect whose key is that name alone would share one record, so an attempt may not have both. */
-  claimName(name: string, hasKey: boolean): void {
-    this.effects.claimName(`#question ${name}`, hasKey, name);
+  /** Numbers the name of a new question, so that no earlier question of the task has it. */
+  freeName(name: string): string {
+    const taken = new Set(offersOf(this.task).map(({ asked }) => asked?.name));
+    for (let use = 0; ; use++) {
+      const id = numbered(name, use);
+      if (!taken.has(id) && !taken.has(id + ANSWER)) return id;
+    }
   }
 
-  /** @param kinds returns the wait's `what`, followed by others that it may have had before it got its key */
-  #findByKey(key: EffectKey, kinds: (read: ReadKey) => string[], traits: WaitTraits = {}): Waiting {
-    const read = this.effects.claimWait(key);
-    const [what, ...others] = kinds(read) as [string, ...string[]];
-    this.#keyed ??= new KeyedWaits(this.#left.values());
-    const fits = this.#fits(traits);
-    const isFree = (one: RecordedWait) => this.#left.has(one.has) && (fits?.(one) ?? true);
-    const found =
-      this.#keyed.find(read.id, what) ??
-      this.#keyed.adopt(read, [what, ...others], this.effects.enclosing()?.id, isFree);
-    const waiting = { what, key: read.id };
-    if (found === undefined) return waiting;
-    const { has } = found;
-    // An offer stays unused until the wait accepts it or suspends the node, because another branch may suspend the node first.
-    if (typeof has === "number" || found.to.key === undefined) this.#left.delete(has);
-    return typeof has === "number"
-      ? { ...waiting, known: this.#known(has) }
-      : { ...waiting, offer: has };
+  /** Returns the record of the answer to a named question, or undefined if it is stored. */
+  recordOf(offer: Offer): { readonly name: string; readonly value: Offer } | undefined {
+    const { name: asked, question } = offer.asked!;
+    if (this.task.effects[asked] === offer) return undefined;
+    const name = offer.to === undefined ? asked : asked + ANSWER;
+    return { name, value: { ...offer, asked: { name, question } } };
   }
 
-  get #matching(): WaitMatching<RecordedWait> {
-    void this.effects.stringForm;
-    return this.#placed!;
+  #findByKey(
+    { id: key }: ReadKey,
+    what: string,
+    kinds: EarlierKinds,
+    fits: WaitTraits["fits"] = () => true,
+  ): Waiting {
+    const recorded = this.#keyed.find(key, what);
+    const accepts = ({ has }: RecordedWait) =>
+      typeof has !== "number" || fits(this.#known(has).answer);
+    const found = recorded ? { recorded } : this.#keyed.adopt(key, what, kinds, accepts);
+    return this.#waiting(what, { key, cause: "" }, found, found.recorded?.has);
   }
 
-  #match(place: PlacedWait, traits: WaitTraits): number | Offer | undefined {
-    const found = this.#matching.match(place, { fits: this.#fits(traits), marks: traits.marks });
-    if (found === undefined || !this.#left.delete(found.has)) return undefined; // a key may have adopted it
-    if (typeof found.has === "number") this.#matching.pass(place.call, found.to);
-    return found.has;
+  /** The origin of a wait without a key that the running code calls. */
+  get #origin(): Origin {
+    const { waker } = this.effects;
+    const within = this.effects.enclosing()?.id;
+    return {
+      cause: waker ?? "",
+      ...(waker !== undefined && { after: waker }),
+      ...(within !== undefined && { within }),
+      ...(!this.#keyed.isCounted && { once: true }),
+      ...(this.#keyed.hasEffectFailed && { afterFailure: true }),
+    };
   }
 
-  #fits({ fits }: WaitTraits): ((recorded: RecordedWait) => boolean) | undefined {
-    return fits && (({ has }) => typeof has !== "number" || fits(this.#task.answers[has]));
+  #waiting(what: string, origin: Origin, found: Found, has: number | Offer | undefined): Waiting {
+    // An offer stays unused until the wait accepts it or suspends the node, because another branch
+    // may suspend the node first.
+    if (typeof has !== "number") return { what, origin, ...found, offer: has };
+    this.#left.delete(has);
+    if (found.calls) found.calls.isOpen = false;
+    return { what, origin, ...found, known: this.#known(has) };
   }
 
   /** Returns an accepted answer. The answers of this attempt follow those of the task. */
   #known(index: number): NonNullable<Waiting["known"]> {
-    const { answers, late = [] } = this.#task;
+    const { answers, late = [] } = this.task;
     if (index < answers.length) return { answer: answers[index], late: late.includes(index) };
     return { answer: this.#answered[index - answers.length], late: this.#late.includes(index) };
   }
 
   /** Records that a wait returns. Callers omit `taken` for a named question, whose answer is stored as an effect. */
   take(waiting: Waiting, taken?: NonNullable<Waiting["known"]>): void {
-    const { place, offer, key } = waiting;
+    const { offer, recorded, calls } = waiting;
     if (offer !== undefined) this.#left.delete(offer);
+    if (calls) calls.isOpen = false;
+    if (taken === undefined) return;
     // There is no wake-up value if the condition of `until` held at the first poll, so describe the wait here.
     const to = offer === undefined ? this.#describe(waiting, `held ${this.#next}`) : offer.to;
-    if (place && offer?.to !== undefined) this.#matching.pass(place.call, offer.to);
-    if (taken === undefined) return;
-    if (key !== undefined) this.#keyed!.keep(key, waiting.what, { to: to!, has: this.#next });
+    // A retry of the enclosing effect makes the call again in this attempt, and gets this answer.
+    if (recorded) recorded.has = this.#next;
+    else if (to) this.#keyed.add({ to, has: this.#next });
     if (taken.late) this.#late.push(this.#next);
     this.#answered.push(taken.answer);
     this.#asked.push(to ?? null);
   }
 
-  /** Adds the replay position to a wait before it is stored. Throws `INVALID_CONTRACT` for a question that changes after each answer. */
+  /** Adds its identity to a wait before it is stored. Throws `INVALID_CONTRACT` for a question that changes after each answer. */
   complete(waiting: Waiting, wait: Wait, node: string): Wait {
-    const { offer, spare = [], attempt } = this.#task;
+    const { offer, spare = [], attempt } = this.task;
     const again = waiting.offer?.to;
     if (waiting.offer !== undefined) this.#left.delete(waiting.offer);
+    if (again !== undefined) return { ...wait, op: again.op, asked: again };
     const missed = this.#unused ? withSpare(spare, offer!) : spare;
-    const op = again?.op ?? this.#next + missed.length;
+    const op = this.#next + missed.length;
     const named = wait.kind === "interrupt" && wait.name !== undefined ? ` ${wait.name}` : "";
-    const asked = this.#describe(waiting, again?.id ?? `${op}${named}`, op);
-    if (wait.kind !== "interrupt" || again !== undefined) return { ...wait, op, asked };
-    const changes = missed.filter(
-      (one) =>
-        this.#left.has(one) &&
-        one.to!.what.startsWith("question") &&
-        this.#isSameWait(one.to!, asked),
-    );
+    const asked = this.#describe(waiting, `${op}${named}`, op);
+    if (wait.kind !== "interrupt") return { ...wait, op, asked };
+    const changes = missed.filter((one) => this.#left.has(one) && isReplacedBy(one.to!, asked));
     if (changes.length === 0) return { ...wait, op, asked };
     if (changes.length >= MAX_CHANGES && changes.at(-1)!.to!.attempt === attempt) {
       const text = `Node ${node} has changed its question after each of ${changes.length} answers, last to ${quote(wait.value)}. An answer counts only for the question that was shown. Compute what varies, such as the time, in ctx.effect(), and ask with its result.`;
@@ -224,25 +237,12 @@ export class Answers {
     return { ...wait, op, asked, problem: CHANGED };
   }
 
-  #isSameWait(earlier: Asked, asked: Asked): boolean {
-    if (earlier.key !== undefined || asked.key !== undefined) return earlier.key === asked.key;
-    return earlier.answers === asked.answers && this.#matching.isAt(earlier, asked);
-  }
-
   /** Whether a deploy may have added or removed the key of a wait that has no answer, since one of its kind and the other form is unused. */
-  hasChangedForm({ what, key, offer }: Waiting): boolean {
+  hasChangedForm({ what, origin, offer }: Waiting): boolean {
     if (offer !== undefined) return false;
     return [...this.#left.values()].some(
-      ({ to }) => to.what === what && (to.key === undefined) !== (key === undefined),
+      ({ to }) => to.what === what && (to.key === undefined) !== (origin.key === undefined),
     );
-  }
-
-  /** True if an earlier release began the task's waits. The node then continues under the rules of that release. */
-  get areOfEarlierRelease(): boolean {
-    const { answers, asked = {}, offer, effects } = this.#task;
-    const named = Object.entries(effects).flatMap(([name, one]) => (isKept(name, one) ? one : []));
-    const offers = offer ? [offer, ...named] : named;
-    return offers.some(({ to }) => !to) || answers.some((_, index) => !asked[index]);
   }
 
   /** The answers that this attempt has accepted, as fields of the `waits` event that records its suspension. */
@@ -256,16 +256,26 @@ export class Answers {
   }
 
   get #unused(): boolean {
-    const { offer } = this.#task;
+    const { offer } = this.task;
     return offer !== undefined && this.#left.has(offer);
   }
 
   get #next(): number {
-    return this.#task.answers.length + this.#answered.length;
+    return this.task.answers.length + this.#answered.length;
   }
 
-  #describe({ what, key, place }: Waiting, id: string, op = this.#next): Asked {
-    const origin = place ? this.#matching.originOf(place) : { key: key!, cause: "" };
-    return { id, op, what, answers: this.#next, attempt: this.#task.attempt, ...origin };
+  #describe({ what, origin }: Waiting, id: string, op = this.#next): Asked {
+    return { id, op, what, answers: this.#next, attempt: this.task.attempt, ...origin };
   }
+}
+
+function numbered(name: string, use: number): string {
+  return use === 0 ? name : `${name}#${use + 1}`;
+}
+
+/** Whether the node asks a new question in place of an earlier one, whose answer it has not used. */
+function isReplacedBy(earlier: Asked, asked: Asked): boolean {
+  if (!earlier.what.startsWith("question") || earlier.key !== asked.key) return false;
+  if (asked.key !== undefined) return true;
+  return earlier.answers === asked.answers && earlier.within === asked.within;
 }

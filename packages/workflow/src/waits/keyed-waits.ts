@@ -1,57 +1,130 @@
-import { getOrInsert, type ReadKey } from "@plexus/core";
-import type { Asked, Offer } from "../model/run.ts";
+import {
+  MeshError,
+  getOrInsert,
+  parked,
+  quote,
+  type Effects,
+  type EnclosingEffect,
+} from "@plexus/core";
+import { defaultKey, labelOf, ranBesideOthers, type RecordedWait } from "./recorded-waits.ts";
 
-/** A wait of an earlier attempt, with the index of its accepted answer, or with the value that has just arrived for it. */
-export interface RecordedWait {
-  readonly to: Asked;
-  readonly has: number | Offer;
+/** The calls of one kind of wait, in the node's function or in one run of an effect's. */
+export interface Calls {
+  count: number;
+  /** True until the latest of them has returned. */
+  isOpen: boolean;
 }
 
-/** Returns the `what` of a question. An answer counts only for a wait with the same. */
-export function questionOf(name: string | undefined, digest: string, input?: string): string {
-  return `question ${JSON.stringify(name ?? null)} ${digest}${input ? ` @${input}` : ""}`;
+/** What a call of a wait has found. It has `calls` if it counts among those without a key. */
+export interface Found {
+  readonly recorded?: RecordedWait | undefined;
+  readonly calls?: Calls;
 }
 
-/** Finds the recorded wait of a key. */
+/** The kinds that a wait may have had before a deploy added its key. */
+export interface EarlierKinds {
+  /** These name the same item as the key, or the key has no ids. */
+  readonly sameItem: readonly string[];
+  /** These lack the key's ids, so their record may be another item's. */
+  readonly anyItem: readonly string[];
+}
+
+/**
+ * Finds the recorded wait of a key. The default key of a wait is its kind. A task that began under
+ * an earlier release may repeat a kind in sequence, and its nth call then gets the nth record.
+ */
 export class KeyedWaits {
+  /** Set once an effect has thrown. It may succeed in a replay, which then makes other calls. */
+  hasEffectFailed = false;
+  readonly isCounted: boolean;
+  readonly #effects: Effects;
   readonly #byKey = new Map<string, RecordedWait>();
-  /** The recorded waits without a key, by their `what`. */
-  readonly #unkeyed = new Map<string, RecordedWait[]>();
+  readonly #byDefaultKey = new Map<string, RecordedWait[]>();
+  /** By enclosing effect, and then by kind. A retry of the effect counts anew. */
+  readonly #calls = new Map<EnclosingEffect | undefined, Map<string, Calls>>();
 
-  constructor(recorded: Iterable<RecordedWait>) {
-    for (const one of recorded) {
-      const { key, what } = one.to;
-      if (key === undefined) getOrInsert(this.#unkeyed, what, () => []).push(one);
-      else if (!this.find(key, what)) this.keep(key, what, one);
-    }
+  constructor(recorded: Iterable<RecordedWait>, isCounted: boolean, effects: Effects) {
+    this.isCounted = isCounted;
+    this.#effects = effects;
+    for (const one of recorded) this.add(one);
+  }
+
+  add(recorded: RecordedWait): void {
+    const { key, what } = recorded.to;
+    if (key !== undefined) getOrInsert(this.#byKey, `${what}\n${key}`, () => recorded);
+    else getOrInsert(this.#byDefaultKey, defaultKey(recorded.to), () => []).push(recorded);
   }
 
   find(key: string, what: string): RecordedWait | undefined {
     return this.#byKey.get(`${what}\n${key}`);
   }
 
-  /** A retry of the enclosing effect makes the call again in the same attempt, and gets the same answer. */
-  keep(key: string, what: string, recorded: RecordedWait): void {
-    this.#byKey.set(`${what}\n${key}`, recorded);
+  /** Finds the record of a call without a key. Breaks the attempt at a repeat that is not exact. */
+  next(what: string): Found {
+    const calls = this.#callsOf(what);
+    const records = this.#recordsOf(what);
+    if (calls.count > 0) {
+      if (!this.isCounted) throw this.#effects.stop(repeatedWait(what));
+      if (calls.isOpen || this.hasEffectFailed || areParallel(records)) this.#park(what);
+    }
+    calls.isOpen = true;
+    return { recorded: records[calls.count++], calls };
   }
 
-  /**
-   * Takes the record that a question or an event has got before a deploy added its key. It must be the only one of its kind, and the ids
-   * must be the question's earlier input. Sleeps and conditions have nothing by which to recognize them.
-   */
+  /** Takes the record that a wait has got before a deploy added its key. */
   adopt(
-    { id, input }: ReadKey,
-    kinds: readonly [string, ...string[]],
-    within: string | undefined,
-    fits: (recorded: RecordedWait) => boolean = () => true,
-  ): RecordedWait | undefined {
-    const [what] = kinds;
-    const isRecognizable = what.startsWith("event") ? !input : what.startsWith("question");
-    const [only, ...more] = kinds.flatMap((kind) => this.#unkeyed.get(kind) ?? []);
-    if (!isRecognizable || only === undefined || more.length > 0) return undefined;
-    if (only.to.within !== within || !fits(only)) return undefined;
-    this.#unkeyed.delete(only.to.what);
-    this.keep(id, what, only);
-    return only;
+    key: string,
+    what: string,
+    { sameItem, anyItem }: EarlierKinds,
+    fits: (recorded: RecordedWait) => boolean,
+  ): Found {
+    const kind = [...sameItem, ...anyItem].find((one) => this.#recordsOf(one).length > 0);
+    if (kind === undefined) return {};
+    const records = this.#recordsOf(kind);
+    const { count } = this.#callsOf(kind);
+    if (this.isCounted) {
+      if (!areParallel(records)) return count < records.length ? this.next(kind) : {};
+      return sameItem.includes(kind) ? this.next(kind) : this.#park(kind);
+    }
+    const recorded = records[0]!;
+    if (count > 0 || !sameItem.includes(kind)) return {};
+    if (recorded.to.afterFailure || !fits(recorded)) return {};
+    records.shift();
+    this.#byKey.set(`${what}\n${key}`, recorded);
+    return { recorded };
   }
+
+  #recordsOf(what: string): RecordedWait[] {
+    const within = this.#effects.enclosing()?.id;
+    return this.#byDefaultKey.get(defaultKey({ within, what })) ?? [];
+  }
+
+  #callsOf(what: string): Calls {
+    const byKind = getOrInsert(this.#calls, this.#effects.enclosing(), () => new Map());
+    return getOrInsert(byKind, what, () => ({ count: 0, isOpen: false }));
+  }
+
+  #park(what: string): never {
+    throw this.#effects.stop(parked(labelOf(what)));
+  }
+}
+
+function areParallel(records: readonly RecordedWait[]): boolean {
+  return records.some(({ to }) => ranBesideOthers(to));
+}
+
+function repeatedWait(what: string): MeshError {
+  const [wait, call] = withKey(what);
+  const text = `${wait} is called twice without a key, so a replay could not tell the calls apart. Give each a key, as in ${call}. A wait throws to suspend its node, so keep it out of loops that retry every error.`;
+  return new MeshError("INVALID_CONTRACT", text, { retryable: false });
+}
+
+/** Describes a kind of wait, and writes its call with a key. */
+function withKey(what: string): [wait: string, call: string] {
+  if (what === "sleep") return ["A sleep", 'ctx.sleep(duration, { key: ["sleep", item.id] })'];
+  if (what === "until") return ["A condition", 'ctx.until(holds, { key: ["until", item.id] })'];
+  if (what.startsWith("question"))
+    return ["The same question", 'ctx.interrupt(question, schema, { key: ["ask", item.id] })'];
+  const name = quote(what.slice("event ".length));
+  return [`The wait for ${name}`, `ctx.waitFor(${name}, { key: [${name}, item.id] })`];
 }

@@ -1,9 +1,10 @@
-import { MeshError, fingerprint, quote, toMs, type Duration } from "@plexus/core";
+import { MeshError, quote, toMs, type Duration } from "@plexus/core";
 import type { z } from "zod";
 import type { NodeContext, QuestionOptions, WaitOptions } from "../model/context.ts";
 import type { Offer, Wait } from "../model/run.ts";
 import type { Answers, Taken, Waiting } from "./answers.ts";
 import type { Races } from "./races.ts";
+import { hasPositionalWaits } from "./recorded-waits.ts";
 import { Suspensions } from "./suspension.ts";
 import { takeAnswer, takes, type Take } from "./wait-answer.ts";
 
@@ -25,8 +26,8 @@ interface WaitServices {
   now(): number;
   /** Copies a value, in its recorded form, so that the node may keep and mutate it. */
   copy(value: unknown): unknown;
-  /** Stores the answer to a named question among the effects, unless it is there. */
-  keepAnswer(name: string, offer: Offer): void;
+  /** Stores the answer to a named question among the effects. */
+  keepAnswer(record: { readonly name: string; readonly value: Offer }): void;
 }
 
 /** The four waits of one attempt. Each returns its recorded answer, or throws to suspend the node. */
@@ -54,7 +55,7 @@ export class NodeWaits {
       kind: "interrupt",
       op: 0,
       ...(name !== undefined && {
-        name: waiting.offer?.asked?.name ?? this.#answers.effects.stringForm.newId(name),
+        name: waiting.offer?.asked?.name ?? this.#answers.freeName(name),
       }),
       value: question,
       ...(problem !== undefined && { problem }),
@@ -64,12 +65,10 @@ export class NodeWaits {
     return this.#await(waiting, waitFor, takeAnswer(schema));
   }
 
-  /** @param position returns where in the source the node has called the sleep */
-  sleep(duration: Duration, key: WaitOptions["key"], position: () => string): void {
+  sleep(duration: Duration, key: WaitOptions["key"]): void {
     const until = this.#around.now() + toMs(duration);
-    const marks = () => [toMs(duration), position()];
     this.#await(
-      this.#answers.find("sleep", { marks, key }),
+      this.#answers.find("sleep", { key }),
       () => ({ kind: "time", op: 0, until }),
       () => ({ answer: null }),
     );
@@ -94,11 +93,7 @@ export class NodeWaits {
   /** Resolves with whether the condition holds, or suspends the node until its next poll. */
   async holds(condition: Condition, options: PollOptions): Promise<boolean> {
     const { every = "1s", timeout, key } = options;
-    if (key === undefined) this.#answers.effects.stringForm.calls.polls = true;
-    const waiting = this.#answers.find("until", {
-      key,
-      marks: () => [fingerprint(String(condition))],
-    });
+    const waiting = this.#answers.find("until", { key });
     const { offer } = waiting;
     if (waiting.known !== undefined) return !waiting.known.late;
     const known = offer !== undefined && "deadline" in offer ? offer.deadline : undefined;
@@ -123,7 +118,7 @@ export class NodeWaits {
   /** Returns the wait that has suspended the node, as it is stored. Throws `INVALID_CONTRACT` if the node cannot wait for it. */
   complete({ waiting, wait }: Suspensions["first"]): Taken & { readonly wait: Wait } {
     const answers = this.#answers;
-    if (!answers.areOfEarlierRelease) this.#attempt.races.assertNone(this.#attempt.node);
+    if (!hasPositionalWaits(answers.task)) this.#attempt.races.assertNone(this.#attempt.node);
     if (answers.hasChangedForm(waiting)) this.#changedForm(wait);
     return { wait: answers.complete(waiting, wait, this.#attempt.node), ...answers.taken };
   }
@@ -160,9 +155,9 @@ export class NodeWaits {
       return this.#around.copy(taken.answer) as Answer;
     }
     this.#answers.take(waiting);
-    const { name } = offer.asked;
+    const record = this.#answers.recordOf(offer);
     // Store the answer to a named question as an effect now, so that it is recorded before this attempt ends.
-    this.#around.keepAnswer(name, offer);
+    if (record) this.#around.keepAnswer(record);
     return taken.answer;
   }
 

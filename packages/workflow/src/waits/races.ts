@@ -1,8 +1,8 @@
 // A wait throws, so it cannot take part in a race: the node would wait for every wait in turn. Races are only observable at `Promise.race`
 // and `Promise.any`, so this module replaces both with accessors. Outside a node, they return the original functions.
-// That changes a global object, so it happens only in development and in tests. Elsewhere, the source text of a node gives a warning.
+// That changes a global object, so it happens only in development and in tests. Elsewhere, a sleep beside a wait gives a warning.
 import { AsyncLocalStorage } from "node:async_hooks";
-import { MeshError, hasRacingCaller, quote } from "@plexus/core";
+import { MeshError, quote } from "@plexus/core";
 import type { NodeContext } from "../model/context.ts";
 import type { Waiting } from "./answers.ts";
 import { Suspension } from "./suspension.ts";
@@ -60,24 +60,22 @@ function accessorOf(name: Race["name"]): PropertyDescriptor {
 const warned = new WeakSet<object>();
 
 /**
- * Where races are not checked, warns once of a node that has begun to wait and whose function or helper contains a race. The text of a
- * helper cannot always be read, so it also warns of a sleep beside another wait, which is how a timeout is usually raced.
+ * Where races are not checked, warns once of a node that sleeps beside another wait, which is how a
+ * timeout is usually raced.
  */
 export function warnOfRace(
   node: ((...given: never[]) => unknown) | undefined,
   context: Pick<NodeContext, "node" | "log"> & { readonly races: Races },
 ): void {
   if (node === undefined || warned.has(node) || isEnabled()) return;
-  const hasRace = context.races.hasRacingCaller || /\bPromise\.(?:race|any)\b/.test(String(node));
-  if (!hasRace && !context.races.sleepsBesideWait) return;
+  if (!context.races.sleepsBesideWait) return;
   warned.add(node);
-  const text = `Node ${context.node} waits, and ${hasRace ? "has a race" : "sleeps in another branch"}. If the wait is in Promise.race() or Promise.any(), no other branch can end it. To limit a wait, use its timeout: ctx.interrupt(question, schema, { timeout: "1h" }). PLEXUS_CHECK_RACES=1 detects such a race exactly, and fails the node.`;
+  const text = `Node ${context.node} waits, and sleeps in another branch. If the wait is in Promise.race() or Promise.any(), no other branch can end it. To limit a wait, use its timeout: ctx.interrupt(question, schema, { timeout: "1h" }). PLEXUS_CHECK_RACES=1 detects such a race exactly, and fails the node.`;
   context.log.warn({}, text);
 }
 
 /** Detects waits inside `Promise.race` and `Promise.any` during one attempt. */
 export class Races {
-  hasRacingCaller = false;
   readonly #waker: () => string | undefined;
   /** The `Promise.race` and `Promise.any` calls whose argument is still being evaluated. */
   #opening: Race[] = [];
@@ -111,7 +109,7 @@ export class Races {
     };
   }
 
-  /** Chains a single handler to each branch. A second handler would cut off the async stack trace that distinguishes the branches. */
+  /** Notes how each branch ends. */
   *#follow(race: Race, branches: Iterable<unknown>): Iterable<Promise<unknown>> {
     const ended = (is: End["is"]): void => void race.ends.push({ is, waker: this.#waker() });
     let count = 0;
@@ -131,8 +129,7 @@ export class Races {
   }
 
   /** Called just before a wait throws. Marks the races whose argument is being evaluated. */
-  waits({ what, key }: Waiting): void {
-    if (key === undefined) this.hasRacingCaller ||= !isEnabled() && hasRacingCaller();
+  waits({ what }: Waiting): void {
     (this.#kinds ??= new Set()).add(what === "sleep" ? "sleep" : "other");
     for (const race of this.#opening) {
       race.cut = true;

@@ -1,9 +1,4 @@
-import {
-  afterMicrotasks,
-  allowUnhandled,
-  type EnclosingEffect,
-  type ReplayedCall,
-} from "@plexus/core";
+import { afterMicrotasks, allowUnhandled, type EnclosingEffect } from "@plexus/core";
 import type { Wait } from "../model/run.ts";
 import type { Waiting } from "./answers.ts";
 
@@ -53,7 +48,6 @@ export class Suspensions {
     // They get a separate error, so that it is not mistaken for the wait's own suspension going uncaught.
     for (let running = innermost; running; running = running.parent) {
       running.suspension ??= new Suspension(`node ${this.#node} waits`, true);
-      running.effect.suspend?.(running.suspension);
     }
   }
 
@@ -65,13 +59,10 @@ export class Suspensions {
   /**
    * Whether an effect that was called after a wait threw may start. Other branches may continue while one waits. But code that has caught a
    * suspension, as `Promise.any` and `allSettled` do, would record results that are based on a missing answer.
-   * @param call is undefined for an effect with a key
    * @param wasInFirstTurn {@link isInFirstTurn} at the time of the effect's call
    */
-  async allows(call: ReplayedCall | undefined, wasInFirstTurn: boolean): Promise<boolean> {
-    if (call && call.burst === this.first.waiting.place?.call.burst) return true; // called with no `await` since the wait threw
+  async allows(wasInFirstTurn: boolean): Promise<boolean> {
     await new Promise<void>(afterMicrotasks);
-    const isSibling = call === undefined && wasInFirstTurn;
-    return this.#reachedNode && (isSibling || this.#thrown.length === 1);
+    return this.#reachedNode && (wasInFirstTurn || this.#thrown.length === 1);
   }
 }
