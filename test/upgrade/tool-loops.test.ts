@@ -1,18 +1,14 @@
 import type { ModelServer } from "@plexus/testing";
 import { Command, lastText, remoteGraph } from "@plexus/workflow";
 import { describe, expect, test } from "vitest";
+import { resultsIn, steps } from "../interop/frameworks/steps.ts";
 import { useMeshes } from "../support/mesh.ts";
 import { useModels } from "../support/models.ts";
 import { ask } from "../support/patterns.ts";
-import { start } from "./processes.ts";
+import { start, type Build } from "./processes.ts";
+import { Mover } from "./programs/mover.ts";
 import { Porter, loops, openDesk } from "./programs/loops.ts";
-import {
-  FIRST_RELEASE,
-  RELEASES,
-  FIFTH_RELEASE,
-  SIXTH_RELEASE,
-  hasRelease,
-} from "./released-build.ts";
+import { FIRST_RELEASE, NINTH_RELEASE, RELEASES, hasRelease } from "./released-build.ts";
 
 const meshes = useMeshes();
 const models = useModels();
@@ -87,7 +83,7 @@ describe.skipIf(!hasRelease).each(RELEASES)("tool loops of %s", (release) => {
       moved("asked-form", "sofa"),
     );
 
-    if (release !== FIFTH_RELEASE && release !== SIXTH_RELEASE) return;
+    if (release !== NINTH_RELEASE) return;
     // After a rollback, the release continues the thread whose stopped turn was kept.
     await using again = start(meshes, release, "loop-host", server.url);
     await again.waitForLine("ready");
@@ -95,4 +91,40 @@ describe.skipIf(!hasRelease).each(RELEASES)("tool loops of %s", (release) => {
     const last = await chat.invoke(ask("Thanks"), { thread: "stop" });
     expect(lastText(last.output.messages)).toMatch(kept);
   }, 120_000);
+});
+
+describe.skipIf(!hasRelease)("a task whose last tool loop is open", () => {
+  const ONE = ["cups+books piano"];
+  const TWO = ["cups books", "lamps piano"];
+
+  test.each<[string, Build, Build, string[], string]>([
+    ["continues once its only loop has got a key", NINTH_RELEASE, "current", ONE, "keys"],
+    ["continues with two loops in a row", NINTH_RELEASE, "current", TWO, "none"],
+    ["continues once two loops in a row have got keys", NINTH_RELEASE, "current", TWO, "keys"],
+    ["continues on 0.9.0 after today's code has begun it", "current", NINTH_RELEASE, ONE, "none"],
+  ])("%s", { timeout: 120_000 }, async (_, from, to, prompts, keys) => {
+    const server = await models.server();
+    // Each word of a prompt is a step, whose things are packed in parallel.
+    server.always((request) => {
+      const script = request.messages[0]!.text.split(" ").map((step) =>
+        step.split("+").map((what) => ({ name: "pack", input: { what } })),
+      );
+      return steps(request, script, resultsIn(request).join().replaceAll(/["\\]/g, ""));
+    });
+    await using before = start(meshes, from, "mover-host", server.url, "old", "none");
+    await before.waitForLine("ready", 60_000);
+    const task = await (await meshes.join()).submit(Mover, "move", prompts);
+    const interrupted = await before.waitForLine(/^did piano/);
+    process.kill(before.pid, "SIGKILL");
+
+    await using after = start(meshes, to, "mover-host", server.url, "new", keys);
+    const texts = await task.result({ timeout: "1m" });
+    process.kill(after.pid, "SIGKILL");
+    const things = prompts.flatMap((prompt) => prompt.split(/[ +]/)).slice(0, -1);
+    expect(texts.join()).toBe([...things.map((one) => `${one} by old`), "piano by new"].join());
+    expect(server.count).toBe(3 * prompts.length);
+    // Only the interrupted tool runs again, and under the idempotency key that it had.
+    const printed = await Array.fromAsync(after.lines());
+    expect(printed.filter((line) => line.startsWith("did"))).toEqual([interrupted]);
+  });
 });

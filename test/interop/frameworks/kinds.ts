@@ -90,7 +90,7 @@ export function runnerAt(baseURL: string) {
   return { modelProvider: new OpenAIProvider({ openAIClient }), tracingDisabled: true };
 }
 
-function ofMastra(
+export function ofMastra(
   { url, tools, helper, output, model = modelAt(url) }: Plan,
   id = "clerk",
 ): MastraAgent {
