@@ -137,15 +137,18 @@ export function buildGraph(
         node(id, async (_, context) => {
           const answers: unknown[] = [];
           for (let n = 0; n < block.times; n++) {
+            const key = ["wait", n] as const;
             if (block.on === "interrupt") {
               answers.push(context.interrupt(`${id}.${n}`, z.string()));
             } else if (block.on === "event") {
-              answers.push(context.waitFor<string>("go", { when: (value) => value === "green" }));
+              answers.push(
+                context.waitFor<string>("go", { key, when: (value) => value === "green" }),
+              );
             } else if (block.on === "time") {
-              context.sleep(1);
+              context.sleep(1, { key });
             } else {
               // Waits follow each other.
-              await context.until(() => true, { every: 1 });
+              await context.until(() => true, { key, every: 1 });
             }
           }
           return { log: [`${id}:${JSON.stringify(answers)}`] };

@@ -7,16 +7,14 @@ import type { EffectCall, EffectKey, ReadKey } from "./effect-key.ts";
 import { readRecord } from "./effect-schema.ts";
 import { enclosingEffect, enclosingEffects, type EnclosingEffect } from "./enclosing-effect.ts";
 import { KeyedEffects, type EffectValues } from "./keyed-effects.ts";
-import { KeyedRecords, type Slot } from "./keyed-records.ts";
+import { KeyedRecords, type OtherRecords, type Slot } from "./keyed-records.ts";
 import type { EffectRecord, NewEffect } from "./record.ts";
 import { UsedKeys, type KeyUse } from "./used-keys.ts";
 
 /** The records of one piece of work, as one of its executions sees them. */
-export interface EffectStore extends EffectValues {
+export interface EffectStore extends EffectValues, OtherRecords {
   /** Returns the records of earlier executions. It is called once. */
   earlier(): readonly EffectRecord[] | Promise<readonly EffectRecord[]>;
-  /** The names under which the store keeps something other than an effect. */
-  readonly occupied?: Iterable<string>;
 }
 
 type CarryOut = (effect: NewEffect) => Promise<unknown>;
@@ -104,7 +102,7 @@ export class Effects {
     if (this.#loading) return this.#loading;
     const store = this.#store;
     const start = (records: readonly EffectRecord[]) =>
-      (this.#keyed = new KeyedEffects(new KeyedRecords(records, store.occupied), store));
+      (this.#keyed = new KeyedEffects(new KeyedRecords(records, store), store));
     const earlier = store.earlier();
     return earlier instanceof Promise ? (this.#loading = earlier.then(start)) : start(earlier);
   }

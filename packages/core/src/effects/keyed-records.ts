@@ -12,6 +12,14 @@ export interface Slot {
   needsReservation?: boolean;
 }
 
+/** What the work has stored besides its effects. */
+export interface OtherRecords {
+  /** The names under which the store keeps something other than an effect. */
+  readonly occupied?: Iterable<string>;
+  /** True if those records show that the work began under 0.9.0 or earlier. */
+  readonly isCounted?: boolean;
+}
+
 /** Finds the record of each call of one execution, and gives the other calls their ids. */
 export class KeyedRecords {
   /** The `order` and `ranked` of the next new result. */
@@ -28,9 +36,10 @@ export class KeyedRecords {
   /** For each id that was taken: the last number that has been appended to it. */
   readonly #numbers = new Map<string, number>();
 
-  constructor(records: Iterable<EffectRecord>, occupied?: Iterable<string>) {
+  constructor(records: Iterable<EffectRecord>, { occupied, isCounted }: OtherRecords) {
     const effects = storedEffects(records).toSorted(byArrival);
     this.#counted = new CountedRecords(effects);
+    if (isCounted) this.#counted.exist = true;
     this.#taken = new Set(occupied);
     for (const effect of effects) {
       const { id, origin, result } = effect;

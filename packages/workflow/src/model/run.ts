@@ -21,7 +21,10 @@ export interface WaitOrigin {
   /** Set if the task may have only one wait of this kind. Releases up to 0.9.0 allowed repeats. */
   readonly once?: true;
   /** Set if an effect had thrown before the call, so that a replay may skip the wait. */
-  readonly afterFailure?: true;
+  readonly afterFailure?: {
+    /** The duration of a sleep. */
+    readonly ms?: number | undefined;
+  };
   /** The effect whose result led to the wait. Only a host of 0.9.0 reads these two. */
   readonly cause: string | number;
   readonly after?: string;

@@ -24,7 +24,7 @@ import {
   type EventOptions,
   type PollOptions,
 } from "../waits/node-waits.ts";
-import { keptAnswers } from "../waits/recorded-waits.ts";
+import { isCounted, keptAnswers } from "../waits/recorded-waits.ts";
 import { Races } from "../waits/races.ts";
 import { NodeRecords } from "./node-records.ts";
 import { effectRecords, parkedNameOfTask } from "../waits/parked-runs.ts";
@@ -352,6 +352,7 @@ export class ExecutionContext implements NodeContext {
     const records = effectRecords(this.#task, copy);
     const effects = new Effects({
       earlier: () => records,
+      isCounted: isCounted(this.#task),
       occupied: keptAnswers(this.#task).map(({ asked }) => asked!.name),
       copy,
       write: (name, value) => this.#around.note({ name, value }),

@@ -30,7 +30,7 @@ function runOf(node: (ctx: NodeContext) => unknown) {
 
 const ask = async (ctx: NodeContext, who = "Ada") => ctx.interrupt(`Agreed, ${who}?`);
 const nap = async (ctx: NodeContext) => ctx.sleep("1h");
-const quote = (ctx: NodeContext) => ctx.effect("quote", () => 7);
+const quote = (ctx: NodeContext, of = "all") => ctx.effect(["quote", of], () => 7);
 
 describe("a race", () => {
   test.each<[string, (ctx: NodeContext) => Promise<unknown>]>([
@@ -43,7 +43,9 @@ describe("a race", () => {
     [
       "events behind effects",
       (ctx) => {
-        const branches = ["paid", "void"].map((name) => quote(ctx).then(() => ctx.waitFor(name)));
+        const branches = ["paid", "void"].map((name) =>
+          quote(ctx, name).then(() => ctx.waitFor(name)),
+        );
         return Promise.race(branches).catch(() => "caught");
       },
     ],
@@ -109,7 +111,7 @@ describe("a race", () => {
         const slowMayEnd = Promise.withResolvers<void>();
         const offers = [slowMayEnd.promise, undefined].map(async (ready, at) => {
           await Promise.resolve();
-          return ctx.effect("offer", async () => (calls++, await ready, at));
+          return ctx.effect(["offer", at], async () => (calls++, await ready, at));
         });
         const winners = [await Promise.any(offers), await Promise.race(offers)];
         slowMayEnd.resolve();

@@ -49,7 +49,7 @@ test("a condition that does not hold in time is told, counted from when it was f
 test("a condition that holds in time is told, too; without a time limit nothing is", async () => {
   const { open } = processes(async (ctx) => [
     await ctx.until(() => true, { timeout: "1h" }),
-    (await ctx.until(() => true)) === undefined,
+    (await ctx.until(() => true, { key: ["again"] })) === undefined,
     ctx.interrupt("?"),
   ]);
   await open().invoke({}, { thread });

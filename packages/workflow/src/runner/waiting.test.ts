@@ -176,8 +176,8 @@ describe("an event", () => {
   test("that comes too early is kept for the next who waits for it, in order", async () => {
     const open = processes((ctx) => [
       ctx.interrupt("begin?"),
-      ctx.waitFor("go"),
-      ctx.waitFor("go"),
+      ctx.waitFor("go", { key: ["first"] }),
+      ctx.waitFor("go", { key: ["second"] }),
     ]);
     await open().invoke({}, { thread });
     await open().signal(thread, "go", 1);
@@ -328,14 +328,14 @@ describe("an effect", () => {
     expect(had).toEqual([`${thread}/${run}/1:0:pay`]);
   });
 
-  test("may share its name with others, as in a loop: each is had once", async () => {
+  test("may share its name with those of other ids, as in a loop: each is had once", async () => {
     const had: string[] = [];
     const open = processes(async (ctx) => {
       const paid: number[] = [];
       for (const cents of [5, 6, 7]) {
         paid.push(
-          await ctx.effect("pay", (key) => {
-            had.push(key.slice(key.lastIndexOf(":") + 1));
+          await ctx.effect(["pay", cents], (key) => {
+            had.push(key);
             return cents;
           }),
         );
@@ -345,7 +345,7 @@ describe("an effect", () => {
     await open().invoke({}, { thread });
     const { output } = await open().invoke(new Command({ resume: "yes" }), { thread });
     expect(output.log).toEqual(['[[5,6,7],"yes"]']);
-    expect(had).toEqual(["pay", "pay#2", "pay#3"]);
+    expect([had.length, new Set(had).size]).toEqual([3, 3]);
   });
 
   test("needs a result that can be recorded", async () => {

@@ -11,7 +11,7 @@ import {
   type ReadKey,
 } from "@plexus/core";
 import type { QuestionOptions } from "../model/context.ts";
-import type { Asked, Offer, Task, Wait } from "../model/run.ts";
+import type { Asked, Offer, Task, Wait, WaitOrigin } from "../model/run.ts";
 import { isKept, withSpare } from "../model/task.ts";
 import { KeyedWaits, type EarlierKinds, type Found } from "./keyed-waits.ts";
 import {
@@ -32,7 +32,7 @@ const CHANGED =
 const ANSWER = "#answer";
 
 /** The stored fields that identify a wait. */
-type Origin = Pick<Asked, "key" | "within" | "cause" | "after" | "once" | "afterFailure">;
+type Origin = WaitOrigin & Pick<Asked, "key">;
 
 /** One call of `interrupt`, `sleep`, `waitFor` or `until`, with the earlier answer or new wake-up value that was found for it. */
 export interface Waiting extends Found {
@@ -47,6 +47,8 @@ export interface Waiting extends Found {
 
 interface WaitTraits {
   readonly key?: EffectKey | undefined;
+  /** The duration of a sleep. */
+  readonly ms?: number;
   /** Whether the wait would accept an event that it has received before it got its key. */
   readonly fits?: (answer: unknown) => boolean;
 }
@@ -79,14 +81,14 @@ export class Answers {
     this.effects = effects;
     const recorded = recordedWaits(task);
     this.#left = new Map(recorded.map((one) => [one.has, one]));
-    this.#keyed = new KeyedWaits(recorded, isCounted(task, recorded), effects);
+    this.#keyed = new KeyedWaits(recorded, isCounted(task), effects);
   }
 
   effectFailed(): void {
     this.#keyed.hasEffectFailed = true;
   }
 
-  find(what: string, { key: given, fits }: WaitTraits = {}): Waiting {
+  find(what: string, { key: given, fits, ms }: WaitTraits = {}): Waiting {
     const key = keyOption(given);
     if (key !== undefined) {
       const read = this.effects.claimWait(key);
@@ -97,13 +99,14 @@ export class Answers {
       return this.#findByKey(read, what, kinds, fits);
     }
     const { answers, asked = {}, offer } = this.task;
-    const found = this.#keyed.next(what);
+    const found = this.#keyed.next(what, ms);
+    const origin = this.#origin(ms);
     const position = this.#position++;
     if (position < answers.length && asked[position] === undefined)
-      return this.#waiting(what, this.#origin, { calls: found.calls! }, position);
+      return this.#waiting(what, origin, { calls: found.calls! }, position);
     const isOld = offer !== undefined && offer.to === undefined && offer.asked === undefined;
     const old = isOld && position === answers.length ? offer : undefined;
-    return this.#waiting(what, this.#origin, found, found.recorded?.has ?? old);
+    return this.#waiting(what, origin, found, found.recorded?.has ?? old);
   }
 
   /** Finds the answer to a question. A named question's answer is stored among the effects, where earlier releases look for it. */
@@ -126,7 +129,7 @@ export class Answers {
     if (name === undefined) return this.find(what);
     const found = this.#keyed.next(what);
     const old = this.#answerByPosition(name, question);
-    return this.#waiting(what, this.#origin, found, found.recorded?.has ?? old);
+    return this.#waiting(what, this.#origin(), found, found.recorded?.has ?? old);
   }
 
   /** The earliest releases stored the nth answer of a name under `name#n`, without its wait. */
@@ -173,7 +176,7 @@ export class Answers {
   }
 
   /** The origin of a wait without a key that the running code calls. */
-  get #origin(): Origin {
+  #origin(ms?: number): Origin {
     const { waker } = this.effects;
     const within = this.effects.enclosing()?.id;
     return {
@@ -181,7 +184,7 @@ export class Answers {
       ...(waker !== undefined && { after: waker }),
       ...(within !== undefined && { within }),
       ...(!this.#keyed.isCounted && { once: true }),
-      ...(this.#keyed.hasEffectFailed && { afterFailure: true }),
+      ...(this.#keyed.hasEffectFailed && { afterFailure: { ms } }),
     };
   }
 

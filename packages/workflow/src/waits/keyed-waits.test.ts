@@ -100,12 +100,18 @@ describe("a question with a key", () => {
   });
 });
 
-test("a named question and an effect cannot share a record", async () => {
-  const { start } = deployed(async (ctx) => {
-    await ctx.effect(["refund"], () => 1);
-    return ctx.interrupt("Sure?", yes, { name: "refund" });
+test.for(["before", "after"])("an effect %s a question may have its name", async (place) => {
+  const refund = vi.fn<(key: string) => number>(() => 1);
+  const { start, answer } = deployed(async (ctx) => {
+    if (place === "before") await ctx.effect("refund", refund);
+    const sure = ctx.interrupt("Sure?", yes, { name: "refund" });
+    if (place === "after") await ctx.effect("refund", refund);
+    return [sure, ctx.interrupt("Done?", yes)];
   });
-  await expect(start()).rejects.toThrow("both in a key and without one");
+  await start();
+  await answer(true);
+  expect((await answer(false)).output?.out).toEqual([true, false]);
+  expect(refund).toHaveBeenCalledExactlyOnceWith(expect.stringMatching(/:refund$/));
 });
 
 test("a skipped back-off does not end a later sleep with a key", async () => {
@@ -156,21 +162,6 @@ test("the branches of a failed attempt leave their next effects to the retry", a
   }, 2);
   await start();
   expect(ran).toEqual(["next in 2"]);
-});
-
-test("a fallback in the string form does not run for a key that is left to the retry", async () => {
-  const ran: string[] = [];
-  const { start } = deployed(async (ctx) => {
-    const other = async () => {
-      await ctx.effect(["slow"], () => new Promise((resolve) => setTimeout(resolve, 5)));
-      await ctx
-        .effect(["quote"], () => ran.push("quote"))
-        .catch(() => ctx.effect("guess", () => ran.push("guess")));
-    };
-    await Promise.all([other(), ctx.attempt === 1 && Promise.reject(new Error("503"))]);
-  }, 2);
-  await start();
-  expect(ran).toEqual(["quote"]);
 });
 
 const ask = async (ctx: NodeContext, id: number) => ctx.interrupt(id, yes, { key: ["ok", id] });
@@ -240,42 +231,76 @@ test("parallel conditions reach their timeouts, whichever is polled first", asyn
   expect((await start()).output?.out).toEqual([false, false]);
 });
 
-describe("beside effects with keys, a wait without a key", () => {
-  test("gets no answer of another item", async () => {
-    const items = ["a", "b", "c"];
-    let first: string | undefined;
-    const { start, answer } = deployed(async (ctx) => {
-      first = undefined;
-      const one = async (item: string) => {
-        await ctx.effect(
-          ["load", item],
-          () => new Promise((end) => setTimeout(end, item === "a" ? 9 : 1)),
-        );
-        try {
-          return [item, ctx.interrupt("Sure?")];
-        } catch (suspension) {
-          first ??= item;
-          throw suspension;
-        }
-      };
-      return Object.fromEntries(await Promise.all(items.map(one)));
+describe("a wait without a key", () => {
+  test.for<[string, (ctx: NodeContext) => unknown]>([
+    ['ctx.interrupt(question, schema, { key: ["ask", item.id] })', (ctx) => ctx.interrupt("Sure?")],
+    ['ctx.waitFor("paid", { key: ["paid", item.id] })', (ctx) => ctx.waitFor("paid")],
+    ['ctx.sleep(duration, { key: ["sleep", item.id] })', (ctx) => ctx.sleep("1h")],
+    ['ctx.until(holds, { key: ["until", item.id] })', (ctx) => ctx.until(() => false)],
+  ])("fails at its repeat, even if the node catches that, and shows %s", async ([call, wait]) => {
+    const { start } = deployed((ctx) => Promise.allSettled([1, 2].map(async () => wait(ctx))));
+    await expect(start()).rejects.toMatchObject({
+      code: "INVALID_CONTRACT",
+      message: expect.stringContaining(call),
     });
-    let result = await start();
-    for (let turns = 0; result.status === "waiting" && turns < 20; turns++) {
-      if (turns < 2) items.push(items.shift()!);
-      result = await answer(first);
-    }
-    expect(result.output?.out).toEqual({ a: "a", b: "b", c: "c" });
   });
 
-  test("is not ended by the back-offs that a replay skips", async () => {
-    let calls = 0;
-    const { graph, start } = deployed(async (ctx) => {
-      const call = () =>
-        ctx.effect(["call"], () => (++calls < 4 ? Promise.reject(new Error("503")) : true));
-      while (!(await call().catch(() => false))) ctx.sleep(1);
-      ctx.sleep("1h");
+  test("fails at a repeat that follows its answer", async () => {
+    const { start, answer } = deployed((ctx) => [1, 2].map(() => ctx.interrupt("Sure?")));
+    await start();
+    await expect(answer(true)).rejects.toThrow("is called twice without a key");
+  });
+
+  test("is known by its words, name and input, in whichever order the node reaches it", async () => {
+    const questions = [
+      ["Sure?", {}],
+      ["Really?", {}],
+      ["Sure?", { name: "refund" }],
+      ["Really?", { name: "refund" }],
+      ["Sure?", { input: 7 }],
+    ] as const;
+    const order = [0, 1, 2, 3, 4];
+    const { start, answer } = deployed((ctx) =>
+      order.map((at) => ctx.interrupt(questions[at]![0], z.number(), questions[at]![1])),
+    );
+    await start();
+    for (const at of [0, 1, 2, 3]) await answer(at);
+    order.reverse();
+    expect((await answer(4)).output?.out).toEqual([4, 3, 2, 1, 0]);
+  });
+
+  test("belongs to its enclosing effect, and keeps its answer in a retry of that", async () => {
+    let tries = 0;
+    const { start, answer } = deployed(async (ctx) => {
+      const approve = (item: string) =>
+        ctx.effect(["approve", item], () => {
+          const approved = ctx.interrupt("Sure?", yes);
+          if (++tries === 1) throw new Error("503");
+          return approved;
+        });
+      return [await approve("a").catch(() => approve("a")), await approve("b")];
     });
+    await start();
+    await answer(true);
+    expect((await answer(false)).output?.out).toEqual([true, false]);
+  });
+
+  const afterBackOff = (coolOff: (ctx: NodeContext) => void) => {
+    let calls = 0;
+    return deployed(async (ctx) => {
+      const call = () => (++calls === 1 ? Promise.reject(new Error("503")) : true);
+      while (!(await ctx.effect(["call"], call).catch(() => false))) ctx.sleep(1);
+      coolOff(ctx);
+    });
+  };
+
+  test("fails instead of ending with the back-off that a replay skips", async () => {
+    const { start } = afterBackOff((ctx) => ctx.sleep("1h"));
+    await expect(start()).rejects.toThrow("A sleep is called twice without a key");
+  });
+
+  test("gives a skipped back-off to no sleep with a key", async () => {
+    const { graph, start } = afterBackOff((ctx) => ctx.sleep("1h", { key: ["cool off"] }));
     const running = start().catch(() => undefined);
     await vi.waitFor(async () => {
       const [wait] = (await graph.getState(thread)).waits;
@@ -305,6 +330,21 @@ describe("a deploy that adds a key", () => {
     ];
     await answer(true);
     expect((await answer(false)).output?.out).toEqual([true, false]);
+  });
+
+  test("does not begin a sleep or a condition anew", async () => {
+    const { code, start, answer } = deployed(async (ctx) => {
+      ctx.sleep(1);
+      await ctx.until(() => true);
+      ctx.interrupt("Done?");
+    });
+    await start();
+    code.run = async (ctx) => {
+      ctx.sleep("1h", { key: ["nap"] });
+      await ctx.until(() => false, { key: ["up"] });
+      return ctx.interrupt("Done?");
+    };
+    expect((await answer(true)).status).toBe("completed");
   });
 
   test("asks again if the answer may be another item's", async () => {

@@ -59,16 +59,29 @@ export class KeyedWaits {
     return this.#byKey.get(`${what}\n${key}`);
   }
 
-  /** Finds the record of a call without a key. Breaks the attempt at a repeat that is not exact. */
-  next(what: string): Found {
+  /**
+   * Finds the record of a call without a key. Breaks the attempt at a repeat that is not exact.
+   * @param ms the duration of a sleep
+   */
+  next(what: string, ms?: number): Found {
     const calls = this.#callsOf(what);
     const records = this.#recordsOf(what);
-    if (calls.count > 0) {
+    const recorded = records[calls.count];
+    const isSkipped = this.#isSkippedBackOff(recorded, ms);
+    if (calls.count > 0 || isSkipped) {
       if (!this.isCounted) throw this.#effects.stop(repeatedWait(what));
-      if (calls.isOpen || this.hasEffectFailed || areParallel(records)) this.#park(what);
+      const isInSequence = !calls.isOpen && !areParallel(records);
+      if (!isInSequence || isSkipped || this.hasEffectFailed) this.#park(what);
     }
+    calls.count++;
     calls.isOpen = true;
-    return { recorded: records[calls.count++], calls };
+    return { recorded, calls };
+  }
+
+  /** Whether the record is of another sleep, which followed a failure that has not come again. */
+  #isSkippedBackOff(recorded: RecordedWait | undefined, ms: number | undefined): boolean {
+    const backOff = recorded?.to.afterFailure;
+    return backOff !== undefined && !this.hasEffectFailed && backOff.ms !== ms;
   }
 
   /** Takes the record that a wait has got before a deploy added its key. */

@@ -68,7 +68,7 @@ export class NodeWaits {
   sleep(duration: Duration, key: WaitOptions["key"]): void {
     const until = this.#around.now() + toMs(duration);
     this.#await(
-      this.#answers.find("sleep", { key }),
+      this.#answers.find("sleep", { key, ms: toMs(duration) }),
       () => ({ kind: "time", op: 0, until }),
       () => ({ answer: null }),
     );

@@ -54,9 +54,9 @@ export function hasPositionalWaits(task: Task): boolean {
 }
 
 /** True if the task began under a release that allowed repeats without a key. */
-export function isCounted(task: Task, recorded: readonly RecordedWait[]): boolean {
+export function isCounted(task: Task): boolean {
   if (hasPositionalWaits(task)) return true;
-  if (recorded.some(({ to }) => to.key === undefined && !to.once)) return true;
+  if (recordedWaits(task).some(({ to }) => to.key === undefined && !to.once)) return true;
   return Object.values(task.origins ?? {}).some(({ order }) => order === undefined);
 }
 
