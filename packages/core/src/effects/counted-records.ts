@@ -103,6 +103,6 @@ export function parked(name: string): MeshError {
 }
 
 /** True for an error of {@link parked} in this process, and not for a copy from a child task. */
-export function isParked(error: unknown): error is MeshError {
+export function isParked(error: unknown): error is MeshError & { details: { parked: string } } {
   return error instanceof Parked;
 }

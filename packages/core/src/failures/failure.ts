@@ -42,7 +42,8 @@ export interface PassingFailure extends AnyFailure {
     | "tool-wait"
     | "mesh-paused"
     | "budget"
-    | "question";
+    | "question"
+    | "parked";
   readonly reason: WaitReason;
   /** The pause that was asked for, in ms. */
   readonly afterMs?: number | undefined;

@@ -4,6 +4,7 @@ import {
   allowedUntil,
   didYouMean,
   getOrInsert,
+  isParked,
   isTransient,
   settledWithin,
   toMeshError,
@@ -266,6 +267,7 @@ function errorOf(taker: Taker, outcome: WorkOutcome): MeshError | undefined {
 }
 
 function judgeError(error: MeshError, { message }: FittingTask): OpenVerdict {
+  if (isParked(error)) return { verdict: "fails", why: `It would be parked. ${error.message}` };
   if (parseHistory(message.header(HISTORY)).at(-1)?.message === error.message)
     return { verdict: "notice", why: `The handler fails as in its last attempt: ${error.message}` };
   // These errors are about today's mesh and this process's role, and say nothing of the handler.

@@ -136,7 +136,11 @@ export class OpenScope extends EmittingScope {
     return this.#effects.broken;
   }
 
-  protected override get resultRecords(): ResultRecords {
+  override get loadedRecords(): readonly EffectRecord[] {
+    return this.#records;
+  }
+
+  override get resultRecords(): ResultRecords {
     return this.#store;
   }
 

@@ -82,6 +82,7 @@ export class EventAttempts implements AttemptedWork<boolean> {
     event: JournalEvent,
     record: StoredRecord,
     handled: Handled,
+    isFirst: boolean,
   ) {
     this.follower = follower;
     this.#event = event;
@@ -95,6 +96,7 @@ export class EventAttempts implements AttemptedWork<boolean> {
       name: "event",
       partition: 0,
       isStored: follower.letter !== undefined,
+      isInherited: isFirst && follower.letter !== undefined,
       hasEnded: () => follower.stopping.aborted && this.scope?.signal.aborted !== false,
     });
   }

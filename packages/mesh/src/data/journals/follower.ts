@@ -232,7 +232,7 @@ export class Follower implements JournalSubscription {
       if (sequence === at && event.index <= behind) continue;
       const { id, by: sender } = event;
       const facts = { id, sender, trace: envelope.trace, lineage, depth: 0 };
-      this.#current = new EventAttempts(this.#follower, event, record, facts);
+      this.#current = new EventAttempts(this.#follower, event, record, facts, !this.#current);
       if (this.#isRetried) this.#current.retryNow();
       if (!(await this.#current.untilHandled())) return;
       this.#isRetried = false;

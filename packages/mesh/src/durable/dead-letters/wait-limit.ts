@@ -1,4 +1,4 @@
-import { MeshError, outageOf, pushbackOf, type NextAttempt } from "@plexus/core";
+import { MeshError, isParked, outageOf, pushbackOf, type NextAttempt } from "@plexus/core";
 import type { JetStream } from "../../transport/jetstream/jetstream.ts";
 import { sharedInfo } from "../../transport/jetstream/shared-info.ts";
 import { ageMsOf } from "../../transport/streams/stream-age.ts";
@@ -38,6 +38,7 @@ export async function limitWait(
   next: NextAttempt,
 ): Promise<NextAttempt | MeshError> {
   const { link, log } = services.runtime;
+  if (isParked(error)) return next; // a dead letter would let the events behind it overtake it
   if (!link.connected || !(next.waitsFor ?? outageOf(error))) return next;
   try {
     const { keepMs, now, leftAfter, shortMs } = await limitsOf(services, turn);

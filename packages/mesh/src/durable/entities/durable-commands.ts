@@ -9,7 +9,7 @@ import {
   type StoredWork,
 } from "@plexus/core";
 import type { ActiveKeys } from "./active-keys.ts";
-import { nowMs } from "../../base/clock.ts";
+import { nowMs, nowUs } from "../../base/clock.ts";
 import { executeOnce, type ExecutionContext } from "./command-execution.ts";
 import { CommandFeed, type StoredCommand } from "./command-feed.ts";
 import { decryptSent, executionOf, readSentCommand } from "../../data/partitions/command.ts";
@@ -45,6 +45,8 @@ interface Waiting {
 const REFUSED_PAUSE_MS = 500;
 const STRICT_AFTER_DEATHS = 2;
 const SETTLE_AFTER = 64;
+/** A new owner looks for the records of this many older commands before their handlers start. */
+const MAX_INHERITED = 128;
 const LOST_AFTER_MS = 2_000;
 const CLUSTER_LOST_AFTER_MS = 15_000; // long enough for a deposed stream leader to step down
 
@@ -56,6 +58,8 @@ export class DurableCommands {
   /** Resolves when execution is stopped. Rejects with any error that keeps execution from continuing. */
   readonly ended: Promise<void>;
   readonly #postponed = new PostponedCommands(() => this.#feed.wake());
+  readonly #startedUs = nowUs();
+  #inherited = 0;
   #lastRead: number;
   /** Each command up to this sequence has ended or is among the postponed ones. */
   #reached: number;
@@ -331,6 +335,7 @@ export class DurableCommands {
       const { name, recipient: key = "" } = envelope;
       const command = readSentCommand(envelope);
       const { entity, partition, host } = this.#context;
+      const isOlder = envelope.sentAt < this.#startedUs && this.#inherited++ < MAX_INHERITED;
       const effects = this.#services.runtime.workEffects({
         kind: "command",
         owner: entity,
@@ -339,6 +344,7 @@ export class DurableCommands {
         name,
         partition,
         isStored: true,
+        isInherited: isOlder || sendersId(command.id) !== command.id,
         hasEnded: () => host.closed.aborted,
       });
       return { command, envelope, key, name, sequence, previous, data, effects };

@@ -1,5 +1,6 @@
 import {
   countPause,
+  isParked,
   keptOf,
   patienceOf,
   commandRetry,
@@ -18,6 +19,7 @@ import {
 } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import type { Outcome } from "../../data/partitions/record.ts";
+import { earlierHosts } from "../../runtime/attempts/parking.ts";
 import { giveWayToAbleOwner } from "./able-owner.ts";
 import type { ActiveKey, KeyContext } from "./active-key.ts";
 import { isRejection, type CommandLetters } from "./command-letters.ts";
@@ -98,6 +100,10 @@ export class StoredAttempts implements AttemptedWork<Outcome | undefined> {
     this.#stop = runtime.halts.stopCascade(this.#command.envelope);
     if (this.#stop) return { error: this.#stop, final: true };
     const { error } = outcome;
+    if (isParked(error)) {
+      for (const peer of earlierHosts(runtime, entity, name)) host.health.giveWay(peer);
+      return outcome;
+    }
     // A failure uses up no attempt while the partition is about to leave a failing owner.
     if (host.failedAt({ key, partition }, name, error, startedMs))
       return sleep(LEAVING_PAUSE_MS, stopping).then(() => "left" as const);

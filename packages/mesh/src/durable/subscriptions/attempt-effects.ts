@@ -15,7 +15,11 @@ import { recordedEffects } from "../workers/recorded-effects.ts";
 /** The records that all attempts at one piece of work share. */
 interface Store {
   readonly records: object;
-  readonly work: { readonly isUncounted: boolean; id(): Promise<string> };
+  readonly work: {
+    readonly isUncounted: boolean;
+    readonly isInherited?: boolean;
+    id(): Promise<string>;
+  };
   readonly isUsed: boolean;
   readonly unstored: EffectRecord[];
   hasRecords(): Promise<boolean>;
@@ -43,10 +47,18 @@ export class AttemptEffects implements ScopeEffects {
     return this.#effects?.broken;
   }
 
+  get loaded(): readonly EffectRecord[] | undefined {
+    return this.#loaded;
+  }
+
   /** If the read fails, the first effect reads again and gets the error. */
   load(): Promise<void> | undefined {
-    if (!this.#store.isUsed) return undefined;
-    return this.#read().then((records) => void (this.#loaded = records), nothing);
+    const store = this.#store;
+    if (!store.isUsed && !store.work.isInherited) return undefined;
+    const load = async (): Promise<void> => {
+      if (await store.hasRecords()) this.#loaded = await this.#read();
+    };
+    return load().catch(nothing);
   }
 
   threw(): void {

@@ -2,6 +2,7 @@ import {
   concludeAttempt,
   decodeCopy,
   isMeshError,
+  isParked,
   runAttempt,
   toMeshError,
   type AttemptFailure,
@@ -60,6 +61,9 @@ export interface Member {
 }
 
 type Result = ReturnType<Gate<EventAttempt>>;
+
+/** A parked event goes round the members at this pace, so that it finds one of 0.9.0. */
+const PARKED_MS = 3_000;
 
 const GATES: Gates<EventAttempt> = {
   claim: [loadHistory, readDeadLetter],
@@ -147,7 +151,7 @@ export class EventAttempt implements AttemptedWork {
     const { error } = outcome;
     if (this.scope.canceled) this.member.outcomes.handBack(this.event);
     else if (isOfHalt(error)) this.member.awaitResume(this.event, error);
-    else return failure(error, error === this.scope.broken);
+    else return failure(error, error === this.scope.broken && !isParked(error));
     return "left";
   }
 
@@ -177,6 +181,10 @@ export class EventAttempt implements AttemptedWork {
     }
     const { refusals, delayMs } = next;
     member.failures.add(event, error, next);
+    if (isParked(error)) {
+      await event.note(1);
+      return member.outcomes.conclude(event, nakAfter(Math.min(delayMs, PARKED_MS)));
+    }
     await event.note();
     if (refusals) member.outcomes.postpone(event, delayMs);
     else member.outcomes.conclude(event, nakAfter(delayMs));

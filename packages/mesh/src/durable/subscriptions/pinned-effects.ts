@@ -11,6 +11,7 @@ interface OpenWork {
   readonly isStored: boolean;
   /** True if nothing counts the work's deliveries, so that any attempt may be a repeat. */
   readonly isUncounted: boolean;
+  readonly isInherited?: boolean;
   /** True if the handler may have run for this work before. */
   readonly repeated: boolean;
   /** The task id under which the records are kept. */

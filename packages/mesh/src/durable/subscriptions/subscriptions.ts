@@ -46,7 +46,7 @@ export class Subscriptions implements NamedSubscriptions {
   }
 
   workEffects(work: EffectOwner): WorkEffects {
-    const { kind, owner, source, key, name, partition, isStored } = work;
+    const { kind, owner, source, key, name, partition, isStored, isInherited } = work;
     const title = `A ${kind} of ${owner}`;
     const records = getOrInsert(this.#workRecords, title, () =>
       this.#recordsOf({ agent: failedWorkAgent(kind, owner), capability: kind, title, source }),
@@ -54,6 +54,7 @@ export class Subscriptions implements NamedSubscriptions {
     return new PinnedEffects(records, {
       partition,
       isStored,
+      isInherited,
       isUncounted: true,
       repeated: true,
       id: async () => workId(records.agent, kind, key, name),

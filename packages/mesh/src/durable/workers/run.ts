@@ -13,6 +13,7 @@ import {
   type RunningAttempt,
   concludeAttempt,
   isMisfitRecord,
+  isParked,
   runAttempt,
   type AttemptedWork,
 } from "@plexus/core";
@@ -26,7 +27,7 @@ import type { HeldRun, OwningWorker } from "../ownership/held-run.ts";
 import { TaskOwnership } from "../ownership/task-ownership.ts";
 import { handleGroup, type GroupPart } from "./group-parts.ts";
 import { limitWait, listenerTurns } from "../dead-letters/wait-limit.ts";
-import { passOnMisfit } from "../outcomes/misfit-record.ts";
+import { passOnMisfit, passToUntried } from "../outcomes/misfit-record.ts";
 import { TaskOutcome } from "../outcomes/outcome.ts";
 import {
   UNRECORDED,
@@ -44,6 +45,7 @@ import { NO_ROOM, type TaskRoom } from "./task-room.ts";
 import { Slot, type Slots } from "./slot.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
 import { personWaits } from "../../runtime/attempts/person-waits.ts";
+import { earlierHosts } from "../../runtime/attempts/parking.ts";
 import { keepResults } from "../../runtime/attempts/run-handler.ts";
 import { QUARANTINED } from "../../runtime/suspects/quarantine.ts";
 import { addressOf, type TaskAddress } from "../../transport/tasks/task-lane.ts";
@@ -264,6 +266,15 @@ export class TaskRun implements AskingRun, AttemptedWork, Execution, GatedRun, H
   /** Gives the task to another host if this one's code or settings have caused the error. */
   async #passOn(error: MeshError): Promise<boolean> {
     if (this.canceled || this.released) return false;
+    if (isParked(error)) {
+      const { agent, capability } = this.address;
+      const hosts = earlierHosts(this.owner.services.runtime, agent, capability);
+      return passToUntried(
+        this,
+        error,
+        hosts.map(({ id }) => id),
+      );
+    }
     const { hasUnsafeWork = false, hasUnrecordedWork = false } = this.scope ?? {};
     if (!isMisfitRecord(error)) return this.owner.pullBreaker.passOn(this, error, hasUnsafeWork);
     const wouldRepeat = hasUnsafeWork || hasUnrecordedWork;

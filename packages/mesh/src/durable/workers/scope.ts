@@ -11,6 +11,7 @@ import {
   type ResolvedDurability,
   type MeshError,
   type EffectOptions,
+  type EffectRecord,
   type NewEffect,
   type RepeatableWork,
 } from "@plexus/core";
@@ -341,7 +342,11 @@ export class TaskScope extends EmittingScope {
     return (this.#followUps ??= new FollowUps(this, () => this.records, this.#execution.ownership));
   }
 
-  protected override get resultRecords(): EffectRecords {
+  override get loadedRecords(): readonly EffectRecord[] | undefined {
+    return (this.#part ?? this.#execution).records?.loaded;
+  }
+
+  override get resultRecords(): EffectRecords {
     return this.records;
   }
 

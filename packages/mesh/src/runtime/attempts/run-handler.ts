@@ -1,5 +1,7 @@
 import {
   isMeshError,
+  isParked,
+  parked,
   settledWithin,
   toMeshError,
   isThenable,
@@ -7,6 +9,7 @@ import {
 } from "@plexus/core";
 import { runInScope, type Scope } from "../handler-context.ts";
 import { orCanceled } from "../deadline.ts";
+import { markParked, parkedEffect } from "./parking.ts";
 
 type Ending = WorkOutcome | Promise<WorkOutcome>;
 
@@ -31,6 +34,8 @@ export function runHandler<Input, S extends Scope>(
       // The sends of a lost execution stay in doubt, even if this one does not get as far.
       if (wasLost) scope.sends();
       if (refusal) throw refusal;
+      const ambiguous = scope.loadedRecords?.length ? parkedEffect(scope.loadedRecords) : undefined;
+      if (ambiguous !== undefined) throw parked(ambiguous);
       const result = runInScope(scope, handler, input, scope);
       if (!isThenable(result)) return returned(scope, result);
       return wait(result).then(
@@ -53,6 +58,7 @@ export function keepResults(scope: Scope, thrown: unknown): Promise<unknown> | u
 }
 
 function returned(scope: Scope, value: unknown): Ending {
+  if (isParked(scope.broken)) return threw(scope, scope.broken);
   scope.hasOutcome = true;
   if (scope.broken) void keepResults(scope, undefined);
   else scope.awaitedResults?.returned();
@@ -71,5 +77,10 @@ function threw(scope: Scope, thrown: unknown): Ending {
   scope.hasOutcome = true;
   if (!scope.canceled) scope.threw();
   const keeping = keepResults(scope, thrown);
+  const error = scope.broken ?? thrown;
+  if (isParked(error) && scope.resultRecords) {
+    const marking = markParked(scope.resultRecords, error.details.parked);
+    return settledWithin(Promise.allSettled([keeping, marking]), COPY_MS).then(outcome);
+  }
   return keeping ? keeping.then(outcome, outcome) : outcome();
 }

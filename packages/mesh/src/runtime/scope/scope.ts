@@ -15,6 +15,7 @@ import {
   type NewEffect,
   type EffectKey,
   type EffectOptions,
+  type EffectRecord,
   type Effects,
   type ResultRecords,
   type RunningAttempt,
@@ -234,7 +235,12 @@ export class Scope implements Omit<TaskContext, "emit"> {
     return work && (this.unsafeSends ??= new UnsafeSends(work, () => this.resultRecords!));
   }
 
-  protected get resultRecords(): ResultRecords | undefined {
+  /** The records of earlier executions, if they were read before the handler. */
+  get loadedRecords(): readonly EffectRecord[] | undefined {
+    return this.recorded?.loaded;
+  }
+
+  get resultRecords(): ResultRecords | undefined {
     return this.recorded;
   }
 

@@ -1,4 +1,4 @@
-import type { MeshError, ResultRecords } from "@plexus/core";
+import type { EffectRecord, MeshError, ResultRecords } from "@plexus/core";
 import type { Context, TaskContext } from "../../base/context.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
 
@@ -14,6 +14,8 @@ export interface EffectOwner {
   readonly partition: number;
   /** False for work that ends with its process, whose effects are kept only in memory. */
   readonly isStored: boolean;
+  /** True if another process may have begun the work, so that its records are looked for first. */
+  readonly isInherited: boolean;
   /** True once a write for this work need not be retried. */
   hasEnded(): boolean;
 }
@@ -35,7 +37,9 @@ export interface EffectScope extends Pick<Context, "log"> {
 /** The effects of one attempt. @internal */
 export interface ScopeEffects extends ResultRecords, Pick<TaskContext, "effect"> {
   readonly broken: MeshError | undefined;
-  /** Reads the effects of earlier attempts, if there are known to be some. Never rejects. */
+  /** The records that {@link load} has read. */
+  readonly loaded: readonly EffectRecord[] | undefined;
+  /** Reads the effects of earlier attempts, if there are likely to be some. Never rejects. */
   load(): Promise<void> | undefined;
   threw(): void;
 }
