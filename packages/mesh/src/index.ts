@@ -275,7 +275,8 @@ export type { HandledEvent, ListenerContext } from "./messaging/calls/listener-c
 export type { HostFeature } from "./base/host-features.ts";
 /** @internal */
 export type { FailedWork } from "./base/failed-work.ts";
-export { checkOpenWork } from "./api/open-work.ts";
+export { checkOpenWork, findParkedWork } from "./api/open-work.ts";
+export type { ParkedWork } from "./durable/releases/parked-work.ts";
 export { replayOpenWork, type OpenFinding, type OpenTrial } from "./replay/open-replay.ts";
 export { ListenerReplay } from "./replay/listener-replay.ts";
 export { recordedExecution, type Action, type Execution } from "./replay/actions.ts";

@@ -10,6 +10,7 @@ import { notChecked, type Check, type DoctorOptions } from "./check.ts";
 import { deadLetterChecks } from "./dead-letters.ts";
 import { listenerChecks } from "./listeners.ts";
 import { openWorkChecks } from "./open-work.ts";
+import { parkedChecks } from "./parked-work.ts";
 import { runChecks } from "./runs.ts";
 import { storageChecks } from "./storage.ts";
 import { joinMesh } from "../arguments/mesh-options.ts";
@@ -39,6 +40,7 @@ export async function hostChecks(
   const stored = await Promise.all([
     runChecks(mesh),
     openWorkChecks(mesh),
+    parkedChecks(mesh, options.timeout),
     deadLetterChecks(mesh),
     listenerChecks(mesh),
     storageChecks(mesh, storeLimit),

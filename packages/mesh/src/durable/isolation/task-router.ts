@@ -245,8 +245,11 @@ export class TaskRouter {
   }
 
   /** Runs `read` on every set of task streams that this user may read, and joins the results. */
-  inAllStreams<T>(read: (services: TaskServices) => Promise<T[]>): Promise<T[]> {
-    return this.#read({}, read);
+  inAllStreams<T>(
+    read: (services: TaskServices) => Promise<T[]>,
+    options: ListOptions = {},
+  ): Promise<T[]> {
+    return this.#read(options, read);
   }
 
   /** Adds a canceled task and the descendants that were canceled with it to `ended`. */

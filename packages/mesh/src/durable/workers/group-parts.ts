@@ -13,6 +13,7 @@ import type { HandledEvent } from "../../messaging/calls/listener-context.ts";
 import { RECHECK, eventOf } from "../tasks/message.ts";
 import { EffectRecords } from "./effect-records.ts";
 import type { GatedRun } from "./gates.ts";
+import { hasOutbox } from "./task-outbox.ts";
 import { isPassedOn } from "../outcomes/later-attempt.ts";
 
 /*
@@ -36,6 +37,16 @@ export const IN_PARTS = `${FOLLOW_UP}parts`;
 const HANDLED = `${FOLLOW_UP}handled`;
 export const STOPPED = `${FOLLOW_UP}stopped`;
 const SUFFIX = /#events-(\d+)-(\d+)$/;
+
+/** Splits a task's records by the calls of its handler, and leaves out those that succeeded. */
+export function openParts<Named extends { readonly name: string }>(
+  records: readonly Named[],
+): Named[][] {
+  const parts = Map.groupBy(records, ({ name }) => SUFFIX.exec(name)?.[0]);
+  return [...parts.values()]
+    .map((part) => part.map((one) => ({ ...one, name: one.name.replace(SUFFIX, "") })))
+    .filter((part) => !hasOutbox(part) && !part.some(({ name }) => name === HANDLED));
+}
 
 /** Calls the handler for a group, in parts if it is retried and too large. */
 export async function handleGroup(run: GatedRun, handle: Handle): Promise<WorkOutcome> {

@@ -27,6 +27,11 @@ export function emittedIn(records: readonly EffectRecord[]): readonly EmittedEve
   return (records.find(({ name }) => name === SUCCESS)?.value() as Success | undefined)?.events;
 }
 
+/** True if an execution's handler has succeeded, so that no other execution calls it. */
+export function hasOutbox(records: readonly Pick<EffectRecord, "name">[]): boolean {
+  return records.some(({ name }) => name === SUCCESS);
+}
+
 /** Restores a packed outbox. Returns any other record as it is. @param input the task's event */
 export function unpacked(record: EffectRecord, input: Uint8Array | undefined): EffectRecord {
   if (record.name !== SUCCESS) return record;
