@@ -35,6 +35,7 @@ async function linesOf(host: NodeProcess, kind: string): Promise<string[]> {
 describe.skipIf(!hasRelease)("work that 0.5.0 has left open in the string form", () => {
   test.for([
     ["repeated", "repeated"],
+    ["repeated", "keys"],
     ["inputs", "inputs"],
     ["inputs", "keys"],
   ] as const)("keeps its results and idempotency keys from %s to %s", async ([before, after]) => {
@@ -44,15 +45,6 @@ describe.skipIf(!hasRelease)("work that 0.5.0 has left open in the string form",
         await old.waitForLine(`${kind} began bob`),
         expect.stringContaining("began cy"),
         `${kind} ended ask by old, ada by old, abe by old, bob by new, cy by new`,
-      ]);
-    }
-  });
-
-  test("fails under keys if it has repeated a name, says so, and runs no effect", async () => {
-    const { current } = await upgrade("repeated", "keys");
-    for (const kind of KINDS) {
-      expect(await linesOf(current, kind)).toEqual([
-        expect.stringContaining('the string name "charge", and cannot continue under keys'),
       ]);
     }
   });
