@@ -153,7 +153,6 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     pbft: ["wire"],
     loop: ["failures", "resilience", "media", "json", "base", "base/ambient"],
     media: ["json", "base"],
-    "guessing/follow-ups": ["effects", "wire", "base"],
     effects: ["resilience", "contracts", "json", "outages", "wire", "base", "base/ambient"],
     shards: ["placement", "base"],
     placement: ["base"],

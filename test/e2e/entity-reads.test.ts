@@ -87,14 +87,14 @@ test("a read after the last change stays fresh, and no read draws a warning", as
   expect(log.warnings.filter((text) => text.includes("has no id"))).toEqual([]);
 });
 
-test.each([
-  [{ id: "own" }, [0, 11, 21]],
-  [{}, KEPT],
-])("a read with a new input, before a change with %j, answers %j", async (options, expected) => {
-  const steps: Steps = async (shelf, { attempt }) =>
-    [await shelf.count(attempt), await shelf.add(1, options)][0];
-  expect(await seenBy(steps)).toEqual(expected);
-});
+test.each([{ id: "own" }, {}])(
+  "a read with a new input, before a change with %j, is fresh",
+  async (options) => {
+    const steps: Steps = async (shelf, { attempt }) =>
+      [await shelf.count(attempt), await shelf.add(1, options)][0];
+    expect(await seenBy(steps)).toEqual([0, 11, 21]);
+  },
+);
 
 test("a read is kept if its host is gone before the change is answered", async () => {
   await using proxy = await startProxy({ target: meshes.broker.url });

@@ -32,7 +32,8 @@ test("a listener that runs a graph sees the answer to its question, and publishe
   await mesh.subscribe(Notes, ({ text }) => void notes.push(text), { from: "all" });
   await mesh.host(Triage, {
     async sort(ticket, context) {
-      await mesh.publish(Notes, { text: `asked ${ids.push(context.id)}` });
+      ids.push(context.id);
+      await mesh.publish(Notes, { text: "asked" });
       await mesh.publish(Notes, schema.parse(await follow(ticket, context)));
     },
   });
@@ -41,5 +42,5 @@ test("a listener that runs a graph sees the answer to its question, and publishe
   await remoteGraph(mesh, graph).invoke(new Command({ resume: "yes" }), {
     thread: taskThread(ids[0]!),
   });
-  await expect.poll(() => notes, { timeout: 30_000 }).toEqual(["asked 1", "yes"]);
+  await expect.poll(() => notes, { timeout: 30_000 }).toEqual(["asked", "yes"]);
 });

@@ -216,7 +216,7 @@ test("a retry looks for many unconfirmed appends without reading their key once 
   expect(stored.map(({ data }) => sequences[data])).toEqual(stored.map((one) => one.sequence));
 });
 
-test("a listener is warned once, in its first execution, of each kind of follow-up without an id, and a task is not", async () => {
+test("a listener is warned once, in its first execution, of each send that needs an id, and a task is not", async () => {
   const log = warningLog();
   const mesh = await meshes.join({ log });
   const { sends } = await targets(mesh);
@@ -226,7 +226,9 @@ test("a listener is warned once, in its first execution, of each kind of follow-
     const Desk = agent(`desk-${name}`, { capabilities: { work: { on: Days } } });
     await mesh.host(Desk, { work: async () => void [await send(), await send()] });
     await (await mesh.submit(Desk, "work", null)).result();
-    expect(warnings()).toEqual([expect.stringMatching(`desk-${name}.work: .*{ (id|key): `)]);
+    const needsId = ["append", "appendAll", "run", "message"].includes(name);
+    const warning = expect.stringMatching(`desk-${name}.work: .*{ id: `) as unknown;
+    expect(warnings()).toEqual(needsId ? [warning] : []);
   }
   const all = () => Promise.all(Object.values(sends).map((send) => send()));
   await (await start(mesh, "task", () => all().then(() => null))).result();
@@ -260,22 +262,23 @@ test.for([
   const mesh = await meshes.join();
   const ids: string[] = [];
   const task = await start(mesh, "listener", async ({ attempt }) => {
-    if (attempt > 1) ids.push((await mesh.submit(Mailer, "mail", "a", second)).id);
-    ids.push((await mesh.submit(Mailer, "mail", "a", first)).id);
+    const all = attempt > 1 ? [second, first] : [first];
+    const tasks = await Promise.all(all.map((terms) => mesh.submit(Mailer, "mail", "a", terms)));
+    ids.push(...tasks.map(({ id }) => id));
     failIf(attempt === 1);
   });
   await task.result();
   expect([new Set(ids).size, ids[2]]).toEqual([2, ids[0]]);
 });
 
-test("a submission whose start is computed from the clock is not repeated", async () => {
+test("a submission whose start is computed from the clock is not repeated, but a dead letter", async () => {
   const mesh = await meshes.join();
   const ids = new Set<string>();
   const task = await start(mesh, "listener", async ({ attempt }) => {
     ids.add((await mesh.submit(Mailer, "mail", "a", { at: Date.now() + 60_000 * attempt })).id);
     failIf(attempt === 1);
   });
-  await task.result();
+  await expect(task.result()).rejects.toThrow("{ key: ");
   expect(ids.size).toBe(1);
 });
 
@@ -287,18 +290,18 @@ test("a dead letter submits again only those expired tasks that its handler newl
   const task = await start(mesh, "listener", async () => {
     await mesh.submit(Mailer, "mail", "unasked", { key: "unasked" });
     const keyed = await mesh.submit(Mailer, "mail", "keyed", { key: "keyed" });
-    const guessed = await mesh.submit(Mailer, "mail", "guessed");
+    const keyless = await mesh.submit(Mailer, "mail", "keyless");
     const heard = await mesh.submit(Mailer, "mail", "heard", { key: "heard" });
     if (!mended) throw new MeshError("INVALID_INPUT", "a bug");
     await keyed.result();
-    await guessed.result();
+    await keyless.result();
     await Array.fromAsync(heard.events());
   });
   await expect(task.result()).rejects.toThrow("a bug");
   await sleep(5_000);
   mended = true;
   await (await mesh.tasks.deadLetters.retry(task.id)).result();
-  expect(mails.slice(4)).toEqual(["keyed", "guessed", "heard"]);
+  expect(mails.slice(4)).toEqual(["keyed", "keyless", "heard"]);
 });
 
 const dropped = (warnings: string[]) => warnings.filter((text) => text.includes("has dropped"));

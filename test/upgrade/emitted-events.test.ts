@@ -11,7 +11,7 @@ import { z } from "zod";
 import { useMeshes } from "../support/mesh.ts";
 import { storedValues } from "../support/stored-events.ts";
 import { start, type Build } from "./processes.ts";
-import { FIFTH_RELEASE, SIXTH_RELEASE, hasRelease } from "./released-build.ts";
+import { FIFTH_RELEASE, NINTH_RELEASE, SIXTH_RELEASE, hasRelease } from "./released-build.ts";
 
 const meshes = useMeshes();
 const Invoices = topic("invoices", { schema: z.string(), durable: { dedupe: "1s" } });
@@ -126,7 +126,7 @@ test.skipIf(!hasRelease).for<[string, Build]>([
 
 test.skipIf(!hasRelease).for<[string, Build, Build]>([
   ["0.5.0 to today", FIFTH_RELEASE, "current"],
-  ["today to 0.5.0", "current", FIFTH_RELEASE],
+  ["today to 0.9.0", "current", NINTH_RELEASE],
 ])(
   "follow-ups are not repeated when a task moves from %s",
   { timeout: 120_000 },

@@ -106,15 +106,13 @@ export type {
 } from "./loop/approval.ts";
 export type { Repeat, RepeatCause } from "./contracts/repeat.ts";
 export { asInTask, directEffects } from "./effects/direct-effects.ts";
-export { outermostCall } from "./effects/handler-start.ts";
 export { encodeEffectResult } from "./effects/effect-result.ts";
 export { AwaitedResults, isAwaitedResult, type ResultRecords } from "./effects/awaited-results.ts";
 export { runningNode } from "./effects/running-node.ts";
 export { UnsafeSends, isSendCount } from "./effects/unsafe-sends.ts";
 export type { RepeatableWork, RepeatedSend } from "./effects/unsafe-sends.ts";
 export { FOLLOW_UP, SENT } from "./effects/follow-up-records.ts";
-export type { FollowUpCall, Intent, Turn } from "./effects/follow-up-records.ts";
-export { FollowUpGuesses } from "./guessing/follow-ups/guesses.ts";
+export type { Intent } from "./effects/follow-up-records.ts";
 export { warnOnce, type WarningLog } from "./effects/warn-once.ts";
 export { isMisfitRecord } from "./effects/effect-schema.ts";
 export { inputDigest, type EffectOptions } from "./effects/effect-input.ts";

@@ -21,11 +21,7 @@ const hosted = await mesh.host(
   {
     async sort(ticket, context) {
       const ask = async () => (await llm.generate("triage", nameOf(ticket))).text;
-      const labeled = {
-        ...ticket,
-        label: await context.effect("label", ask),
-        nonce: Math.random(),
-      };
+      const labeled = { ...ticket, label: await context.effect("label", ask) };
       await mesh.publish(Sorted, labeled);
       const [step, { note }] = [secondStep(ticket), mesh.get(Customer, ticket.customer)];
       if (step === "submit") await mesh.submit(Mailer, "reply", labeled);

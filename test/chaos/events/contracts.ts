@@ -6,8 +6,8 @@ export const Ticket = z.object({ customer: z.string(), n: z.int() });
 export type Ticket = z.infer<typeof Ticket>;
 export const nameOf = ({ customer, n }: Ticket): string => `${customer}/${n}`;
 
-/** `label` is the model's answer, and `nonce` differs in each execution of the handler. */
-const Labeled = Ticket.extend({ label: z.string(), nonce: z.number() });
+/** `label` is the model's answer. */
+const Labeled = Ticket.extend({ label: z.string() });
 export type Labeled = z.infer<typeof Labeled>;
 
 export const Tickets = topic("tickets.{customer}", { schema: Ticket, durable: true });

@@ -22,7 +22,8 @@ for (const [name, from, to] of [
   const answer = { on: { topic: from, ...options }, durable: { ackWait: "3s" } } as const;
   await mesh.host(agent(name, { capabilities: { answer } }), {
     async answer({ seat, text }, context) {
-      await mesh.publish(Spoken, { text, at: Date.now(), pid: process.pid }, { detached: true });
+      const spoken = { text, at: Date.now(), pid: process.pid };
+      await mesh.publish(Spoken, spoken, { id: context.id, detached: true });
       if (text.startsWith("aside")) return;
       await sleep(50); // in place of a model
       for (const n of [0, 1]) {

@@ -84,10 +84,12 @@ export class Effects {
     return read;
   }
 
-  /** Breaks the execution. Returns the error to throw. */
+  /** Breaks the execution, and leaves the effects around the caller unrecorded. Throw the result. */
   stop(error: MeshError): MeshError {
     allowUnhandled(error);
-    return (this.broken ??= error);
+    this.broken ??= error;
+    for (let outer = this.enclosing(); outer; outer = outer.parent) outer.suspension = this.broken;
+    return this.broken;
   }
 
   #assertSound(): void {

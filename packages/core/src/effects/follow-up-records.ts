@@ -11,28 +11,8 @@ export interface Intent {
   readonly at: number;
   /** The fingerprint of the value. */
   readonly value: string;
-}
-
-/** A follow-up sends after `before` and then calls `begin`, so that follow-ups leave in the order of their calls. */
-export interface Turn {
-  readonly before: Promise<unknown> | undefined;
-  readonly begin?: () => void;
-}
-
-/** A follow-up that the handler has requested in this execution. */
-export interface FollowUpCall {
-  readonly name: string;
-  /** A hash of the target, the id and the enclosing effect. A call repeats only intents of its group. */
-  readonly group: string;
-  readonly value: unknown;
-  /** The fingerprint of the value. */
-  readonly print: string;
-  /** For whom a task is submitted, and its `delay` or `at`. */
-  readonly terms: { readonly tenant: string; readonly start: string } | undefined;
-  /** @param isNew true if nobody can have sent this intent yet */
-  send(intent: Intent, isNew: boolean, turn: Turn): Promise<unknown>;
-  /** Records the result of the intent with this name, and resolves with the first that any execution has recorded. */
-  keep(name: string, result: unknown): Promise<unknown>;
-  /** Reports that the handler gets a recorded result. */
-  replayed(intent: Intent): void;
+  /** For whom a task without a key is submitted. */
+  readonly tenant?: string;
+  /** The `delay` or `at` of such a task. */
+  readonly start?: string;
 }

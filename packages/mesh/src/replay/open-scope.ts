@@ -2,7 +2,6 @@ import {
   FOLLOW_UP,
   SENT,
   WorkEnd,
-  outermostCall,
   type EffectKey,
   type EffectOptions,
   type EffectRecord,
@@ -90,8 +89,9 @@ export class OpenScope extends EmittingScope {
     const byName = new Map(watched.map((record) => [record.name, record]));
     const keepFirst = async (name: string) =>
       byName.has(name) ? byName.get(name)!.value() : this.#stopSend();
-    const sends: Pick<EffectRecords, "earlier" | "keepFirst"> = { earlier, keepFirst };
-    this.#followUps = new FollowUps(this, () => sends as EffectRecords);
+    const sends: Partial<EffectRecords> = { earlier, keepFirst, write: nothing };
+    const stop = (error: MeshError) => this.#effects.stop(error);
+    this.#followUps = new FollowUps(this, () => sends as EffectRecords, stop);
   }
 
   /** The recorded effects that the handler has not come to. An effect stands for those inside it. */
@@ -147,7 +147,7 @@ export class OpenScope extends EmittingScope {
   /** Calls a listener's handler, all of whose sends have records. */
   asListener(handler: () => unknown): unknown {
     this.once = this.#send;
-    return outermostCall(handler);
+    return handler();
   }
 
   /** Ends the calling branch. The promise never settles, so that no `catch` can go on. */

@@ -33,6 +33,11 @@ const UNDECIDED: ReadonlySet<ErrorCode> = new Set([
   "NOT_CONNECTED",
 ]);
 
+/** True for an error that leaves open whether its send has taken effect. */
+export function isUndecided(error: unknown): boolean {
+  return isMeshError(error) && UNDECIDED.has(error.code);
+}
+
 export interface UnsafeSend {
   readonly runtime: Pick<Runtime, "log" | "metrics">;
   readonly kind: keyof typeof KINDS;
@@ -80,7 +85,7 @@ export function sendUnsafely<T>(
       end(hasActed(result));
       return result;
     } catch (error) {
-      end(isMeshError(error) && UNDECIDED.has(error.code));
+      end(isUndecided(error));
       throw error;
     }
   })();

@@ -125,7 +125,7 @@ export const runningHandler = {
   tenant: (): string | undefined => undefined,
   /** Runs work on behalf of a tenant, or of no tenant. The work's messages and requests belong to that tenant. */
   forTenant: <T>(_tenant: string | undefined, work: () => T): T => work(),
-  /** Reports that the handler sends something without an id. A listener is warned once. @param cure what to write instead */
+  /** Reports that the handler starts a run or a turn without an id. A listener is warned once. @param cure what to write instead */
   sendsWithoutId: (_what: string, _cure: string): void => undefined,
   /** Awaits the outcome of a run. The handler of a task gives up its slot meanwhile. */
   waiting: <T>(outcome: Promise<T>): Promise<T> => outcome,

@@ -2,6 +2,7 @@
 // and the named records that precede it count as replaced. So every later execution, `why` and a
 // replay can tell them from the records alone.
 import { FOLLOW_UP, isAwaitedResult, type EffectRecord } from "@plexus/core";
+import { CHANGED, CHANGED_SENDS, WAIVED } from "../../runtime/sends/send-records.ts";
 import { LoopRecords, choosing, loopEffectOf, type LoopTurn } from "./loop-records.ts";
 
 type Named = Pick<EffectRecord, "name" | "origin">;
@@ -22,6 +23,11 @@ export function markerOf(retry: string, names: readonly string[]): string {
   return MARKER + [retry, ...names].map((one) => encodeURIComponent(one.toWellFormed())).join(" ");
 }
 
+/** True for the record of an execution that has refused a send whose content had changed. */
+export function isRefusedSend({ name }: Named): boolean {
+  return name.replace(TAIL, "") === CHANGED;
+}
+
 export function effectName({ name, origin }: Named): string {
   return origin?.name ?? name;
 }
@@ -31,8 +37,10 @@ export function chosenBy<T extends Named>(entries: readonly string[], records: r
   const resumed = entries.filter((one) => one.startsWith(RESUME)).map((one) => one.slice(1));
   const names = [...entries, ...resumed];
   const kept = new Set(keptSteps(resumed, records));
-  const isNamed = (one: T) =>
-    /^[^#@]/.test(one.name) && !kept.has(one) && choosing(names, effectName(one)).length > 0;
+  const isNamed = (one: T) => {
+    if (isRefusedSend(one)) return names.includes(CHANGED_SENDS);
+    return /^[^#@]/.test(one.name) && !kept.has(one) && choosing(names, effectName(one)).length > 0;
+  };
   const tools = records
     .filter((one) => isNamed(one) && loopEffectOf(effectName(one))?.phase === "tool")
     .map(({ name }) => `${name.replace(/#events-.*/, "")}/`);
@@ -81,6 +89,10 @@ export function splitRecords<T extends Named>(records: readonly T[]) {
       const chosen = new Set(chosenBy(names, current));
       retries.push({ found: current, replaced: [...chosen] });
       current = current.filter((one) => !chosen.has(one));
+      for (const one of [...chosen].filter(isRefusedSend)) {
+        const name = one.name.replace(CHANGED, WAIVED);
+        current = [...current.filter((other) => other.name !== name), { ...one, name }];
+      }
       if (names.includes(DROP_FAILURES))
         dropped = new Set(current.filter(({ name }) => isAwaitedResult(name)));
     } else current.push(record);

@@ -173,7 +173,7 @@ export class ActiveKey {
       await sleep(LAG_MS);
     }
     const text = `Command ${id} of ${this.#contract.name} ${this.key} was executed, but its record is gone.`;
-    throw new MeshError("NO_TASK", text);
+    throw new MeshError("NO_TASK", text, { details: { executed: true } });
   }
 
   /** Appends a record, and then makes `state` the key's state. Rejects as {@link PartitionLog.append} does. */

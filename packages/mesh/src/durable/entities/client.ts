@@ -161,6 +161,7 @@ export class EntityCaller {
           entity: route.entity,
           wasRead: () => wasRead,
           markAsRead: onRead,
+          hasActed: (id) => this.#hasExecuted(name, key, withId(options, id, false)),
           send: (id, value, changed) =>
             this.#execute(name, key, value, withId(options, id, changed), {
               ...route,
@@ -230,6 +231,18 @@ export class EntityCaller {
       print: this.#print(name, input, options),
     };
     return this.#call(called, this.#lastSent(this.#partition(key)), options, route);
+  }
+
+  /** Asks the key whether it remembers a command. It remembers no read and no refused command. */
+  async #hasExecuted(name: string, key: string, options: CommandOptions): Promise<boolean> {
+    const route = { ...this.#routes.get(name)!, output: UNPARSED };
+    try {
+      await this.#call({ name, key, print: undefined }, 0, options, route);
+      return true;
+    } catch (error) {
+      if (!isMeshError(error, "NO_TASK")) throw error;
+      return (error.details as { executed?: boolean } | undefined)?.executed === true;
+    }
   }
 
   /** Returns the sequence that a direct command must wait for. Resets after a rollback, so that none waits for a lost command. */

@@ -1,9 +1,17 @@
 import { FOLLOW_UP, MeshError, SENT, decodeRecorded, isTopicAgent, quote } from "@plexus/core";
 import { ignoring } from "../../base/expected-errors.ts";
+import { CHANGED_SENDS } from "../../runtime/sends/send-records.ts";
 import type { DeadLetter } from "../dead-letters/dead-letter.ts";
 import { allHostsKnow } from "../dead-letters/dead-letters.ts";
 import { choosing, loopEffectOf, type LoopTurn } from "../dead-letters/loop-records.ts";
-import { RESUME, chosenBy, effectName, partOf, splitRecords } from "../dead-letters/reruns.ts";
+import {
+  RESUME,
+  chosenBy,
+  effectName,
+  isRefusedSend,
+  partOf,
+  splitRecords,
+} from "../dead-letters/reruns.ts";
 import { contentOf, effectOwner } from "../tasks/large-values.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { storedRecords } from "./task-causes.ts";
@@ -24,6 +32,7 @@ interface PlannedEffect {
 }
 
 const NEW_KEY = "if the new answer changes its key";
+const NEW_CONTENT = "with its new content";
 const NEW_INPUT = "if the model calls the tool with another input";
 
 /**
@@ -60,6 +69,12 @@ export async function planRerun(
   const effects: PlannedEffect[] = [];
   let isAfterRerun = false;
   for (const record of current) {
+    if (isRefusedSend(record)) {
+      const runs = chosen.has(record);
+      const refused = { name: CHANGED_SENDS, choice: CHANGED_SENDS, runs, isLater: false };
+      effects.push(runs ? { ...refused, mayRunAgain: NEW_CONTENT } : refused);
+      continue;
+    }
     const isSend = record.name.startsWith(FOLLOW_UP) && record.name.endsWith(SENT);
     if (!isSend && /^[#@]/.test(record.name)) continue;
     const name = isSend ? "a message that the handler has sent" : effectName(record);

@@ -1,45 +1,85 @@
-import { setImmediate as turn } from "node:timers/promises";
+import { setImmediate as nextTurn } from "node:timers/promises";
 import {
   FOLLOW_UP,
-  FollowUpGuesses,
+  MeshError,
   SENT,
+  allowUnhandled,
   decodePayload,
   encodePayload,
   fingerprint,
   getOrInsert,
+  isMeshError,
   tracing,
-  type FollowUpCall,
   type Intent,
-  type MeshError,
-  type Turn,
 } from "@plexus/core";
+import { nowMs } from "../../base/clock.ts";
 import type { EmittingScope } from "../../messaging/calls/emitting-scope.ts";
 import { newId } from "../../runtime/runtime.ts";
 import { EntityReads } from "../../runtime/sends/entity-reads.ts";
 import type { FollowUp } from "../../runtime/sends/follow-up.ts";
+import {
+  CHANGED,
+  CHANGED_SENDS,
+  SendRecords,
+  type Entry,
+  type Wanted,
+} from "../../runtime/sends/send-records.ts";
+import { isUndecided } from "../../runtime/unsafe-sends.ts";
 import type { TaskOwnership } from "../ownership/task-ownership.ts";
 import type { EffectRecords } from "./effect-records.ts";
 
 type Stalls = Pick<TaskOwnership, "checkStall" | "stalls">;
 
+type Known = Map<string, { value(): unknown }>;
+
+/** A follow-up sends after `before` and then calls `begin`, so that follow-ups leave in order. */
+interface Turn {
+  readonly before: Promise<unknown> | undefined;
+  readonly begin: () => void;
+}
+
+/** A follow-up that the handler has requested in this execution. */
+interface Call {
+  readonly followUp: FollowUp<unknown>;
+  readonly turn: Turn;
+  /** Hashes the operation, the target and the enclosing effect with an id, or with none. */
+  readonly groupOf: (id: string | undefined) => string;
+  /** The fingerprint of the value. */
+  readonly print: string;
+  /** A copy of the value, which the handler may change before it is sent. */
+  readonly value: unknown;
+}
+
+/** How long a new send waits for a parallel branch to come to the next unused record. */
+const BRANCHES_MS = 2_000;
+
 /** For a replay, which owns no task. */
 const NEVER_STALLS: Stalls = { checkStall: () => undefined, stalls: 0 };
 
 /**
- * Makes the follow-ups of a task take effect once, in the order of their calls. Each has two records among the task's effects: its
- * intent, and then its result. A follow-up with an id finds them by its target and that id. Without one, a listener's is guessed.
+ * Makes the follow-ups of a task take effect once, in the order of their calls. Each has two
+ * records among the task's effects: its intent, and then its result. A follow-up finds them by its
+ * target and its id. A listener's follow-up without an id finds them by its content.
  */
 export class FollowUps {
+  /** Set once the handler has thrown, after which its branches may never come to their records. */
+  hasFailed = false;
   readonly #scope: EmittingScope;
   readonly #records: () => EffectRecords;
+  /** Makes the execution fail with an error, even if the handler catches it. */
+  readonly #stop: (error: MeshError) => MeshError;
+  /** Set once a send has been refused, after which nothing more is sent. */
+  #refusal: MeshError | undefined;
   readonly #pending = new Set<Promise<unknown>>();
   /** How often this execution has used each id. */
   readonly #uses = new Map<string, number>();
   readonly #intents = new Map<string, Promise<Intent>>();
   /** The records of earlier executions, and the results of this one, by name. */
-  #known: Promise<Map<string, { value(): unknown }>> | undefined;
+  #known: Promise<Known> | undefined;
+  /** True if earlier executions have left records. */
+  #isRepeated = false;
   #reads: Promise<EntityReads> | undefined;
-  #guesses: FollowUpGuesses | undefined;
+  #sendRecords: SendRecords | undefined;
   /** Resolves when all calls so far have begun to send, or need not send. */
   #begun: Promise<unknown> | undefined;
   readonly #ownership: Stalls;
@@ -49,16 +89,13 @@ export class FollowUps {
   constructor(
     scope: EmittingScope,
     records: () => EffectRecords,
+    stop: (error: MeshError) => MeshError,
     ownership: Stalls = NEVER_STALLS,
   ) {
     this.#ownership = ownership;
     this.#scope = scope;
     this.#records = records;
-  }
-
-  /** Set if the handler has received the result of another follow-up. The execution must fail with this error, and is repeated. */
-  get broken(): MeshError | undefined {
-    return this.#guesses?.broken;
+    this.#stop = stop;
   }
 
   /** True until all follow-ups so far have ended. */
@@ -85,75 +122,136 @@ export class FollowUps {
     }
   }
 
-  async #start(followUp: FollowUp<unknown>, place: Turn): Promise<unknown> {
-    const call = this.#callOf(followUp);
-    if (followUp.id !== undefined) return this.#byId(call, followUp, place);
-    if (followUp.wasRead === undefined) this.#scope.sendsWithoutId(followUp.name, followUp.cure);
-    if (this.#scope.once === undefined || followUp.needsId)
-      return call.send({ id: newId(), at: Date.now(), value: call.print }, true, place);
-    return (this.#guesses ??= new FollowUpGuesses(this.#records(), newId)).once(call, place);
+  async #start(followUp: FollowUp<unknown>, turn: Turn): Promise<unknown> {
+    if (this.#refusal) throw this.#stop(this.#refusal);
+    const call = this.#callOf(followUp, turn);
+    if (followUp.id !== undefined) return this.#byId(call, followUp.id);
+    if (this.#scope.once !== undefined && !followUp.needsId) return this.#byContent(call);
+    this.#scope.sendsWithoutId(followUp.name, followUp.cure);
+    const intent = { id: newId(), at: Date.now(), value: call.print };
+    return this.#send(call, intent.id, intent, true);
   }
 
-  async #byId(call: FollowUpCall, followUp: FollowUp<unknown>, place: Turn): Promise<unknown> {
+  #callOf(followUp: FollowUp<unknown>, turn: Turn): Call {
+    const { name, target, value } = followUp;
+    const { effectKey } = this.#scope;
+    const step = tracing.step(); // a graph that runs inside the handler skips its recorded steps too
+    const print = fingerprint(value);
+    return {
+      followUp,
+      turn,
+      groupOf: (id) => fingerprint([name, target, id, effectKey, step?.graph, step?.step]),
+      print,
+      // `send` reports a value that cannot be encoded.
+      value: print ? decodePayload(Uint8Array.from(encodePayload(value))) : value,
+    };
+  }
+
+  async #byId(call: Call, id: string): Promise<unknown> {
+    const group = call.groupOf(id);
     // A target that remembers ids is asked at each use, because it may refuse another input, or restart a canceled task.
-    const use = followUp.find ? 1 : (this.#uses.get(call.group) ?? 0) + 1;
-    this.#uses.set(call.group, use);
-    const name = `${FOLLOW_UP}${call.group} ${use}`;
+    const use = call.followUp.find ? 1 : (this.#uses.get(group) ?? 0) + 1;
+    this.#uses.set(group, use);
+    const name = `${FOLLOW_UP}${group} ${use}`;
     const known = await (this.#known ??= this.#load());
     const sent = known.get(name + SENT);
-    const own: Intent = { id: newId(), at: Date.now(), value: call.print };
-    if (sent) {
-      await turn(); // the replay of effects expects I/O wherever the first execution had it
-      call.replayed(own);
-      return sent.value();
+    if (sent) return replay(call, id, sent);
+    if (
+      this.#scope.once !== undefined &&
+      this.#isRepeated &&
+      !known.has(`${FOLLOW_UP}${group} 1`)
+    ) {
+      const entry = await this.#sendRecordsOf(known).adopt(group, contentOf(call));
+      if (entry) return this.#resume(call, entry, known);
     }
-    // A host of 0.5.0 matches the intent by its empty site.
-    const store = async () =>
-      (await this.#records().keepFirst(name, { ...own, site: "" })) as Intent;
+    const own: Intent = { id: newId(), at: Date.now(), value: call.print };
+    const store = async () => (await this.#records().keepFirst(name, own)) as Intent;
     const intent = await getOrInsert(this.#intents, name, store);
-    const result = await call.keep(name, await call.send(intent, intent.id === own.id, place));
+    const answer = await this.#send(call, id, intent, intent.id === own.id);
+    const result = await this.#keep(call, name, answer);
     known.set(name + SENT, { value: () => result });
     return result;
   }
 
-  #callOf(followUp: FollowUp<unknown>): FollowUpCall {
-    const { name, target, id, value, terms } = followUp;
-    const step = tracing.step(); // a graph that runs inside the handler skips its recorded steps too
-    const print = fingerprint(value);
-    // Copy the value, which the handler may change before it is sent. `send` reports a value that cannot be encoded.
-    const copy = print ? decodePayload(Uint8Array.from(encodePayload(value))) : value;
-    return {
-      name,
-      group: fingerprint([name, target, id, this.#scope.effectKey, step?.graph, step?.step]),
-      value,
-      print,
-      terms,
-      send: async (intent, isNew, { before, begin }) => {
-        let found = isNew ? undefined : await followUp.find?.(id ?? intent.id, intent.at);
-        await before;
-        const checking = this.#ownership.checkStall();
-        if (checking) await checking;
-        if (this.#ownership.stalls > 0) found ??= await this.#sentDuringStall(intent);
-        const send = () => {
-          const sending = found
-            ? found.result
-            : followUp.send(id ?? intent.id, copy, print !== intent.value);
-          begin?.();
-          return sending;
-        };
-        if (followUp.entity === undefined || followUp.personal) return send();
-        const key = fingerprint([followUp.entity, target]);
-        const command = { key, intent: intent.id, input: print, hasId: id !== undefined };
-        return (await (this.#reads ??= this.#loadReads())).answer(command, followUp, send);
-      },
-      keep: async (record, result) => {
-        if (followUp.wasRead?.()) return result;
-        if (id === undefined) this.#scope.sendsWithoutId(name, followUp.cure);
-        if (followUp.personal && result !== undefined) return result;
-        return this.#records().keepFirst(record + SENT, result);
-      },
-      replayed: (intent) => followUp.replayed?.(id ?? intent.id, copy),
+  async #byContent(call: Call): Promise<unknown> {
+    const { followUp, turn } = call;
+    const known = await (this.#known ??= this.#load());
+    const records = this.#sendRecordsOf(known);
+    const onWait = (): number => {
+      turn.begin(); // the branch that it waits for may have to send something else first
+      return Math.min(BRANCHES_MS, (this.#scope.deadlineMs - nowMs()) / 2);
     };
+    const wanted = { ...contentOf(call), hasActed: followUp.hasActed, onWait };
+    const entry = await records.claim(wanted);
+    if (entry === undefined) return this.#refuse(followUp);
+    return this.#resume(call, entry, known, (error) => {
+      // A target that can be asked about an id needs no record of its refusal.
+      const isInDoubt = followUp.hasActed || this.#scope.canceled || isUndecided(error);
+      return records.release(wanted.group, entry, isMeshError(error) && !isInDoubt);
+    });
+  }
+
+  /** Returns the recorded result of a send without an id, or sends it under its intent's id. */
+  async #resume(
+    call: Call,
+    { name, intent, isNew }: Entry,
+    known: Known,
+    onFailure?: (error: unknown) => Promise<void>,
+  ): Promise<unknown> {
+    const sent = known.get(name + SENT);
+    if (sent) return replay(call, intent.id, sent);
+    const answer = await this.#send(call, intent.id, intent, isNew).catch(
+      async (error: unknown) => {
+        await onFailure?.(error);
+        throw error;
+      },
+    );
+    return this.#keep(call, name, answer);
+  }
+
+  async #refuse({ name, cure }: FollowUp<unknown>): Promise<never> {
+    if (this.#scope.canceled) throw this.#scope.canceled;
+    const text = `"${name}" has no id, and its content differs from what an earlier execution has sent to the same target. It may be a repeat, so it was not sent. ${cure} Take a value that changes, such as the time, from an effect. A retry then sends the new content, and repeats no equal send. To send it without a deploy: plexus dlq retry <id> --run ${CHANGED_SENDS} --yes`;
+    const error = new MeshError("INVALID_CONTRACT", text, { retryable: false });
+    allowUnhandled(error);
+    // The handler's own error then decides, and its next execution may come to all records.
+    if (this.hasFailed) throw error;
+    if (this.#refusal) throw this.#stop(this.#refusal);
+    this.#refusal = error;
+    this.#stop(error);
+    await this.#records().write(CHANGED, true);
+    throw error;
+  }
+
+  /** @param isNew true if nobody can have sent this intent yet */
+  async #send(call: Call, id: string, intent: Intent, isNew: boolean): Promise<unknown> {
+    const { followUp, turn, print, value } = call;
+    let found = isNew ? undefined : await followUp.find?.(id, intent.at);
+    await turn.before;
+    if (this.#refusal) throw this.#stop(this.#refusal);
+    const checking = this.#ownership.checkStall();
+    if (checking) await checking;
+    if (this.#ownership.stalls > 0) found ??= await this.#sentDuringStall(intent);
+    const send = () => {
+      const sending = found ? found.result : followUp.send(id, value, print !== intent.value);
+      turn.begin();
+      return sending;
+    };
+    if (followUp.entity === undefined || followUp.personal) return send();
+    const key = fingerprint([followUp.entity, followUp.target]);
+    const command = { key, intent: intent.id, input: print };
+    return (await (this.#reads ??= this.#loadReads())).answer(command, followUp, send);
+  }
+
+  /** Records the result of an intent. Resolves with the first that any execution has recorded. */
+  async #keep({ followUp }: Call, intent: string, result: unknown): Promise<unknown> {
+    if (followUp.wasRead?.()) return result;
+    if (followUp.personal && result !== undefined) return result;
+    return this.#records().keepFirst(intent + SENT, result);
+  }
+
+  #sendRecordsOf(known: Known): SendRecords {
+    return (this.#sendRecords ??= new SendRecords(this.#records(), known, newId));
   }
 
   /** An execution that has since yielded may have sent it, and the target may have forgotten the id. */
@@ -177,7 +275,19 @@ export class FollowUps {
     return new EntityReads(await records.earlier(), store);
   }
 
-  async #load(): Promise<Map<string, { value(): unknown }>> {
-    return new Map((await this.#records().earlier()).map((record) => [record.name, record]));
+  async #load(): Promise<Known> {
+    const earlier = await this.#records().earlier();
+    this.#isRepeated = earlier.length > 0;
+    return new Map(earlier.map((record) => [record.name, record]));
   }
+}
+
+function contentOf({ followUp, groupOf, print }: Call): Pick<Wanted, "group" | "content"> {
+  return { group: groupOf(undefined), content: { value: print, ...followUp.terms } };
+}
+
+async function replay(call: Call, id: string, sent: { value(): unknown }): Promise<unknown> {
+  await nextTurn(); // the replay of effects expects I/O wherever the first execution had it
+  call.followUp.replayed?.(id, call.value);
+  return sent.value();
 }

@@ -2,7 +2,6 @@ import {
   type Effects,
   type EffectKey,
   allowUnhandled,
-  outermostCall,
   runningHandler,
   patienceOf,
   hasCountedCalls,
@@ -265,7 +264,7 @@ export class TaskScope extends EmittingScope {
 
   /** The error that makes a replay impossible. The execution fails with this error even if the handler catches it. */
   override get broken(): MeshError | undefined {
-    return this.#effects?.broken ?? this.#followUps?.broken;
+    return this.#effects?.broken;
   }
 
   override returned(): Promise<unknown> | undefined {
@@ -293,7 +292,10 @@ export class TaskScope extends EmittingScope {
     };
     this.once = once;
     try {
-      return await outermostCall(handler);
+      return await handler();
+    } catch (error) {
+      if (this.#followUps) this.#followUps.hasFailed = true;
+      throw error;
     } finally {
       if (this.#followUps?.busy) await this.#followUps.settled();
     }
@@ -330,16 +332,16 @@ export class TaskScope extends EmittingScope {
 
   override sendsWithoutId(what: string, cure: string): void {
     if (this.#listener === undefined || this.once === undefined) return;
-    const text = `${this.agent}.${this.#listener.name}: the follow-up "${what}" has no id, so a retry can repeat it or mistake it for another. ${cure} In a loop, each item needs an id of its own. Inside an effect, use the effect's key in place of context.id.`;
+    const text = `${this.agent}.${this.#listener.name}: the follow-up "${what}" has no id, so each execution sends it again. ${cure} In a loop, each item needs an id of its own. Inside an effect, use the effect's key in place of context.id.`;
     warnOnce({ owner: this.#listener, warn: (line) => this.log.warn({}, line) }, text, "follow-up");
   }
 
-  override asEffect<T>(run: (key: string) => T | Promise<T>): (key: string) => T | Promise<T> {
-    return super.asEffect(this.#listener ? (key) => outermostCall(() => run(key)) : run);
-  }
-
   get #sender(): FollowUps {
-    return (this.#followUps ??= new FollowUps(this, () => this.records, this.#execution.ownership));
+    if (this.#followUps) return this.#followUps;
+    const stop = (error: MeshError) =>
+      (this.#effects ??= recordedEffects(this.records)).stop(error);
+    const { ownership } = this.#execution;
+    return (this.#followUps = new FollowUps(this, () => this.records, stop, ownership));
   }
 
   override get loadedRecords(): readonly EffectRecord[] | undefined {

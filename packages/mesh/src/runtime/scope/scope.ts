@@ -282,7 +282,7 @@ export class Scope implements Omit<TaskContext, "emit"> {
   /** Present in a task that would wait out outages, did it not state `attempts`. */
   declare statedAttempts?: StatedAttempts;
 
-  /** Warns a listener of a follow-up without an id. @param cure what to write instead */
+  /** Warns a listener of an append, a run or a message without an id. @param cure what to write instead */
   sendsWithoutId(_what: string, _cure: string): void {
     // Other handlers were never promised that such a message is sent once.
   }

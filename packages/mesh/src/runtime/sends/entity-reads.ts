@@ -33,7 +33,6 @@ interface Command {
   readonly intent: string;
   /** The fingerprint of the input. */
   readonly input: string;
-  readonly hasId: boolean;
 }
 
 interface Read extends Command {
@@ -55,7 +54,7 @@ type Entry =
 export class EntityReads {
   readonly #store: (prefix: string, entry: Entry) => Promise<unknown>;
   /** The reads of earlier executions that a change has followed, by intent, latest first. */
-  readonly #kept = new Map<string, { read: Read; change: Command }[]>();
+  readonly #kept = new Map<string, Read[]>();
   /** The keys that were read since their last change, with the reads that are not logged yet. */
   readonly #readKeys = new Map<string, Read[]>();
 
@@ -69,7 +68,7 @@ export class EntityReads {
   ) {
     this.#store = store;
     const unchanged = new Set<string>();
-    const nextChanges = new Map<string, Command>();
+    const changedKeys = new Set<string>();
     for (const record of earlier.filter(({ name }) => name.startsWith(ENTRY)).toReversed()) {
       const entry = record.value() as Entry;
       const { command } = entry;
@@ -77,11 +76,9 @@ export class EntityReads {
         unchanged.add(command.intent);
         continue;
       }
-      if (!unchanged.has(command.intent)) nextChanges.set(command.key, command);
-      const change = nextChanges.get(command.key);
-      if (change === undefined) continue;
-      for (const read of entry.reads)
-        getOrInsert(this.#kept, read.intent, () => []).push({ read, change });
+      if (!unchanged.has(command.intent)) changedKeys.add(command.key);
+      if (!changedKeys.has(command.key)) continue;
+      for (const read of entry.reads) getOrInsert(this.#kept, read.intent, () => []).push(read);
     }
   }
 
@@ -92,7 +89,7 @@ export class EntityReads {
     send: () => unknown,
   ): Promise<unknown> {
     const { key } = command;
-    const kept = this.#find(command);
+    const kept = this.#kept.get(command.intent)?.find(({ input }) => input === command.input);
     if (kept) {
       getOrInsert(this.#readKeys, key, () => []);
       followUp.markAsRead?.();
@@ -120,12 +117,6 @@ export class EntityReads {
       await logging;
     }
     return answer;
-  }
-
-  /** A read must have the same input, unless its change has no id and is itself only guessed. */
-  #find({ intent, input }: Command): Read | undefined {
-    const candidates = this.#kept.get(intent);
-    return candidates?.find(({ read, change }) => read.input === input || !change.hasId)?.read;
   }
 
   /** Logs confidential reads, and those that were answered while the command was on its way. */

@@ -7,9 +7,9 @@ export interface FollowUp<T> {
   readonly value: unknown;
   /** The idempotency key that the handler has given. */
   readonly id: string | undefined;
-  /** The advice that a listener's warning gives for a follow-up without an id. */
+  /** Shows where the id belongs, in the error or the warning for a follow-up without one. */
   readonly cure: string;
-  /** For whom a task is submitted, and its `delay` or `at`. Both tell submissions without an id apart. */
+  /** For whom a task is submitted, and its `delay` or `at`. Both belong to its content. */
   readonly terms?: { readonly tenant: string; readonly start: string };
   /**
    * Sends a copy of the value under an idempotency key. The result is recorded, and returned to later executions.
@@ -18,6 +18,8 @@ export interface FollowUp<T> {
   send(id: string, value: unknown, changed: boolean): Promise<T>;
   /** For a target that soon forgets ids: looks for a follow-up that may have been sent since a time, in ms since the epoch. */
   find?(id: string, since: number): Promise<{ readonly result: T } | undefined>;
+  /** For a command, which may be a read: asks whether the one with this id has changed anything. */
+  readonly hasActed?: (id: string) => Promise<boolean>;
   /** The name of the entity, if this is a command. */
   readonly entity?: string;
   /** True if `send` has changed nothing. `EntityReads` decides whether a retry asks again. */
@@ -30,7 +32,7 @@ export interface FollowUp<T> {
   readonly personal?: boolean | undefined;
   /** True if the target is forgettable or confidential, so that the sender may keep only hashes. */
   readonly secret?: boolean | undefined;
-  /** True if each execution sends it again when it has no id. A listener's other follow-ups are then matched by value and call site. */
+  /** True if each execution sends it again when it has no id. A listener's other follow-ups are found by their content. */
   readonly needsId?: boolean;
 }
 

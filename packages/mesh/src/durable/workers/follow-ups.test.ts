@@ -1,12 +1,12 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { jetstreamManager } from "@nats-io/jetstream";
 import { MeshError, agent, entity, role, topic, type Topic } from "@plexus/core";
-import { expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { startLossyWay } from "../../../../../test/support/lost-answer.ts";
 import { gate, silent, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
 import { startSecured } from "../../../../../test/support/secured.ts";
-import type { Mesh, TaskContext } from "@plexus/mesh";
+import type { Mesh, TaskContext } from "../../index.ts";
 
 const meshes = useMeshes();
 const Tickets = topic("tickets", { schema: z.null(), durable: true });
@@ -55,7 +55,8 @@ async function stored(mesh: Mesh, contract: Topic = Notes): Promise<unknown[]> {
 function hostList(mesh: Mesh, contract = List) {
   return mesh.host(contract, {
     add(item, context) {
-      context.emit("added", item);
+      if (item.startsWith("refused")) throw new MeshError("CONFLICT", "The list is closed.");
+      if (!item.startsWith("read")) context.emit("added", item);
       return context.state.join();
     },
   });
@@ -67,24 +68,18 @@ async function hostMailer(mesh: Mesh): Promise<string[]> {
   return mails;
 }
 
-test("every kind of follow-up takes effect once with its first value, across a retry, a postponement and a dead letter", async () => {
-  const warnings: unknown[] = [];
-  const log = {
-    ...silent,
-    warn: (_: unknown, line?: string) => void warnings.push(line),
-    child: () => log,
-  };
-  const mesh = await meshes.join({ log });
+test("every kind of follow-up takes effect once, across a retry, a postponement and a dead letter", async () => {
+  const mesh = await meshes.join();
   const [mails] = await Promise.all([hostMailer(mesh), hostList(mesh)]);
   const { add } = mesh.get(List, "ada");
   const task = await start(mesh, async (n) => {
-    await mesh.publish(Notes, `note ${n}`);
+    await mesh.publish(Notes, "note 1");
     const handles = [
-      await mesh.submit(Mailer, "mail", `typed ${n}`),
+      await mesh.submit(Mailer, "mail", "typed 1"),
       await mesh.submit(Mailer, "mail", `keyed ${n}`, { key: "own" }),
-      await mesh.submit({ capability: "mail" }, `wanted ${n}`),
-      await mesh.tasks.submitByName("mailer", "mail", `named ${n}`),
-      await add.send(`sent ${n}`),
+      await mesh.submit({ capability: "mail" }, "wanted 1"),
+      await mesh.tasks.submitByName("mailer", "mail", "named 1"),
+      await add.send("sent 1"),
     ];
     const direct = await add(`direct ${n}`, { id: "own" });
     failIf(n === 1);
@@ -103,7 +98,6 @@ test("every kind of follow-up takes effect once with its first value, across a r
   expect(mails.toSorted()).toEqual(first.toSorted());
   expect(await add("end")).toEqual(["sent 1", "direct 1", "end"]);
   expect(await stored(mesh)).toEqual(["note 1"]);
-  expect(warnings).toContainEqual(expect.stringContaining('"publish notes" has no id'));
   expect(await mesh.tasks.effects(task.id, "triage")).toEqual([]);
 });
 
@@ -124,74 +118,139 @@ test("follow-ups inside effects are not repeated with their effect, and do not s
   const mesh = await meshes.join();
   await run(mesh, async (n, context) => {
     for (const item of ["a", "b", "c"]) {
-      await context.effect("step", async () => {
-        await mesh.publish(Notes, item + n);
+      await context.effect(["step", item], async () => {
+        await mesh.publish(Notes, item);
         failIf(n === 1 && item === "b");
       });
     }
-    await mesh.publish(Notes, "a1");
+    await mesh.publish(Notes, "a");
   });
-  expect(await stored(mesh)).toEqual(["a1", "b1", "c2", "a1"]);
+  expect(await stored(mesh)).toEqual(["a", "b", "c", "a"]);
 });
 
-test("what a catch block publishes does not stand in for the result, even through the same function", async () => {
-  const mesh = await meshes.join();
-  const report = (status: string) => mesh.publish(Notes, status);
-  await run(mesh, async (n) => {
-    try {
-      failIf(n < 3);
-      await report("done");
-    } catch (error) {
-      await report(`failed ${n}`);
-      throw error;
-    }
+const CHANGED = /has no id, and its content differs.*\{ (id|key): .*--run changed-sends/;
+
+/** Each kind of follow-up, and what its receiver has got. */
+async function kinds(mesh: Mesh) {
+  const [mails] = await Promise.all([hostMailer(mesh), hostList(mesh)]);
+  const { add } = mesh.get(List, "ada");
+  const listed = async () => add("read");
+  type Options = { id?: string };
+  return {
+    publish: [(value: string, own: Options) => mesh.publish(Notes, value, own), () => stored(mesh)],
+    submit: [
+      async (value: string, { id }: Options) =>
+        (await mesh.submit(Mailer, "mail", value, id ? { key: id } : {})).result(),
+      async () => mails,
+    ],
+    command: [(value: string, own: Options) => add(value, own), listed],
+    "stored command": [(value: string, own: Options) => add.send(value, own), listed],
+  } as const;
+}
+
+describe.for(["publish", "submit", "command", "stored command"] as const)("a %s", (kind) => {
+  test("with changed content is not sent, and goes on once it has an id", async () => {
+    const mesh = await meshes.join();
+    const [send, received] = (await kinds(mesh))[kind];
+    const task = await start(mesh, async (n) => {
+      // The id keeps the record that it has taken, also when its value changes later.
+      await send(n > 3 ? "changed since" : "same", n > 2 ? { id: "same" } : {});
+      await send(`time ${Math.min(n, 2)}`, n > 2 ? { id: "time" } : {});
+      failIf(n === 1 || n === 3);
+    });
+    await expect(task.result()).rejects.toThrow(CHANGED);
+    expect(await mesh.tasks.deadLetters.get(task.id)).toMatchObject({ attempts: 2 });
+    await (await mesh.tasks.deadLetters.retry(task.id)).result();
+    expect(await received()).toEqual(["same", "time 1", "time 2"]);
   });
-  expect(await stored(mesh)).toEqual(["failed 1", "done"]);
 });
 
-const stamped = (at: number) => ({ at, date: new Date(at), text: [new Date(at).toISOString()] });
-
-test("changed code recognizes a follow-up whose value differs only in timestamps", async () => {
+test("a handler that catches the refusal sends and records nothing more", async () => {
   const mesh = await meshes.join();
-  const now = Date.now();
-  await run(mesh, async (n) => {
-    if (n > 1) return mesh.publish(Notes, stamped(now + 5_000));
-    await mesh.publish(Notes, stamped(now));
-    return failIf(true);
-  });
-  expect(await stored(mesh)).toEqual([stamped(now)]);
-});
-
-test("parallel branches keep their own follow-ups when their order and their wording change", async () => {
-  const mesh = await meshes.join();
-  await run(mesh, async (n) => {
-    const first = gate();
-    const branch = async (item: string) => {
-      await (item === (n === 1 ? "a" : "b") ? sleep(1) : first.opened);
-      failIf(n === 1 && item === "b");
-      await mesh.publish(Notes, item + n);
-      first.open();
+  const task = await start(mesh, async (n, context) => {
+    const note = async () => {
+      await mesh
+        .publish(Notes, n)
+        .catch(() => mesh.publish(Notes, "instead", { id: "own" }).catch(() => {}));
+      failIf(n === 1);
     };
-    await Promise.all(["a", "b"].map(branch));
+    await context.effect(["note"], note).catch(() => failIf(n === 1));
   });
-  expect(await stored(mesh)).toEqual(["a1", "b2"]);
+  await expect(task.result()).rejects.toThrow(CHANGED);
+  expect(await stored(mesh)).toEqual([1]);
+  expect(await mesh.tasks.effects(task.id, "triage")).toEqual([]);
 });
 
-test("a loop that changes its order sends each item once, and ends with each item's own result", async () => {
+test("an operator lets one changed send go on, and equal ones still match", async () => {
+  const mesh = await meshes.join();
+  const task = await start(mesh, async (n) => {
+    await mesh.publish(Notes, n);
+    await mesh.publish(Notes, "same");
+    failIf(n < 5);
+  });
+  const retry = async (names: string[]) => {
+    await mesh.tasks.retry(task.id, { run: names });
+    return mesh.tasks.get(task.id).result();
+  };
+  await expect(task.result()).rejects.toThrow(CHANGED);
+  await expect(retry(["changed-sends"])).rejects.toThrow(CHANGED); // sends 3, and refuses 4
+  await retry(["changed-sends"]);
+  expect(await stored(mesh)).toEqual([1, "same", 3, 5]);
+});
+
+test("equal sends match in any order, and a new one waits for the branches beside it", async () => {
   const mesh = await meshes.join();
   const mails = await hostMailer(mesh);
+  const mail = async (item: string, index: number) => {
+    await sleep(50 * index);
+    await mesh.publish(Brief, item, { id: `${item}${Math.random()}` }); // must not wait for "d"
+    return (await mesh.submit(Mailer, "mail", item)).result();
+  };
   const results = await run(mesh, async (n) => {
-    const all = [];
-    for (const item of n === 1 ? "ab" : "dcba") {
-      await mesh.publish(Notes, item);
-      all.push(await (await mesh.submit(Mailer, "mail", item)).result());
-    }
+    const items = n === 1 ? ["a", "b", "a"] : ["d", "b", "a", "c", "a", "a"];
+    await Promise.all(items.map((item) => mesh.publish(Notes, item)));
+    const all = await Promise.all(items.map(mail));
     failIf(n === 1);
     return all.join("");
   });
-  expect(results).toBe("dcba");
-  expect(mails.toSorted().join("")).toBe("abcd");
-  expect((await stored(mesh)).map(String).toSorted().join("")).toBe("abcd");
+  expect(results).toBe("dbacaa");
+  expect(mails.toSorted().join("")).toBe("aaabcd");
+  expect((await stored(mesh)).join("")).toBe("abadca");
+});
+
+test("a branch that fails before its recorded send uses an attempt, and is no dead letter", async () => {
+  const mesh = await meshes.join();
+  await run(mesh, async (n) => {
+    const old = async () => (failIf(n === 2), mesh.publish(Notes, "old"));
+    await Promise.all([n > 1 && mesh.publish(Notes, "new"), old()]);
+    failIf(n === 1);
+  });
+  expect(await stored(mesh)).toEqual(["old", "new"]);
+});
+
+test("reads and refused sends do not count", async () => {
+  const mesh = await meshes.join();
+  await hostList(mesh);
+  const Small = topic("small", { schema: z.string(), durable: true });
+  const { add } = mesh.get(List, "ada");
+  await run(mesh, async (n) => {
+    await add(`read ${n}`);
+    await add(n < 3 ? `refused ${n}` : "taken").catch(() => failIf(n === 3));
+    const value = n < 3 ? `${n}`.repeat(2_000_000) : "taken";
+    await mesh.publish(Small, value).catch(() => failIf(n === 3));
+    failIf(n < 3);
+  });
+  expect([await add("read"), await stored(mesh, Small)]).toEqual([["taken"], ["taken"]]);
+});
+
+test("a command whose result is not recorded counts if the entity has executed it", async () => {
+  const mesh = await meshes.join();
+  const Personal = entity("personal", { ...list, forgettable: true });
+  await hostList(mesh, Personal);
+  const { add } = mesh.get(Personal, "ada");
+  const task = await start(mesh, async (n) => failIf((await add(`time ${n}`)).length === 1));
+  await expect(task.result()).rejects.toThrow(CHANGED);
+  expect(await add("read")).toEqual(["time 1"]);
 });
 
 test("publishes that are not awaited are stored in order before the task ends, equal ones included", async () => {
@@ -212,12 +271,13 @@ test("an attempt that has timed out and runs on shares its follow-ups with the n
     async sort(_, { attempt }) {
       if (attempt > 1) second.open();
       await second.opened;
-      await mesh.publish(Notes, "a");
+      const items = attempt === 1 ? ["a", "b", "c"] : ["c", "b", "a"];
+      await Promise.all(items.map((item) => mesh.publish(Notes, item)));
       if (attempt === 1) late.open();
     },
   });
   await Promise.allSettled([(await mesh.submit(Timed, "sort", null)).result(), late.opened]);
-  expect(await stored(mesh)).toEqual(["a"]);
+  expect((await stored(mesh)).map(String).toSorted()).toEqual(["a", "b", "c"]);
 });
 
 test("a command that the handler has retried after a refusal is not executed again", async () => {
@@ -239,7 +299,7 @@ test("the key and the output of a forgettable entity stay out of the task's reco
   const Personal = entity("personal", { ...list, forgettable: true });
   await hostList(mesh, Personal);
   const output = await run(mesh, async (n) => {
-    const all = await mesh.get(Personal, "secret-key").add(`secret ${n}`);
+    const all = await mesh.get(Personal, "secret-key").add("secret 1");
     failIf(n === 1);
     return all;
   });
