@@ -3,7 +3,7 @@ import { entity, topic } from "@plexus/core";
 import type { TaskContext } from "@plexus/mesh";
 import { testContext } from "@plexus/mesh/testing";
 import { END, START, StateGraph } from "@plexus/workflow";
-import { expect, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import { z } from "zod";
 import { useMeshes } from "../support/mesh.ts";
 
