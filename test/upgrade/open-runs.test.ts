@@ -1,0 +1,186 @@
+import { seededRandom } from "@plexus/testing";
+import { Command, remoteGraph } from "@plexus/workflow";
+import { expect, onTestFinished, test } from "vitest";
+import { useMeshes } from "../support/mesh.ts";
+import { start, type Build } from "./processes.ts";
+import { Bank, type Shape } from "./programs/open-runs.ts";
+import { NINTH_RELEASE, hasRelease } from "./released-build.ts";
+
+const meshes = useMeshes();
+const patient = { timeout: 60_000, interval: 100 };
+const SEED = Number(process.env["PLEXUS_SIM_SEED"] ?? 1);
+const random = seededRandom(SEED);
+const below = (count: number): number => Math.floor(random() * count);
+const items = ["ada", "bob", "cy", "dee", "eve"].slice(0, 3 + below(3));
+const numbers = items.map((_, at) => at + 1);
+
+/** One run. The first host leaves it after `answers` answers, or in the bank's call for `hangs`. */
+interface Case {
+  readonly shape: Shape;
+  readonly addsKeys?: boolean;
+  readonly answers?: number;
+  readonly hangs?: string;
+  readonly result: unknown;
+}
+
+const threadOf = ({ shape, addsKeys }: Case): string =>
+  `${shape}${addsKeys ? " with keys" : ""}`.replaceAll(" ", "-");
+const anyItem = (): string => items[1 + below(items.length - 1)]!;
+
+const TAKE_KEYS: Case[] = [
+  { shape: "name used once", result: "charge" },
+  { shape: "repeated name", hangs: anyItem(), result: items },
+  { shape: "question", answers: below(2), result: 1 },
+  {
+    shape: "repeated questions",
+    answers: below(items.length),
+    result: items.map((item, at) => [at + 1, item]),
+  },
+  { shape: "event", answers: below(2), result: 1 },
+  { shape: "repeated events", answers: 1 + below(items.length), result: numbers },
+  { shape: "sleep", result: null },
+  { shape: "repeated sleeps", result: null },
+  { shape: "until", result: false },
+];
+const OTHERS: Case[] = [
+  { shape: "name with input", hangs: anyItem(), result: items },
+  { shape: "nested effect", hangs: "in", result: "in" },
+  { shape: "named question", answers: below(2), result: [1, "charge"] },
+  { shape: "name after a question", result: [1, items] },
+  { shape: "parallel questions", answers: 1 + below(items.length - 1), result: numbers },
+];
+
+async function host(build: Build, role: "begins" | "continues") {
+  const process = start(meshes, build, "open-runs-host", role);
+  onTestFinished(async () => void (await process.kill("SIGKILL")));
+  await process.waitForLine("ready", 60_000);
+  return process;
+}
+
+/** Hosts the bank, and plays the people who answer. */
+async function desk(cases: readonly Case[]) {
+  const mesh = await meshes.join();
+  const runs = remoteGraph(mesh, "open-runs");
+  const calls: { thread: string; what: string; key: string }[] = [];
+  const repeated = Promise.withResolvers<void>();
+  const callsOf = (one: Case) => calls.filter(({ thread }) => thread === threadOf(one));
+  await mesh.host(Bank, {
+    async book(call) {
+      const one = cases.find((each) => threadOf(each) === call.thread)!;
+      const isFirst = !callsOf(one).some(({ what }) => what === call.what);
+      calls.push(call);
+      if (!isFirst) repeated.resolve(); // the first host is dead by now
+      if (one.hangs === call.what) await repeated.promise;
+      return call.what;
+    },
+  });
+  const given = new Map<Case, number>();
+  const stateOf = (one: Case) => runs.getState(threadOf(one));
+
+  /** Gives the open question or event the next number, so that a lost or shifted answer shows. */
+  async function answer(one: Case): Promise<void> {
+    const thread = threadOf(one);
+    const { interrupts, waits } = await stateOf(one);
+    const next = (given.get(one) ?? 0) + 1;
+    const question = interrupts[0]?.value;
+    if (question === undefined && waits[0]?.event === undefined) return;
+    given.set(one, next);
+    // Parallel items may ask in any order, so each gets its own number.
+    const item = items.findIndex((name) => question === `Charge ${name}?`);
+    if (question === undefined) await runs.signal(thread, "paid", next);
+    else await runs.invoke(new Command({ resume: item < 0 ? next : item + 1 }), { thread });
+  }
+
+  async function isLeftOpen(one: Case): Promise<boolean> {
+    if (one.hangs) return callsOf(one).some(({ what }) => what === one.hangs);
+    if ((given.get(one) ?? 0) < (one.answers ?? 0)) return answer(one).then(() => false);
+    const { interrupts, waits, error } = await stateOf(one);
+    expect(error).toBeUndefined();
+    const isLong = waits.some(
+      ({ until = Infinity, deadline = until }) => deadline > Date.now() + 9,
+    );
+    return interrupts.length > 0 || isLong;
+  }
+
+  async function open(one: Case): Promise<void> {
+    const input = { shape: one.shape, items, addsKeys: one.addsKeys ?? false };
+    runs.invoke(input, { thread: threadOf(one) }).catch(() => undefined); // its state is polled
+    await expect.poll(() => isLeftOpen(one), { ...patient, message: threadOf(one) }).toBe(true);
+  }
+
+  /** Runs a case to its end, and checks its result and what the bank has executed. */
+  async function finish(one: Case): Promise<void> {
+    const step = () => answer(one).then(async () => (await stateOf(one)).status);
+    await expect.poll(step, { ...patient, message: threadOf(one) }).toMatch(/completed|failed/);
+    const { values, error } = await stateOf(one);
+    expect([threadOf(one), error, values["result"]]).toEqual([
+      threadOf(one),
+      undefined,
+      one.result,
+    ]);
+    for (const [what, made] of Map.groupBy(callsOf(one), (call) => call.what)) {
+      const keys = made.map(({ key }) => key);
+      expect(keys).toEqual(what === one.hangs ? [keys[0], keys[0]] : [keys[0]]);
+      expect(what).not.toBe("release");
+    }
+  }
+
+  return { runs, open, finish, answer, stateOf, callsOf, given };
+}
+
+test.skipIf(!hasRelease)(
+  `open runs of 0.9.0 continue, also under new keys, or are parked (seed ${SEED})`,
+  async () => {
+    const withKeys = TAKE_KEYS.map((one) => ({ ...one, addsKeys: true }));
+    const continued = [...TAKE_KEYS, ...withKeys, ...OTHERS];
+    const parallel: Case = { shape: "parallel name", result: items };
+    const canceled: Case = { ...parallel, addsKeys: true };
+    const asksTwice: Case = { shape: "one question in parallel", result: numbers };
+    const backsOff: Case = { shape: "back-off", result: null };
+    const all = [...continued, parallel, canceled, asksTwice, backsOff];
+    const { runs, open, finish, answer, stateOf, callsOf, given } = await desk(all);
+    const old = await host(NINTH_RELEASE, "begins");
+    await Promise.all(all.map(open));
+    await old.kill("SIGKILL");
+
+    const current = await host("current", "continues");
+    await Promise.all(continued.map(finish));
+    const before = await stateOf(parallel);
+    const refusal = { code: "GRAPH_CHANGED", message: expect.stringContaining("is parked") };
+    await expect(answer(parallel)).rejects.toMatchObject(refusal);
+    given.delete(parallel);
+    expect(await stateOf(parallel)).toEqual(before);
+    // That this node repeats its question shows only when it runs, after the answer is stored.
+    await expect(answer(asksTwice)).rejects.toMatchObject(refusal);
+    expect(await runs.cancel(threadOf(canceled))).toBe(true);
+    expect(callsOf(canceled).map(({ what }) => what)).toContain("release");
+    const [check] = await runs.checkRuns();
+    expect(Object.fromEntries(check!.runs.map((one) => [one.thread, one.problems]))).toEqual({
+      [threadOf(parallel)]: [expect.stringContaining('calls of "charge"')],
+      [threadOf(backsOff)]: [expect.stringContaining('calls of "sleep"')],
+      [threadOf(asksTwice)]: [expect.stringContaining('calls of "question"')],
+    });
+    await current.kill("SIGTERM");
+
+    await host(NINTH_RELEASE, "continues");
+    await Promise.all([parallel, asksTwice, backsOff].map(finish));
+  },
+  180_000,
+);
+
+test.skipIf(!hasRelease)(
+  `a host of 0.9.0 keeps the answers and times of waits that today's has recorded (seed ${SEED})`,
+  async () => {
+    const cases = [...TAKE_KEYS, ...OTHERS].filter(
+      ({ shape, hangs }) => !/^repeated|^name after/.test(shape) && !hangs,
+    );
+    const { open, finish, callsOf } = await desk(cases);
+    const current = await host("current", "begins");
+    await Promise.all(cases.map(open));
+    await current.kill("SIGTERM");
+    await host(NINTH_RELEASE, "continues");
+    await Promise.all(cases.map(finish));
+    expect(cases.flatMap(callsOf)).toHaveLength(2 + items.length);
+  },
+  180_000,
+);
