@@ -297,6 +297,8 @@ export class ExecutionContext implements NodeContext {
 
   /** Breaks the attempt, before its node starts, if the task's records cannot be matched exactly. */
   assertNotParked(): void {
+    // The session has checked the run, but lets a retry and a canceled compensation pass.
+    if (this.attempt === 1 && this.#task.undoes === undefined) return;
     const name = parkedNameOfTask(this.#task);
     if (name !== undefined) throw this.#answers.effects.stop(parked(name));
   }

@@ -231,6 +231,17 @@ test("parallel conditions reach their timeouts, whichever is polled first", asyn
   expect((await start()).output?.out).toEqual([false, false]);
 });
 
+/** A node whose effect fails once, so that a replay skips its back-off. */
+function afterBackOff(coolOff: (ctx: NodeContext) => void) {
+  const call = vi
+    .fn<() => Promise<boolean>>(async () => true)
+    .mockRejectedValueOnce(new Error("503"));
+  return deployed(async (ctx) => {
+    while (!(await ctx.effect(["call"], call).catch(() => false))) ctx.sleep(1);
+    coolOff(ctx);
+  });
+}
+
 describe("a wait without a key", () => {
   test.for<[string, (ctx: NodeContext) => unknown]>([
     ['ctx.interrupt(question, schema, { key: ["ask", item.id] })', (ctx) => ctx.interrupt("Sure?")],
@@ -284,15 +295,6 @@ describe("a wait without a key", () => {
     await answer(true);
     expect((await answer(false)).output?.out).toEqual([true, false]);
   });
-
-  const afterBackOff = (coolOff: (ctx: NodeContext) => void) => {
-    let calls = 0;
-    return deployed(async (ctx) => {
-      const call = () => (++calls === 1 ? Promise.reject(new Error("503")) : true);
-      while (!(await ctx.effect(["call"], call).catch(() => false))) ctx.sleep(1);
-      coolOff(ctx);
-    });
-  };
 
   test("fails instead of ending with the back-off that a replay skips", async () => {
     const { start } = afterBackOff((ctx) => ctx.sleep("1h"));
