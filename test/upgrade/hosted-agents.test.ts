@@ -127,3 +127,20 @@ test.skipIf(!hasRelease).each<[Build, Build]>([[NINTH_RELEASE, "current"], ROLLB
   },
   400_000,
 );
+
+test.skipIf(!hasRelease)(
+  "parallel agents that 0.9.0 has begun are parked until a host of 0.9.0 finishes them",
+  async () => {
+    const jobs = ["east", "west"];
+    const { server, tasks } = await leaveOpen(NINTH_RELEASE, ["parallel east west"], jobs);
+    await using today = start(meshes, "current", "team-host", server.url);
+    await expect.poll(() => today.stderr(), { timeout: 120_000 }).toContain("is parked");
+    expect(server.count).toBe(2 * 2);
+
+    await using old = start(meshes, NINTH_RELEASE, "team-host", server.url);
+    expect(await tasks[0]!.result({ timeout: "2m" })).toBe("rugs,beds");
+    for (const host of [today, old]) process.kill(host.pid, "SIGKILL");
+    expect([await doneBy(today), await doneBy(old), server.count]).toEqual([[], [], 2 * 3]);
+  },
+  400_000,
+);

@@ -102,7 +102,7 @@ export class EffectScope {
     const context: KeyedContext = this.recording.context;
     const name = key ? readKey([agent, readKey(key).id]).id : agent;
     const newId = () => `${agent} ${randomBytes(6).toString("base64url")}`;
-    // The record keeps the agent's name, so that open work continues after a key has been added.
+    // Keep the agent's name, so that work which 0.9.0 has begun continues under a new key.
     const id = this.#awaited(() =>
       key
         ? context.effect([agent, key, nextUse(context, name)], newId)

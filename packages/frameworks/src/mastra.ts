@@ -1,6 +1,6 @@
 import type { LanguageModelV4CallOptions, LanguageModelV4StreamPart } from "@ai-sdk/provider";
 import type { Agent } from "@mastra/core/agent";
-import { MeshError } from "@plexus/core";
+import { MeshError, type EffectKey } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import { hostDriven, promptOf, wrongAgent, type Driver } from "./host.ts";
 import type { HostAgentOptions, HostedAgent } from "./host.ts";
@@ -26,17 +26,21 @@ const known = new WeakSet<object>();
 
 /** The entry of a call's options in which a keyed view passes its key to the patched agent. */
 const KEY = Symbol("key");
-type KeyedOptions = Options & { readonly [KEY]?: RunKey["key"] };
+type KeyedOptions = Options & { readonly [KEY]?: EffectKey };
 type Run = (messages: unknown, options?: KeyedOptions) => unknown;
 
 /**
  * Patches a Mastra agent and its sub-agents so that model calls and tools are recorded and approvals go to the inbox. This applies inside a
  * hosted agent or `withRecording`. Elsewhere the agents behave as before. Returns the same object.
- * Give each run its own `key` if several run in parallel, and call the view that is then returned.
+ * Parallel runs each need their own `key`. The result is then a view of the agent with that key.
  */
 export function recorded<A extends MastraAgent>(agent: A, { key }: RunKey = {}): A {
   patch(agent);
-  if (key === undefined) return agent;
+  return key === undefined ? agent : keyedView(agent, key);
+}
+
+/** Parallel runs share one agent, so the key cannot be a field of it. */
+function keyedView<A extends MastraAgent>(agent: A, key: EffectKey): A {
   const view: A = new Proxy(agent, {
     get(_, member) {
       const value: unknown = Reflect.get(agent, member);
