@@ -134,7 +134,8 @@ test.skipIf(!hasRelease)(
     const jobs = ["east", "west"];
     const { server, tasks } = await leaveOpen(NINTH_RELEASE, ["parallel east west"], jobs);
     await using today = start(meshes, "current", "team-host", server.url);
-    await expect.poll(() => today.stderr(), { timeout: 120_000 }).toContain("is parked");
+    const status = async () => JSON.stringify(await tasks[0]!.status());
+    await expect.poll(status, { timeout: 90_000, interval: 300 }).toContain("host of 0.9.0");
     expect(server.count).toBe(2 * 2);
 
     await using old = start(meshes, NINTH_RELEASE, "team-host", server.url);

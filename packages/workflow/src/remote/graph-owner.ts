@@ -17,6 +17,7 @@ import {
   type ThreadKeeper,
 } from "@plexus/core";
 import { breakpointsIn } from "../model/breakpoint.ts";
+import { parkedIn } from "../waits/parked-runs.ts";
 import { audited } from "./audited.ts";
 import { Broadcasts } from "./broadcast.ts";
 import { DelayedRuns, admitted, refuseRun, type Begin } from "./delayed-runs.ts";
@@ -76,6 +77,9 @@ export class GraphOwner implements ThreadKeeper {
           this.#graph.invoke(input, { ...runOptions, ...options });
         return this.#follow(call, waits, this.#delayed.admitted(call, begin), input).catch(
           async (error: unknown) => {
+            // A task of 0.9.0 would fail with the refusal of its parked run.
+            if (parkedIn(error) && (await this.#givesWay({ thread: call.thread })))
+              throw overloaded("The run waits for a host of Plexus 0.9.0.");
             if (
               !waits.caller ||
               !isMeshError(error, "INVALID_INPUT") ||

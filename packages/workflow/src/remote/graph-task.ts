@@ -3,6 +3,7 @@ import {
   MeshError,
   getOrInsert,
   isMeshError,
+  parked,
   retrying,
   runningHandler,
   truncate,
@@ -10,6 +11,7 @@ import {
 import type { CompiledGraph } from "../graph/compiled-graph.ts";
 import type { NodePlan, Plan } from "../model/plan.ts";
 import type { StateSnapshot } from "../runner/history.ts";
+import { parkedIn } from "../waits/parked-runs.ts";
 import type { GraphMesh } from "./graph-port.ts";
 import { remoteGraph } from "./remote-graph.ts";
 import { isAbandoned, taskThread } from "./task-thread.ts";
@@ -88,6 +90,8 @@ export function graphTask<Input, Output>(
       : remote.invoke(input, { ...options, id });
     const run = await running.catch(async (error: unknown) => {
       if (!isMeshError(error) || isUnreachable(error)) throw error;
+      const doubt = parkedIn(error);
+      if (doubt) throw parked(doubt.name); // the task waits as long as its run
       const { status, checkpoint = 0 } = (await look()) ?? {};
       if (status === "failed") await wasReported(checkpoint);
       else if (error.code !== "CANCELED") throw error;

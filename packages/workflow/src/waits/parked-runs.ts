@@ -1,6 +1,13 @@
 // A run is parked if an earlier release has recorded calls of one of its nodes that cannot be
 // matched exactly. This release leaves such a run as it is.
-import { MeshError, RESERVATION, ambiguousName, quote, type EffectRecord } from "@plexus/core";
+import {
+  MeshError,
+  RESERVATION,
+  ambiguousName,
+  isMeshError,
+  quote,
+  type EffectRecord,
+} from "@plexus/core";
 import type { RunState, Task } from "../model/run.ts";
 import { childOf, isKept, isOver } from "../model/task.ts";
 import { ambiguousWait } from "./recorded-waits.ts";
@@ -61,4 +68,10 @@ export function parkedError(graph: string, found: ParkedName): MeshError {
   const problem = parkedProblem(found);
   const text = `A run of graph ${graph} cannot continue: ${problem}. Let a host of Plexus 0.9.0 finish the run, or cancel it.`;
   return new MeshError("GRAPH_CHANGED", text, { details: { problems: [problem], parked: found } });
+}
+
+/** Reads an error of {@link parkedError}, which may have come from another process. */
+export function parkedIn(error: unknown): ParkedName | undefined {
+  if (!isMeshError(error, "GRAPH_CHANGED")) return undefined;
+  return (error.details as { parked?: ParkedName } | undefined)?.parked;
 }
