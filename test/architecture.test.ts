@@ -157,7 +157,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     shards: ["placement", "base"],
     placement: ["base"],
     wire: ["base", "base/ambient"],
-    failures: ["resilience", "outages", "base"],
+    failures: ["effects", "resilience", "outages", "base"],
     resilience: ["base", "base/ambient"],
     json: ["base"],
     audit: ["trust", "contracts", "base"],
@@ -304,6 +304,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     ],
     "durable/releases": [
       "durable/isolation",
+      "durable/search",
       "durable/listeners",
       "durable/workers",
       "durable/tasks",
@@ -722,7 +723,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
   },
   workflow: {
     patterns: ["remote", "graph", "model"],
-    remote: ["graph", "runner", "threads", "storage", "engine", "model"],
+    remote: ["graph", "runner", "threads", "storage", "waits", "engine", "model"],
     report: ["runner", "storage", "model"],
     graph: ["runner", "model"],
     waits: ["model"],

@@ -1,5 +1,5 @@
 import { once } from "node:events";
-import { createServer } from "node:http";
+import { createServer, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { json } from "node:stream/consumers";
 import type { Request } from "./programs/collecting.ts";
@@ -11,12 +11,8 @@ export class Bank implements Disposable {
   readonly stops = new Map<string, string>();
   /** The steps that fail. */
   readonly refuses = new Set(["refused"]);
-  readonly #server = createServer(async (message, response) => {
-    const request = (await json(message)) as Request;
-    const { job, step } = request;
-    this.requests.push(request);
-    if (this.stops.get(job) === step && this.of(job, step).length === 1) return;
-    response.writeHead(this.refuses.has(step) ? 402 : 200).end(`${step} of ${job}`);
+  readonly #server = createServer((message, response) => {
+    void json(message).then((request) => this.#answer(request as Request, response));
   });
 
   static async start(): Promise<Bank> {
@@ -36,6 +32,13 @@ export class Bank implements Disposable {
 
   of(job: string, step: string): Request[] {
     return this.requests.filter((one) => one.job === job && one.step === step);
+  }
+
+  #answer(request: Request, response: ServerResponse): void {
+    const { job, step } = request;
+    this.requests.push(request);
+    if (this.stops.get(job) === step && this.of(job, step).length === 1) return;
+    response.writeHead(this.refuses.has(step) ? 402 : 200).end(`${step} of ${job}`);
   }
 
   [Symbol.dispose](): void {

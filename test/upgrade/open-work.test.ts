@@ -1,3 +1,4 @@
+import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { role } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
@@ -53,6 +54,11 @@ function caseOf(kind: Kind, shape: Job["shape"], keysAt: string[], random: () =>
     keysAt,
     stop: { ...stops }[shape as "late"] ?? "close",
   };
+}
+
+/** A plain job of the same kind, in which no host dies. */
+function next(one: Case, key: string): Case {
+  return { ...one, id: `${one.id} ${key}`, key, shape: "once", items: [], stop: "" };
 }
 
 interface Place {
@@ -147,6 +153,7 @@ describe.skipIf(!hasRelease)(`open work (seed ${SEED})`, { timeout: 180_000 }, (
       caseOf("subscription", "nested", [], random),
     ];
     await leaveOpen(meshes, await meshes.join(), bank, "current", cases);
+    expect(await doctor(meshes)).toEqual(["ok: none"]);
     await startHost(meshes, bank, NINTH_RELEASE, "second");
     await expectEnded(bank, cases, "second");
   });
@@ -171,16 +178,16 @@ describe.skipIf(!hasRelease)(`open work (seed ${SEED})`, { timeout: 180_000 }, (
       warning('Node collect in thread "run-parallel-second" of graph dunning', "workflow cancel"),
       warning("Stored command \\w+ of entity debtor"),
       warning("Task \\w+ of collector.group"),
-      ...[listener, listener, task, task],
+      listener,
+      listener,
+      task,
+      task,
     ];
     expect(before).toEqual(expect.arrayContaining(listed));
     expect(before).toHaveLength(listed.length);
 
     const second = await startHost(meshes, bank, "current", "second");
     const ordered = cases.filter(({ kind }) => kind !== "task" && kind !== "run");
-    const next = (one: Case, key: string): Case => {
-      return { ...one, id: `${one.id} ${key}`, key, shape: "once", items: [], stop: "" };
-    };
     const behind = ordered.map((one) => next(one, one.key));
     const beside = ordered
       .filter(({ kind }) => kind !== "subscription" && kind !== "follower")
@@ -199,8 +206,8 @@ describe.skipIf(!hasRelease)(`open work (seed ${SEED})`, { timeout: 180_000 }, (
     expect(waiting).toEqual([1, 1, 1]);
 
     await startHost(meshes, bank, NINTH_RELEASE, "third");
-    const isPassed = ({ kind }: Case) => kind !== "follower" && kind !== "run";
-    await expectEnded(bank, [...cases.filter(isPassed), late], "third");
+    const passed = cases.filter(({ kind }) => kind !== "follower" && kind !== "run");
+    await expectEnded(bank, [...passed, late], "third");
     await second.kill("SIGTERM");
     await expectEnded(bank, cases, "third");
     await expect.poll(() => behind.filter(({ id }) => !bank.of(id, "end")[0]), SOON).toEqual([]);
@@ -212,14 +219,18 @@ describe.skipIf(!hasRelease)(`open work (seed ${SEED})`, { timeout: 180_000 }, (
     const mesh = await meshes.join();
     const stuck = caseOf("listener", "parallel", [], random);
     await leaveOpen(meshes, mesh, bank, NINTH_RELEASE, [stuck]);
+    const access = ["--server", meshes.broker.url, "--mesh", meshes.name];
+    const program = join(import.meta.dirname, "programs", "collector.ts");
+    const replay = ["replay", "--open", "collector", "--definition", program, ...access];
+    const tried = await plexus(replay, { alone: true });
+    expect(tried).toMatchObject({ code: 1, stdout: expect.stringContaining("would be parked") });
     await startHost(meshes, bank, "current", "second");
-    const behind = { ...caseOf("listener", "once", [], random), key: stuck.key, stop: "" };
+    const behind = next(stuck, stuck.key);
     await mesh.publish(Jobs, Job.parse(behind));
     await expect
       .poll(() => mesh.topics.stuck("jobs", "collector.listener"), SOON)
       .toMatchObject([{ reason: { message: expect.stringContaining("host of 0.9.0") } }]);
     const [, command] = (await doctor(meshes))[0]!.split("To give it up: plexus ");
-    const access = ["--server", meshes.broker.url, "--mesh", meshes.name];
     expect(await plexus([...command!.split(" "), ...access])).toMatchObject({ code: 0 });
     expect(await doctor(meshes)).toEqual(["ok: none"]);
     await expectEnded(bank, [behind], "second");

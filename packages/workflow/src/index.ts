@@ -122,7 +122,6 @@ export { taskOf, taskThread } from "./remote/task-thread.ts";
 // For assistants, whose conversations are threads, too. Not public.
 export { ThreadClient, boundsOf } from "./remote/thread-client.ts";
 export { Takeover, encodeOffer, offerResult } from "./threads/takeover.ts";
-export { parkedName, type ParkedName } from "./waits/parked-runs.ts";
 export { asStep } from "./runner/traced-step.ts";
 export { decodeEvents, decodeParts, encodeParts, type Recorded } from "./storage/record.ts";
 export { OpenThreads } from "./threads/open-threads.ts";

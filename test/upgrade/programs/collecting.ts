@@ -24,10 +24,10 @@ export interface Request {
 }
 
 const durable = { ackWait: "2s" } as const;
-const key = (job: Job) => job.key;
-export const Jobs = topic("jobs", { schema: Job, durable: true, key });
-export const Groups = topic("groups", { schema: Job, durable: true, key });
-export const Notices = topic("notices", { schema: Job, durable: { partitions: 1 }, key });
+const keyOf = (job: Job) => job.key;
+export const Jobs = topic("jobs", { schema: Job, durable: true, key: keyOf });
+export const Groups = topic("groups", { schema: Job, durable: true, key: keyOf });
+export const Notices = topic("notices", { schema: Job, durable: { partitions: 1 }, key: keyOf });
 export const Book = journal("book", { events: { due: Job } });
 export const Collector = agent("collector", {
   capabilities: {
