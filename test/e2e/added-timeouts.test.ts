@@ -128,7 +128,7 @@ test("an answer during the command counts, and the next question does not get th
   let executions = 0;
   const graph = graphOf(async (ctx, options) => {
     if (++executions === 2) await (began.open(), answered.opened);
-    return [ask(ctx, options), ask(ctx, UNTIMED)];
+    return [ask(ctx, options), ctx.interrupt("Refund?", z.boolean(), { key: ["again"] })];
   });
   const { remote, answer } = await deploy(graph, "1h");
   const applied = remote.applyTimeouts(thread);

@@ -118,6 +118,7 @@ async function desk(cases: readonly Case[]) {
       undefined,
       one.result,
     ]);
+    if (one.shape === "parallel questions") expect(given.get(one)).toBe(items.length + 1);
     for (const [what, made] of Map.groupBy(callsOf(one), (call) => call.what)) {
       const keys = made.map(({ key }) => key);
       expect(keys).toEqual(what === one.hangs ? [keys[0], keys[0]] : [keys[0]]);
