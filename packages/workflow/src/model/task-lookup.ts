@@ -82,3 +82,8 @@ export function wakesAt(run: RunState): number {
   const times = outstanding(run).map((effect) => (effect.type === "timer" ? effect.until : 0));
   return times.reduce((first, time) => Math.min(first, time), Infinity);
 }
+
+/** The ids of the tasks that these effects execute. */
+export function executed(effects: readonly Effect[]): string[] {
+  return effects.flatMap((effect) => (effect.type === "execute" ? [effect.task] : []));
+}

@@ -1,6 +1,5 @@
 import {
   MeshError,
-  canceledError,
   encodeEffectResult,
   executeAttempt,
   isParked,
@@ -17,6 +16,7 @@ import {
 } from "@plexus/core";
 import type { Effect, RunEvent } from "../model/event.ts";
 import { untimedWaits } from "./added-timeouts.ts";
+import { abortReason } from "./failure.ts";
 import { callerOfTask } from "./node-retry.ts";
 import { Execution, type Host } from "./execute.ts";
 import { EventQueue } from "./event-queue.ts";
@@ -26,7 +26,7 @@ import { Takeover, offerResult } from "../threads/takeover.ts";
 import { Recorder, type Listener, type RunSetting } from "./recorder.ts";
 import { cancelingIfStopped, cancelingOn, forRequest } from "./stop-check.ts";
 import { Timers } from "./timers.ts";
-import { locate, outstanding, wakesAt, type Located } from "../model/task-lookup.ts";
+import { executed, locate, outstanding, wakesAt, type Located } from "../model/task-lookup.ts";
 import { Machine } from "../engine/machine.ts";
 import type { Plan } from "../model/plan.ts";
 import type { RunLog } from "../threads/run-log.ts";
@@ -218,7 +218,7 @@ export class Driver {
           this.#timers.set(effect.task, effect.until);
           break;
         case "abort":
-          this.#executing.cancel(effect.task, this.#abortReason());
+          this.#executing.cancel(effect.task, abortReason(this.run));
           break;
         case "rest":
           this.#atRest();
@@ -227,10 +227,6 @@ export class Driver {
       }
     }
     this.#leaveIfIdle();
-  }
-
-  #abortReason(): MeshError {
-    return canceledError(this.run.error?.message ?? "The run has ended.");
   }
 
   /** Passes a node through the shared sequence of an attempt. Parallel nodes share one permit. */
@@ -399,9 +395,4 @@ export class Driver {
     this.#isIdle = true;
     this.#rest.resolve();
   }
-}
-
-/** The ids of the tasks that these effects execute. */
-function executed(effects: readonly Effect[]): string[] {
-  return effects.flatMap((effect) => (effect.type === "execute" ? [effect.task] : []));
 }

@@ -1,4 +1,4 @@
-import { MeshError, fromWireError, isMeshError, ofOperation } from "@plexus/core";
+import { MeshError, fromWireError, isMeshError, ofOperation, canceledError } from "@plexus/core";
 import { originalError } from "./node-error.ts";
 import type { RunState } from "../model/run.ts";
 import type { OutageNotice } from "./run-outage.ts";
@@ -39,4 +39,9 @@ export function failure(
   });
   failures.add(reported);
   return ofOperation(reported);
+}
+
+/** The error with which a run aborts the nodes that it no longer needs. */
+export function abortReason({ error }: RunState): MeshError {
+  return canceledError(error?.message ?? "The run has ended.");
 }
