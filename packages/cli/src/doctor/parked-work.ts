@@ -76,7 +76,7 @@ async function inTaskStreams(mesh: Mesh, signal: AbortSignal, skip: Skip): Promi
   const hasEvents = parked.some(({ agent }) => isTopicAgent(agent));
   const topics = hasEvents ? await mesh.topics.list().catch(() => []) : [];
   const names = new Map(topics.map(({ topic }) => [topicAgent(topic), topic]));
-  return parked.map((one) => ({ ...one, ...describe(one, names.get(one.agent)) }));
+  return parked.map((one) => Object.assign(describe(one, names.get(one.agent)), one));
 }
 
 function describe(
