@@ -79,7 +79,7 @@ describe.each(Object.entries(STARTS))("%s", (_, ask) => {
 test.each(KINDS)("$name runs one sub-agent in parallel tools without keys", async (kind) => {
   const [field] = Object.keys(kind.delegate.input);
   const calls = ["a", "b"].map((id) => ({
-    ...kind.delegate,
+    name: kind.delegate.name,
     id,
     input: { [field!]: `Sub ${id}` },
   }));

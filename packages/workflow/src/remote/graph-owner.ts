@@ -77,9 +77,7 @@ export class GraphOwner implements ThreadKeeper {
           this.#graph.invoke(input, { ...runOptions, ...options });
         return this.#follow(call, waits, this.#delayed.admitted(call, begin), input).catch(
           async (error: unknown) => {
-            // A task of 0.9.0 would fail with the refusal of its parked run.
-            if (parkedIn(error) && (await this.#givesWay({ thread: call.thread })))
-              throw overloaded("The run waits for a host of Plexus 0.9.0.");
+            if (parkedIn(error)) throw this.#refuseParked(call.thread, error as MeshError);
             if (
               !waits.caller ||
               !isMeshError(error, "INVALID_INPUT") ||
@@ -205,6 +203,14 @@ export class GraphOwner implements ThreadKeeper {
     return true;
   }
 
+  /** Gives way to a host that can continue a parked run, and returns the error for its caller. */
+  #refuseParked(thread: string, error: MeshError): MeshError {
+    this.#host?.giveWayToEarlier();
+    if (taskOf(thread) === undefined) return error;
+    // A task on a host of 0.9.0 fails with `GRAPH_CHANGED`, but asks again after this code.
+    return new MeshError("OVERLOADED", error.message, { details: error.details, retryable: false });
+  }
+
   async #history(thread: string, options: GraphCommands["history"]): Promise<StateSnapshot[]> {
     const found: StateSnapshot[] = [];
     let bytes = 0;
@@ -221,7 +227,8 @@ export class GraphOwner implements ThreadKeeper {
     try {
       await this.#graph.resume(thread);
     } catch (error) {
-      if (!isFailure(error) && isMeshError(error, "GRAPH_CHANGED"))
+      if (parkedIn(error)) this.#host?.giveWayToEarlier();
+      else if (!isFailure(error) && isMeshError(error, "GRAPH_CHANGED"))
         await this.#givesWay({ thread });
       if (!isFailure(error)) throw error; // a failure of the run itself is recorded, so only log it
       this.#report(thread, error);

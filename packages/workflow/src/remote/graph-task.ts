@@ -89,9 +89,9 @@ export function graphTask<Input, Output>(
       ? remote.invoke(null, { ...options, id: `${id}.${before.checkpoint}` })
       : remote.invoke(input, { ...options, id });
     const run = await running.catch(async (error: unknown) => {
-      if (!isMeshError(error) || isUnreachable(error)) throw error;
       const doubt = parkedIn(error);
       if (doubt) throw parked(doubt.name); // the task waits as long as its run
+      if (!isMeshError(error) || isUnreachable(error)) throw error;
       const { status, checkpoint = 0 } = (await look()) ?? {};
       if (status === "failed") await wasReported(checkpoint);
       else if (error.code !== "CANCELED") throw error;

@@ -70,8 +70,8 @@ export function parkedError(graph: string, found: ParkedName): MeshError {
   return new MeshError("GRAPH_CHANGED", text, { details: { problems: [problem], parked: found } });
 }
 
-/** Reads an error of {@link parkedError}, which may have come from another process. */
+/** Reads the refusal of a parked run, which may have come from another process. */
 export function parkedIn(error: unknown): ParkedName | undefined {
-  if (!isMeshError(error, "GRAPH_CHANGED")) return undefined;
+  if (!isMeshError(error, "GRAPH_CHANGED") && !isMeshError(error, "OVERLOADED")) return undefined;
   return (error.details as { parked?: ParkedName } | undefined)?.parked;
 }
