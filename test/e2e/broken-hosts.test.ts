@@ -1,4 +1,4 @@
-import { MeshError, agent, ofHost, topic, type DefaultsVersion } from "@plexus/core";
+import { MeshError, agent, ofHost, topic } from "@plexus/core";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { upTo, useMeshes } from "../support/mesh.ts";
@@ -16,8 +16,8 @@ const Reader = agent("reader", {
 const PATIENCE = { timeout: 30_000 };
 
 /** Starts a host whose provider answers each request with this status. */
-async function host(defaults: DefaultsVersion, status = 200) {
-  const [mesh, server] = [await meshes.join({ defaults }), await models.server()];
+async function host(status = 200) {
+  const [mesh, server] = [await meshes.join(), await models.server()];
   if (status !== 200) for (const _ of upTo(200)) server.next({ kind: "status", status });
   const llm = await models.open({ groups: { default: { deployments: [deployment(server)] } } });
   const seen = { begun: [] as number[], done: [] as number[], attempts: new Set<number>() };
@@ -40,7 +40,7 @@ async function knowEachOther(...hosts: Awaited<ReturnType<typeof host>>[]) {
 }
 
 test.for([401, 402, 404])("a host whose model answers %i passes its work on", async (status) => {
-  const [healthy, broken] = [await host("0.9"), await host("0.9", status)];
+  const [healthy, broken] = [await host(), await host(status)];
   const { mesh } = healthy;
   await knowEachOther(healthy, broken);
   await Promise.all(
@@ -53,7 +53,7 @@ test.for([401, 402, 404])("a host whose model answers %i passes its work on", as
 });
 
 test("a tenant's task outlasts the probes of a broken host while the healthy one is busy", async () => {
-  const [healthy, broken] = [await meshes.join(), await meshes.join({ defaults: "0.9" })];
+  const [healthy, broken] = [await meshes.join(), await meshes.join()];
   const gate = Promise.withResolvers<number>();
   const check = (n: number) => (n === 0 ? gate.promise : n);
   await healthy.host(Reader, { read() {}, check }, { taskConcurrency: 1 });
@@ -70,19 +70,19 @@ test("a tenant's task outlasts the probes of a broken host while the healthy one
   expect(await task.result().finally(() => gate.resolve(0))).toBe(1);
 }, 120_000);
 
-test("without the defaults, it stops taking work, and no handler runs twice", async () => {
-  const [healthy, broken] = [await host("0.8"), await host("0.8", 401)];
+test("a broken host stops taking work", async () => {
+  const [healthy, broken] = [await host(), await host(401)];
   await knowEachOther(healthy, broken);
   for (const n of upTo(30)) {
     const task = await healthy.mesh.submit(Reader, "check", n);
     await task.result().catch(() => undefined);
   }
   expect(broken.begun.length).toBeLessThan(5);
-  expect(healthy.begun.length + broken.begun.length).toBe(30);
+  expect(healthy.done).toHaveLength(30);
 });
 
 test.for([1, 3])("work ends with the model's error if all %i hosts are broken", async (count) => {
-  const hosts = await Promise.all(upTo(count).map(() => host("0.9", 401)));
+  const hosts = await Promise.all(upTo(count).map(() => host(401)));
   const { mesh } = hosts[0]!;
   await knowEachOther(...hosts);
   for (const n of upTo(12)) await mesh.publish(Pages, { n });
@@ -92,7 +92,7 @@ test.for([1, 3])("work ends with the model's error if all %i hosts are broken", 
 });
 
 test("requests that the model refuses stop no host, and are not passed on", async () => {
-  const hosts = [await host("0.9", 400), await host("0.9", 400)];
+  const hosts = [await host(400), await host(400)];
   const { mesh } = hosts[0]!;
   await knowEachOther(...hosts);
   for (const n of upTo(12)) await mesh.publish(Pages, { n });

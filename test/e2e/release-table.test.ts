@@ -106,7 +106,7 @@ class Trace {
 }
 
 async function host(code: Code, trace: Trace) {
-  const mesh = await meshes.join({ defaults: "0.9" });
+  const mesh = await meshes.join();
   const Orders = topic("orders.{shop}", {
     schema: code.input as typeof Order,
     durable: { keep: code.keep },

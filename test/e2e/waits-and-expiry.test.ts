@@ -5,7 +5,7 @@ import type { Mesh, TaskContext } from "@plexus/mesh";
 import { expect, onTestFinished, test } from "vitest";
 import { z } from "zod";
 import { waitingLimit } from "../../packages/mesh/src/durable/workers/waiting-tasks.ts";
-import { silent, useMeshes } from "../support/mesh.ts";
+import { useMeshes } from "../support/mesh.ts";
 import { deployment, useModels } from "../support/models.ts";
 
 const meshes = useMeshes();
@@ -122,7 +122,6 @@ test("no event expires behind a handler that waits for a person, also after a de
     },
   });
   const Crowded = agent("crowded", { capabilities: { read: { on: Pages } } });
-  const Earlier = agent("earlier", { capabilities: { parent: on("parent") } });
   const server = await models.server();
   const llm = await models.open({ groups: { default: { deployments: [deployment(server)] } } });
   server.next({ kind: "reply", toolCalls: [{ name: "print", input: {} }] });
@@ -142,7 +141,7 @@ test("no event expires behind a handler that waits for a person, also after a de
   const delegate = (mesh: Mesh) => async (context: { id: string }) =>
     (await mesh.submit(Desk, "child", context.id, { key: context.id })).result();
   async function release(): Promise<Mesh> {
-    const mesh = await meshes.join({ defaults: "0.9" });
+    const mesh = await meshes.join();
     const asks = first("desk", ask(mesh));
     const onApproval = mesh.questions.approver({ from: "desk" });
     const request = { prompt: "Print it.", tools: [print] };
@@ -164,19 +163,12 @@ test("no event expires behind a handler that waits for a person, also after a de
     await mesh.host(Crowded, { read: first("crowded", ask(mesh)) }, few);
     return mesh;
   }
-  const warnings: unknown[] = [];
-  const log = {
-    ...silent,
-    child: () => log,
-    warn: (...said: unknown[]) => void warnings.push(said[1]),
-  };
-  const staff = await meshes.join({ defaults: "0.8", log });
-  await staff.host(Earlier, { parent: first("earlier", delegate(staff)) }, { drainTimeout: 1 });
+  const staff = await meshes.join();
   const open = async () => (await staff.questions.list()).questions;
   const old = await release();
   for (const site of sites) await staff.publish(Pages, page(site, 0));
   for (const site of ["asks", "loop", "parent"]) await staff.publish(Pages, page(site, 1));
-  await expect.poll(open, { timeout: 10_000 }).toHaveLength(11);
+  await expect.poll(open, { timeout: 10_000 }).toHaveLength(10);
   await release();
   await old.close();
   await sleep(KEEP_MS * 0.8);
@@ -188,11 +180,10 @@ test("no event expires behind a handler that waits for a person, also after a de
   await expect.poll(() => handled, { timeout: 30_000 }).toEqual(new Set(saved));
   const letters = await staff.tasks.deadLetters.list();
   expect(letters.map(({ message }) => /ended early/.test(message))).toEqual(saved.map(() => true));
-  expect(warnings).toContainEqual(expect.stringContaining("earlier.parent awaits other work"));
-  // The questions of both lone events stay, and those of both child tasks.
-  await expect.poll(open).toHaveLength(4);
+  // The questions of both lone events stay, and that of the child task.
+  await expect.poll(open).toHaveLength(3);
   for (const { id } of await open()) await staff.questions.answer(id, true);
   await expect
     .poll(() => [...handled], { timeout: 10_000 })
-    .toEqual(expect.arrayContaining(["desk lone 0", "crowded lone 0", "earlier parent 0"]));
+    .toEqual(expect.arrayContaining(["desk lone 0", "crowded lone 0"]));
 }, 90_000);

@@ -63,7 +63,7 @@ export type {
   AuditEvent, AuditProblem, AuditReport, BucketReference, Canary, Capability, Gather, Listener, Listening,
   CapabilityDescription, ClosedDecision, Command, DecideOptions, Decider, DecisionCheck,
   DeadLetterEvent, DeadLetterTopic,
-  DecisionProof, DecisionRecord, DecisionVote, DefaultsVersion, Durability, DurableTopic, Duration, EffectKey, EffectOptions, Entity,
+  DecisionProof, DecisionRecord, DecisionVote, Durability, DurableTopic, Duration, EffectKey, EffectOptions, Entity,
   EnvelopeFields, ErrorCode, EventSchemas, EventSpec, Flow, Folds, Forgettable, Grant, GraphReference,
   Heritage, Isolation, Journal, Kind, Locality, MeshErrorOptions, Only, OpenSpan, Operation, OutsideTopic,
   PlacementName, PlacementSpec, Principal, Priority, Protected, Protection, RecordedEvent, Repeat,

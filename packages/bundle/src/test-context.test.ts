@@ -185,18 +185,16 @@ function attemptsOf(context: TestContext, error: Error): number[] {
   return attempts;
 }
 
-const ofEvent = () => testContext({ defaults: "0.9" });
-
 describe("a retry with the handler's error", () => {
   const busy = new MeshError("RATE_LIMITED", "Busy.", { details: { retryAfterMs: 60_000 } });
   const down = new Error("Down.", { cause: new Response(null, { status: 503 }) });
   const bug = new TypeError("A bug.");
 
   test("uses an attempt, waits or gives up by the error, the policy and the caller", () => {
-    expect(attemptsOf(ofEvent(), bug)).toEqual([1, 2, 3, 4, 5]);
-    expect(attemptsOf(ofEvent(), new MeshError("INVALID_INPUT", "No."))).toEqual([1]);
-    expect(new Set(attemptsOf(ofEvent(), busy))).toEqual(new Set([1]));
-    expect(attemptsOf(ofEvent(), down).slice(0, 7)).toEqual([1, 2, 3, 4, 5, 5, 5]);
+    expect(attemptsOf(testContext(), bug)).toEqual([1, 2, 3, 4, 5]);
+    expect(attemptsOf(testContext(), new MeshError("INVALID_INPUT", "No."))).toEqual([1]);
+    expect(new Set(attemptsOf(testContext(), busy))).toEqual(new Set([1]));
+    expect(attemptsOf(testContext(), down).slice(0, 7)).toEqual([1, 2, 3, 4, 5, 5, 5]);
     expect(attemptsOf(testContext({ awaited: true }), down)).toEqual([1, 2, 3, 4, 5]);
     expect(attemptsOf(testContext({ retry: { attempts: 2, wait: 0 } }), busy)).toEqual([1, 2]);
   });
@@ -210,11 +208,8 @@ describe("a retry with the handler's error", () => {
     expect(attemptsOf(context, busy).length).toBeLessThan(4);
   });
 
-  test("ignores the error in a test that has not asked for more", async () => {
-    const context = testContext({ defaults: "0.8", attempt: 5 });
-    for (const error of [busy, bug])
-      expect((await Promise.reject(error).catch(context.retry)).attempt).toBe(6);
-    expect(testContext({ defaults: "0.9" }).retry().attempt).toBe(2);
+  test("is the next attempt if there is no error", () => {
+    expect(testContext({ attempt: 5 }).retry().attempt).toBe(6);
   });
 });
 
@@ -264,6 +259,8 @@ describe("the context of an entity's command", () => {
     expect(() => testContext({ entity: Stock, command: "take" })).toThrow("no command");
     // @ts-expect-error a state needs an entity
     expect(() => testContext({ state: {} })).toThrow("no option state");
+    // @ts-expect-error this option has gone
+    expect(() => testContext({ defaults: "0.9" })).toThrow("Delete the line");
     // @ts-expect-error there is no such event
     expect(() => testContext({ entity: Stock }).emitted("taken")).toThrow("no event");
   });

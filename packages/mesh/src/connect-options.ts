@@ -1,7 +1,7 @@
 import { randomInt } from "node:crypto";
 import { MeshError, type Identity as Certified } from "@plexus/core";
 import { quote } from "@plexus/core";
-import { type DefaultsVersion, type Duration, type Isolation } from "@plexus/core";
+import { type Duration, type Isolation } from "@plexus/core";
 import { type AccessOptions, type FileOption } from "./transport/connection/options.ts";
 import type { AuditOptions } from "./trust/audit/policy.ts";
 import { fromEnvironment } from "./base/environment.ts";
@@ -20,11 +20,6 @@ export interface ConnectOptions extends AccessOptions {
   readonly mesh?: string;
   /** The name of this process in lists and logs, as one subject token. Default: PLEXUS_NAME, else the identity's name, else `agent`. */
   readonly name?: string;
-  /**
-   * The release whose defaults the handlers of this process get, such as `"0.9"`. Later releases keep its meaning. Default:
-   * PLEXUS_DEFAULTS, else `"0.8"`. Processes with different defaults can share a mesh.
-   */
-  readonly defaults?: DefaultsVersion;
   /** The zone of this process. Calls stay in the zone while its instances can handle the load. Default: PLEXUS_ZONE, else none. */
   readonly zone?: string;
   /** The machine of this process. Calls prefer instances on this machine to the rest of the zone. Default: PLEXUS_HOST, else none. */
@@ -109,4 +104,13 @@ export function streamBytes({ maxBytes }: StreamOptions = {}): number | undefine
     "INVALID_INPUT",
     `streams.maxBytes, or PLEXUS_STREAM_MAX_BYTES, is a whole number of bytes above 0, not ${quote(text)}.`,
   );
+}
+
+/** Throws `INVALID_INPUT` for a program that believes that it can choose an earlier behavior. */
+export function refuseDefaults(options: object): void {
+  const hasOption = Reflect.get(options, "defaults") !== undefined;
+  if (!hasOption && !process.env["PLEXUS_DEFAULTS"]) return;
+  const setting = hasOption ? "The option defaults" : "PLEXUS_DEFAULTS";
+  const text = `${setting} no longer exists: every program gets what "0.9" selected. Delete the line that sets it.`;
+  throw new MeshError("INVALID_INPUT", text);
 }

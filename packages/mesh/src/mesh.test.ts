@@ -387,3 +387,10 @@ test("a listener that throws harms neither the connection nor the other listener
   await expect.poll(() => seen).toEqual(["joined echo", "left echo"]);
   expect(await metric(caller, "plexus_bad_messages_total")).toBe(0);
 });
+
+test("a program that still chooses its defaults is told to delete the line", async () => {
+  const options: object = { defaults: "0.9" };
+  await expect(meshes.join(options)).rejects.toThrow(/^The option defaults .*Delete the line/);
+  vi.stubEnv("PLEXUS_DEFAULTS", "0.9");
+  await expect(meshes.join()).rejects.toThrow(/^PLEXUS_DEFAULTS .*Delete the line/);
+});

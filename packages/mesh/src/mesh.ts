@@ -61,7 +61,7 @@ import { allowancesOf, type Allowance } from "./runtime/chains/budget.ts";
 import { assertProtection, onlySpends } from "./runtime/trust.ts";
 import { sessions } from "./session-of.ts";
 import { Session } from "./session.ts";
-import { type ConnectOptions } from "./connect-options.ts";
+import { refuseDefaults, type ConnectOptions } from "./connect-options.ts";
 import type { SharedState } from "./data/state/shared-state.ts";
 import type {
   NamedEventHandler,
@@ -93,6 +93,7 @@ import { forget, type ForgetOptions, type ForgetReport } from "./trust/forgettin
  * ```
  */
 export async function connect(options: ConnectOptions = {}): Promise<Mesh> {
+  refuseDefaults(options);
   const replayed: unknown = Reflect.get(globalThis, REPLAY_MESH);
   if (replayed === undefined) return new Mesh(await Session.open(options));
   if (replayed instanceof Mesh) return (replayed as Replayed).adopt(options);

@@ -1,8 +1,7 @@
 import type { ConnectOptions } from "./connect-options.ts";
 import { Features } from "./features.ts";
 import { openLink, type OpenLink } from "./open-link.ts";
-import { ADMIN, MeshError, defaultsFrom, isMeshError, policiesOf, toMs } from "@plexus/core";
-import { applyMoreFailures } from "@plexus/core";
+import { ADMIN, MeshError, isMeshError, toMs } from "@plexus/core";
 import { FailureDetector } from "./runtime/membership/failure-detector.ts";
 import { auditPolicy } from "./trust/audit/policy.ts";
 import { AuditTrail } from "./trust/audit/trail.ts";
@@ -105,7 +104,6 @@ export class Session extends Features implements HostingContext {
     auditPolicy(options.audit, true); // called only to validate the option before connecting
     tracePolicy(options.traces);
     localityFrom(options);
-    defaultsFrom(options.defaults);
     let made: Session | undefined;
     const opened = await openLink(options, {
       lost: (server) => made && made.#connectionLost(server),
@@ -119,7 +117,6 @@ export class Session extends Features implements HostingContext {
     });
     const { link } = opened;
     const session = (made = new Session(opened, { ...options, ...(maxHops && { maxHops }) }));
-    session.#ended.signal.addEventListener("abort", applyMoreFailures(session.policies));
     try {
       const joined = session.registry.start(
         options.absent === undefined,
@@ -165,12 +162,9 @@ export class Session extends Features implements HostingContext {
     const halts = new Halts();
     const saturation = new Saturation();
     const place = localityFrom(options);
-    const defaults = defaultsFrom(options.defaults);
     const runtime: { -readonly [K in keyof Runtime]: Runtime[K] } = {
       client,
       name,
-      defaults,
-      policies: policiesOf(defaults),
       subjects,
       isolated: isolationFrom(options.isolated, trust?.directory.isolated),
       link,
@@ -278,10 +272,6 @@ export class Session extends Features implements HostingContext {
 
   get connected(): boolean {
     return this.#runtime.link.connected;
-  }
-
-  get policies(): Runtime["policies"] {
-    return this.#runtime.policies;
   }
 
   get closing(): boolean {

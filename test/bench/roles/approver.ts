@@ -40,7 +40,7 @@ function host() {
 /** The same role is the host in one process, and the customers and the staff in another. */
 const approver = {
   async connect({ servers, namespace }: Place) {
-    mesh = await connect({ servers, mesh: namespace, http: false, log, defaults: "0.9" });
+    mesh = await connect({ servers, mesh: namespace, http: false, log });
   },
 
   async host() {

@@ -12,7 +12,7 @@ import { serve } from "../serve.ts";
 
 const commands = {
   async host(servers: string) {
-    const mesh = await connect({ servers, http: false, defaults: "0.9" });
+    const mesh = await connect({ servers, http: false });
     const models = await openModels({ fleet: mesh, model, budgets: { tenant: { usd: 1_000 } } });
     await mesh.host(Desk, {
       async sort(ticket, context) {

@@ -4,7 +4,7 @@ import { connect } from "@plexus/mesh";
 import { Desk, PRICE, Replies } from "./contracts.ts";
 
 const { SERVICE_PORT, SERVICE_SECRET: secret, OUTSIDE, HOST_LIFE: apiKey = "" } = process.env;
-const mesh = await connect({ name: "desk", http: false, defaults: "0.9" });
+const mesh = await connect({ name: "desk", http: false });
 const model = { model: "tiny", baseUrl: `${OUTSIDE}/v1`, apiKey, price: PRICE };
 const groups = { default: { deployments: [model] } };
 const models = await openModels({ fleet: mesh, groups, maxTokens: 200 });

@@ -55,7 +55,7 @@ export async function runReleases(customers: number, log: (line: string) => void
 }
 
 async function release(mesh: Mesh, url: string, customers: number, change: string, row: Row) {
-  const place = { PLEXUS_SERVERS: url, PLEXUS_MESH: mesh.mesh, PLEXUS_DEFAULTS: "0.9" };
+  const place = { PLEXUS_SERVERS: url, PLEXUS_MESH: mesh.mesh };
   const start = (CHANGE: string, ...args: string[]) =>
     startProcess([...NODE_ON_SOURCES, ...args], { env: { ...place, CHANGE } });
   const questions = async () =>

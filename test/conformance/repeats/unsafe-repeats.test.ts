@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
-import { MeshError, agent, type DefaultsVersion } from "@plexus/core";
+import { MeshError, agent } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import { END, START, StateGraph } from "@plexus/workflow";
 import * as fc from "fast-check";
@@ -27,7 +27,6 @@ const throwing = (failure: Error) => (): never => {
 interface Cell {
   readonly work: Work;
   readonly cause: string;
-  readonly defaults: DefaultsVersion;
   /** Whether the execution is cut short inside its last effect, or after it. */
   readonly at: "inside" | "between";
   readonly stallMs: number;
@@ -50,8 +49,8 @@ class Site {
   /** Starts a host whose executions meet these faults, one each. */
   async host(...faults: ((mesh: Mesh, signal: AbortSignal) => unknown)[]) {
     const warn = (_: unknown, text?: string) => void this.warnings.push(text!);
-    const { defaults, work, at } = this.cell;
-    const mesh = await meshes.join({ defaults, log: { ...silent, warn } });
+    const { work, at } = this.cell;
+    const mesh = await meshes.join({ log: { ...silent, warn } });
     this.hosts.push(mesh);
     const meet = (signal: AbortSignal) => (this.struck.open(), faults.shift()?.(mesh, signal));
     const hooks: Hooks = {
@@ -141,9 +140,9 @@ const CAUSES: Record<string, (site: Site) => Promise<void>> = {
 
 /** Runs the work on a host that stalls until `meanwhile` has ended, while a second host starts. */
 async function stall(site: Site, meanwhile: () => Promise<unknown>): Promise<void> {
-  const { work, at, defaults } = site.cell;
+  const { work, at } = site.cell;
   const command = [...NODE_ON_SOURCES, STALLING_HOST, meshes.broker.url, meshes.name, work, at];
-  await using first = startProcess(command, { env: { ...process.env, PLEXUS_DEFAULTS: defaults } });
+  await using first = startProcess(command);
   const said = (word: string) => first.output.stdout.split("\n").includes(word);
   await expect.poll(() => said("ready"), patiently).toBe(true);
   await site.start();
@@ -181,14 +180,13 @@ async function countAt(mesh: Mesh, place: Parameters<typeof targetsOf>[0]) {
 const seed = Number(process.env["PLEXUS_SIM_SEED"] ?? 1);
 const anyCell = fc.record({
   work: fc.constantFrom(...WORKS),
-  defaults: fc.constantFrom("0.8", "0.9"),
   at: fc.constantFrom("inside", "between"),
   stallMs: fc.noBias(fc.integer({ min: 100, max: 6 * ACK_WAIT_MS })),
 });
-/** At full size, each cause meets each kind of work with and without the defaults. */
+/** At full size, each cause meets each kind of work. */
 const FIXED = sized<Partial<Cell>[]>(
   [{}],
-  WORKS.flatMap((work) => [{ work, defaults: "0.8" } as const, { work, defaults: "0.9" } as const]),
+  WORKS.map((work) => ({ work })),
 );
 const cells = Object.keys(CAUSES).flatMap((cause, row): Cell[] => {
   const drawn = fc.sample(anyCell, { seed: seed + row, numRuns: FIXED.length });
@@ -196,7 +194,7 @@ const cells = Object.keys(CAUSES).flatMap((cause, row): Cell[] => {
 });
 
 test.each(cells)(
-  "after $cause $at effects, each send of a $work is made once or has its warning ($defaults)",
+  "after $cause $at effects, each send of a $work is made once or has its warning",
   { timeout: 180_000 },
   async (cell) => {
     const site = new Site(cell, await meshes.join());
@@ -232,13 +230,7 @@ test.each(cells)(
 );
 
 test("a host that has lost its task in a stall makes none of its remaining sends", async () => {
-  const cell = {
-    work: "task",
-    cause: "stall",
-    defaults: "0.8",
-    at: "between",
-    stallMs: 0,
-  } as const;
+  const cell = { work: "task", cause: "stall", at: "between", stallMs: 0 } as const;
   const site = new Site(cell, await meshes.join());
   const [, , , countLate] = await Promise.all(PLACES.map((place) => countAt(site.mesh, place)));
   await countAt(site.mesh, "safe");

@@ -232,7 +232,7 @@ describe("the execution's address", () => {
     expect([drafts, seen.length]).toEqual([1, 3]);
   });
 
-  test("with the defaults of 0.9, a question frees its slot and its host, and new words are asked anew", async () => {
+  test("a question frees its slot and its host, and new words are asked anew", async () => {
     const Reader = agent("reader", { capabilities: { read: { on: Notes } } });
     const schema = { $ref: "#/$defs/yes", $defs: { yes: { const: "yes" } } };
     let words = "Send it?";
@@ -240,7 +240,7 @@ describe("the execution's address", () => {
       if (event?.key === "a") await host("/questions", { key: "ok", question: words, schema });
       return {};
     });
-    const mesh = await t.join({ defaults: "0.9" });
+    const mesh = await t.join();
     const options = { taskConcurrency: 1, drainTimeout: "1h" } as const;
     const instance = await mesh.host(Reader, { read: forward(url) }, options);
     for (const team of ["a", "b"]) await mesh.publish(Notes, { team, at: new Date() });

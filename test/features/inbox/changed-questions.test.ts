@@ -17,8 +17,8 @@ const patiently = { timeout: 20_000 };
 type Handler = (mesh: Mesh, context: TaskContext) => Promise<unknown>;
 
 /** A mesh whose one host can be replaced by other code. `ended` has what the handlers have returned. */
-async function stage(defaults: "0.8" | "0.9") {
-  const mesh = await meshes.join({ defaults });
+async function stage() {
+  const mesh = await meshes.join();
   const ended: unknown[] = [];
   let hosted: { drain(): Promise<unknown> } | undefined;
   const open = async () => (await mesh.questions.list()).questions;
@@ -61,7 +61,7 @@ const thenWaiting =
   };
 
 test("an answered question is asked again in other words, and its effect does not repeat", async () => {
-  const { mesh, deploy, shown, ended } = await stage("0.8");
+  const { mesh, deploy, shown, ended } = await stage();
   let paid = 0;
   const paying =
     (text: string): Handler =>
@@ -82,7 +82,7 @@ test("a handler that waits at the broker asks again when its old question is ans
   const { handlers } = waitingLimit;
   onTestFinished(() => void (waitingLimit.handlers = handlers));
   waitingLimit.handlers = 1;
-  const { mesh, deploy, open, ended } = await stage("0.8");
+  const { mesh, deploy, open, ended } = await stage();
   const texts = async () => (await open()).map(({ text }) => text).toSorted();
   let interrupted = 0;
   await deploy((own, context) => asking("Pay $5?")(own, context).finally(() => interrupted++), 1);
@@ -99,7 +99,7 @@ test("a handler that waits at the broker asks again when its old question is ans
 });
 
 test("after a rollback, an old yes does not outweigh a later no", async () => {
-  const { mesh, deploy, shown, ended } = await stage("0.8");
+  const { mesh, deploy, shown, ended } = await stage();
   const seen: unknown[] = [];
   for (const [text, answer] of [
     ["Pay?", true],
@@ -115,8 +115,8 @@ test("after a rollback, an old yes does not outweigh a later no", async () => {
   expect(ended).toEqual([]);
 });
 
-test("a task changes its question only with the defaults, and the old id takes no answer", async () => {
-  const { mesh, deploy, shown, ended } = await stage("0.9");
+test("a task changes its question, and the old id takes no answer", async () => {
+  const { mesh, deploy, shown, ended } = await stage();
   await deploy(asking("Pay?", { to: "clerk" }));
   await mesh.submit(Desk, "review", undefined);
   const { id } = await shown({ to: ["clerk"] });
@@ -128,17 +128,8 @@ test("a task changes its question only with the defaults, and the old id takes n
   await expect.poll(() => ended, patiently).toEqual([false]);
 });
 
-test("without the defaults, a task's reworded question fails as before", async () => {
-  const { mesh, deploy, shown } = await stage("0.8");
-  await deploy(asking("Pay?"));
-  const task = await mesh.submit(Desk, "review", undefined);
-  await shown({});
-  await deploy(asking("Pay now?"));
-  await expect(task.result()).rejects.toMatchObject({ code: "CONFLICT" });
-});
-
 test("neither other work nor the same execution may use a key for other words", async () => {
-  const { mesh, deploy, shown } = await stage("0.9");
+  const { mesh, deploy, shown } = await stage();
   await deploy((own, { id }) => own.questions.ask(`Pay ${id}?`, { key: "shared" }));
   const first = await mesh.submit(Desk, "review", undefined);
   await shown({ task: first.id });
@@ -154,7 +145,7 @@ test("neither other work nor the same execution may use a key for other words", 
 });
 
 test("a question that changes in each execution fails after three answers, until it is mended", async () => {
-  const { mesh, deploy, shown, ended, letters } = await stage("0.8");
+  const { mesh, deploy, shown, ended, letters } = await stage();
   const seen: unknown[] = [];
   for (const minute of [1, 2, 3]) {
     await deploy(thenWaiting(asking(`Pay at 9:0${minute}?`), seen));
@@ -171,9 +162,9 @@ test("a question that changes in each execution fails after three answers, until
 });
 
 test("work that moves between live hosts of two wordings has one question at a time", async () => {
-  const { mesh, shown, ended } = await stage("0.9");
+  const { mesh, shown, ended } = await stage();
   const host = async (text: string) => {
-    const own = await meshes.join({ defaults: "0.9" });
+    const own = await meshes.join();
     const run = async (_: unknown, context: TaskContext) =>
       void ended.push([text, await asking(text)(own, context)]);
     return own.host(Desk, { check: run, review: run });

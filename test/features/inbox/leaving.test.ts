@@ -1,5 +1,4 @@
-import { setTimeout as sleep } from "node:timers/promises";
-import { agent, topic, type DefaultsVersion } from "@plexus/core";
+import { agent, topic } from "@plexus/core";
 import { tool } from "@plexus/llm";
 import type { Mesh, TaskContext } from "@plexus/mesh";
 import { END, START, StateGraph, hostGraph, remoteGraph } from "@plexus/workflow";
@@ -30,11 +29,11 @@ const ask = (mesh: Mesh, id: string, more?: object) =>
   mesh.questions.ask(`Grant ${id}?`, { key: id, ...more });
 
 /** Runs each handler for one loan on a host that is then drained beside a new one. */
-async function deploy(defaults: DefaultsVersion, handlers: Record<string, Handler>) {
+async function deploy(handlers: Record<string, Handler>) {
   const [starts, ends, warnings] = [[] as string[], [] as string[], [] as string[]];
   const log = { ...silent, warn: (_: unknown, text?: string) => void warnings.push(text!) };
   async function host() {
-    const mesh = await meshes.join({ defaults, log });
+    const mesh = await meshes.join({ log });
     async function grant({ id }: { id: string }, context: TaskContext) {
       starts.push(id);
       await handlers[id]!(mesh, id, context);
@@ -80,7 +79,7 @@ test("handlers that only wait for a person leave a draining host, and repeat not
   const pay = tool("pay", { description: "Pays", input: z.object({}), approve: true, run });
   server.next({ kind: "reply", toolCalls: [{ name: "pay", input: {} }] });
   await (await meshes.join()).host(Bank, { debit: (id) => void steps.push(id), rate() {} });
-  const { ids, drained, approve, restarted } = await deploy("0.9", {
+  const { ids, drained, approve, restarted } = await deploy({
     plain: (mesh, id) => ask(mesh, id),
     child: review,
     timer: (mesh, id) => ask(mesh, id, { signal: AbortSignal.timeout(1e6) }),
@@ -119,7 +118,7 @@ test("a handler stays if starting it again would repeat something", async () => 
     .addEdge("debit", END)
     .compile();
   await hostGraph(await meshes.join(), graph);
-  const { approve, restarted } = await deploy("0.9", {
+  const { approve, restarted } = await deploy({
     call: (mesh, id) =>
       mesh
         .get(Bank)
@@ -165,7 +164,7 @@ test("work beside a question finishes before its handler leaves", async () => {
   const gate = Promise.withResolvers<void>();
   const slowly = (step: string) => (steps.push(step), gate.promise);
   await (await meshes.join()).host(Bank, { debit() {}, rate: () => slowly("rate") });
-  const { ids, drained, approve, restarted } = await deploy("0.9", {
+  const { ids, drained, approve, restarted } = await deploy({
     effect: (mesh, id, context) =>
       Promise.all([context.effect(["slow"], () => slowly("effect")), ask(mesh, id)]),
     call: (mesh, id) => Promise.all([mesh.get(Bank).rate(), ask(mesh, id)]),
@@ -178,16 +177,6 @@ test("work beside a question finishes before its handler leaves", async () => {
   await expect.poll(restarted, patiently).toEqual(ids);
   await approve();
   expect(steps.filter((step) => step === "effect")).toHaveLength(1);
-}, 120_000);
-
-test("without the new defaults, an answer during a drain finds its handler", async () => {
-  const { approve, restarted } = await deploy("0.8", {
-    plain: (mesh, id) => ask(mesh, id),
-    child: review,
-  });
-  await sleep(2_000); // time in which both would leave
-  await approve();
-  expect(restarted()).toEqual([]);
 }, 120_000);
 
 test("tasks that wait for a person hold no slot", async () => {

@@ -86,16 +86,16 @@ test(
       tried: 8,
       found: [],
     });
-    expect(await replay("reword", undefined, { PLEXUS_DEFAULTS: "0.9" })).toMatchObject({
+    expect(await replay("reword")).toMatchObject({
       code: 0,
       found: like(/named notice.*anew/, /order notice.*anew/, /ship notice.*anew/),
     });
-    expect(await replay("reword,key,keep", undefined, { PLEXUS_DEFAULTS: "0.8" })).toMatchObject({
+    expect(await replay("reword,key,keep")).toMatchObject({
       code: 1,
       verdict: "fails",
       found: like(
         /advise unjudged.*"ask.1.model"/,
-        /named fails.*CONFLICT/,
+        /named notice.*anew/,
         /order fails.*key of the recorded effect "charge"/,
         /order fails.*shorter keep.*deletes 2 events/,
         /ship notice/,
@@ -124,27 +124,23 @@ test(
   },
 );
 
-test(
-  "without a name, it tries each process of the mesh file under the file's defaults",
-  SLOW,
-  async () => {
-    await leaveOpen(await meshes.join());
-    const file = join(cwd, "project.ts");
-    writeFileSync(join(cwd, "broken.ts"), `throw new Error("No start.");`);
-    const agents = { main: { module: PROGRAM }, other: { module: "./broken.ts" } };
-    writeFileSync(file, `export default ${JSON.stringify({ defaults: "0.9", agents })};`);
-    expect(await replay("reword", ["--mesh-file", file])).toMatchObject({
-      code: 1,
-      verdict: "incomplete",
-      agents: ["shop"],
-      tried: 8,
-      found: like(/other unjudged.*No start/s, /named notice/, /order notice/, /ship notice/),
-    });
-  },
-);
+test("without a name, it tries each process of the mesh file", SLOW, async () => {
+  await leaveOpen(await meshes.join());
+  const file = join(cwd, "project.ts");
+  writeFileSync(join(cwd, "broken.ts"), `throw new Error("No start.");`);
+  const agents = { main: { module: PROGRAM }, other: { module: "./broken.ts" } };
+  writeFileSync(file, `export default ${JSON.stringify({ agents })};`);
+  expect(await replay("reword", ["--mesh-file", file])).toMatchObject({
+    code: 1,
+    verdict: "incomplete",
+    agents: ["shop"],
+    tried: 8,
+    found: like(/other unjudged.*No start/s, /named notice/, /order notice/, /ship notice/),
+  });
+});
 
 test("unchanged code passes, and no model or agent is called for it", SLOW, async () => {
-  const mesh = await meshes.join({ defaults: "0.9" });
+  const mesh = await meshes.join();
   const did: string[] = [];
   await hostClerk(mesh, (what) => void did.push(what));
   for (const name of ["parent", "calls", "drafts", "streams"] as const)
@@ -152,7 +148,7 @@ test("unchanged code passes, and no model or agent is called for it", SLOW, asyn
   await expect.poll(async () => (await mesh.questions.list()).questions, PATIENT).toHaveLength(4);
   did.length = 0;
   const args = ["clerk", "--definition", PROGRAM];
-  expect(await replay("clerk", args, { PLEXUS_DEFAULTS: "0.9" })).toMatchObject({
+  expect(await replay("clerk", args)).toMatchObject({
     code: 0,
     tried: 4,
     found: like(/calls notice/, /drafts notice.*a model/, /streams notice.*a model/),

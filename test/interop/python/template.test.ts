@@ -35,7 +35,7 @@ describe.skipIf(noPython)("the template python", { timeout: SLOW }, () => {
     script: string,
     ...args: string[]
   ) => {
-    const own = { SERVICE_PORT: String(await freePort()), PLEXUS_DEFAULTS: "0.9" };
+    const own = { SERVICE_PORT: String(await freePort()) };
     const env = { ...PYTHON_ENV, ...own, PLEXUS_LLM_MODEL: "", ...given };
     const execArgv = ["--import", "./with-service.ts"];
     const node = spawnNode(script, { cwd: folder, args, execArgv, env });

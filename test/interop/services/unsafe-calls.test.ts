@@ -77,8 +77,8 @@ function noop(): void {}
 const ended = (signal: AbortSignal) => fired(signal).then(noop);
 
 /** Runs work whose bank fails with these errors, and then succeeds. */
-async function run(kind: string, defaults: "0.8" | "0.9", failures: Error[], wraps = false) {
-  const mesh = await meshes.join({ defaults });
+async function run(kind: string, failures: Error[], wraps = false) {
+  const mesh = await meshes.join();
   const bank = { calls: 0, hasSucceeded: false };
   await mesh.host(Bank, {
     debit() {
@@ -96,37 +96,27 @@ async function run(kind: string, defaults: "0.8" | "0.9", failures: Error[], wra
   return bank;
 }
 
-const many = (code: number, count: number) => Array.from({ length: count }, () => status(code));
-
 describe.each(Object.keys(KINDS))("in %s, a call that is not idempotent", (kind) => {
-  test("is not made again after a 500 that follows an outage", async () => {
-    // A subscription retries every error ten times, so its outage uses those deliveries up first.
-    const outage = many(503, kind === "a subscription" ? 10 : 1);
-    const bank = await run(kind, "0.8", [...outage, status(500)]);
-    expect(bank).toEqual({ calls: outage.length + 1, hasSucceeded: false });
+  test("is not made again after a 500", async () => {
+    expect(await run(kind, [status(500)])).toEqual({ calls: 1, hasSucceeded: false });
   });
 
-  test.each([false, true])("ends the work in an outage with 0.9 (wrapped: %s)", async (wraps) => {
-    expect(await run(kind, "0.9", [status(503)], wraps)).toEqual({ calls: 1, hasSucceeded: false });
+  test.each([false, true])("ends the work in an outage (wrapped: %s)", async (wraps) => {
+    expect(await run(kind, [status(503)], wraps)).toEqual({ calls: 1, hasSucceeded: false });
   });
-});
-
-test("a wrapped 500 uses attempts after an outage, and does not wait", async () => {
-  const bank = await run("an event", "0.8", [status(503), ...many(500, 5)], true);
-  expect(bank).toEqual({ calls: 5, hasSucceeded: false });
 });
 
 test.each([
   ["has no room", new MeshError("OVERLOADED", "Full.", { details: { retryAfterMs: 0 } })],
   ["states a limit", new MeshError("RATE_LIMITED", "Later.")],
   ["imports a server that is down", new MeshError("AGENT_LOST", "Down.", { cause: status(503) })],
-])("with 0.9, work still waits for a callee that %s", async (_, refusal) => {
-  const bank = await run("an event", "0.9", Array<Error>(6).fill(refusal));
+])("work waits for a callee that %s", async (_, refusal) => {
+  const bank = await run("an event", Array<Error>(6).fill(refusal));
   expect(bank).toEqual({ calls: 7, hasSucceeded: true });
 });
 
-test("with 0.9, work waits for an absent callee, but not for one whose own callee is absent", async () => {
-  const mesh = await meshes.join({ defaults: "0.9" });
+test("work waits for an absent callee, but not for one whose own callee is absent", async () => {
+  const mesh = await meshes.join();
   const Mail = agent("mail", { capabilities: { send: job } });
   await mesh.host(Shop, { pay: (id) => mesh.get(Bank).debit(id) });
   await mesh.publish(Orders, "a");
@@ -137,27 +127,24 @@ test("with 0.9, work waits for an absent callee, but not for one whose own calle
   expect(debits).toBe(1);
 });
 
-test.each(Object.keys(KINDS))(
-  "with 0.9, %s does not repeat a call that it aborts",
-  async (kind) => {
-    const mesh = await meshes.join({ defaults: "0.9" });
-    let [debits, limit] = [0, new AbortController()];
-    await mesh.host(Bank, { debit: (_, { signal }) => (debits++, limit.abort(), ended(signal)) });
-    await mesh.publish(Orders, "a");
-    await KINDS[kind]!(mesh, () => {
-      limit = new AbortController();
-      return mesh.get(Bank).debit("a", { signal: limit.signal });
-    });
-    await expect.poll(() => mesh.tasks.deadLetters.list(), { timeout: 30_000 }).toHaveLength(1);
-    expect(debits).toBe(1);
-  },
-);
+test.each(Object.keys(KINDS))("%s does not repeat a call that it aborts", async (kind) => {
+  const mesh = await meshes.join();
+  let [debits, limit] = [0, new AbortController()];
+  await mesh.host(Bank, { debit: (_, { signal }) => (debits++, limit.abort(), ended(signal)) });
+  await mesh.publish(Orders, "a");
+  await KINDS[kind]!(mesh, () => {
+    limit = new AbortController();
+    return mesh.get(Bank).debit("a", { signal: limit.signal });
+  });
+  await expect.poll(() => mesh.tasks.deadLetters.list(), { timeout: 30_000 }).toHaveLength(1);
+  expect(debits).toBe(1);
+});
 
 test.each(["an event", "a subscription"])(
-  "with 0.9, %s whose call a drain aborts continues elsewhere",
+  "%s whose call a drain aborts continues elsewhere",
   async (kind) => {
-    const first = await meshes.join({ defaults: "0.9" });
-    const second = await meshes.join({ defaults: "0.9" });
+    const first = await meshes.join();
+    const second = await meshes.join();
     let debits = 0;
     await second.host(Bank, { debit: (_, { signal }) => (++debits > 1 ? noop() : ended(signal)) });
     await first.agents.waitFor(Bank);

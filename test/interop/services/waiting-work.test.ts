@@ -64,20 +64,16 @@ test.each([
   expect(shop.state).toBe(state);
 });
 
-test.each([
-  ["0.8", undefined, "failed"],
-  ["0.8", { attempts: 2 }, "paid"],
-  ["0.9", undefined, "paid"],
-] as const)(
-  "with the defaults of %s and the retry %o, a stored command that meets a 504 has %s",
-  async (defaults, retry, end) => {
-    const mesh = await meshes.join({ defaults });
+test.each([undefined, { attempts: 2 }])(
+  "with the retry %o, a stored command that meets a 504 is retried",
+  async (retry) => {
+    const mesh = await meshes.join();
     const commands = { pay: { input: z.null(), output: z.string(), ...(retry && { retry }) } };
     const shape = { state: z.object({}), initial: {}, events: {}, fold: {}, commands };
     const Account = entity("account", shape);
     let runs = 0;
     await mesh.host(Account, { pay: () => (runs++ > 0 ? "paid" : Promise.reject(refusal(504))) });
     const sent = await mesh.get(Account, "a").pay.send(null);
-    expect(await sent.result().catch(() => "failed")).toBe(end);
+    expect(await sent.result()).toBe("paid");
   },
 );

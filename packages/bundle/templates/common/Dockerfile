@@ -12,8 +12,6 @@ WORKDIR /app
 COPY --from=build /app .
 # /livez, /readyz and /metrics
 ENV NODE_ENV=production PLEXUS_HTTP_PORT=8080
-# The same as `defaults` in mesh.ts
-ENV PLEXUS_DEFAULTS=0.9
 # In a small container, Node.js chooses so little room for new objects that it collects garbage all the time.
 ENV NODE_OPTIONS=--max-semi-space-size=16
 # Fail a workflow's node that puts a wait into a race, instead of only logging a warning.

@@ -3,7 +3,6 @@ import * as roles from "./roles.ts";
 
 // What `plexus dev` runs: each replica is a process.
 export default defineMesh({
-  defaults: "0.9", // keep it the same as PLEXUS_DEFAULTS in the Dockerfile
   agents: {
     triage: { module: "./agents/triage.ts", role: roles.triage, replicas: 2 },
     desk: { module: "./agents/desk.ts", role: roles.desk },

@@ -3,7 +3,6 @@ import * as roles from "./roles.ts";
 
 // What `plexus dev` runs: each replica is a process.
 export default defineMesh({
-  defaults: "0.9", // keep it the same as PLEXUS_DEFAULTS in the Dockerfile
   agents: {
     greeter: { module: "./agents/greeter.ts", role: roles.greeter },
   },

@@ -8,7 +8,6 @@ const { SERVICE_PORT = "8000", SERVICE_SECRET = randomUUID() } = process.env;
 
 // `plexus dev` runs the host of the agent, and the Python service to which it forwards.
 export default defineMesh({
-  defaults: "0.9", // keep it the same as PLEXUS_DEFAULTS in the Dockerfile
   agents: {
     desk: {
       module: "./agents/desk.ts",

@@ -5,7 +5,6 @@ export { monitor, operator } from "./roles.ts";
 
 // What `plexus dev` runs: each replica is a process.
 export default defineMesh({
-  defaults: "0.9", // keep it the same as PLEXUS_DEFAULTS in the Dockerfile
   agents: {
     triage: { module: "./agents/triage.ts", role: roles.triage, replicas: 3 },
     customer: { module: "./agents/customer.ts", role: roles.customer, replicas: 2 },

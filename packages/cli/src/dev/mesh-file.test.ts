@@ -65,15 +65,8 @@ test("a window with an ambiguous zone or in AWS's form is kept, with a warning",
   expect(stderr.mock.calls.join("")).toMatch(/agents\.a\.scale.*AWS.*\n.*"IST" is ambiguous/);
 });
 
-test("the file's defaults reach each agent that does not name its own", async () => {
-  writeFileSync(join(folder, "greeter.mjs"), "");
-  const module = `module: "./greeter.mjs"`;
-  const agents = `agents: { a: { ${module} }, b: { ${module}, env: { PLEXUS_DEFAULTS: "0.8" } } }`;
-  const variables = async (defaults: string) => {
-    const mesh = await load(`export default { ${defaults} ${agents} }`);
-    return Object.values(mesh.agents).map(({ env }) => env["PLEXUS_DEFAULTS"]);
-  };
-  expect(await variables(`defaults: "0.9",`)).toEqual(["0.9", "0.8"]);
-  expect(await variables("")).toEqual([undefined, "0.8"]);
-  await expect(variables(`defaults: "0.10",`)).rejects.toThrow(/defaults: Invalid option/);
+test("a file that sets defaults is told to delete the line", async () => {
+  await expect(load(`export default { defaults: "0.9", agents: {} }`)).rejects.toThrow(
+    /defaults: .*Delete the line/,
+  );
 });

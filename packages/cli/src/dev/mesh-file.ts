@@ -1,12 +1,6 @@
 import { existsSync, readFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
-import {
-  DEFAULTS_VERSIONS,
-  cronWarnings,
-  isRole,
-  type DefaultsVersion,
-  type Role,
-} from "@plexus/core";
+import { cronWarnings, isRole, type Role } from "@plexus/core";
 import type { GatewayOptions } from "@plexus/gateway";
 import { checkRetention, type Retention } from "@plexus/mesh";
 import { shortfall, planOf, policySchema, type ScalePolicy } from "@plexus/ops";
@@ -52,8 +46,6 @@ export const GATEWAY = "gateway";
 export interface MeshDefinition {
   /** Name of the mesh. Default `plexus`. */
   readonly mesh?: string;
-  /** The release whose defaults the agents get, such as `"0.9"`. It reaches their processes as PLEXUS_DEFAULTS. */
-  readonly defaults?: DefaultsVersion;
   /** Processes to run, by name. */
   readonly agents: Readonly<Record<string, AgentEntry>>;
   /** The gateway's options, for `plexus gateway` and `plexus dev`. With `false`, `plexus dev` runs no gateway. */
@@ -86,7 +78,7 @@ const name = z
 const schema = z
   .strictObject({
     mesh: name.optional(),
-    defaults: z.enum(DEFAULTS_VERSIONS).optional(),
+    defaults: z.never("this option no longer exists. Delete the line.").optional(),
     agents: z.record(
       name,
       z.strictObject({
@@ -186,9 +178,7 @@ export async function readMeshFile(path: string, stamps: Map<string, string>): P
     );
     throw new UsageError(`${path}: ${problems.join("; ")}`);
   }
-  const { agents, defaults } = parsed.data;
-  for (const [agent, { scale, env }] of Object.entries(agents)) {
-    if (defaults) env["PLEXUS_DEFAULTS"] ??= defaults;
+  for (const [agent, { scale }] of Object.entries(parsed.data.agents)) {
     for (const text of scale?.schedule.flatMap(cronWarnings) ?? [])
       note(oneLine(`plexus: ${path}: agents.${agent}.scale.schedule: ${text}`));
   }

@@ -1,4 +1,4 @@
-import { UNNAMED_DEFAULTS, isMeshError, toMeshError } from "@plexus/core";
+import { isMeshError, toMeshError } from "@plexus/core";
 import {
   avoidViolations,
   whatStops,
@@ -47,20 +47,7 @@ export async function hostChecks(
     ...mesh.agents().flatMap(problemsOf).slice(0, MOST_NAMED),
     ...stored.flat(),
     ...mesh.canaries.list().flatMap(canaryChecks),
-    ...defaultsChecks(mesh.agents()),
   ];
-}
-
-/** Says which `defaults` the running hosts have. Any mixture is fine. */
-function defaultsChecks(instances: readonly InstanceInfo[]): Check[] {
-  if (instances.length === 0) return [];
-  const byVersion = Map.groupBy(instances, ({ defaults = UNNAMED_DEFAULTS }) => defaults);
-  const parts = [...byVersion].map(([version, hosts]) => {
-    const agents = [...new Set(hosts.map(({ agent }) => agent))].toSorted();
-    const more = agents.length > MOST_NAMED ? ` and ${agents.length - MOST_NAMED} more` : "";
-    return `${version} for ${agents.slice(0, MOST_NAMED).join(", ")}${more}`;
-  });
-  return [{ check: "defaults", status: "ok", detail: parts.toSorted().join("; ") }];
 }
 
 /** Reports a share that has no effect, or that would keep all work from the next version. */

@@ -99,8 +99,7 @@ function programOf(
   const entry = Object.values(project?.agents ?? {}).find(
     ({ module }) => module === resolve(definition),
   );
-  const defaults = project?.defaults && { PLEXUS_DEFAULTS: project.defaults };
-  return { module: definition, env: { ...defaults, ...entry?.env, ...process.env } };
+  return { module: definition, env: { ...entry?.env, ...process.env } };
 }
 
 /** Tries each program in a process of its own, because programs share modules and variables. */

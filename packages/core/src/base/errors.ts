@@ -187,8 +187,6 @@ export function isOfOperation(error: unknown): error is MeshError {
 export interface UnsafeCall {
   /** For example `billing.debit`. */
   readonly capability: string;
-  /** The policy `givesUpUnsafeCalls` of the process that has made the call. */
-  readonly givesUp: boolean;
   /** True if the caller's own signal has ended the call, and not a drain or a cancellation. */
   readonly wasAborted: boolean;
 }

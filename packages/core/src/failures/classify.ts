@@ -68,7 +68,7 @@ export function classify(thrown: ThrownError, now = Date.now()): Failure {
   const isHostLost = Boolean(detailsOf(cause)["hostLost"]);
   const facts = { isRetryable, step, isHostLost, unsafeCall: unsafeCallOf(error) };
   // The caller's own signal is a time limit, which leaves open whether the callee has acted.
-  if (facts.unsafeCall?.givesUp && facts.unsafeCall.wasAborted)
+  if (facts.unsafeCall?.wasAborted)
     return { ...facts, kind: "unclear", reason: "provider", evidence: "unclear" };
   const found = evidenceOf(error);
   const evidence = found === "received" ? "unclear" : found;

@@ -34,8 +34,7 @@ export const ACTIONS: Record<Failure["kind"], Record<Patience["kind"], Action>> 
   bug:            { patient: "retry",            awaited: "retry",            counted: "retry",   urgent: "retry",   "no-wait": "retry" },
   // A 500, a 504, a timeout or a reset connection: the service's fault, or the request's.
   unclear:        { patient: "retry",            awaited: "retry",            counted: "retry",   urgent: "retry",   "no-wait": "retry" },
-  // The same, after this work has met an `outage`, and no `bug` since. The tenth in a row is `unclear`,
-  // and so is the failure of a call that may have run and is not idempotent.
+  // The same, after this work has met an `outage`, and no `bug` since. The tenth in a row is `unclear`.
   stray:          { patient: "retry, then wait", awaited: "retry",            counted: "retry",   urgent: "retry",   "no-wait": "retry" },
   // A service states that it takes no requests, as by 429, 502, 503 or a refused connection. Behind
   // `breaker()`, any error but a 400, 413 or 422 counts too, if the call before it has failed as well.
@@ -111,15 +110,14 @@ export function decide(met: Failure, work: FailedWork): Verdict {
   return wait(passing, work, strays);
 }
 
-/** True if a callee has begun and then met an outage, and the caller's defaults give such work up. */
+/** True if a callee that is not idempotent has begun and then met an outage. */
 export function forbidsRepeat(failure: Failure): boolean {
-  if (!("reason" in failure) || !failure.unsafeCall?.givesUp) return false;
+  if (!("reason" in failure) || !failure.unsafeCall) return false;
   return failure.outage !== undefined || IS_OUTAGE[failure.reason];
 }
 
 function withinOutage(failure: Failure): Failure {
   if (failure.kind !== "unclear" && failure.kind !== "lone-failure") return failure;
-  if (failure.unsafeCall) return failure;
   return failure.evidence === "unclear" ? { ...failure, kind: "stray" } : failure;
 }
 

@@ -1,9 +1,7 @@
 import { expect, test, vi } from "vitest";
-import { policiesOf } from "../base/defaults.ts";
 import { MeshError, toMeshError } from "../base/errors.ts";
 import { resolveRetry, type RetryPolicy } from "../contracts/task.ts";
 import { declareOutage } from "../outages/outage.ts";
-import { applyMoreFailures } from "../outages/more-failures.ts";
 import { countPause } from "./attempt-outcome.ts";
 import { keptOf, nextAttempt, type FailedExecution, type NextAttempt } from "./next-attempt.ts";
 import { patienceOf, type Caller } from "./patience.ts";
@@ -203,21 +201,11 @@ test.each<[object, boolean]>([
   [{ code: "PGRST001" }, true],
   [{ code: "PGRST003" }, false],
   [{ code: "PGRST116" }, false],
+  [{ code: "EENVELOPE", responseCode: 421, command: "MAIL FROM" }, true],
+  [{ code: 10_107, codeName: "NotWritablePrimary" }, true],
+  [{ code: "ER_SERVER_SHUTDOWN" }, true],
   [{ cause: { status: 503 } }, true],
 ])("an event whose client throws %o waits: %s", (fields, waits) => {
   const error = toMeshError(Object.assign(new Error("no"), fields));
   expect(untilGivenUp(() => error).hours).toBe(waits ? 24 : 0);
-});
-
-test.each([
-  { code: "EENVELOPE", responseCode: 421, command: "MAIL FROM" },
-  { code: 10_107, codeName: "NotWritablePrimary" },
-  { code: "ER_SERVER_SHUTDOWN" },
-])("an event whose client throws %o waits only with the defaults of 0.9", (fields) => {
-  const error = toMeshError(Object.assign(new Error("no"), fields));
-  const hours = (["0.9", "0.8"] as const).map((version) => {
-    using _ = { [Symbol.dispose]: applyMoreFailures(policiesOf(version)) };
-    return untilGivenUp(() => error).hours;
-  });
-  expect(hours).toEqual([24, 0]);
 });

@@ -1,6 +1,5 @@
-import { readsMoreFailures } from "./more-failures.ts";
 import { resetMs, retryAfterMs, type ResponseHeaders } from "./retry-after.ts";
-import { MORE_SIGNS, SIGNS, type Meaning, type Sign } from "./signs.ts";
+import { SIGNS, type Meaning, type Sign } from "./signs.ts";
 
 export type Fields = Record<string, unknown>;
 
@@ -27,8 +26,7 @@ export function readSigns(error: Fields, nowMs: number): Reading | undefined {
   );
   const valuesOf = (path: string) =>
     at(/^(status|headers)\b/.test(path) ? { status, headers } : error, path);
-  const signs = readsMoreFailures() ? MORE_SIGNS : SIGNS;
-  const sign = signs.find(([, fields]) =>
+  const sign = SIGNS.find(([, fields]) =>
     Object.entries(fields).every(([path, wanted]) => valuesOf(path).some(matcherOf(wanted))),
   );
   if (sign === undefined) return undefined;

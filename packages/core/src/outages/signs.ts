@@ -27,6 +27,10 @@ const GOOGLE_LIMITS = [
 /** The errors of other clients. The first row that matches counts, and none reads a `message`. */
 // oxfmt-ignore
 export const SIGNS: readonly Sign[] = [
+  // MySQL stops, and MongoDB elects another primary. SMTP's other 4xx concern one mail.
+  ["down",        { code: ["ER_SERVER_SHUTDOWN"] }],
+  ["down",        { codeName: ["NotWritablePrimary"] }],
+  ["down",        { responseCode: [421], command: true }],
   // HTTP. 529 is Anthropic's overload. 521 to 523 and 530 are Cloudflare's, which reaches no origin.
   ["rate-limit",  { status: [429] }],
   ["down",        { status: [502, 503, 521, 522, 523, 529, 530] }],
@@ -89,12 +93,4 @@ export const SIGNS: readonly Sign[] = [
   ["unclear",     { name: ["MeshError"], code: ["TIMEOUT"] }],
 
   ["bad-request", { status: [400, 413, 422] }],
-];
-
-/** The signs under the policy `readsMoreFailures`. */
-export const MORE_SIGNS: readonly Sign[] = [
-  ["down", { code: ["ER_SERVER_SHUTDOWN"] }], // MySQL stops
-  ["down", { codeName: ["NotWritablePrimary"] }], // MongoDB elects another primary
-  ["down", { responseCode: [421], command: true }], // SMTP's other 4xx concern one mail
-  ...SIGNS,
 ];

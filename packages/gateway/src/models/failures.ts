@@ -1,4 +1,4 @@
-import { isMeshError, readsMoreFailures, withRootCause, type ErrorCode } from "@plexus/core";
+import { isMeshError, withRootCause, type ErrorCode } from "@plexus/core";
 import type { FailureKind } from "@plexus/llm";
 import type { Logger } from "@plexus/mesh";
 import { Refusal, statusOf } from "../base/errors.ts";
@@ -63,7 +63,7 @@ export function callerFailure(err: unknown, group: string, log: Logger): unknown
   }
   if (reason === undefined) return new Refusal(statusOf(err), err.code, err.message, headers);
   const text = `Model ${group} gave no answer: ${reason}. The gateway's log says more.`;
-  if (isDown && readsMoreFailures()) return new Refusal(503, "MODEL_FAILED", text, headers);
+  if (isDown) return new Refusal(503, "MODEL_FAILED", text, headers);
   return err.code === "UNAUTHORIZED"
     ? new Refusal(502, "MODEL_FAILED", text, headers)
     : new Refusal(statusOf(err), err.code, text, headers);

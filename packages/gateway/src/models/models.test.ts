@@ -315,13 +315,9 @@ test("a pause after a provider's outage is not blamed on a rate limit", async ()
   expect(message).not.toContain("rate limit");
 });
 
-test.each([
-  ["0.8", 503, 429],
-  ["0.9", 503, 503],
-  ["0.9", 429, 429],
-] as const)("with the defaults of %s, the pause after a %d is a %d", async (defaults, of, told) => {
-  stub.always({ kind: "status", status: of, retryAfter: "600" });
-  const open = () => t.gateway({ models: { groups: { fast: group("small") } } }, { defaults });
+test.each([503, 429])("the pause after a %d has the same status", async (told) => {
+  stub.always({ kind: "status", status: told, retryAfter: "600" });
+  const open = () => t.gateway({ models: { groups: { fast: group("small") } } });
   const first = await open();
   await first.post("/v1/chat/completions", hello);
   await expect.poll(() => readHealth(first.mesh)).toMatchObject([{ coolingMs: 600_000 }]);

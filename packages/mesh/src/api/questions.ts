@@ -28,7 +28,7 @@ import type { Session } from "../session.ts";
 import { checkApproverRight } from "../trust/roles/declared-rights.ts";
 
 type Abortable = Pick<AskOptions, "signal">;
-type Terms = Pick<PersonWait, "hasOwnSignal" | "isWholeEffect">;
+type Terms = Pick<PersonWait, "hasOwnSignal">;
 
 const ASK = "ask a person";
 const NOT_AWAITED =
@@ -161,7 +161,7 @@ export class MeshQuestions {
       const keyed = { ...asking, key: `${key} ${fingerprint(request)}`, signal };
       // A tool loop calls this in an effect that has this key, and always passes a signal.
       const isWholeEffect = currentScope()?.effectKey === key;
-      const terms = isWholeEffect ? { hasOwnSignal: false, isWholeEffect } : termsOf(keyed);
+      const terms = isWholeEffect ? { hasOwnSignal: false } : termsOf(keyed);
       return (await logged(ASK, request, keyed, () => this.#ask(request, keyed, terms))).answer;
     };
   }
@@ -263,7 +263,7 @@ export class MeshQuestions {
 
 function termsOf({ signal }: Abortable): Terms {
   const hasOwnSignal = signal !== undefined && signal !== runningWork()?.execution.signal;
-  return { hasOwnSignal, isWholeEffect: false };
+  return { hasOwnSignal };
 }
 
 /** Lets a listener log a question and its answer, unless they are about a person. */

@@ -246,8 +246,7 @@ class Trials {
     } while (outcome === undefined && !isAtRest());
     const error = scope.broken ?? (outcome && errorOf(taker, outcome));
     if (error) return judgeError(error, task);
-    const { asksChangedQuestions } = this.#session.policies;
-    return judge(scope, waits, asksChangedQuestions || capability.on !== undefined);
+    return judge(scope, waits);
   }
 }
 

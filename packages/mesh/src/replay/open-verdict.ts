@@ -25,11 +25,8 @@ export function hasCaughtUp(scope: OpenScope, { open, children }: Waits): boolea
   return waitsAsBefore && scope.unreached.length === 0;
 }
 
-/**
- * Judges a handler that has returned or has come to rest.
- * @param asksChanged true if a changed question is asked again, and does not fail its work
- */
-export function judge(scope: OpenScope, waits: Waits, asksChanged: boolean): OpenVerdict {
+/** Judges a handler that has returned or has come to rest. */
+export function judge(scope: OpenScope, waits: Waits): OpenVerdict {
   const { stops, unreached } = scope;
   const has = (kind: Stop["at"]) => stops.some(({ at }) => at === kind);
   const lacks = (links: readonly CancelLink[]) => links.some((link) => !scope.followed.has(link));
@@ -71,7 +68,7 @@ export function judge(scope: OpenScope, waits: Waits, asksChanged: boolean): Ope
   if (obstacle === undefined)
     return { verdict: "notice", why: "The handler no longer waits for its open question." };
   const why = `Its open question was not compared, because first ${obstacle}.`;
-  return { verdict: asksChanged ? "notice" : "unjudged", why };
+  return { verdict: "notice", why };
 }
 
 function obstacleIn(stop: Stop): string | undefined {

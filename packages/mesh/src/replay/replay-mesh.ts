@@ -2,9 +2,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { setTimeout as sleep } from "node:timers/promises";
 import {
   MeshError,
-  defaultsFrom,
   isIsolated,
-  policiesOf,
   quote,
   toolBan,
   type Agent,
@@ -82,11 +80,9 @@ export class ReplayMesh extends Mesh {
     };
   }
 
-  /** Answers the program's `connect()`. Its handlers get the defaults that it names. */
+  /** Answers the program's `connect()`. */
   adopt(options: ConnectOptions): this {
     this.#given = options;
-    const policies = policiesOf(defaultsFrom(options.defaults));
-    Object.assign(this.#session.requireOpen(), { policies });
     return this;
   }
 

@@ -9,7 +9,6 @@ import {
   keptOf,
   nextAttempt,
   toMeshError,
-  applyMoreFailures,
   type AttemptFailure,
   type EffectKey,
   type EffectOptions,
@@ -17,7 +16,6 @@ import {
   type NewEffect,
   type PastFailure,
   type Patience,
-  type Policies,
   type RecordOrigin,
 } from "@plexus/core";
 import { createLogger } from "../base/log.ts";
@@ -26,12 +24,10 @@ import type { Handled, Scope } from "../runtime/handler-context.ts";
 /** The settings that all executions of one piece of work in a test share. */
 export interface TestWork {
   readonly handled: Handled;
-  readonly policies: Policies;
   readonly signal: AbortSignal | undefined;
-  /** Undefined if `retry` ignores its argument, as it does for a program of release 0.8.0. */
-  readonly patience: Patience | undefined;
+  readonly patience: Patience;
   /** Reads a failure as this kind of work does. */
-  failure(thrown: AttemptFailure, isInOutage: boolean): AttemptFailure & { answerable?: true };
+  failure(thrown: AttemptFailure): AttemptFailure & { answerable?: true };
 }
 
 /** The state that an execution takes over from the one before it. */
@@ -102,13 +98,9 @@ export class TestAttempt {
     const { work, past } = this;
     const { patience } = work;
     const records = [...past.records, ...this.#added];
-    if (thrown === undefined || patience === undefined)
+    if (thrown === undefined)
       return new TestAttempt(work, { ...past, records, attempt: past.attempt + 1, history: [] });
-    using _ = { [Symbol.dispose]: applyMoreFailures(work.policies) };
-    const failure = work.failure(
-      { error: toMeshError(thrown), accident: !isMeshError(thrown) },
-      past.history[0]?.strays !== undefined,
-    );
+    const failure = work.failure({ error: toMeshError(thrown), accident: !isMeshError(thrown) });
     const progressedAt = this.#added.length > 0 ? past.now : undefined;
     const failed = { ...past, ...failure, patience, progressedAt };
     const next = nextAttempt(failed, { now: past.now, pace: NO_BACKLOG });

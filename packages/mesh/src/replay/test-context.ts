@@ -4,18 +4,15 @@ import {
   asOwnFailure,
   commandRetry,
   decodeCopy,
-  defaultsFrom,
   didYouMean,
   fillDefaults,
   patienceOf,
-  policiesOf,
   quote,
   readKey,
   resolveRetry,
   topicKey,
   topicPartition,
   topicSubject,
-  type DefaultsVersion,
   type EffectKey,
   type EffectOptions,
   type EffectRecord,
@@ -27,6 +24,7 @@ import type { z } from "zod";
 import type { EmitOptions } from "../base/context.ts";
 import type { Logger } from "../base/log.ts";
 import { explain } from "../base/schema-issues.ts";
+import { refuseDefaults } from "../connect-options.ts";
 import { commandFailure } from "../runtime/attempts/command-scope.ts";
 import { EmittingScope } from "../messaging/calls/emitting-scope.ts";
 import type { HandledEvent, ListenerContext } from "../messaging/calls/listener-context.ts";
@@ -53,8 +51,6 @@ export interface TestContextOptions {
   readonly retry?: RetryPolicy;
   /** True for a task that a program has submitted, which does not wait out an outage by default. */
   readonly awaited?: boolean;
-  /** As for `connect`. Default: PLEXUS_DEFAULTS, else `"0.8"`. */
-  readonly defaults?: DefaultsVersion;
 }
 
 /** The options of `testContext` for a command of an entity. */
@@ -85,13 +81,13 @@ export interface TestContext extends ListenerContext {
   /**
    * Returns the context of the next attempt, which has the same id and all records so far. Given
    * the handler's error, it does what a host does: a wait repeats the attempt, and work that is
-   * given up throws the error. That needs the option `retry` or `awaited`, or `defaults: "0.9"`.
+   * given up throws the error.
    */
   retry(this: void, error?: unknown): TestContext;
 }
 
 const SHARED_OPTIONS = ["records", "attempt", "principal", "signal"];
-const TASK_OPTIONS = ["event", "retry", "awaited", "defaults"];
+const TASK_OPTIONS = ["event", "retry", "awaited"];
 const ENTITY_OPTIONS = ["entity", "state", "key", "version", "command"];
 
 /** Makes the context of a durable command, whose `emit` validates and folds as a host does. */
@@ -116,6 +112,7 @@ export function testContext(options?: TestContextOptions): TestContext;
 export function testContext(
   options: TestContextOptions | TestEntityOptions = {},
 ): TestContext | TestEntityContext {
+  refuseDefaults(options);
   const known = [...SHARED_OPTIONS, ...("entity" in options ? ENTITY_OPTIONS : TASK_OPTIONS)];
   const unknown = Object.keys(options).find((option) => !known.includes(option));
   if (unknown !== undefined) refuse(`has no option ${unknown}.${didYouMean(unknown, known)}`);
@@ -123,13 +120,9 @@ export function testContext(
 }
 
 function taskContext(options: TestContextOptions): TestContext {
-  const { retry, awaited, defaults } = options;
-  const policy = patienceOf(awaited ? "submitter" : "nobody", resolveRetry(retry));
-  // A released test may pass `retry` an error by accident, and expects the next attempt.
-  const { freesWaitingHandlers } = policiesOf(defaultsFrom(defaults));
-  const readsErrors = freesWaitingHandlers || (retry ?? awaited) !== undefined;
+  const { retry, awaited } = options;
   const attempt = firstAttempt(options, {
-    patience: readsErrors ? policy : undefined,
+    patience: patienceOf(awaited ? "submitter" : "nobody", resolveRetry(retry)),
     failure: (thrown) => ({ ...thrown, error: asOwnFailure(thrown.error), answerable: true }),
   });
   const event = { id: newId(), key: "", sequence: 1, storedAt: Date.now(), ...options.event };
@@ -154,14 +147,13 @@ function stateOf({ name, state }: Entity, given: unknown): unknown {
 }
 
 function firstAttempt(
-  { records = [], attempt = 1, principal, signal, defaults }: TestContextOptions,
+  { records = [], attempt = 1, principal, signal }: TestContextOptions,
   rules: Pick<TestWork, "patience" | "failure">,
 ): TestAttempt {
   if (!Number.isInteger(attempt) || attempt < 1) refuse("takes an attempt from 1.");
   const origin = { principal, sender: SENDER, trace: undefined, lineage: 0, depth: 0 };
   const past = { attempt, records: givenRecords(records), history: [], now: Date.now() };
-  const policies = policiesOf(defaultsFrom(defaults));
-  return new TestAttempt({ ...rules, policies, signal, handled: { id: newId(), ...origin } }, past);
+  return new TestAttempt({ ...rules, signal, handled: { id: newId(), ...origin } }, past);
 }
 
 function refuse(problem: string): never {

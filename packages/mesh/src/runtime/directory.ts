@@ -39,8 +39,6 @@ export interface InstanceInfo {
   readonly http?: string;
   /** The stored forms and requests that the instance understands. Instances before version 0.5.0 announce none. */
   readonly features?: readonly HostFeature[];
-  /** The `defaults` of the instance's process. Absent before release 0.9.0. */
-  readonly defaults?: string;
   /** Set if the instance obeys `plexus halt`. A host without Plexus does not. */
   readonly obeysHalts?: true;
   /** Set if the instance obeys `plexus queue pause`. */

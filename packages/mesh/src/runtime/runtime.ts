@@ -1,11 +1,9 @@
 import {
   createUlid,
   isMeshError,
-  type DefaultsVersion,
   type Envelope,
   type EnvelopeFields,
   type MeshError,
-  type Policies,
   type Subjects,
   type Isolation,
 } from "@plexus/core";
@@ -120,9 +118,6 @@ export interface Runtime {
   readonly client: string;
   /** The name given to `connect`. */
   readonly name: string;
-  /** Only for reports. Decisions read {@link policies}. */
-  readonly defaults: DefaultsVersion;
-  readonly policies: Policies;
   readonly subjects: Subjects;
   readonly isolated: Isolation;
   readonly link: Link;

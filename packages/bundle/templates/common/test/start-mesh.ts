@@ -15,7 +15,6 @@ export async function startMesh(
     spawnNode(new URL(`../${module}`, import.meta.url), {
       args: [...args],
       env: {
-        PLEXUS_DEFAULTS: definition.defaults,
         ...env,
         PLEXUS_SERVERS: broker.url,
         PLEXUS_MESH: "test",

@@ -30,10 +30,10 @@ const newer = {
 };
 
 /** Updates the newer value twice on an older host. */
-async function updated(change: (now: Cart) => Cart, defaults: "0.8" | "0.9", forgettable = false) {
+async function updated(change: (now: Cart) => Cart, forgettable = false) {
   const warnings: string[] = [];
   const log = { ...silent, warn: (_: unknown, text?: string) => void warnings.push(text!) };
-  const mesh = await meshes.join({ defaults, log });
+  const mesh = await meshes.join({ log });
   const next = mesh.state(state("carts", { schema: z.unknown(), forgettable }));
   for (const key of ["a", "b"]) {
     await next.set(key, newer);
@@ -52,7 +52,7 @@ const rebuild = (now: Cart): Cart => ({
 });
 
 test.each([false, true])("an update keeps newer fields (forgettable: %s)", async (forgettable) => {
-  expect(await updated(rebuild, "0.9", forgettable)).toEqual({
+  expect(await updated(rebuild, forgettable)).toEqual({
     warnings: [],
     value: {
       frozen: true,
@@ -74,7 +74,7 @@ const remove = (now: Cart): Cart => ({
 });
 
 test("newer fields go with their object, their item and their option of a union", async () => {
-  expect(await updated(remove, "0.9")).toEqual({
+  expect(await updated(remove)).toEqual({
     warnings: [],
     value: { frozen: true, lines: [ink], lists: {}, pay: { by: "cash" } },
   });
@@ -86,14 +86,6 @@ const rebuildItems = (now: Cart) => ({
 });
 
 test("items that are built anew lose their newer fields, with one warning", async () => {
-  const { warnings } = await updated(rebuildItems, "0.9");
+  const { warnings } = await updated(rebuildItems);
   expect(warnings).toEqual([expect.stringContaining("erases the field lines.*.gift,")]);
-});
-
-test("without the defaults, an update erases newer fields, with one warning", async () => {
-  const { value, warnings } = await updated((now) => ({ ...now, lists: {} }), "0.8");
-  expect(value).toEqual({ ...Cart.parse(newer), lists: {} });
-  expect(warnings).toEqual([
-    expect.stringContaining("address.floor, lines.*.gift, pay.last4, frozen,"),
-  ]);
 });

@@ -9,7 +9,6 @@ import {
 import { fieldName, fieldNames } from "../../base/dropped-fields.ts";
 import type { StateParts } from "./parts.ts";
 
-const KEEP_ALL = 'Connect with defaults: "0.9" to keep such fields.';
 const KEEP_ITEMS = "Copy the items of an array with { ...item } to keep such fields.";
 
 /**
@@ -26,23 +25,20 @@ export function applyUpdate(
 ): unknown {
   const unknown = unknownFields(schema, stored);
   if (unknown.length === 0) return change(parsed);
-  const keeps = parts.policies.keepsUnknownFields;
   const names = [...new Set(unknown.map((path) => String(path.at(-1))))];
-  const changed = change(keeps ? parseKeeping(schema, stored, names).data : parsed);
-  const next = keeps ? withUnknownFields(schema, stored, changed) : changed;
+  const changed = change(parseKeeping(schema, stored, names).data);
+  const next = withUnknownFields(schema, stored, changed);
   const left = new Set(unknownFields(schema, next).map(fieldName));
-  const lost = unknown.filter(
-    (path) => !left.has(fieldName(path)) && isErased(path, stored, next, keeps),
-  );
+  const lost = unknown.filter((path) => !left.has(fieldName(path)) && isErased(path, stored, next));
   if (lost.length > 0) {
-    const text = `State ${name}: an update erases the field ${fieldNames(lost)}, which the schema of this process does not know. ${keeps ? KEEP_ITEMS : KEEP_ALL}`;
+    const text = `State ${name}: an update erases the field ${fieldNames(lost)}, which the schema of this process does not know. ${KEEP_ITEMS}`;
     warnOnce({ owner: parts, warn: (line) => parts.log.warn({ state: name }, line) }, text);
   }
   return next;
 }
 
 /** False if the update has removed what held the field, so that the field is rightly gone. */
-function isErased(path: FieldPath, stored: unknown, next: unknown, keeps: boolean): boolean {
+function isErased(path: FieldPath, stored: unknown, next: unknown): boolean {
   let isInArray = false;
   for (const key of path.slice(0, -1)) {
     if (Array.isArray(stored) && Array.isArray(next)) {
@@ -52,7 +48,7 @@ function isErased(path: FieldPath, stored: unknown, next: unknown, keeps: boolea
     [stored, next] = [partOf(stored, key), partOf(next, key)];
   }
   const hasContainer = typeof next === "object" && next !== null;
-  return hasContainer && (isInArray || !keeps);
+  return hasContainer && isInArray;
 }
 
 function partOf(value: unknown, key: unknown): unknown {

@@ -1,4 +1,3 @@
-import type { Policies } from "@plexus/core";
 import { type Logger } from "../../base/log.ts";
 import type { UnsafeSend } from "../../runtime/unsafe-sends.ts";
 import type { Quorum } from "../../transport/jetstream/quorum.ts";
@@ -15,6 +14,5 @@ export interface StateParts {
   readonly writer: StateWriter;
   readonly quorum: Quorum;
   readonly log: Logger;
-  readonly policies: Policies;
   readonly runtime: UnsafeSend["runtime"];
 }

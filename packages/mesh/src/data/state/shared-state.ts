@@ -76,7 +76,7 @@ export interface SharedState<S extends z.ZodType> {
   /**
    * Replaces a key's value with the result of `change`, exactly once even if confirmations are lost. `change` receives undefined for an
    * absent key, and returns undefined to remove it. It is called again after each conflicting write, so it must have no side effects.
-   * With `defaults: "0.9"`, stored fields that the schema does not know are kept.
+   * Stored fields that the schema does not know are kept.
    */
   update(
     key: string,

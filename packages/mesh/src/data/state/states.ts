@@ -96,7 +96,6 @@ export class States {
       }),
       quorum: this.#runtime.quorum,
       log: this.#runtime.log,
-      policies: this.#runtime.policies,
       runtime: this.#runtime,
     };
   }

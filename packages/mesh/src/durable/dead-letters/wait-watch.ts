@@ -24,12 +24,10 @@ const AFTER_FAILURE_MS = 5_000;
 export class WaitWatch {
   readonly #services: TaskServices;
   readonly #scope: WaitingScope;
-  readonly #listener: string;
   readonly #turn: Turn;
   #waits = 0;
   #sinceMs = 0;
   #timer: NodeJS.Timeout | undefined;
-  #hasWarned = false;
 
   /** Returns undefined if the task holds up no events that its end would let go on. */
   static of(services: TaskServices, scope: WaitingScope, capability: string) {
@@ -38,13 +36,12 @@ export class WaitWatch {
     const event = turnOf && scope.event;
     if (event === undefined) return undefined;
     const turn = { ...turnOf!(scope.id), storedAt: event.storedAt };
-    return new WaitWatch(services, scope, listener, turn);
+    return new WaitWatch(services, scope, turn);
   }
 
-  constructor(services: TaskServices, scope: WaitingScope, listener: string, turn: Turn) {
+  constructor(services: TaskServices, scope: WaitingScope, turn: Turn) {
     this.#services = services;
     this.#scope = scope;
-    this.#listener = listener;
     this.#turn = turn;
   }
 
@@ -79,16 +76,9 @@ export class WaitWatch {
   }
 
   #end(): void {
-    const { policies, log } = this.#services.runtime;
     const [asking] = personWaits(this.#scope);
-    if (asking || policies.freesWaitingHandlers) {
-      const why = asking ? `Question ${asking.question} has no answer.` : "It awaits other work.";
-      const wait = new MeshError("INPUT_REQUIRED", why);
-      return this.#scope.leave(endedEarly(wait, "the events behind this one"));
-    }
-    const text = `${this.#listener} awaits other work for so long that its topic will soon delete the events behind this one. With defaults "0.9", such a wait ends early`;
-    if (!this.#hasWarned) log.warn({ subscription: this.#listener, task: this.#scope.id }, text);
-    this.#hasWarned = true;
-    this.#lookIn(nowMs() - this.#sinceMs); // the handler may begin to ask a person as well
+    const why = asking ? `Question ${asking.question} has no answer.` : "It awaits other work.";
+    const wait = new MeshError("INPUT_REQUIRED", why);
+    this.#scope.leave(endedEarly(wait, "the events behind this one"));
   }
 }

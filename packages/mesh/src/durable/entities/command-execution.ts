@@ -2,7 +2,6 @@ import type { Arrived } from "../../data/partitions/command.ts";
 import {
   MeshError,
   decodeCopy,
-  isInOutage,
   isMeshError,
   isSameInput,
   quote,
@@ -184,10 +183,7 @@ class CommandRun {
       const error = new MeshError("TIMEOUT", `${name} did not end in time.`);
       context.host.failedAt({ key, partition: context.partition }, name, error, startedMs);
     }
-    const { contract, services } = context.host;
-    const statesRetry = (contract.commands[name]?.retry ?? contract.retry) !== undefined;
-    const retriesUnclear = statesRetry || services.runtime.policies.readsMoreFailures;
-    return commandFailure(outcome, isInOutage(), retriesUnclear);
+    return commandFailure(outcome);
   }
 
   #call(scope: CommandScope): WorkOutcome | Promise<WorkOutcome> {

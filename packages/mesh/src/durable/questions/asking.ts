@@ -121,13 +121,11 @@ export class Asking {
   /** Only a later execution may change a question. Within one, another question is a key's mistake. */
   #changerOf(key: string, value: unknown): Request["changer"] {
     const work = runningWork();
-    const { asksChangedQuestions } = this.#session.policies;
-    const isListener = work?.scope?.once !== undefined;
-    if (work === undefined || !(isListener || asksChangedQuestions)) return undefined;
+    if (work === undefined) return undefined;
     const asked = getOrInsert(this.#asked, work.execution.workEnd, () => new Map<string, string>());
     const print = fingerprint(value);
     if (getOrInsert(asked, key, () => print) !== print) return undefined;
-    return { work: work.id, comparesTerms: asksChangedQuestions };
+    return work.id;
   }
 
   /** Lets a question outlive the work that has succeeded without its answer. Never rejects. */
@@ -168,7 +166,7 @@ export class Asking {
   async wait<A>(
     id: string,
     { schema, signal: given, onWait }: AskOptions<A>,
-    terms: Pick<PersonWait, "hasOwnSignal" | "isWholeEffect">,
+    terms: Pick<PersonWait, "hasOwnSignal">,
   ): Promise<QuestionAnswer<A>> {
     const signal = AbortSignal.any([this.#session.ended, ...(given ? [given] : [])]);
     const effects = currentScope()?.effectKeys ?? [];

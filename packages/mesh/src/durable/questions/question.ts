@@ -77,8 +77,8 @@ export interface AskOptions<Answer = unknown> {
   readonly schema?: z.ZodType<Answer> | undefined;
   /**
    * An idempotency key: the same key is the same question in any process, so a restarted program finds its answer. Keys are per tenant.
-   * Other words under a known key fail with `CONFLICT`, unless a deploy has changed a listener's own question: that is asked again. With
-   * `defaults: "0.9"`, so are the questions of all stored work, also after a change of `schema` or `to`.
+   * Other words under a known key fail with `CONFLICT`, unless a deploy has changed the words, the
+   * `schema` or `to` of stored work's own question: that is asked again.
    */
   readonly key?: string | undefined;
   readonly to?: string | readonly string[] | undefined;

@@ -29,8 +29,8 @@ export interface Request {
   /** The record of the question if it is new. */
   readonly fresh: Omit<Note, "id" | "at"> & Required<Pick<Note, "asked" | "to">>;
   readonly dependent: Dependent | undefined;
-  /** Set if stored work asks, and may replace the versions that its earlier executions have asked. */
-  readonly changer: { readonly work: string; readonly comparesTerms: boolean } | undefined;
+  /** The id of the stored work that asks. It may replace what its earlier executions have asked. */
+  readonly changer: string | undefined;
 }
 
 /** The asked question, and the records to write. With `failure`, nothing is asked. */
@@ -63,14 +63,14 @@ export function post(versions: readonly Note[], request: Request): Posting {
   const { key, first, fresh, changer } = request;
   const added = (id: string): Note => ({ ...fresh, id, at: 0, ...(id !== first && { first }) });
   if (versions.length === 0) return { note: added(first), changed: [added(first)] };
-  const own = changer ? versions.filter((one) => isAskedBy(one, changer.work)) : [];
+  const own = changer ? versions.filter((one) => isAskedBy(one, changer)) : [];
   const content = { ...fresh.asked, to: fresh.to };
-  const comparesTerms = own.length > 0 && changer!.comparesTerms;
+  const comparesTerms = own.length > 0;
   const same = versions
     .filter((one) => !questionDiffers(one, content, comparesTerms))
     .toSorted((a, b) => Number(a.abandoned === REPLACED) - Number(b.abandoned === REPLACED))[0];
   const earlier = own.filter((one) => one !== same);
-  const left = earlier.flatMap((one) => leave(one, changer!.work) ?? []);
+  const left = earlier.flatMap((one) => leave(one, changer!) ?? []);
   if (same) {
     const change = askAgain(same, earlier, request);
     const note = { ...same, ...change };
@@ -80,7 +80,7 @@ export function post(versions: readonly Note[], request: Request): Posting {
     const text = `The key ${quote(key)} was used for another question. Ask that again, or use a new key.`;
     return { failure: new MeshError("CONFLICT", text, { retryable: false }), changed: [] };
   }
-  const wasted = earlier.filter((one) => hasAnswer(one) && one.readers?.includes(changer!.work));
+  const wasted = earlier.filter((one) => hasAnswer(one) && one.readers?.includes(changer!));
   if (wasted.length >= MAX_ANSWERS) return neverTheSame(wasted, request);
   // The same last two digits put all versions into one shard, where one write changes them all.
   const id = randomBytes(7).toString("hex") + first.slice(-2);
@@ -129,7 +129,7 @@ function neverTheSame(wasted: readonly Note[], { key, changer }: Request): Posti
   const text = `The question with the key ${quote(key)} has changed after each of ${wasted.length} answers. An answer counts only for the question that was shown. Compute what varies, such as the time, in an effect, and ask with its result.`;
   const changed = wasted.map((note) => ({
     ...note,
-    readers: note.readers!.filter((one) => one !== changer!.work),
+    readers: note.readers!.filter((one) => one !== changer),
   }));
   return { failure: new MeshError("INVALID_CONTRACT", text, { retryable: false }), changed };
 }

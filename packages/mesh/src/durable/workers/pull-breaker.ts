@@ -47,7 +47,7 @@ export class PullBreaker {
     if (lastsMs === undefined) return false;
     const { capability } = run.address;
     this.#lockedUntil.set(capability, nowMs() + lastsMs);
-    if (hasUnsafeWork || !run.owner.services.runtime.policies.freesWaitingHandlers) return false;
+    if (hasUnsafeWork) return false;
     const peers = this.#faults.healthyPeers(capability);
     const first = Math.floor(Math.random() * peers.length); // spreads the work over the peers
     return passToUntried(run, error, [...peers.splice(first), ...peers], MAX_HOSTS);

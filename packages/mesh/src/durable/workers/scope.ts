@@ -237,10 +237,8 @@ export class TaskScope extends EmittingScope {
   }
 
   /** The unfinished effects that count as a question. They start again from their first line. */
-  #blockedBy({ effects, isWholeEffect }: PersonWait): Deeds[] {
-    const { freesWaitingHandlers } = this.#services.runtime.policies;
-    const keys = freesWaitingHandlers ? effects : effects.slice(0, isWholeEffect ? 1 : 0);
-    return keys.flatMap((key) => this.#deedsOf(key) ?? []);
+  #blockedBy({ effects }: PersonWait): Deeds[] {
+    return effects.flatMap((key) => this.#deedsOf(key) ?? []);
   }
 
   /** Interrupts the handler as a deploy does. A `catch` that takes this for a refusal sends nothing. */
@@ -372,8 +370,7 @@ export class TaskScope extends EmittingScope {
       const around = this.#deedsOf(outer);
       if (around === undefined) return;
       around.hasUnsafeWork ||= deeds.hasUnsafeWork;
-      if (this.#services.runtime.policies.freesWaitingHandlers)
-        around.hasUnrecordedWork ||= deeds.hasUnrecordedWork;
+      around.hasUnrecordedWork ||= deeds.hasUnrecordedWork;
     };
     const carryOut = (one: NewEffect): Promise<unknown> => {
       const recording = records.carryOut(one);

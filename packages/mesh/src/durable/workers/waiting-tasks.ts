@@ -1,4 +1,4 @@
-import type { MeshError, Policies } from "@plexus/core";
+import type { MeshError } from "@plexus/core";
 import type { Puller } from "../../transport/pulling/puller.ts";
 import type { TaskOwnership } from "../ownership/task-ownership.ts";
 import type { Lanes } from "./lanes.ts";
@@ -31,15 +31,11 @@ interface DrainedRun {
 export function handBackWaiting(
   runs: { values(): Iterable<DrainedRun> },
   reason: MeshError,
-  { freesWaitingHandlers }: Policies,
 ): () => void {
   let quietLooks = 0;
   const look = (): void => {
     const held = [...runs.values()].filter(({ ownership }) => !ownership.released);
-    const groups = Object.groupBy(held, ({ scope }) => {
-      const mobility = scope?.mobility ?? "working";
-      return mobility === "asking" && !freesWaitingHandlers ? "working" : mobility;
-    });
+    const groups = Object.groupBy(held, ({ scope }) => scope?.mobility ?? "working");
     quietLooks = groups.working ? 0 : quietLooks + 1;
     const parents = quietLooks > QUIET_LOOKS ? groups["awaiting tasks"] : undefined;
     for (const { scope, ownership } of [groups.asking, parents].flatMap((some) => some ?? [])) {

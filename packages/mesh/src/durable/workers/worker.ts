@@ -306,7 +306,7 @@ export class TaskWorker implements RunOwner {
     const reason = canceledError("The instance is shutting down.");
     for (const { ownership, permit, room } of this.runs.values())
       if (permit?.pending ?? room?.pending) ownership.handBack(reason, "stopped");
-    const stopWatching = handBackWaiting(this.runs, reason, this.services.runtime.policies);
+    const stopWatching = handBackWaiting(this.runs, reason);
     await this.#settled(workMs);
     if (effectsMs > workMs && reached()) {
       for (const run of this.runs.values()) run.ownership.handOn(reason, run.receiving);

@@ -69,7 +69,6 @@ export function instanceInfo(
     pid: process.pid,
     startedAt: Date.now(),
     features: HOST_FEATURES,
-    defaults: runtime.defaults,
     obeysHalts: true,
     obeysPauses: true,
     takesParts: true,

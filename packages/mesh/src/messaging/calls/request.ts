@@ -214,7 +214,7 @@ export class CallRequest {
 
   /** Counts the call as failed, and ends its span. */
   failed(error: MeshError): void {
-    const { metrics, agent, name, runtime } = this.#route;
+    const { metrics, agent, name } = this.#route;
     this.#ended?.(this.deliveries > 0);
     const capability = `${agent}.${name}`;
     // An imported tool says so in its error if it is idempotent, or was not reached.
@@ -222,8 +222,7 @@ export class CallRequest {
     if (this.isUnsafeToRepeat && repeatable !== capability) {
       // Plexus aborts its own signals, such as `context.signal`, with a `MeshError`.
       const wasAborted = this.#signal?.aborted === true && !isMeshError(this.#signal.reason);
-      const givesUp = runtime.policies.givesUpUnsafeCalls;
-      const call = { capability, givesUp, wasAborted };
+      const call = { capability, wasAborted };
       unsafeCalls.set(error, call);
       // The timeout of an attempt ends the call too, and the attempt then fails with its own error.
       const expired = this.bound?.canceled;

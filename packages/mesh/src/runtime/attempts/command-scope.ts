@@ -8,7 +8,6 @@ import {
   isMeshError,
   isUnclear,
   outageOf,
-  unsafeCallOf,
   type AttemptFailure,
   type EffectKey,
   type EffectOptions,
@@ -35,18 +34,10 @@ export interface EntityContext<E extends Entity = Entity>
   emit<K extends keyof E["events"] & string>(event: K, data: z.input<E["events"][K]>): void;
 }
 
-/**
- * Returns the failure of a command's handler, as the rule of retries is to read it.
- * @param retriesUnclear true if an unclear failure is retried outside of an outage too
- */
-export function commandFailure(
-  { error, accident }: AttemptFailure,
-  isInOutage: boolean,
-  retriesUnclear = false,
-) {
+/** Returns the failure of a command's handler, as the rule of retries is to read it. */
+export function commandFailure({ error, accident }: AttemptFailure) {
   // A plain error is no accident, because handlers throw one to refuse a command.
-  const mayBeStray = isInOutage && !unsafeCallOf(error);
-  const isOfService = outageOf(error) ? true : isUnclear(error) && (retriesUnclear || mayBeStray);
+  const isOfService = outageOf(error) !== undefined || isUnclear(error);
   return { error, accident: (accident === true && isOfService) || isInterruption(error) };
 }
 

@@ -26,8 +26,6 @@ export interface PersonWait {
   readonly question: string;
   /** True if the caller has given a signal, which cannot reach a task at the broker. */
   readonly hasOwnSignal: boolean;
-  /** True in the effect of a tool's approval, which does nothing but wait. */
-  readonly isWholeEffect: boolean;
   /** The keys of the effects that this wait blocks. */
   readonly effects: readonly string[];
   /** True once the inbox keeps the answer for the work. It cannot for the question of a run. */
