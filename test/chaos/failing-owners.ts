@@ -75,7 +75,7 @@ export async function runFailingOwner({ seed, fault, faultyMs }: OwnerPlan): Pro
     );
     const { instance } = hosted[victim]!.info;
     const isBack = async (): Promise<boolean> => {
-      const shards = await mesh.shards(Counter);
+      const shards = await mesh.agents.shards(Counter);
       const held = shards.filter(({ owner, state }) => owner === instance && state === "held");
       return held.length > Counter.partitions / OWNERS / 2;
     };

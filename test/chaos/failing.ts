@@ -129,7 +129,7 @@ export async function runFailing(plan: FailingPlan): Promise<FailingReport> {
         await host.host(Teller, { quote, settle: work }, options);
       }),
     );
-    await mesh.waitFor(Teller, { instances: REPLICAS });
+    await mesh.agents.waitFor(Teller, { instances: REPLICAS });
 
     const stop = new AbortController();
     load = new Load(mesh, stop.signal, restMs);

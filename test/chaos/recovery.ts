@@ -70,7 +70,7 @@ async function runRecoveryCampaign(
     await using clerks = await Clerks.start(brokers.servers, hosts, SLOTS);
     const { servers } = brokers;
     await using mesh = await connect({ servers, name: "submitter", http: false, log: quiet });
-    await mesh.waitFor(Clerk, { instances: hosts });
+    await mesh.agents.waitFor(Clerk, { instances: hosts });
     const load = startLoad(mesh, one.placement);
     await sleep(WORK_MS);
     for (let n = 0; n < losses; n++) await loseOne(one, clerks, random);

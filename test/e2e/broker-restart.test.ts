@@ -19,7 +19,7 @@ test.each(signals)(
   async (signal) => {
     const workers = await hostWorkers(3);
     const mesh = await meshes.join();
-    await mesh.waitFor(Worker, { instances: 3 });
+    await mesh.agents.waitFor(Worker, { instances: 3 });
     const work = () => mesh.get(Worker).work(0, { timeout: "30s" });
     const instances = async () => (await work()).instance;
     await using load = startLoad(upTo(8).map(() => instances));
@@ -39,7 +39,7 @@ test.each(signals)(
         interval: 250,
       })
       .toBe(3);
-    await mesh.waitFor(Worker, { instances: 3 });
+    await mesh.agents.waitFor(Worker, { instances: 3 });
     expect(load.answers.size).toBe(workers.length);
     expect(await metric(mesh, "plexus_reconnects_total")).toBe(1);
   },
@@ -50,7 +50,7 @@ test.each(signals)(
   async (signal) => {
     const workers = await hostWorkers(2);
     const mesh = await meshes.join();
-    await mesh.waitFor(Worker, { instances: workers.length });
+    await mesh.agents.waitFor(Worker, { instances: workers.length });
     const worker = mesh.get(Worker);
     const risky = Array.from({ length: 5 }, () => worker.hold(20_000));
     const safe = Array.from({ length: 5 }, () => worker.holdSafely(500));
@@ -72,7 +72,7 @@ test.each(signals)(
 test("a call that is made while the broker is away is answered when it is back", async () => {
   const worker = await hostWorker(await meshes.join());
   const mesh = await meshes.join();
-  await mesh.waitFor(Worker);
+  await mesh.agents.waitFor(Worker);
   await meshes.broker.kill();
   await expect.poll(() => mesh.connected).toBe(false);
   const calls = [mesh.get(Worker).hold(0), mesh.get(Worker).holdSafely(0)];
@@ -114,7 +114,7 @@ test.each(signals)(
 test("a host that loses its broker cancels nothing, and is found again under its old name", async () => {
   await using workers = await startWorkers(meshes, 1);
   const mesh = await meshes.join();
-  await mesh.waitFor(Worker);
+  await mesh.agents.waitFor(Worker);
   const settled = Promise.allSettled([mesh.get(Worker).hold(800)]);
   await workers.first.process.waitForLine("began hold");
   await meshes.broker.restart({ signal: "SIGKILL" });

@@ -26,7 +26,7 @@ test("the users on the page about brokers may do what it says, and nothing else"
   await (await desk.lock("one", { intent: "test" })).release();
 
   await using clerk = await join("clerk");
-  await clerk.waitFor(Other);
+  await clerk.agents.waitFor(Other);
   expect(await clerk.get(Analyst).score(1)).toBe(2);
   const refused = { code: "UNAUTHORIZED" };
   await expect(clerk.get(Other).score(1)).rejects.toMatchObject(refused);

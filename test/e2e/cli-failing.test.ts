@@ -21,7 +21,7 @@ test("plexus agents ls and inspect show which instance fails, since when and why
     },
     keep: (n) => n,
   });
-  await caller.waitFor(Quote, { instances: 2 });
+  await caller.agents.waitFor(Quote, { instances: 2 });
   const { get } = caller.get(Quote, { placement: "roundRobin" });
   await inTurn(upTo(20), (n) => get(n).catch(() => undefined));
   await expect.poll(() => caller.agents("quote").some(({ failing }) => failing)).toBe(true);

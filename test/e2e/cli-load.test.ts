@@ -10,11 +10,11 @@ test("plexus load shows what is placed where, also by its former name balancer",
   const end = gate();
   const carry = async (): Promise<number> => (await end.opened, 1);
   await host.host(Porter, { carry, poison: () => 0 }, { taskConcurrency: 1 });
-  await client.waitFor(Porter);
+  await client.agents.waitFor(Porter);
   const options = { placement: "peakEwma" } as const;
   const tasks = await Promise.all(upTo(3).map(() => client.submit(Porter, "carry", 0, options)));
   await expect
-    .poll(async () => (await client.balance(Porter)).instances[0]?.tasks?.running)
+    .poll(async () => (await client.agents.balance(Porter)).instances[0]?.tasks?.running)
     .toBe(1);
   const env = { PLEXUS_SERVERS: meshes.broker.url, PLEXUS_MESH: meshes.name };
   const table = await plexus(["load"], { env });

@@ -128,7 +128,7 @@ test("a graph is one row, its conversation reads as one, and its question says w
     .addEdge(START, "ask")
     .addEdge("ask", END);
   await using _ = await hostGraph(mesh, graph.compile());
-  const states = async () => (await mesh.shards("workflow-chat")).map((one) => one.state);
+  const states = async () => (await mesh.agents.shards("workflow-chat")).map((one) => one.state);
   await expect.poll(async () => new Set(await states())).toEqual(new Set(["held"]));
   const [asked, agents] = [
     await run("workflow", "run", "chat", '{"messages":[{"role":"user","text":"Book it"}]}'),

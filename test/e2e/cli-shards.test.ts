@@ -34,7 +34,7 @@ test("plexus shards shows owners, epochs and the last movement, plexus agents in
   const second = await hostAccounts(two);
   await vi.waitFor(
     async () => {
-      const owned = (await client.shards(Account)).filter(
+      const owned = (await client.agents.shards(Account)).filter(
         ({ owner, state }) => owner === second.info.instance && state === "held",
       );
       expect(owned).toHaveLength(4);

@@ -186,7 +186,7 @@ describe("when the process that executes a run", () => {
     await said(first, "Handing over");
     await writeFile(join(folder, "gate"), "");
     expect(await first.exited).toMatchObject({ code: 130 });
-    const shards = await (await meshes.join()).shards("workflow-held");
+    const shards = await (await meshes.join()).agents.shards("workflow-held");
     expect(shards.every(({ state }) => state === "free")).toBe(true);
     await host("held");
     expect((await linesOf(running)).at(-1)?.result).toMatchObject({
@@ -201,7 +201,7 @@ describe("when the process that executes a run", () => {
     await expect.poll(() => server.stderr()).toContain("Handing over");
     await new Promise((resolve) => setTimeout(resolve, 600)); // later than the same press
     expect(await server.kill("SIGINT")).toMatchObject({ code: 130 });
-    const shards = await (await meshes.join()).shards("workflow-held");
+    const shards = await (await meshes.join()).agents.shards("workflow-held");
     expect(shards.some(({ state }) => state !== "free")).toBe(true); // not all were handed back
     await running.kill("SIGINT");
   });

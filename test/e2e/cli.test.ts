@@ -39,7 +39,7 @@ function join(): Promise<Mesh> {
 async function whileBusy<T>(look: () => Promise<T>): Promise<T> {
   await using mesh = await join();
   const work = setInterval(() => {
-    mesh.invoke("clerk", "wait", { ms: 1 }).catch(() => undefined); // the last one may be cut off
+    mesh.agents.invoke("clerk", "wait", { ms: 1 }).catch(() => undefined); // the last one may be cut off
   }, 100);
   try {
     return await look();
@@ -368,7 +368,7 @@ describe.concurrent("plexus agents drain", () => {
     const own = { ...env, PLEXUS_MESH: `leaving-${name}` };
     await using agent = spawnNode(fixture(`${name}.ts`), { env: own, args: ["held"] });
     await using mesh = await connect({ servers: broker.url, mesh: own.PLEXUS_MESH, http: false });
-    await mesh.waitFor(name, { timeout: "60s" });
+    await mesh.agents.waitFor(name, { timeout: "60s" });
     const [{ instance } = { instance: "" }] = mesh.agents(name);
     const drain = (...args: string[]): Promise<CliResult> =>
       plexus(["agents", "drain", instance, ...args], { env: own });

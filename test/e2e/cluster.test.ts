@@ -30,7 +30,7 @@ test("a mesh on a cluster outlives the broker of its host that leads the registr
       yield 1;
     },
   });
-  await caller.waitFor(Worker);
+  await caller.agents.waitFor(Worker);
   expect(await caller.get(Worker).work(0)).toEqual(served);
   const options = { timeout: "50s" } as const;
   await using safe = startLoad(
@@ -47,7 +47,7 @@ test("a mesh on a cluster outlives the broker of its host that leads the registr
   await more();
   await cluster.ready(60_000);
   const newcomer = await join((victim + 2) % 3);
-  await newcomer.waitFor(Worker);
+  await newcomer.agents.waitFor(Worker);
   expect(await newcomer.get(Worker).work(0)).toEqual(served);
   await more();
   await Promise.all([safe.stop(), firm.stop()]);
@@ -70,7 +70,7 @@ test("instances at one broker are replaced under the load of callers at others, 
   const Echo = agent("echo", { capabilities: { echo: { input: z.number(), output: z.number() } } });
   const host = (n: number) => hosts[n]!.host(Echo, { echo: (input) => input });
   const hosted = [await host(0), await host(1), await host(2)];
-  await Promise.all(callers.map((caller) => caller.waitFor(Echo, { instances: 3 })));
+  await Promise.all(callers.map((caller) => caller.agents.waitFor(Echo, { instances: 3 })));
   const lanes = callers.map((caller) => () => caller.get(Echo).echo(1, { timeout: "30s" }));
   await using load = startLoad(upTo(16).flatMap(() => lanes));
   await inTurn(upTo(sized(3, 12)), async (n) => {

@@ -153,7 +153,7 @@ test.each(["SIGKILL", "SIGTERM"] as const)(
     expect(replayed.inOrder).toEqual(complete(each));
     expect(await reader.topics()).toMatchObject([{ events: each * accounts.length }]); // none twice
     await expect
-      .poll(() => reader.topicLag(Entries))
+      .poll(() => reader.topics.lag(Entries))
       .toMatchObject([{ pending: 0, ackPending: 0 }]);
   },
 );

@@ -118,7 +118,7 @@ test("an input that waits where a thread was is not executed there when it has m
     graph.invoke({ log: ["two"] }, { thread, busy: "enqueue" }),
   );
   const owners = async () =>
-    new Set((await caller.shards("workflow-asks")).map(({ owner }) => owner));
+    new Set((await caller.agents.shards("workflow-asks")).map(({ owner }) => owner));
   const guest = await hostGraph(second, asks, { lease: LEASE, weight: 100 });
   await expect.poll(async () => [...(await owners())].length, { timeout: 30_000 }).toBeLessThan(3);
   await sleep(3_000);

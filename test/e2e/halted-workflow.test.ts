@@ -53,7 +53,7 @@ test("a node that calls a halted agent waits, and its run does not fail", async 
   });
   const [host, client] = await Promise.all([meshes.join(), meshes.join()]);
   await host.host(Scorer, { score: (n) => n * 2 });
-  await client.waitFor(Scorer);
+  await client.agents.waitFor(Scorer);
   const asked = gate();
   const graph = new StateGraph({ sum: z.number() }, { name: "scoring" })
     .addNode("score", async ({ sum }) => {

@@ -16,7 +16,7 @@ test("calls in flight at a host that is killed: the idempotent ones are answered
   await using workers = await startWorkers(meshes, 2);
   const [victim, survivor] = workers.all as [WorkerProcess, WorkerProcess];
   const mesh = await meshes.join();
-  await mesh.waitFor(Worker, { instances: 2 });
+  await mesh.agents.waitFor(Worker, { instances: 2 });
   const worker = mesh.get(Worker, { placement: "roundRobin" });
   const calls = Array.from({ length: 20 }, () => worker.holdSafely(4_000));
   await began(workers.all, "holdSafely", 10);
@@ -30,7 +30,7 @@ test("calls in flight at a host that is killed: the idempotent ones are answered
 test("calls in flight at a host that is killed: the others fail with AGENT_LOST at once", async () => {
   await using workers = await startWorkers(meshes, 1);
   const mesh = await meshes.join();
-  await mesh.waitFor(Worker);
+  await mesh.agents.waitFor(Worker);
   const calls = Array.from({ length: 10 }, () => mesh.get(Worker).hold(20_000));
   const settled = Promise.allSettled(calls);
   await began(workers.all, "hold", 10);
@@ -46,7 +46,7 @@ test("calls in flight at a host that is killed: the others fail with AGENT_LOST 
 test("a stream from a host that is killed ends with AGENT_LOST at once", async () => {
   await using workers = await startWorkers(meshes, 1);
   const mesh = await meshes.join();
-  await mesh.waitFor(Worker);
+  await mesh.agents.waitFor(Worker);
   const stream = mesh.get(Worker).count.stream(20);
   await inTurn([1, 2, 3], async (n) => expect((await stream.next()).value).toBe(n));
   await workers.first.process.kill();
@@ -61,7 +61,7 @@ test("a stream from a host that is killed ends with AGENT_LOST at once", async (
 test("a host that dies after it has left the registry is missed as well", async () => {
   await using workers = await startWorkers(meshes, 1);
   const mesh = await meshes.join();
-  await mesh.waitFor(Worker);
+  await mesh.agents.waitFor(Worker);
   const call = mesh.get(Worker).hold(20_000);
   const settled = Promise.allSettled([call]);
   await began(workers.all, "hold", 1);
@@ -76,7 +76,7 @@ test("calls to a dead instance that is still in the registry go elsewhere, and t
   await using workers = await startWorkers(meshes, 2);
   const [victim, survivor] = workers.all as [WorkerProcess, WorkerProcess];
   const mesh = await meshes.join();
-  await mesh.waitFor(Worker, { instances: 2 });
+  await mesh.agents.waitFor(Worker, { instances: 2 });
   const worker = mesh.get(Worker, { placement: "roundRobin" });
   const held = [worker.hold(20_000), worker.hold(20_000)];
   const settled = Promise.allSettled(held);
@@ -102,7 +102,7 @@ test("calls to a dead instance that is still in the registry go elsewhere, and t
 test("an instance that is killed leaves every registry when its record expires", async () => {
   await using workers = await startWorkers(meshes, 1);
   const bystander = await meshes.join(); // calls no one, so it cannot learn of the death by a call
-  await bystander.waitFor(Worker);
+  await bystander.agents.waitFor(Worker);
   await workers.first.process.kill();
   await expect
     .poll(() => bystander.agents(Worker), { timeout: sized(30_000, 14_000), interval: 100 })
@@ -113,9 +113,9 @@ test("a process that hangs leaves the registry, and comes back with its work", a
   await using workers = await startWorkers(meshes, 1);
   const [{ process, instance }] = workers.all as [WorkerProcess];
   const mesh = await meshes.join();
-  await mesh.waitFor(Worker);
+  await mesh.agents.waitFor(Worker);
   const seen: string[] = [];
-  mesh.watch(({ type }) => seen.push(type));
+  mesh.agents.watch(({ type }) => seen.push(type));
   const call = mesh.get(Worker).hold(1_000);
   await began(workers.all, "hold", 1);
   await process.pause();

@@ -52,7 +52,7 @@ async function startAskers(count: number, options: ModelsOptions, apart = 0): Pr
       const llm = stack.use(await openModels({ ...options, fleet }));
       await hostAsker(fleet, llm, name, (usd) => void (told[index]! += usd));
     }
-    await mesh.waitFor(name);
+    await mesh.agents.waitFor(name);
     return ask(mesh, name);
   };
   const all = await Promise.all(Array.from({ length: count }, add));

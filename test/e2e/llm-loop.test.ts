@@ -42,7 +42,7 @@ test(`ten-step tool loops whose processes are killed at random steps ask the mod
   const lives = Promise.all(upTo(HOSTS).map(keepAlive));
   try {
     const mesh = await meshes.join();
-    await mesh.waitFor(Researcher, { instances: HOSTS, timeout: "30s" });
+    await mesh.agents.waitFor(Researcher, { instances: HOSTS, timeout: "30s" });
     const random = seededRandom(KILLS);
     // Not in the middle of a call of the model: that one would have to be made again.
     const places = ["model", "tool", "tools"] as const;

@@ -79,7 +79,7 @@ test(
     expect(ran).toHaveLength(tenants + flooded);
     expect(new Set(ran).size).toBe(tenants + 1);
     await expect.poll(state, PATIENT).toMatchObject({ consumer_count: 3, messages: 0 });
-    expect(await (await client.submitByName("mill", "grind", 7, each(0))).result()).toBe(7);
+    expect(await (await client.tasks.submitByName("mill", "grind", 7, each(0))).result()).toBe(7);
   },
 );
 
@@ -203,7 +203,7 @@ test.each([true, false])(
       grind: (n, { principal }) =>
         currentTenant() === each(n).tenant && principal === "farmer" ? n : -1,
     });
-    await client.waitFor(Mill);
+    await client.agents.waitFor(Mill);
     expect(await results(await submitAll(client, 120, each))).toEqual(upTo(120));
   },
 );

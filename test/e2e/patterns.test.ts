@@ -40,7 +40,7 @@ test("a supervisor's agents are processes of a mesh: it calls one after the othe
   await using ada = startAgent(meshes, "talker", ["ada"]);
   await using bob = startAgent(meshes, "talker", ["bob"]);
   const mesh = await meshes.join();
-  await Promise.all(names.map((name) => mesh.waitFor(talker(name), { timeout: "30s" })));
+  await Promise.all(names.map((name) => mesh.agents.waitFor(talker(name), { timeout: "30s" })));
   const graph = supervisor({
     agents: { ada: remote(mesh, "ada"), bob: remote(mesh, "bob") },
     decide: (_, { visits }) => {
@@ -64,7 +64,9 @@ test("an agent whose processes are killed has failed, by name, and the others' a
   await ada.host(talker("ada"), { reply: ({ text }) => ({ text, pid: process.pid }) });
   await using bob = startAgent(meshes, "talker", ["bob"]);
   const mesh = await meshes.join();
-  await Promise.all(["ada", "bob"].map((name) => mesh.waitFor(talker(name), { timeout: "30s" })));
+  await Promise.all(
+    ["ada", "bob"].map((name) => mesh.agents.waitFor(talker(name), { timeout: "30s" })),
+  );
   await bob.kill("SIGKILL");
   const graph = concurrent({
     agents: {
@@ -115,7 +117,7 @@ test("a contract net over a mesh: the process that is gone is out, the cheapest 
   await using gone = startAgent(meshes, "haulier", ["gone", "1"]);
   const mesh = await meshes.join();
   const names = ["cheap", "dear", "gone"];
-  await Promise.all(names.map((name) => mesh.waitFor(haulier(name), { timeout: "30s" })));
+  await Promise.all(names.map((name) => mesh.agents.waitFor(haulier(name), { timeout: "30s" })));
   await gone.kill("SIGKILL");
   const graph = contractNet({
     task: z.string(),
@@ -140,7 +142,7 @@ test("a contract net over a mesh: the process that is gone is out, the cheapest 
 test("the contractor is killed while it performs, and so is who has called for proposals: another process of each finishes", async () => {
   await using first = startAgent(meshes, "haulier", ["only", "3", "stuck"]);
   const mesh = await meshes.join();
-  await mesh.waitFor(haulier("only"), { timeout: "30s" });
+  await mesh.agents.waitFor(haulier("only"), { timeout: "30s" });
   const checkpointer = new MemoryCheckpointer();
   const open = () =>
     contractNet({
@@ -165,7 +167,7 @@ test("the contractor is killed while it performs, and so is who has called for p
 test("an agent that is a durable task is executed once, although the supervisor that waits for it dies", async () => {
   const worker = await joinHaulier("hauler", 1);
   const mesh = await meshes.join();
-  await mesh.waitFor(haulier("hauler"), { timeout: "30s" });
+  await mesh.agents.waitFor(haulier("hauler"), { timeout: "30s" });
   const checkpointer = new MemoryCheckpointer();
   const open = () =>
     supervisor({

@@ -41,7 +41,7 @@ test("the money of a request is spent once, whichever agents spend it, and its e
       return answer.text;
     },
   });
-  await Promise.all([lead.waitFor(Hand), mesh.waitFor(Lead)]);
+  await Promise.all([lead.agents.waitFor(Hand), mesh.agents.waitFor(Lead)]);
 
   await mesh.get(Lead).plan("Hello", { budget: { usd: 0.001 } });
   expect(spent).toBeGreaterThan(0);

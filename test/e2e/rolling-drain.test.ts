@@ -14,7 +14,7 @@ const CALLS = sized(500, 1_000);
 test("replicas are replaced one by one under full load, and no call fails", async () => {
   await using old = await startWorkers(meshes, REPLICAS);
   const callers = await Promise.all([meshes.join(), meshes.join(), meshes.join()]);
-  await Promise.all(callers.map((mesh) => mesh.waitFor(Worker, { instances: REPLICAS })));
+  await Promise.all(callers.map((mesh) => mesh.agents.waitFor(Worker, { instances: REPLICAS })));
   // `work` is not idempotent: a call that may have run is never repeated, so each failure would show.
   const lanes = callers.map((mesh) => async () => {
     return (await mesh.get(Worker).work(0, { timeout: "30s" })).instance;
@@ -42,7 +42,7 @@ test("replicas are replaced one by one under full load, and no call fails", asyn
 test("a process that is asked to end finishes the calls it has, and ends with 0", async () => {
   await using workers = await startWorkers(meshes, 1);
   const mesh = await meshes.join();
-  await mesh.waitFor(Worker);
+  await mesh.agents.waitFor(Worker);
   const seen = new AbortController();
   const keepsAlive = Promise.allSettled([
     mesh.get(Worker).holdSafely(20_000, { signal: seen.signal }),
@@ -65,7 +65,7 @@ test("a process that is asked to end finishes the calls it has, and ends with 0"
 test("an idle process ends with 0 on SIGTERM, and does not wait for its drain timeout", async () => {
   await using workers = await startWorkers(meshes, 1, { DRAIN_TIMEOUT: "3600000" }); // outlasts the test
   const mesh = await meshes.join();
-  await mesh.waitFor(Worker);
+  await mesh.agents.waitFor(Worker);
   const started = performance.now();
   expect(await workers.first.process.kill("SIGTERM")).toEqual({ code: 0, signal: null });
   expect(performance.now() - started).toBeLessThan(sized(Infinity, 1_000));
@@ -76,7 +76,7 @@ test("an idle process ends with 0 on SIGTERM, and does not wait for its drain ti
 test("a handler that does not end is canceled after the drain timeout, and the process ends with 0", async () => {
   await using workers = await startWorkers(meshes, 1, { DRAIN_TIMEOUT: "200" });
   const mesh = await meshes.join();
-  await mesh.waitFor(Worker);
+  await mesh.agents.waitFor(Worker);
   const settled = Promise.allSettled([mesh.get(Worker).hold(20_000)]);
   await workers.first.process.waitForLine("began hold");
   expect(await workers.first.process.kill("SIGTERM")).toEqual({ code: 0, signal: null });

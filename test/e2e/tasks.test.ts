@@ -70,7 +70,7 @@ test("a host that hangs loses its task; when it goes on, its result comes too la
 test("tasks placed on an instance that is killed are taken by the others before its record expires", async () => {
   await using victim = await startPorter("held");
   const mesh = await meshes.join();
-  await mesh.waitFor(Porter);
+  await mesh.agents.waitFor(Porter);
   const options = { placement: "leastOutstanding" } as const;
   const tasks = await Promise.all(upTo(24).map(() => mesh.submit(Porter, "carry", 20, options)));
   await victim.waitForLine(/^began /);
@@ -87,7 +87,7 @@ test("tasks placed on an instance that hangs are taken by the others, and left t
   await using hung = await startPorter();
   const other = await hostPorter();
   const [mesh, onlooker] = [await meshes.join(), await meshes.join()];
-  await mesh.waitFor(Porter, { instances: 2 });
+  await mesh.agents.waitFor(Porter, { instances: 2 });
   await hung.pause();
   const options = { placement: "roundRobin" } as const; // half are on the lane of the one that hangs
   const tasks = await Promise.all(upTo(12).map(() => mesh.submit(Porter, "carry", 20, options)));
@@ -95,7 +95,7 @@ test("tasks placed on an instance that hangs are taken by the others, and left t
   expect(pids).toEqual(upTo(12).map(() => other.pid));
   expect(onlooker.agents().map(({ pid }) => pid)).toContain(hung.pid); // its record lasts for 10 s
   hung.resume();
-  await mesh.waitFor(Porter, { instances: 2 });
+  await mesh.agents.waitFor(Porter, { instances: 2 });
   const shareOfHung = async (): Promise<number> => {
     const again = await Promise.all(upTo(20).map(() => mesh.submit(Porter, "carry", 20, options)));
     const back = await Promise.all(again.map((task) => task.result()));

@@ -216,14 +216,14 @@ test("a capability as a tool has its own timeout, or else the loop's", async () 
   };
   const agents = { ...mesh.agents, invoke };
   const made = [
-    agentTool(agents, Archive, "dig"),
-    agentTool(agents, Archive, "dig", { timeout: "9m" }),
+    agentTool({ agents }, Archive, "dig"),
+    agentTool({ agents }, Archive, "dig", { timeout: "9m" }),
     ...(await agentTools({ agents }, "archive")),
     ...(await agentTools({ agents }, "archive", { only: ["peek"], timeout: "8m" })),
   ];
   expect(made.map(({ timeout }) => timeout)).toEqual(["7m", "9m", 420_000, undefined, "8m"]);
   server.next(calling(call("archive_dig"), call("archive_peek")));
-  const tools = [made[0]!, agentTool(agents, Archive, "peek")];
+  const tools = [made[0]!, agentTool({ agents }, Archive, "peek")];
   const { messages } = await llm.run("desk", { prompt: "Go", tools }, { toolTimeout: "10m" });
   expect(outputsIn(messages)).toEqual(["dug", "seen"]);
   expect(waited).toEqual(["7m", 600_000]);

@@ -22,9 +22,9 @@ test("a process is warned once of each right that its tools and its approver lac
     const mesh = await secured.join(name, name, { log });
     // A tool with `approve` needs no right by itself: a graph or an own `onApproval` may ask.
     tool("wire", { description: "Pays", input: z.object({}), approve: true, run() {} });
-    for (const caller of [mesh, mesh.agents]) {
-      agentTool(caller, Bank, "balance");
-      agentTool(caller, Bank, "pay");
+    for (let time = 0; time < 2; time++) {
+      agentTool(mesh, Bank, "balance");
+      agentTool(mesh, Bank, "pay");
       mesh.questions.approver();
     }
     // The broker answers in order, so this warning comes last.

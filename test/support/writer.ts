@@ -58,6 +58,6 @@ export async function hosted(
   const host = await meshes.join({ name: "host" });
   await host.host(Writer, langGraphHandlers(Writer, graph, options));
   const caller = await meshes.join({ name: "caller" });
-  await caller.waitFor(Writer);
+  await caller.agents.waitFor(Writer);
   return { host, writer: caller.get(Writer) };
 }

@@ -83,7 +83,7 @@ test.skipIf(!hasRelease)(
       read: (_, { state }) => state.cents,
     });
     const owned = async (): Promise<number> => {
-      const shards = await mesh.shards(Account);
+      const shards = await mesh.agents.shards(Account);
       return shards.filter(({ owner }) => owner === hosted.info.instance).length;
     };
     await expect.poll(owned, { timeout: 30_000 }).toBeGreaterThan(10);
@@ -94,9 +94,9 @@ test.skipIf(!hasRelease)(
       expect(await owned()).toBe(0);
     }, 30_000);
     await vi.waitFor(() => Promise.all(upTo(100).map(move)), 30_000); // it may be on trial
-    const before = await mesh.shards(Account);
+    const before = await mesh.agents.shards(Account);
     await sleep(1_000); // longer than owners wait before they give away what they have just got
-    const after = await mesh.shards(Account);
+    const after = await mesh.agents.shards(Account);
     const foreign = after.filter(({ owner }) => owner !== hosted.info.instance);
     expect(before).toEqual(expect.arrayContaining(foreign));
   },

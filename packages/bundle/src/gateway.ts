@@ -19,6 +19,3 @@ export type {
   McpPipes,
   McpRegistry,
 } from "@plexus/gateway";
-
-// Deprecated exports. See the imported file for the reasons.
-export { checkGatewayOptions } from "./earlier/gateway.ts";

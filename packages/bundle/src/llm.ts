@@ -25,15 +25,3 @@ export type {
   AiSdkModel, GroupOptions, ModelSpec, PeriodLimit, Prices, ProviderOptions,
 } from "@plexus/llm";
 export type { ApprovalRule, LoopMemory, MemoryUse, PromptOptions } from "@plexus/core";
-
-// Deprecated exports. See the imported file for the reasons.
-// oxfmt-ignore
-export {
-  budgetBucket, closeBreaker, declareBudget, environmentGroups, FAILURES, isExhausted, listBudgets,
-  parseModelJson, readBudget, readHealth, readSavings, readUsage, releaseBudget, setBudget,
-  usageBucket,
-} from "./earlier/llm.ts";
-// oxfmt-ignore
-export type {
-  Amount, BudgetReport, FailureKind, FailureRule, HealthReport, SavingsRow, UsageRow,
-} from "./earlier/llm.ts";

@@ -36,6 +36,3 @@ export { testChat } from "@plexus/assistant/testing";
 export type {
   EvalOptions, RecordedCall, RepeatOptions, RepeatResult, TestChat, TestChatOptions, TestTurn, ToolStub,
 } from "@plexus/assistant/testing";
-
-// Deprecated exports. See the imported file for the reasons.
-export { renderConfig } from "./earlier/testing.ts";

@@ -28,10 +28,3 @@ export type {
   UpdateOf, VoteOptions,
 } from "@plexus/workflow";
 export type { Attachment } from "@plexus/core";
-
-// Deprecated exports. See the imported file for the reasons.
-// oxfmt-ignore
-export {
-  graphOf, hostedGraphs, knownGraphs, MAX_PART_BYTES, readCourse, taskOf,
-} from "./earlier/workflow.ts";
-export type { CourseEvent } from "./earlier/workflow.ts";

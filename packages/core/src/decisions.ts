@@ -28,8 +28,3 @@ export {
 } from "./decisions/signatures.ts";
 export { marksOf, updateStanding, weightOf, type Standing } from "./decisions/weights.ts";
 export { assertKnownKeys } from "./roles/resource.ts";
-
-/** @deprecated Use `updateStanding`. */
-export { updateStanding as standingAfter } from "./decisions/weights.ts";
-/** @deprecated Use `assertKnownKeys`. */
-export { assertKnownKeys as demandKeys } from "./roles/resource.ts";

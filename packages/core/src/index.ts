@@ -362,16 +362,6 @@ export type {
 export { newTicket } from "./contracts/delayed-commands.ts";
 export type { DelayedCommand, DelayedCommands } from "./contracts/delayed-commands.ts";
 export {
-  demandCommit,
-  demandPath,
-  demandStrategy,
-  elect,
-  judge,
-  rebased,
-  renew,
-  settle,
-} from "./deprecated.ts";
-export {
   enclosingWaiter,
   inAwaitedTool,
   keepWaiting,
@@ -540,19 +530,6 @@ export { PartList } from "./conversations/parts.ts";
 export type { NativeReply } from "./base/native-reply.ts";
 export type { PartPiece, ReplyPart, SourcePart, ToolLabels } from "./conversations/parts.ts";
 export type { DataPart, WrittenPart } from "./conversations/written-part.ts";
-
-/** @deprecated The names of version 0.3.0. */
-export {
-  isSegment as isStretch,
-  markSegments as markStretches,
-  oncePerSegment as oncePerStretch,
-  sameSegment as sameStretch,
-} from "./loop/segments.ts";
-/** @deprecated The names of version 0.3.0. */
-export {
-  isHandoffLock as isSeat,
-  handoffLockThread as seatThread,
-} from "./conversations/address.ts";
 export {
   STORES_LETTERS,
   failedWorkAgent,
@@ -573,5 +550,3 @@ export {
 export { mayBeOneBranch } from "./guessing/execution/branch.ts";
 /** @deprecated The names of version 0.5.0 that no other package uses any more. */
 export type { Lead as ReplayLead } from "./guessing/execution/leads.ts";
-/** @deprecated The names of version 0.8.0 that no other package uses any more. */
-export { warnOfRepeat } from "./failures/repeat-warnings.ts";

@@ -35,10 +35,10 @@ describe("what is being opened while the connection closes", () => {
     const [mesh, witness] = [await meshes.join(), await meshes.join()];
     const release = gate();
     await mesh.host(Slow, { run: () => release.opened });
-    await witness.waitFor(Slow);
+    await witness.agents.waitFor(Slow);
     const call = witness.get(Slow).run(1);
     const { instance } = witness.agents(Slow)[0]!;
-    await expect.poll(async () => (await witness.inspect(instance)).running).toBe(1);
+    await expect.poll(async () => (await witness.agents.inspect(instance)).running).toBe(1);
     const opening = open(mesh);
     const closing = mesh.close(); // waits for the call
     await expect(opening).rejects.toMatchObject(closed);
@@ -96,7 +96,7 @@ describe("what a process waits for itself when it closes", () => {
     await mesh.host(Slow, {
       run: async () => void (await client.tick.stream(0, { timeout: "1h" }).next()),
     });
-    await caller.waitFor(Slow);
+    await caller.agents.waitFor(Slow);
     await caller.get(Slow).run(0, { timeout: "1h" });
     await expect(mesh.close()).resolves.toBeUndefined();
   });
@@ -105,7 +105,7 @@ describe("what a process waits for itself when it closes", () => {
     const release = gate();
     const { mesh } = await clock(release.opened);
     const other = await meshes.join();
-    await other.waitFor(Clock);
+    await other.agents.waitFor(Clock);
     const relayed = other.get(Clock).relay(0);
     await expect.poll(() => metric(mesh, "plexus_inflight")).toBe(2); // it and the stream
     const closing = mesh.close();
@@ -118,15 +118,15 @@ describe("what a process waits for itself when it closes", () => {
 describe("the process that waits for an agent", () => {
   test("is told when the connection is closed, and later that it is", async () => {
     const mesh = await meshes.join();
-    const waiting = mesh.waitFor("nobody").catch((error: unknown) => error);
+    const waiting = mesh.agents.waitFor("nobody").catch((error: unknown) => error);
     await mesh.close();
     expect(await waiting).toMatchObject(closed);
-    await expect(mesh.waitFor("nobody")).rejects.toMatchObject(closed);
+    await expect(mesh.agents.waitFor("nobody")).rejects.toMatchObject(closed);
   });
 
   test("may wait for longer than a timer can", async () => {
     const mesh = await meshes.join();
-    const waiting = mesh.waitFor(Worker, { timeout: "60d" });
+    const waiting = mesh.agents.waitFor(Worker, { timeout: "60d" });
     await mesh.host(Worker, { work: () => 1 });
     await waiting;
     expect(mesh.agents(Worker)).toHaveLength(1);
@@ -134,12 +134,12 @@ describe("the process that waits for an agent", () => {
 
   test("for a time that is none does not harm those who watch", async () => {
     const [mesh, other] = [await meshes.join(), await meshes.join()];
-    const never = mesh.waitFor(Worker, { timeout: "soon" as Duration });
+    const never = mesh.agents.waitFor(Worker, { timeout: "soon" as Duration });
     await expect(never).rejects.toMatchObject({ code: "INVALID_CONTRACT" });
     const seen: MembershipChange[] = [];
-    mesh.watch((change) => seen.push(change));
+    mesh.agents.watch((change) => seen.push(change));
     await other.host(Worker, { work: () => 1 });
-    await mesh.waitFor(Worker);
+    await mesh.agents.waitFor(Worker);
     expect(seen).toMatchObject([{ type: "joined", instance: { agent: "worker" } }]);
   });
 });

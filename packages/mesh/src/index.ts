@@ -242,7 +242,6 @@ export type {
 export type { ThreadStore } from "./durable/threads/threads.ts";
 export type { ListedThread } from "./durable/threads/listing.ts";
 export type { ThreadSummary } from "./durable/threads/summary.ts";
-export type { EntityPast, Following } from "./deprecated.ts";
 export { PartnerRights } from "./trust/roles/partner-rights.ts";
 export { checkRole } from "./trust/roles/check-role.ts";
 export type { CheckRoleOptions, RightCheck, RoleCheck } from "./trust/roles/check-role.ts";

@@ -26,7 +26,7 @@ describe("hosting and subscribing", () => {
     await proxy.heal();
     await Promise.all([hosted, subscribed]);
     const other = await meshes.join();
-    await other.waitFor(Echo);
+    await other.agents.waitFor(Echo);
     expect(await other.get(Echo).echo(1)).toBe(1);
     await other.publish(News, 2);
     await expect.poll(() => got).toEqual([2]);
@@ -147,8 +147,8 @@ describe("hostile names", () => {
     expect(() => agent("a", { capabilities: { [name]: Any } })).toThrow(
       expect.objectContaining(invalid),
     );
-    await expect((async () => mesh.invoke(name, "a", 0))()).rejects.toMatchObject(invalid);
-    await expect((async () => mesh.invoke("a", name, 0))()).rejects.toMatchObject(invalid);
+    await expect((async () => mesh.agents.invoke(name, "a", 0))()).rejects.toMatchObject(invalid);
+    await expect((async () => mesh.agents.invoke("a", name, 0))()).rejects.toMatchObject(invalid);
     await expect((async () => mesh.agents.inspect(name))()).rejects.toMatchObject(invalid);
     await expect((async () => mesh.agents.drain(name))()).rejects.toMatchObject(invalid);
     await expect(mesh.subscribe(News, () => 0, { group: name })).rejects.toMatchObject(invalid);
@@ -161,18 +161,18 @@ describe("two meshes on one broker", () => {
   test("never see each other's agents, calls, events or messages", async () => {
     const [here, there] = [await meshes.join(), await meshes.join({ mesh: meshName() })];
     await here.host(Echo, { echo: () => "here", again: () => "here" });
-    await here.waitFor(Echo);
+    await here.agents.waitFor(Echo);
     const seen: unknown[] = [];
     there.tap((message) => seen.push(message));
     await there.subscribe(News, (value) => void seen.push(value));
-    there.watch((change) => seen.push(change));
-    await there.invoke("x", "y", 0).catch(() => undefined);
+    there.agents.watch((change) => seen.push(change));
+    await there.agents.invoke("x", "y", 0).catch(() => undefined);
 
     expect(await here.get(Echo).echo(0)).toBe("here");
     await here.publish(News, 1);
     expect(there.agents()).toEqual([]);
     await expect(there.get(Echo).echo(0)).rejects.toMatchObject({ code: "NO_AGENT" });
-    await expect(there.inspect(here.agents()[0]!.instance)).rejects.toMatchObject({
+    await expect(there.agents.inspect(here.agents()[0]!.instance)).rejects.toMatchObject({
       code: "NO_AGENT",
     });
 
@@ -212,12 +212,12 @@ describe("closing", () => {
     };
     await host.host(Echo, { echo: wait, again: wait });
     const caller = await meshes.join();
-    await caller.waitFor(Echo);
+    await caller.agents.waitFor(Echo);
     const client = caller.get(Echo);
     const calls = [client.echo("echo"), client.again("again")];
     const outcomes = Promise.allSettled(calls);
     const [instance] = caller.agents();
-    await expect.poll(() => host.inspect(instance!.instance)).toMatchObject({ running: 2 });
+    await expect.poll(() => host.agents.inspect(instance!.instance)).toMatchObject({ running: 2 });
     await caller.close();
     expect(await outcomes).toMatchObject([
       { reason: { code: "CANCELED" } },
@@ -328,7 +328,7 @@ describe("without a connection", () => {
     const host = await meshes.join();
     await host.host(Echo, handlers);
     const caller = await meshes.join({ servers: proxy.url });
-    await caller.waitFor(Echo);
+    await caller.agents.waitFor(Echo);
     await proxy.cut();
     await expect.poll(() => caller.connected).toBe(false);
     const call = caller.get(Echo).echo("late");
@@ -346,7 +346,7 @@ describe("without a connection", () => {
     const host = await meshes.join();
     await host.host(Echo, handlers);
     const caller = await meshes.join({ servers: proxy.url });
-    await caller.waitFor(Echo);
+    await caller.agents.waitFor(Echo);
     proxy.hold("toClient");
     await expect(caller.get(Echo).echo(0, { timeout: 200 })).rejects.toMatchObject({
       code: "TIMEOUT",
@@ -358,30 +358,30 @@ describe("without a connection", () => {
 
 test("waiting for an agent ends when it comes, when time is up, and when it is no longer wanted", async () => {
   const [host, caller] = [await meshes.join(), await meshes.join()];
-  const waiting = caller.waitFor(Echo);
-  const two = caller.waitFor("echo", { instances: 2, timeout: "3s" });
-  const never = caller.waitFor("nobody", { signal: AbortSignal.timeout(50) });
+  const waiting = caller.agents.waitFor(Echo);
+  const two = caller.agents.waitFor("echo", { instances: 2, timeout: "3s" });
+  const never = caller.agents.waitFor("nobody", { signal: AbortSignal.timeout(50) });
   await Promise.all([
     host.host(Echo, handlers).then(() => waiting),
     expect(two).rejects.toMatchObject({ code: "NO_AGENT" }),
     expect(two).rejects.toThrow(/1 of 2 instances/),
     expect(never).rejects.toMatchObject({ code: "CANCELED" }),
   ]);
-  await caller.waitFor(Echo);
+  await caller.agents.waitFor(Echo);
 });
 
 test("a listener that throws harms neither the connection nor the other listeners", async () => {
   const [host, caller] = [await meshes.join(), await meshes.join()];
   const seen: string[] = [];
-  caller.watch(() => {
+  caller.agents.watch(() => {
     throw new Error("watch");
   });
-  caller.watch(({ type, instance }) => seen.push(`${type} ${instance.agent}`));
+  caller.agents.watch(({ type, instance }) => seen.push(`${type} ${instance.agent}`));
   caller.tap(() => {
     throw new Error("tap");
   });
   const hosted = await host.host(Echo, handlers);
-  await caller.waitFor(Echo);
+  await caller.agents.waitFor(Echo);
   expect(await caller.get(Echo).echo(1)).toBe(1);
   await hosted.drain();
   await expect.poll(() => seen).toEqual(["joined echo", "left echo"]);

@@ -21,7 +21,6 @@ import { createAgents, type MeshAgents } from "./api/agents.ts";
 import { MeshAudit } from "./api/audit.ts";
 import { MeshCanaries } from "./api/canaries.ts";
 import { MeshDecisions } from "./api/decisions.ts";
-import { EarlierNames } from "./api/earlier-names.ts";
 import { MeshQuestions } from "./api/questions.ts";
 import { MeshQueues } from "./api/queues.ts";
 import { MeshSchedules } from "./api/schedules.ts";
@@ -126,7 +125,7 @@ export const REPLAY_MESH = Symbol.for("plexus.replay");
  * console.log(await mesh.get(Greeter).greet("Ada"));
  * ```
  */
-export class Mesh extends EarlierNames implements AsyncDisposable {
+export class Mesh implements AsyncDisposable {
   /** Name of the mesh. */
   readonly mesh: string;
   /** Name of this process in the mesh. */
@@ -165,7 +164,6 @@ export class Mesh extends EarlierNames implements AsyncDisposable {
 
   /** @internal Use {@link connect}. */
   constructor(session: Session) {
-    super();
     this.#session = session;
     sessions.set(this, session);
     this.#access = new Access(session);

@@ -24,10 +24,3 @@ export type { Driver, Replicas } from "./scaling/drivers/driver.ts";
 export type { KubernetesOptions } from "./scaling/drivers/kubernetes.ts";
 export type { Plan, Policy, ScalePolicy } from "./scaling/policy.ts";
 export type { Scenario } from "./scaling/simulation.ts";
-
-/** @deprecated Use `ephemeralCredentials`. */
-export { ephemeralCredentials as passingCredentials } from "./authority/principals.ts";
-/** @deprecated Use `describeDecision`. */
-export { describeDecision as inWords } from "./scaling/decision.ts";
-/** @deprecated Use `describePin`. */
-export { describePin as pinInWords } from "./scaling/records.ts";

@@ -126,8 +126,3 @@ export { decodeEvents, decodeParts, encodeParts, type Recorded } from "./storage
 export { OpenThreads } from "./threads/open-threads.ts";
 export { RunLog, acquireThread, type LogWeight } from "./threads/run-log.ts";
 export { readFromSnapshot } from "./storage/thread.ts";
-
-/** @deprecated Use `Takeover`. */
-export { Takeover as Succession } from "./threads/takeover.ts";
-/** @deprecated Use `readFromSnapshot`. */
-export { readFromSnapshot as readStretch } from "./storage/thread.ts";

@@ -4,6 +4,4 @@ export type { GraphMesh } from "./remote/graph-port.ts";
 export { isAbandoned, taskOf, taskThread } from "./remote/task-thread.ts";
 export { ThreadClient, boundsOf } from "./remote/thread-client.ts";
 export { readConversationQuestions } from "./report/conversation-questions.ts";
-/** @deprecated Use `ThreadQuestion`. */
-export type { ThreadQuestion as RunQuestion } from "./report/questions.ts";
 export { readQuestions, type ThreadQuestion } from "./report/questions.ts";

@@ -43,6 +43,3 @@ export { writeGitCommits, type GitFile } from "./directories/git-commits.ts";
 export { mergeLines, textOf } from "./base/text-merge.ts";
 export { repairToolInput } from "./editing/tool.ts";
 export { pathOf as editorPath } from "./editing/paths.ts";
-
-/** @deprecated Use `repairToolInput`. */
-export { repairToolInput as meantInput } from "./editing/tool.ts";

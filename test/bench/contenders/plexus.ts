@@ -21,7 +21,7 @@ export async function open({ servers, namespace, identity }: Place): Promise<Lin
     },
 
     async caller(message) {
-      await mesh.waitFor(Echo, { timeout: "10s" });
+      await mesh.agents.waitFor(Echo, { timeout: "10s" });
       const echo = mesh.get(Echo);
       return () => echo.call(message, { timeout: "5s" });
     },

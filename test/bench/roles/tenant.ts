@@ -45,7 +45,7 @@ const tenant = {
 
   /** Keeps so many calls open. */
   async calls(open: number, seconds: number): Promise<Answers> {
-    await mesh.waitFor(Shared);
+    await mesh.agents.waitFor(Shared);
     const shared = mesh.get(Shared);
     const latencies = new Latencies();
     let refused = 0;

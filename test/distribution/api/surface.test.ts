@@ -3,14 +3,10 @@ import { existsSync, readFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, describe, expect, test } from "vitest";
 import { compile } from "../../../packages/bundle/src/api/compiler.ts";
-import {
-  examplesOf,
-  hidingTag,
-  parseDocstring,
-} from "../../../packages/bundle/src/api/docstring.ts";
+import { examplesOf } from "../../../packages/bundle/src/api/docstring.ts";
 import { GENERATED, generatedFiles } from "../../../packages/bundle/src/api/files.ts";
-import { publicOf, readSurface, type Entry } from "../../../packages/bundle/src/api/surface.ts";
-import { RELEASED, root } from "./released.ts";
+import { readSurface, type Entry } from "../../../packages/bundle/src/api/surface.ts";
+import { root } from "../../../packages/bundle/src/build/layout.ts";
 
 const SLOW = 300_000;
 const read = (path: string): string => readFileSync(join(root, path), "utf8");
@@ -19,7 +15,8 @@ let entries: Entry[];
 beforeAll(() => void (entries = readSurface()), SLOW);
 
 const entry = (specifier: string): Entry => entries.find((one) => one.specifier === specifier)!;
-const publicValues = () => entries.flatMap(publicOf).filter(({ isValue }) => isValue);
+const publicValues = () =>
+  entries.flatMap(({ exports }) => exports).filter(({ isValue }) => isValue);
 const meshMembers = () =>
   publicValues().find(({ name }) => name === "Mesh")!.declared.signatures[0]!.members!;
 
@@ -62,78 +59,37 @@ test(
 
 describe("the entries", () => {
   test("export by lists", () => {
-    const sources = ["", "/earlier"].flatMap((folder) =>
-      readdirSync(join(root, `packages/bundle/src${folder}`))
-        .filter((name) => name.endsWith(".ts"))
-        .map((name) => `packages/bundle/src${folder}/${name}`),
-    );
-    expect(sources.length).toBeGreaterThan(entries.length);
+    const sources = entries.map(({ file }) => `packages/bundle/src/${file}.ts`);
     expect(sources.filter((path) => /^export (?:type )?\*/m.test(read(path)))).toEqual([]);
   });
 
-  test.each(Object.entries(RELEASED))("keep what %s was released with", (specifier, released) => {
-    const now = new Map(entry(specifier).exports.map(({ name, isValue }) => [name, isValue]));
-    expect(released.values.filter((name) => now.get(name) !== true)).toEqual([]);
-    expect(released.types.filter((name) => !now.has(name))).toEqual([]);
-  });
-
-  test("deprecate only names that were released", () => {
-    const needless = entries.flatMap(({ specifier, exports }) => {
-      const { values = [], types = [] } = RELEASED[specifier] ?? {};
-      const released = new Set([...values, ...types]);
-      return exports.filter(({ name, deprecation }) => deprecation && !released.has(name));
-    });
-    expect(needless.map(({ name }) => name)).toEqual([]);
-  });
-
-  test("send users of a name that has moved to where it is public", () => {
-    const moved = entries
-      .flatMap(({ exports }) => exports)
-      .map(({ name, declared, deprecation = "" }) => ({
-        name,
-        declared,
-        home: /from `(.+)`/.exec(deprecation)?.[1],
-      }))
-      .filter(({ home }) => home !== undefined);
-    const astray = moved.filter(
-      ({ name, declared, home }) =>
-        !publicOf(entry(home!)).some((one) => one.name === name && one.declared === declared),
+  test("export nothing that is deprecated, or that has a deprecated member", () => {
+    const reachable = entries.flatMap(({ exports, unexported }) => [
+      ...exports.map(({ declared }) => declared),
+      ...unexported,
+    ]);
+    const marked = reachable.filter(({ signatures }) =>
+      JSON.stringify(signatures).includes("@deprecated"),
     );
-    expect(moved.map(({ name }) => name)).toContain("replicate");
-    expect(astray.map(({ name }) => name)).toEqual([]);
+    expect(marked.map(({ name }) => name)).toEqual([]);
   });
 });
 
 describe("the reference", () => {
   test("of plexus lists at most 50 values", () => {
     const rows = read(`${GENERATED.reference}/plexus.md`).match(/^\| \[`/gm)!;
-    expect(rows).toHaveLength(publicOf(entry("plexus")).filter(({ isValue }) => isValue).length);
+    expect(rows).toHaveLength(entry("plexus").exports.filter(({ isValue }) => isValue).length);
     expect(rows.length).toBeLessThanOrEqual(50);
   });
 
-  test("leaves out the earlier members of a mesh, and those for llm and workflow", () => {
+  test("leaves out the members of a mesh that are for llm and workflow", () => {
     const page = read(`${GENERATED.reference}/plexus.md`);
     const shown = [...page.matchAll(/^#### Mesh\.(\w+)$/gm)].map(([, name]) => name);
-    const hidden = [
-      "allowances",
-      "handling",
-      "usesForgettable",
-      "hostThreads",
-      ...earlierMembers(),
-    ];
-    expect(hidden).toHaveLength(4 + 15);
+    const hidden = ["allowances", "handling", "usesForgettable", "hostThreads"];
     expect(shown).toEqual(expect.arrayContaining(["host", "get", "tasks", "close"]));
     expect(hidden.filter((name) => shown.includes(name))).toEqual([]);
-    expect(page).not.toContain("EarlierNames");
   });
 });
-
-function earlierMembers(): string[] {
-  const base = entry("plexus").unexported.find(({ name }) => name === "EarlierNames")!;
-  return base.signatures[0]!.members!.filter(
-    ({ comment }) => hidingTag(parseDocstring(comment)) === "deprecated",
-  ).map(({ name }) => name);
-}
 
 describe("the docstrings", () => {
   /** Openings that lean on the declaration before, or on the name. */
@@ -192,20 +148,11 @@ describe("the docstrings", () => {
 });
 
 describe("the manual, the templates and the examples", () => {
-  test("import no deprecated name", () => {
-    const offered = new Set(entries.flatMap(publicOf).map(({ name }) => name));
-    const earlier = new Set(entries.flatMap(({ exports }) => exports.map(({ name }) => name)));
-    const wrong = IMPORTED.filter(({ from, name }) =>
-      from.startsWith("@")
-        ? earlier.has(name) && !offered.has(name)
-        : !publicOf(entry(from)).some((one) => one.name === name),
+  test("import only what the entries export", () => {
+    const wrong = IMPORTED.filter(({ from }) => !from.startsWith("@")).filter(
+      ({ from, name }) => !entry(from).exports.some((one) => one.name === name),
     );
     expect(IMPORTED.length).toBeGreaterThan(200);
     expect(wrong.map(({ path, name, from }) => `${path}: ${name} of ${from}`)).toEqual([]);
-  });
-
-  test("use no earlier member of a mesh", () => {
-    const earlier = new RegExp(`\\bmesh\\.(?:${earlierMembers().join("|")})\\b`);
-    expect(TAUGHT.filter((path) => earlier.test(read(path)))).toEqual([]);
   });
 });

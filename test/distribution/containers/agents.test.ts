@@ -43,7 +43,7 @@ describe.skipIf(!images)("agents in containers", () => {
   test("finish what they have when they are stopped", async () => {
     await using clerk = await fixture.startClerk({ env: { PLEXUS_MESH: "other" } });
     await using mesh = await fixture.join({ mesh: "other" });
-    await mesh.waitFor(Clerk, { timeout: "60s" });
+    await mesh.agents.waitFor(Clerk, { timeout: "60s" });
     const [{ instance }] = mesh.agents(Clerk) as [InstanceInfo];
     const answer = mesh.get(Clerk).linger({ ms: 1_200 }, { timeout: "60s" });
     await expect.poll(() => mesh.agents.inspect(instance).then(({ running }) => running)).toBe(1);

@@ -42,7 +42,7 @@ describe.skipIf(!images || !tool)("deploy/compose.secure.yaml", () => {
       "fs.readFileSync(process.env.PLEXUS_CREDS, 'utf8')",
     );
     await using desk = await connect({ ...options, creds });
-    await desk.waitFor(Analyst, { timeout: "60s" });
+    await desk.agents.waitFor(Analyst, { timeout: "60s" });
     const window = { symbol: "SPX", closes: [100, 104] };
     const score = { symbol: "SPX", change: expect.closeTo(0.04) };
     expect(await (await desk.submit(Analyst, "study", window)).result()).toEqual(score);

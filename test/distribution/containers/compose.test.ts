@@ -26,7 +26,7 @@ describe.skipIf(!images || !tool)("deploy/compose.yaml", () => {
       http: false,
       log: silent,
     });
-    await mesh.waitFor(Analyst, { instances: 2, timeout: "60s" });
+    await mesh.agents.waitFor(Analyst, { instances: 2, timeout: "60s" });
     const window = { symbol: "SPX", closes: [100, 104] };
     const score = { symbol: "SPX", change: expect.closeTo(0.04) };
     const said = await compose(
@@ -44,7 +44,7 @@ describe.skipIf(!images || !tool)("deploy/compose.yaml", () => {
 
     await using load = startLoad([() => mesh.get(Analyst).score(window, { timeout: "20s" })]);
     await compose("up", "--detach", "--no-build", "--scale", "agent=4");
-    await mesh.waitFor(Analyst, { instances: 4, timeout: "60s" });
+    await mesh.agents.waitFor(Analyst, { instances: 4, timeout: "60s" });
     const task = await mesh.submit(Analyst, "study", window);
     await compose("up", "--detach", "--no-build", "--scale", "agent=1");
     await expect.poll(() => mesh.agents(Analyst).length, { timeout: 60_000 }).toBe(1);

@@ -64,7 +64,7 @@ export function useCluster(images: Images | undefined, clerks: number): ClusterF
     cluster = await startCluster(images);
     all.push(...(await Promise.all(upTo(clerks).map(() => startClerk()))));
     [mesh, reader] = [await join(), await join()];
-    await mesh.waitFor(Clerk, { instances: clerks, timeout: "60s" });
+    await mesh.agents.waitFor(Clerk, { instances: clerks, timeout: "60s" });
   }, 240_000);
   afterAll(async () => {
     await mesh?.close();

@@ -96,7 +96,9 @@ export function startWork(mesh: Mesh, call: (mesh: Mesh) => Promise<unknown>): W
         inTurn(
           all.filter((_, index) => index % TASK_LANES === lane),
           async ([id, first]) => {
-            const second = (await reader.task(id).result({ timeout: RESULT_TIMEOUT })) as Filed;
+            const second = (await reader.tasks
+              .get(id)
+              .result({ timeout: RESULT_TIMEOUT })) as Filed;
             if (second.execution !== first.execution) recordedTwice.push(id);
           },
         );

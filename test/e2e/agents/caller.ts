@@ -3,7 +3,7 @@ import { connect } from "@plexus/mesh";
 import { Worker } from "./contracts.ts";
 
 await using mesh = await connect({ name: "caller" });
-await mesh.waitFor(Worker);
+await mesh.agents.waitFor(Worker);
 const worker = mesh.get(Worker);
 console.log("calling");
 if (process.argv[2] === "count") {

@@ -39,8 +39,8 @@ async function round(): Promise<void> {
     worker.hold(50, { timeout: 2 }),
     worker.hold(50, { signal: canceled.signal }),
     worker.hold("no number" as never),
-    mesh.invoke("worker", "nothing", 0),
-    mesh.invoke("nobody", "nothing", 0),
+    mesh.agents.invoke("worker", "nothing", 0),
+    mesh.agents.invoke("nobody", "nothing", 0),
     ...Array.from({ length: 200 }, () => worker.hold(0)), // more than there is room for: OVERLOADED
   ]);
   setImmediate(() => canceled.abort());

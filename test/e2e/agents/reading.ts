@@ -4,7 +4,7 @@ import { Entries, Recorder } from "./entries.ts";
 
 /** Reads entries by the name "ledger", and has each recorded. Waits so many ms in each handler, then. */
 export async function readLedger(mesh: Mesh, ms: number): Promise<void> {
-  await mesh.waitFor(Recorder);
+  await mesh.agents.waitFor(Recorder);
   const recorder = mesh.get(Recorder);
   await mesh.subscribe(
     Entries,

@@ -15,7 +15,7 @@ await mesh.host(Worker, {
 const got = Promise.withResolvers<number>();
 await mesh.subscribe(Numbers, (n) => got.resolve(n));
 mesh.tap(() => undefined);
-mesh.watch(() => undefined);
+mesh.agents.watch(() => undefined);
 const worker = mesh.get(Worker);
 await worker.work(0);
 for await (const n of worker.count.stream(0)) if (n === 2) break;

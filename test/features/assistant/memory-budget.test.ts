@@ -432,7 +432,7 @@ test("an agent that is named like an assistant passes a large input on", async (
     ask: (input) => client.get(Desk).weigh(input),
     weigh: (input) => input.length,
   });
-  await client.waitFor(Desk);
+  await client.agents.waitFor(Desk);
 
   expect(await client.get(Desk).ask(text)).toBe(text.length);
   await allReleased();

@@ -255,7 +255,7 @@ test("a stop cancels a stored command, and other commands of its key go on", asy
   await mesh.tasks.stopCascade("seeds#1");
   await mesh.host(Bed, { fill: (n) => void seen.push(n) });
   await expect.poll(() => seen).toEqual([2]);
-  expect(await mesh.deadLetters.list()).toEqual([]);
+  expect(await mesh.tasks.deadLetters.list()).toEqual([]);
 });
 
 test("each event of a group brings its listener's budget", async () => {

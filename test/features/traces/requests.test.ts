@@ -158,7 +158,7 @@ test("a retried dead letter keeps its cost, and says that it has failed before",
   await mesh.publish(Orders, lamp, { id: "o" });
   for (const _ of upTo(2)) {
     await expect.poll(() => mesh.tasks.list({ state: "failed" })).toHaveLength(1);
-    await mesh.deadLetters.retry((await mesh.deadLetters.list())[0]!.id);
+    await mesh.tasks.deadLetters.retry((await mesh.tasks.deadLetters.list())[0]!.id);
   }
   await completed(mesh, 1);
   expect((await explain(mesh, "o")).request!.steps[1]).toMatchObject({

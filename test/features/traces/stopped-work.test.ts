@@ -110,7 +110,7 @@ test.each([true, false])(
       "completed",
     ]);
     expect(rig.provider.count - asked).toBe(2);
-    expect(await mesh.deadLetters.list()).toEqual([]);
+    expect(await mesh.tasks.deadLetters.list()).toEqual([]);
   },
 );
 

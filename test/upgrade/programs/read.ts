@@ -12,13 +12,13 @@ const placed = new Date("2026-12-19T12:00:00Z");
 await using mesh = await connect({ name: "reader" });
 const seen: Record<string, unknown> = {};
 
-seen["result"] = await mesh.task(left.done).result();
+seen["result"] = await mesh.tasks.get(left.done).result();
 const again = await mesh.submit(Desk, "settle", { id: "a", cents: 100, placed }, { key: "a" });
 seen["equal key"] = again.id === left.done;
-const letter = await mesh.deadLetters.get(left.refused);
+const letter = await mesh.tasks.deadLetters.get(left.refused);
 seen["dead letter"] = [letter.input, letter.message];
-seen["queued"] = await mesh.task(left.queued).result();
-seen["later"] = await mesh.task(left.later).result();
+seen["queued"] = await mesh.tasks.get(left.queued).result();
+seen["later"] = await mesh.tasks.get(left.later).result();
 
 const fills: number[] = [];
 const { promise: caughtUp, resolve } = Promise.withResolvers<void>();

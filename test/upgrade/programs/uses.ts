@@ -2,6 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Mesh } from "@plexus/mesh";
 import { Command, remoteGraph } from "@plexus/workflow";
 import { Account, Desk, Fills, Flags } from "./contracts.ts";
+import { waitForDesks } from "./desks.ts";
 import { review } from "./review.ts";
 
 const placed = new Date("2026-12-19T12:00:00Z");
@@ -13,7 +14,7 @@ export async function useEverything(
   me: string,
   { moves, threads }: { moves: number; threads: number },
 ): Promise<unknown> {
-  await mesh.waitFor(Desk, { instances: 2 });
+  await waitForDesks(mesh, 2);
   const seen: Record<string, unknown> = {};
   const desk = mesh.get(Desk);
 

@@ -2,11 +2,12 @@
 import { connect } from "@plexus/mesh";
 import { Command, remoteGraph } from "@plexus/workflow";
 import { Account, Archive, Desk, Fills, Flags, Ledger } from "./contracts.ts";
+import { waitForDesks } from "./desks.ts";
 import { review } from "./review.ts";
 
 const placed = new Date("2026-12-19T12:00:00Z");
 await using mesh = await connect({ name: "writer" });
-await mesh.waitFor(Desk);
+await waitForDesks(mesh, 1);
 
 const done = await mesh.submit(Desk, "settle", { id: "a", cents: 100, placed }, { key: "a" });
 await done.result();

@@ -49,7 +49,7 @@ export function taskTool(
   }
 
   // Pass only `invoke`, because this tool submits, and so needs no right to call.
-  const caller = { invoke: mesh.agents.invoke.bind(mesh.agents) };
+  const caller = { agents: { invoke: mesh.agents.invoke.bind(mesh.agents) } };
   return { ...agentTool(caller, contract, capability), run };
 }
 

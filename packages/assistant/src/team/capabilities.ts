@@ -20,7 +20,7 @@ export function capabilityTools(mesh: Mesh, contract: Agent, item: AgentAsTools)
   const { only = Object.keys(contract.capabilities), approve = false, timeout } = item;
   const toolOf = (name: string): TeamTool => {
     // Pass only `invoke`, because `checkTeamRights` checks the rights of a team.
-    const caller = { invoke: mesh.agents.invoke.bind(mesh.agents) };
+    const caller = { agents: { invoke: mesh.agents.invoke.bind(mesh.agents) } };
     const called = agentTool(caller, contract, name, {
       approve: typeof approve === "boolean" ? approve : approve.includes(name),
       ...(timeout !== undefined && { timeout }),

@@ -28,10 +28,9 @@ export function parseDocstring(comment: string): Docstring {
   };
 }
 
-/** The name of the tag that hides a declaration from the reference, if the docstring has one. */
-export function hidingTag({ tags }: Docstring): string | undefined {
-  return tags.find(({ name }) => name === "deprecated" || name === "internal")?.name;
-}
+/** True if the docstring has the tag `@internal`, which hides a declaration from the reference. */
+export const isInternal = ({ tags }: Docstring): boolean =>
+  tags.some(({ name }) => name === "internal");
 
 /** The code of each `@example`. */
 export function examplesOf({ tags }: Docstring): string[] {

@@ -9,7 +9,7 @@ export const GENERATED = { reports: "packages/bundle/api", reference: "docs/refe
 export async function generatedFiles(entries: readonly Entry[]): Promise<Map<string, string>> {
   const files = new Map<string, string>();
   for (const entry of entries)
-    files.set(`${GENERATED.reports}/${entry.file}.md`, await reportOf(entry, entries));
+    files.set(`${GENERATED.reports}/${entry.file}.md`, await reportOf(entry));
   for (const [name, text] of await referenceOf(entries))
     files.set(`${GENERATED.reference}/${name}`, text);
   return files;

@@ -1,8 +1,8 @@
 // Generates the API reference for users: one page per entry point, with its public declarations and their docstrings.
 import { codeOf, fenced, formatted } from "./code.ts";
-import { examplesOf, hidingTag, parseDocstring, type Docstring } from "./docstring.ts";
+import { examplesOf, isInternal, parseDocstring, type Docstring } from "./docstring.ts";
 import { withoutComments, type Member, type Signature } from "./signature.ts";
-import { publicOf, type Declared, type Entry } from "./surface.ts";
+import { type Declared, type Entry } from "./surface.ts";
 
 /** The page and heading under which a declaration is described. */
 interface Place {
@@ -22,16 +22,16 @@ const anchorOf = (heading: string): string =>
     .toLowerCase()
     .replaceAll(/[^\w -]/g, "")
     .replaceAll(" ", "-");
-const isShown = ({ comment }: Member): boolean => !hidingTag(parseDocstring(comment));
+const isShown = ({ comment }: Member): boolean => !isInternal(parseDocstring(comment));
 const supporting = ({ unexported }: Entry): Declared[] =>
-  unexported.filter(({ docstring }) => !hidingTag(docstring));
+  unexported.filter(({ docstring }) => !isInternal(docstring));
 
 function placesOf(entries: readonly Entry[]): Places {
   const places = new Map<Declared, Place>();
   for (const entry of entries) {
     const taken = new Map<string, number>();
     const rest = supporting(entry).map((declared) => ({ name: declared.name, declared }));
-    for (const { name, declared } of [...publicOf(entry), ...rest]) {
+    for (const { name, declared } of [...entry.exports, ...rest]) {
       if (places.has(declared)) continue;
       const title = `${declared.signatures[0]!.kind} ${name}`;
       const count = (taken.get(anchorOf(title)) ?? 0) + 1;
@@ -89,11 +89,9 @@ async function describe(declared: Declared, signature: Signature): Promise<strin
     );
     return [fenced(await formatted(withoutComments(code, "docstrings"))), ...text];
   }
-  const hiddenBase = declared.mentions.find(({ docstring }) => hidingTag(docstring));
-  const head = signature.code.replace(` extends ${hiddenBase?.name}`, "");
   const members = await membersOf(declared.name, signature.members!.filter(isShown));
   return [
-    fenced((await formatted(`${withoutComments(head)} {}`)).slice(0, -2)),
+    fenced((await formatted(`${withoutComments(signature.code)} {}`)).slice(0, -2)),
     ...text,
     ...members,
   ];
@@ -120,8 +118,8 @@ async function page(entry: Entry, places: Places): Promise<string> {
     return parts.length === 0 ? [] : [`## ${title}`, lead, ...(await Promise.all(parts)).flat()];
   }
 
-  const values = publicOf(entry).filter(({ isValue }) => isValue);
-  const types = publicOf(entry).filter(({ isValue }) => !isValue);
+  const values = entry.exports.filter(({ isValue }) => isValue);
+  const types = entry.exports.filter(({ isValue }) => !isValue);
   const rows = values.map(
     ({ name, declared }) => `| ${link(declared, name)} | ${firstSentence(declared.docstring)} |`,
   );
@@ -150,7 +148,7 @@ async function page(entry: Entry, places: Places): Promise<string> {
 
 function contents(entries: readonly Entry[]): string {
   const rows = entries.map((entry) => {
-    const values = publicOf(entry).filter(({ isValue }) => isValue).length;
+    const values = entry.exports.filter(({ isValue }) => isValue).length;
     const about = firstSentence({ text: entry.summary, tags: [] });
     return `| [\`${entry.specifier}\`](${pageOf(entry)}) | ${about} | ${values} |`;
   });
@@ -162,8 +160,7 @@ ${NOTICE}
 | --- | --- | --- |
 ${rows.join("\n")}
 
-These pages list everything that is meant for your programs. Earlier releases exported more names. Those still import and work, but
-your editor shows them as deprecated, and its list of completions says where a name has moved or that it is internal.
+These pages list everything that the package exports.
 `;
 }
 

@@ -1,14 +1,14 @@
 // Generates the API reports for reviewers: signatures without docstrings, so that a diff shows only changes to the API.
 import { codeOf, fenced, formatted } from "./code.ts";
-import { hidingTag, parseDocstring } from "./docstring.ts";
+import { isInternal, parseDocstring } from "./docstring.ts";
 import { withoutComments } from "./signature.ts";
-import { publicOf, type Declared, type Entry, type Exported } from "./surface.ts";
+import { type Declared, type Entry, type Exported } from "./surface.ts";
 
 function signatures(declared: Declared): string {
   const lines = declared.signatures.map((signature) =>
     codeOf({ ...signature, code: withoutComments(signature.code) }, ({ comment, code }) => {
-      const tag = hidingTag(parseDocstring(comment));
-      return `${tag ? `// ${tag}\n` : ""}${withoutComments(code)}`;
+      const tag = isInternal(parseDocstring(comment)) ? "// internal\n" : "";
+      return tag + withoutComments(code);
     }),
   );
   return lines.join("\n").replaceAll(/\n\s*\n/g, "\n");
@@ -24,19 +24,13 @@ async function section(title: string, declarations: readonly string[]): Promise<
   return [`## ${title} (${declarations.length})`, fenced(code)];
 }
 
-/** The report of one entry point. `all` is used to omit the signatures of deprecated names that another entry's report has. */
-export async function reportOf(entry: Entry, all: readonly Entry[]): Promise<string> {
-  const offered = new Set(all.flatMap(publicOf).map(({ declared }) => declared));
-  const earlier = (one: Exported): string =>
-    offered.has(one.declared) ? `// ${one.name}` : exported(one);
-  const names = publicOf(entry);
-  const deprecated = Map.groupBy(entry.exports, ({ deprecation }) => deprecation ?? "");
-  deprecated.delete("");
+/** The report of one entry point. */
+export async function reportOf(entry: Entry): Promise<string> {
+  const names = entry.exports;
   const sections = await Promise.all([
     section("Values", names.filter(({ isValue }) => isValue).map(exported)),
     section("Types", names.filter(({ isValue }) => !isValue).map(exported)),
     section("Named by these, but not exported", entry.unexported.map(signatures)),
-    ...[...deprecated].map(([why, some]) => section(`Deprecated: ${why}`, some.map(earlier))),
   ]);
   const head = [`# Surface of \`${entry.specifier}\``, "`npm run api` writes this file."];
   return `${[...head, ...sections.flat()].join("\n\n")}\n`;

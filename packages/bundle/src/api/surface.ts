@@ -1,10 +1,9 @@
 import { join } from "node:path";
 import * as ast from "typescript/unstable/ast";
 import { SymbolFlags, type Symbol as Named } from "typescript/unstable/sync";
-import { earlierNamesOf } from "../build/earlier-names.ts";
 import { ENTRIES, root } from "../build/layout.ts";
 import { compile } from "./compiler.ts";
-import { hidingTag, parseDocstring, type Docstring } from "./docstring.ts";
+import { isInternal, parseDocstring, type Docstring } from "./docstring.ts";
 import { signaturesOf, withoutComments, type Signature } from "./signature.ts";
 
 /** A function, class, constant or type of the project. Each exists once, however many entries export it. */
@@ -12,7 +11,7 @@ export interface Declared {
   readonly name: string;
   readonly docstring: Docstring;
   readonly signatures: readonly Signature[];
-  /** The declarations that this one's signatures refer to, ignoring deprecated and internal members. Empty unless publicly reachable. */
+  /** The declarations that this one's signatures refer to, ignoring internal members. Empty unless publicly reachable. */
   readonly mentions: Declared[];
 }
 
@@ -21,8 +20,6 @@ export interface Exported {
   readonly name: string;
   readonly isValue: boolean;
   readonly declared: Declared;
-  /** The deprecation message of a name from an earlier release. Undefined for a public name. */
-  readonly deprecation: string | undefined;
 }
 
 /** An entry point of the package. */
@@ -68,10 +65,6 @@ function withoutConstructor(signature: Signature): Signature {
   return members === undefined ? signature : { ...signature, members };
 }
 
-/** The exports of an entry that are meant for users. */
-export const publicOf = ({ exports }: Entry): Exported[] =>
-  exports.filter(({ deprecation }) => deprecation === undefined);
-
 /** Reads what each entry exports from the sources. It needs no build. */
 export function readSurface(): Entry[] {
   const imports = Object.values(ENTRIES).map((specifier) => `import ${JSON.stringify(specifier)};`);
@@ -87,7 +80,7 @@ export function readSurface(): Entry[] {
     const code = declared.signatures.flatMap((signature) => [
       signature.code,
       ...(signature.members ?? [])
-        .filter(({ comment }) => !hidingTag(parseDocstring(comment)))
+        .filter(({ comment }) => !isInternal(parseDocstring(comment)))
         .map((member) => member.code),
     ]);
     const found = [...withoutComments(code.join("\n")).matchAll(MENTION)];
@@ -128,7 +121,6 @@ export function readSurface(): Entry[] {
 
   const entries = Object.entries(ENTRIES).map(([file, specifier]): Entry => {
     const source = program.getSourceFile(join(root, "packages", "bundle", "src", `${file}.ts`))!;
-    const earlier = earlierNamesOf(file);
     const exports = checker
       .getExportsOfModule(checker.getSymbolAtLocation(source)!)
       .map((symbol) => {
@@ -136,12 +128,7 @@ export function readSurface(): Entry[] {
         if (checker.isUnknownSymbol(found))
           throw new Error(`${specifier} exports ${symbol.name}, which does not exist.`);
         const value = isValue(symbol);
-        return {
-          name: symbol.name,
-          isValue: value,
-          declared: declare(found, value),
-          deprecation: earlier.get(symbol.name),
-        };
+        return { name: symbol.name, isValue: value, declared: declare(found, value) };
       });
     const summary = /^(?:\/\/ (?!oxfmt-).*\n)*/
       .exec(source.text)![0]
@@ -150,9 +137,9 @@ export function readSurface(): Entry[] {
     return { file, specifier, summary, exports: exports.toSorted(byName), unexported: [] };
   });
 
-  const placed = new Set(entries.flatMap(publicOf).map(({ declared }) => declared));
+  const placed = new Set(entries.flatMap(({ exports }) => exports).map(({ declared }) => declared));
   for (const entry of entries) {
-    const open = publicOf(entry).map(({ declared }) => declared);
+    const open = entry.exports.map(({ declared }) => declared);
     for (const declared of open) {
       if (declared.mentions.length === 0) declared.mentions.push(...mentionsOf(declared));
       for (const other of declared.mentions) {

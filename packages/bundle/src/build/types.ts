@@ -1,9 +1,7 @@
-import { readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { build, type Plugin } from "rolldown";
 import { dts } from "rolldown-plugin-dts";
-import { earlierNamesOf } from "./earlier-names.ts";
 import { LIBRARIES, isExternal, root } from "./layout.ts";
 
 /** The libraries that the declarations need, regardless of the user's tsconfig.json. */
@@ -32,35 +30,6 @@ const built: Plugin = {
   },
 };
 
-/**
- * Puts `@deprecated` before each earlier name in an entry's export list, where it applies to this entry only. On the declaration, it would
- * also deprecate the name in the entry that it has moved to.
- */
-function markEarlierNames(file: string, names: Map<string, string>): void {
-  // The bundler exports some declarations inline. Move these into an export list of their own.
-  const inPlace = new Set<string>();
-  const unlisted = readFileSync(file, "utf8").replaceAll(
-    /^export ((?:declare )?(?:abstract )?\w+ (\w+))/gm,
-    (all, declaration: string, name: string) => {
-      if (!names.has(name)) return all;
-      inPlace.add(name);
-      return declaration;
-    },
-  );
-  const listed = `${unlisted}\nexport { ${[...inPlace].join(", ")} };\n`;
-  const text = listed.replaceAll(/^export (type )?\{([^}]*)\}/gm, (_, type = "", list: string) => {
-    const lines = list.split(",").map((specifier) => {
-      const name = /(\S*)\s*$/.exec(specifier)![1]!;
-      const mark = names.has(name) ? `  /** @deprecated ${names.get(name)} */\n` : "";
-      names.delete(name);
-      return `${mark}  ${specifier.trim()}`;
-    });
-    return `export ${type}{\n${lines.join(",\n")}\n}`;
-  });
-  if (names.size > 0) throw new Error(`${file} does not export ${[...names.keys()].join(", ")}.`);
-  writeFileSync(file, text);
-}
-
 /** Bundles the declarations that programs can reach. Entries share chunks, so each class is one type. */
 export async function bundleTypes(dir: string): Promise<void> {
   await build({
@@ -74,6 +43,4 @@ export async function bundleTypes(dir: string): Promise<void> {
     checks: { pluginTimings: false },
     output: { dir, format: "esm", postBanner: REFERENCES, minifyInternalExports: false },
   });
-  for (const name of Object.keys(LIBRARIES))
-    markEarlierNames(join(dir, `${name}.d.ts`), earlierNamesOf(name));
 }

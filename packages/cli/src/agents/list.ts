@@ -51,7 +51,7 @@ async function list(
     .agents(agent)
     .toSorted((a, b) => (`${a.agent} ${a.instance}` < `${b.agent} ${b.instance}` ? -1 : 1));
   if (options.watch) {
-    const stop = mesh.watch(({ type, instance }) => {
+    const stop = mesh.agents.watch(({ type, instance }) => {
       if (agent === undefined || instance.agent === agent) showChange(type, instance, options);
     });
     if (options.json) for (const instance of found) printJson({ type: "present", instance });

@@ -15,8 +15,3 @@ export { describeModel } from "./model.ts";
 export { positiveNumber, wholeNumber } from "./numbers.ts";
 export { type SecurityFlags, describeSecurity, securityOf, withSecurity } from "./security.ts";
 export { type DemoProcesses, startProcesses } from "./processes.ts";
-
-/** @deprecated Use `describeModel`. */
-export { describeModel as modelInWords } from "./model.ts";
-/** @deprecated Use `describeSecurity`. */
-export { describeSecurity as securityInWords } from "./security.ts";

@@ -100,7 +100,7 @@ export class Project implements Driver, AsyncDisposable {
     this.#imports = watch ? new ImportWatch((changes) => this.#changed(changes)) : undefined;
     this.#imports?.begin(MESH_FILE, file);
     this.#imports?.add(MESH_FILE, stamps);
-    this.#stopListening = mesh.watch(({ type, instance }) => {
+    this.#stopListening = mesh.agents.watch(({ type, instance }) => {
       if (type === "joined") this.#joined(instance);
     });
     this.started = Promise.all(

@@ -50,7 +50,7 @@ export function callCommand(): Command {
           else {
             const result = isEntity
               ? await mesh.entities.invoke(agent, key!, capability, input, call)
-              : await mesh.invoke(agent, capability, input, call);
+              : await mesh.agents.invoke(agent, capability, input, call);
             if (options.json) printJson(result);
             else print(toText(result));
           }

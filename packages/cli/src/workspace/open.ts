@@ -37,7 +37,7 @@ export function withWorkspace<T>(
           if (isMeshError(error, "UNAUTHORIZED")) throw error;
         });
     }
-    await mesh.waitFor(Workspaces, { timeout, signal }).catch((error: unknown) => {
+    await mesh.agents.waitFor(Workspaces, { timeout, signal }).catch((error: unknown) => {
       if (!isMeshError(error, "NO_AGENT")) throw error;
       const text = `No process hosts the workspaces of mesh ${mesh.mesh}. \`plexus workspace serve\` does.`;
       throw new MeshError("NO_AGENT", text, { cause: error });

@@ -6,7 +6,6 @@ export {
   prepareFolder,
   prepareWorkspace,
 } from "./crew/crew.ts";
-export { patient } from "./deprecated.ts";
 export { sampleProject } from "./sample-project/sample-project.ts";
 export { agentsOf, CrewPlan, MAX_AGENTS, MIN_AGENTS } from "./plan/plan.ts";
 export { score, type Loss, type Score } from "./plan/score.ts";

@@ -12,7 +12,7 @@ import { callOptions, checkOptions, type Caller, type Tool } from "./tool.ts";
 
 /** The part of a mesh that finds and calls agents. */
 export interface ToolSource {
-  readonly agents: Caller & {
+  readonly agents: Caller["agents"] & {
     waitFor(agent: string, options?: { readonly signal?: AbortSignal }): Promise<void>;
     list(agent: string): readonly { readonly instance: string; readonly startedAt: number }[];
     inspect(instance: string): Promise<{ readonly description: AgentDescription }>;

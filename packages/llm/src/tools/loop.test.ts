@@ -230,7 +230,7 @@ describe("an agent as a tool", () => {
   test("is called through the mesh", async () => {
     const [host, caller] = [await meshes.join(), await meshes.join()];
     await host.host(Broker, { price: ({ symbol }) => ({ symbol, cents: 42 }) });
-    await caller.waitFor(Broker);
+    await caller.agents.waitFor(Broker);
     script([{ name: "broker_price", input: { symbol: "acme" } }]);
     const ask = agentTool(caller, Broker, "price", { timeout: "2s" });
     expect([ask.name, ask.description]).toEqual(["broker_price", "The price of a share"]);

@@ -164,7 +164,7 @@ describe("a capability as a tool", () => {
       list: () => [new Date(instant)],
       find: (name) => new Map([[name, 7n]]),
     });
-    await caller.waitFor(Desk);
+    await caller.agents.waitFor(Desk);
     const tools = (["book", "list", "find"] as const).map((one) => agentTool(caller, Desk, one));
     const results = await callAll(tools, [
       { when: instant, id: "41", seal: "AQI=" },

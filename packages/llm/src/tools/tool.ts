@@ -71,14 +71,16 @@ export interface Tool {
 
 /** The part of a mesh that calls agents. */
 export interface Caller {
-  invoke(
-    agent: string,
-    capability: string,
-    input: unknown,
-    options?: { readonly timeout?: Duration; readonly signal?: AbortSignal },
-  ): Promise<unknown>;
-  /** @internal Warns if the role may not call a capability. */
-  checkToolRight?(agent: string, capability: string): void;
+  readonly agents: {
+    invoke(
+      agent: string,
+      capability: string,
+      input: unknown,
+      options?: { readonly timeout?: Duration; readonly signal?: AbortSignal },
+    ): Promise<unknown>;
+    /** @internal Warns if the role may not call a capability. */
+    checkToolRight?(agent: string, capability: string): void;
+  };
 }
 
 /**
@@ -215,7 +217,7 @@ export function agentTool<A extends Agent>(
     "approve",
   ]);
   const form = new JsonForm(spec.input, `${contract.name}.${capability}`);
-  const { agents = caller } = caller as { agents?: Caller }; // a mesh, or its member `agents`
+  const { agents } = caller;
   agents.checkToolRight?.(contract.name, capability);
   return {
     name: options.name ?? `${contract.name}_${capability}`,
@@ -229,7 +231,7 @@ export function agentTool<A extends Agent>(
       return "value" in result ? { value: result.given } : result; // pass the unparsed input, because the host parses it
     },
     async run(input, context) {
-      const output = await caller.invoke(
+      const output = await agents.invoke(
         contract.name,
         capability,
         input,

@@ -18,7 +18,7 @@ async function openShop(input: z.ZodType) {
   await mesh.host(agent("shop", { capabilities: { order: { input, output } } }), {
     order: (given) => given,
   });
-  return { warnings, order: (given: unknown) => mesh.invoke("shop", "order", given) };
+  return { warnings, order: (given: unknown) => mesh.agents.invoke("shop", "order", given) };
 }
 
 test("a host warns once of each field of a call that it drops, and serves the call", async () => {

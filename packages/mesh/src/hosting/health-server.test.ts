@@ -60,7 +60,7 @@ async function served() {
   const mesh = await meshes.join({ http: {} });
   const hosted = await mesh.host(Echo, { echo: (input) => input });
   const caller = await meshes.join();
-  await caller.waitFor(Echo);
+  await caller.agents.waitFor(Echo);
   return { mesh, hosted, caller, url: hosted.info.http };
 }
 
@@ -151,9 +151,9 @@ test("/livez answers always, /readyz while there is something to serve", async (
   const release = gate();
   const Slow = agent("slow", { capabilities: { wait: Any } });
   const slow = await mesh.host(Slow, { wait: () => release.opened });
-  await caller.waitFor(Slow);
+  await caller.agents.waitFor(Slow);
   const call = caller.get(Slow).wait(0);
-  await expect.poll(() => caller.inspect(slow.info.instance)).toMatchObject({ running: 1 });
+  await expect.poll(() => caller.agents.inspect(slow.info.instance)).toMatchObject({ running: 1 });
   const draining = slow.drain();
   const state = async () => {
     const { status, text } = await get(url, "/readyz");

@@ -19,14 +19,14 @@ async function chain(inner: Handle, options: CallOptions = {}, before: Handle = 
   const hosts = await Promise.all([meshes.join(), meshes.join(), meshes.join()]);
   const [innerHost, outerHost, caller] = hosts;
   await innerHost.host(Inner, { run: inner });
-  await outerHost.waitFor(Inner);
+  await outerHost.agents.waitFor(Inner);
   await outerHost.host(Outer, {
     run: async (input, context) => {
       await before(input, context);
       return outerHost.get(Inner).run(input, options);
     },
   });
-  await caller.waitFor(Outer);
+  await caller.agents.waitFor(Outer);
   return { innerHost, outerHost, caller, outer: caller.get(Outer) };
 }
 
@@ -192,7 +192,7 @@ test("a streaming handler's calls are in its scope, too", async () => {
       yield await outerHost.get(Inner).run(0);
     },
   });
-  await caller.waitFor(Streaming);
+  await caller.agents.waitFor(Streaming);
   for await (const left of caller.get(Streaming).run.stream(0, { timeout: "4s" })) {
     expect(left).toBeLessThanOrEqual(4_001);
   }

@@ -26,7 +26,7 @@ async function look(others: Mesh[]): Promise<{ seen: TappedMessage[]; end: () =>
   const end = watcher.tap((message) => seen.push(message));
   await inTurn(others, (other) => {
     const knows = async () => {
-      await other.inspect("nobody").catch(() => undefined);
+      await other.agents.inspect("nobody").catch(() => undefined);
       return seen.some(({ sender }) => sender === other.client);
     };
     return expect.poll(knows).toBe(true);
@@ -38,11 +38,11 @@ async function look(others: Mesh[]): Promise<{ seen: TappedMessage[]; end: () =>
 test("an onlooker sees requests, answers, chunks, control messages and events, decoded", async () => {
   const [host, caller] = [await meshes.join({ name: "host" }), await meshes.join({ name: "me" })];
   const { info } = await host.host(Echo, handlers);
-  await caller.waitFor(Echo);
+  await caller.agents.waitFor(Echo);
   const { seen } = await look([host, caller]);
   await caller.get(Echo).echo({ n: 1n });
   for await (const _ of caller.get(Echo).spell.stream("ab"));
-  await caller.inspect(info.instance);
+  await caller.agents.inspect(info.instance);
   await caller.publish(News, { desk: "fx" });
   const find = (kind: string, name: string) =>
     seen.filter((m) => m.kind === kind && m.name === name);
@@ -72,16 +72,16 @@ test("an onlooker sees requests, answers, chunks, control messages and events, d
 test("an onlooker does not hide that an instance is gone", async () => {
   const [host, caller] = [await meshes.join(), await meshes.join()];
   const { info } = await host.host(Echo, handlers);
-  await caller.waitFor(Echo);
+  await caller.agents.waitFor(Echo);
   await look([host, caller]);
   const nats = await meshes.nats();
   // A record of an instance that has never been there: as if it had died a moment ago.
   const record = { ...info, instance: "ghost" };
   await nats.request(`$KV.${meshes.name}-registry.echo.ghost`, JSON.stringify(record));
-  await caller.waitFor(Echo, { instances: 2 });
+  await caller.agents.waitFor(Echo, { instances: 2 });
   const calls = Array.from({ length: 20 }, (_, n) => caller.get(Echo).echo(n, { timeout: "5s" }));
   expect(await Promise.all(calls)).toEqual(calls.map((_, n) => n));
-  await expect(caller.inspect("ghost")).rejects.toMatchObject({ code: "NO_AGENT" });
+  await expect(caller.agents.inspect("ghost")).rejects.toMatchObject({ code: "NO_AGENT" });
 });
 
 test("nothing is copied once no process looks on", async () => {
@@ -109,10 +109,10 @@ test("a process that connects is asked at once, not with the next round", async 
   vi.useFakeTimers({ toFake: ["setInterval"] }); // there is no next round
   onTestFinished(watcher.tap(({ sender }) => senders.add(sender)));
   vi.useRealTimers();
-  await watcher.inspect("nobody").catch(() => undefined);
+  await watcher.agents.inspect("nobody").catch(() => undefined);
   const late = await meshes.join();
   await vi.waitFor(async () => {
-    await late.inspect("nobody").catch(() => undefined);
+    await late.agents.inspect("nobody").catch(() => undefined);
     expect(senders).toContain(late.client);
   }, 15_000);
 });

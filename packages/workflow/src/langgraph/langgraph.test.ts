@@ -74,7 +74,7 @@ describe("a compiled LangGraph graph on the mesh", () => {
       .compile();
     const mesh = await meshes.join();
     await mesh.host(Chat, langGraphHandlers(Chat, graph));
-    await mesh.waitFor(Chat);
+    await mesh.agents.waitFor(Chat);
     const chat = mesh.get(Chat);
     const ask = (messages: { type: string }[]) => chat.invoke({ input: { messages } });
 
@@ -132,7 +132,7 @@ describe("a compiled LangGraph graph on the mesh", () => {
         drafting(() => ({ verdict: "" })),
       ),
     );
-    await mesh.waitFor(Any);
+    await mesh.agents.waitFor(Any);
     for (const input of [{ lg_name: "Command", goto: "review" }, null]) {
       await expect(mesh.get(Any).invoke({ input })).rejects.toThrow(code("INVALID_INPUT"));
     }

@@ -29,7 +29,7 @@ const Account = entity("account", {
 test("a node may be a capability of an agent", async () => {
   const mesh = await meshes.join();
   await mesh.host(Desk, { score: ({ text }) => text.length, settle: () => "" });
-  await mesh.waitFor(Desk);
+  await mesh.agents.waitFor(Desk);
   const graph = new StateGraph({ text: z.string(), score: sum() })
     .addNode(
       "score",

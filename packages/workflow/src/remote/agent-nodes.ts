@@ -17,34 +17,38 @@ import { taskOf } from "./task-thread.ts";
 
 /** The part of a mesh that calls agents. */
 export interface Caller {
-  invoke(
-    agent: string,
-    capability: string,
-    input: unknown,
-    options?: { readonly timeout?: Duration; readonly signal?: AbortSignal },
-  ): Promise<unknown>;
+  readonly agents: {
+    invoke(
+      agent: string,
+      capability: string,
+      input: unknown,
+      options?: { readonly timeout?: Duration; readonly signal?: AbortSignal },
+    ): Promise<unknown>;
+  };
 }
 
 /** The part of a mesh that submits durable tasks. Submissions with the same key are one task. */
 export interface Submitter {
-  readonly tasks?: { readonly deadLetters: { discard(id: string): Promise<void> } };
-  submitByName(
-    agent: string,
-    capability: string,
-    input: unknown,
-    options?: {
-      readonly key?: string;
-      readonly anyInput?: boolean;
-      readonly deadline?: Duration;
-    },
-  ): Promise<{
-    readonly id?: string;
-    result(options?: {
-      readonly timeout?: Duration;
-      readonly signal?: AbortSignal;
-    }): Promise<unknown>;
-    cancel(): Promise<boolean>;
-  }>;
+  readonly tasks: {
+    readonly deadLetters: { discard(id: string): Promise<void> };
+    submitByName(
+      agent: string,
+      capability: string,
+      input: unknown,
+      options?: {
+        readonly key?: string;
+        readonly anyInput?: boolean;
+        readonly deadline?: Duration;
+      },
+    ): Promise<{
+      readonly id: string;
+      result(options?: {
+        readonly timeout?: Duration;
+        readonly signal?: AbortSignal;
+      }): Promise<unknown>;
+      cancel(): Promise<boolean>;
+    }>;
+  };
 }
 
 /** The part of a mesh that sends commands to entities. An entity does not execute a command again whose id it remembers. */
@@ -101,7 +105,7 @@ export function agentNode<
   const spec = capabilityOf(contract, capability);
   const { timeout } = options;
   return async (state, { signal }) => {
-    const answer = await caller.invoke(contract.name, capability, options.input(state), {
+    const answer = await caller.agents.invoke(contract.name, capability, options.input(state), {
       signal,
       ...(timeout === undefined ? {} : { timeout }),
     });
@@ -159,11 +163,16 @@ export function taskNode<
   const { deadline } = options;
   return async (state, context) => {
     const { signal } = context;
-    const task = await submitter.submitByName(contract.name, capability, options.input(state), {
-      key: keyOf(context),
-      anyInput: true, // on a repeat, keep the input of the first submission
-      ...(deadline === undefined ? {} : { deadline }),
-    });
+    const task = await submitter.tasks.submitByName(
+      contract.name,
+      capability,
+      options.input(state),
+      {
+        key: keyOf(context),
+        anyInput: true, // on a repeat, keep the input of the first submission
+        ...(deadline === undefined ? {} : { deadline }),
+      },
+    );
     try {
       const answer = await task.result({ signal, timeout: LONGEST });
       const result = parseOrThrow(
@@ -176,9 +185,9 @@ export function taskNode<
     } catch (error) {
       // Do not cancel if this process was fenced: the run's next owner waits for the same task.
       if (signal.aborted && !isMeshError(signal.reason, "FENCED")) await task.cancel();
-      if (!signal.aborted && task.id !== undefined && taskOf(context.thread) !== undefined) {
+      if (!signal.aborted && taskOf(context.thread) !== undefined) {
         // Discard this dead letter, because the run's own task becomes one. Retrying both would do the work twice.
-        await submitter.tasks?.deadLetters.discard(task.id).catch(() => undefined);
+        await submitter.tasks.deadLetters.discard(task.id).catch(() => undefined);
       }
       throw error;
     }

@@ -31,7 +31,7 @@ async function host(mesh: Mesh, contracts = Meters) {
 }
 
 const owned = async (mesh: Mesh) =>
-  (await mesh.shards()).filter(({ owner }) => owner?.startsWith(mesh.client)).length;
+  (await mesh.agents.shards()).filter(({ owner }) => owner?.startsWith(mesh.client)).length;
 const names = (mesh: Mesh) =>
   mesh
     .agents()
@@ -46,12 +46,12 @@ test(
     const [first] = await host(mesh);
     await untilQuiet(nats, meshes.name);
     expect(names(await meshes.join())).toEqual(["meter-0", "meter-1", "meter-2"]);
-    const before = await mesh.shards("meter-2");
+    const before = await mesh.agents.shards("meter-2");
 
     await first!.drain();
     expect(names(await meshes.join())).toEqual(["meter-1", "meter-2"]);
     await untilQuiet(nats, meshes.name);
-    expect(await mesh.shards("meter-2")).toEqual(before);
+    expect(await mesh.agents.shards("meter-2")).toEqual(before);
   },
 );
 

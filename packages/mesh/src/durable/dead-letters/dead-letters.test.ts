@@ -79,7 +79,7 @@ test("a retry has its own result although the submitter has not read the failure
   const task = await mesh.submit(Desk, "run", { n: 1 });
   await expect.poll(() => task.status()).toMatchObject({ state: "failed" });
   isMended = true;
-  expect(await (await mesh.deadLetters.retry(task.id)).result()).toBe(1);
+  expect(await (await mesh.tasks.deadLetters.retry(task.id)).result()).toBe(1);
 });
 
 test("a retried task keeps the retry policy that it was submitted with", async () => {
@@ -96,7 +96,7 @@ test("a retried task keeps the retry policy that it was submitted with", async (
   const task = await client.submit(Desk, "run", { n: 1 }, { retry });
   await expect(task.result()).rejects.toMatchObject({ code: "CONFLICT" });
   expect(executions).toBe(3);
-  const again = await client.deadLetters.retry(task.id);
+  const again = await client.tasks.deadLetters.retry(task.id);
   await expect(again.result()).rejects.toMatchObject({ code: "CONFLICT" });
   expect(executions).toBe(6); // the contract says two attempts
 });
@@ -115,7 +115,7 @@ test("an answer that the contract forbids is not recorded: the task is executed 
 describe("dead letters", () => {
   test("tell why and after what a task was given up, and with which input", async () => {
     const { client, id } = await withLetter(42);
-    const letter = await client.deadLetters.get(id);
+    const letter = await client.tasks.deadLetters.get(id);
     expect(letter).toMatchObject({
       id,
       agent: "desk",
@@ -145,16 +145,18 @@ describe("dead letters", () => {
       ids.push((await bury(client, n, n % 2 ? "file" : "run")).id),
     );
     const listed = async (options: object): Promise<string[]> =>
-      (await client.deadLetters.list(options)).map(({ id }) => id);
+      (await client.tasks.deadLetters.list(options)).map(({ id }) => id);
     expect(await listed({})).toEqual(ids);
     expect(await listed({ limit: 2 })).toEqual(ids.slice(-2));
     expect(await listed({ capability: "file", limit: 2 })).toEqual([ids[3], ids[5]]);
     expect(await listed({ agent: "desk", capability: "run" })).toEqual([ids[0], ids[2], ids[4]]);
     expect(await listed({ agent: "nobody" })).toEqual([]);
-    await expect(client.deadLetters.list({ limit: 0 })).rejects.toMatchObject({
+    await expect(client.tasks.deadLetters.list({ limit: 0 })).rejects.toMatchObject({
       code: "INVALID_INPUT",
     });
-    await expect(client.deadLetters.list({ signal: AbortSignal.abort() })).rejects.toMatchObject({
+    await expect(
+      client.tasks.deadLetters.list({ signal: AbortSignal.abort() }),
+    ).rejects.toMatchObject({
       code: "CANCELED",
     });
   });
@@ -169,8 +171,8 @@ describe("dead letters", () => {
       const js = jetstream(nats);
       await Promise.all(upTo(1_000).map((n) => js.publish(subject(round * 1_000 + n), "x")));
     });
-    expect(await client.deadLetters.list({ agent: "desk" })).toMatchObject([{ id }]);
-    const newest = await client.deadLetters.list({ agent: "other", limit: 1_500 });
+    expect(await client.tasks.deadLetters.list({ agent: "desk" })).toMatchObject([{ id }]);
+    const newest = await client.tasks.deadLetters.list({ agent: "other", limit: 1_500 });
     expect(newest.map((letter) => Number(letter.id))).toEqual(
       upTo(1_500).map((n) => rounds * 1_000 - 1_500 + n),
     );
@@ -178,9 +180,9 @@ describe("dead letters", () => {
 
   test("looking for them changes nothing, also where nothing was ever submitted", async () => {
     const client = await meshes.join();
-    expect(await client.deadLetters.list()).toEqual([]);
-    expect(await client.listTasks()).toEqual([]);
-    const { deadLetters } = client;
+    expect(await client.tasks.deadLetters.list()).toEqual([]);
+    expect(await client.tasks.list()).toEqual([]);
+    const { deadLetters } = client.tasks;
     await inTurn([unknown, "x", "*", ">"], async (id) => {
       await expect(deadLetters.get(id)).rejects.toMatchObject({ code: "NO_TASK" });
       await expect(deadLetters.retry(id)).rejects.toMatchObject({ code: "NO_TASK" });
@@ -191,10 +193,10 @@ describe("dead letters", () => {
 
   test("are gone when discarded; that the task has failed is still known", async () => {
     const { client, id } = await withLetter();
-    await client.deadLetters.discard(id);
-    await expect(client.deadLetters.get(id)).rejects.toMatchObject({ code: "NO_TASK" });
-    await expect(client.deadLetters.discard(id)).rejects.toMatchObject({ code: "NO_TASK" });
-    expect(await client.task(id).status()).toMatchObject({ state: "failed" });
+    await client.tasks.deadLetters.discard(id);
+    await expect(client.tasks.deadLetters.get(id)).rejects.toMatchObject({ code: "NO_TASK" });
+    await expect(client.tasks.deadLetters.discard(id)).rejects.toMatchObject({ code: "NO_TASK" });
+    expect(await client.tasks.get(id).status()).toMatchObject({ state: "failed" });
   });
 
   test("what no process can read is kept as it came", async () => {
@@ -208,8 +210,8 @@ describe("dead letters", () => {
       `${meshes.name}.task.desk.run.high.default.${unknown}`,
       "garbage",
     );
-    await expect.poll(() => client.deadLetters.list()).toMatchObject([{ id: unknown }]);
-    const letter = await client.deadLetters.get(unknown);
+    await expect.poll(() => client.tasks.deadLetters.list()).toMatchObject([{ id: unknown }]);
+    const letter = await client.tasks.deadLetters.get(unknown);
     expect(letter).toMatchObject({
       readable: false,
       reason: "BAD_MESSAGE",
@@ -217,9 +219,9 @@ describe("dead letters", () => {
       tenant: "default",
     });
     expect(Buffer.from(letter.data).toString()).toBe("garbage");
-    await expect.poll(() => client.task(unknown).status()).toMatchObject({ state: "failed" });
-    await client.deadLetters.retry(unknown);
-    await expect.poll(() => client.deadLetters.list()).toMatchObject([{ id: unknown }]);
+    await expect.poll(() => client.tasks.get(unknown).status()).toMatchObject({ state: "failed" });
+    await client.tasks.deadLetters.retry(unknown);
+    await expect.poll(() => client.tasks.deadLetters.list()).toMatchObject([{ id: unknown }]);
   });
 });
 
@@ -231,10 +233,10 @@ describe("a retry", () => {
       Desk,
       handlers(({ n }, { attempt }) => n + attempt),
     );
-    const task = await client.deadLetters.retry(id);
+    const task = await client.tasks.deadLetters.retry(id);
     expect(await task.result()).toBe(21);
-    expect(await client.task(id).status()).toMatchObject({ state: "completed", attempt: 1 });
-    expect(await client.deadLetters.list()).toEqual([]);
+    expect(await client.tasks.get(id).status()).toMatchObject({ state: "completed", attempt: 1 });
+    expect(await client.tasks.deadLetters.list()).toEqual([]);
   });
 
   test("does not repeat effects that were recorded", async () => {
@@ -248,7 +250,7 @@ describe("a retry", () => {
     await host.host(Desk, handlers(run));
     const { id } = await bury(client, 1);
     mended = true;
-    expect(await (await client.deadLetters.retry(id)).result()).toBe(1);
+    expect(await (await client.tasks.deadLetters.retry(id)).result()).toBe(1);
     expect(charged).toEqual([`${id}:charge`]);
   });
 
@@ -264,12 +266,12 @@ describe("a retry", () => {
     const retries = sized(20, 50);
     await inTurn(upTo(retries), async (n) => {
       const message = `failure ${n + 2}`;
-      const task = await client.deadLetters.retry(id);
+      const task = await client.tasks.deadLetters.retry(id);
       await expect(task.result()).rejects.toMatchObject({ message });
-      expect(await client.deadLetters.list()).toMatchObject([{ id, message }]);
+      expect(await client.tasks.deadLetters.list()).toMatchObject([{ id, message }]);
     });
     expect(executions).toBe(retries + 1);
-    expect(await client.deadLetters.get(id)).toMatchObject({
+    expect(await client.tasks.deadLetters.get(id)).toMatchObject({
       attempts: 1,
       history: [{ attempt: 1 }],
     });
@@ -287,9 +289,9 @@ describe("a retry", () => {
       [client, ...others].map((mesh) => mesh.tasks.deadLetters.retry(id)),
     );
     expect(retries.filter(({ status }) => status === "fulfilled")).toHaveLength(1);
-    expect(await client.task(id).result()).toBe(3);
-    await expect.poll(() => client.deadLetters.list()).toEqual([]);
-    await expect.poll(() => client.listTasks({ state: "submitted" })).toEqual([]);
+    expect(await client.tasks.get(id).result()).toBe(3);
+    await expect.poll(() => client.tasks.deadLetters.list()).toEqual([]);
+    await expect.poll(() => client.tasks.list({ state: "submitted" })).toEqual([]);
     expect(executions).toBe(1);
   });
 
@@ -303,7 +305,7 @@ describe("a retry", () => {
     await putAside(id);
     if (steps > 1) await removeLetter(id);
     if (steps > 2) await removeResult(id);
-    expect(await client.deadLetters.list()).toMatchObject([
+    expect(await client.tasks.deadLetters.list()).toMatchObject([
       { id, reason: "CONFLICT", attempts: 2 },
     ]);
     let executions = 0;
@@ -312,9 +314,9 @@ describe("a retry", () => {
       Desk,
       handlers(({ n }) => ((executions += 1), n)),
     );
-    expect(await (await client.deadLetters.retry(id)).result()).toBe(5);
+    expect(await (await client.tasks.deadLetters.retry(id)).result()).toBe(5);
     expect(executions).toBe(1);
-    expect(await client.deadLetters.list()).toEqual([]);
+    expect(await client.tasks.deadLetters.list()).toEqual([]);
   });
 
   test("that was broken off when the task was queued is refused, also when the task has succeeded", async () => {
@@ -322,11 +324,11 @@ describe("a retry", () => {
     await (await streams()).putAside(id);
     await (await streams()).removeLetter(id);
     await (await streams()).removeResult(id);
-    await client.submitByName("desk", "run", { n: 5 }); // another one must not be mistaken for it
-    const letter = await client.deadLetters.get(id);
+    await client.tasks.submitByName("desk", "run", { n: 5 }); // another one must not be mistaken for it
+    const letter = await client.tasks.deadLetters.get(id);
     const nats = await meshes.nats();
     await jetstream(nats).publish(letter.subject, letter.data);
-    await expect(client.deadLetters.retry(id)).rejects.toMatchObject({
+    await expect(client.tasks.deadLetters.retry(id)).rejects.toMatchObject({
       code: "CONFLICT",
       retryable: false,
     });
@@ -336,29 +338,32 @@ describe("a retry", () => {
       Desk,
       handlers(({ n }) => ((executions += 1), n)),
     );
-    expect(await client.task(id).result()).toBe(5);
-    await expect(client.deadLetters.retry(id)).rejects.toMatchObject({
+    expect(await client.tasks.get(id).result()).toBe(5);
+    await expect(client.tasks.deadLetters.retry(id)).rejects.toMatchObject({
       code: "CONFLICT",
       retryable: false,
     });
-    expect(await client.deadLetters.list()).toEqual([]);
+    expect(await client.tasks.deadLetters.list()).toEqual([]);
     await expect.poll(() => executions).toBe(2);
-    expect(await client.task(id).result()).toBe(5);
+    expect(await client.tasks.get(id).result()).toBe(5);
   });
 
   test("of a task that was placed on an instance goes to all of them", async () => {
     const [host, client] = [await meshes.join(), await meshes.join()];
     const hosted = await host.host(Desk, handlers(failing));
-    await client.waitFor(Desk);
+    await client.agents.waitFor(Desk);
     const { id } = await client.submit(Desk, "run", { n: 6 }, { placement: "leastOutstanding" });
-    await expect(client.task(id).result()).rejects.toMatchObject({ code: "CONFLICT" });
+    await expect(client.tasks.get(id).result()).rejects.toMatchObject({ code: "CONFLICT" });
     await hosted.drain();
-    expect(await client.deadLetters.get(id)).toMatchObject({ tenant: "default", input: { n: 6 } });
+    expect(await client.tasks.deadLetters.get(id)).toMatchObject({
+      tenant: "default",
+      input: { n: 6 },
+    });
     await host.host(
       Desk,
       handlers(({ n }) => n),
     );
-    expect(await (await client.deadLetters.retry(id)).result({ timeout: "10s" })).toBe(6);
+    expect(await (await client.tasks.deadLetters.retry(id)).result({ timeout: "10s" })).toBe(6);
   });
 
   test("ignores a deadline that has passed, and keeps the task's priority and tenant", async () => {
@@ -371,8 +376,13 @@ describe("a retry", () => {
       Desk,
       handlers(({ n }) => n),
     );
-    await expect(client.task(id).result()).rejects.toMatchObject({ code: "DEADLINE_EXCEEDED" });
-    expect(await client.deadLetters.get(id)).toMatchObject({ priority: "low", tenant: "a b" });
-    expect(await (await client.deadLetters.retry(id)).result()).toBe(8);
+    await expect(client.tasks.get(id).result()).rejects.toMatchObject({
+      code: "DEADLINE_EXCEEDED",
+    });
+    expect(await client.tasks.deadLetters.get(id)).toMatchObject({
+      priority: "low",
+      tenant: "a b",
+    });
+    expect(await (await client.tasks.deadLetters.retry(id)).result()).toBe(8);
   });
 });

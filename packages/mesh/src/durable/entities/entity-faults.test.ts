@@ -61,7 +61,7 @@ describe("an owner that is cut off from the broker", () => {
       await load.more(100);
       await proxy[fault]();
       await vi.waitFor(async () => {
-        const owners = (await caller.shards(Account)).map(({ owner }) => owner);
+        const owners = (await caller.agents.shards(Account)).map(({ owner }) => owner);
         expect(owners).not.toContain(hosted.info.instance);
       }, 90_000);
       await sleep(300);
@@ -80,7 +80,7 @@ describe("an owner that is cut off from the broker", () => {
     const caller = await meshes.join();
     const load = startDeposits(caller, keys, REST_MS);
     await expect.poll(() => load.count).toBeGreaterThan(100);
-    const before = await caller.shards(Account);
+    const before = await caller.agents.shards(Account);
     await inTurn(upTo(3), async () => {
       await load.more(50);
       await proxy.cut();
@@ -90,7 +90,7 @@ describe("an owner that is cut off from the broker", () => {
     });
     await expectExactly(caller, await load.end());
     const epochs = (shards: typeof before) => shards.map(({ epoch }) => epoch);
-    expect(epochs(await caller.shards(Account))).toEqual(epochs(before));
+    expect(epochs(await caller.agents.shards(Account))).toEqual(epochs(before));
   });
 });
 

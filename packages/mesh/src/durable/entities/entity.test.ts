@@ -465,7 +465,7 @@ describe("hosting an entity", () => {
   test("puts the instance into the registry, describes it, and drains it from afar", async () => {
     const mesh = await meshes.join();
     const { info } = await hostAccounts(await meshes.join());
-    await mesh.waitFor(Account);
+    await mesh.agents.waitFor(Account);
     expect(mesh.agents(Account).map(({ instance }) => instance)).toEqual([info.instance]);
     await mesh.get(Account, "ada").deposit(deposit("a"));
     const report = await mesh.agents.inspect(info.instance);

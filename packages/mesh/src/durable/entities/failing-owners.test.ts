@@ -48,7 +48,7 @@ class Owners {
 
   /** How many partitions each has. */
   async counts(): Promise<number[]> {
-    const shards = await this.caller.shards(PatientAccount);
+    const shards = await this.caller.agents.shards(PatientAccount);
     return this.instances.map(
       (id) => shards.filter(({ owner, state }) => owner === id && state === "held").length,
     );
@@ -56,7 +56,7 @@ class Owners {
 
   /** Of each partition: it rises when the partition moves. */
   async epochs(): Promise<(number | undefined)[]> {
-    return (await this.caller.shards(PatientAccount)).map(({ epoch }) => epoch);
+    return (await this.caller.agents.shards(PatientAccount)).map(({ epoch }) => epoch);
   }
 }
 

@@ -90,7 +90,7 @@ test("an event that ends while its second host waits for a hung third does not b
   const hung = await behindProxy();
   const wave = { input: z.null(), output: z.null() };
   await hung.mesh.host(agent("desk", { capabilities: { wave } }), { wave: () => null });
-  await two.second.mesh.waitFor(Desk, { instances: 3 });
+  await two.second.mesh.agents.waitFor(Desk, { instances: 3 });
   hung.proxy.hold();
   const asking = vi.spyOn(WorkerPeers.prototype, "executing");
   asking.mockImplementationOnce(async function (this: WorkerPeers, ...args) {

@@ -72,7 +72,7 @@ test("after a restart of the broker, a host waits for a peer that returns later"
   await using proxy = await startProxy({ target: meshes.broker.url });
   const { first, second, began, door, task, store, help } = await firing(proxy.url);
   await help();
-  await second.waitFor(Kiln, { instances: 2 });
+  await second.agents.waitFor(Kiln, { instances: 2 });
   using asked = vi.spyOn(WorkerPeers.prototype, "askAbout");
   await proxy.cut();
   await meshes.broker.restart();
@@ -115,7 +115,7 @@ test("a broker that is behind with heartbeats makes no handler start beside a sl
   await using proxy = await startProxy({ target: meshes.broker.url });
   const { first, second, began, door, task, store, help } = await firing(proxy.url);
   await help();
-  await second.waitFor(Kiln, { instances: 2 });
+  await second.agents.waitFor(Kiln, { instances: 2 });
   const { link } = servicesOf(second).runtime;
   const { sequence } = (await store.queued(task.id))!;
   const publish = link.publish.bind(link);

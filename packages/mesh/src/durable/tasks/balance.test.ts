@@ -22,14 +22,14 @@ test("tells what every instance has to do, and what waits for any of them", asyn
     { taskConcurrency: 2, concurrency: 7, weight: 3 },
   );
   await host.host(Plain, { call: () => 0 });
-  await client.waitFor(Desk);
+  await client.agents.waitFor(Desk);
   const options = { placement: "roundRobin" } as const;
   const placed = await Promise.all(upTo(4).map((n) => client.submit(Desk, "run", n, options)));
-  const own = async (): Promise<unknown> => (await client.balance(Desk)).instances[0]?.tasks;
+  const own = async (): Promise<unknown> => (await client.agents.balance(Desk)).instances[0]?.tasks;
   await expect.poll(own).toEqual({ running: 2, slots: 2 });
   const shared = await client.submit(Desk, "run", 9, { tenant: "acme", priority: "low" });
   await expect
-    .poll(() => client.balance(Desk))
+    .poll(() => client.agents.balance(Desk))
     .toEqual({
       instances: [
         {
@@ -53,16 +53,16 @@ test("tells what every instance has to do, and what waits for any of them", asyn
         },
       ],
     });
-  const all = await client.balance();
+  const all = await client.agents.balance();
   expect(all.instances.find((load) => load.agent === "plain")?.tasks).toBeUndefined();
   end.open();
   await Promise.all([...placed, shared].map((task) => task.result()));
   // The newest acknowledgement is kept back for a moment, and a poll that crosses with the last slot is given back in one.
-  await expect.poll(async () => (await client.balance()).lanes).toEqual([]);
+  await expect.poll(async () => (await client.agents.balance()).lanes).toEqual([]);
 });
 
 test("a mesh without tasks has no lanes", async () => {
   const host = await meshes.join();
   await host.host(Plain, { call: () => 0 });
-  expect(await host.balance()).toMatchObject({ instances: [{ agent: "plain" }], lanes: [] });
+  expect(await host.agents.balance()).toMatchObject({ instances: [{ agent: "plain" }], lanes: [] });
 });

@@ -34,7 +34,7 @@ async function clerks(...ways: Add[]): Promise<{ asked: number[]; mesh: Mesh }> 
     }),
   );
   const mesh = await meshes.join();
-  await mesh.waitFor(Clerk, { instances: ways.length });
+  await mesh.agents.waitFor(Clerk, { instances: ways.length });
   return { asked, mesh };
 }
 

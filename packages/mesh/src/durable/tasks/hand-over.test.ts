@@ -181,7 +181,7 @@ const twice = async (): Promise<unknown> => {
   expect(await task.result()).toBe("first");
   const second = jetstream(nats).publish(`${meshes.name}.done.${task.id}`, "second");
   const refusal = await second.catch((error: unknown) => String(error));
-  expect(await client.task(task.id).result()).toBe("first");
+  expect(await client.tasks.get(task.id).result()).toBe("first");
   return refusal;
 };
 

@@ -81,7 +81,7 @@ test("the input of a key is known after further attempts, a dead letter, its ret
   await expect(task.result()).rejects.toMatchObject({ message: "closed" });
   await refused("now");
   healthy = true;
-  expect(await (await client.deadLetters.retry(task.id)).result()).toBe(1);
+  expect(await (await client.tasks.deadLetters.retry(task.id)).result()).toBe(1);
   await refused("now");
 });
 

@@ -59,7 +59,7 @@ test("tasks are listed with where they stand, those that changed last at the end
   expect(await listed({ agent: "desk", capability: "nothing" })).toEqual([]);
   await expect(listed({ state: "lost" })).rejects.toMatchObject({ code: "INVALID_INPUT" });
   end.open();
-  expect(await client.task(ids[3]!).result()).toBe(3);
+  expect(await client.tasks.get(ids[3]!).result()).toBe(3);
   expect(await listed({ state: "working" })).toEqual([]);
 });
 
@@ -86,9 +86,9 @@ test("a task submitted by name leaves its tenant's queue as the contract made it
   });
   await host.host(Slow, { run: (n) => n });
   const options = { tenant: "acme" };
-  expect(await (await stranger.submitByName("slow", "run", 0, options)).result()).toBe(0);
+  expect(await (await stranger.tasks.submitByName("slow", "run", 0, options)).result()).toBe(0);
   expect(await (await client.submit(Slow, "run", 1, options)).result()).toBe(1);
-  expect(await (await stranger.submitByName("slow", "run", 2, options)).result()).toBe(2);
+  expect(await (await stranger.tasks.submitByName("slow", "run", 2, options)).result()).toBe(2);
   const manager = await jetstreamManager(await meshes.nats());
   const { config } = await manager.consumers.info(`${meshes.name}-tasks`, "slow~run~normal~acme");
   expect(config).toMatchObject({ ack_wait: 18e9, max_ack_pending: 1 }); // 0.9 of what it says

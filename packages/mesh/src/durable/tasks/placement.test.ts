@@ -30,7 +30,7 @@ function counts(names: readonly string[]): Record<string, number> {
 test("weighted round robin gives each instance its share", async () => {
   await Promise.all([desk("heavy", 1, { weight: 3 }), desk("light", 1, { weight: 1 })]);
   const client = await meshes.join();
-  await client.waitFor(Desk, { instances: 2 });
+  await client.agents.waitFor(Desk, { instances: 2 });
   const options = { placement: "weightedRoundRobin" } as const;
   const tasks = await Promise.all(upTo(80).map((n) => client.submit(Desk, "run", n, options)));
   const names = await Promise.all(tasks.map((task) => task.result()));
@@ -42,7 +42,7 @@ test.each(["leastOutstanding", "peakEwma"] as const)(
   async (placement) => {
     await Promise.all([desk("fast", 2), desk("slow", 2_000)]);
     const client = await meshes.join();
-    await client.waitFor(Desk, { instances: 2 });
+    await client.agents.waitFor(Desk, { instances: 2 });
     const names: string[] = [];
     const waiting = upTo(80).values(); // each lane takes the next
     const lane = async (): Promise<void> => {
@@ -60,7 +60,7 @@ test.each(["leastOutstanding", "peakEwma"] as const)(
 test("consistent hashing sends a key to the instance that owns it", async () => {
   await Promise.all(upTo(3).map((n) => desk(`desk-${n}`, 0)));
   const [one, two] = [await meshes.join(), await meshes.join()];
-  await Promise.all([one, two].map((mesh) => mesh.waitFor(Desk, { instances: 3 })));
+  await Promise.all([one, two].map((mesh) => mesh.agents.waitFor(Desk, { instances: 3 })));
   const placement = { strategy: "consistentHash", loadFactor: Infinity } as const;
   const owners = async (mesh: typeof one, keys: readonly string[]) => {
     const tasks = keys.map((key) => mesh.submit(Desk, "run", 0, { placement, key }));
@@ -78,7 +78,7 @@ test("what lies on the lane of an instance that leaves is executed by the others
   const run = async (): Promise<string> => (await busy.opened, "leaving");
   const hosted = await leaving.host(Desk, { run }, { taskConcurrency: 2, drainTimeout: 50 });
   const client = await meshes.join();
-  await client.waitFor(Desk);
+  await client.agents.waitFor(Desk);
   const tasks = await Promise.all(
     upTo(10).map((n) => client.submit(Desk, "run", n, { placement: "roundRobin" })),
   );
@@ -93,7 +93,7 @@ test("without any instance, and for what is due later, placing means pulling", a
   const client = await meshes.join();
   const early = await client.submit(Desk, "run", 1, { placement: "peakEwma" });
   await desk("only", 0);
-  await client.waitFor(Desk);
+  await client.agents.waitFor(Desk);
   const late = await client.submit(Desk, "run", 1, { placement: "peakEwma", delay: 100 });
   expect(await Promise.all([early.result(), late.result()])).toEqual(["only", "only"]);
   await expect(

@@ -63,7 +63,7 @@ test("a task is accepted when most brokers have it, not when its leader refuses 
   await cluster.heal();
   const results = (await submitted).map((task) => task.result({ timeout: "60s" }));
   expect(await Promise.all(results)).toEqual(upTo(5));
-  const stranger = members[0]!.task("01ARZ3NDEKTSV4RRFFQ69G5FAV");
+  const stranger = members[0]!.tasks.get("01ARZ3NDEKTSV4RRFFQ69G5FAV");
   await expect(stranger.result()).rejects.toMatchObject({ code: "NO_TASK" });
   await expect(stranger.status()).rejects.toMatchObject({ code: "NO_TASK" });
   const queued = async () => (await stream("tasks")).state.messages;

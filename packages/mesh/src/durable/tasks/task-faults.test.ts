@@ -19,7 +19,7 @@ test("no process waits for a task much longer than its deadline, though no host 
   const [client, other] = [await meshes.join(), await meshes.join()];
   const began = Date.now();
   const task = await client.submit(Desk, "run", "", { deadline: "1s" });
-  const waits = [task.result(), other.task(task.id).result()];
+  const waits = [task.result(), other.tasks.get(task.id).result()];
   const outcomes = await Promise.all(waits.map((wait) => wait.catch((error: MeshError) => error)));
   expect(outcomes).toMatchObject(waits.map(() => ({ code: "DEADLINE_EXCEEDED" })));
   expect(Date.now() - began).toBeGreaterThanOrEqual(1_000);
@@ -174,7 +174,7 @@ test("a task whose payload cannot be read, or breaks its schema, is given up at 
     capabilities: { run: { ...Desk.capabilities.run, input } },
   });
   await host.host(Strange, { run: (text) => text });
-  expect(await ending(await client.submitByName("strange", "run", "break it"))).toBe(
+  expect(await ending(await client.tasks.submitByName("strange", "run", "break it"))).toBe(
     "AGENT_FAILED",
   );
   const id = "01ARZ3NDEKTSV4RRFFQ69G5FAV";
@@ -182,7 +182,7 @@ test("a task whose payload cannot be read, or breaks its schema, is given up at 
   const fields = { id, sender: client.client, name: "run", sentAt: 1, seq: 1 };
   writer.write({ ...fields, kind: KINDS.task_delegation, payload: Uint8Array.of(0xc1) });
   await nats.request(`${meshes.name}.task.strange.run.normal.default.${id}`, writer.take()); // until it is stored
-  expect(await ending(client.task(id))).toBe("BAD_MESSAGE");
+  expect(await ending(client.tasks.get(id))).toBe("BAD_MESSAGE");
 });
 
 test("names as long as they may be have queues of their own, and so have their tenants", async () => {
@@ -196,7 +196,7 @@ test("names as long as they may be have queues of their own, and so have their t
     client.submit(Long, wide, own, { tenant: tenant + own, priority: "normal" });
   const tasks = await Promise.all(["1", "2"].map(submit));
   expect(await Promise.all(tasks.map(ending))).toEqual(["1", "2"]);
-  const byName = client.submitByName(Long.name, wide, "3", { tenant: `${tenant}1` });
+  const byName = client.tasks.submitByName(Long.name, wide, "3", { tenant: `${tenant}1` });
   expect(await ending(await byName)).toBe("3");
   const manager = await jetstreamManager(await meshes.nats());
   const names: string[] = [];
@@ -221,7 +221,7 @@ test("the process that waits for a task that cannot be read goes on waiting, and
   const nats = await meshes.nats();
   const id = "01ARZ3NDEKTSV4RRFFQ69G5FAV";
   await nats.request(`${meshes.name}.task.desk.run.normal.default.${id}`, "garbage"); // until it is stored
-  const waiting = ending(client.task(id));
+  const waiting = ending(client.tasks.get(id));
   await sleep(300);
   await host.host(Desk, { run: (input) => input });
   expect(await waiting).toBe("BAD_MESSAGE");
@@ -328,15 +328,17 @@ describe("a task that a stranger has written", () => {
       nats.publish(`${meshes.name}.task.desk.run.normal.default.${id}`, writer.take());
     };
     write(held, "b");
-    await expect.poll(async () => (await client.inspect(info.instance)).tasks?.running).toBe(1);
-    const ended = client
-      .task(held)
+    await expect
+      .poll(async () => (await client.agents.inspect(info.instance)).tasks?.running)
+      .toBe(1);
+    const ended = client.tasks
+      .get(held)
       .result()
       .catch((error: unknown) => error);
-    expect(await client.task(held).cancel()).toBe(true);
+    expect(await client.tasks.get(held).cancel()).toBe(true);
     expect(await ended).toMatchObject({ code: "CANCELED" });
     write(free, "c");
-    expect(await client.task(free).result({ timeout: "20s" })).toBe("c");
+    expect(await client.tasks.get(free).result({ timeout: "20s" })).toBe("c");
     release.open();
   });
 });
@@ -377,7 +379,7 @@ describe("a task that two hosts have executed", () => {
       tell(first);
       record(second);
       expect(await ended).toBe("first");
-      expect(await client.task(task.id).result()).toBe("first");
+      expect(await client.tasks.get(task.id).result()).toBe("first");
     },
   );
 });

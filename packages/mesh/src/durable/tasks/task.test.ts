@@ -42,8 +42,8 @@ describe("a task", () => {
     const task = await client.submit(Desk, "run", { n: 21 });
     expect(await task.result()).toBe(42);
     expect(await task.result()).toBe(42);
-    expect(await other.task(task.id).result()).toBe(42);
-    expect(await other.task(task.id).status()).toMatchObject({
+    expect(await other.tasks.get(task.id).result()).toBe(42);
+    expect(await other.tasks.get(task.id).status()).toMatchObject({
       state: "completed",
       agent: "desk",
       capability: "run",
@@ -131,11 +131,13 @@ describe("a task", () => {
   test("that does not exist is said to be unknown", async () => {
     const client = await meshes.join();
     await client.submit(Desk, "run", { n: 1 });
-    const stranger = client.task("01JZ8Q4M6T3V9K2D5XWBHN7RCE");
+    const stranger = client.tasks.get("01JZ8Q4M6T3V9K2D5XWBHN7RCE");
     await expect(stranger.status()).rejects.toMatchObject({ code: "NO_TASK" });
     await expect(stranger.result()).rejects.toMatchObject({ code: "NO_TASK" });
     await expect(stranger.cancel()).rejects.toMatchObject({ code: "NO_TASK" });
-    expect(() => client.task("x")).toThrow(expect.objectContaining({ code: "NO_TASK" }) as Error);
+    expect(() => client.tasks.get("x")).toThrow(
+      expect.objectContaining({ code: "NO_TASK" }) as Error,
+    );
   });
 });
 
@@ -276,7 +278,7 @@ describe("time", () => {
     expect(await reason.promise).toMatchObject({ code: "TIMEOUT" });
     expect(await task.status()).toMatchObject({ state: "failed", attempt: 1 });
     expect(executions).toBe(1);
-    expect(await client.deadLetters.get(task.id)).toMatchObject({ reason: "TIMEOUT" });
+    expect(await client.tasks.deadLetters.get(task.id)).toMatchObject({ reason: "TIMEOUT" });
   });
 
   test("an attempt that would be due after the deadline is not waited for", async () => {
@@ -323,8 +325,8 @@ describe("cancel", () => {
     await host.host(Desk, handlers(run));
     const task = await client.submit(Desk, "run", { n: 1 });
     await running.opened;
-    expect(await other.task(task.id).status()).toMatchObject({ state: "working", attempt: 1 });
-    expect(await other.task(task.id).cancel()).toBe(true);
+    expect(await other.tasks.get(task.id).status()).toMatchObject({ state: "working", attempt: 1 });
+    expect(await other.tasks.get(task.id).cancel()).toBe(true);
     expect(await reason.promise).toMatchObject({ code: "CANCELED" });
     await expect(task.result()).rejects.toMatchObject({ code: "CANCELED" });
     expect(await task.status()).toMatchObject({ state: "canceled" });
@@ -362,9 +364,9 @@ describe("progress and effects", () => {
     const task = await client.submit(Desk, "run", { n: 1 });
     const seen: TaskEvent[] = [];
     const watching = (async () => {
-      for await (const event of other.task(task.id).events()) seen.push(event);
+      for await (const event of other.tasks.get(task.id).events()) seen.push(event);
     })();
-    await expect.poll(() => other.task(task.id).status()).toMatchObject({ state: "working" });
+    await expect.poll(() => other.tasks.get(task.id).status()).toMatchObject({ state: "working" });
     go.open();
     await watching;
     expect(seen.slice(-3)).toMatchObject([

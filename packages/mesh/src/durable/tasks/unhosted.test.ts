@@ -25,18 +25,18 @@ test("a call for an agent or capability that no process hosts fails at once and 
   const host = await meshes.join();
   const { info } = await host.host(Greeter, handlers);
   const caller = await meshes.join();
-  await expect(caller.invoke("greter", "greet", "Ada")).rejects.toMatchObject({
+  await expect(caller.agents.invoke("greter", "greet", "Ada")).rejects.toMatchObject({
     code: "NO_AGENT",
     message: expect.stringMatching(/agent greter .*Did you mean greeter\?/) as string,
   });
-  await expect(caller.invoke("greeter", "great", "Ada")).rejects.toMatchObject({
+  await expect(caller.agents.invoke("greeter", "great", "Ada")).rejects.toMatchObject({
     code: "NO_CAPABILITY",
     message: expect.stringMatching(/offers great\. Did you mean greet\?/) as string,
   });
-  await host.drain(info.instance);
+  await host.agents.drain(info.instance);
   await expect.poll(() => caller.agents()).toEqual([]);
   for (const process of [caller, await meshes.join()]) {
-    const call = process.invoke("greeter", "greet", "Ada");
+    const call = process.agents.invoke("greeter", "greet", "Ada");
     await expect(call).rejects.toMatchObject({
       code: "NO_AGENT",
       message: expect.stringMatching(/every instance of agent greeter has left/i) as string,

@@ -128,7 +128,7 @@ test.each([
     const Depot = agent("depot", { capabilities: { sort: { on: { topic: New, gather: true } } } });
     const sort = (group: unknown[]) => (seen.push(...group), door.opened);
     await next.host(Depot, { sort }, { taskConcurrency: 1 });
-    await mesh.waitFor(Depot, { instances: 2 });
+    await mesh.agents.waitFor(Depot, { instances: 2 });
     using matched = vi.spyOn(SchemaMatcher.prototype, "better");
     const parcels = upTo(6).map((n) => Object.assign({ id: `p${n}`, size: "small" }, more));
     await Promise.all(parcels.map((one) => next.publish(New, one)));

@@ -50,7 +50,7 @@ async function twoHosts(ackWait: number, drainTimeout?: number) {
   const task = await second.submit(Studio, "film", "Metropolis");
   await expect.poll(() => work.paid).toEqual(["first shoots"]);
   await second.host(Studio, work.of("second"));
-  await second.waitFor(Studio, { instances: 2 });
+  await second.agents.waitFor(Studio, { instances: 2 });
   const dispose = async () => {
     await proxy.heal();
     await first.close();

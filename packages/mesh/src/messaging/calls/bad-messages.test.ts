@@ -29,7 +29,7 @@ async function scene() {
   let events = 0;
   const subscription = await host.subscribe(News, () => void events++);
   const caller = await meshes.join({ name: "caller" });
-  await caller.waitFor(Echo);
+  await caller.agents.waitFor(Echo);
   const subjects = [
     `${meshes.name}.rpc.echo.echo`,
     `${meshes.name}.rpc.echo.spell`,
@@ -45,7 +45,7 @@ async function scene() {
     const chunks: string[] = [];
     for await (const chunk of caller.get(Echo).spell.stream(0)) chunks.push(chunk);
     expect(chunks).toEqual(["a"]);
-    const report = () => caller.inspect(info.instance);
+    const report = () => caller.agents.inspect(info.instance);
     await expect.poll(report).toMatchObject({ running: 0, queued: 0 });
     const before = events;
     await caller.publish(News, 1);

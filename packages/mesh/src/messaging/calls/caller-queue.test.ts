@@ -57,10 +57,12 @@ test("a caller with a single call is served beside one that has more open than t
   const { info } = await host.host(Worker, { run }, { concurrency: 2, queue: 4 });
   const greedy = await meshes.join();
   const modest = await meshes.join();
-  await Promise.all([greedy.waitFor(Worker), modest.waitFor(Worker)]);
+  await Promise.all([greedy.agents.waitFor(Worker), modest.agents.waitFor(Worker)]);
   const many = Array.from({ length: 8 }, (_, n) => greedy.get(Worker).run(`${n}`));
   const ends = Promise.allSettled(many);
-  await expect.poll(() => host.inspect(info.instance)).toMatchObject({ running: 2, queued: 4 });
+  await expect
+    .poll(() => host.agents.inspect(info.instance))
+    .toMatchObject({ running: 2, queued: 4 });
   const one = modest.get(Worker).run("modest");
   await expect(many[5]).rejects.toMatchObject({ code: "OVERLOADED", retryable: true });
   open.open();

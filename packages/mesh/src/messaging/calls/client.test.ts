@@ -23,7 +23,7 @@ async function fleet(options: HostOptions[], slowMs = 0) {
     }),
   );
   const caller = await meshes.join();
-  await caller.waitFor(Worker, { instances: options.length });
+  await caller.agents.waitFor(Worker, { instances: options.length });
   return { caller, instances };
 }
 
@@ -126,7 +126,7 @@ test("an instance that joins takes its share at once, and one that leaves gets n
   expect(counts(alone)).toEqual({ 1: 50 });
   const newcomer = await meshes.join();
   await newcomer.host(Worker, { run: () => "new" });
-  await caller.waitFor(Worker, { instances: 2 });
+  await caller.agents.waitFor(Worker, { instances: 2 });
   const both = await Promise.all(Array.from({ length: 50 }, () => worker.run(0)));
   expect(counts(both)).toEqual({ 1: 25, new: 25 });
 });

@@ -75,7 +75,7 @@ async function call(
 
 async function caller(): Promise<Mesh> {
   const mesh = await meshes.join();
-  await mesh.waitFor(Quote, { instances: 3 });
+  await mesh.agents.waitFor(Quote, { instances: 3 });
   return mesh;
 }
 
@@ -177,7 +177,7 @@ test.each<[string, Serve, string]>([
   const [host, mesh] = [await meshes.join(), await meshes.join()];
   const handler = serve as (input: number) => number;
   await host.host(Quote, { get: handler, buy: handler }, { drainTimeout: "100ms" });
-  await mesh.waitFor(Quote);
+  await mesh.agents.waitFor(Quote);
   const { buy } = mesh.get(Quote);
   await Promise.all(upTo(5).map((n) => buy(n, { timeout: "2s" }).catch(() => undefined)));
   const told = () => mesh.agents("quote")[0]?.failing?.["buy"]?.code;
@@ -202,7 +202,7 @@ test("an instance whose slots are all held by canceled handlers is asked for not
     );
   await expect.poll(failing).toStrictEqual(["get", "buy"]);
   await second.host(Quote, { get: (input) => input, buy: (input) => input });
-  await mesh.waitFor(Quote, { instances: 2 });
+  await mesh.agents.waitFor(Quote, { instances: 2 });
   expect(await Promise.all(upTo(8).map((n) => client.buy(n)))).toStrictEqual(upTo(8));
   end.open();
   await expect.poll(failing).toStrictEqual([]);

@@ -29,7 +29,7 @@ const untilCanceled = (_input: unknown, { signal }: Context): Promise<unknown> =
 test("an instance tells its contract and its state", async () => {
   const { hosted, caller, worker } = await pair(() => 1, { concurrency: 7, weight: 2 });
   await worker.run(0);
-  const report = await caller.inspect(hosted.info.instance);
+  const report = await caller.agents.inspect(hosted.info.instance);
   expect(report).toMatchObject({
     agent: "worker",
     instance: hosted.info.instance,
@@ -47,7 +47,7 @@ test("an instance tells its contract and its state", async () => {
     description: "Does what it is told",
     capabilities: { run: { description: "runs" }, idle: { idempotent: true } },
   });
-  await expect(caller.inspect("nobody")).rejects.toMatchObject({ code: "NO_AGENT" });
+  await expect(caller.agents.inspect("nobody")).rejects.toMatchObject({ code: "NO_AGENT" });
 });
 
 test("a drain finishes what has arrived, and what comes later goes elsewhere", async () => {
@@ -60,14 +60,14 @@ test("a drain finishes what has arrived, and what comes later goes elsewhere", a
     { concurrency: 2 },
   );
   const early = [1, 2, 3, 4].map((n) => worker.run(n)); // two run, two wait
-  const report = () => caller.inspect(hosted.info.instance);
+  const report = () => caller.agents.inspect(hosted.info.instance);
   await expect.poll(report).toMatchObject({ running: 2, queued: 2 });
   const draining = hosted.drain();
   await expect.poll(() => caller.agents(Worker)).toEqual([]);
   expect(await report()).toMatchObject({ draining: true, running: 2, queued: 2 });
   await expect(worker.run(5)).rejects.toMatchObject({ code: "NO_AGENT" });
   await host.host(Worker, { run: () => "new", idle: () => 0 });
-  await caller.waitFor(Worker);
+  await caller.agents.waitFor(Worker);
   expect(await worker.run(6)).toBe("new");
   release.open();
   await draining;
@@ -90,12 +90,14 @@ test("an instance drains on request from elsewhere", async () => {
     return "finished";
   });
   const call = worker.run(0);
-  await expect.poll(() => caller.inspect(hosted.info.instance)).toMatchObject({ running: 1 });
-  await caller.drain(hosted.info.instance);
+  await expect
+    .poll(() => caller.agents.inspect(hosted.info.instance))
+    .toMatchObject({ running: 1 });
+  await caller.agents.drain(hosted.info.instance);
   await expect.poll(() => caller.agents(Worker)).toEqual([]);
   release.open();
   expect(await call).toBe("finished");
-  await expect(caller.drain("nobody")).rejects.toMatchObject({ code: "NO_AGENT" });
+  await expect(caller.agents.drain("nobody")).rejects.toMatchObject({ code: "NO_AGENT" });
 });
 
 test("after the drain timeout handlers are canceled, and those that ignore it are answered", async () => {
@@ -112,7 +114,7 @@ test("after the drain timeout handlers are canceled, and those that ignore it ar
   const calls = ["stubborn", "willing", "waiting"].map((input) =>
     worker.run(input).catch((error: unknown) => error),
   );
-  const report = () => caller.inspect(hosted.info.instance);
+  const report = () => caller.agents.inspect(hosted.info.instance);
   await expect.poll(report).toMatchObject({ running: 2, queued: 1 });
   const started = performance.now();
   await hosted.drain();
@@ -133,10 +135,10 @@ test("a call that waits for a slot when the drain timeout strikes runs elsewhere
   );
   const running = worker.run(1).catch((error: unknown) => error);
   const waiting = worker.run(2);
-  await expect.poll(() => caller.inspect(hosted.info.instance)).toMatchObject({ queued: 1 });
+  await expect.poll(() => caller.agents.inspect(hosted.info.instance)).toMatchObject({ queued: 1 });
   const other = await meshes.join();
   await other.host(Worker, { run: (input) => ["elsewhere", input], idle: () => 0 });
-  await caller.waitFor(Worker, { instances: 2 });
+  await caller.agents.waitFor(Worker, { instances: 2 });
   await hosted.drain();
   expect(await running).toMatchObject({ code: "CANCELED" });
   expect(await waiting).toEqual(["elsewhere", 2]);
@@ -157,7 +159,7 @@ test("closing finishes handlers that still call and publish", async () => {
     await host.publish(Done, help);
     return help;
   });
-  await host.waitFor(Helper);
+  await host.agents.waitFor(Helper);
   const call = worker.run(0);
   await began.opened;
   const closing = host.close();
@@ -184,7 +186,7 @@ test("a caller that vanishes has its handlers canceled", async () => {
     },
   });
   const caller = await meshes.join({ servers: proxy.url });
-  await caller.waitFor(Slow);
+  await caller.agents.waitFor(Slow);
   const call = caller.get(Slow).run(0);
   call.catch(() => undefined);
   await began.opened;
@@ -199,11 +201,13 @@ test("a host that vanishes is missed over a slow network, too", async () => {
   const host = await meshes.join({ servers: cut.url });
   await host.host(Worker, { run: untilCanceled, idle: () => 0 }, { drainTimeout: 100 });
   const caller = await meshes.join({ servers: slow.url });
-  await caller.waitFor(Worker);
+  await caller.agents.waitFor(Worker);
   slow.delay(200); // an answer of the broker takes longer than the time between two probes
   const call = caller.get(Worker).run(0, { timeout: "15s" });
   const outcome = call.catch((error: unknown) => error);
-  await expect.poll(async () => (await host.inspect(caller.agents()[0]!.instance)).running).toBe(1);
+  await expect
+    .poll(async () => (await host.agents.inspect(caller.agents()[0]!.instance)).running)
+    .toBe(1);
   await cut.cut();
   expect(await outcome).toMatchObject({ code: "AGENT_LOST" });
   await Promise.all([host.close(), caller.close()]);
@@ -218,10 +222,12 @@ test("a handler that is canceled but goes on keeps its slot until it ends", asyn
     { concurrency: 1, queue: 0 },
   );
   await expect(worker.run(0, { timeout: "2s" })).rejects.toMatchObject({ code: "TIMEOUT" });
-  expect(await caller.inspect(hosted.info.instance)).toMatchObject({ running: 1 });
+  expect(await caller.agents.inspect(hosted.info.instance)).toMatchObject({ running: 1 });
   await expect(worker.run(1)).rejects.toMatchObject({ code: "OVERLOADED" });
   release.open();
-  await expect.poll(() => caller.inspect(hosted.info.instance)).toMatchObject({ running: 0 });
+  await expect
+    .poll(() => caller.agents.inspect(hosted.info.instance))
+    .toMatchObject({ running: 0 });
 });
 
 test("contracts and options that make no sense are refused, and leave nothing behind", async () => {
@@ -252,8 +258,8 @@ test("one process hosts many agents and many instances of one", async () => {
   const Other = agent("other", { capabilities: { run: Any } });
   await host.host(Worker, { run: () => 0, idle: () => 0 });
   await host.host(Other, { run: () => "other" });
-  await caller.waitFor(Worker, { instances: 2 });
-  await caller.waitFor(Other);
+  await caller.agents.waitFor(Worker, { instances: 2 });
+  await caller.agents.waitFor(Other);
   expect(await caller.get(Other).run(0)).toBe("other");
   expect(caller.agents()).toHaveLength(3);
 });

@@ -165,7 +165,7 @@ test("a slow reader slows the writer: it is never more than the window ahead", a
   });
   const stream = writer.any.stream(0, { window });
   await expect.poll(() => produced).toBe(window); // the generator is pulled only when there is credit
-  await caller.inspect(hosted.info.instance);
+  await caller.agents.inspect(hosted.info.instance);
   expect(produced).toBe(window);
   for await (const n of stream) expect(n).toBe(read++);
   expect(read).toBe(200);
@@ -214,7 +214,7 @@ test("a stream whose writer falls silent ends before its timeout", async () => {
   nats.subscribe(`${meshes.name}.ctl.frozen`);
   await nats.flush();
   await announce(nats, { ...instance!, instance: "frozen" });
-  await caller.waitFor(Writer);
+  await caller.agents.waitFor(Writer);
   const stream = writer.any.stream(0, { timeout: "60s" });
   expect(await stream.next()).toEqual({ done: false, value: 1 });
   const started = performance.now();
@@ -402,7 +402,7 @@ test("a stream that one instance refuses is taken by another", async () => {
     },
     plain: () => 0,
   });
-  await caller.waitFor(Writer, { instances: 2 });
+  await caller.agents.waitFor(Writer, { instances: 2 });
   const others = Array.from({ length: 5 }, () => collect(writer.any.stream(0)));
   expect(await Promise.all(others)).toEqual([[7], [7], [7], [7], [7]]);
   release.open();

@@ -112,10 +112,10 @@ describe("the contract", () => {
 
   test("an agent is called by name without its contract", async () => {
     const { caller } = await pair();
-    expect(await caller.invoke("calc", "add", { a: 2, b: 5 })).toBe(7);
-    await expect(caller.invoke("calc", "add", {})).rejects.toEqual(code("INVALID_INPUT"));
-    await expect(caller.invoke("calc", "sub", {})).rejects.toEqual(code("NO_CAPABILITY"));
-    await expect(caller.invoke("nobody", "add", {})).rejects.toEqual(code("NO_AGENT"));
+    expect(await caller.agents.invoke("calc", "add", { a: 2, b: 5 })).toBe(7);
+    await expect(caller.agents.invoke("calc", "add", {})).rejects.toEqual(code("INVALID_INPUT"));
+    await expect(caller.agents.invoke("calc", "sub", {})).rejects.toEqual(code("NO_CAPABILITY"));
+    await expect(caller.agents.invoke("nobody", "add", {})).rejects.toEqual(code("NO_AGENT"));
   });
 
   test("a capability that no live instance offers is told from an agent that is not there", async () => {
@@ -231,12 +231,12 @@ describe("time", () => {
     await expect.poll(() => ran).toEqual(["first"]);
     const controller = new AbortController();
     const second = calc.whatever("second", { signal: controller.signal });
-    const queued = async () => (await caller.inspect(hosted.info.instance)).queued;
+    const queued = async () => (await caller.agents.inspect(hosted.info.instance)).queued;
     await expect.poll(queued).toBe(1);
     controller.abort();
     await expect(second).rejects.toEqual(code("CANCELED"));
     const third = calc.whatever("third");
-    await caller.inspect(hosted.info.instance); // the cancel is before it on the same subject
+    await caller.agents.inspect(hosted.info.instance); // the cancel is before it on the same subject
     release.open();
     await Promise.all([first, third]);
     expect(ran).toEqual(["first", "third"]);
@@ -255,7 +255,7 @@ describe("time", () => {
     const first = calc.whatever("first");
     await expect.poll(() => ran).toEqual(["first"]);
     await expect(calc.whatever("late", { timeout: 50 })).rejects.toEqual(code("TIMEOUT"));
-    await caller.inspect(hosted.info.instance); // the deadline is over there as well
+    await caller.agents.inspect(hosted.info.instance); // the deadline is over there as well
     release.open();
     await first;
     await calc.whatever("next");
@@ -388,7 +388,7 @@ describe("limits of the host", () => {
       { concurrency: 2, queue: 1 },
     );
     const accepted = [1, 2, 3].map((n) => calc.whatever(n));
-    const report = () => caller.inspect(hosted.info.instance);
+    const report = () => caller.agents.inspect(hosted.info.instance);
     await expect.poll(report).toMatchObject({ running: 2, queued: 1 });
     const refused = calc.whatever(4);
     await expect(refused).rejects.toEqual(code("OVERLOADED"));
@@ -415,7 +415,7 @@ describe("limits of the host", () => {
       Calc,
       handlers(() => "free"),
     );
-    await caller.waitFor(Calc, { instances: 2 });
+    await caller.agents.waitFor(Calc, { instances: 2 });
     const rest = await Promise.all(Array.from({ length: 10 }, () => calc.whatever(1)));
     expect(new Set(rest)).toEqual(new Set(["free"]));
     expect(await metric(caller, "plexus_retries_total", { reason: "overloaded" })).toBeGreaterThan(
@@ -436,7 +436,7 @@ describe("limits of the host", () => {
     };
     const { host, caller, calc } = await pair(handle);
     await host.host(Calc, handlers(handle));
-    await caller.waitFor(Calc, { instances: 2 });
+    await caller.agents.waitFor(Calc, { instances: 2 });
     expect(await calc.retried(0, { attemptTimeout: "2s" })).toBe("second");
     await canceled.opened;
     expect(await metric(caller, "plexus_retries_total", { reason: "attempt_timeout" })).toBe(1);
@@ -448,7 +448,7 @@ describe("limits of the host", () => {
       ++ran > 1 ? "second" : fired(signal).then(() => "first");
     const { host, caller, calc } = await pair(handle);
     await host.host(Calc, handlers(handle));
-    await caller.waitFor(Calc, { instances: 2 });
+    await caller.agents.waitFor(Calc, { instances: 2 });
 
     vi.useFakeTimers({ toFake: ["setTimeout"] }); // only until the call has set that timer
     const answer = calc.retried(0, { attemptTimeout: "2s" });
@@ -463,7 +463,7 @@ describe("limits of the host", () => {
       return signal.aborted;
     });
     await host.host(Calc, handlers());
-    await caller.waitFor(Calc, { instances: 2 });
+    await caller.agents.waitFor(Calc, { instances: 2 });
     expect(await calc.whatever(false, { attemptTimeout: 10 })).toBe(false);
     expect(await metric(caller, "plexus_retries_total")).toBe(0);
   });

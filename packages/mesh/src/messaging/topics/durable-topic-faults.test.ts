@@ -77,7 +77,9 @@ test("a subscriber whose connection breaks goes on, and repeats nothing that it 
   await Promise.all(all);
   await expect.poll(() => handled, { timeout: 60_000 }).toBe(all.length);
   for (const key of keys) expect(got.get(key)).toEqual(upTo(each));
-  await expect.poll(() => publisher.topicLag(Keyed)).toMatchObject([{ pending: 0, ackPending: 0 }]);
+  await expect
+    .poll(() => publisher.topics.lag(Keyed))
+    .toMatchObject([{ pending: 0, ackPending: 0 }]);
   expect(handled).toBe(all.length);
 });
 

@@ -12,8 +12,11 @@ test("the last stored event is found by any process, for all parameters or for s
   const [publisher, other] = [await meshes.join(), await meshes.join()];
   await inTurn(upTo(5), (n) => publisher.publish(Ticks, { symbol: "A", n }, { id: `a-${n}` }));
   await publisher.publish(Ticks, { symbol: "B", n: 9 });
-  expect(await other.lastEvent(Ticks)).toMatchObject({ value: { symbol: "B", n: 9 }, sequence: 6 });
-  const last = await other.lastEvent(Ticks, { where: { symbol: "A" } });
+  expect(await other.topics.last(Ticks)).toMatchObject({
+    value: { symbol: "B", n: 9 },
+    sequence: 6,
+  });
+  const last = await other.topics.last(Ticks, { where: { symbol: "A" } });
   expect(last).toMatchObject({ value: { symbol: "A", n: 4 }, eventId: "a-4", sequence: 5 });
   expect(Math.abs(last!.storedAt - Date.now())).toBeLessThan(60_000);
 });

@@ -121,7 +121,7 @@ test("a topic can be read without its contract", async () => {
     durable: { partitions: 2, maxBytes: 100_000, keep: "1h" },
   });
   await mesh.publish(limited, { symbol: "A", n: 1 });
-  const found = await stranger.topic("odd.{symbol}");
+  const found = await stranger.topics.get("odd.{symbol}");
   const got: unknown[] = [];
   const replay = await stranger.subscribe(found, (value) => void got.push(value), { from: "all" });
   await replay.caughtUp;

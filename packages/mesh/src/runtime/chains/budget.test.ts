@@ -31,7 +31,11 @@ async function crew(): Promise<{ readonly mesh: Mesh; handled: number }> {
       return n;
     },
   });
-  await Promise.all([lead.waitFor(Hand), mesh.waitFor(Hand), mesh.waitFor(Lead)]);
+  await Promise.all([
+    lead.agents.waitFor(Hand),
+    mesh.agents.waitFor(Hand),
+    mesh.agents.waitFor(Lead),
+  ]);
   return seen;
 }
 

@@ -37,7 +37,7 @@ describe("while a capability is halted", () => {
       meshes.join(),
     ]);
     await host.host(Desk, handlers({}));
-    await client.waitFor(Desk);
+    await client.agents.waitFor(Desk);
     const halted = await operator.halt("desk.trade", { by: "ada", reason: "it buys too much" });
     await expect.poll(() => client.halts(), soon).toEqual([halted]);
     await expect(client.get(Desk).trade(1)).rejects.toMatchObject({
@@ -131,7 +131,7 @@ describe("while a capability is halted", () => {
     const late = await meshes.join();
     let executed = 0;
     await late.host(Desk, handlers({ settle: (n) => ((executed += 1), n) }));
-    await client.waitFor(Desk);
+    await client.agents.waitFor(Desk);
     await expect(late.get(Desk).trade(1)).rejects.toMatchObject({ code: "HALTED" });
     await nap(100);
     expect(executed).toBe(0);
@@ -304,7 +304,7 @@ describe("while an agent is halted, the events of its process", () => {
     const Orders = topic("orders", { schema: number, durable: { partitions: 1 } });
     const [host, clerk] = await Promise.all([meshes.join(), meshes.join()]);
     await host.host(Desk, handlers({}));
-    await clerk.waitFor(Desk);
+    await clerk.agents.waitFor(Desk);
     await clerk.halt(Desk);
     const traded: number[] = [];
     let tries = 0;
@@ -345,7 +345,7 @@ test("a task whose handler calls something halted is put off, and no attempt of 
   });
   const [host, clerk] = await Promise.all([meshes.join(), meshes.join()]);
   await host.host(Desk, handlers({}));
-  await clerk.waitFor(Desk);
+  await clerk.agents.waitFor(Desk);
   await clerk.halt(Desk);
   const asked = gate();
   const order: Settle = (n) => {

@@ -36,7 +36,7 @@ async function crowd(count: number): Promise<Mesh> {
     const record = JSON.stringify({ ...like, instance: `crowd-${n}` });
     nats.publish(`$KV.${meshes.name}-registry.crowd.crowd-${n}`, record);
   }
-  await onlooker.waitFor("crowd", { instances: count });
+  await onlooker.agents.waitFor("crowd", { instances: count });
   return onlooker;
 }
 
@@ -65,7 +65,7 @@ describe("in a large mesh", () => {
     // All begin together: a record that is renewed before the others are there lives less long, and is not renewed soon.
     const informed = async (servers: string): Promise<Mesh> => {
       const mesh = await meshes.join({ servers });
-      await mesh.waitFor("crowd", { instances: 99 * ttlS });
+      await mesh.agents.waitFor("crowd", { instances: 99 * ttlS });
       return mesh;
     };
     const [direct, behindHanging, behindDying] = await Promise.all([
@@ -81,7 +81,7 @@ describe("in a large mesh", () => {
     const ttls = await lifetimes();
     await expect.poll(() => ttls([...sound, ...hung, ...dead]), PATIENTLY).toEqual([`${ttlS}s`]);
     const left: string[] = [];
-    onlooker.watch(({ type, instance }) => type === "left" && left.push(instance.instance));
+    onlooker.agents.watch(({ type, instance }) => type === "left" && left.push(instance.instance));
 
     hanging.hold();
     await dying.cut();

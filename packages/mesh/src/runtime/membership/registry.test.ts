@@ -16,7 +16,7 @@ const handlers = { echo: (input: unknown) => input, other: () => 0 };
 /** The changes that a mesh sees from now on. */
 function changes(mesh: Mesh): string[] {
   const seen: string[] = [];
-  mesh.watch(({ type, instance }) => seen.push(`${type} ${instance.instance}`));
+  mesh.agents.watch(({ type, instance }) => seen.push(`${type} ${instance.instance}`));
   return seen;
 }
 
@@ -67,14 +67,14 @@ test("hundreds of instances are discovered by a newcomer", async () => {
     );
   }
   const newcomer = await meshes.join();
-  await newcomer.waitFor(Echo, { instances: 100 * rounds });
+  await newcomer.agents.waitFor(Echo, { instances: 100 * rounds });
   expect(await newcomer.get(Echo).echo("found")).toBe("found");
 });
 
 test("records are renewed, so that instances outlive their time to live", async () => {
   const [host, caller] = [await meshes.join(), await meshes.join()];
   const hosted = await host.host(Echo, handlers);
-  await caller.waitFor(Echo);
+  await caller.agents.waitFor(Echo);
   const seen = changes(caller);
   const nats = await meshes.nats();
   const manager = await jetstreamManager(nats);
@@ -109,7 +109,7 @@ test("an instance that has left is not brought back by a renewal on its way", as
 test("an instance whose record another process deletes enters it again", async () => {
   const [host, caller] = [await meshes.join(), await meshes.join()];
   const hosted = await host.host(Echo, handlers);
-  await caller.waitFor(Echo);
+  await caller.agents.waitFor(Echo);
   const seen = changes(caller);
   const nats = await meshes.nats();
   const manager = await jetstreamManager(nats);
@@ -129,7 +129,7 @@ test("a registry that vanishes is made again, with everyone in it", async () => 
   await expect.poll(seenByNewcomer, { timeout: 10_000, interval: 250 }).toHaveLength(1);
   expect(await caller.get(Echo).echo(1)).toBe(1);
   await (await meshes.join({ name: "later" })).host(Echo, handlers);
-  await caller.waitFor(Echo, { instances: 2, timeout: "15s" }); // its watch was on the old one
+  await caller.agents.waitFor(Echo, { instances: 2, timeout: "15s" }); // its watch was on the old one
 });
 
 test("records that make no sense are ignored", async () => {
@@ -168,7 +168,7 @@ test("an instance that was taken for dead comes back with a renewal that changes
   const renew = () => nats.request(`$KV.${meshes.name}-registry.ghost.x`, record);
   const Ghost = agent("ghost", { capabilities: { echo: Any } });
   await renew();
-  await caller.waitFor(Ghost);
+  await caller.agents.waitFor(Ghost);
   await expect(caller.get(Ghost).echo(1, { timeout: "2s" })).rejects.toMatchObject({
     code: "NO_AGENT",
   });
@@ -180,7 +180,7 @@ test("an instance that was taken for dead comes back with a renewal that changes
 test("a changed record is told as a change", async () => {
   const [host, caller] = [await meshes.join(), await meshes.join()];
   const { info } = await host.host(Echo, handlers);
-  await caller.waitFor(Echo);
+  await caller.agents.waitFor(Echo);
   const seen = changes(caller);
   const nats = await meshes.nats();
   const subject = `$KV.${meshes.name}-registry.echo.x`;

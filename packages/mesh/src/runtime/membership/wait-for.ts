@@ -8,7 +8,7 @@ import {
 } from "@plexus/core";
 import type { Directory } from "../directory.ts";
 
-/** Options of `mesh.waitFor`. */
+/** Options of `mesh.agents.waitFor`. */
 export interface WaitForOptions {
   /** How many live instances to wait for. Default 1. */
   readonly instances?: number;

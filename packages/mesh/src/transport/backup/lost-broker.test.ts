@@ -75,7 +75,7 @@ test.concurrent.for(["kill", "pause"] as const)(
     await restored.subscribe(News, (n) => void unread.push(n), { name: "reader" });
     await expect.poll(() => unread, PATIENT).toEqual([3]);
     await restored.host(Desk, { work: (text) => `${text}, done` });
-    expect(await restored.task(id).result()).toBe("queued, done");
+    expect(await restored.tasks.get(id).result()).toBe("queued, done");
   },
 );
 

@@ -56,7 +56,7 @@ const USES: Record<Exclude<Activity, "join">, (mesh: Mesh, admin: Mesh) => Promi
   },
   async "host agents"(mesh, admin) {
     await mesh.host(Teller, { quote: (n) => n });
-    await admin.waitFor(Teller);
+    await admin.agents.waitFor(Teller);
     expect(await admin.get(Teller).quote(1)).toBe(1);
   },
   async "submit tasks"(mesh) {
@@ -66,9 +66,9 @@ const USES: Record<Exclude<Activity, "join">, (mesh: Mesh, admin: Mesh) => Promi
     await expect(later.result()).rejects.toMatchObject({ code: "CANCELED" });
   },
   async "work on tasks"(mesh, admin) {
-    await Promise.all(admin.agents(Desk).map(({ instance }) => admin.drain(instance)));
+    await Promise.all(admin.agents(Desk).map(({ instance }) => admin.agents.drain(instance)));
     await mesh.host(Desk, desk);
-    await admin.waitFor(Desk);
+    await admin.agents.waitFor(Desk);
     expect(await (await admin.submit(Desk, "settle", 3)).result()).toBe(6);
   },
   async "use large values in tasks"(mesh, admin) {
@@ -190,7 +190,9 @@ const USES: Record<Exclude<Activity, "join">, (mesh: Mesh, admin: Mesh) => Promi
     expect(await (await mesh.get(MessageCounter, key).add.send(1)).result()).toBe(1);
   },
   async "host workflows and entities"(mesh, admin) {
-    await Promise.all(admin.agents(MessageCounter).map(({ instance }) => admin.drain(instance)));
+    await Promise.all(
+      admin.agents(MessageCounter).map(({ instance }) => admin.agents.drain(instance)),
+    );
     await mesh.host(MessageCounter, tally);
     const key = randomUUID();
     expect(await admin.get(MessageCounter, key).add(1)).toBe(1);

@@ -80,7 +80,7 @@ test("who may not call, submit, command or publish is told at once, with what to
   await admin.host(Desk, desk);
   await hostAccounts(admin);
   const clerk = await site.join("clerk");
-  await clerk.waitFor(Desk);
+  await clerk.agents.waitFor(Desk);
   const refused: [attempt: () => Promise<unknown>, what: string, permit: string][] = [
     [() => clerk.get(Desk).quote(1), "call desk.quote", "plexus.rpc.desk.>"],
     [() => clerk.submit(Desk, "settle", 1), "submit tasks of desk.settle", "plexus.task.desk.>"],

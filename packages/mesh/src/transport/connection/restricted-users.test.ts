@@ -60,13 +60,13 @@ test("after a restart of the broker, users with the documented permissions find 
   const { mesh: host } = await site.join("host");
   await host.host(Desk, { quote: (n) => n + 1 });
   const { mesh: caller, logged } = await site.join("caller");
-  await caller.waitFor(Desk);
+  await caller.agents.waitFor(Desk);
   expect(await caller.get(Desk).quote(1)).toBe(2);
   await site.broker.restart();
   const quote = (mesh: Mesh) => mesh.get(Desk).quote(2).catch(String);
   await expect.poll(() => quote(caller), SLOW).toBe(3);
   const { mesh: newcomer } = await site.join("caller");
-  await newcomer.waitFor(Desk);
+  await newcomer.agents.waitFor(Desk);
   expect(await newcomer.get(Desk).quote(3)).toBe(4);
   expect(logged.filter((line) => line.includes("may not"))).toEqual([]);
 });
@@ -119,13 +119,13 @@ test("when no user may create the registry that the broker has lost, all are tol
   const { mesh: host, logged } = await site.join("host");
   await host.host(Desk, { quote: (n) => n + 1 });
   const { mesh: caller, logged: heard } = await site.join("caller");
-  await caller.waitFor(Desk);
+  await caller.agents.waitFor(Desk);
   await admin.close();
   await site.broker.restart();
   for (const lines of [logged, heard]) {
     await expect.poll(() => lines.join("\n"), SLOW).toContain(`publish on ${CREATE}`);
   }
-  await expect(caller.waitFor(Unknown, { timeout: 1 })).rejects.toThrow(CREATE);
+  await expect(caller.agents.waitFor(Unknown, { timeout: 1 })).rejects.toThrow(CREATE);
   await expect(caller.get(Unknown).quote(1)).rejects.toThrow(CREATE);
   await expect(site.join("caller")).rejects.toMatchObject({
     code: "UNAUTHORIZED",

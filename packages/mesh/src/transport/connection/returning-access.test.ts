@@ -54,7 +54,7 @@ test("an agent that may not listen for a while is out of the registry, and back 
   await using office = await startOffice();
   const { clerk, admin, permit } = office;
   await clerk.host(Desk, { quote: (n) => n + 1, settle: (n) => n * 2 });
-  await admin.waitFor(Desk);
+  await admin.agents.waitFor(Desk);
   expect(await admin.get(Desk).quote(1)).toBe(2);
   permit("plexus.rpc.>");
   await expect.poll(() => admin.agents.list(Desk)).toEqual([]);
@@ -69,7 +69,7 @@ test("a caller that may not hear answers is told so, and calls again when it may
   await using office = await startOffice();
   const { clerk, admin, permit } = office;
   await admin.host(Desk, { quote: (n) => n + 1, settle: (n) => n * 2 });
-  await clerk.waitFor(Desk);
+  await clerk.agents.waitFor(Desk);
   const call = (): Promise<unknown> =>
     clerk
       .get(Desk)

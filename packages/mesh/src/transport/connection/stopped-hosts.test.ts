@@ -125,7 +125,7 @@ test("a command for a partition that its host has no subscription left for is re
   await using office = await startOffice({}, 24);
   const [host, caller] = [await office.join("host"), await office.join("caller")];
   await host.host(Account, accountHandlers);
-  await caller.waitFor(Account);
+  await caller.agents.waitFor(Account);
   const keys = Array.from({ length: 40 }, (_, n) => caller.get(Account, `k${n}`));
   const outcomes = await Promise.all(
     keys.map((key) => refusal(key.deposit({ cents: 1, note: "" }))),
@@ -221,7 +221,7 @@ test("a host that may not listen any more tells callers why it has left", async 
   await using office = await startOffice();
   const [host, caller] = [await office.join("host"), await office.join("caller")];
   await host.host(Desk, desk);
-  await caller.waitFor(Desk);
+  await caller.agents.waitFor(Desk);
   office.deny({ subscribe: ["plexus.rpc.>"] });
   await expect.poll(() => caller.agents()).toEqual([]);
   expect(await refusal(caller.get(Desk).quote(1))).toMatch(

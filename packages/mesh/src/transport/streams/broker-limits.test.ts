@@ -84,7 +84,7 @@ test("an account of five streams that wants a size for each holds calls, events 
   await using small = await site(accountWith(tiny));
   const [host, mesh] = [await small.join(), await small.join()];
   await host.host(Desk, desk);
-  await mesh.waitFor(Desk);
+  await mesh.agents.waitFor(Desk);
   expect(await mesh.get(Desk).quote(1)).toBe(2);
   await mesh.publish(Bars, { n: 1 });
   expect(await (await mesh.submit(Desk, "settle", 2)).result()).toBe(4);
@@ -101,7 +101,7 @@ test.each([false, true])(
     const ask = async (): Promise<number> => {
       const [host, mesh] = [await memoryless.join(), await memoryless.join()];
       await host.host(Teller, { quote: (n) => n });
-      await mesh.waitFor(Teller);
+      await mesh.agents.waitFor(Teller);
       return mesh.get(Teller).quote(1);
     };
     const stalling = /^2\.14\.[0-4]$/.test(memoryless.broker.version);
@@ -185,7 +185,10 @@ test("who waits for a task whose result the broker does not take is told why, an
   const outcomes = await Promise.all(tasks.map((task) => refusal(task.result())));
   const waiting = tasks.filter((_, n) => outcomes[n]?.code !== "none");
   expect(waiting).toHaveLength(2);
-  const late = waiting.flatMap(({ id }) => [mesh.tasks.get(id).result(), other.task(id).result()]);
+  const late = waiting.flatMap(({ id }) => [
+    mesh.tasks.get(id).result(),
+    other.tasks.get(id).result(),
+  ]);
   const told = [...outcomes, ...(await Promise.all(late.map(refusal)))];
   for (const { code, message } of told.filter((outcome) => outcome.code !== "none")) {
     expect(code).toBe("LIMIT_EXCEEDED");
@@ -194,7 +197,7 @@ test("who waits for a task whose result the broker does not take is told why, an
   expect(told.filter(({ code }) => code === "LIMIT_EXCEEDED")).toHaveLength(6);
 
   await purge(limited.broker.url, "plexus-results");
-  const ended = async (id: string) => (await other.task(id).status()).state;
+  const ended = async (id: string) => (await other.tasks.get(id).status()).state;
   await expect
     .poll(() => Promise.all(waiting.map(({ id }) => ended(id))))
     .toEqual(["completed", "completed"]);
@@ -208,7 +211,7 @@ test("a task behind those whose results the broker does not take tells why, and 
   const join = () => limited.join({ streams: { maxBytes: 256 * 1024 } });
   const [host, mesh] = [await join(), await join()];
   await host.host(Printer, { print: (n) => String(n).padEnd(60_000) }, { taskConcurrency: 2 });
-  await mesh.waitFor(Printer);
+  await mesh.agents.waitFor(Printer);
   const tasks = await Promise.all(upTo(8).map((n) => mesh.submit(Printer, "print", n)));
   const unrecorded = (): Promise<string> => host.metrics.metrics();
   await expect

@@ -57,5 +57,5 @@ test("a backup is restored into an account that allows fewer consumers", async (
     log: silent,
   });
   await mesh.host(clerk(0), { echo: (value) => value });
-  expect(await mesh.task(id).result()).toBe(1);
+  expect(await mesh.tasks.get(id).result()).toBe(1);
 });

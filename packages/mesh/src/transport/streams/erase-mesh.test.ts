@@ -58,5 +58,5 @@ test("a mesh that is erased leaves nothing at the broker, and its neighbours all
   expect(await streams()).toEqual([...others, backup].toSorted());
   expect(erased).toBe(before.length - others.length - 1);
   expect(erased).toBeGreaterThan(15);
-  expect((await neighbour.lastEvent(Numbers))?.value).toBe(1);
+  expect((await neighbour.topics.last(Numbers))?.value).toBe(1);
 });

@@ -80,7 +80,7 @@ async function useEverything(center: Mesh, edge: Mesh): Promise<void> {
     return n * 2;
   };
   await center.host(Desk, { call: (n) => n + 1, run: work });
-  await edge.waitFor(Desk);
+  await edge.agents.waitFor(Desk);
   expect(await edge.get(Desk).call(1)).toBe(2);
   await edge.host(Desk, { call: (n) => n + 1, run: work });
   const tasks = await Promise.all(

@@ -38,7 +38,7 @@ test("a server without JetStream serves a mesh that the others of its cluster ke
     connect({ servers: broker.url, mesh, http: false, log: silent, timeout: "20s" });
   const [bare, full] = [stack.use(await join(brokers[3]!)), stack.use(await join(brokers[0]!))];
   await bare.host(Desk, { call: (n) => n + 1, run: (n) => 2 * n });
-  await full.waitFor(Desk);
+  await full.agents.waitFor(Desk);
   expect(await full.get(Desk).call(1)).toBe(2);
   const tasks = await Promise.all(
     upTo(10).map((n) => (n % 2 ? bare : full).submit(Desk, "run", n)),
