@@ -100,7 +100,10 @@ export const ERROR_CODES = {
     retryable: false,
     meaning: "A limit of the broker or the account is reached.",
   },
-  INCOMPATIBLE_BROKER: { retryable: false, meaning: "The broker lacks a feature Plexus needs." },
+  INCOMPATIBLE_BROKER: {
+    retryable: false,
+    meaning: "The broker or its mesh does not fit this Plexus.",
+  },
 } as const satisfies Record<string, { retryable: boolean; meaning: string }>;
 
 /** The string literal union of {@link ERROR_CODES}. */

@@ -1,6 +1,7 @@
 import { StorageType, type StreamInfo } from "@nats-io/jetstream";
 import { MeshError, mapConcurrently } from "@plexus/core";
 import { ignoring } from "../../base/expected-errors.ts";
+import { assertKnownVersion } from "../streams/mesh-version.ts";
 import { assertRestored } from "../streams/restore-mark.ts";
 import { Cut } from "./cut.ts";
 import { NewFolder, type Manifest, type SavedStream, type Write } from "./folder.ts";
@@ -33,7 +34,10 @@ export async function backUpMesh(
   const began = new Date().toISOString();
   await using connection = await BackupConnection.open(mesh, access, options.signal);
   const found = await connection.own();
-  for (const one of found) assertRestored(one);
+  for (const one of found) {
+    assertRestored(one);
+    assertKnownVersion(mesh, one.config);
+  }
   if (!found.some((one) => isLasting(mesh, one))) {
     const text = `The broker keeps nothing of a mesh ${mesh} on disk, so there is nothing to back up.`;
     throw new MeshError("INVALID_INPUT", text);

@@ -12,6 +12,7 @@ import {
   tooDeep,
 } from "@plexus/core";
 import { z } from "zod";
+import { newerVersionIn } from "../streams/mesh-version.ts";
 
 const MANIFEST = "backup.json";
 /** The newest format that this release restores. See {@link formatOf}. */
@@ -146,7 +147,7 @@ export function partsOf({ snapshot, tails }: SavedStream): Part[] {
   return [snapshot, ...tails];
 }
 
-/** Reads a backup's manifest. Throws `INVALID_INPUT` if it is missing or damaged. */
+/** Reads a backup's manifest. Throws `INVALID_INPUT` if it is missing, damaged or newer. */
 export async function readManifest(path: string): Promise<Manifest> {
   const found = await stat(join(path, MANIFEST)).catch(() => undefined);
   if (found && found.size > MAX_TEXT_BYTES) throw unusable(path, longerThanLimit(MANIFEST));
@@ -168,8 +169,11 @@ export async function readManifest(path: string): Promise<Manifest> {
   if (typeof whole.format === "number" && whole.format > FORMAT)
     throw unusable(path, "a newer Plexus has made it. Upgrade this one");
   const { data } = Manifest.safeParse(whole.backup);
-  if (data && whole.sha256 === hash("sha256", JSON.stringify(whole.backup))) return data;
-  throw unusable(path, `${MANIFEST} is damaged`);
+  if (!data || whole.sha256 !== hash("sha256", JSON.stringify(whole.backup)))
+    throw unusable(path, `${MANIFEST} is damaged`);
+  const [newer] = data.streams.flatMap(({ config }) => newerVersionIn(config) ?? []);
+  if (newer === undefined) return data;
+  throw unusable(path, `its mesh has version ${newer}, of a newer Plexus. Upgrade this one`);
 }
 
 /** Checks a file's size and checksum. Throws `INVALID_INPUT` if either differs from the manifest. */

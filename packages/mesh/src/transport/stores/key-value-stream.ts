@@ -177,7 +177,7 @@ export class KeyValueStream {
   }
 
   /** Creates the stream unless it exists, and returns its info. An existing stream keeps its settings. */
-  async make(storage = this.#settings.storage): Promise<StreamInfo> {
+  async make(storage = this.#settings.storage, more?: Partial<StreamConfig>): Promise<StreamInfo> {
     this.#streams.assertJetStream();
     const { republishPrefix, config, validate } = this.#settings;
     const all = this.subject(">");
@@ -202,6 +202,7 @@ export class KeyValueStream {
           }),
       allow_direct: false, // a replica may be behind
       ...config,
+      ...more,
     });
     validate?.(made.config);
     const { deny_delete, discard } = made.config;

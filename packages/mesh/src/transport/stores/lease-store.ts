@@ -5,6 +5,7 @@ import type { StreamHistory } from "../jetstream/history.ts";
 import type { JetStream } from "../jetstream/jetstream.ts";
 import type { Link } from "../connection/link.ts";
 import { assertCanPublish, lackingRight } from "../connection/permission-probe.ts";
+import { VERSION_METADATA } from "../streams/mesh-version.ts";
 import { KeyValueStream, type StoredValue } from "./key-value-stream.ts";
 
 /** A lease's stored value, and the stream sequence of the write that stored it. */
@@ -27,7 +28,10 @@ export class LeaseStore {
       prefix: `$KV.${mesh}-leases.`,
       republishPrefix: `${mesh}.lease.`,
       storage: "file",
-      config: { description: "Plexus leases: who holds what. Sequences are fencing tokens." },
+      config: {
+        description: "Plexus leases: who holds what. Sequences are fencing tokens.",
+        metadata: VERSION_METADATA,
+      },
       patienceMs: 0,
     });
   }

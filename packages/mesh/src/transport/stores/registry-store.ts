@@ -18,6 +18,12 @@ import {
   requestError,
 } from "../jetstream/error.ts";
 import type { JetStream } from "../jetstream/jetstream.ts";
+import {
+  VERSION_METADATA,
+  assertKnownVersion,
+  checkStoredVersion,
+  statesVersion,
+} from "../streams/mesh-version.ts";
 import { assertRestored } from "../streams/restore-mark.ts";
 import { allowManyConsumers } from "../streams/streams.ts";
 import { assertJetStream } from "../jetstream/require-jetstream.ts";
@@ -65,17 +71,20 @@ const NO_MEMORY = new Set<unknown>([10_028, 10_113]); // 10113: streams need a s
  */
 export class RegistryStore {
   readonly #link: Link;
+  readonly #mesh: string;
   readonly #values: KeyValueStream;
   readonly #leaderless: Leaderless;
   #storage: StorageType = StorageType.Memory;
   #absence: MeshError | undefined;
   /** The revision that a watch has to reach to have every record that the bucket held when it was last opened. */
   #end = 0;
+  #wasOpened = false;
 
   constructor(context: StoreContext, js: JetStream) {
     const { link, subjects } = context;
     const bucket = `${subjects.mesh}-registry`;
     this.#link = link;
+    this.#mesh = subjects.mesh;
     const settings = {
       name: `KV_${bucket}`,
       prefix: `$KV.${bucket}.`,
@@ -126,7 +135,8 @@ export class RegistryStore {
   }
 
   /**
-   * Opens the bucket, and creates it if it is missing. Throws `INCOMPATIBLE_BROKER` if the broker cannot hold it.
+   * Opens the bucket, and creates it if it is missing. Throws `INCOMPATIBLE_BROKER` if the broker
+   * cannot hold it, or if the mesh is newer than this release.
    * @param make if false, a missing bucket is not created
    */
   async open(make = true): Promise<"absent" | "found" | "made"> {
@@ -137,13 +147,26 @@ export class RegistryStore {
     });
     const found = await this.#values.info();
     if (found !== undefined) assertRestored(found);
+    const metadata = await this.#checkVersion(found);
     if (make) await allowManyConsumers(this.#link, found);
     this.#absence = undefined;
     this.#end = found !== undefined && this.#link.clustered ? newestRevision(found) : 0;
     if (found !== undefined) this.#storage = found.config.storage;
-    else if (make) await this.#make();
+    else if (make) await this.#make(metadata);
     else return "absent";
+    this.#wasOpened = true;
     return found === undefined ? "made" : "found";
+  }
+
+  /** Returns the metadata for a new bucket, which states a version only if it was read from disk. */
+  async #checkVersion(found: StreamInfo | undefined): Promise<Record<string, string>> {
+    if (found !== undefined && statesVersion(found.config)) {
+      assertKnownVersion(this.#mesh, found.config);
+      return {};
+    }
+    // The calls of a running process must not wait for the lease bucket to elect a leader.
+    if (this.#wasOpened) return {};
+    return (await checkStoredVersion(this.#link, this.#mesh)) ? VERSION_METADATA : {};
   }
 
   /**
@@ -256,12 +279,12 @@ export class RegistryStore {
   }
 
   /** Creates the bucket in memory, or on file if streams may use no memory, as with the defaults of the NATS Helm chart. */
-  async #make(): Promise<void> {
-    const { config } = await this.#values.make().catch((refusal: unknown) => {
+  async #make(metadata: Record<string, string> = {}): Promise<void> {
+    const { config } = await this.#values.make("memory", { metadata }).catch((refusal: unknown) => {
       if (isMeshError(refusal, "UNAUTHORIZED")) throw this.#missing(refusal);
       const noMemory = isMeshError(refusal) && NO_MEMORY.has(refusal.details);
       if (!noMemory || stallsOnTtl(this.#link)) throw refusal;
-      return this.#values.make("file");
+      return this.#values.make("file", { metadata });
     });
     this.#storage = config.storage;
   }
