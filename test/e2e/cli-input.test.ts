@@ -77,15 +77,13 @@ it("a long number is taken where the contract has a bigint, and refused elsewher
 it("files are read as people save them, or refused by the name of their encoding", async () => {
   const file = join(folder, "input.json");
   const json = '{"name":"Zoë"}';
-  for (const bytes of [Buffer.from(`\uFEFF${json}`), Buffer.from(`\uFEFF${json}`, "utf16le")]) {
-    await writeFile(file, bytes);
-    const { stdout } = await run(["call", "desk", "echo", `@${file}`, "--json"]);
-    expect(JSON.parse(stdout)).toEqual({ name: "Zoë" });
-  }
+  await writeFile(file, `\uFEFF${json}\r\n`);
+  const { stdout } = await run(["call", "desk", "echo", `@${file}`, "--json"]);
+  expect(JSON.parse(stdout)).toEqual({ name: "Zoë" });
   await writeFile(file, json, "latin1");
   const { code, stderr } = await run(["task", "submit", "desk", "echo", `@${file}`]);
   expect(code).toBe(2);
-  expect(stderr).toMatch(/USAGE: .*input\.json is not in UTF-8: byte 12 is 0xeb.*\n$/);
+  expect(stderr).toMatch(/USAGE: .*input\.json is not in UTF-8.*Windows-1252.*\n$/);
 });
 
 it("a task is submitted for the time that was typed, or not at all", async () => {

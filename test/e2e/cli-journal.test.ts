@@ -107,7 +107,7 @@ describe("plexus journal", () => {
     await run("export", "things", "--out", file("a"));
     const archive = await readFile(file("a"), "utf8");
     const onWindows = `\uFEFF${archive.replaceAll("\n", "\r\n")}\r\n`;
-    const saved = [archive, onWindows, Buffer.from(onWindows, "utf16le")];
+    const saved = [archive, onWindows];
     for (const [n, content] of saved.entries()) {
       await writeFile(file("b"), content);
       expect(await run("verify", "--file", file("b"))).toMatchObject({ code: 0, stderr: "" });

@@ -471,7 +471,7 @@ export { oncePerSegment, partsOf, sameSegment, summingMessages } from "./loop/se
 export { attachmentsOf, messageTokens, type Summary } from "./loop/message.ts";
 export { attachmentIn, checkAttachments, describeAttachment, textIn } from "./media/attachment.ts";
 export { textProblem } from "./media/attachment.ts";
-export { PieceDecoder } from "./media/piece-decoder.ts";
+export { decodeText, plainLines, textDecoder } from "./media/decode-text.ts";
 export { attachmentBytes, withAttachmentLines, type Attachment } from "./media/attachment.ts";
 export { attachmentTokens, extentOf, tokensOfAll } from "./media/attachment-tokens.ts";
 export { referenceOf, type FileReference } from "./media/file-reference.ts";

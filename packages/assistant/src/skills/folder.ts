@@ -1,7 +1,8 @@
 import { channel } from "node:diagnostics_channel";
 import { readFile, readdir, realpath, stat } from "node:fs/promises";
 import { join, sep } from "node:path";
-import { parseSkill, textOf, type SkillFile } from "./skill-file.ts";
+import { decodeText, plainLines } from "@plexus/core";
+import { parseSkill, type SkillFile } from "./skill-file.ts";
 
 /** A file of a skill: its text, or the reason why a model cannot read it. */
 export type BundledFile = { readonly text: string } | { readonly unreadable: string };
@@ -127,8 +128,13 @@ export class SkillFolder {
     if (size > MAX_FILE_BYTES) {
       return { unreadable: `it has ${size} bytes, and the limit is ${MAX_FILE_BYTES}` };
     }
-    const text = textOf(await readFile(real));
-    if (text === undefined) return { unreadable: "it is binary, or a text that is not in UTF-8" };
+    const bytes = await readFile(real);
+    let text: string;
+    try {
+      text = plainLines(decodeText(bytes, "it"));
+    } catch (error) {
+      return { unreadable: (error as Error).message.replace(/\.$/, "") };
+    }
     this.#bytes += size;
     if (this.#bytes > MAX_TEXT_BYTES) {
       this.#problems.refuse(`${this.#root} has more than ${MAX_TEXT_BYTES} bytes of text.`);

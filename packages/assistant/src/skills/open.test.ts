@@ -28,8 +28,6 @@ test.each([
   ["a byte order mark", `\uFEFF${PLAIN}`],
   ["CRLF", PLAIN.replaceAll("\n", "\r\n")],
   ["CR", PLAIN.replaceAll("\n", "\r")],
-  ["UTF-16LE", Buffer.from(`\uFEFF${PLAIN}`, "utf16le")],
-  ["UTF-16BE", Buffer.from(`\uFEFF${PLAIN}`, "utf16le").swap16()],
   ["blank lines and trailing spaces", `\n\n${PLAIN.replace("---", "--- ")}`],
   ["a folded description", described(">-\n  Für Geld\n  zurück")],
   ["a literal description", described("|\n  Für Geld\n  zurück")],
@@ -56,6 +54,7 @@ test.each([
   [described("x".repeat(4_097)), /more than 4096/],
   [PLAIN.replace("refunds", "../Refunds"), /lowercase/],
   [Buffer.from(PLAIN, "latin1"), /not in UTF-8/],
+  [Buffer.from(`\uFEFF${PLAIN}`, "utf16le"), /not in UTF-8/],
   [Buffer.from(PLAIN, "utf16le"), /not in UTF-8/],
   [PLAIN + "x".repeat(300_000), /limit is 262144/],
 ])("bad skill %# is refused with the name of its file", async (content, reason) => {

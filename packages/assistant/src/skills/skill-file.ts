@@ -21,18 +21,6 @@ const MANUAL = "disable-model-invocation";
 const KNOWN = new Set(["name", "description", "license", "compatibility", "metadata", MANUAL]);
 const FENCE = /^---[ \t]*$/;
 
-/** Decodes UTF-8, or UTF-16 with a byte order mark, and normalizes line endings. Returns undefined for any other bytes. */
-export function textOf(bytes: Uint8Array): string | undefined {
-  const mark = Buffer.from(bytes.subarray(0, 2)).toString("hex");
-  const encoding = mark === "fffe" ? "utf-16le" : mark === "feff" ? "utf-16be" : "utf-8";
-  try {
-    const text = new TextDecoder(encoding, { fatal: true }).decode(bytes);
-    return text.includes("\0") ? undefined : text.replaceAll(/\r\n?/g, "\n");
-  } catch {
-    return undefined;
-  }
-}
-
 /** Reads the text of a SKILL.md. `refuse` gets the end of a sentence that begins with the file's name. */
 export async function parseSkill(
   text: string,

@@ -54,32 +54,15 @@ test("PLEXUS_ENV_FILE names another file or none, and a missing one is an error"
   );
 });
 
-function load(...parts: Buffer[]) {
-  writeFileSync(join(top, ".env"), Buffer.concat(parts));
-  const env: NodeJS.ProcessEnv = {};
-  return { warning: loadEnvFile(top, env), shop: env["SHOP"], city: env["CITY"] };
-}
-
-test.each(["", "\uFEFF"])("UTF-16 is read in both byte orders, with the mark %j", (mark) => {
-  const bytes = Buffer.from(`${mark}SHOP=Müller €\r\nCITY=東京\r\n`, "utf16le");
-  expect(load(bytes)).toEqual({ shop: "Müller €", city: "東京" });
-  expect(load(bytes.swap16())).toEqual({ shop: "Müller €", city: "東京" });
+test("files that were saved with a byte order mark can be joined", () => {
+  expect(loaded({ ".env": "\uFEFFA=Köln\r\n\uFEFFB=€\r\n" }, ".")).toEqual({ A: "Köln", B: "€" });
 });
 
-test("Windows-1252 is read with a warning that names the variables, unless only comments have it", () => {
-  expect(load(Buffer.from("CITY=Köln\n"), Buffer.from("SHOP=Müller \x80\n", "latin1"))).toEqual({
-    shop: "Müller €",
-    city: "Köln",
-    warning: expect.stringMatching(
-      /\.env is not in UTF-8, so Plexus has read SHOP as Windows-1252/,
-    ),
-  });
-  expect(load(Buffer.from("# für alle\nSHOP=a", "latin1"))).toEqual({ shop: "a" });
-});
-
-test("a file that cannot be decoded is refused with the cause", () => {
-  const wide = Buffer.from("SHOP=a\r\n", "utf16le");
-  expect(() => load(Buffer.from("CITY=b\n"), wide)).toThrow(/\.env has a zero byte in line 2/);
-  expect(() => load(wide.subarray(0, 5))).toThrow(/\.env is in UTF-16, broken or cut off/);
-  expect(() => load(Buffer.of(0xff, 0xfe, 0, 0, 65, 0, 0, 0))).toThrow(/\.env is in UTF-32/);
+test.each([
+  ["in Windows-1252", Buffer.from("SHOP=Müller\r\n", "latin1")],
+  ["in UTF-16", Buffer.from("\uFEFFSHOP=a\r\n", "utf16le")],
+  ["to which PowerShell has appended UTF-16", Buffer.from("CITY=b\nA\0=\0a\0")],
+])("a file %s is refused with the cause", (_, bytes) => {
+  writeFileSync(join(top, ".env"), bytes);
+  expect(() => loadEnvFile(top, {})).toThrow(/\.env is not in UTF-8/);
 });

@@ -1,12 +1,13 @@
 import { existsSync, readFileSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { parseEnvBytes } from "./env-text.ts";
+import { parseEnv } from "node:util";
+import { decodeText, plainLines } from "@plexus/core";
 
 /**
  * Adds the variables of the project's `.env` to the environment, which the processes of `plexus dev` inherit. A variable that is set
  * already wins, also if it is empty. `PLEXUS_ENV_FILE` names another file, or none if it is empty.
- * @returns a warning if the `.env` cannot be opened, or if its encoding had to be assumed
- * @throws Error if the file cannot be decoded, or if the file that `PLEXUS_ENV_FILE` names cannot be opened
+ * @returns a warning if the `.env` cannot be opened
+ * @throws Error if the file is not UTF-8, or if the file that `PLEXUS_ENV_FILE` names cannot be opened
  */
 export function loadEnvFile(folder = process.cwd(), env = process.env): string | undefined {
   const named = env["PLEXUS_ENV_FILE"];
@@ -24,10 +25,10 @@ export function loadEnvFile(folder = process.cwd(), env = process.env): string |
     if (named === undefined) return why; // the file may belong to another program
     throw new Error(`PLEXUS_ENV_FILE: ${why}`, { cause });
   }
-  const { variables, warning } = parseEnvBytes(bytes, file);
+  const variables = parseEnv(plainLines(decodeText(bytes, file)));
   for (const [name, value] of Object.entries(variables)) env[name] ??= value;
   env["PLEXUS_ENV_FILE"] = ""; // child commands inherit the variables, and must load no file of their own
-  return warning;
+  return undefined;
 }
 
 /** The folder and its parents, up to the root of its package. */

@@ -1,7 +1,7 @@
 import { constants, createReadStream } from "node:fs";
 import { access, stat } from "node:fs/promises";
 import { addAbortSignal, type Readable } from "node:stream";
-import { MAX_TEXT_BYTES, PieceDecoder, longerThanLimit, splitLines } from "@plexus/core";
+import { MAX_TEXT_BYTES, decodeText, longerThanLimit, splitLines, textDecoder } from "@plexus/core";
 import { UsageError } from "../terminal/exit-codes.ts";
 
 const PIECE = 256 * 1024; // bytes
@@ -25,7 +25,7 @@ async function readWhole(input: AsyncIterable<Buffer>, what: string): Promise<st
     if ((size += piece.length) > MAX_TEXT_BYTES) throw tooLong(what, MAX_TEXT_BYTES);
     pieces.push(piece);
   }
-  return decodeText(Buffer.concat(pieces), what);
+  return decodeText(Buffer.concat(pieces), what, usage);
 }
 
 /** Ends a stream with a usage error as soon as one of its lines is too long. It makes the stream flow. */
@@ -52,12 +52,6 @@ export async function assertFile(path: string): Promise<void> {
   }
 }
 
-/** Decodes UTF-8, or UTF-16 with a byte order mark. For any other encoding, throws a usage error that names it and the position. */
-export function decodeText(bytes: Uint8Array, what: string): string {
-  const decoder = new PieceDecoder(what, usage);
-  return decoder.take(bytes) + decoder.end();
-}
-
 /** The lines of a file. Throws a usage error for a line of more than `most` bytes in UTF-8. */
 export function linesOf(
   path: string,
@@ -73,9 +67,9 @@ export function standardInputLines(signal: AbortSignal): AsyncGenerator<string, 
 }
 
 async function* piecesOf(path: string, input?: Readable): AsyncGenerator<string, void, undefined> {
-  const decoder = new PieceDecoder(path, usage);
+  const decode = textDecoder(path, usage);
   for await (const bytes of input ?? createReadStream(path, { highWaterMark: PIECE })) {
-    yield decoder.take(bytes as Uint8Array);
+    yield decode(bytes as Uint8Array, { stream: true });
   }
-  yield decoder.end();
+  yield decode();
 }

@@ -1,5 +1,6 @@
 import { existsSync, readFileSync } from "node:fs";
 import { basename, join } from "node:path";
+import { decodeText } from "@plexus/core";
 import { z } from "zod";
 import { UsageError } from "../terminal/exit-codes.ts";
 
@@ -29,11 +30,11 @@ export function readManifest(folder: string): Manifest {
   const file = join(folder, "package.json");
   if (!existsSync(file)) return {};
   try {
-    const found: unknown = JSON.parse(readFileSync(file, "utf8").trim()); // trim() removes a byte order mark
+    const found: unknown = JSON.parse(decodeText(readFileSync(file), "It"));
     Manifest.parse(found);
     return found as Manifest; // not the parsed copy, to keep the user's key order
   } catch (cause) {
-    const why = cause instanceof z.ZodError ? z.prettifyError(cause) : String(cause);
+    const why = cause instanceof z.ZodError ? z.prettifyError(cause) : (cause as Error).message;
     throw new UsageError(`${file} cannot be read: ${why}`, { cause });
   }
 }

@@ -1,7 +1,7 @@
 import { MeshError, quote } from "../base/errors.ts";
 import { referenceOf } from "./file-reference.ts";
 import { sniffedType } from "./signatures.ts";
-import { TEXT_TYPE, readText, type FileText } from "./text-file.ts";
+import { TEXT_TYPE, inUtf8, readText, type FileText } from "./text-file.ts";
 
 /**
  * An image, a PDF, a sound or a text file for a model: `{ mediaType: "image/png", data: await readFile("shot.png") }`. It is plain
@@ -66,9 +66,14 @@ export function attachmentIn(value: unknown): Attachment | string {
   const said = typeOf(inline?.[1]) ?? typeOf(declared);
   // Prefer the type detected from the bytes, because providers refuse a JPEG that is declared as a PNG.
   const shown = "data" in content && !TEXT_TYPE.test(said ?? "") && sniffedType(content.data);
-  const isText = () => !declared && textOf({ mediaType: UNKNOWN_TYPE, ...content }) !== undefined;
+  const untyped = { mediaType: UNKNOWN_TYPE, ...(name && { name }), ...content };
+  const isText = () => !declared && textOf(untyped) !== undefined;
   const mediaType = shown || (said ?? (isText() ? UNKNOWN_TYPE : undefined));
   if (mediaType === undefined) return `its mediaType is ${quote(declared)}, not one like image/png`;
+  const charset = charsetOf(inline?.[0]) ?? charsetOf(declared);
+  if (charset && "data" in content && TEXT_TYPE.test(mediaType)) {
+    content = { data: inUtf8(content.data, charset) };
+  }
   const made = {
     mediaType,
     ...(name && { name: name.slice(0, MAX_NAME) }),
@@ -146,6 +151,10 @@ function typeOf(given: unknown): string | undefined {
   if (typeof given !== "string") return undefined;
   const type = given.split(";", 1)[0]!.trim().toLowerCase();
   return MEDIA_TYPE.test(type) || type === "image/*" ? (ALIASES.get(type) ?? type) : undefined;
+}
+
+function charsetOf(given: unknown): string | undefined {
+  return typeof given === "string" ? /;\s*charset="?([\w-]+)/i.exec(given)?.[1] : undefined;
 }
 
 /** Converts data to the base64 that providers accept: padded, and on one line. */

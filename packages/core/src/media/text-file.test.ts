@@ -3,10 +3,11 @@ import { attachmentIn, textIn, textProblem, type Attachment } from "./attachment
 
 const TEXTS = ["name;sum\r\nMüller;12\r\n", "Иван,12\r\n"];
 const TYPES = ["text/csv", "application/vnd.ms-excel", "application/octet-stream", "", undefined];
+const NOT_UTF8: unknown = expect.stringMatching(/^orders.csv is not in UTF-8/);
 const utf16 = (text: string) => Buffer.from(text, "utf16le");
 
-function fileOf(mediaType: string | undefined, data: Uint8Array): Attachment {
-  const file = attachmentIn({ mediaType, data, name: "orders.csv" });
+function fileOf(mediaType: string | undefined, data: Uint8Array, name = "orders.csv"): Attachment {
+  const file = attachmentIn({ mediaType, data, name });
   if (typeof file === "string") throw new Error(file);
   return file;
 }
@@ -18,15 +19,27 @@ describe.each(TYPES)("a text file of the type %j", (type) => {
     expect(forms.map((data) => textIn(fileOf(type, data)))).toEqual(forms.map(() => text));
   });
 
-  it.each<[string, Buffer, RegExp]>([
-    ["Windows-1252", Buffer.from(TEXTS[0]!, "latin1"), /^orders.csv is not in UTF-8: byte 12 /],
-    ["Latin UTF-16 without a mark", utf16(TEXTS[0]!), /UTF-16 without its mark/],
-    ["Cyrillic UTF-16 without a mark", utf16(TEXTS[1]!), /UTF-16 is without its mark/],
-    ["UTF-16 that is cut off", utf16("\uFEFFabc").subarray(0, 7), /broken or cut off/],
-  ])("in %s is refused with the cause", (_, data, cause) => {
+  it.each([
+    ["Windows-1252", Buffer.from(TEXTS[0]!, "latin1")],
+    ["Latin UTF-16 without a mark", utf16(TEXTS[0]!)],
+    ["Cyrillic UTF-16 without a mark", utf16(TEXTS[1]!)],
+    ["UTF-16 that is cut off", utf16("\uFEFFabc").subarray(0, 7)],
+    ["UTF-32", utf16("\uFEFF\0a\0b\0")],
+  ])("in %s is refused with the cause", (_, data) => {
     const file = fileOf(type, data);
-    expect([textIn(file), textProblem(file)]).toEqual([undefined, expect.stringMatching(cause)]);
+    expect([textIn(file), textProblem(file)]).toEqual([undefined, NOT_UTF8]);
   });
+});
+
+it.each([
+  ["windows-1252", Buffer.from("Zoë \x80", "latin1")],
+  ['"UTF-16LE"', utf16("Zoë €")],
+  ["utf-16", utf16("\uFEFFZoë €").swap16()],
+])("a file whose type states the charset %s is stored as UTF-8", (charset, data) => {
+  const stored = { mediaType: "text/csv", data: Buffer.from("Zoë €").toString("base64") };
+  const url = `data:text/csv;charset=${charset};base64,${data.toString("base64")}`;
+  expect(attachmentIn({ mediaType: `text/csv; charset=${charset}`, data })).toEqual(stored);
+  expect(attachmentIn({ mediaType: "text/csv", url })).toEqual(stored);
 });
 
 it.each<[string, string, number[]]>([
@@ -35,7 +48,7 @@ it.each<[string, string, number[]]>([
   ["zeros", "application/octet-stream", [0, 0, 0, 0]],
   ["a drawing in XML", "image/x-drawing", [60, 97, 47, 62]],
 ])("%s is no text file", (_, type, bytes) => {
-  const file = fileOf(type, Uint8Array.from(bytes));
+  const file = fileOf(type, Uint8Array.from(bytes), "orders");
   expect([textIn(file), textProblem(file)]).toEqual([undefined, undefined]);
 });
 

@@ -158,9 +158,12 @@ function ofUser(message: Message, rules: MediaRules): Message {
   if (message.role !== "user" || message.attachments === undefined) return message;
   const alien = message.attachments.find((one) => !takes(rules, one));
   if (alien !== undefined) {
+    // A text in UTF-16 counts as binary if its type does not say that it is text.
+    const mayBeText = alien.mediaType.startsWith("application/") && alien.mediaType !== PDF;
+    const hint = textProblem(alien) ?? (mayBeText ? "If it is a text, save it as UTF-8." : "");
     throw new Failure(
       "unsupported",
-      `it does not take this attachment: ${describeAttachment(alien)}. ${textProblem(alien) ?? ""}`.trim(),
+      `it does not take this attachment: ${describeAttachment(alien)}. ${hint}`.trim(),
       { mediaType: alien.mediaType },
     );
   }

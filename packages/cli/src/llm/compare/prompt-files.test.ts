@@ -18,7 +18,7 @@ test.each(
   Object.entries({
     "excel.csv": `\uFEFFsep=;\r\nPrompts;;\r\n;;\r\nQuestion;Expected answer;\r\n${cell};007;\r\n;;\r\nHi;;`,
     "chat.csv": ["```csv", "Prompts", "prompt,expected", `${cell},007`, "Hi", "```"].join("\n"),
-    "unicode.txt": Buffer.from(`\uFEFFprompt\texpected\r\n${cell}\t007\r\nHi\r\n`, "utf16le"),
+    "joined.txt": `\uFEFFprompt\texpected\r\n${cell}\t007\r\n\uFEFFHi\r\n\u001A`,
     "tuning.jsonl": `${JSON.stringify({
       messages: [
         { role: "user", content: prompt },

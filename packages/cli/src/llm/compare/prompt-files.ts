@@ -1,6 +1,6 @@
 import { readdir, stat } from "node:fs/promises";
 import { extname, join } from "node:path";
-import { demandExactJson, isDeeper, isDeeperJson, tooDeep } from "@plexus/core";
+import { demandExactJson, isDeeper, isDeeperJson, plainLines, tooDeep } from "@plexus/core";
 import { readStandardInput, readTextFile } from "../../arguments/read-text.ts";
 import { UsageError } from "../../terminal/exit-codes.ts";
 import { isPromptField, promptOf, type Prompt } from "./prompt.ts";
@@ -20,9 +20,7 @@ export async function readPrompts(path: string): Promise<Prompt[]> {
 }
 
 async function textOf(path: string): Promise<string> {
-  const text = await (path === "-" ? readStandardInput() : readTextFile(path));
-  // DOS ends a file with Ctrl-Z, and each part of a concatenated file may have a byte order mark.
-  return text.replaceAll(/\r*\n\uFEFF?|\r/g, "\n").replaceAll("\u001A", "");
+  return plainLines(await (path === "-" ? readStandardInput() : readTextFile(path)));
 }
 
 async function ofFolder(path: string): Promise<Entry[]> {
@@ -46,7 +44,7 @@ async function ofFile(path: string): Promise<Entry[]> {
   if (kind.includes("json") || /^\s*(\{\s*"|\[\s*["{])/.test(text))
     return ofJson(path, text.replaceAll(/(?<=^|\n)[ \t]*\/\/.*/g, ""));
   const isTable = kind === "csv" || kind === "tsv";
-  // Excel saves "Unicode text" as .txt.
+  // Spreadsheets save tab-separated tables as .txt.
   const first = text.trimStart().split("\n", 1)[0]!;
   if (
     isTable ||

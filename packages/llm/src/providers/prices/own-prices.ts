@@ -1,5 +1,5 @@
 import { readFileSync } from "node:fs";
-import { didYouMean, quote, type MeshError } from "@plexus/core";
+import { decodeText, didYouMean, quote, type MeshError } from "@plexus/core";
 import { checkNumber } from "../../base/check-number.ts";
 import type { DeploymentSpec, Price } from "../families/deployment-spec.ts";
 import { familyOf } from "../families/table.ts";
@@ -69,7 +69,7 @@ function read(given: Prices | string, source: string): Map<string, Price> {
 function parseFile(path: string, where: string): unknown {
   if (/^https?:/.test(path)) throw invalid(`${where} must be a file. Download the list first.`);
   try {
-    return JSON.parse(readFileSync(path, "utf8").replace(/^\uFEFF/, ""));
+    return JSON.parse(decodeText(readFileSync(path), "It"));
   } catch (error) {
     const problem = error instanceof SyntaxError ? "is no JSON" : "cannot be read";
     throw invalid(`${where} ${problem}: ${(error as Error).message}`);

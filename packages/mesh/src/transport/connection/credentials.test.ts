@@ -50,11 +50,15 @@ describe("credentials as nsc writes them", () => {
   test.each([
     ["with Windows line ends", (text: string) => text.replaceAll("\n", "\r\n")],
     ["with a byte order mark", (text: string) => `\uFEFF${text}`],
-    ["in UTF-16", (text: string) => Buffer.from(`\uFEFF${text}`, "utf16le")],
     ["without their comments", (text: string) => text.replaceAll(/^[*N].*\n/gm, "")],
   ])("are read %s", async (_, change) => {
     await using mesh = await enter({ creds: write(change(operator.user("bob"))) });
     expect(mesh.connected).toBe(true);
+  });
+
+  test("in UTF-16 are refused with the cause", async () => {
+    const creds = write(Buffer.from(`\uFEFF${operator.user("bob")}`, "utf16le"));
+    await expect(enter({ creds })).rejects.toThrow(`${creds} is not in UTF-8`);
   });
 
   test("come from PLEXUS_CREDS, unless the program names others", async () => {

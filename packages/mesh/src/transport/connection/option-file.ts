@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import { stat } from "node:fs/promises";
 import { homedir } from "node:os";
 import { join } from "node:path";
-import { MeshError } from "@plexus/core";
+import { MeshError, decodeText } from "@plexus/core";
 import type { FileOption } from "./options.ts";
 
 const REASONS: Record<string, string> = {
@@ -29,7 +29,7 @@ export function readOption(
   option: FileOption,
   isContents: (text: string) => boolean,
 ): OptionText {
-  if (typeof option !== "string") return { text: decodeText(option), from: name };
+  if (typeof option !== "string") return { text: decodeText(option, name), from: name };
   if (isContents(option)) return { text: option, from: name };
   const path = pathOf(option);
   const from = `${name} ${path}`;
@@ -41,7 +41,7 @@ export function readOption(
     const { code = "", message } = cause as NodeJS.ErrnoException;
     throw unusable(from, REASONS[code] ?? message, cause);
   }
-  const text = decodeText(bytes);
+  const text = decodeText(bytes, from);
   if (text.trim() === "") throw unusable(from, "the file is empty");
   return { text, from };
 }
@@ -61,17 +61,6 @@ function pathOf(option: string): string {
 /** The error for an option that cannot be used. */
 export function unusable(from: string, why: string, cause?: unknown): MeshError {
   return new MeshError("INVALID_INPUT", `${from}: ${why}.`, { cause });
-}
-
-/** Decodes text by its byte order mark, because Windows editors and shells write UTF-16, or UTF-8 with such a mark. */
-function decodeText(bytes: Uint8Array): string {
-  const encoding =
-    bytes[0] === 0xff && bytes[1] === 0xfe
-      ? "utf-16le"
-      : bytes[0] === 0xfe && bytes[1] === 0xff
-        ? "utf-16be"
-        : "utf-8";
-  return new TextDecoder(encoding).decode(bytes);
 }
 
 /**

@@ -233,7 +233,7 @@ describe("a mesh whose processes have identities", () => {
     onTestFinished(() => rmSync(folder, { recursive: true }));
     const identity = join(folder, "ada");
     const first = authority.issue("ada", "all", Date.now() + 600_000);
-    writeFileSync(identity, `\ufeff${first.replaceAll("\n", "\r\n")}`, "utf16le");
+    writeFileSync(identity, `\ufeff${first.replaceAll("\n", "\r\n")}`);
     const ada = await trusted.connect({ identity });
     writeFileSync(identity, authority.issue("ada", "all"));
     await expect
