@@ -5,7 +5,7 @@ import { Porter } from "./agents/contracts.ts";
 
 const meshes = useMeshes();
 
-test("plexus load shows what is placed where, also by its former name balancer", async () => {
+test("plexus load shows what is placed where", async () => {
   const [host, client] = [await meshes.join({ name: "desk" }), await meshes.join()];
   const end = gate();
   const carry = async (): Promise<number> => (await end.opened, 1);
@@ -21,9 +21,13 @@ test("plexus load shows what is placed where, also by its former name balancer",
   expect(table).toMatchObject({ code: 0, stderr: "" });
   expect(table.stdout).toMatch(/^AGENT +INSTANCE +WEIGHT +CALLS +QUEUED +TASKS +PLACED/);
   expect(table.stdout).toMatch(/porter +desk-\S+ +1 +0\/128 +0 +1\/1 +2/);
-  const { stdout } = await plexus(["balancer", "porter", "--json"], { env });
+  const { stdout } = await plexus(["load", "porter", "--json"], { env });
   expect(JSON.parse(stdout)).toMatchObject({ instances: [{ agent: "porter", placed: 2 }] });
   expect(await plexus(["load", "nobody"], { env })).toMatchObject({ code: 3 });
+  expect(await plexus(["balancer"], { env })).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining("plexus load"),
+  });
   end.open();
   await Promise.all(tasks.map((task) => task.result()));
 });

@@ -19,9 +19,6 @@ const COMMANDS = Object.fromEntries(
 /** Commands that do not default to the mesh of `plexus dev`: they start a broker, or their authority remembers one. */
 const WITH_OWN_BROKER = /^plexus (?:dev|demo|crew|auth)\b/;
 
-/** Former names of commands. They still work, and no help lists them. */
-const FORMER_NAMES: Record<string, string> = { balancer: "load" };
-
 /** Runs `plexus ...args` and returns the exit code. */
 export async function runCommandLine(args: readonly string[]): Promise<number> {
   // A reader that has read enough closes the pipe, as in `plexus tail | head`.
@@ -46,6 +43,8 @@ export async function runCommandLine(args: readonly string[]): Promise<number> {
     running = commandPath(command);
   });
   try {
+    if (args[0] === "balancer")
+      throw new UsageError("There is no command balancer. Use `plexus load`.");
     await program.parseAsync(args, { from: "user" });
     return Number(process.exitCode ?? EXIT.ok); // some commands, such as `demo`, set it
   } catch (error) {
@@ -66,15 +65,11 @@ export async function runCommandLine(args: readonly string[]): Promise<number> {
   }
 }
 
-/** Loads the commands whose current or former name is among the arguments. If none is, loads all of them, for the help. */
+/** Loads the commands whose name is among the arguments. If none is, loads all of them, for the help. */
 async function loadCommands(args: readonly string[]): Promise<Command[]> {
-  const former = Object.entries(FORMER_NAMES).filter(([name]) => args.includes(name));
   const named = Object.keys(COMMANDS).filter((name) => args.includes(name));
-  const isNamed = named.length + former.length > 0 || isVersion(args);
-  return Promise.all([
-    ...(isNamed ? named : Object.keys(COMMANDS)).map((name) => COMMANDS[name]!()),
-    ...former.map(async ([name, today]) => (await COMMANDS[today]!()).name(name)),
-  ]);
+  const isNamed = named.length > 0 || isVersion(args);
+  return Promise.all((isNamed ? named : Object.keys(COMMANDS)).map((name) => COMMANDS[name]!()));
 }
 
 /** `plexus` with all its commands. */

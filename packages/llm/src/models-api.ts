@@ -30,8 +30,6 @@ export interface ModelsOptions {
    * `default`.
    */
   readonly routes?: Readonly<Record<string, string>>;
-  /** @deprecated Use `routes`. */
-  readonly roles?: Readonly<Record<string, string>>;
   readonly budgets?: BudgetOptions;
   /** Prices by model, or the path of a JSON file of prices. They override PLEXUS_LLM_PRICES and the built-in price list. */
   readonly prices?: Prices | string;

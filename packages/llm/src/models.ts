@@ -36,7 +36,6 @@ import { silentLog, type Log } from "./base/log.ts";
 import type { ModelReply, ModelRequest } from "./base/model.ts";
 import { sorted } from "./answers/misplaced.ts";
 import { ownPrices } from "./providers/prices/own-prices.ts";
-import { routesOf } from "./routing/routes-option.ts";
 import { OutageWaits } from "./resilience/outage-waits.ts";
 import { Route, type Check } from "./routing/route.ts";
 import { JsonForm, repairRequest } from "./answers/structured.ts";
@@ -65,6 +64,8 @@ const ONE_TOKEN = { inputTokens: 1, outputTokens: 1 };
  * ```
  */
 export async function openModels(options: ModelsOptions = {}): Promise<Models> {
+  if ("roles" in options)
+    throw new MeshError("INVALID_CONTRACT", "openModels() has no option roles. Write routes.");
   const apart = interception.current && {
     fleet: interception.current.fleet,
     budgets: {},
@@ -114,7 +115,7 @@ class OpenModels implements Models {
     this.#log = log;
     const member = newMember(fleet);
     this.#health = new Health(fleet, log, member);
-    this.#groups = new OpenGroups(specs, routesOf(options), {
+    this.#groups = new OpenGroups(specs, options.routes ?? {}, {
       fleet,
       health: this.#health,
       log,

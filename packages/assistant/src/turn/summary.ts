@@ -27,14 +27,14 @@ export function notifyOfSummary({ assistant, mesh, thread }: TurnSetting, made?:
 /** Makes the function that asks for a summary. A failure is recorded like an answer, and the turn goes on without the summary. */
 export function summarizer(setting: TurnSetting): Summarise {
   const { assistant, models, effects, mesh, thread } = setting;
-  const { route, role } = summaryOptions(assistant);
+  const { route } = summaryOptions(assistant);
   return async (name, ask) => {
     const note = await effects.record(name, async (idempotencyKey) => {
       using _ = await roomForFiles(effects, ask.messages);
       const request = await withBytes(setting, ask.tools ? askOf(setting, ask, "summary") : ask);
       const options = { ...callOptions(setting), idempotencyKey };
       try {
-        const answer = await models.generate(route ?? role ?? setting.route, request, options);
+        const answer = await models.generate(route ?? setting.route, request, options);
         return { ...noteOf(answer.text), cost: costOf(answer) };
       } catch (err) {
         effects.signal.throwIfAborted();

@@ -37,8 +37,6 @@ export type Voter<Question = unknown> =
       readonly model: VotingModels;
       /** The route of the model call, which selects a group of models. Default: the voter's name. */
       readonly route?: string;
-      /** @deprecated Use `route`. */
-      readonly role?: string;
     }
   | { readonly person: string };
 

@@ -98,8 +98,7 @@ export class Prompter {
     if (twice) throw invalid(`memory brings a tool ${twice.name}: rename yours, or leave it out.`);
     const loose = tools.filter((tool) => !pinned.includes(tool));
     this.#loop = loop;
-    this.#continues =
-      loop.cached === true && !memory && (summary?.route ?? summary?.role) === undefined;
+    this.#continues = loop.cached === true && !memory && summary?.route === undefined;
     this.#toolSearch =
       rank && loose.length > maxTools
         ? new ToolSearch(loose, maxTools, rank, loop.cached === true)
@@ -206,13 +205,9 @@ export function checkPromptOptions({ summary, maxTools = 20 }: PromptOptions): v
     throw invalid(`maxTools is a whole number from 2, or Infinity, not ${quote(maxTools)}.`);
   }
   if (summary === undefined) return;
-  if (summary?.route !== undefined && (summary.role ?? summary.route) !== summary.route) {
-    throw invalid(
-      "summary.route and summary.role differ. role is the deprecated name of route: give only route.",
-    );
-  }
-  if (typeof summary?.maxTokens === "number" && summary.maxTokens >= 100) return;
-  throw invalid(`summary is { maxTokens }, with 100 or more, not ${quote(summary)}.`);
+  if (typeof summary?.maxTokens !== "number" || !(summary.maxTokens >= 100))
+    throw invalid(`summary is { maxTokens }, with 100 or more, not ${quote(summary)}.`);
+  if ("role" in summary) throw invalid("summary has no option role. Write route.");
 }
 
 /** Prepends extra texts to the user message at index `at`. If there is no such message, appends them to the system prompt. */

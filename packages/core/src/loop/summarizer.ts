@@ -17,8 +17,6 @@ export interface SummaryOptions {
   readonly maxTokens: number;
   /** The route whose models write the summary. Default: the loop's route. */
   readonly route?: string;
-  /** @deprecated Use `route`. */
-  readonly role?: string;
   /** Called with each new summary, or with undefined if the model failed to write one. The loop then continues without a new summary. */
   readonly onSummary?: (summary: Summary | undefined) => void;
 }

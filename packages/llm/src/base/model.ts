@@ -19,8 +19,6 @@ export interface ToolResult {
   readonly failed?: boolean;
   /** Files beside `output`, in a conversation that you write yourself. A tool just returns them within its output. */
   readonly attachments?: readonly Attachment[];
-  /** @deprecated Has no effect: an `output` that is a string is always sent as text. */
-  readonly verbatim?: boolean;
 }
 
 /** @internal Names one of the messages that make up a model's turn in OpenAI's Responses API. */

@@ -40,7 +40,7 @@ function script(steps: number): void {
   });
 }
 
-test("roles and summary.role mean routes and summary.route, and may not contradict them", async () => {
+test("summary.route chooses who writes the summary, and role or roles is refused", async () => {
   const writer = await models.server();
   writer.always(() => ({ kind: "reply", json: { summary: "Looked.", decisions: [] } }));
   const groups = {
@@ -49,26 +49,17 @@ test("roles and summary.role mean routes and summary.route, and may not contradi
   };
   const ask = { prompt: "Migrate the shop.", tools: [simple("look", "Looks", "x".repeat(400))] };
   const [routes, maxTokens] = [{ writer: "cheap" }, 400];
-  for (const [options, summary] of [
-    [{ routes }, { route: "writer" }],
-    [{ roles: routes }, { role: "writer" }],
-    [
-      { routes, roles: { ...routes } },
-      { route: "writer", role: "writer" },
-    ],
-  ] as const) {
-    const before = writer.calls.length;
-    script(6);
-    const both = await models.open({ groups, ...options });
-    await both.run("desk", ask, { summary: { maxTokens, ...summary } });
-    expect(writer.calls.length).toBeGreaterThan(before);
-  }
-  await expect(models.open({ groups, routes, roles: { writer: "desk" } })).rejects.toThrow(
-    "routes and roles differ",
-  );
-  await expect(
-    llm.run("desk", ask, { summary: { maxTokens, route: "desk", role: "cheap" } }),
-  ).rejects.toThrow("summary.route and summary.role differ");
+  script(6);
+  const both = await models.open({ groups, routes });
+  await both.run("desk", ask, { summary: { maxTokens, route: "writer" } });
+  expect(writer.calls.length).toBeGreaterThan(0);
+
+  const [options, summary] = [
+    { groups, roles: routes },
+    { maxTokens, role: "writer" },
+  ];
+  await expect(models.open(options)).rejects.toThrow("no option roles. Write routes.");
+  await expect(both.run("desk", ask, { summary })).rejects.toThrow("no option role. Write route.");
 });
 
 describe("a summary", () => {

@@ -211,7 +211,7 @@ export async function runTools(
       async summarise(place, asked) {
         const written = await effects.effect(`${name}.${place}`, (idempotencyKey) =>
           models.generate(
-            options.summary?.route ?? options.summary?.role ?? route,
+            options.summary?.route ?? route,
             { ...(asked.tools && rest), ...asked },
             { ...aside, idempotencyKey },
           ),

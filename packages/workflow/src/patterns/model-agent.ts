@@ -209,7 +209,7 @@ export function modelAgent(
         rank: models.rank && ((query, texts) => models.rank!(query, texts, use)),
         summarise: (name, ask) =>
           effect(`${prefix}.${name}`, async (idempotencyKey) => {
-            const writer = options.summary?.route ?? options.summary?.role ?? route;
+            const writer = options.summary?.route ?? route;
             return (
               await models.generate(writer, ask.tools ? asStep(ask) : ask, {
                 ...use,

@@ -218,7 +218,7 @@ test.each([
   expect(JSON.stringify(shown)).toMatch(/enum|boolean/);
 });
 
-test("a model is asked by its route, by the deprecated role, or else by the voter's name", async () => {
+test("a model is asked by its route, or else by the voter's name", async () => {
   const asked: string[] = [];
   const model = {
     object: async (route: string) => {
@@ -227,10 +227,10 @@ test("a model is asked by its route, by the deprecated role, or else by the vote
     },
   };
   const mesh = await meshes.join();
-  const voters = { a: { model, route: "fast" }, b: { model, role: "big" }, c: { model } };
+  const voters = { a: { model, route: "fast" }, c: { model } };
   await mesh.decide("?", { voters, early: false });
-  expect(asked.toSorted()).toEqual(["big", "c", "fast"]);
+  expect(asked.toSorted()).toEqual(["c", "fast"]);
 
-  const both = mesh.decide("?", { voters: { a: { model, route: "fast", role: "big" } } });
-  await expect(both).rejects.toThrow("give only route");
+  const misspelled = { a: { model, role: "big" } };
+  await expect(mesh.decide("?", { voters: misspelled })).rejects.toThrow(/no option "role".*route/);
 });

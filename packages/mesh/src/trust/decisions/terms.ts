@@ -157,18 +157,7 @@ function seatOf(
         : typeof voter.person === "string",
       kinds,
     );
-    assertKnownKeys(
-      `Voter ${name}`,
-      voter,
-      "model" in voter ? ["model", "route", "role"] : ["person"],
-    );
-    if ("model" in voter) {
-      const { route, role = route } = voter;
-      ensure(
-        route === undefined || route === role,
-        `route and role of voter ${name} differ. role is the deprecated name of route: give only route`,
-      );
-    }
+    assertKnownKeys(`Voter ${name}`, voter, "model" in voter ? ["model", "route"] : ["person"]);
     return seat;
   }
   const { agent, capability, signer } = voter;

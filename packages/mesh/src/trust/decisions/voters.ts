@@ -91,7 +91,7 @@ export async function askVoter(
       textOf(asked) +
       (votes ? `\n\nYou are the judge. The voters did not agree: ${textOf(votes)}` : "");
     const { object, model } = await voter.model.object(
-      voter.route ?? voter.role ?? context.voter,
+      voter.route ?? context.voter,
       { system, prompt, schema: modelReply(form, schema) },
       { signal, cache: false }, // with the cache, two voters could share one answer
     );
