@@ -137,7 +137,7 @@ test.each([{}, { timeout: 300 }])(
   "an agentTool with %o waits for a host, and for that agent's service",
   async (limit) => {
     const Rail = agent("rail", {
-      capabilities: { book: { input: z.object({}), output: z.string() } },
+      capabilities: { book: { input: z.object({}), output: z.string(), idempotent: true } },
     });
     const other = await meshes.join();
     const { mesh, answers } = await listen([

@@ -391,6 +391,7 @@ test("a listener that throws harms neither the connection nor the other listener
 test("a program that still chooses its defaults is told to delete the line", async () => {
   const options: object = { defaults: "0.9" };
   await expect(meshes.join(options)).rejects.toThrow(/^The option defaults .*Delete the line/);
+  onTestFinished(() => void vi.unstubAllEnvs());
   vi.stubEnv("PLEXUS_DEFAULTS", "0.9");
   await expect(meshes.join()).rejects.toThrow(/^PLEXUS_DEFAULTS .*Delete the line/);
 });

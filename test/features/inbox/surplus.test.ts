@@ -102,7 +102,17 @@ test("surplus handlers wait at the broker, and lose nothing there", async () => 
   const open = async () => (await staff.questions.list({ limit: 2 * HELD })).questions.length;
   await expect.poll(open, { ...patiently, interval: 500 }).toBe(HELD);
 
-  const leaving = ["plain", "twice", "posted", "loop", "expiring", "ruled", "stopped", "moved"];
+  const leaving = [
+    "plain",
+    "twice",
+    "posted",
+    "loop",
+    "inside",
+    "expiring",
+    "ruled",
+    "stopped",
+    "moved",
+  ];
   server.next({ kind: "reply", toolCalls: [{ name: "pay", input: {} }] });
   for (const shop of leaving) await admin.publish(Orders, { shop }, { id: shop });
   await admin.publish(Orders, { shop: "plain", note: "follows" });
@@ -121,11 +131,18 @@ test("surplus handlers wait at the broker, and lose nothing there", async () => 
   await answer("first");
   await expect.poll(() => starts.filter((one) => one === "twice"), patiently).toHaveLength(2);
   await atBroker("twice");
-  await Promise.all(["twice", "posted", "loop"].map((shop) => answer(shop)));
+  await Promise.all(["twice", "posted", "loop", "inside"].map((shop) => answer(shop)));
   const [expiring] = (await staff.questions.list({ from: "expiring" })).questions;
   await staff.questions.expire(expiring!.id, { after: 200, otherwise: "late" });
   await staff.questions.setRule({ from: "ruled", expires: 1, otherwise: "ruled out" });
-  const ends = ["twice true", "posted true", "loop ends", "expiring late", "ruled ruled out"];
+  const ends = [
+    "twice true",
+    "posted true",
+    "loop ends",
+    "inside true",
+    "expiring late",
+    "ruled ruled out",
+  ];
   for (const end of ends) await step(`${end} in attempt 1`);
   expect(server.calls).toHaveLength(2);
   await admin.tasks.stopCascade(tasks.get("stopped")!);
@@ -134,7 +151,7 @@ test("surplus handlers wait at the broker, and lose nothing there", async () => 
   expect(starts).toHaveLength(HELD + leaving.length + ends.length + 2);
 
   // Another execution would repeat something of these, so as many others make way for them.
-  const staying = ["caller", "herald", "timer", "inside"];
+  const staying = ["caller", "herald", "timer"];
   for (const shop of staying) await admin.publish(Orders, { shop });
   const postponed = async () =>
     (await admin.tasks.list({ agent: "buyer", state: "input_required" })).length;

@@ -27,7 +27,7 @@ const depot = (retry: RetryPolicy = {}) =>
 const Labels = agent("labels", {
   capabilities: { print: { ...shape, durable: { retry: QUICK } } },
 });
-const Rates = agent("rates", { capabilities: { quote: shape } });
+const Rates = agent("rates", { capabilities: { quote: { ...shape, idempotent: true } } });
 
 /** A service that refuses its first requests. */
 function carrier(failures: number, status = 503) {

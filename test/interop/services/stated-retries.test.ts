@@ -1,5 +1,4 @@
-import { setTimeout as sleep } from "node:timers/promises";
-import { agent, entity, topic, type RetryPolicy } from "@plexus/core";
+import { MeshError, agent, entity, topic, type RetryPolicy } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import { END, START, StateGraph, graphTask, hostGraph } from "@plexus/workflow";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
@@ -142,27 +141,19 @@ describe("the retry of stored commands", () => {
 
 describe("a repeat that can cost money", () => {
   test.each([
-    ["an outage", false, ["has met an outage"]],
-    ["a signal", false, ["was interrupted"]],
-    ["an outage", true, []],
-  ])("after %s warns once, unless idempotent is %s", async (cause, idempotent, reasons) => {
-    const name = `${cause === "a signal" ? "abort" : "outage"}-${idempotent}`;
+    [false, ["has ended with RATE_LIMITED"]],
+    [true, []],
+  ])("after a limit warns once if it is unsafe (idempotent: %s)", async (idempotent, reasons) => {
     const found: string[] = [];
     const warn = (_: unknown, text = "") =>
       void (text.includes("has repeated") && found.push(text));
     const [mesh, bank] = [await meshes.join({ log: { ...silent, warn } }), service(2)];
-    const Bank = agent(name, { capabilities: { debit: { ...job, idempotent } } });
-    let abort = new AbortController();
-    await mesh.host(Bank, {
-      debit: () =>
-        bank.call().catch(cause === "a signal" ? () => (abort.abort(), sleep(50)) : null),
-    });
+    const Bank = agent(`bank-${idempotent}`, { capabilities: { debit: { ...job, idempotent } } });
+    const limited = () => Promise.reject(new MeshError("RATE_LIMITED", "Later."));
+    await mesh.host(Bank, { debit: () => bank.call().catch(limited) });
     const bill = { on, durable: { retry: QUICK } };
     await mesh.host(agent("office", { capabilities: { bill } }), {
-      bill(id, context) {
-        const { signal } = (abort = new AbortController());
-        return context.effect(["debit"], () => mesh.get(Bank).debit(id, { signal }));
-      },
+      bill: (id, context) => context.effect(["debit"], () => mesh.get(Bank).debit(id)),
     });
     await mesh.publish(Visits, "a");
     await expect.poll(() => bank.calls).toBe(3);

@@ -34,15 +34,16 @@ const later = (mesh: Mesh) => mesh.submit(Oven, "bake", {}, { delay: "1h" });
 const soon = () => ({ signal: AbortSignal.timeout(10) });
 const callOff = () => Promise.reject(new MeshError("CANCELED", "No flour.", { cause: "empty" }));
 const RETRIED = { state: "failed", letters: 1, executions: 2 };
+const FAILED = { ...RETRIED, executions: 1 };
 const CANCELED = { state: "canceled", letters: 0, executions: 1 };
 const WORK: [string, Work, object][] = [
-  ["gives up a call", (mesh) => mesh.get(Oven).bake({}, soon()), RETRIED],
+  ["gives up an unsafe call", (mesh) => mesh.get(Oven).bake({}, soon()), FAILED],
   ["gives up a wait", async (mesh) => (await later(mesh)).result(soon()), RETRIED],
   ["calls an agent that needs an answer", (mesh) => mesh.get(Oven).ask(null), RETRIED],
   [
     "awaits a canceled task",
     (mesh) => later(mesh).then((child) => child.cancel().then(() => child.result())),
-    { ...RETRIED, executions: 1 },
+    FAILED,
   ],
   ["creates CANCELED", callOff, CANCELED],
   ["creates CANCELED in an effect", (_, context) => context.effect(["mix"], callOff), CANCELED],
