@@ -1,3 +1,2 @@
 // Agents of Mastra as agents of a mesh. It needs the package `@mastra/core`.
 export { hostAgent, recorded } from "@plexus/frameworks/mastra";
-export type { MastraAgent } from "@plexus/frameworks/mastra";

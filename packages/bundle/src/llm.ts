@@ -13,15 +13,14 @@ export {
 } from "@plexus/llm";
 // oxfmt-ignore
 export type {
-  AboutOptions, AgentToolsOptions, Allowance, Answer, AnswerCheck, AnswerStream, Ask, Attachment,
-  BreakerState, Bucket, BucketOptions, BudgetAlert, BudgetLimit, BudgetOptions, BudgetScope, CacheOptions,
-  CacheOutcome, Caller, CallLogOptions, CallOptions, Cell, Charge, CheapFirst, CheapFirstOutcome,
-  DeploymentSpec, Effects, Embeddings, Entry, Fact, FactOptions, Facts, Family, FinishReason,
-  Fleet, FoundFact, GroupSpec, Guarded, GuardOptions, JsonSchema, KeptFact, LiveContext, Log,
-  LoopAnswer, LoopAsk, LoopEvent, LoopOptions, Memory, MemoryContract, MemoryOptions, MemorySpec,
-  Message, Meter, ModelCall, ModelCallFilter, ModelRequest, Models, ModelsOptions, NamedBudget,
-  ObjectOptions, OnApproval, Price, Quote, RedactionRule, Strategy, Summary, SummaryOptions, Tool,
-  RunContext, ToolCall, ToolContext, ToolResult, ToolSource, ToolSpec, Usage,
-  AiSdkModel, GroupOptions, ModelSpec, PeriodLimit, Prices, ProviderOptions,
+  AboutOptions, AgentToolsOptions, AiSdkModel, Answer, AnswerCheck, AnswerStream, Ask, Attachment,
+  BreakerState, BudgetAlert, BudgetLimit, BudgetOptions, BudgetScope, CacheOptions, CacheOutcome,
+  CallLogOptions, CallOptions, Charge, CheapFirst, CheapFirstOutcome, DeploymentSpec, Effects,
+  Embeddings, Fact, FactOptions, Facts, FinishReason, Fleet, FoundFact, GroupOptions, GroupSpec,
+  Guarded, GuardOptions, JsonSchema, KeptFact, LiveContext, Log, LoopAnswer, LoopAsk, LoopEvent,
+  LoopOptions, Memory, MemoryContract, MemoryOptions, MemorySpec, Message, ModelCall,
+  ModelCallFilter, ModelRequest, Models, ModelsOptions, ModelSpec, NamedBudget, ObjectOptions,
+  OnApproval, PeriodLimit, Price, Prices, ProviderOptions, Quote, RedactionRule, RunContext,
+  Strategy, Summary, SummaryOptions, Tool, ToolCall, ToolContext, ToolResult, ToolSpec, Usage,
 } from "@plexus/llm";
-export type { ApprovalRule, LoopMemory, MemoryUse, PromptOptions } from "@plexus/core";
+export type { ApprovalRule, LoopMemory } from "@plexus/core";

@@ -8,7 +8,6 @@ export {
 export type {
   LangGraph,
   LangGraphChunk,
-  LangGraphMesh,
   LangGraphMode,
   LangGraphOptions,
   LangGraphResume,

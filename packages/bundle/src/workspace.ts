@@ -22,11 +22,9 @@ export type {
 export type {
   Ballot,
   Clash,
-  Committed,
   ConflictDetected,
   ConflictResolved,
   Decision,
-  Side,
   StrategyName,
   StrategyRule,
 } from "@plexus/core";
