@@ -38,7 +38,6 @@ export type {
 export type {
   ConversationEvent,
   EventOf,
-  PartEvent,
   Retraction,
   TextPiece,
   ToolProgress,
@@ -76,8 +75,7 @@ export { Verifier } from "./triggers/signatures.ts";
 export { SLACK_ANSWER_MS, challengeIn, isCertificateCheck } from "./triggers/slack.ts";
 export { testFileOf, type TestFile } from "./evals/test-file.ts";
 export { compareVersions, type VersionComparison } from "./evals/versions.ts";
-export type { AssistantJobs } from "./job-options.ts";
-export type { Job, JobStatus } from "@plexus/core";
+export type { Job } from "@plexus/core";
 export { Candidate, type ModelLender } from "./replay/candidate.ts";
 export type { LabelledCall } from "./replay/labels.ts";
 export { isChosen, listRecordings, readRecording, recordingOf } from "./replay/recording.ts";

@@ -15,13 +15,7 @@ export {
   type Gather,
   type Listening,
 } from "./contracts/listener.ts";
-export {
-  commandRetry,
-  commandTimeoutMs,
-  describeEntity,
-  entity,
-  foldRecorded,
-} from "./contracts/entity.ts";
+export { commandRetry, describeEntity, entity, foldRecorded } from "./contracts/entity.ts";
 export type { Command, Entity, Folds } from "./contracts/entity.ts";
 export { isTopicAgent, topicAgent } from "./contracts/topic-agent.ts";
 export { journal } from "./contracts/journal.ts";
@@ -61,11 +55,9 @@ export {
   toMeshError,
   withoutWords,
 } from "./base/errors.ts";
-export { httpStatusOf } from "./base/http-status.ts";
 export type { ErrorCode, MeshErrorOptions, WireError } from "./base/errors.ts";
 export { causeLines, withRootCause } from "./base/error-cause.ts";
 export { stackOf } from "./base/error-stack.ts";
-export type { WireCause } from "./base/error-cause.ts";
 export { MAX_TIMER_MS, toMs, toTimerMs } from "./base/duration.ts";
 export type { Duration } from "./base/duration.ts";
 export { onAbort, raceSignal, settledWithin, sleep } from "./base/abort.ts";
@@ -78,7 +70,7 @@ export { KeyedLock } from "./resilience/keyed-lock.ts";
 export { defined, getOrInsert, isObject, isPlainObject, isThenable } from "./base/objects.ts";
 export { truncate, truncateMiddle } from "./base/truncate.ts";
 export { oneAtATime, type InTurn } from "./base/one-at-a-time.ts";
-export type { Clock, Random } from "./base/clock.ts";
+export type { Random } from "./base/clock.ts";
 export { createUlid, hexToUlid, ulidLowBits, ulidToHex, ulidToTraceparent } from "./base/ulid.ts";
 export { MAX_OPEN_PER_KEY, type Flow, type ResolvedFlow } from "./contracts/flow.ts";
 export { DEFAULT_TENANT, PRIORITIES, resolveDurability, resolveRetry } from "./contracts/task.ts";
@@ -91,15 +83,14 @@ export type {
 } from "./contracts/task.ts";
 export { decodeCopy, decodePayload, decodeRecorded, encodePayload, lasting } from "./wire/codec.ts";
 export { asArriving, asRecorded, encodeChecked } from "./wire/recorded.ts";
-export { LiveSteps, type LiveContext } from "./loop/live-context.ts";
-export { approvalIn, approvalSchema, refusalOf, approvalDecisionOn } from "./loop/approval.ts";
+export type { LiveContext } from "./loop/live-context.ts";
+export { approvalIn, approvalSchema, approvalDecisionOn } from "./loop/approval.ts";
 export type {
   ApprovalAnswer,
   ApprovalRequest,
   ApprovalRule,
   ApprovalStatus,
   ApprovalSite,
-  GuardedTool,
 } from "./loop/approval.ts";
 export type { Repeat, RepeatCause } from "./contracts/repeat.ts";
 export { asInTask, directEffects } from "./effects/direct-effects.ts";
@@ -161,8 +152,8 @@ export {
 export { toJson } from "./json/to-json.ts";
 export { awsCronAdvice, cronWarnings, zoneAmbiguity, zoneMisreading } from "./base/calendar.ts";
 export { hasZone, parseTime } from "./base/time.ts";
-export { Envelope, KINDS, WIRE_VERSION, kindName, readFrame } from "./wire/envelope.ts";
-export type { EnvelopeFields, Kind, KindName } from "./wire/envelope.ts";
+export { Envelope, KINDS, kindName, readFrame } from "./wire/envelope.ts";
+export type { EnvelopeFields, Kind } from "./wire/envelope.ts";
 export {
   MAX_VALUE_BYTES,
   TAKES_PARTS,
@@ -200,9 +191,9 @@ export type { Isolation, Subjects } from "./wire/subjects.ts";
 export { commandId, escapeKey, isSubject, isToken, token, unescapeKey } from "./base/token.ts";
 export { hash32 } from "./base/hash.ts";
 export { buildRing } from "./placement/ring.ts";
-export type { Ring, RingMember } from "./placement/ring.ts";
-export { PLACEMENTS, createPlacement, peakEwma } from "./placement/placement.ts";
-export type { Candidate, Placement, PlacementName, PlacementSpec } from "./placement/placement.ts";
+export type { RingMember } from "./placement/ring.ts";
+export { createPlacement, peakEwma } from "./placement/placement.ts";
+export type { Placement, PlacementName, PlacementSpec } from "./placement/placement.ts";
 export { canaryWeights } from "./shards/canary-weights.ts";
 export { canaryTakes, parseShare } from "./placement/canary.ts";
 export type { Canary } from "./placement/canary.ts";
@@ -210,22 +201,15 @@ export { Nearness } from "./placement/nearness.ts";
 export type { Locality, Located } from "./placement/nearness.ts";
 export { DEFAULT_PARTITIONS, partitionOf } from "./placement/partition.ts";
 export { assignPartitions } from "./shards/assignment.ts";
-export type { Assignment } from "./shards/assignment.ts";
 export { ShardMachine } from "./shards/machine.ts";
 export { KeyFaults } from "./shards/key-faults.ts";
 export type { CommandPlace } from "./shards/key-faults.ts";
 export { Standing, standingWeight } from "./shards/standing.ts";
 export { shardConfig } from "./shards/config.ts";
 export type { ShardConfig } from "./shards/config.ts";
-export type { SeenLease, ShardEffect, ShardInput, ShardStatus } from "./shards/protocol.ts";
+export type { SeenLease, ShardEffect, ShardInput } from "./shards/protocol.ts";
 export { holderOf, recordAfter } from "./shards/lease.ts";
-export type {
-  DropReason,
-  LeaseEffect,
-  ShardLease,
-  WorkEffect,
-  WriteOutcome,
-} from "./shards/lease.ts";
+export type { LeaseEffect, ShardLease, WriteOutcome } from "./shards/lease.ts";
 export {
   DEFAULT_BACKOFF,
   backoffMs,
@@ -233,7 +217,7 @@ export {
   mayRetry,
   mayTryElsewhere,
 } from "./resilience/retry.ts";
-export { MAX_PUSHBACK_MS, pushbackMs, pushbackOf } from "./resilience/pushback.ts";
+export { MAX_PUSHBACK_MS, pushbackOf } from "./resilience/pushback.ts";
 export { STORAGE_FULL, STREAM_FULL, asResultOf } from "./failures/shortage.ts";
 export {
   concludeAttempt,
@@ -254,11 +238,10 @@ export type {
   WorkStorage,
 } from "./failures/attempt-outcome.ts";
 export { declareOutage, isBadRequest, isUnclear, outageOf } from "./outages/outage.ts";
-export { postponement } from "./failures/postponement.ts";
 export type { ResolvedRetry } from "./resilience/retry.ts";
 export { WAIT_DETAILS, waitReasonOf } from "./failures/classify.ts";
 export type { WaitReason } from "./failures/failure.ts";
-export type { PastFailure, Refusals } from "./failures/history.ts";
+export type { PastFailure } from "./failures/history.ts";
 export { patienceOf, type Caller, type Patience } from "./failures/patience.ts";
 export { inheritUnsafeCall, unsafeCallOf } from "./failures/unsafe-call.ts";
 export { endsAllWork, keptOf, nextAttempt } from "./failures/next-attempt.ts";
@@ -272,7 +255,6 @@ export {
 export { giveTurn, keeperOf, turnKeepers } from "./failures/turns.ts";
 export type { ServiceTurn, TurnKeeper } from "./failures/turns.ts";
 export type { NextAttempt } from "./failures/next-attempt.ts";
-export type { Pushback } from "./resilience/pushback.ts";
 export { BatchQueue } from "./resilience/batch-queue.ts";
 export { retrying } from "./resilience/retrying.ts";
 export type { AttemptOutcome, Backoff } from "./resilience/retry.ts";
@@ -281,23 +263,19 @@ export type { ResponseHeaders } from "./outages/retry-after.ts";
 export { CIRCUIT, Circuit } from "./resilience/circuit.ts";
 export type { CircuitRules } from "./resilience/circuit.ts";
 export { conductOf, hostFaultMs, ofHost } from "./resilience/fault.ts";
-export type { Conduct } from "./resilience/fault.ts";
 export { Leeway } from "./resilience/leeway.ts";
 export { ChunkSequence, CreditWindow } from "./wire/credit.ts";
-export type { ChunkVerdict } from "./wire/credit.ts";
 export type { VotingRule } from "./decisions/count.ts";
 export type { ClosedDecision, DecisionRecord, DecisionVote } from "./decisions/decision.ts";
 export type { DecideOptions, Decider, Voter, VoterContext } from "./decisions/options.ts";
 export type { DecisionCheck } from "./decisions/proof.ts";
 export { BallotPaper, type DecisionProof } from "./decisions/records.ts";
 export { rankedVoteWinner } from "./decisions/ranked-vote.ts";
-export type { Ranking, VotingMethod } from "./decisions/ranked-vote.ts";
 export { assertCommit } from "./workspace/commit-check.ts";
 export { CommitAnswer, Workspaces } from "./workspace/contract.ts";
 export {
   clashesOf,
   conflictAt,
-  conflictId,
   deciderOf,
   decideCommit,
   rebasedRequest,
@@ -305,11 +283,10 @@ export {
   resolveConflict,
   staleOf,
 } from "./workspace/machine.ts";
-export type { Evidence, Stale, Verdict, WorkspaceEvent } from "./workspace/machine.ts";
+export type { Evidence, Stale, Verdict } from "./workspace/machine.ts";
 export { MAX_PATHS, STRATEGIES } from "./workspace/model.ts";
 export type {
   Ballot,
-  Change,
   Clash,
   CommitNote,
   CommitRequest,
@@ -335,8 +312,8 @@ export {
   normalizePath,
 } from "./workspace/path.ts";
 export { withoutSecrets } from "./base/secrets.ts";
-export { assertStrategy, strategyFor } from "./workspace/strategy.ts";
-export { filesOf, findFile, withFiles } from "./workspace/tree.ts";
+export { assertStrategy } from "./workspace/strategy.ts";
+export { filesOf, findFile } from "./workspace/tree.ts";
 export { MAX_PART_BYTES } from "./contracts/checkpointer.ts";
 export type {
   Checkpointer,
@@ -368,7 +345,6 @@ export {
   renewalMs,
   runningWaiters,
   silence,
-  type Waiter,
 } from "./base/ambient/silence.ts";
 export { WorkEnd, currentStep, type WorkExecution } from "./resilience/work-end.ts";
 export {
@@ -381,16 +357,13 @@ export {
   runningHandler,
   type ModelBudgets,
   type RunChild,
-  type RunningRun,
 } from "./base/ambient/running-handler.ts";
 export { omissible, type Omissible } from "./base/omissible.ts";
-export { tracedTool } from "./base/ambient/traced-tool.ts";
 export { unlimitedFetch } from "./base/unlimited-fetch.ts";
 export {
   inSpan,
   tracing,
   type RunningStep,
-  type SpanPlace,
   type OpenSpan,
   type SpanAttributes,
   type SpanStart,
@@ -410,22 +383,15 @@ export {
   subscriptionRecords,
 } from "./roles/grant.ts";
 export type { Grant, Operation, Right } from "./roles/grant.ts";
-export {
-  only,
-  type BucketReference,
-  type AssistantReference,
-  type GraphReference,
-  type Only,
-  type TopicPart,
-} from "./roles/resource.ts";
+export { only, type Only, type TopicPart } from "./roles/resource.ts";
 export { ADMIN, demandRole, isRole, role, type Role, type RoleSpec } from "./roles/role.ts";
 export { teamLinksOf } from "./roles/team-links.ts";
 export { TEAM_RULES, teamGrants, withTeamRights } from "./roles/team-rights.ts";
 export { lackOfRight, needing, withRight } from "./roles/refusal.ts";
-export { BUDGET_SUBKEY, ONLY_SPENDS, budgetKeys, type ModelsRight } from "./roles/budgets.ts";
+export { BUDGET_SUBKEY, ONLY_SPENDS, budgetKeys } from "./roles/budgets.ts";
 export { capabilitiesOf, protectionsOf, scopesOf } from "./roles/scopes.ts";
 export { PROTECTIONS, stronger, type Protected, type Protection } from "./contracts/protection.ts";
-export { TrustAuthority, type TrustAuthorityState, type TrustSettings } from "./trust/authority.ts";
+export { TrustAuthority, type TrustSettings } from "./trust/authority.ts";
 export { type Principal } from "./trust/certificate.ts";
 export {
   Channels,
@@ -440,9 +406,9 @@ export { Identity } from "./trust/identity.ts";
 export { Rejection, type RejectionReason } from "./trust/rejection.ts";
 export { ReplayWindow } from "./trust/duplicates.ts";
 export { FIRST_STORED, firstStoredAt, firstStoredHeader, mayVouch } from "./trust/restored.ts";
-export { scopeOf, type ScopeAccess } from "./trust/scope.ts";
-export { SEAL_BYTES, type Contents } from "./trust/seal.ts";
-export { Sealer, type Arrival } from "./trust/sealer.ts";
+export { scopeOf } from "./trust/scope.ts";
+export { SEAL_BYTES } from "./trust/seal.ts";
+export { Sealer } from "./trust/sealer.ts";
 export { Verifier } from "./trust/verifier.ts";
 export {
   copyFrame,
@@ -490,12 +456,12 @@ export { checkRunnable, checkTools } from "./loop/tool-call.ts";
 export type { LoopCall } from "./loop/tool-call.ts";
 export { toolBan } from "./loop/tool-ban.ts";
 export { CallIds } from "./loop/call-ids.ts";
-export { continuedSummary, summaryText, withOpening } from "./loop/summarizer.ts";
+export { summaryText, withOpening } from "./loop/summarizer.ts";
 export type { Summarise, SummaryFailure } from "./loop/summarizer.ts";
 export type { PromptMessage } from "./loop/message.ts";
 export type { AnsweredCall, CallOutcome, LoopTool } from "./loop/tool-call.ts";
 export { errorText } from "./loop/tool-errors.ts";
-export { callTool, outcomeOfResult, resultOfOutcome, type ToolLimits } from "./loop/tool-call.ts";
+export { callTool, outcomeOfResult, type ToolLimits } from "./loop/tool-call.ts";
 export {
   isHandoffLock,
   personGroup,
@@ -525,7 +491,7 @@ export type {
 } from "./conversations/team.ts";
 export type { TurnRequest } from "./conversations/request.ts";
 export { assistantOfJobs, jobAgent, jobContracts } from "./conversations/job.ts";
-export type { Job, JobEntry, JobStatus, JobWork, RemoteWork } from "./conversations/job.ts";
+export type { Job, JobEntry, JobWork, RemoteWork } from "./conversations/job.ts";
 export { PartList } from "./conversations/parts.ts";
 export type { NativeReply } from "./base/native-reply.ts";
 export type { PartPiece, ReplyPart, SourcePart, ToolLabels } from "./conversations/parts.ts";

@@ -25,8 +25,7 @@ export type { Quote } from "./routing/quote.ts";
 export type { SavingsRow } from "./spending/savings.ts";
 export { parseAnswer as parseModelJson } from "./providers/sent-request.ts";
 export type { Strategy } from "./routing/router.ts";
-export { FAILURES } from "./base/failure.ts";
-export type { FailureKind, FailureRule } from "./base/failure.ts";
+export type { FailureKind } from "./base/failure.ts";
 export {
   budgetBucket,
   declareBudget,
@@ -57,16 +56,15 @@ export type { HealthReport } from "./resilience/health.ts";
 export { readLastHour, readSavings, readUsage, usageBucket } from "./spending/usage-ledger.ts";
 export type { UsageRow } from "./spending/usage-ledger.ts";
 export { agentTool, tool } from "./tools/tool.ts";
-export type { Caller, RunContext, Tool, ToolContext } from "./tools/tool.ts";
-export type { UserOutput, UserToolOptions } from "./tools/user-tool.ts";
+export type { RunContext, Tool, ToolContext } from "./tools/tool.ts";
+export type { UserOutput } from "./tools/user-tool.ts";
 export { resultOfGenerator } from "./tools/generator.ts";
-export { agentTools, type AgentToolsOptions, type ToolSource } from "./tools/agent-tools.ts";
+export { agentTools, type AgentToolsOptions } from "./tools/agent-tools.ts";
 export type { LiveContext } from "@plexus/core";
 export type { OnApproval } from "./tools/approval.ts";
 export type { Effects, LoopAnswer, LoopAsk, LoopEvent, LoopOptions } from "./tools/loop.ts";
 export { localFleet } from "./base/local-fleet.ts";
-export type { Bucket, BucketOptions, Cell, Entry, Family, Fleet, Meter } from "./base/fleet.ts";
-export type { Allowance } from "./base/allowance.ts";
+export type { Bucket, Fleet, Meter } from "./base/fleet.ts";
 export type { Log } from "./base/log.ts";
 export type {
   FinishReason,

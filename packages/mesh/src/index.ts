@@ -28,7 +28,7 @@ export type { MeshTopics } from "./api/topics.ts";
 export type { IssuedToken, IssueTokenOptions, MeshTokens, TokenSession } from "./api/tokens.ts";
 export { storageReader } from "./observation/storage/storage.ts";
 export type { StorageOutlook } from "./observation/storage/outlook.ts";
-export { storedDataOf, type StoredData, type StoredEntry } from "./stored-data.ts";
+export { storedDataOf, type StoredEntry } from "./stored-data.ts";
 export { avoidViolations, haltsOf } from "./session-of.ts";
 export { hostOf, type HandlerHost } from "./replay/handler-host.ts";
 export { keyedId } from "./durable/tasks/keyed-task.ts";
@@ -55,13 +55,7 @@ export { DEFAULT_SERVER, parseServers } from "./transport/connection/servers.ts"
 export type { ServerOptions } from "./transport/connection/servers.ts";
 export { identityInUse } from "./open-link.ts";
 export { probeBroker } from "./transport/diagnosis/broker-probe.ts";
-export type {
-  BrokerReport,
-  JetStreamReport,
-  NoJetStream,
-} from "./transport/diagnosis/broker-probe.ts";
-export type { BrokerUser } from "./transport/diagnosis/broker-questions.ts";
-export type { Account } from "./transport/streams/account.ts";
+export type { BrokerReport, JetStreamReport } from "./transport/diagnosis/broker-probe.ts";
 export { permissionTable } from "./transport/permissions/permissions.ts";
 export type { Activity, Permission, PermissionScope } from "./transport/permissions/permissions.ts";
 export { orphanedBytes } from "./transport/streams/orphans.ts";
@@ -84,7 +78,6 @@ export type {
   WorkFigures,
 } from "./observation/figures/figures.ts";
 export type { Budget, ReportedCascade } from "./runtime/message-chains.ts";
-export type { Allowance } from "./runtime/chains/budget.ts";
 export type { MeshStream, StreamOptions } from "./messaging/calls/stream-call.ts";
 export type { Context, TaskContext } from "./runtime/handler-context.ts";
 export type { Balance, InstanceLoad, LaneLoad } from "./durable/search/balance.ts";
@@ -126,7 +119,7 @@ export type {
   TaskSchedule,
 } from "./durable/schedules/schedule.ts";
 export type { HaltOptions, HaltSubject } from "./runtime/halts/requests.ts";
-export type { Halt, HaltTarget } from "./runtime/halts.ts";
+export type { Halt } from "./runtime/halts.ts";
 export type { InstanceReport } from "./runtime/membership/instance-report.ts";
 export type {
   EventContext,
@@ -176,7 +169,6 @@ export type {
 export type { CommandOptions } from "./durable/entities/command-route.ts";
 export type { EntityContext } from "./runtime/attempts/command-scope.ts";
 export type { ShardInfo } from "./data/partitions/shards.ts";
-export type { Obstacle } from "./transport/permissions/active-refusals.ts";
 export { whatStops } from "./runtime/control/stopped-hosts.ts";
 export type { InstanceInfo, MembershipChange } from "./runtime/directory.ts";
 export type { HttpOptions } from "./hosting/health-server.ts";
@@ -201,44 +193,17 @@ export type { ArchiveSummary } from "./data/journals/archive.ts";
 export type { JournalInfo } from "./transport/stores/journal-store.ts";
 export { Workspace, checkoutTree, exportToGit, importTree } from "@plexus/workspace";
 export type {
-  BlameLine,
-  CheckoutReport,
-  CommitOptions,
-  CommitResult,
   ExplainedClash,
-  FileDiff,
-  GitReport,
-  ImportOptions,
-  ImportReport,
-  MergeInput,
   SemanticMerge,
   StoredCommit,
   StrategyOption,
-  TransactOptions,
   WorkspaceConflict,
-  WorkspaceContent,
-  WorkspaceFile,
   WorkspaceOptions,
-  WorkspaceSubscription,
   WorkspaceTransaction,
   WorkspaceTree,
-  WorkspaceUpdate,
-  WriteOptions,
 } from "@plexus/workspace";
-export { modelMerge, readFindings, recordFinding, workspaceEditor } from "@plexus/workspace";
-export type {
-  CheckResult,
-  EditorEvent,
-  EditorOptions,
-  EditorTool,
-  MergeModels,
-  MergeProof,
-  ModelMergeOptions,
-  NewFinding,
-  TreeTest,
-  WorkspaceEditor,
-  WorkspaceFinding,
-} from "@plexus/workspace";
+export { modelMerge, workspaceEditor } from "@plexus/workspace";
+export type { MergeProof, ModelMergeOptions } from "@plexus/workspace";
 export type { ThreadStore } from "./durable/threads/threads.ts";
 export type { ListedThread } from "./durable/threads/listing.ts";
 export type { ThreadSummary } from "./durable/threads/summary.ts";
@@ -265,13 +230,12 @@ export type {
   QuestionList,
   QuestionRule,
 } from "./durable/questions/question.ts";
-export { choicesOf, type QuestionChoice } from "./durable/questions/choices.ts";
+export { choicesOf } from "./durable/questions/choices.ts";
 export { localPerson } from "./durable/questions/local-person.ts";
 export { acknowledgmentsV2, flowControlV2 } from "./transport/permissions/permissions.ts";
 export { eventFromJson } from "./messaging/topics/json-event.ts";
 export type { EmitOptions } from "./base/context.ts";
 export type { HandledEvent, ListenerContext } from "./messaging/calls/listener-context.ts";
-export type { HostFeature } from "./base/host-features.ts";
 /** @internal */
 export type { FailedWork } from "./base/failed-work.ts";
 export { checkOpenWork } from "./api/open-work.ts";

@@ -1,5 +1,5 @@
 // Tests start brokers and processes with the same code as `plexus dev`.
-export { findBroker, pickPort, renderConfig, spawnNode, startBroker } from "@plexus/local";
+export { findBroker, pickPort, spawnNode, startBroker } from "@plexus/local";
 export type {
   Broker,
   BrokerBinary,

@@ -1,18 +1,11 @@
 export { StateGraph } from "./graph/graph.ts";
 export type { GraphOptions } from "./graph/graph.ts";
-export type {
-  CommonOptions,
-  NodeFunction,
-  NodeOptions,
-  NodeReturn,
-  SubgraphOptions,
-} from "./graph/node.ts";
+export type { NodeFunction, NodeOptions, NodeReturn, SubgraphOptions } from "./graph/node.ts";
 export { Command, END, START, Send } from "./model/command.ts";
 export type { Goto } from "./model/command.ts";
 export { append, messages, reduced, removeMessage, sum } from "./model/channel.ts";
 export type { Channel, Channels, Message, NewMessage, StateOf, UpdateOf } from "./model/channel.ts";
 export type { NodeContext, NodeLog, RouteContext } from "./model/context.ts";
-export type { BreakpointOptions } from "./model/breakpoint.ts";
 export { CompiledGraph } from "./graph/compiled-graph.ts";
 export type { CompileOptions, InvokeOptions, RunResult } from "./runner/graph-options.ts";
 export type { BusyPolicy } from "./model/busy-policy.ts";
@@ -30,7 +23,6 @@ export type { Migration } from "./storage/migration.ts";
 export { MemoryCache } from "./model/node-cache.ts";
 export type { Cache } from "./model/node-cache.ts";
 export { MemoryCheckpointer } from "./storage/memory-checkpointer.ts";
-export { MAX_PART_BYTES } from "@plexus/core";
 export type {
   Checkpointer,
   OwnedThread,
@@ -43,12 +35,11 @@ export type {
 export type { DurabilityMode } from "./threads/run-log.ts";
 export type { RunStatus } from "./model/run.ts";
 export { agentNode, commandNode, taskNode } from "./remote/agent-nodes.ts";
-export type { Caller, Commander, Submitter } from "./remote/agent-nodes.ts";
 export { hostedGraphs, knownGraphs } from "./remote/known-graphs.ts";
 export { hostGraph } from "./remote/graph-host.ts";
 export { graphContract, graphOf } from "./remote/graph-contract.ts";
 export type { GraphDescription } from "./remote/graph-contract.ts";
-export type { GraphHostOptions, GraphMesh, HostedGraph } from "./remote/graph-port.ts";
+export type { GraphHostOptions, HostedGraph } from "./remote/graph-port.ts";
 export { describeStuck, type RunsCheck, type StuckRun } from "./remote/stuck-runs.ts";
 export { remoteGraph } from "./remote/remote-graph.ts";
 export type { RemoteGraph } from "./remote/remote-graph.ts";
@@ -94,11 +85,10 @@ export { conversation } from "./patterns/conversation-channel.ts";
 export { lastText } from "./patterns/conversation.ts";
 export type { ChatMessage, NewChatMessage, ToolCall, ToolResult } from "./patterns/conversation.ts";
 export { estimateTokens, fitTokens } from "./patterns/sharing.ts";
-export type { SharingOptions } from "./patterns/sharing.ts";
 export { handoff, handoffTool } from "./patterns/handoff.ts";
 export type { Handoff, Peer, ToolSpec } from "./patterns/handoff.ts";
 export { modelAgent } from "./patterns/model-agent.ts";
-export type { AgentTool, ChatModels, ModelAgentOptions } from "./patterns/model-agent.ts";
+export type { ChatModels, ModelAgentOptions } from "./patterns/model-agent.ts";
 export { capabilityAgent, taskAgent } from "./patterns/remote-agents.ts";
 export type {
   AgentFunction,
@@ -109,7 +99,6 @@ export type {
   ConversationChannels,
   ConversationInput,
   ConversationOutput,
-  FailureOptions,
   PatternGraph,
   PatternOptions,
   Team,
@@ -120,7 +109,7 @@ export { taskOf, taskThread } from "./remote/task-thread.ts";
 
 // For assistants, whose conversations are threads, too. Not public.
 export { ThreadClient, boundsOf } from "./remote/thread-client.ts";
-export { Takeover, encodeOffer, offerResult } from "./threads/takeover.ts";
+export { Takeover, offerResult } from "./threads/takeover.ts";
 export { asStep } from "./runner/traced-step.ts";
 export { decodeEvents, decodeParts, encodeParts, type Recorded } from "./storage/record.ts";
 export { OpenThreads } from "./threads/open-threads.ts";

@@ -1,12 +1,8 @@
 export { LocalWorkspaces } from "./local-workspaces.ts";
 export type {
-  CommandContext,
   ContentStore,
-  PutContentOptions,
   RecordedCommand,
-  WorkspaceHandlers,
   WorkspaceMesh,
-  WorkspaceOwner,
   WorkspaceRecords,
 } from "./base/mesh-port.ts";
 export { MAX_CONTENT, nameOf } from "./base/content-name.ts";

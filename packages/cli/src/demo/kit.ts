@@ -2,7 +2,6 @@
 // The application must use the CLI's copy of commander, because the CLI would not recognize the errors of another copy.
 export { Command, InvalidArgumentError } from "commander";
 export { withAccess } from "../arguments/access-options.ts";
-export { joinMesh } from "../arguments/mesh-options.ts";
 export { type Secured, type SecuredOptions, startSecured } from "./secured.ts";
 export type { LocalConsole } from "../console/local.ts";
 export { Supervisor } from "@plexus/local";

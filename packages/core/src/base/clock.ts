@@ -1,7 +1,2 @@
-/** The time source of a pure state machine: milliseconds, monotonic within a process. */
-export interface Clock {
-  now(): number;
-}
-
 /** The source of randomness of a pure state machine. Returns a number in [0, 1). */
 export type Random = () => number;

@@ -184,11 +184,6 @@ function asAgent(
   });
 }
 
-/** Returns the default timeout of a command, in ms. */
-export function commandTimeoutMs({ timeout = "30s" }: Command): number {
-  return toMs(timeout);
-}
-
 /** Returns the retry policy of a stored command, which the contract may no longer have. */
 export function commandRetry({ commands, retry }: Entity, name: string): ResolvedRetry {
   return resolveRetry(commands[name]?.retry ?? retry);

@@ -141,7 +141,7 @@ function skipping({ text = "", decisions = [] }: Partial<SummaryContent> = {}): 
 }
 
 /** Makes the summary for a conversation from which the summarized messages have been removed. */
-export function continuedSummary({ text, decisions }: SummaryContent): Summary {
+function continuedSummary({ text, decisions }: SummaryContent): Summary {
   return { text, decisions, covers: 0, digest: digestOf([], 0) };
 }
 

@@ -135,14 +135,13 @@ export const OpenConflict = z.object({
 export type OpenConflict = z.output<typeof OpenConflict>;
 
 /** One file change of a commit: the new content, the version that the writer saw, and the previous content. */
-export const Change = z.object({
+const Change = z.object({
   path: Path,
   hash: Hash.optional(),
   size: Count,
   base: Count,
   before: Side.extend({ at: Count }),
 });
-export type Change = z.output<typeof Change>;
 
 export const Committed = z.object({
   version: Count,

@@ -62,7 +62,7 @@ export function offerResult(
 }
 
 /** Encodes an effect's result for the thread's next owner. Throws `UNENCODABLE`. */
-export function encodeOffer(key: string, value: unknown): Uint8Array {
+function encodeOffer(key: string, value: unknown): Uint8Array {
   const encode = (result: unknown) => encodePayload(result === undefined ? [key] : [key, result]);
   return Buffer.from(encodeEffectResult(key, value, encode));
 }

@@ -17,7 +17,7 @@ export interface TechnicalWindows {
  * Textbook windows, not fitted to the data: 50 and 200 days, or three and ten months (Faber 2007), for the averages;
  * Wilder's 14 and Bollinger's 20 days, shortened for monthly bars.
  */
-export const defaultWindows: Readonly<Record<Interval, TechnicalWindows>> = {
+const defaultWindows: Readonly<Record<Interval, TechnicalWindows>> = {
   daily: { fast: 50, slow: 200, rsi: 14, bands: 20, atr: 14 },
   monthly: { fast: 3, slow: 10, rsi: 6, bands: 10, atr: 6 },
 };
