@@ -64,10 +64,9 @@ describe("the entries", () => {
   });
 
   test("export nothing that is deprecated, or that has a deprecated member", () => {
-    const reachable = entries.flatMap(({ exports, unexported }) => [
-      ...exports.map(({ declared }) => declared),
-      ...unexported,
-    ]);
+    const reachable = entries.flatMap(({ exports, unexported }) =>
+      exports.map(({ declared }) => declared).concat(unexported),
+    );
     const marked = reachable.filter(({ signatures }) =>
       JSON.stringify(signatures).includes("@deprecated"),
     );
