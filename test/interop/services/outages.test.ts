@@ -187,7 +187,8 @@ test.each(["listener", "subscription"])(
   async (kind) => {
     const [mesh, service] = [await meshes.join(), carrier(kind === "listener" ? 7 : 2)];
     const Sorted = topic("sorted", { schema: Parcel, durable: true });
-    const Broker = agent("broker", { capabilities: { ask: shape, weigh: shape } });
+    const ask = { ...shape, idempotent: true };
+    const Broker = agent("broker", { capabilities: { ask, weigh: shape } });
     const sort = { on: { topic: Parcels, budget: { calls: 4 } } };
     const ship = (parcel: z.infer<typeof Parcel>) =>
       Promise.all([mesh.get(Broker).weigh(parcel), mesh.get(Broker).ask(parcel)]);

@@ -1,7 +1,15 @@
 import { MeshError, agent, entity, topic } from "@plexus/core";
-import { tool } from "@plexus/llm";
+import { agentTool, agentTools, tool } from "@plexus/llm";
 import type { Mesh } from "@plexus/mesh";
-import { END, START, StateGraph, graphTask, hostGraph, remoteGraph } from "@plexus/workflow";
+import {
+  END,
+  START,
+  StateGraph,
+  agentNode,
+  graphTask,
+  hostGraph,
+  remoteGraph,
+} from "@plexus/workflow";
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { fired, metric, useMeshes } from "../../support/mesh.ts";
@@ -179,4 +187,31 @@ test.each([
   await mesh.host(Till, { debit });
   await expect(mesh.get(Till).debit("a")).rejects.toMatchObject({ code: "OVERLOADED" });
   expect(debits).toBe(cost);
+});
+
+describe.each([
+  [false, 1],
+  [true, 2],
+])("in the outage of a callee (idempotent: %s), the calls are %i", (idempotent, calls) => {
+  const Till = agent("till", { capabilities: { debit: { ...job, idempotent } } });
+  const context = { signal: new AbortController().signal, key: "a" };
+  const CALLERS: Record<string, (mesh: Mesh) => unknown> = {
+    agentTool: (mesh) => agentTool(mesh, Till, "debit").run("a", context),
+    agentTools: async (mesh) => (await agentTools(mesh, "till"))[0]!.run("a", context),
+    agentNode: (mesh) =>
+      agentNode(mesh, Till, "debit", { input: () => "a", output: noop })({}, context as never),
+  };
+
+  test.each(Object.keys(CALLERS))("through %s", async (caller) => {
+    const mesh = await meshes.join();
+    let [debits, isPaid] = [0, false];
+    await mesh.host(Till, { debit: () => (++debits > 1 ? noop() : Promise.reject(status(503))) });
+    await mesh.host(Shop, {
+      pay: async () => void (await CALLERS[caller]!(mesh), (isPaid = true)),
+    });
+    await mesh.publish(Orders, "a");
+    const hasEnded = async () => isPaid || (await mesh.tasks.deadLetters.list()).length > 0;
+    await expect.poll(hasEnded, { timeout: 30_000 }).toBe(true);
+    expect(debits).toBe(calls);
+  });
 });

@@ -66,7 +66,12 @@ export async function agentTools(
       check: (given) => ({ value: wrap ? (given as { input?: unknown } | null)?.input : given }),
       timeout,
       run: (input, context) =>
-        agents.invoke(agent, name, fromJson(schema, input), callOptions(timeout, context)),
+        agents.invoke(
+          agent,
+          name,
+          fromJson(schema, input),
+          callOptions(capability, timeout, context),
+        ),
     };
   });
 }

@@ -235,7 +235,7 @@ export function agentTool<A extends Agent>(
         contract.name,
         capability,
         input,
-        callOptions(timeout, context),
+        callOptions(spec, timeout, context),
       );
       const result = spec.output.safeParse(output);
       if (result.success) return result.data;
@@ -259,11 +259,16 @@ function waitOption(name: string, wait: Duration | undefined): Pick<Tool, "wait"
 
 /** Options for a tool's call to a capability. Without a timeout of its own, the call gets the loop's timeout for the tool. */
 export function callOptions(
+  { idempotent, readOnly }: { readonly idempotent?: boolean; readonly readOnly?: boolean },
   own: Duration | undefined,
   { signal, timeoutMs }: ToolContext,
-): { readonly timeout?: Duration; readonly signal: AbortSignal } {
+): { readonly timeout?: Duration; readonly signal: AbortSignal; readonly isHarmless?: true } {
   const timeout = own ?? timeoutMs;
-  return { signal, ...(timeout !== undefined && { timeout }) };
+  return {
+    signal,
+    ...(timeout !== undefined && { timeout }),
+    ...((idempotent || readOnly) && { isHarmless: true }),
+  };
 }
 
 /** The names that the AI SDK and OpenAI's Agents SDK have for our options. */

@@ -108,6 +108,7 @@ export function agentNode<
     const answer = await caller.agents.invoke(contract.name, capability, options.input(state), {
       signal,
       ...(timeout === undefined ? {} : { timeout }),
+      ...((spec.idempotent || spec.readOnly) && { isHarmless: true }),
     });
     const result = parseOrThrow(
       spec.output,

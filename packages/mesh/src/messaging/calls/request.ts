@@ -52,6 +52,7 @@ export class CallRequest {
   deliveries = 0;
   readonly #tools = enclosingWaiter();
   readonly #route: Route;
+  readonly #isHarmless: boolean;
   readonly #startedMs: number;
   /** The key of the effect that makes the call. */
   readonly #effect: string | undefined;
@@ -81,7 +82,8 @@ export class CallRequest {
     this.#signal = options.signal;
     this.#effect = scope?.effectKey;
     scope?.ledger?.sent("call", `${route.agent}.${route.name}`);
-    if (!isHarmless(route)) {
+    this.#isHarmless = options.isHarmless ?? isHarmless(route);
+    if (!this.#isHarmless) {
       const target = `${route.agent}.${route.name}`;
       this.#ended = noteUnsafeSend({ runtime: route.runtime, kind: "call", target });
     }
@@ -209,7 +211,7 @@ export class CallRequest {
 
   /** True if an attempt may have run, and the capability is neither idempotent nor read-only. */
   get isUnsafeToRepeat(): boolean {
-    return this.deliveries > 0 && !isHarmless(this.#route);
+    return this.deliveries > 0 && !this.#isHarmless;
   }
 
   /** Counts the call as failed, and ends its span. */

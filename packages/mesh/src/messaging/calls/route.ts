@@ -35,6 +35,8 @@ export interface CallOptions {
   readonly budget?: Budget;
   /** @internal The most ms to which a default deadline may be extended. */
   readonly longestMs?: number;
+  /** @internal For a call by name: true if the capability is idempotent or read-only. */
+  readonly isHarmless?: boolean;
 }
 
 const MAX_FAILED = 3; // the most instances that may fail one call through their own fault
