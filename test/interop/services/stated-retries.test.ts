@@ -139,6 +139,8 @@ describe("the retry of stored commands", () => {
   });
 });
 
+const limited = () => Promise.reject(new MeshError("RATE_LIMITED", "Later."));
+
 describe("a repeat that can cost money", () => {
   test.each([
     [false, ["has ended with RATE_LIMITED"]],
@@ -149,7 +151,6 @@ describe("a repeat that can cost money", () => {
       void (text.includes("has repeated") && found.push(text));
     const [mesh, bank] = [await meshes.join({ log: { ...silent, warn } }), service(2)];
     const Bank = agent(`bank-${idempotent}`, { capabilities: { debit: { ...job, idempotent } } });
-    const limited = () => Promise.reject(new MeshError("RATE_LIMITED", "Later."));
     await mesh.host(Bank, { debit: () => bank.call().catch(limited) });
     const bill = { on, durable: { retry: QUICK } };
     await mesh.host(agent("office", { capabilities: { bill } }), {

@@ -317,11 +317,11 @@ test("a pause after a provider's outage is not blamed on a rate limit", async ()
 
 test.each([503, 429])("the pause after a %d has the same status", async (told) => {
   stub.always({ kind: "status", status: told, retryAfter: "600" });
-  const open = () => t.gateway({ models: { groups: { fast: group("small") } } });
-  const first = await open();
+  const options = { models: { groups: { fast: group("small") } } };
+  const first = await t.gateway(options);
   await first.post("/v1/chat/completions", hello);
   await expect.poll(() => readHealth(first.mesh)).toMatchObject([{ coolingMs: 600_000 }]);
-  for (const { post } of [first, await open()]) {
+  for (const { post } of [first, await t.gateway(options)]) {
     const { status, headers } = await post("/v1/chat/completions", hello);
     expect([status, Number(headers.get("retry-after")) > 500]).toEqual([told, true]);
   }
