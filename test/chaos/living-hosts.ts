@@ -11,12 +11,12 @@ import {
 import { startPaidCalls } from "../support/paid-calls.ts";
 import { KINDS, deathsLogged, untilShared, workOf } from "../support/paid-work.ts";
 import { start, type Build } from "../upgrade/processes.ts";
-import { FIFTH_RELEASE, buildReleases } from "../upgrade/released-build.ts";
+import { NINTH_RELEASE, buildReleases } from "../upgrade/released-build.ts";
 import type { Campaign, CampaignOptions } from "./campaign.ts";
 import { quiet } from "./quiet.ts";
 
 const FAULTS = 100; // of each of the two kinds
-const BUILDS = ["current", FIFTH_RELEASE] as const;
+const BUILDS = ["current", NINTH_RELEASE] as const;
 const HOSTS = 2;
 const OPEN = 4; // of each kind of work
 const CALL_MS = 4_000;
@@ -42,7 +42,7 @@ export const livingHostCampaign: Campaign = {
   async run(options) {
     const { faults = ["restart", "cut"], scale } = options;
     const count = Math.ceil(FAULTS * scale);
-    buildReleases([FIFTH_RELEASE]);
+    buildReleases([NINTH_RELEASE]);
     const results = await Promise.all(
       faults.map(async (fault) => {
         const [current, released] = await (fault === "cut" ? cuts : restarts)(count, options);
@@ -56,7 +56,7 @@ export const livingHostCampaign: Campaign = {
       lines: results.flatMap(({ fault, current, released }) => [
         `${count} ${fault === "cut" ? "cut connections of living hosts" : "rolling restarts of brokers"}:`,
         `  this code: ${describe(current)}; ${current.deaths} living instances taken for dead`,
-        `  ${FIFTH_RELEASE.slice(0, 8)}: ${describe(released)}`,
+        `  ${NINTH_RELEASE.slice(0, 8)}: ${describe(released)}`,
       ]),
       figures: { faults: count, results },
     };

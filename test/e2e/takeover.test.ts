@@ -10,7 +10,7 @@ import { KINDS, deathsLogged, untilShared, workOf } from "../support/paid-work.t
 import { startSecured } from "../support/secured.ts";
 import { start, type Build } from "../upgrade/processes.ts";
 import { paidWork } from "../upgrade/programs/paid-contracts.ts";
-import { FIFTH_RELEASE, hasRelease } from "../upgrade/released-build.ts";
+import { NINTH_RELEASE, hasRelease } from "../upgrade/released-build.ts";
 
 /** Longer than any test waits, so that only the fast path can move work. */
 const LEASE = "10m";
@@ -146,7 +146,7 @@ test("a stopped host whose connection is cut keeps its work, as does a host of t
   const mesh = await meshes.join();
   const scene = await startScene(mesh);
   const proxy = kept(await startProxy({ target: meshes.broker.url }));
-  const builds: Build[] = hasRelease ? ["current", FIFTH_RELEASE] : ["current"];
+  const builds: Build[] = hasRelease ? ["current", NINTH_RELEASE] : ["current"];
   const [watcher, ...living] = await Promise.all([
     scene.host(),
     ...builds.map((build) => scene.host({ build, url: proxy.url })),

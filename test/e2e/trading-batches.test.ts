@@ -4,7 +4,6 @@ import { useMeshes } from "../support/mesh.ts";
 import { expected } from "../support/trading.ts";
 
 const meshes = useMeshes();
-const unused = () => expect.unreachable("the book has several orders");
 
 test("a batch with many orders of each book trades as the simulation does, also when it runs again", async () => {
   const { orders, fills, rejections } = expected({ symbols: 2, seed: 1, bars: 6_000 });
@@ -31,34 +30,5 @@ test("a batch with many orders of each book trades as the simulation does, also 
     const booked = await mesh.get(tradingEntities.portfolio, key).fills({ from: 0 });
     expect(booked.fills).toEqual(own);
   }
-  expect(failures).toEqual([]);
-});
-
-test("a batch waits while the owner of its book lacks the command for several orders", async () => {
-  const { orders, fills } = expected({ symbols: 1, seed: 1, bars: 6_000 });
-  const [mesh, older] = [await meshes.join(), await meshes.join()];
-  const { assess, refuse } = tradingEntities.risk.commands;
-  await older.host(
-    { ...tradingEntities.risk, commands: { assess, refuse } },
-    { assess: unused, refuse: unused },
-  );
-  await using seats = new AsyncDisposableStack();
-  const failures: unknown[] = [];
-  const seat = async (role: "risk" | "portfolio" | "order") =>
-    seats.use(await takeSeat(mesh, { role, index: 0, of: 1 }, (error) => failures.push(error)));
-  await seat("portfolio");
-  await seat("order");
-
-  const key = bookKey(fills[0]!);
-  const own = orders.filter((order) => bookKey(order) === key);
-  const batch = own.map((order) => ({ order, dueAt: 0, sentAt: 0 }));
-  const task = await mesh.submit(tradingAgents.order, "executeBatch", batch);
-  await expect.poll(() => task.status()).toMatchObject({ waitsFor: { code: "NO_CAPABILITY" } });
-  await older.close();
-  await seat("risk");
-
-  await task.result();
-  const booked = await mesh.get(tradingEntities.portfolio, key).fills({ from: 0 });
-  expect(booked.fills).toEqual(fills.filter((fill) => bookKey(fill) === key));
   expect(failures).toEqual([]);
 });

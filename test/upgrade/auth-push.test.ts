@@ -12,7 +12,7 @@ import { sessionOf } from "../../packages/mesh/src/session-of.ts";
 import { neutral, plexus } from "../support/cli.ts";
 import { silent } from "../support/mesh.ts";
 import { outcome, start } from "./processes.ts";
-import { THIRD_RELEASE, FIFTH_RELEASE, hasRelease, releasedBuild } from "./released-build.ts";
+import { THIRD_RELEASE, NINTH_RELEASE, hasRelease, releasedBuild } from "./released-build.ts";
 
 const SOON = { timeout: 20_000 };
 const Shop = agent("shop", {
@@ -67,7 +67,7 @@ test.skipIf(!hasRelease)(
     await hosted.drain();
     await using old = start(
       { broker, name: "plexus" },
-      FIFTH_RELEASE,
+      NINTH_RELEASE,
       "secured-shop",
       creds,
       "rye",

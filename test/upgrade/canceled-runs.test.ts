@@ -5,7 +5,7 @@ import { z } from "zod";
 import { fired, gate, useMeshes } from "../support/mesh.ts";
 import { outcome, start } from "./processes.ts";
 import { trip } from "./programs/trip.ts";
-import { FIFTH_RELEASE, hasRelease } from "./released-build.ts";
+import { NINTH_RELEASE, hasRelease } from "./released-build.ts";
 
 const meshes = useMeshes();
 const Hotel = agent("hotel", {
@@ -13,7 +13,7 @@ const Hotel = agent("hotel", {
 });
 
 test.skipIf(!hasRelease)(
-  "0.5.0 reads and continues threads that have recorded children and stopped nodes",
+  "0.9.0 reads and continues threads that have recorded children and stopped nodes",
   async () => {
     const mesh = await meshes.join();
     const [began, undone] = [gate(), [] as unknown[]];
@@ -31,7 +31,7 @@ test.skipIf(!hasRelease)(
     expect(undone).toEqual(["booking of stopped"]);
     await hosted.drain();
 
-    const old = start(meshes, FIFTH_RELEASE, "trip-host", "stopped", "waiting");
+    const old = start(meshes, NINTH_RELEASE, "trip-host", "stopped", "waiting");
     expect(await outcome(old, "states")).toBe("canceled,canceled,booking of waiting");
   },
   120_000,

@@ -1,11 +1,9 @@
 import { topic } from "@plexus/core";
 import { expect, onTestFinished, test } from "vitest";
 import { z } from "zod";
-import { plexus } from "../support/cli.ts";
 import { upTo, useMeshes } from "../support/mesh.ts";
 import { sized } from "../support/size.ts";
 import { start, type Build } from "./processes.ts";
-import { FIFTH_RELEASE, SIXTH_RELEASE, hasRelease } from "./released-build.ts";
 
 const meshes = useMeshes();
 const schema = z.object({ seat: z.number(), text: z.string() });
@@ -71,19 +69,3 @@ test(
       expect(message).toContain("budget of 100 calls");
   },
 );
-
-test.skipIf(!hasRelease).for<[string, Build]>([
-  ["0.5.0", FIFTH_RELEASE],
-  ["0.6.0", SIXTH_RELEASE],
-])("beside %s, a budget ends a cascade, and a stop warns", LONG, async ([, release]) => {
-  const { mesh, turns, ended } = await debate(["current", release], Infinity);
-  await mesh.publish(Claims, motion, { id: "motion", budget: { calls: 20 } });
-  await ended();
-  const handled = new Set(turns.map(({ text }) => text)).size;
-  expect(handled).toBeGreaterThan(15);
-  expect(handled).toBeLessThanOrEqual(41); // each release has a count
-  const place = ["--server", meshes.broker.url, "--mesh", meshes.name];
-  const { stdout, stderr } = await plexus(["task", "cancel", "--cascade", "motion", ...place]);
-  expect(stdout).toContain("stopped the cascade claims.{seat}#1@");
-  expect(stderr).toContain("con has a host older than 0.7.0");
-});

@@ -1,27 +1,26 @@
 import { conversation } from "@plexus/assistant";
 import { expect, it } from "vitest";
 import { until, useAssistants } from "../support/assistants.ts";
-import { start, type Build } from "./processes.ts";
-import { FIFTH_RELEASE, hasRelease } from "./released-build.ts";
+import { start } from "./processes.ts";
 
 const rig = useAssistants();
 const context = { plan: "pro" };
 const report = { kind: "reply", toolCalls: [{ id: "call-1", name: "report", input: {} }] } as const;
 
-async function host(build: Build, program: string, ...args: string[]) {
-  const process = start(rig.meshes, build, program, rig.provider.url, ...args);
+async function host(program: string, ...args: string[]) {
+  const process = start(rig.meshes, "current", program, rig.provider.url, ...args);
   await process.waitForLine("ready", 60_000);
   return process;
 }
 
 it("a turn keeps its context, model and tools, and stores a data part once, when its host is killed in a tool", async () => {
-  await using first = await host("current", "context-host", "hang");
+  await using first = await host("context-host", "hang");
   rig.provider.next(report);
   const chat = conversation(await rig.meshes.join(), "support", "c");
   const turn = chat.send("Report.", { context });
   await until(turn, ({ type }) => type === "progress");
   await first.kill("SIGKILL");
-  await using _ = await host("current", "context-host", "finish");
+  await using _ = await host("context-host", "finish");
   await turn.result;
   const { events } = await chat.history();
   expect(events.find(({ type }) => type === "tool-result")).toMatchObject({
@@ -30,15 +29,3 @@ it("a turn keeps its context, model and tools, and stores a data part once, when
   });
   expect(rig.provider.calls.at(-1)!).toMatchObject({ model: "first", tools: ["report"] });
 }, 90_000);
-
-it.runIf(hasRelease)(
-  "a host of 0.5.0 gets the context of a message",
-  async () => {
-    await using _ = await host(FIFTH_RELEASE, "context-host", "finish");
-    rig.provider.next(report);
-    const chat = conversation(await rig.meshes.join(), "support", "c");
-    const events = await Array.fromAsync(chat.send("Report.", { context }));
-    expect(events).toContainEqual(expect.objectContaining({ output: "finish for pro" }));
-  },
-  300_000,
-);

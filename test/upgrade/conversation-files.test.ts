@@ -11,8 +11,6 @@ import { THIRD_RELEASE, hasRelease } from "./released-build.ts";
 
 const rig = useAssistants();
 const NOTE = "cannot be shown to you now: ";
-/** Enough to make the release write a snapshot. */
-const LONG = "A long story. ".repeat(20_000);
 const summary = { maxTokens: 1_000_000 };
 const lastCall = () => rig.provider.calls.at(-1)!;
 const lastPrompt = () => JSON.stringify(lastCall().messages);
@@ -41,7 +39,7 @@ async function hostUntilPicture(checks = {}) {
   const support = assistant("support", { tools, summary, checks });
   const host = await rig.host(support);
   const drain = () => Promise.all([host.drain(), sleep(300).then(() => leaving.open())]);
-  return { support, shot, called, drain };
+  return { support, called, drain };
 }
 
 describe.skipIf(!hasRelease)("the files of a conversation", { timeout: 120_000 }, () => {
@@ -51,26 +49,6 @@ describe.skipIf(!hasRelease)("the files of a conversation", { timeout: 120_000 }
         ? { kind: "reply", toolCalls: [{ name: "camera", input: {} }] }
         : { kind: "reply", text: "I see." },
     );
-  });
-
-  test("are named to the model of a released host, and outlast that host's snapshot", async () => {
-    const { chat, snapshot } = await open();
-    const { support, shot, called, drain } = await hostUntilPicture();
-    const [first, waiting] = [photo(60_000, "first.jpg"), photo(60_000, "waiting.jpg")];
-    await chat.send("Look.", { attachments: [first] }).result;
-    await chat.send("camera").accepted;
-    await called.opened;
-    await chat.send("And this.", { attachments: [waiting] }).accepted;
-    await drain();
-
-    await onRelease(() => chat.send(LONG).result);
-    for (const name of ["first", "shot", "waiting"]) expect(lastPrompt()).toContain(NOTE + name);
-    expect((await snapshot()).includes("A long story.")).toBe(true);
-
-    await rig.host(support);
-    await chat.send("Compare them.").result;
-    expect([first, shot, waiting].filter((one) => !carries(lastCall(), one))).toEqual([]);
-    expect(lastPrompt()).not.toContain(NOTE);
   });
 
   test("reach no model if a released host has checked only their stand-ins", async () => {

@@ -1,10 +1,10 @@
 import { jetstreamManager } from "@nats-io/jetstream";
-import { MeshError, agent } from "@plexus/core";
+import { agent } from "@plexus/core";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { useMeshes } from "../support/mesh.ts";
 import { outcome, start } from "./processes.ts";
-import { RELEASES, SIXTH_RELEASE, hasRelease } from "./released-build.ts";
+import { RELEASES, hasRelease } from "./released-build.ts";
 
 const meshes = useMeshes();
 const Shop = agent("shop", {
@@ -38,35 +38,6 @@ test.skipIf(!hasRelease).each(RELEASES.slice(0, 3))(
       order: (_input, context) => context.effect("charge", () => "charged again"),
     });
     expect(await (await mesh.tasks.deadLetters.retry(id)).result()).toBe("charged on Friday");
-  },
-  120_000,
-);
-
-test.skipIf(!hasRelease)(
-  "a sweep moves no record while a host of 0.6.0 runs, which would misjudge its age",
-  async () => {
-    const mesh = await meshes.join();
-    await using old = start(meshes, SIXTH_RELEASE, "copier");
-    await old.waitForLine("ready", 60_000);
-    await expect.poll(() => mesh.agents().length, { timeout: 20_000 }).toBe(1);
-    let charges = 0;
-    await mesh.host(Shop, {
-      async order(_input, context) {
-        if ((await context.effect("charge", () => ++charges)) > 1) return "sent";
-        throw new MeshError("AGENT_FAILED", "Closed.", { retryable: false });
-      },
-    });
-    const order = async () => (await mesh.submit(Shop, "order", undefined)).result();
-    await expect(order()).rejects.toThrow("Closed.");
-    await order();
-
-    const { streams } = await jetstreamManager(await meshes.nats());
-    const swept = async () => {
-      await mesh.prune({ results: "1s" });
-      return (await streams.info(`${meshes.name}-effects`)).state;
-    };
-    await expect.poll(swept, { timeout: 20_000 }).toMatchObject({ messages: 1 });
-    expect((await swept()).first_seq).toBe(1);
   },
   120_000,
 );

@@ -11,7 +11,7 @@ import { z } from "zod";
 import { useMeshes } from "../support/mesh.ts";
 import { storedValues } from "../support/stored-events.ts";
 import { start, type Build } from "./processes.ts";
-import { FIFTH_RELEASE, SIXTH_RELEASE, hasRelease } from "./released-build.ts";
+import { FIFTH_RELEASE, NINTH_RELEASE, SIXTH_RELEASE, hasRelease } from "./released-build.ts";
 
 const meshes = useMeshes();
 const Invoices = topic("invoices", { schema: z.string(), durable: { dedupe: "1s" } });
@@ -81,7 +81,8 @@ describe("emitted events are stored once and in order", { timeout: 120_000 }, ()
 
   test.skipIf(!hasRelease).for<[string, Build, Build]>([
     ["0.6.0 to today", SIXTH_RELEASE, "current"],
-    ["today to 0.6.0", "current", SIXTH_RELEASE],
+    ["0.9.0 to today", NINTH_RELEASE, "current"],
+    ["today to 0.9.0", "current", NINTH_RELEASE],
   ])("if the outbox moves from %s", async ([, from, to]) => {
     const mesh = await meshes.join();
     const { task, expected } = await dieMidway(mesh, from);
@@ -89,20 +90,10 @@ describe("emitted events are stored once and in order", { timeout: 120_000 }, ()
     await task.result();
     expect(await storedValues(mesh, Invoices)).toEqual(expected);
   });
-
-  test.skipIf(!hasRelease)("if a host of 0.5.0 gets the task in between", async () => {
-    const mesh = await meshes.join();
-    const { task, expected } = await dieMidway(mesh);
-    await using released = await biller(FIFTH_RELEASE, "emits");
-    await released.waitForLine("handling", 60_000);
-    await using _ = await biller("current", "emits");
-    await task.result();
-    expect(await storedValues(mesh, Invoices)).toEqual(expected);
-  });
 });
 
 test.skipIf(!hasRelease).for<[string, Build]>([
-  ["0.6.0", SIXTH_RELEASE],
+  ["0.9.0", NINTH_RELEASE],
   ["today", "current"],
 ])(
   "a host of %s that finds a packed outbox publishes nothing",
@@ -126,7 +117,7 @@ test.skipIf(!hasRelease).for<[string, Build]>([
 
 test.skipIf(!hasRelease).for<[string, Build, Build]>([
   ["0.5.0 to today", FIFTH_RELEASE, "current"],
-  ["today to 0.5.0", "current", FIFTH_RELEASE],
+  ["today to 0.9.0", "current", NINTH_RELEASE],
 ])(
   "follow-ups are not repeated when a task moves from %s",
   { timeout: 120_000 },

@@ -2,14 +2,14 @@ import { remoteGraph } from "@plexus/workflow";
 import { expect, test } from "vitest";
 import { upTo, useMeshes } from "../support/mesh.ts";
 import { outcome, start, type Build } from "./processes.ts";
-import { FIFTH_RELEASE, hasRelease } from "./released-build.ts";
+import { NINTH_RELEASE, hasRelease } from "./released-build.ts";
 
 const meshes = useMeshes();
 const RUNS = 12;
 const patient = { timeout: 60_000 };
 
 test.skipIf(!hasRelease)(
-  "running steps move between today's hosts and on to one of 0.5.0, and are paid once",
+  "running steps move between today's hosts and on to one of 0.9.0, and are paid once",
   async () => {
     const paid: string[] = [];
     const host = async (build: Build, name: string) => {
@@ -33,12 +33,12 @@ test.skipIf(!hasRelease)(
 
     const rolledBack = begin("rolled-back", 8_000);
     await expect.poll(() => paid.length, patient).toBe(2 * RUNS);
-    await using _ = await host(FIFTH_RELEASE, "old");
+    await using _ = await host(NINTH_RELEASE, "old");
     process.kill(second.pid, "SIGTERM");
     for (const { output } of await rolledBack) expect(output).toMatchObject({ by: "second" });
     expect(paid).toHaveLength(2 * RUNS);
 
-    const states = await outcome(start(meshes, FIFTH_RELEASE, "slow-host", "list"), "states");
+    const states = await outcome(start(meshes, NINTH_RELEASE, "slow-host", "list"), "states");
     expect(states.split(",")).toEqual(upTo(2 * RUNS).map(() => "completed"));
   },
   180_000,

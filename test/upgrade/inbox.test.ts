@@ -13,11 +13,11 @@ const meshes = useGateways();
 const patient = { timeout: 30_000 };
 
 test.skipIf(!hasRelease)(
-  "questions of the last release are answered once, before and after its host is killed",
+  "questions of 0.5.0 are answered once, before and after its host is killed",
   async () => {
-    await using old = await startHost(meshes, FIFTH_RELEASE, "old");
     const people = await Promise.all(["ada", "bob"].map((name) => meshes.join({ name })));
     const mesh = await meshes.join();
+    await using old = await startHost(meshes, FIFTH_RELEASE, "old");
     const runs = remoteGraph(mesh, review);
     for (const thread of ["before", "after"]) await runs.invoke({}, { thread });
     const answerOnce = async (thread: string) => {
@@ -38,13 +38,15 @@ test.skipIf(!hasRelease)(
 test.skipIf(!hasRelease)(
   "questions that a host of the second release asks belong to the tenants of their tasks",
   async () => {
-    await using old = start(meshes, SECOND_RELEASE, "tenants");
-    await old.waitForLine("ready", 60_000);
     const questions = { from: ["*"], may: ["answer" as const] };
     const north = testKey("north", { tenant: "north", questions });
     const plain = testKey("plain", { questions: { ...questions, tenants: [] } });
     const options = { questions: true, callers: { keys: [north.entry, plain.entry] } };
     const { mesh, url, post } = await meshes.gateway(options);
+    const unaware = await meshes.gateway(options);
+    await using old = start(meshes, SECOND_RELEASE, "tenants");
+    await old.waitForLine("ready", 60_000);
+    await mesh.agents.waitFor("refunds");
     await post("/agents/refunds/pay", {}, { ...north.headers, prefer: "respond-async" });
     await expect.poll(async () => (await mesh.questions.list()).questions, patient).toHaveLength(7);
     const listed = async (at: string, key: typeof north): Promise<Record<string, string>[]> =>
@@ -59,7 +61,7 @@ test.skipIf(!hasRelease)(
       await mesh.tasks.get(task!).result();
     }
     // A gateway that has never seen the tasks wait.
-    const closed = `${(await meshes.gateway(options)).url}/questions?state=closed`;
+    const closed = `${unaware.url}/questions?state=closed`;
     expect(await listed(closed, north)).toHaveLength(3);
     expect(await listed(closed, plain)).toEqual([]);
     process.kill(old.pid, "SIGKILL");
@@ -70,11 +72,11 @@ test.skipIf(!hasRelease)(
 test.skipIf(!hasRelease)(
   "a listener of 0.7.0 below one of today asks a question whose later events are unknown",
   async () => {
+    const mesh = await meshes.join();
     await using old = start(meshes, SEVENTH_RELEASE, "asking-listener");
     await old.waitForLine("ready", 60_000);
     const options = { schema: z.object({ order: z.string() }), durable: true } as const;
     const [Mails, Refunds] = [topic("mails.{order}", options), topic("refunds.{order}", options)];
-    const mesh = await meshes.join();
     const gather = { events: 2, quiet: "1h" } as const;
     await mesh.host(agent("sorter", { capabilities: { sort: { on: { topic: Mails, gather } } } }), {
       sort: ([mail], context) => context.emit(Refunds, mail!),

@@ -3,7 +3,7 @@ import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { gate, inTurn, upTo, useMeshes } from "../support/mesh.ts";
 import { start, type Build } from "./processes.ts";
-import { SIXTH_RELEASE, hasRelease } from "./released-build.ts";
+import { NINTH_RELEASE, hasRelease } from "./released-build.ts";
 
 const meshes = useMeshes();
 const Steps = topic("steps", { schema: z.number(), durable: true, key: () => "one" });
@@ -43,8 +43,8 @@ async function judge(...failing: number[]) {
 }
 
 describe.skipIf(!hasRelease).each([
-  ["an upgrade from 0.6.0", SIXTH_RELEASE, "current"],
-  ["a rollback to 0.6.0", "current", SIXTH_RELEASE],
+  ["an upgrade from 0.9.0", NINTH_RELEASE, "current"],
+  ["a rollback to 0.9.0", "current", NINTH_RELEASE],
 ] as const)("in %s", { timeout: 120_000 }, (_name, from, to) => {
   test("the retries that one release has listed get their turns from the other", async () => {
     const { steps, release, publish, lagIs, retryAll } = await judge(0, 1, 2);

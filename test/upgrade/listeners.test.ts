@@ -4,8 +4,8 @@ import type { Mesh } from "@plexus/mesh";
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { gate, upTo, useMeshes } from "../support/mesh.ts";
-import { outcome, start } from "./processes.ts";
-import { FIFTH_RELEASE, SIXTH_RELEASE, type Release, hasRelease } from "./released-build.ts";
+import { start } from "./processes.ts";
+import { FIFTH_RELEASE, NINTH_RELEASE, type Release, hasRelease } from "./released-build.ts";
 
 const meshes = useMeshes();
 const Entry = z.object({ account: z.string(), n: z.number() });
@@ -26,14 +26,12 @@ async function releasedHost(release: Release, handled: number[], ...args: string
   return Object.assign(program, { stopGently: stop });
 }
 
-describe.skipIf(!hasRelease)("a listener of 0.5.0", { timeout: 120_000 }, () => {
-  test("leaves dead letters whose retries by 0.5.0 wait for their key at today's host", async () => {
+describe.skipIf(!hasRelease)("a listener", { timeout: 120_000 }, () => {
+  test("of 0.5.0 leaves dead letters whose retries wait for their key at today's host", async () => {
     const [mesh, steps, release] = [await meshes.join(), [] as unknown[], gate()];
     await using old = await releasedHost(FIFTH_RELEASE, [], "broken");
     await publish(mesh, upTo(4));
     await expect.poll(() => mesh.tasks.deadLetters.list(), patient).toHaveLength(4);
-    const skip = mesh.topics.skip(Entries, "ledger.book", "all");
-    await expect(skip).rejects.toMatchObject({ code: "CONFLICT" });
     await old.stopGently();
     await mesh.host(Ledger, {
       book: ({ n }) => (
@@ -43,64 +41,40 @@ describe.skipIf(!hasRelease)("a listener of 0.5.0", { timeout: 120_000 }, () => 
     });
     await publish(mesh, [9]);
     await expect.poll(() => steps, patient).toEqual([9]);
-    expect(await outcome(start(meshes, FIFTH_RELEASE, "listener", "retry"), "retried")).toBe("4");
+    await mesh.tasks.bulk("retry", await mesh.tasks.eligible("retry"));
     await expect.poll(() => mesh.topics.lag(Entries), patient).toMatchObject([{ ackPending: 5 }]);
     release.open();
     await expect.poll(() => steps, patient).toEqual([9, 0, 1, 2, 3].flatMap((n) => [n, "end"]));
   });
 
-  test.each([FIFTH_RELEASE, SIXTH_RELEASE] as const)(
-    "or later shares the events with today's host, and continues after its groups and skips: %s",
-    async (release) => {
-      const [mesh, handled] = [await meshes.join(), [] as number[]];
-      const on = { topic: Entries, gather: true } as const;
-      await using old = await releasedHost(release, handled);
-      const hosted = await mesh.host(agent("ledger", { capabilities: { book: { on } } }), {
-        book: (entries) => void handled.push(...entries.map(({ n }) => n)),
-      });
-      await publish(mesh, upTo(20));
-      await expect.poll(() => handled.length, patient).toBe(20);
-      await old.stopGently();
-      await mesh.topics.pause(Entries, "ledger.book");
-      await publish(mesh, [-1, -1]);
-      await mesh.topics.skip(Entries, "ledger.book", "all");
-      await publish(mesh, [20, 21, 22]);
-      await mesh.topics.resume(Entries, "ledger.book");
-      await expect.poll(() => handled.length, patient).toBe(23);
-      await hosted.drain();
-      await publish(mesh, [23]);
-      await using _ = await releasedHost(release, handled);
-      await expect.poll(() => handled.toSorted((a, b) => a - b), patient).toEqual(upTo(24));
-      const { events } = await mesh.tasks.search({ text: "a" });
-      expect(events).toContainEqual(expect.objectContaining({ sequence: 22, outcome: "skipped" }));
-    },
-  );
-
-  test("whose where differs from today's host's lets in no event that neither selects", async () => {
+  test("of 0.9.0 shares the events with today's host, and continues after its groups and skips", async () => {
     const [mesh, handled] = [await meshes.join(), [] as number[]];
-    const on = { topic: Entries, where: { account: "b" } };
-    const publishTo = (account: string, n: number) => mesh.publish(Entries, { account, n });
-    await using _ = await releasedHost(FIFTH_RELEASE, handled, "narrow");
-    // The hash decides who dispatches, so add hosts until one of today's does.
-    while (handled.length === 0) {
-      await mesh.host(agent("ledger", { capabilities: { book: { on } } }), {
-        book: ({ n }) => void handled.push(n),
-      });
-      await sleep(300).then(() => publishTo("b", 0));
-      await sleep(300);
-    }
-    await mesh.topics.rewind(Entries, "ledger.book", { sequence: 1_000 }); // makes it read its position again
-    await publishTo("c", 1);
-    await publishTo("b", 2);
-    await expect.poll(() => handled, patient).toContain(2);
-    await expect.poll(() => mesh.topics.lag(Entries), patient).toMatchObject([{ ackPending: 0 }]);
-    expect(handled).not.toContain(1);
+    const on = { topic: Entries, gather: true } as const;
+    await using old = await releasedHost(NINTH_RELEASE, handled);
+    const hosted = await mesh.host(agent("ledger", { capabilities: { book: { on } } }), {
+      book: (entries) => void handled.push(...entries.map(({ n }) => n)),
+    });
+    await publish(mesh, upTo(20));
+    await expect.poll(() => handled.length, patient).toBe(20);
+    await old.stopGently();
+    await mesh.topics.pause(Entries, "ledger.book");
+    await publish(mesh, [-1, -1]);
+    await mesh.topics.skip(Entries, "ledger.book", "all");
+    await publish(mesh, [20, 21, 22]);
+    await mesh.topics.resume(Entries, "ledger.book");
+    await expect.poll(() => handled.length, patient).toBe(23);
+    await hosted.drain();
+    await publish(mesh, [23]);
+    await using _ = await releasedHost(NINTH_RELEASE, handled);
+    await expect.poll(() => handled.toSorted((a, b) => a - b), patient).toEqual(upTo(24));
+    const { events } = await mesh.tasks.search({ text: "a" });
+    expect(events).toContainEqual(expect.objectContaining({ sequence: 22, outcome: "skipped" }));
   });
 
-  test("is renamed by today's, and after a rollback repeats no event", async () => {
+  test("of 0.9.0 is renamed by today's, and after a rollback repeats no event", async () => {
     const [mesh, handled] = [await meshes.join(), [] as number[]];
     const on = { topic: Entries, replaces: "ledger.book" };
-    await using old = await releasedHost(FIFTH_RELEASE, handled);
+    await using old = await releasedHost(NINTH_RELEASE, handled);
     const renamed = await mesh.host(agent("ledger", { capabilities: { post: { on } } }), {
       post({ n }) {
         if (n === 50)
@@ -113,7 +87,7 @@ describe.skipIf(!hasRelease)("a listener of 0.5.0", { timeout: 120_000 }, () => 
     await old.stopGently();
     await expect.poll(() => handled.length, patient).toBeGreaterThanOrEqual(50);
     await renamed.drain();
-    await using _ = await releasedHost(FIFTH_RELEASE, handled);
+    await using _ = await releasedHost(NINTH_RELEASE, handled);
     await mesh.topics.remove(Entries, "ledger.post"); // gives the postponed task back
     await expect.poll(() => handled.toSorted((a, b) => a - b), patient).toEqual(upTo(60));
   });

@@ -1,4 +1,5 @@
 import { assistant, conversation, listAllConversations } from "@plexus/assistant";
+import type { Mesh } from "@plexus/mesh";
 import { expect, it } from "vitest";
 import { useAssistants } from "../support/assistants.ts";
 import { copyConversation, untilIndexed } from "../support/copied-conversations.ts";
@@ -22,13 +23,13 @@ it.runIf(hasRelease).each([THIRD_RELEASE, FOURTH_RELEASE] as const)(
     await conversation(mesh, "support", "asks", { tenant: "acme" }).send("Hi").result;
     const ids = async (options: object) =>
       (await listAllConversations(mesh, "support", options)).conversations.map(({ id }) => id);
-    async function expectListed(completed: number) {
+    async function expectListed(completed: number, inbox: Mesh) {
       expect(await ids({ tenant: "acme" })).toEqual(["asks"]);
       expect(await ids({ outcome: "waiting" })).toEqual(["asks"]);
       expect(await ids({ outcome: "completed", limit: 100 })).toHaveLength(completed);
-      expect((await (await rig.meshes.join()).questions.list()).questions).toHaveLength(1);
+      expect((await inbox.questions.list()).questions).toHaveLength(1);
     }
-    await expectListed(2);
+    await expectListed(2, mesh);
     await old.kill("SIGTERM");
     await old.exited;
     const sequence = await copyConversation(
@@ -39,7 +40,7 @@ it.runIf(hasRelease).each([THIRD_RELEASE, FOURTH_RELEASE] as const)(
     );
     await rig.host(assistant("support"));
     await untilIndexed(mesh, nats, sequence);
-    await expectListed(72);
+    await expectListed(72, await rig.meshes.join());
   },
   300_000,
 );

@@ -1,45 +1,26 @@
 import { expect, test } from "vitest";
-import { silent, useMeshes } from "../support/mesh.ts";
-import { start, type Build } from "./processes.ts";
-import { hostDesk } from "./programs/agents.ts";
-import { FIFTH_RELEASE, FOURTH_RELEASE, SIXTH_RELEASE, hasRelease } from "./released-build.ts";
+import { useMeshes } from "../support/mesh.ts";
+import { start } from "./processes.ts";
+import { EIGHTH_RELEASE, SECOND_RELEASE, hasRelease } from "./released-build.ts";
 
 const meshes = useMeshes();
 
-async function owner(build: Build) {
-  const program = start(meshes, build, "owner", "old");
-  await program.waitForLine("ready", 60_000);
-  return program;
-}
+test.skipIf(!hasRelease).each([
+  ["0.2.0", SECOND_RELEASE],
+  ["0.8.0", EIGHTH_RELEASE],
+] as const)(
+  "connect refuses to start beside a host of %s, but not beside the record of a killed one",
+  async (_, release) => {
+    await using old = start(meshes, release, "owner", "old");
+    await old.waitForLine("ready", 60_000);
+    await expect(meshes.join()).rejects.toMatchObject({
+      code: "CONFLICT",
+      message: expect.stringContaining(`(process ${old.pid} on `),
+    });
 
-async function host() {
-  const warnings: unknown[] = [];
-  const warn = (_: unknown, text?: string) => void warnings.push(text);
-  const log = { ...silent, warn, child: () => log };
-  const mesh = await meshes.join({ log });
-  await hostDesk(mesh, "new");
-  return { mesh, warnings };
-}
-
-test.skipIf(!hasRelease)(
-  "a host warns once of processes of 0.4.0, whichever starts first, and not of later ones",
-  async () => {
-    await using programs = new AsyncDisposableStack();
-    programs.use(await owner(FIFTH_RELEASE));
-    programs.use(await owner(SIXTH_RELEASE));
-    const early = await host();
-    expect(early.warnings).toEqual([]);
-
-    programs.use(await owner(FOURTH_RELEASE));
-    programs.use(await owner(FOURTH_RELEASE));
-    for (const { mesh, warnings } of [early, await host()]) {
-      await mesh.agents.waitFor("account", { instances: 4 });
-      expect(warnings).toEqual([
-        expect.stringMatching(
-          /^A host of account .* older than 0.5.0.* upgrade them to 0.5.0 first/,
-        ),
-      ]);
-    }
+    await old.kill("SIGKILL");
+    const mesh = await meshes.join();
+    expect(mesh.agents.list("account")).toMatchObject([{ pid: old.pid }]);
   },
   120_000,
 );

@@ -12,7 +12,7 @@ import {
   wakings,
 } from "../support/jobs.ts";
 import { start, type Build } from "./processes.ts";
-import { FOURTH_RELEASE, FIFTH_RELEASE, hasRelease } from "./released-build.ts";
+import { FOURTH_RELEASE, FIFTH_RELEASE, NINTH_RELEASE, hasRelease } from "./released-build.ts";
 
 const rig = useAssistants();
 
@@ -32,8 +32,9 @@ const OPEN = [
 
 it.runIf(hasRelease).each<[string, Build, Build[]]>([
   ["0.4.0 continue on today's host", FOURTH_RELEASE, ["current"]],
-  ["0.5.0 continue on today's host beside one of 0.5.0", FIFTH_RELEASE, ["current", FIFTH_RELEASE]],
-  ["today's host continue on 0.5.0", "current", [FIFTH_RELEASE]],
+  ["0.5.0 continue on today's host", FIFTH_RELEASE, ["current"]],
+  ["0.9.0 continue on today's host beside one of 0.9.0", NINTH_RELEASE, ["current", NINTH_RELEASE]],
+  ["today's host continue on 0.9.0", "current", [NINTH_RELEASE]],
 ])(
   "the open jobs and reminders of %s",
   async (_, earlier, later) => {

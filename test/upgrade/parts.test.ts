@@ -1,22 +1,20 @@
-import { conversation } from "@plexus/assistant";
 import { expect, it } from "vitest";
 import { useAssistants } from "../support/assistants.ts";
 import { claude, found, says, searches, thinking } from "../support/claude-search.ts";
 import { comparable, pageOf, type Part } from "../support/ui-parts.ts";
-import { start, type Build } from "./processes.ts";
-import { FIFTH_RELEASE, hasRelease } from "./released-build.ts";
+import { start } from "./processes.ts";
 
 const rig = useAssistants();
 const outline = (parts: Part[]) => parts.map((one) => one["text"] ?? one["type"]);
 
-async function host(build: Build, program: string) {
-  const process = start(rig.meshes, build, program, rig.provider.url);
+async function host(program: string) {
+  const process = start(rig.meshes, "current", program, rig.provider.url);
   await process.waitForLine("ready", 60_000);
   return process;
 }
 
 it("a page loses only the unfinished reasoning when the host is killed, and a paused search is not repeated", async () => {
-  await using first = await host("current", "search-host");
+  await using first = await host("search-host");
   const lost = claude("end_turn", thinking("Lost.")).events.slice(0, 3).join("");
   const pings = Array.from({ length: 600 }, () => 'data: {"type":"ping"}\n\n');
   rig.provider.next(
@@ -28,34 +26,10 @@ it("a page loses only the unfinished reasoning when the host is killed, and a pa
   const live = page.send();
   await expect.poll(() => outline(live.parts), { timeout: 30_000 }).toContain("Lost.");
   await first.kill("SIGKILL");
-  await using _ = await host("current", "search-host");
+  await using _ = await host("search-host");
   const steps = ["step-start", "Kept.", "tool-web_search", "step-start", "source-url", "It rains."];
   expect(outline(await live.done)).toEqual(steps);
   expect(comparable(await page.reload())).toEqual(comparable(live.parts));
   expect(rig.provider.calls).toHaveLength(3);
   expect(JSON.stringify(rig.provider.calls[2]!.body)).toContain("srvtoolu_1");
 }, 90_000);
-
-it.runIf(hasRelease)(
-  "a host of the last release continues a conversation that has parts and a provider's calls",
-  async () => {
-    const mesh = await rig.meshes.join();
-    await using current = await host("current", "search-host");
-    rig.provider.next(claude("end_turn", thinking("Hm."), searches, found, says("It rains.")));
-    const page = pageOf(mesh, "support");
-    const parts = comparable(await page.send().done);
-    await using _ = await host(FIFTH_RELEASE, "tools-host");
-    await current.kill("SIGTERM");
-    await current.exited;
-    rig.provider.next({ kind: "reply", text: "Still." });
-    expect(outline(await page.send("And now?").done)).toEqual(["step-start", "Still."]);
-    const sent = JSON.stringify(rig.provider.calls.at(-1)!.body);
-    expect([sent.includes("It rains."), sent.includes("srvtoolu")]).toEqual([true, false]);
-    // That host's assistant does not show reasoning.
-    const shown = parts.filter(({ type }) => type !== "reasoning");
-    expect(comparable((await page.messages())[1]!.parts)).toEqual(shown);
-    const { events } = await conversation(mesh, "support", "c", { user: "ada" }).history();
-    expect(JSON.stringify(events)).toContain("Hm.");
-  },
-  300_000,
-);

@@ -4,7 +4,7 @@ import { z } from "zod";
 import { useMeshes } from "../support/mesh.ts";
 import { startHost } from "./processes.ts";
 import { review } from "./programs/review.ts";
-import { FIFTH_RELEASE, hasRelease } from "./released-build.ts";
+import { NINTH_RELEASE, hasRelease } from "./released-build.ts";
 
 const meshes = useMeshes();
 
@@ -36,7 +36,7 @@ test.skipIf(!hasRelease)(
     expect(await runs.cancel("canceled")).toBe(true);
     await rolledBack.drain();
     {
-      await using old = await startHost(meshes, FIFTH_RELEASE, "old");
+      await using old = await startHost(meshes, NINTH_RELEASE, "old");
       const yes = new Command({ resume: "yes" });
       const { output } = await runs.invoke(yes, { thread: "rolled-back" });
       expect(output).toMatchObject({ log: ["seen", "closed with yes"] });

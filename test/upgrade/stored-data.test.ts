@@ -42,9 +42,10 @@ test.skipIf(!hasRelease).each([
 ] as const)(
   "what the %s build has stored is there after an upgrade, and can be worked on with: %s",
   async (release, streams) => {
+    // Connect first, because today's build refuses to start beside a host older than 0.9.0.
+    const operator = await meshes.join({ isolated: streams === "isolated" });
     const before = await startHost(meshes, release, "old");
     const left = await outcome(start(meshes, release, "write"), "written");
-    const operator = await meshes.join({ isolated: streams === "isolated" });
     await operator.agents.drain(operator.agents.list("desk")[0]!.instance);
     await expect.poll(() => operator.agents.list("desk")).toEqual([]);
     await operator.close();

@@ -4,7 +4,7 @@ import { expect, it } from "vitest";
 import { lastOf, useAssistants } from "../support/assistants.ts";
 import { inTurn, upTo } from "../support/mesh.ts";
 import { start, type Build } from "./processes.ts";
-import { THIRD_RELEASE, FIFTH_RELEASE, hasRelease } from "./released-build.ts";
+import { THIRD_RELEASE, hasRelease } from "./released-build.ts";
 
 const rig = useAssistants();
 const link = { mediaType: "image/png", url: "https://files.example/receipt.png" };
@@ -56,7 +56,7 @@ async function host(build: Build) {
 }
 
 it.runIf(hasRelease)(
-  "chats that 0.3.0 has left stuck recover with their next message, and 0.5.0 can take them back",
+  "chats that 0.3.0 has left stuck recover with their next message",
   async () => {
     rig.provider.always(strict);
     const mesh = await rig.meshes.join();
@@ -80,10 +80,6 @@ it.runIf(hasRelease)(
       const events = await Array.fromAsync(chatOf("waiting").answer(question, true));
       expect(events).toContainEqual(expect.objectContaining({ output: "PAID" }));
       expect(await statusOf(chatOf("waiting").send("This is FORBIDDEN."))).toBe("failed");
-    }
-    await using _ = await host(FIFTH_RELEASE);
-    for (const id of ["waiting", "refused", "full"]) {
-      expect(await statusOf(chatOf(id).send("Hello."))).toBe("completed");
     }
   },
 );

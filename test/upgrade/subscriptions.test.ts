@@ -4,14 +4,14 @@ import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { gate, upTo, useMeshes } from "../support/mesh.ts";
 import { start } from "./processes.ts";
-import { FIFTH_RELEASE, hasRelease } from "./released-build.ts";
+import { NINTH_RELEASE, hasRelease } from "./released-build.ts";
 
 const meshes = useMeshes();
 const Numbers = topic("numbers", { schema: z.number(), durable: { partitions: 4 }, key: String });
 const patient = { timeout: 20_000 };
 
 async function releasedMember(handled: number[]) {
-  const program = start(meshes, FIFTH_RELEASE, "subscriber");
+  const program = start(meshes, NINTH_RELEASE, "subscriber");
   void (async () => {
     for await (const line of program.lines())
       if (line.startsWith("handled ")) handled.push(Number(line.split(" ")[1]));
@@ -20,7 +20,7 @@ async function releasedMember(handled: number[]) {
   return program;
 }
 
-describe.skipIf(!hasRelease)("a subscriber of 0.5.0", { timeout: 120_000 }, () => {
+describe.skipIf(!hasRelease)("a subscriber of 0.9.0", { timeout: 120_000 }, () => {
   test("skips no event beside a full member of today", async () => {
     const mesh = await meshes.join();
     const [handled, end] = [[] as number[], gate()];

@@ -1,5 +1,4 @@
-// Each test follows a row of the table for 0.7.0 in docs/operating/upgrading.md, and expects the
-// result that the program had with 0.6.0.
+// Each test follows a way in which a program gets the result that was the default before 0.7.0.
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

@@ -1,4 +1,5 @@
 import type { ConnectOptions } from "./connect-options.ts";
+import { assertNoUnsupportedHost } from "./runtime/membership/unsupported-hosts.ts";
 import { Features } from "./features.ts";
 import { openLink, type OpenLink } from "./open-link.ts";
 import { ADMIN, MeshError, isMeshError, toMs } from "@plexus/core";
@@ -125,6 +126,7 @@ export class Session extends Features implements HostingContext {
       const [objection] = await Promise.all([session.#domains.objection(joined), joined]);
       const refusal = session.#runtime.inbox.refusal ?? objection;
       if (refusal) throw refusal;
+      await assertNoUnsupportedHost(session.#runtime);
       if (!(await joined) && !(await hasStreams(link, session.mesh)))
         options.absent!(await knownMeshes(link));
     } catch (error) {

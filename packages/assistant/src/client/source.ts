@@ -67,7 +67,7 @@ export class Source {
       this.#owners.command(this.thread, name, value, id, bounds);
     const response = Object.hasOwn(this.#commands, command)
       ? give(command, input)
-      : give("upgraded", { feature: command, command, input }); // 0.5.0 requires `feature`
+      : give("upgraded", { command, input });
     return (await this.viewed(response)) as CommandOutput<K>;
   }
 

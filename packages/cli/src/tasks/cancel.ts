@@ -37,7 +37,7 @@ export function taskCancelCommand(): Command {
 }
 
 async function stopCascade(mesh: Mesh, typed: string, json: boolean | undefined): Promise<void> {
-  const { stopped, outdated, spared, groups } = await mesh.tasks
+  const { stopped, spared, groups } = await mesh.tasks
     .stopCascade(typed)
     .catch(async (error: unknown) => {
       if (!isMeshError(error, "NO_TASK")) throw error;
@@ -45,12 +45,9 @@ async function stopCascade(mesh: Mesh, typed: string, json: boolean | undefined)
         await wholeTaskId(mesh, typed).catch(() => Promise.reject(error)),
       );
     });
-  for (const agent of outdated)
-    note(`${agent} has a host older than 0.7.0, which ignores the stop. Halt or upgrade it.`);
   if (json)
     printJson({
       stopped,
-      outdated,
       ...(spared.length > 0 && { running: spared }),
       ...(groups && { groups }),
     });

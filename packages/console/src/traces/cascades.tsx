@@ -3,15 +3,13 @@ import { Action, Table, call, count, href, notify, type Output } from "../ui/ind
 /** @param id a cascade, or any of its tasks or events */
 export function StopCascade({ id }: { id: string }) {
   const stop = async () => {
-    const { outdated, spared, groups = [] } = await call("tasks/stop-cascade", { id });
+    const { spared, groups = [] } = await call("tasks/stop-cascade", { id });
     const left = ` Other cascades need ${count(spared.length)} of its tasks too, which go on.`;
     const sent = groups.map(
       (group) =>
         ` What the large group ${group.id} of ${group.name} has sent goes on: cancel its tasks, or skip its events.`,
     );
-    if (outdated.length === 0)
-      notify(`The cascade is stopped.${spared.length > 0 ? left : ""}${sent.join("")}`);
-    else notify(`Older hosts ignore the stop. Halt or upgrade ${outdated.join(", ")}.`);
+    notify(`The cascade is stopped.${spared.length > 0 ? left : ""}${sent.join("")}`);
   };
   return (
     <Action

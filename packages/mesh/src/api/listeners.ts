@@ -14,12 +14,7 @@ import { handOver } from "../durable/listeners/retries.ts";
 import { countSkip, skipOf, tasksToSkip } from "../durable/listeners/skip.ts";
 import { lagOf, unstarted, type StoredSubscription } from "../durable/listeners/status.ts";
 import { stuckOf } from "../durable/listeners/stuck.ts";
-import {
-  allTakeTurns,
-  listenerAt,
-  listeningHosts,
-  positionSubject,
-} from "../durable/listeners/subscription.ts";
+import { listenerAt, listeningHosts, positionSubject } from "../durable/listeners/subscription.ts";
 import { deadTasks, queuedTasks } from "../durable/listeners/task-lists.ts";
 import { findLetter } from "../durable/dead-letters/dead-letters.ts";
 import { eventOf } from "../durable/tasks/message.ts";
@@ -132,18 +127,15 @@ export class ListenerControl implements SubscriptionControl {
     dryRun: boolean,
   ): Promise<SkipCount> {
     const stored = await this.read(topic, name);
-    const { agent, capability, tasks } = stored;
-    if (!allTakeTurns(listeningHosts(tasks.runtime, agent, capability, topic))) {
-      const text = `A host of ${name} is of an earlier release, which cannot skip events. Upgrade or stop it first.`;
-      throw new MeshError("CONFLICT", text, { retryable: false });
-    }
     const skip = await skipOf(stored, which);
     const count = await countSkip(stored, skip);
     if (dryRun) return count;
     await this.#append(stored, ["skip", skip]);
     // Read the position again, because the dispatcher may have made tasks until the request was stored.
     const covered = await tasksToSkip(await this.read(topic, name), skip);
-    await mapConcurrently(covered, CANCELS_AT_ONCE, ({ task }) => this.#cancel(agent, task.id));
+    await mapConcurrently(covered, CANCELS_AT_ONCE, ({ task }) =>
+      this.#cancel(stored.agent, task.id),
+    );
     return count;
   }
 
@@ -191,10 +183,9 @@ export class ListenerControl implements SubscriptionControl {
       const ranges = HandledRanges.around(open, position.passed);
       const handled = ranges.isEmpty ? undefined : ranges.encode();
       await topics.named.advance(topic, replaces, sequence, handled);
-      if (ranges.isEmpty) return;
-      const repeater = handled ? "A process of Plexus 0.5.0" : "Too many events are open, so it";
+      if (ranges.isEmpty || handled) return;
       warn(
-        `${replaces} continues at the open event ${sequence}. ${repeater} repeats the handled events up to ${position.passed}`,
+        `${replaces} continues at the open event ${sequence}. Too many events are open, so it repeats the handled events up to ${position.passed}`,
       );
     } catch (error) {
       if (isMeshError(error, "UNAUTHORIZED"))

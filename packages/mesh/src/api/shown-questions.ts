@@ -38,7 +38,6 @@ interface Origin extends Place {
 const HOST_MS = 3_000;
 const LOOKUP_MS = 10_000;
 const MAX_VALUE_BYTES = 32_000;
-const FILTERED = "A host of an earlier release counts only the events that its listener selects.";
 const UNTRACED = "A host of an earlier release has not recorded the event behind the question.";
 
 /** Adds the later events of its key to each open question. A failed lookup is only reported. */
@@ -106,8 +105,7 @@ async function askHost(session: Session, origins: readonly Origin[]): Promise<La
   const { topic, agent } = origins[0]!;
   const { runtime } = session.topics.services;
   const capability = origins[0]!.capability || listenerOf(runtime, agent, topic);
-  const hosts = listeningHosts(runtime, agent, capability, topic);
-  const host = hosts.find(({ info }) => info.features?.includes("later-events"));
+  const [host] = listeningHosts(runtime, agent, capability, topic);
   if (host === undefined)
     throw new MeshError("NO_AGENT", `No host of ${agent} that could count its events is running.`);
   let all: Later[] = [];
@@ -118,10 +116,7 @@ async function askHost(session: Session, origins: readonly Origin[]): Promise<La
       (await ask(runtime, host.id, "later", HOST_MS, { capability, places })) as Later[],
     );
   }
-  const whole = `${runtime.subjects.mesh}.evt.${topic.replaceAll(/\{\w+\}/g, "*")}`;
-  const unfiltered = new Set<unknown>([whole, `${whole}.*`]); // the second has partitions
-  if (hosts.every(({ info }) => unfiltered.has(info.listens![capability]!.filter))) return all;
-  return all.map((one) => (one.ignoresWhere ? one : Object.assign(one, { problem: FILTERED })));
+  return all;
 }
 
 /** The name of a hosted listener of an agent on a topic. Empty if there is none. */

@@ -31,13 +31,10 @@ export class CascadeStops {
     this.#session = session;
   }
 
-  /**
-   * `outdated` lists the listening agents with hosts that ignore the order, and `spared` the
-   * cascade's open tasks that go on, because other cascades need them too.
-   */
-  async stop(cascade: string): Promise<{ stopped: string; outdated: string[]; spared: string[] }> {
+  /** `spared` lists the cascade's open tasks that go on, because other cascades need them too. */
+  async stop(cascade: string): Promise<{ stopped: string; spared: string[] }> {
     const session = this.#session;
-    const { directory, halts } = session.requireOpen();
+    const { halts } = session.requireOpen();
     const idsIn = (tasks: readonly { id: string; cascade: string }[] = []) => [
       ...new Set(tasks.filter((one) => one.cascade === cascade).map(({ id }) => id)),
     ];
@@ -49,10 +46,7 @@ export class CascadeStops {
     await session.stopOrders.add(spares.length > 0 ? { ...stop, spares } : stop);
     session.audit?.record({ action: "task.cancel", target: cascade, details: { cascade: true } });
     const spared = idsIn(await this.#sweep().catch(ignoring("UNAUTHORIZED")));
-    const outdated = [...directory.peers()]
-      .filter(({ info }) => info.listens && !info.features?.includes("cascades"))
-      .map(({ info }) => info.agent);
-    return { stopped: cascade, outdated: [...new Set(outdated)], spared };
+    return { stopped: cascade, spared };
   }
 
   /**

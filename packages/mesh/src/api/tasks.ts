@@ -156,9 +156,9 @@ export class MeshTasks {
    * Cancels the whole cascade that an event or a task belongs to, and undoes nothing. Repeating it
    * does no harm. Rejects with `NO_TASK` if no stored event or task has the id.
    *
-   * `stopped` names the cascade, `spared` its tasks that go on because other cascades need them,
-   * and `outdated` the agents with hosts older than 0.7.0, which ignore the stop. `groups` is
-   * present if groups of more than five cascades have sent something, which the stop does not reach.
+   * `stopped` names the cascade, and `spared` its tasks that go on because other cascades need
+   * them. `groups` is present if groups of more than five cascades have sent something, which the
+   * stop does not reach.
    * @param id the `id` with which the first event was published, or that of a later event or task
    * @param options `topic` is the event's topic. Without it, the search goes back through all
    * topics and ends at a match, so it may miss an older event with the same id.
@@ -168,7 +168,6 @@ export class MeshTasks {
     options: { readonly topic?: Topic; readonly signal?: AbortSignal } = {},
   ): Promise<{
     stopped: string;
-    outdated: string[];
     spared: string[];
     groups?: { id: string; name: string }[];
   }> {

@@ -1,6 +1,6 @@
 /**
- * The features that each host of this release announces in its registry record. Add a name for each new stored form or request that an
- * earlier release would misread, and use that form only if all hosts concerned announce it. Never remove a name.
+ * The features that each host announces in its registry record. A process of 0.9.0 uses a feature
+ * only if all hosts concerned announce it, so no name may go while the two can share a mesh.
  */
 export const HOST_FEATURES = [
   "check-marks", // keeps the imported texts from the model that an export has marked as withheld or rewritten
@@ -22,5 +22,5 @@ export const HOST_FEATURES = [
   "retry-steps", // keeps the first steps of a loop that a retry asks again, and drops kept failures if a retry says so
 ] as const;
 
-/** The name of something that a host can do and that hosts of earlier releases cannot. */
+/** The name of something that a host announces that it can do. */
 export type HostFeature = (typeof HOST_FEATURES)[number];

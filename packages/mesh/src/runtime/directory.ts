@@ -37,7 +37,7 @@ export interface InstanceInfo {
   readonly startedAt: number;
   /** Base URL of the process's /metrics, /livez and /readyz, if it serves them. */
   readonly http?: string;
-  /** The stored forms and requests that the instance understands. Instances before version 0.5.0 announce none. */
+  /** The stored forms and requests that the instance understands. A host without Plexus announces none. */
   readonly features?: readonly HostFeature[];
   /** Set if the instance obeys `plexus halt`. A host without Plexus does not. */
   readonly obeysHalts?: true;
@@ -59,6 +59,11 @@ export interface InstanceInfo {
   readonly obstacles?: readonly Obstacle[];
   /** The instance's reasons for having made no progress for half a minute although it is connected. */
   readonly stalled?: readonly string[];
+}
+
+/** False for a host that speaks the wire format without Plexus. */
+export function runsPlexus({ info }: Peer): boolean {
+  return info.features !== undefined;
 }
 
 /** The client id of the process that hosts an instance. */

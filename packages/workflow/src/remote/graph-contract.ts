@@ -13,8 +13,6 @@ export interface Watcher {
   /** The id under which the caller's stream items are published. */
   readonly watch: string;
   readonly modes: readonly StreamMode[];
-  /** Tells a host of 0.5.0 that the caller fetches large items with the `item` command. */
-  readonly fetches?: true;
 }
 
 /** Options of commands that wait for a run. After `waitMs` at the latest, the owner replies with the run's status. */

@@ -326,7 +326,7 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
     );
     const result = subscribed.catch(refused).then(async (subscription) => {
       try {
-        return await this.#result(thread, begin({ watch, modes, fetches: true }));
+        return await this.#result(thread, begin({ watch, modes }));
       } finally {
         await subscription.unsubscribe();
         await fetching;

@@ -24,15 +24,8 @@ import { ending, proposal } from "../books/order-story.ts";
 const CONCURRENCY = 256;
 /** The lease on a large order's run. If the owner dies, another process takes the run over after this time. */
 const LEASE = "2s";
-/** An order is retried after these. They occur while its book has no owner, or one before 0.9.0. */
-const PASSING = new Set([
-  "AGENT_LOST",
-  "NO_AGENT",
-  "NO_CAPABILITY",
-  "NOT_CONNECTED",
-  "OVERLOADED",
-  "TIMEOUT",
-]);
+/** An order is retried after these. They occur while its book has no owner. */
+const PASSING = new Set(["AGENT_LOST", "NO_AGENT", "NOT_CONNECTED", "OVERLOADED", "TIMEOUT"]);
 
 /** Runs large orders through their review graph. */
 interface LargeOrderDesk extends AsyncDisposable {
@@ -67,7 +60,7 @@ export function openOrder(station: Station): Part {
 
   /**
    * Assesses a book's orders in one command. A retried batch has the same orders, so the first
-   * one's id is the command's. A single order takes the command that processes before 0.9.0 have.
+   * one's id is the command's.
    */
   async function assess(key: string, orders: Order[], signal: AbortSignal): Promise<Assessment[]> {
     const [first, risk, started] = [orders[0]!, mesh.get(Risk, key), nowMicros()];

@@ -44,13 +44,10 @@ export const RunPlan = z.object({
   clientOrder: z.boolean().optional(),
   /**
    * Whether a strategy's waiting orders share a task. It holds for the whole run, because a
-   * restarted strategy finds its answers by the tasks' keys. A desk before 0.7.0 never sets it.
+   * restarted strategy finds its answers by the tasks' keys.
    */
   batchOrders: z.boolean().optional(),
-  /**
-   * The period of those tasks in ms. With it, a task may hold several orders of a book. A desk
-   * before 0.9.0 never sets it, and its order, risk and portfolio processes cannot run such tasks.
-   */
+  /** The period of those tasks in ms. With it, a task may hold several orders of a book. */
   batchEveryMs: z.int().min(1).optional(),
   /** Whether several processes may have one seat and do the same work, as in compose.yaml. */
   standbys: z.boolean().optional(),

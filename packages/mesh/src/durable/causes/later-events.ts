@@ -20,7 +20,7 @@ export interface Later {
   readonly last: readonly number[];
   /** The reason why there may be more. */
   readonly problem?: string | undefined;
-  /** Absent in the answer of a 0.8.0 host, which leaves out the events that `where` hides. */
+  /** Tells an inbox of 0.9.0 that the count includes the events that `where` hides. */
   readonly ignoresWhere?: true;
 }
 

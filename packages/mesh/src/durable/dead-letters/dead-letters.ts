@@ -1,6 +1,6 @@
 import { MeshError, isMeshError, isTopicAgent, resolveDurability, sleep } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
-import type { HostFeature } from "../../base/host-features.ts";
+import { runsPlexus } from "../../runtime/directory.ts";
 import { hasExpired } from "../../transport/streams/stream-age.ts";
 import {
   LETTER,
@@ -147,9 +147,9 @@ export class StoredLetters {
     }
 
     const { id: retry = newId(), run = [], dropFailures } = this.#terms;
-    const knowsTerms = allHostsKnow(this.#services, { agent, capability }, "retry-terms");
+    const knowsTerms = allHostsRunPlexus(this.#services, { agent, capability });
     if (run.length > 0 && !knowsTerms) {
-      const text = `${agent} has a host older than 0.8.0, which would keep all records. Upgrade it.`;
+      const text = `${agent} has a host without Plexus, which cannot run single effects again.`;
       throw new MeshError("CONFLICT", text, { retryable: false });
     }
     const again = await firstAttempt(letter, this.#services, knowsTerms ? retry : undefined);
@@ -299,14 +299,12 @@ export async function findLetter(
   return (await last(own)) ?? last(`${own}.*`);
 }
 
-/** True if each live host of a dead letter's capability announces the feature. */
-export function allHostsKnow(
+/** True if each live host of a dead letter's capability runs Plexus. */
+function allHostsRunPlexus(
   { runtime }: TaskServices,
   { agent, capability }: Pick<DeadLetter, "agent" | "capability">,
-  feature: HostFeature,
 ): boolean {
-  const hosts = runtime.directory.candidates(agent, capability);
-  return hosts.every(({ info }) => info.features?.includes(feature));
+  return runtime.directory.candidates(agent, capability).every(runsPlexus);
 }
 
 export function noLetter(id: string): MeshError {

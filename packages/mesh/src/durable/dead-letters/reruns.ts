@@ -11,7 +11,7 @@ const MARKER = `${FOLLOW_UP}rerun `;
 const TAIL = /(@[\w-]{16})?(#events-\d+-\d+)?$/;
 /**
  * Precedes a loop's name in a marker, if the retry keeps the loop's first steps. A plain name
- * replaces the whole loop. No effect's name begins so, so a host of 0.8.0 replaces nothing.
+ * replaces the whole loop. No effect's name begins so.
  */
 export const RESUME = "@";
 /** The entry of a marker that drops the failures which the work has kept. */

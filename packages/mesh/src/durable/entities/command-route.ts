@@ -36,6 +36,6 @@ export interface EntityRoute {
   readonly timeoutMs: number | undefined;
   /** True if a client of Plexus chooses the ids, which may then differ in each execution. */
   readonly makesOwnIds: boolean;
-  /** Called if the owner answers that the command has emitted nothing. An owner of 0.5.0 or earlier does not say so. */
+  /** Called if the owner answers that the command has emitted nothing. */
   readonly onRead?: () => void;
 }

@@ -30,17 +30,12 @@ export async function sequenceBefore({ js }: TopicServices, stream: string, from
 
 /**
  * The stream and the filter that a subscription's hosts name today. If their filters differ, an event counts if any of them selects it.
- * @param stored stands in for the filter of a host of release 0.5.0, which announces none
  */
-export async function originOf(
-  subscription: ListenerSubscription,
-  stored?: Origin,
-): Promise<Origin> {
+export async function originOf(subscription: ListenerSubscription): Promise<Origin> {
   const { topics, on } = subscription;
   await topics.store.open(on.topic);
   const { stream, subject: own } = topics.store.source(on.topic, on.where);
-  const known = stored?.stream === stream ? filtersOf(stored) : [];
-  const announced = announcements(subscription).flatMap(({ filter }) => filter ?? known);
+  const announced = announcements(subscription).flatMap(({ filter }) => filter ?? []);
   const filters = [...new Set([own, ...announced])].toSorted();
   const subject = covering(filters);
   const { config } = await topics.js.info(stream);
@@ -48,11 +43,6 @@ export async function originOf(
   const subjects = config.subjects?.filter((one) => one !== notes); // a mirror has none
   const filtered = !storesOnly({ ...config, subjects }, subject);
   return { stream, subject, filtered, filters: filters.includes(subject) ? [] : filters };
-}
-
-/** The filters that a position has stored. Release 0.5.0 changes only the subject, and may leave outdated filters behind. */
-function filtersOf({ subject, filters = [] }: Origin): readonly string[] {
-  return covering(filters) === subject ? filters : [subject];
 }
 
 /** The narrowest filter that covers all these filters of one topic. */

@@ -195,7 +195,7 @@ export class Listener {
   async #position(log: PositionLog, signal?: AbortSignal): Promise<Position> {
     const stored = await readOrInherit(this.#subscription, log, signal);
     const hasKeyFunction = this.#subscription.on.topic.key !== undefined;
-    const origin = { ...(await originOf(this.#subscription, stored?.progress)), hasKeyFunction };
+    const origin = { ...(await originOf(this.#subscription)), hasKeyFunction };
     if (stored?.progress.stream !== origin.stream) {
       const isStreamNew = (await this.#streamBorn()) !== this.#born;
       const progress = await firstProgress(this.#subscription, origin, isStreamNew, async () => {

@@ -73,11 +73,6 @@ export function announcements({ tasks, contract, capability, on }: ListenerSubsc
   return hosts.map(({ info }) => info.listens![capability]!);
 }
 
-/** True if all these hosts keep retries in their key's order and carry out a skip. Those of release 0.5.0 do neither. */
-export function allTakeTurns(hosts: readonly Peer[]): boolean {
-  return hosts.every(({ info }) => info.features?.includes("listener-turns"));
-}
-
 /** The agent and the capability of a listener's name. Undefined for the name of a named subscription. */
 export function listenerNamed(name = ""): { agent: string; capability: string } | undefined {
   const [agent = "", capability] = name.split(".");

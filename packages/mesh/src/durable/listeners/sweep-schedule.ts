@@ -1,6 +1,6 @@
 const SWEEP_MS = 2_000; // plus 1 ms for each key, because a sweep lists the whole queue
 const IDLE_SWEEP_MS = 30_000; // without tasks, a sweep only finds a retry that was not announced
-const SETTLE_MS = 200; // release 0.5.0 queues a key's retries in any order, so wait for the others
+const SETTLE_MS = 200; // a key's retries may be queued in any order, so wait for the others
 
 /** Decides when a task machine sweeps: at its start, periodically, and one sweep at a time. */
 export class SweepSchedule {

@@ -21,7 +21,7 @@ export interface Retry {
   readonly task: OpenTask;
   /** The dead letter that the task replaces, if it has a corrected input. */
   readonly parent: string | undefined;
-  /** False until a host has set it aside. A host of release 0.5.0 runs it instead. */
+  /** False until a host has set it aside. */
   readonly isAside: boolean;
 }
 

@@ -139,7 +139,7 @@ export class LaneHistory {
     // A peer that was lost in the same outage may have ended any task from before it.
     const ifSilent = isFirst ? undefined : { newestAt: sinceAt, running: [] };
     const answers = await this.#peers.askAbout(consumer, ifSilent);
-    return answers.flatMap((one) => Taken.safeParse(one).data ?? []); // 0.6.0 answers with nil
+    return answers.flatMap((one) => Taken.safeParse(one).data ?? []); // a host without Plexus answers with nil
   }
 
   /** The broker's time minus the monotonic clock. */

@@ -1,7 +1,6 @@
 // A retried handler gets the failure of a task that it has awaited once more: from the task's stored
 // result, and after that has expired from the copy among its own records. A retry drops both.
 import {
-  MeshError,
   decodeRecorded,
   isAwaitedResult,
   isTopicAgent,
@@ -12,7 +11,7 @@ import { ignoring } from "../../base/expected-errors.ts";
 import { LEDGER, TaskLedger } from "../../runtime/sends/task-ledger.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { summarize } from "../dead-letters/dead-letter.ts";
-import { allHostsKnow, findLetter, noLetter } from "../dead-letters/dead-letters.ts";
+import { findLetter, noLetter } from "../dead-letters/dead-letters.ts";
 import { splitRecords } from "../dead-letters/reruns.ts";
 import { failureIn, hasFailed } from "../tasks/kept-results.ts";
 import { contentOf, effectOwner } from "../tasks/large-values.ts";
@@ -89,11 +88,6 @@ export async function reopenFailures(
 ): Promise<void> {
   const letter = await findLetter(services, id);
   if (letter === undefined) throw noLetter(id);
-  const work = summarize(letter);
-  if (isOfTask(letter) && !allHostsKnow(services, work, "retry-steps")) {
-    const text = `${work.agent} has a host older than 0.9.0, which would keep the failures. Upgrade it.`;
-    throw new MeshError("CONFLICT", text, { retryable: false });
-  }
   // The retry that follows refuses a letter whose work has completed or been canceled meanwhile.
   const outcome = await services.store.result(id);
   if (outcome && !hasFailed(outcome)) return;

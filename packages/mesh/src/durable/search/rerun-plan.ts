@@ -1,7 +1,6 @@
 import { FOLLOW_UP, MeshError, SENT, decodeRecorded, isTopicAgent, quote } from "@plexus/core";
 import { ignoring } from "../../base/expected-errors.ts";
 import type { DeadLetter } from "../dead-letters/dead-letter.ts";
-import { allHostsKnow } from "../dead-letters/dead-letters.ts";
 import { choosing, loopEffectOf, type LoopTurn } from "../dead-letters/loop-records.ts";
 import { RESUME, chosenBy, effectName, partOf, splitRecords } from "../dead-letters/reruns.ts";
 import { contentOf, effectOwner } from "../tasks/large-values.ts";
@@ -40,8 +39,7 @@ export async function planRerun(
   const { current } = splitRecords(await storedRecords(services, id, Infinity));
   const steps = current.map(effectName).filter((name) => loopEffectOf(name));
   const loops = new Set(steps.flatMap((name) => choosing(names, name)));
-  const prefix = allHostsKnow(services, letter, "retry-steps") ? RESUME : "";
-  const entries = names.map((name) => (loops.has(name) ? prefix + name : name));
+  const entries = names.map((name) => (loops.has(name) ? RESUME + name : name));
   const chosen = new Set(chosenBy(entries, current));
   const refuse = (why: string): never => {
     throw new MeshError("INVALID_INPUT", `Dead letter ${id}: ${why}`);

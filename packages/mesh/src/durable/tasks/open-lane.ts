@@ -2,7 +2,7 @@ import { DEFAULT_TENANT, type ResolvedDurability } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { Throttle } from "../../base/throttle.ts";
 import { isConsumerLimit } from "../../transport/jetstream/error.ts";
-import type { Peer } from "../../runtime/directory.ts";
+import { runsPlexus } from "../../runtime/directory.ts";
 import {
   addressOf,
   isLargeLane,
@@ -19,11 +19,6 @@ const ANNOUNCE_GAP_MS = 10;
 const MAX_ANNOUNCED = 100; // names in one message
 const REMEMBER_MS = 5_000;
 const MAX_UNHOSTED = 300; // the stream's consumers, beyond which an agent without hosts gets no lanes for tenants
-
-/** True if a host finds the tasks of tenants that have no lane. */
-export function poolsTenants({ info }: Peer): boolean {
-  return info.features?.includes("tenant-pools") === true;
-}
 
 /** Tells an agent's hosts that a task is stored, if it is a tenant's. Without the news they find it at their next scan. */
 export function announceQueued(services: TaskServices, subject: string): void {
@@ -75,11 +70,11 @@ class TenantLanes {
     this.#services = services;
   }
 
-  /** Creates a tenant's lane only for hosts that need one. While no host runs, the next one may be such a host. */
+  /** Creates a tenant's lane only for hosts without Plexus. While no host runs, the next one may be such a host. */
   async open(lane: TaskLane, durability: ResolvedDurability): Promise<void> {
     const { runtime, store } = this.#services;
     const hosts = runtime.directory.candidates(lane.agent, lane.capability);
-    if (hosts.length > 0 && hosts.every(poolsTenants)) return;
+    if (hosts.length > 0 && hosts.every(runsPlexus)) return;
     if (hosts.length === 0 && (await this.#consumers()) + this.#opened.size >= MAX_UNHOSTED) return;
     const name = laneName(lane);
     if (!this.#opened.has(name)) {
@@ -93,7 +88,7 @@ class TenantLanes {
     try {
       await create(this.#services, lane, durability);
     } catch (error) {
-      if (!isConsumerLimit(error) || (hosts.length > 0 && !hosts.some(poolsTenants))) throw error;
+      if (!isConsumerLimit(error) || (hosts.length > 0 && !hosts.some(runsPlexus))) throw error;
     }
   }
 

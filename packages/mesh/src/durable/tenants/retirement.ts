@@ -4,7 +4,7 @@ import { sendTaskControl } from "../../runtime/control/control-message.ts";
 import { newId } from "../../runtime/runtime.ts";
 import { isOfTenant, isPool, laneName, type TaskLane } from "../../transport/tasks/task-lane.ts";
 import { taskId } from "../tasks/negative-ack.ts";
-import { poolsTenants } from "../tasks/open-lane.ts";
+import { runsPlexus } from "../../runtime/directory.ts";
 import type { TaskServices } from "../tasks/services.ts";
 
 /** The news that a host is about to delete these consumers, or has finished with them. */
@@ -29,7 +29,7 @@ export function allPool(
   { runtime }: TaskServices,
   { agent, capability }: Pick<TaskLane, "agent" | "capability">,
 ): boolean {
-  return runtime.directory.candidates(agent, capability).every(poolsTenants);
+  return runtime.directory.candidates(agent, capability).every(runsPlexus);
 }
 
 /** True for the lanes that no host needs while they are empty. */

@@ -16,7 +16,7 @@ import {
   laneOf,
   type TaskLane,
 } from "../../transport/tasks/task-lane.ts";
-import { poolsTenants } from "../tasks/open-lane.ts";
+import { runsPlexus } from "../../runtime/directory.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { mayRetire, retire } from "./retirement.ts";
 import { MAX_LANES, Rotation } from "./rotation.ts";
@@ -99,7 +99,7 @@ export class Tenants {
   #leads(capability: string): boolean {
     const { services, agent, instance } = this.#worker;
     if (this.#closed || services.closed || !this.#worker.served(capability)) return false;
-    const first = services.runtime.directory.candidates(agent, capability).find(poolsTenants);
+    const first = services.runtime.directory.candidates(agent, capability).find(runsPlexus);
     return first === undefined || instance <= first.id;
   }
 

@@ -69,7 +69,7 @@ export class EffectSweep {
     if (!results || !effects) return;
     store.resultsMs = ageMsOf(results);
     await this.#sweepMarkers(rootOf(effects), Math.min(store.resultsMs || Infinity, MARKER_AGE_MS));
-    // Remove the max age first, because a prune by an earlier release sets it again.
+    // Remove the max age first, which the stream has if an earlier release created it.
     if (await removeAge(link, effects)) await this.run(store.resultsMs);
   }
 
@@ -131,9 +131,6 @@ export class EffectSweep {
   /** Returns false if a record must stay, as in a full store, or without the right to sign it. */
   async #move(filters: string[], signal: AbortSignal | undefined): Promise<boolean> {
     const { effects } = this.#streams;
-    // An earlier release would take the moved records of an expired key for its next task's own.
-    for (const { info } of this.#runtime.directory.peers())
-      if (info.features && !info.features.includes("moved-effects")) return false;
     // Once a mesh signs its records, it refuses the copies of a process without an identity.
     const newest = await this.#js.last(effects, ">");
     if (newest === undefined || isSealed(newest.data)) return false;

@@ -84,14 +84,12 @@ async function handleOthers(
   return handle(inputOf(run, (run.input as unknown[]).filter(isKept)), { id, event, records });
 }
 
-/** True for the first execution of a retry, unless a host of 0.6.0 could begin again after it. */
+/** True for the first execution of a retry whose group is too large. */
 function maySplit(run: GatedRun): boolean {
-  const { owner, address, delivered, ending, ownership } = run;
+  const { delivered, ending, ownership } = run;
   if ((run.input as unknown[]).length <= limitOf(run) || !delivered.header(RECHECK)) return false;
   // An interrupted effect must run again with the same idempotency key.
-  if (ownership.past.cause || !ending.history().every(isPassedOn)) return false;
-  const hosts = owner.services.runtime.directory.candidates(address.agent, address.capability);
-  return hosts.every(({ info }) => info.features?.includes("group-parts"));
+  return !ownership.past.cause && ending.history().every(isPassedOn);
 }
 
 async function handleParts(
@@ -132,7 +130,7 @@ function limitOf({ served: { name, capability } }: GatedRun): number {
 function inputOf(run: GatedRun, events: unknown[]): unknown {
   const gathers = run.served.capability.on?.gather;
   if (events.length <= limitOf(run)) return gathers ? events : events[0];
-  const text = `The task has a group of ${events.length} events, and the listener takes ${limitOf(run)}. A retry of its dead letter splits a group that has no recorded effect, once no host is older than 0.7.0. A retry with --input also splits any other, and runs its effects again.`;
+  const text = `The task has a group of ${events.length} events, and the listener takes ${limitOf(run)}. A retry of its dead letter splits a group that has no recorded effect. A retry with --input also splits any other, and runs its effects again.`;
   if (!gathers) throw new MeshError("INVALID_INPUT", text);
   run.owner.services.runtime.log.warn({ agent: run.owner.agent, task: run.id }, text);
   return events;

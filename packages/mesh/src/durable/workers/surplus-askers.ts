@@ -10,7 +10,7 @@ import type { Slot } from "./slot.ts";
 const LOOK_MS = 250;
 /** The task's headers list the questions. */
 const MAX_QUESTIONS = 100;
-/** The dispatcher wakes a task. It also returns after one to two of these, as after a rollback. */
+/** The dispatcher wakes a task. It also returns after one to two of these, if a wake-up is lost. */
 const UNWOKEN_MS = 2 * 3_600_000;
 const PAST_MS = 50; // return just after the deadline, so that the task fails at once
 
@@ -107,7 +107,7 @@ export class SurplusAskers {
       const staying = [...this.#worker.runs.values()].filter(
         ({ slot, departure }) => slot.capability === capability && slot.vacated && !departure,
       );
-      const able = this.#canBeWoken(capability) ? staying.filter(canPark) : [];
+      const able = staying.filter(canPark);
       const leaving = able.toReversed().slice(0, Math.max(0, staying.length - this.#most));
       for (const run of leaving) run.departure = new Departure(run, run.scope!);
       const isStuck = leaving.length === 0 && staying.length === count;
@@ -115,18 +115,11 @@ export class SurplusAskers {
     }
   }
 
-  /** Any host of the listener may become its dispatcher. */
-  #canBeWoken(capability: string): boolean {
-    const { services, agent } = this.#worker;
-    const hosts = services.runtime.directory.candidates(agent, capability);
-    return hosts.every(({ info }) => info.features?.includes("answer-watch"));
-  }
-
   #warn(capability: string, count: number): void {
     if (this.#warned.has(capability)) return;
     this.#warned.add(capability);
     const { services, agent } = this.#worker;
-    const text = `${agent}.${capability} takes no more tasks here, because ${count} handlers wait and none can do so at the broker. That needs hosts of 0.8.0 or later, and a listener that has made its calls and published its plain events inside effects, and asks outside of one, without a signal of its own. Or raise taskConcurrency`;
+    const text = `${agent}.${capability} takes no more tasks here, because ${count} handlers wait and none can do so at the broker. That needs a listener that has made its calls and published its plain events inside effects, and asks outside of one, without a signal of its own. Or raise taskConcurrency`;
     services.runtime.log.warn({ agent, capability }, text);
   }
 }

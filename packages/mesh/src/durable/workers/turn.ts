@@ -10,8 +10,8 @@ import { requeueSubject } from "../tasks/placement.ts";
 import type { TaskServices } from "../tasks/services.ts";
 
 /*
- * Any release retries a dead letter by queueing its task again. The host that gets such a task of a listener sets it aside, and the
- * dispatcher moves it back when its key is free. So the order does not depend on the release or the rights of who retries.
+ * A retry of a dead letter queues its task again. The host that gets such a task of a listener sets it aside, and the
+ * dispatcher moves it back when its key is free. So the order does not depend on the rights of who retries.
  */
 
 /** The parts of a task's execution that setting it aside uses. */
@@ -23,14 +23,12 @@ interface Run {
   readonly ownership: { done(): void; leaveQueued(next: NextAttempt): Promise<void> };
 }
 
-const ASIDE_MS = 600_000; // the broker then queues the task again, in case a rollback has left no dispatcher that would
+const ASIDE_MS = 600_000; // the broker then queues the task again, in case no dispatcher does
 const NO_ROOM: NextAttempt = { delayMs: 500, attempt: 1, refusals: { postponed: 1, since: 0 } };
 
-/** True if a host must set a task aside. It must not while a host of release 0.5.0 may be the dispatcher. */
-export function mustAwaitTurn({ owner, address, delivered }: Run, served: Served): boolean {
-  if (!served.capability.on || !lacksTurn(delivered)) return false;
-  const hosts = owner.services.runtime.directory.candidates(address.agent, address.capability);
-  return hosts.every(({ info }) => info.features?.includes("listener-turns"));
+/** True if a host must set a task aside. */
+export function mustAwaitTurn({ delivered }: Run, served: Served): boolean {
+  return served.capability.on !== undefined && lacksTurn(delivered);
 }
 
 /** Stores a task where no host fetches it, acknowledges its delivery, and tells the dispatcher. */

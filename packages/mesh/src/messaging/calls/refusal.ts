@@ -35,7 +35,7 @@ export function seqOfFailure(error: MeshError, wasCanceled: boolean): number {
   return isOwnRefusal ? 0 : HAS_BEGUN;
 }
 
-/** Hosts before 0.9.0 do not set `seq`, so the error alone may have to tell. */
+/** A host without Plexus need not set `seq`, so the error alone may have to tell. */
 export function mayHaveActed({ seq }: Envelope, error: MeshError): boolean {
   return seq === HAS_BEGUN || !isRefusal(error);
 }

@@ -12,6 +12,7 @@ import {
   tracing,
 } from "@plexus/core";
 import { ignoring } from "../../base/expected-errors.ts";
+import { runsPlexus } from "../directory.ts";
 import { ask, askAt } from "../control/control-request.ts";
 import { nowUs } from "../../base/clock.ts";
 import { newId, noteBadMessage, type Runtime } from "../runtime.ts";
@@ -114,9 +115,9 @@ export class MessageCounter {
       const total = await this.#stored(agent, charge).catch(ignoring("UNAUTHORIZED"));
       if (total !== undefined) return total;
     }
-    for (const { id, info } of directory.peers()) {
-      if (info.agent !== agent || !info.features?.includes("call-counts")) continue;
-      const asked = ask(this.#runtime, id, "charge", ANSWER_MS, charge);
+    for (const peer of directory.peers()) {
+      if (peer.info.agent !== agent || !runsPlexus(peer)) continue;
+      const asked = ask(this.#runtime, peer.id, "charge", ANSWER_MS, charge);
       const total = await asked.catch(ignoring("NO_AGENT", "TIMEOUT"));
       if (typeof total === "number") return total;
     }

@@ -10,7 +10,7 @@ import type { CascadeStop, Halts } from "../halts.ts";
 import { isStop } from "./record.ts";
 
 const PAGE_BYTES = 8_192;
-/** Hosts of 0.7.0 read no pages, and are promised the last 200 stops. */
+/** The record keeps this many for hosts whose permissions do not let them read the pages. */
 const RECENT = { stops: 200, bytes: 4 * PAGE_BYTES };
 const AT_ONCE = 16;
 const WRITE_MS = 5_000;

@@ -176,8 +176,7 @@ export class HaltStore {
 
   #learn(record: HaltRecord): void {
     if (record.version <= this.#known.version) return;
-    // An earlier release drops the stops when it writes the record.
-    this.#known = { ...record, stops: record.stops ?? this.#known.stops };
+    this.#known = record;
     this.#halts.replace(this.#known);
     this.#pages.follow(this.stops);
   }

@@ -11,7 +11,6 @@ import type { Lifelines } from "./lifelines.ts";
 import { parseInfo, registryKey } from "./record.ts";
 import { singleFlight } from "../../base/single-flight.ts";
 import { Heartbeats } from "./heartbeats.ts";
-import { warnOfOlderRelease } from "./older-release.ts";
 import { OwnRecords } from "./own-records.ts";
 
 const TICK_MS = 250;
@@ -87,7 +86,6 @@ export class Registry {
       if (type === "changed" && this.#own.has(key))
         this.#own.rewrite(key, lifelines.recordOf(info));
     });
-    warnOfOlderRelease(directory, log);
   }
 
   /** See {@link OwnRecords.beat}. */

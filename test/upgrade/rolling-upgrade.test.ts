@@ -1,13 +1,14 @@
-import { setTimeout as sleep } from "node:timers/promises";
 import { TrustAuthority } from "@plexus/core";
+import { Command, remoteGraph } from "@plexus/workflow";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { upTo, useMeshes } from "../support/mesh.ts";
+import { useMeshes } from "../support/mesh.ts";
 import { sized } from "../support/size.ts";
 import { outcome, start, startHost } from "./processes.ts";
-import { Account, Fills, Flags } from "./programs/contracts.ts";
+import { Account, Desk, Fills, Flags } from "./programs/contracts.ts";
 import { hostEverything } from "./programs/everything.ts";
+import { review } from "./programs/review.ts";
 import { useEverything } from "./programs/uses.ts";
-import { FIFTH_RELEASE, SIXTH_RELEASE, hasRelease } from "./released-build.ts";
+import { NINTH_RELEASE, hasRelease } from "./released-build.ts";
 
 const meshes = useMeshes();
 
@@ -20,16 +21,9 @@ const everything = {
   runs: ["completed"],
 };
 
-test
-  .skipIf(!hasRelease)
-  .each([
-    ["0.5.0", "with", FIFTH_RELEASE],
-    ["0.6.0", "with", SIXTH_RELEASE],
-    ["0.6.0", "without", SIXTH_RELEASE],
-    ...sized([], [["0.5.0", "without", FIFTH_RELEASE]] as const),
-  ] as const)(
-  "processes of %s and of today, %s identities, share a mesh in every way",
-  async (_, identities, release) => {
+test.skipIf(!hasRelease).each(["with", "without"])(
+  "processes of 0.9.0 and of today, %s identities, share a mesh in every way",
+  async (identities) => {
     const roles = { admin: { "*": "serve" } } as const;
     const authority = TrustAuthority.create(meshes.name, {
       protection: "none",
@@ -39,14 +33,16 @@ test
     if (identities === "with") vi.stubEnv("PLEXUS_IDENTITY", authority.issue("new", "admin"));
     onTestFinished(() => void vi.unstubAllEnvs());
     await using hosts = new AsyncDisposableStack();
-    hosts.use(await startHost(meshes, release, "old"));
+    hosts.use(await startHost(meshes, NINTH_RELEASE, "old"));
     await hostEverything(await meshes.join({ name: "new" }), "new");
     const mesh = await meshes.join();
     const fills: string[] = [];
     await mesh.subscribe(Fills, ({ account }) => void fills.push(account), { from: "all" });
     const { moves, threads } = sized({ moves: 40, threads: 8 }, { moves: 100, threads: 16 });
     const bob = await meshes.join({ name: "bob" });
-    const ann = hosts.use(start(meshes, release, "use", "ann", String(moves), String(threads)));
+    const ann = hosts.use(
+      start(meshes, NINTH_RELEASE, "use", "ann", String(moves), String(threads)),
+    );
     const seen = await Promise.all([
       outcome(ann, "seen").then((text): unknown => JSON.parse(text)),
       ann.waitForLine("ready", 60_000).then(() => useEverything(bob, "bob", { moves, threads })),
@@ -67,39 +63,41 @@ test
 );
 
 test.skipIf(!hasRelease)(
-  "an owner that fails hands its partitions to those of 0.5.0 and 0.6.0, and they keep them",
+  "hosts are replaced from 0.9.0 and back under load, and no task, command or run is lost",
   async () => {
     await using hosts = new AsyncDisposableStack();
-    for (const [name, release] of [
-      ["old", SIXTH_RELEASE],
-      ["older", FIFTH_RELEASE],
-    ] as const)
-      await hosts.use(start(meshes, release, "owner", name)).waitForLine("ready", 60_000);
+    let host = hosts.use(await startHost(meshes, NINTH_RELEASE, "old"));
     const mesh = await meshes.join();
-    const hosted = await mesh.host(Account, {
-      move: () => {
-        throw new Error("no API key");
-      },
-      read: (_, { state }) => state.cents,
-    });
-    const owned = async (): Promise<number> => {
-      const shards = await mesh.agents.shards(Account);
-      return shards.filter(({ owner }) => owner === hosted.info.instance).length;
-    };
-    await expect.poll(owned, { timeout: 30_000 }).toBeGreaterThan(10);
-    const move = (n: number) => mesh.get(Account, `key ${n}`).move(1);
-    const all = (): Promise<unknown> => Promise.allSettled(upTo(100).map(move));
-    await vi.waitFor(async () => {
-      await all();
-      expect(await owned()).toBe(0);
-    }, 30_000);
-    await vi.waitFor(() => Promise.all(upTo(100).map(move)), 30_000); // it may be on trial
-    const before = await mesh.agents.shards(Account);
-    await sleep(1_000); // longer than owners wait before they give away what they have just got
-    const after = await mesh.agents.shards(Account);
-    const foreign = after.filter(({ owner }) => owner !== hosted.info.instance);
-    expect(before).toEqual(expect.arrayContaining(foreign));
+    const runs = remoteGraph(mesh, review);
+    const settledBy: string[] = [];
+    const ended = new AbortController();
+    const load = (async () => {
+      while (!ended.signal.aborted) {
+        const order = { id: `order ${settledBy.length}`, cents: 1, placed: new Date() };
+        const task = await mesh.submit(Desk, "settle", order);
+        await mesh.get(Account, "shared").move(1, { id: order.id });
+        settledBy.push((await task.result()).by);
+      }
+    })();
+
+    for (const [build, name] of [
+      ["current", "new"],
+      [NINTH_RELEASE, "rolled-back"],
+    ] as const) {
+      expect(await runs.invoke({}, { thread: name })).toMatchObject({ status: "waiting" });
+      const next = hosts.use(await startHost(meshes, build, name));
+      await host.kill("SIGTERM");
+      host = next;
+      const resumed = await runs.invoke(new Command({ resume: "yes" }), { thread: name });
+      expect(resumed.status).toBe("completed");
+      await expect.poll(() => settledBy.at(-1), { timeout: 30_000 }).toBe(name);
+    }
+    ended.abort();
+    await load;
+    expect(await mesh.get(Account, "shared").read()).toBe(settledBy.length);
+    expect(await mesh.tasks.deadLetters.list()).toEqual([]);
   },
+  180_000,
 );
 
 function each(name: string, count: number): string[] {
