@@ -145,7 +145,7 @@ nats:
     # 10 s to move to another one: do not lower lame_duck_grace_period.
     merge: { ping_interval: 5s, ping_max: 2 }
   container:
-    # The version that Plexus is tested on. 2.14.5 rewrites stored messages without a flush.
+    # Plexus needs this version or a newer one, and the NATS chart's default is older.
     image: { tag: 2.15.1-alpine }
     merge:
       resources: { requests: { cpu: 250m, memory: 1536Mi } }

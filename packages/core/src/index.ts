@@ -55,6 +55,7 @@ export {
   toMeshError,
   withoutWords,
 } from "./base/errors.ts";
+export { OLDEST_BROKER, compareVersions, isSupportedBroker } from "./base/broker-version.ts";
 export type { ErrorCode, MeshErrorOptions, WireError } from "./base/errors.ts";
 export { causeLines, withRootCause } from "./base/error-cause.ts";
 export { stackOf } from "./base/error-stack.ts";

@@ -1,4 +1,4 @@
-export { compareVersions, testedVersion } from "./binary/broker-version.ts";
+export { testedVersion } from "./binary/broker-version.ts";
 export { findBroker } from "./binary/find-broker.ts";
 export { mergeConfig, renderConfig } from "./broker/broker-config.ts";
 export { PortTaken } from "./broker/broker-process.ts";

@@ -13,7 +13,7 @@ const STREAMS = {
 } as const;
 
 const FEW_CONSUMERS = 100;
-/** The limit of nats-server 2.15 and newer on a stream's consumers, if neither the stream nor its account has one. No API reports it. */
+/** The limit of nats-server on a stream's consumers, if neither the stream nor its account has one. No API reports it. */
 const DEFAULT_CONSUMERS = { limit: 1_000, fromApiLevel: 5 };
 const LITTLE = 64 * 1024 * 1024;
 
@@ -100,8 +100,7 @@ function memoryCheck(room: Account["memory"]): Check {
   return {
     check: "memory",
     status: "warn",
-    detail:
-      "the account has none, so the registry is kept on disk (nats-server 2.14.5 or newer); calls, events and tasks work",
+    detail: "the account has none, so the registry is kept on disk; calls, events and tasks work",
     remedy:
       "Only for what is kept in memory, such as some buckets and states, set max_mem of the account.",
   };

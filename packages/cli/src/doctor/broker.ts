@@ -3,7 +3,7 @@ import { MeshError, createSubjects, isMeshError } from "@plexus/core";
 import { probeBroker, shortStreams, type BrokerReport, type ShortStream } from "@plexus/mesh";
 import { findBroker } from "@plexus/local";
 import { okOrWarn, type BrokerChecks, type Check, type DoctorOptions } from "./check.ts";
-import { feature, jetstreamChecks } from "./jetstream.ts";
+import { jetstreamChecks } from "./jetstream.ts";
 import { hostChecks } from "./hosts.ts";
 import { acknowledgmentChecks, credentialChecks } from "./outdated-rights.ts";
 import { inboxChecks, permissionChecks } from "./permissions.ts";
@@ -59,7 +59,7 @@ export async function brokerChecks(options: DoctorOptions): Promise<BrokerChecks
       roundTripCheck(report.roundTripMs),
       payloadCheck(report.maxPayload),
       subscriptionCheck(report.maxSubscriptions),
-      feature("headers", report.headers, "Do not set headers: false in its configuration."),
+      headersCheck(report),
       ...permissionChecks(report, identity?.role),
       ...acknowledgmentChecks(report, identity?.role),
       ...(await credentialChecks(report)),
@@ -113,12 +113,17 @@ async function embeddedCheck(): Promise<Check> {
   try {
     const { path, version, source } = await findBroker({ fetch: false });
     const detail = `nats-server ${version} from ${source}: ${path}`;
-    const judged = versionCheck(version);
-    const more = judged.status === "ok" ? "" : `; ${judged.detail}`;
-    return { ...judged, check: "embedded broker", detail: detail + more };
+    return { check: "embedded broker", status: "ok", detail };
   } catch (error) {
     return { check: "embedded broker", status: "warn", detail: (error as Error).message };
   }
+}
+
+function headersCheck({ headers }: BrokerReport): Check {
+  const check = "headers";
+  if (headers) return { check, status: "ok", detail: "works" };
+  const remedy = "Do not set headers: false in its configuration.";
+  return { check, status: "fail", detail: "does not work", remedy };
 }
 
 function tlsCheck({ address, tls }: BrokerReport): Check {

@@ -16,7 +16,7 @@ const UNFINISHED_PRUNE: Check = {
     "Run plexus prune again with your age for --audit. Until then, do not delete that consumer or change the stream's replicas.",
 };
 
-/** Checks JetStream's features, its domain, and the durability of the mesh's data. */
+/** Checks JetStream, its domain, and the durability of the mesh's data. */
 export function jetstreamChecks(
   report: BrokerReport,
   mesh: string,
@@ -30,7 +30,6 @@ export function jetstreamChecks(
       : "Start nats-server with -js. Behind a leaf node, name the domain of the hub with --js-domain.";
     return [{ check: "JetStream", status: "fail", detail: jetstream.why, remedy }];
   }
-  const upgrade = "Upgrade every server of the cluster to 2.14 or newer.";
   const domain = jetstream.domain === undefined ? "no domain" : `domain ${jetstream.domain}`;
   return [
     { check: "JetStream", status: "ok", detail: `API level ${jetstream.apiLevel}, ${domain}` },
@@ -41,9 +40,6 @@ export function jetstreamChecks(
       remedy:
         "Set PLEXUS_DOMAIN to the same domain for all processes of the mesh, and restart those in the other one.",
     })),
-    feature("per-message TTL", jetstream.messageTtl, upgrade, "2.11"),
-    feature("atomic batches", jetstream.atomicBatch, upgrade, "2.12"),
-    feature("message schedules", jetstream.messageSchedules, upgrade, "2.12"),
     ...accountChecks(jetstream, mesh),
     ...(jetstream.strays ?? []).map((name): Check => ({
       check: "isolation",
@@ -58,14 +54,6 @@ export function jetstreamChecks(
     skewCheck(jetstream),
     durabilityCheck(report, jetstream, settings),
   ];
-}
-
-/** The check for one feature of the broker. @param since the version of nats-server that introduced the feature */
-export function feature(check: string, present: boolean, remedy: string, since?: string): Check {
-  const version = since === undefined ? "" : ` (since nats-server ${since})`;
-  return present
-    ? { check, status: "ok", detail: `works${version}` }
-    : { check, status: "fail", detail: `does not work${version}`, remedy };
 }
 
 /** Checks that each stream has three replicas. @param short the streams with fewer; undefined if this user may not list streams */

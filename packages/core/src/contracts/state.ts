@@ -56,7 +56,7 @@ export function state<Schema extends z.ZodType>(
   assert(storage === "file" || storage === "memory", "storage is file or memory");
   assert(
     ttl === undefined || storage === "memory",
-    "values with a ttl must be in memory (storage: memory): on file they can stop all writes on nats-server 2.14.0 to 2.14.4",
+    "values with a ttl must be in memory (storage: memory)",
   );
   const ttlMs = ttl === undefined ? undefined : toMs(ttl);
   assert(ttlMs === undefined || ttlMs >= MIN_TTL_MS, `ttl must be at least ${MIN_TTL_MS} ms`);

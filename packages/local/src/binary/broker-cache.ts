@@ -1,9 +1,8 @@
-import { chmod, mkdir, mkdtemp, readdir, rename, rm, stat, writeFile } from "node:fs/promises";
+import { chmod, mkdir, mkdtemp, readdir, rename, rm } from "node:fs/promises";
 import { homedir } from "node:os";
 import { join } from "node:path";
-import { compareVersions, readVersion, testedVersion } from "./broker-version.ts";
-
-const UPDATE_PAUSE_MS = 86_400_000;
+import { compareVersions } from "@plexus/core";
+import { readVersion, testedVersion } from "./broker-version.ts";
 
 /** The per-user cache of broker binaries: `<cache>/<version>/nats-server`. */
 export function brokerCache(env: NodeJS.ProcessEnv): string {
@@ -17,21 +16,6 @@ export async function bestCached(cache: string): Promise<string> {
   const best = versions.find((version) => version === testedVersion) ?? versions.at(-1);
   if (best === undefined) throw new Error(`${cache} holds no nats-server`);
   return join(cache, best, "nats-server");
-}
-
-/** False for a day after the tested version could not be fetched: a machine without a network must not wait at every start. */
-export async function mayUpdate(cache: string): Promise<boolean> {
-  const failed = await stat(failureNote(cache)).catch(() => undefined);
-  return failed === undefined || Date.now() - failed.mtimeMs > UPDATE_PAUSE_MS;
-}
-
-/** Makes {@link mayUpdate} false for a day. A failed write is ignored, because a read-only cache fails each download at once. */
-export async function noteUpdateFailed(cache: string): Promise<void> {
-  await writeFile(failureNote(cache), `${new Date().toISOString()}\n`).catch(() => undefined);
-}
-
-function failureNote(cache: string): string {
-  return join(cache, `not-fetched-${testedVersion}`);
 }
 
 /**

@@ -3,30 +3,18 @@ import { createReadStream } from "node:fs";
 import { mkdir, readFile, rename, stat, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { pipeline } from "node:stream/promises";
+import { OLDEST_BROKER, isSupportedBroker } from "@plexus/core";
 import { run } from "../processes/run.ts";
-
-/** The oldest nats-server that has what Plexus needs (message schedules, atomic batches, per-message TTL). */
-export const minimumVersion = "2.14.0";
 
 /** The newest nats-server that the tests have run on, and the one that is downloaded. Its checksums are in fetch-release.ts. */
 export const testedVersion = "2.15.1";
-
-/** Orders two dotted versions as a sort function does; a pre-release suffix is ignored. */
-export function compareVersions(a: string, b: string): number {
-  const [x, y] = [a, b].map((version) => version.split("-")[0]!.split(".").map(Number));
-  for (let i = 0; i < 3; i += 1) {
-    const difference = (x![i] ?? 0) - (y![i] ?? 0);
-    if (difference !== 0) return difference;
-  }
-  return 0;
-}
 
 type Checked = Record<string, { size: number; mtimeMs: number; version: string }>;
 
 /**
  * Checks that a file is a recent enough nats-server. The version is cached by the file's size and modification time, so later checks take a
  * millisecond.
- * @returns the version, such as "2.14.0"
+ * @returns the version, such as "2.15.1"
  * @throws Error that says what is wrong with the file
  */
 export async function checkBroker(path: string, cache: string): Promise<string> {
@@ -41,8 +29,8 @@ export async function checkBroker(path: string, cache: string): Promise<string> 
     known = { size, mtimeMs, version: await readVersion(path) };
     await writeChecked(record, { ...checked, [path]: known });
   }
-  if (compareVersions(known.version, minimumVersion) < 0) {
-    throw new Error(`${path} is version ${known.version}, older than ${minimumVersion}`);
+  if (!isSupportedBroker(known.version)) {
+    throw new Error(`${path} is version ${known.version}, older than ${OLDEST_BROKER}`);
   }
   return known.version;
 }

@@ -7,7 +7,8 @@ import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
-import { checkBroker, compareVersions, testedVersion } from "./broker-version.ts";
+import { compareVersions } from "@plexus/core";
+import { checkBroker, testedVersion } from "./broker-version.ts";
 import { startBroker } from "../broker/broker.ts";
 import { fetchRelease, releaseName } from "./fetch-release.ts";
 import { type BrokerSource, findBroker, type FindBrokerOptions } from "./find-broker.ts";
@@ -55,9 +56,9 @@ test("PLEXUS_NATS_SERVER goes before anything else", async () => {
 test("a PLEXUS_NATS_SERVER that is too old, broken or missing is an error that says so", async () => {
   const attempt = (path: string) =>
     findBroker({ env: { PLEXUS_NATS_SERVER: path, XDG_CACHE_HOME: directory } });
-  const old = await fakeServer("old", "2.10.29");
+  const old = await fakeServer("old", "2.15.0");
   await expect(attempt(old)).rejects.toThrow(
-    `- env: ${old} is version 2.10.29, older than 2.14.0\nFix it with: unset PLEXUS_NATS_SERVER`,
+    `- env: ${old} is version 2.15.0, older than 2.15.1\nFix it with: unset PLEXUS_NATS_SERVER`,
   );
   const failing = join(directory, "failing");
   await writeFile(failing, "#!/bin/sh\necho no luck >&2; exit 1\n", { mode: 0o755 });
@@ -75,7 +76,7 @@ test("when nothing serves, the error lists each source, its reason and one comma
     (error: Error) => error.message,
   );
   expect(failure).toContain(
-    `- path: ${join(directory, "bin", "nats-server")} is version 2.9.0, older than 2.14.0`,
+    `- path: ${join(directory, "bin", "nats-server")} is version 2.9.0, older than 2.15.1`,
   );
   expect(failure).toContain(`- cache: ${cacheFolder()} holds no nats-server`);
   expect(failure).toContain("- download: not allowed (fetch is false)");
@@ -104,20 +105,20 @@ test("of the cached versions the tested one is used, or else the newest", async 
 test("native Windows is told to use WSL", async () => {
   using _ = vi.spyOn(process, "platform", "get").mockReturnValue("win32");
   await expect(find(["path"])).rejects.toThrow(/not on native Windows.*WSL/);
-  await expect(startBroker({ binary: await fakeServer("own", "2.15.0") })).rejects.toThrow("WSL");
+  await expect(startBroker({ binary: await fakeServer("own", "2.15.1") })).rejects.toThrow("WSL");
 });
 
 test("a file that was checked is not run again, one that changed is", async () => {
-  const path = await fakeServer("server", "2.14.0");
+  const path = await fakeServer("server", "2.16.0");
   const cache = join(directory, "cache");
   const time = new Date(1_700_000_000_000);
   await utimes(path, time, time);
-  expect(await checkBroker(path, cache)).toBe("2.14.0");
-  await fakeServer("server", "2.15.0");
+  expect(await checkBroker(path, cache)).toBe("2.16.0");
+  await fakeServer("server", "2.17.0");
   await utimes(path, time, time); // same size; with the old time back it passes for the same file
-  expect(await checkBroker(path, cache)).toBe("2.14.0");
+  expect(await checkBroker(path, cache)).toBe("2.16.0");
   await utimes(path, new Date(), new Date());
-  expect(await checkBroker(path, cache)).toBe("2.15.0");
+  expect(await checkBroker(path, cache)).toBe("2.17.0");
 });
 
 test("versions compare by number", () => {
@@ -218,25 +219,13 @@ describe.runIf(process.platform === "linux")("with stand-ins for docker and apt"
     );
   });
 
-  test("an outdated cached binary is replaced, unless nothing may be fetched", async () => {
+  test("a cached binary that is too old is replaced, unless nothing may be fetched", async () => {
     await cached("2.14.0");
     const options = await docker(true);
     const next = (fetch: boolean) => find(["cache", "docker"], { ...options, fetch });
-    expect(await next(false)).toMatchObject({ version: "2.14.0" });
+    await expect(next(false)).rejects.toThrow("is version 2.14.0, older than 2.15.1");
     expect(await next(true)).toMatchObject({ version: testedVersion, source: "docker" });
     expect(await next(true)).toMatchObject({ version: testedVersion, source: "cache" });
-  });
-
-  test("an outdated binary serves while no download succeeds, which is tried once a day", async () => {
-    await cached("2.14.1");
-    const options = await docker(false);
-    const next = async () => (await find(["cache", "docker"], options)).version;
-    expect([await next(), await next()]).toEqual(["2.14.1", "2.14.1"]);
-    expect(await dockerCalls()).toBe("version --format\n");
-    await docker(true);
-    const earlier = new Date(Date.now() - 25 * 3_600_000);
-    await utimes(join(cacheFolder(), `not-fetched-${testedVersion}`), earlier, earlier);
-    expect(await next()).toBe(testedVersion);
   });
 
   test("another version from Debian serves only if the tested one cannot be had", async () => {

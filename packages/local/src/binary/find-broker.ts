@@ -2,8 +2,9 @@ import { constants } from "node:fs";
 import { access } from "node:fs/promises";
 import { delimiter, join } from "node:path";
 import { assertPosix } from "../processes/platform.ts";
-import { bestCached, brokerCache, mayUpdate, noteUpdateFailed } from "./broker-cache.ts";
-import { checkBroker, compareVersions, minimumVersion, testedVersion } from "./broker-version.ts";
+import { bestCached, brokerCache } from "./broker-cache.ts";
+import { OLDEST_BROKER, compareVersions } from "@plexus/core";
+import { checkBroker, testedVersion } from "./broker-version.ts";
 import { fetchFromDebian } from "./fetch-debian.ts";
 import { fetchFromImage } from "./fetch-image.ts";
 import { fetchRelease, releaseUrl } from "./fetch-release.ts";
@@ -15,16 +16,14 @@ export type BrokerSource = "env" | "path" | "npm" | "cache" | "debian" | "releas
 export type BrokerBinary = {
   /** Absolute path of a nats-server that runs on this machine. */
   path: string;
-  /** The server's version, such as "2.15.1". It is never older than 2.14.0. */
+  /** The server's version, which is "2.15.1" or later. */
   version: string;
   source: BrokerSource;
 };
 
 /** Where `findBroker` may look. */
 export type FindBrokerOptions = {
-  /**
-   * Whether to download a binary if none is installed or the cached one is outdated. Default true. With false, the network is never used.
-   */
+  /** Whether to download a binary if none is found. Default true. With false, the network is never used. */
   fetch?: boolean;
   /** The sources to try; their order is fixed. Default: all. */
   sources?: readonly BrokerSource[];
@@ -45,9 +44,9 @@ const downloads: [BrokerSource, Locate][] = [
 ];
 
 /**
- * Finds a nats-server ≥ 2.14: `PLEXUS_NATS_SERVER`, `nats-server` on PATH, or the per-user cache. If the cache is empty or older than the
- * newest tested version, it downloads that version: from the Debian mirror that apt uses (signatures verified), the official release
- * (checksum pinned), or the official Docker image. An outdated binary is still used if no download succeeds.
+ * Finds a nats-server ≥ 2.15.1: `PLEXUS_NATS_SERVER`, `nats-server` on PATH, or the per-user cache.
+ * If there is none, it downloads the newest tested version: from the Debian mirror that apt uses
+ * (signatures verified), the official release (checksum pinned), or the official Docker image.
  * If `PLEXUS_NATS_SERVER` is set and names an unusable file, no other source is tried.
  * @throws Error that lists the sources tried, why each failed, and how to install a binary on this platform
  */
@@ -82,9 +81,10 @@ export async function findBroker(options: FindBrokerOptions = {}): Promise<Broke
   if (own) return own;
 
   const usesCache = wanted("cache") || wanted("npm");
-  let best = usesCache ? await attempt("cache", () => bestCached(cache)) : undefined;
-  if (best && !(isOutdated(best) && (await mayUpdate(cache)))) return best;
+  const cached = usesCache && (await attempt("cache", () => bestCached(cache)));
+  if (cached) return cached;
 
+  let best: BrokerBinary | undefined;
   const allowed = options.fetch === false ? [] : downloads.filter(([source]) => wanted(source));
   if (allowed.length > 0)
     reportProgress(`fetching nats-server ${testedVersion} into ${cache} (once)`);
@@ -94,17 +94,12 @@ export async function findBroker(options: FindBrokerOptions = {}): Promise<Broke
     // Debian offers only one version. If that is not the tested version, keep it as a fallback and try the remaining sources.
     if (found && (!best || compareVersions(found.version, best.version) > 0)) best = found;
   }
-  if (best && allowed.length > 0) {
-    await noteUpdateFailed(cache);
+  if (best) {
     reportProgress(`nats-server ${testedVersion} cannot be fetched; using ${best.version}`);
+    return best;
   }
-  if (best) return best;
   if (options.fetch === false) tried.push("download: not allowed (fetch is false)");
   throw failure("No usable nats-server was found", tried, remedy());
-}
-
-function isOutdated({ version }: BrokerBinary): boolean {
-  return compareVersions(version, testedVersion) < 0;
 }
 
 /** Reports progress on stderr, because a download takes half a minute and would look like a hang. */
@@ -115,7 +110,7 @@ function reportProgress(line: string): void {
 function failure(what: string, tried: string[], command: string): Error {
   const list = tried.map((line) => `  - ${line}`).join("\n");
   return new Error(
-    `${what} (${minimumVersion} or newer is needed). Tried:\n${list}\nFix it with: ${command}`,
+    `${what} (${OLDEST_BROKER} or newer is needed). Tried:\n${list}\nFix it with: ${command}`,
   );
 }
 

@@ -35,7 +35,7 @@ export type Broker = AsyncDisposable & {
   readonly port: number;
   /** The HTTP monitoring endpoint (`/varz`, `/jsz`, `/healthz`, …), without a slash at the end. */
   readonly monitorUrl: string;
-  /** Version of the server, such as "2.14.0". */
+  /** Version of the server, such as "2.15.1". */
   readonly version: string;
   /** Process id of nats-server itself; undefined while it is down. */
   readonly pid: number | undefined;

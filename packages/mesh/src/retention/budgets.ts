@@ -41,7 +41,7 @@ export async function pruneBudgets(pass: Pass, ageMs: number, tally: Tally): Pro
       : keys.filter(({ isOld, isRemoved }) => isOld && isRemoved);
     return going.length > 0 ? [{ whole, going }] : [];
   });
-  if (due.length > 0) await allowExpiry(pass, stream, "budgets");
+  if (due.length > 0) await allowExpiry(pass, stream);
   await mapConcurrently(due, CONCURRENCY, async ({ whole, going }) => {
     pass.throwIfCanceled();
     for (const key of going) {

@@ -1,19 +1,12 @@
-import { MeshError } from "@plexus/core";
 import { unlessConflict } from "../base/expected-errors.ts";
-import { stallsOnTtl } from "../transport/stores/key-value-stream.ts";
 import type { Pass } from "./pass.ts";
 
 const REMOVAL = { "KV-Operation": "DEL", "Nats-TTL": "1s" };
 
 /** Prepares a bucket for {@link expireKey}. */
-export async function allowExpiry(pass: Pass, stream: string, what: string): Promise<void> {
-  const { runtime, streams, dryRun } = pass;
+export async function allowExpiry(pass: Pass, stream: string): Promise<void> {
+  const { streams, dryRun } = pass;
   if (dryRun) return;
-  if (stallsOnTtl(runtime.link))
-    throw new MeshError(
-      "INCOMPATIBLE_BROKER",
-      `Deleting ${what} needs nats-server 2.14.5 or newer.`,
-    );
   const info = await streams.info(stream);
   if (info?.config.allow_msg_ttl !== true) await streams.update(stream, { allow_msg_ttl: true });
 }

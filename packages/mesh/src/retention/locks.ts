@@ -31,7 +31,7 @@ export async function pruneLocks(pass: Pass, ageMs: number, tally: Tally): Promi
       if (isFree && message.header("Nats-TTL") === undefined) due.push({ subject, sequence });
     }
   }
-  if (due.length > 0) await allowExpiry(pass, stream, "the names of locks");
+  if (due.length > 0) await allowExpiry(pass, stream);
   await mapConcurrently(due, CONCURRENCY, async (key) => {
     pass.throwIfCanceled();
     if (!(await expireKey(pass, stream, key))) return;

@@ -110,7 +110,7 @@ class Taking {
       const { name } = log.config;
       const end = await cut.endOf(log);
       const { saved } = await this.#take(name, streams);
-      // Ask again, because a snapshot of nats-server 2.14 may hold more than it states.
+      // Ask again, because the stream may have grown while its snapshot was taken.
       if ((await connection.info(name)).state.last_seq > end) saved.end = end;
       saved.acknowledged = acknowledged.get(name);
     }

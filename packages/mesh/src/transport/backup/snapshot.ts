@@ -19,7 +19,7 @@ const CHUNK = 128 * 1_024;
 const ENDED = 204;
 const NO_FLOW = 408;
 const FAILED = 500;
-/** Timeout for the final answer: after the last chunk, nats-server 2.14 still has to unpack the whole snapshot. */
+/** Timeout for the final answer: after the last chunk, the broker may still have to unpack the snapshot. */
 const UNPACKING_MS = 30 * 60_000;
 
 /** Downloads a snapshot of a stream from the broker, by default with its consumers. */

@@ -14,9 +14,6 @@ test("a single server is examined and left as it was", async () => {
     maxPayload: 65_536,
     headers: true,
     jetstream: {
-      messageTtl: true,
-      atomicBatch: true,
-      messageSchedules: true,
       threeReplicas: false,
     },
   });
@@ -50,7 +47,7 @@ test("a cluster without a leader is asked until it has one; who cannot wait so l
   await expect.poll(impatient, { timeout: 60_000, interval: 500 }).toEqual({ why, on: true });
   const patient = probeBroker({ servers, timeoutMs: 100_000 });
   await Promise.all(others.map((broker) => broker.restart()));
-  expect((await patient).jetstream).toMatchObject({ messageTtl: true });
+  expect((await patient).jetstream).toMatchObject({ apiLevel: expect.any(Number) });
 }, 150_000);
 
 test("a server without JetStream says so", async () => {

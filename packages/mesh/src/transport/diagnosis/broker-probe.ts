@@ -58,12 +58,8 @@ export interface NoJetStream {
 
 /** The JetStream features and resources that are available with these credentials. */
 export interface JetStreamReport {
-  /** JetStream API level: 4 in nats-server 2.14. */
+  /** The level of the broker's JetStream API. */
   readonly apiLevel: number;
-  /** Whether messages can have their own time to live, which leases and the registry depend on. */
-  readonly messageTtl: boolean;
-  readonly atomicBatch: boolean;
-  readonly messageSchedules: boolean;
   /** How many servers of the cluster have JetStream. Undefined if this user may not ask, or another domain stores the mesh. */
   readonly servers: number | undefined;
   /** Whether the cluster is known to have servers for three replicas of a stream. */
@@ -174,9 +170,6 @@ async function probeJetStream(
       const streams = await ownStreams(link);
       return {
         apiLevel: level,
-        messageTtl: level >= 1,
-        atomicBatch: level >= 2,
-        messageSchedules: level >= 2,
         servers,
         threeReplicas: (servers ?? 0) >= 3,
         ...clock,

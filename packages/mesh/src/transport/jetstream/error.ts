@@ -140,7 +140,7 @@ export function requestError(what: string, cause: unknown, version = "unknown"):
     case "permission":
       return new MeshError("UNAUTHORIZED", refused, options);
     default: {
-      const text = `The ${what} cannot be made on nats-server ${version}: ${why}. Plexus needs 2.14 or newer.`;
+      const text = `The ${what} cannot be made on nats-server ${version}: ${why}.`;
       return new MeshError("INCOMPATIBLE_BROKER", text, options);
     }
   }

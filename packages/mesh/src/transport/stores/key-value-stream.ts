@@ -193,7 +193,7 @@ export class KeyValueStream {
         : { first_seq: Date.now(), republish: { src: all, dest: `${republishPrefix}>` } }),
       ...(storage === "memory"
         ? { storage: StorageType.Memory, discard: DiscardPolicy.Old, allow_msg_ttl: true }
-        : // On nats-server 2.14.0 to 2.14.4, ttls and removals that race with a write can stall a file stream.
+        : // A stream that never deletes a key lets `history` detect lost writes.
           {
             storage: StorageType.File,
             discard: DiscardPolicy.New,
@@ -257,9 +257,4 @@ export class KeyValueStream {
     if (this.#lasting) this.history.sawKey(subject, revision, storedAt);
     return { key, value, revision, storedAt, removed: message.header(OPERATION) !== undefined };
   }
-}
-
-/** True for a broker version on which message ttls can stall all writes to a file stream. */
-export function stallsOnTtl({ connection }: Link): boolean {
-  return /^2\.14\.[0-4]$/.test(connection.info?.version ?? "");
 }

@@ -16,7 +16,7 @@ const GIVE_UP_MS = 60_000; // the next process that finds the stream silent star
 
 /**
  * Recreates an in-memory stream that a cluster has left permanently without a leader. Killed brokers lose their copy, and nats-server
- * (2.14, 2.15) elects none of them while another copy may be newer, and does not always elect the broker that has that copy. So the stream
+ * (2.15) elects none of them while another copy may be newer, and does not always elect the broker that has that copy. So the stream
  * is recreated after most of its brokers were killed. Its contents are lost, as when a single broker restarts.
  */
 export class Leaderless {

@@ -8,7 +8,6 @@ import {
   type StreamInfo,
 } from "@nats-io/jetstream";
 import { MeshError, isMeshError } from "@plexus/core";
-import { stallsOnTtl } from "./key-value-stream.ts";
 import type { Link } from "../connection/link.ts";
 import {
   mayBeTransient,
@@ -283,7 +282,7 @@ export class RegistryStore {
     const { config } = await this.#values.make("memory", { metadata }).catch((refusal: unknown) => {
       if (isMeshError(refusal, "UNAUTHORIZED")) throw this.#missing(refusal);
       const noMemory = isMeshError(refusal) && NO_MEMORY.has(refusal.details);
-      if (!noMemory || stallsOnTtl(this.#link)) throw refusal;
+      if (!noMemory) throw refusal;
       return this.#values.make("file", { metadata });
     });
     this.#storage = config.storage;

@@ -7,8 +7,6 @@ import { WritePace } from "./write-pace.ts";
 /** More free storage than the account's processes can fill before the next check. */
 const ROOM_BYTES = 256 * 1024 * 1024;
 const ROOM_MS = 1_000;
-/** The versions before 2.15.1, which flush each message of an atomic batch. */
-const FLUSHES_EACH = /^2\.(\d|1[0-4]|15\.0)\b/;
 const DISKS = new WeakMap<object, BrokerDisk>();
 
 /** The measured speed and free room of the broker's disk, kept until the process reconnects. */
@@ -23,10 +21,10 @@ export class BrokerDisk {
     this.#link = link;
   }
 
-  /** Undefined without a broker, and for one on which a batch saves no flush. */
+  /** Undefined without a broker. */
   static of(link: Link): BrokerDisk | undefined {
     const { info } = link.connection;
-    if (info === undefined || FLUSHES_EACH.test(info.version)) return undefined;
+    if (info === undefined) return undefined;
     return getOrInsert(DISKS, info, () => new BrokerDisk(link));
   }
 
