@@ -81,7 +81,8 @@ describe("emitted events are stored once and in order", { timeout: 120_000 }, ()
 
   test.skipIf(!hasRelease).for<[string, Build, Build]>([
     ["0.6.0 to today", SIXTH_RELEASE, "current"],
-    ["today to 0.6.0", "current", SIXTH_RELEASE],
+    ["0.9.0 to today", NINTH_RELEASE, "current"],
+    ["today to 0.9.0", "current", NINTH_RELEASE],
   ])("if the outbox moves from %s", async ([, from, to]) => {
     const mesh = await meshes.join();
     const { task, expected } = await dieMidway(mesh, from);
@@ -89,20 +90,10 @@ describe("emitted events are stored once and in order", { timeout: 120_000 }, ()
     await task.result();
     expect(await storedValues(mesh, Invoices)).toEqual(expected);
   });
-
-  test.skipIf(!hasRelease)("if a host of 0.5.0 gets the task in between", async () => {
-    const mesh = await meshes.join();
-    const { task, expected } = await dieMidway(mesh);
-    await using released = await biller(FIFTH_RELEASE, "emits");
-    await released.waitForLine("handling", 60_000);
-    await using _ = await biller("current", "emits");
-    await task.result();
-    expect(await storedValues(mesh, Invoices)).toEqual(expected);
-  });
 });
 
 test.skipIf(!hasRelease).for<[string, Build]>([
-  ["0.6.0", SIXTH_RELEASE],
+  ["0.9.0", NINTH_RELEASE],
   ["today", "current"],
 ])(
   "a host of %s that finds a packed outbox publishes nothing",

@@ -21,7 +21,6 @@ import { createAgents, type MeshAgents } from "./api/agents.ts";
 import { MeshAudit } from "./api/audit.ts";
 import { MeshCanaries } from "./api/canaries.ts";
 import { MeshDecisions } from "./api/decisions.ts";
-import { EarlierNames } from "./api/earlier-names.ts";
 import { MeshQuestions } from "./api/questions.ts";
 import { MeshQueues } from "./api/queues.ts";
 import { MeshSchedules } from "./api/schedules.ts";
@@ -61,7 +60,7 @@ import { allowancesOf, type Allowance } from "./runtime/chains/budget.ts";
 import { assertProtection, onlySpends } from "./runtime/trust.ts";
 import { sessions } from "./session-of.ts";
 import { Session } from "./session.ts";
-import { type ConnectOptions } from "./connect-options.ts";
+import { refuseDefaults, type ConnectOptions } from "./connect-options.ts";
 import type { SharedState } from "./data/state/shared-state.ts";
 import type {
   NamedEventHandler,
@@ -93,6 +92,7 @@ import { forget, type ForgetOptions, type ForgetReport } from "./trust/forgettin
  * ```
  */
 export async function connect(options: ConnectOptions = {}): Promise<Mesh> {
+  refuseDefaults(options);
   const replayed: unknown = Reflect.get(globalThis, REPLAY_MESH);
   if (replayed === undefined) return new Mesh(await Session.open(options));
   if (replayed instanceof Mesh) return (replayed as Replayed).adopt(options);
@@ -125,7 +125,7 @@ export const REPLAY_MESH = Symbol.for("plexus.replay");
  * console.log(await mesh.get(Greeter).greet("Ada"));
  * ```
  */
-export class Mesh extends EarlierNames implements AsyncDisposable {
+export class Mesh implements AsyncDisposable {
   /** Name of the mesh. */
   readonly mesh: string;
   /** Name of this process in the mesh. */
@@ -164,7 +164,6 @@ export class Mesh extends EarlierNames implements AsyncDisposable {
 
   /** @internal Use {@link connect}. */
   constructor(session: Session) {
-    super();
     this.#session = session;
     sessions.set(this, session);
     this.#access = new Access(session);

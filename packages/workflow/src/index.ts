@@ -1,18 +1,11 @@
 export { StateGraph } from "./graph/graph.ts";
 export type { GraphOptions } from "./graph/graph.ts";
-export type {
-  CommonOptions,
-  NodeFunction,
-  NodeOptions,
-  NodeReturn,
-  SubgraphOptions,
-} from "./graph/node.ts";
+export type { NodeFunction, NodeOptions, NodeReturn, SubgraphOptions } from "./graph/node.ts";
 export { Command, END, START, Send } from "./model/command.ts";
 export type { Goto } from "./model/command.ts";
 export { append, messages, reduced, removeMessage, sum } from "./model/channel.ts";
 export type { Channel, Channels, Message, NewMessage, StateOf, UpdateOf } from "./model/channel.ts";
 export type { NodeContext, NodeLog, RouteContext } from "./model/context.ts";
-export type { BreakpointOptions } from "./model/breakpoint.ts";
 export { CompiledGraph } from "./graph/compiled-graph.ts";
 export type { CompileOptions, InvokeOptions, RunResult } from "./runner/graph-options.ts";
 export type { BusyPolicy } from "./model/busy-policy.ts";
@@ -30,7 +23,6 @@ export type { Migration } from "./storage/migration.ts";
 export { MemoryCache } from "./model/node-cache.ts";
 export type { Cache } from "./model/node-cache.ts";
 export { MemoryCheckpointer } from "./storage/memory-checkpointer.ts";
-export { MAX_PART_BYTES } from "@plexus/core";
 export type {
   Checkpointer,
   OwnedThread,
@@ -43,12 +35,11 @@ export type {
 export type { DurabilityMode } from "./threads/run-log.ts";
 export type { RunStatus } from "./model/run.ts";
 export { agentNode, commandNode, taskNode } from "./remote/agent-nodes.ts";
-export type { Caller, Commander, Submitter } from "./remote/agent-nodes.ts";
 export { hostedGraphs, knownGraphs } from "./remote/known-graphs.ts";
 export { hostGraph } from "./remote/graph-host.ts";
 export { graphContract, graphOf } from "./remote/graph-contract.ts";
 export type { GraphDescription } from "./remote/graph-contract.ts";
-export type { GraphHostOptions, GraphMesh, HostedGraph } from "./remote/graph-port.ts";
+export type { GraphHostOptions, HostedGraph } from "./remote/graph-port.ts";
 export { findParkedRuns } from "./remote/parked-threads.ts";
 export { describeStuck, type RunsCheck, type StuckRun } from "./remote/stuck-runs.ts";
 export { remoteGraph } from "./remote/remote-graph.ts";
@@ -95,11 +86,10 @@ export { conversation } from "./patterns/conversation-channel.ts";
 export { lastText } from "./patterns/conversation.ts";
 export type { ChatMessage, NewChatMessage, ToolCall, ToolResult } from "./patterns/conversation.ts";
 export { estimateTokens, fitTokens } from "./patterns/sharing.ts";
-export type { SharingOptions } from "./patterns/sharing.ts";
 export { handoff, handoffTool } from "./patterns/handoff.ts";
 export type { Handoff, Peer, ToolSpec } from "./patterns/handoff.ts";
 export { modelAgent } from "./patterns/model-agent.ts";
-export type { AgentTool, ChatModels, ModelAgentOptions } from "./patterns/model-agent.ts";
+export type { ChatModels, ModelAgentOptions } from "./patterns/model-agent.ts";
 export { capabilityAgent, taskAgent } from "./patterns/remote-agents.ts";
 export type {
   AgentFunction,
@@ -110,7 +100,6 @@ export type {
   ConversationChannels,
   ConversationInput,
   ConversationOutput,
-  FailureOptions,
   PatternGraph,
   PatternOptions,
   Team,
@@ -121,15 +110,9 @@ export { taskOf, taskThread } from "./remote/task-thread.ts";
 
 // For assistants, whose conversations are threads, too. Not public.
 export { ThreadClient, boundsOf } from "./remote/thread-client.ts";
-export { Takeover, encodeOffer, offerResult } from "./threads/takeover.ts";
-export { parkedName, type ParkedName } from "./waits/parked-runs.ts";
+export { Takeover, offerResult } from "./threads/takeover.ts";
 export { asStep } from "./runner/traced-step.ts";
 export { decodeEvents, decodeParts, encodeParts, type Recorded } from "./storage/record.ts";
 export { OpenThreads } from "./threads/open-threads.ts";
 export { RunLog, acquireThread, type LogWeight } from "./threads/run-log.ts";
 export { readFromSnapshot } from "./storage/thread.ts";
-
-/** @deprecated Use `Takeover`. */
-export { Takeover as Succession } from "./threads/takeover.ts";
-/** @deprecated Use `readFromSnapshot`. */
-export { readFromSnapshot as readStretch } from "./storage/thread.ts";

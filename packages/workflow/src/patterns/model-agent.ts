@@ -205,7 +205,7 @@ export function modelAgent(
         rank: models.rank && ((query, texts) => models.rank!(query, texts, use)),
         summarise: (name, ask) =>
           keyed.effect(`${keyed.name}.${name}`, async (idempotencyKey) => {
-            const writer = options.summary?.route ?? options.summary?.role ?? route;
+            const writer = options.summary?.route ?? route;
             return (
               await models.generate(writer, ask.tools ? asStep(ask) : ask, {
                 ...use,

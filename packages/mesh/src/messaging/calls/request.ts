@@ -52,6 +52,7 @@ export class CallRequest {
   deliveries = 0;
   readonly #tools = enclosingWaiter();
   readonly #route: Route;
+  readonly #isHarmless: boolean;
   readonly #startedMs: number;
   /** The key of the effect that makes the call. */
   readonly #effect: string | undefined;
@@ -81,7 +82,8 @@ export class CallRequest {
     this.#signal = options.signal;
     this.#effect = scope?.effectKey;
     scope?.ledger?.sent("call", `${route.agent}.${route.name}`);
-    if (!isHarmless(route)) {
+    this.#isHarmless = options.isHarmless ?? isHarmless(route);
+    if (!this.#isHarmless) {
       const target = `${route.agent}.${route.name}`;
       this.#ended = noteUnsafeSend({ runtime: route.runtime, kind: "call", target });
     }
@@ -209,12 +211,12 @@ export class CallRequest {
 
   /** True if an attempt may have run, and the capability is neither idempotent nor read-only. */
   get isUnsafeToRepeat(): boolean {
-    return this.deliveries > 0 && !isHarmless(this.#route);
+    return this.deliveries > 0 && !this.#isHarmless;
   }
 
   /** Counts the call as failed, and ends its span. */
   failed(error: MeshError): void {
-    const { metrics, agent, name, runtime } = this.#route;
+    const { metrics, agent, name } = this.#route;
     this.#ended?.(this.deliveries > 0);
     const capability = `${agent}.${name}`;
     // An imported tool says so in its error if it is idempotent, or was not reached.
@@ -222,8 +224,7 @@ export class CallRequest {
     if (this.isUnsafeToRepeat && repeatable !== capability) {
       // Plexus aborts its own signals, such as `context.signal`, with a `MeshError`.
       const wasAborted = this.#signal?.aborted === true && !isMeshError(this.#signal.reason);
-      const givesUp = runtime.policies.givesUpUnsafeCalls;
-      const call = { capability, givesUp, wasAborted };
+      const call = { capability, wasAborted };
       unsafeCalls.set(error, call);
       // The timeout of an attempt ends the call too, and the attempt then fails with its own error.
       const expired = this.bound?.canceled;
