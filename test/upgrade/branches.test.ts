@@ -2,7 +2,7 @@ import { conversation, listConversations } from "@plexus/assistant";
 import { expect, it } from "vitest";
 import { until, useAssistants } from "../support/assistants.ts";
 import { start, type Build } from "./processes.ts";
-import { FIFTH_RELEASE, hasRelease } from "./released-build.ts";
+import { NINTH_RELEASE, hasRelease } from "./released-build.ts";
 
 const rig = useAssistants();
 const prompt = () => rig.provider.calls.at(-1)!.messages.map(({ text }) => text);
@@ -58,7 +58,7 @@ it("an import, a fork and an edit are whole and count once when their hosts are 
 }, 180_000);
 
 it.runIf(hasRelease)(
-  "a host of 0.5.0 continues branches, and takes edits, forks and imports",
+  "a host of 0.9.0 continues branches, and takes edits, forks and imports",
   async () => {
     const mesh = await rig.meshes.join();
     const chat = conversation(mesh, "support", "c");
@@ -66,7 +66,7 @@ it.runIf(hasRelease)(
     await chat.import(turns(3));
     const { text } = await chat.send("edited", { replaces: "imported-2" }).result;
     const copy = await chat.fork();
-    await using _ = await host(FIFTH_RELEASE, "tools-host");
+    await using _ = await host(NINTH_RELEASE, "tools-host");
     await expect.poll(() => mesh.agents.list("assistant-support")).toHaveLength(2);
     await current.kill("SIGTERM");
     await current.exited;

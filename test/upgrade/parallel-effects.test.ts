@@ -14,9 +14,9 @@ const Till = agent("till", {
 
 /** Kills a host in the middle of a run's and a task's parallel effects, and hosts today's code. */
 async function upgrade(from: Build, names: "numbered" | "equal") {
+  const mesh = await meshes.join();
   await using before = start(meshes, from, "midway", "one", names, "hangs");
   await before.waitForLine("ready");
-  const mesh = await meshes.join();
   const runs = remoteGraph(mesh, "billing");
   const answer = (resume: boolean) => runs.invoke(new Command({ resume }), { thread: "t" });
   await runs.invoke({}, { thread: "t" });

@@ -40,9 +40,9 @@ describe.skipIf(!hasRelease).each(RELEASES)("tool loops of %s", (release) => {
     await using llm = await openDesk(server.url);
     const done: string[] = [];
     const today = loops(llm, async (what) => (done.push(what), `${what} by new`));
+    const mesh = await meshes.join();
     await using old = start(meshes, release, "loop-host", server.url);
     await old.waitForLine("ready");
-    const mesh = await meshes.join();
     const [chat, form] = [remoteGraph(mesh, today.chat), remoteGraph(mesh, today.form)];
 
     const task = await mesh.submit(Porter, "carry", "task pack piano");
