@@ -12,7 +12,6 @@ import { delimiter, join, relative, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { PROGRAMS } from "../test/distribution/install/programs.ts";
 import { root, run } from "./child.mjs";
-import { runEarlierTests } from "./earlier-tests.mjs";
 import { main } from "./main.mjs";
 import { Failure, seconds } from "./say.mjs";
 import { isVersion, otherVersions, setVersion } from "./version.mjs";
@@ -21,11 +20,9 @@ import { isVersion, otherVersions, setVersion } from "./version.mjs";
 
 const usage = `usage: npm run release -- [--node <path>] [--tag]
        npm run release -- --set-version <version>
-       npm run release -- --earlier-tests [--of <version>] [<part of a path>...]
   --node           try the package on this Node.js instead of the repository's
   --tag            if all is well, tag the commit as v<version>; nothing is pushed
-  --set-version    only write the version wherever it stands
-  --earlier-tests  only run the tests of the latest release, or --of another, on today's code`;
+  --set-version    only write the version wherever it stands`;
 
 const manifest = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
 const { version } = manifest;
@@ -35,12 +32,7 @@ const STRAY = /(^|\/)(\.env[^/]*|\.npmrc|node_modules|[^/]*\.(creds|pem|key|tsbu
 function readOptions() {
   try {
     const [text, flag] = [{ type: "string" }, { type: "boolean" }];
-    const { values, positionals } = parseArgs(
-      process.argv.includes("--earlier-tests")
-        ? { options: { "earlier-tests": flag, of: text }, allowPositionals: true }
-        : { options: { node: text, tag: flag, "set-version": text } },
-    );
-    return { ...values, filters: positionals };
+    return parseArgs({ options: { node: text, tag: flag, "set-version": text } }).values;
   } catch (error) {
     throw new Failure(`${error.message}\n${usage}`);
   }
@@ -150,7 +142,6 @@ async function tryPackage(tarball, node, scratch) {
 
 await main(async () => {
   const options = readOptions();
-  if (options["earlier-tests"]) return runEarlierTests(options.of, options.filters);
   const { node = process.execPath, tag, "set-version": next } = options;
   if (next !== undefined) {
     if (!isVersion(next)) throw new Failure(`"${next}" is no version such as 1.2.3 or 1.2.3-rc.1.`);
