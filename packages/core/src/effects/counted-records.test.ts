@@ -125,6 +125,15 @@ test("an adapter finds its numbered records beside parallel calls", async () => 
   expect([results, work.ran]).toEqual([[name, `${name}#2`, `${name}#3`], [`${name}#3`]]);
 });
 
+test("an agent finds its record behind the handler's effect of the same name", async () => {
+  const work = begun({ review: {}, "review#2": { name: "review", use: 1 } });
+  const results = await work.execute(async (effect) => [
+    await effect("review", fail),
+    await effect("review", fail, { use: 0 }),
+  ]);
+  expect(results).toEqual(["review", "review#2"]);
+});
+
 test("a race between a counted record and one with a key keeps its winner", async () => {
   for (const [ranked, winner] of [[0, "key"] as const, [1, "string"] as const]) {
     const work = begun({ string: {} });

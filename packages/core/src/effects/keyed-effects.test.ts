@@ -260,3 +260,16 @@ test("a name with a slash does not share the record of a nested effect", async (
   ]);
   expect(results).toEqual([2, 1]);
 });
+
+test.for([() => "notes", fail])(
+  "an adapter's call does not share the record of the handler's effect of that name",
+  async (own) => {
+    const work = new Work();
+    const execution = work.execute(async (effect) => {
+      await effect<string>("review", own).catch(() => undefined);
+      return effect("review", () => "review AbCd1234", { use: 0 });
+    });
+    await expect(execution).rejects.toMatchObject({ code: "INVALID_CONTRACT" });
+    expect(work.ran).toEqual(["review"]);
+  },
+);

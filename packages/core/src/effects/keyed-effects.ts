@@ -94,8 +94,9 @@ export class KeyedEffects {
   }
 
   #originOf({ call, slot, use: counted }: FoundCall, order: number): RecordOrigin {
-    const { name, input, within, use = counted.use } = call;
+    const { name, input, within } = call;
     const { id, repeat } = slot;
+    const use = call.use === undefined ? counted.use : repeat;
     const ranked = this.records.nextRank;
     return {
       order,

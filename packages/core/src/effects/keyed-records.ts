@@ -59,9 +59,9 @@ export class KeyedRecords {
 
   /** Throws `INVALID_CONTRACT` for a repeated key, and the error of `parked` for a doubt. */
   find(call: EffectCall, use: KeyUse): Slot {
-    if (call.use !== undefined) return this.#slot(call, call.use);
+    if (use.numbered === "all") return this.#slot(call, call.use!);
     if (this.#counted.exist) return this.#byCount(call, use);
-    if (use.repeat > 0) throw repeatedKey("effect", call.key, call.cure);
+    if (use.repeat > 0 || use.numbered === "some") throw repeatedKey("effect", call.key, call.cure);
     return this.#slot(call, 0);
   }
 

@@ -1,4 +1,4 @@
-import type { ReadKey } from "./effect-key.ts";
+import type { EffectCall, ReadKey } from "./effect-key.ts";
 
 /** What came before one call, among the calls of the same handler or enclosing effect. */
 export interface KeyUse {
@@ -10,6 +10,8 @@ export interface KeyUse {
   readonly overlaps: boolean;
   /** The previous call with the same key has thrown. */
   readonly followsFailure: boolean;
+  /** Whether an adapter has numbered the calls with this key so far, or only some of them. */
+  readonly numbered: "all" | "some" | "none";
   state: "running" | "done" | "failed";
 }
 
@@ -20,14 +22,16 @@ export class UsedKeys {
   readonly #waits = new Set<string>();
 
   /** Notes a call. The caller sets `state` when the call has ended. */
-  add({ id, name }: ReadKey): KeyUse {
+  add({ id, name, use }: EffectCall): KeyUse {
     const previous = this.#latest.get(id);
     const followsFailure = previous?.state === "failed";
+    const numbered = use === undefined ? "none" : "all";
     const own: KeyUse = {
       use: followsFailure ? previous.use : this.#count(name),
       repeat: previous ? previous.repeat + (followsFailure ? 0 : 1) : 0,
       overlaps: previous?.state === "running",
       followsFailure,
+      numbered: previous && previous.numbered !== numbered ? "some" : numbered,
       state: "running",
     };
     this.#latest.set(id, own);
