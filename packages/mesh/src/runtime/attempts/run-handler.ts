@@ -34,7 +34,7 @@ export function runHandler<Input, S extends Scope>(
       // The sends of a lost execution stay in doubt, even if this one does not get as far.
       if (wasLost) scope.sends();
       if (refusal) throw refusal;
-      const ambiguous = scope.loadedRecords?.length ? parkedEffect(scope.loadedRecords) : undefined;
+      const ambiguous = ambiguousEffect(scope);
       if (ambiguous !== undefined) throw parked(ambiguous);
       const result = runInScope(scope, handler, input, scope);
       if (!isThenable(result)) return returned(scope, result);
@@ -55,6 +55,10 @@ export function keepResults(scope: Scope, thrown: unknown): Promise<unknown> | u
   const { awaitedResults, unsafeSends } = scope;
   const keeping = [awaitedResults, unsafeSends].flatMap((one) => one?.interrupted(thrown) ?? []);
   return keeping.length > 0 ? settledWithin(Promise.all(keeping), COPY_MS) : undefined;
+}
+
+function ambiguousEffect({ loadedRecords }: Scope): string | undefined {
+  return loadedRecords?.length ? parkedEffect(loadedRecords) : undefined;
 }
 
 function returned(scope: Scope, value: unknown): Ending {
@@ -78,7 +82,8 @@ function threw(scope: Scope, thrown: unknown): Ending {
   if (!scope.canceled) scope.threw();
   const keeping = keepResults(scope, thrown);
   const error = scope.broken ?? thrown;
-  if (isParked(error) && scope.resultRecords) {
+  // A task that only waits with a parked run gets no marker, because it must notice the run's end.
+  if (isParked(error) && (scope.broken || ambiguousEffect(scope)) && scope.resultRecords) {
     const marking = markParked(scope.resultRecords, error.details.parked);
     return settledWithin(Promise.allSettled([keeping, marking]), COPY_MS).then(outcome);
   }
