@@ -20,6 +20,8 @@ const UNSENT = `${FOLLOW_UP}unsent `;
 const RETRIED = `${FOLLOW_UP}retried `;
 /** Followed by an intent's id. The value is the group of the call with an id that has taken it. */
 const ADOPTED = `${FOLLOW_UP}adopted `;
+/** The name of an intent, with its group and its number. */
+const INTENT = new RegExp(`^${FOLLOW_UP}(\\S+) (\\d+)$`);
 
 /** What makes two sends to one target equal. */
 export type Content = Pick<Intent, "value" | "tenant" | "start">;
@@ -74,6 +76,8 @@ export class SendRecords {
   readonly #newId: () => string;
   readonly #earlier: ReadonlyMap<string, Pick<EffectRecord, "value">>;
   readonly #waived: ReadonlySet<string>;
+  /** The numbers of the earlier intents, by group. */
+  readonly #numbers = new Map<string, number[]>();
   readonly #groups = new Map<string, Group>();
   /** The entries that calls with an id have taken, by the groups of those calls. */
   readonly #adopted = new Map<string, Entry>();
@@ -91,6 +95,10 @@ export class SendRecords {
     this.#earlier = earlier;
     const names = [...earlier.keys()];
     this.#waived = new Set(names.slice(0, names.lastIndexOf(WAIVED) + 1));
+    for (const name of names) {
+      const [, group, number] = INTENT.exec(name) ?? [];
+      if (group !== undefined) getOrInsert(this.#numbers, group, () => []).push(Number(number));
+    }
   }
 
   /** Resolves with the record of a send, or with undefined if the send must not be made. */
@@ -181,11 +189,9 @@ export class SendRecords {
     const earlier = this.#earlier;
     const taken = Promise.withResolvers<void>();
     const group: Group = { count: 0, unused: [], storing: Promise.resolve(), taken };
-    const prefix = `${FOLLOW_UP}${key} `;
-    const numberOf = (name: string) => Number(name.slice(prefix.length));
-    const names = [...earlier.keys()].filter((one) => one.startsWith(prefix) && numberOf(one) > 0);
-    for (const name of names.toSorted((a, b) => numberOf(a) - numberOf(b))) {
-      group.count = numberOf(name);
+    for (const number of this.#numbers.get(key)?.toSorted((a, b) => a - b) ?? []) {
+      const name = `${FOLLOW_UP}${key} ${number}`;
+      group.count = number;
       const intent = earlier.get(name)!.value() as Intent;
       const isInDoubt = !earlier.has(name + SENT);
       const isUnsent =
