@@ -51,12 +51,7 @@ export interface StepPrompt {
   readonly prompter: Prompter;
 }
 
-/**
- * The phases of a step, in their order. The implementation decides how each phase is recorded. Steps count from 1.
- *
- * A replay recognizes an effect by its place in the async context, and stored runs hold those places. A phase that records through a
- * node or a task must therefore call its effect before its first `await`.
- */
+/** The phases of a step, in their order. The implementation decides how each phase is recorded. Steps count from 1. */
 export interface LoopSteps<Answer extends ModelTurn> {
   /** Returns the texts that have arrived since the last step. The model reads each as a user's message. */
   news(step: number): Promise<readonly string[]>;

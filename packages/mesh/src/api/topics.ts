@@ -60,7 +60,7 @@ export interface MeshTopics {
   countRewind: SubscriptionControl["countRewind"];
   /**
    * Makes a listener skip open events, except those whose handler is running. With `dryRun`, only counts them. Rejects with
-   * `INVALID_INPUT` for a named subscription, and with `CONFLICT` while a host of an earlier release listens.
+   * `INVALID_INPUT` for a named subscription.
    */
   skip(
     topic: Topic | string,
