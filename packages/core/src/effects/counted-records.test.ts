@@ -73,16 +73,17 @@ describe.for(["strings", "keys"] as const)("a loop with %s", (form) => {
 
 test("a loop that the earlier release has not reached may repeat its string", async () => {
   const work = begun({ ask: {} });
-  for (const _ of [1, 2]) expect(await work.execute(loop("strings"))).toEqual([..."abcd"]);
+  for (const _ of [1, 2]) expect(await work.execute(loop("strings"))).toEqual(["a", "b", "c", "d"]);
   expect(work.ran).toEqual(["charge", "charge#2", "charge#3", "charge#4"]);
 });
 
+const retrying = (form: keyof typeof FORMS) => async (effect: Effect) => {
+  for (const item of "ab") await effect(FORMS[form](item), fail);
+  return effect(FORMS[form]("c"), fail).catch(() => effect(FORMS[form]("c"), () => "paid"));
+};
+
 test("a string that follows its own failure parks the work, and a key is tried again", async () => {
   const work = begun(TWO);
-  const retrying = (form: keyof typeof FORMS) => async (effect: Effect) => {
-    for (const item of "ab") await effect(FORMS[form](item), fail);
-    return effect(FORMS[form]("c"), fail).catch(() => effect(FORMS[form]("c"), () => "paid"));
-  };
   await expectParked(work, retrying("strings"));
   expect(await work.execute(retrying("keys"))).toBe("paid");
   expect(await work.execute(retrying("keys"))).toBe("paid");

@@ -250,10 +250,11 @@ describe("a nested effect", () => {
   });
 });
 
+const failingAround = (effect: Effect) => effect(["a"], () => effect(["b"], () => 1).then(fail));
+
 test("a name with a slash does not share the record of a nested effect", async () => {
   const work = new Work();
-  const nested = (effect: Effect) => effect(["a"], () => effect(["b"], () => 1).then(fail));
-  await work.execute((effect) => nested(effect).catch(() => effect(["a/b"], () => 2)));
+  await work.execute((effect) => failingAround(effect).catch(() => effect(["a/b"], () => 2)));
   const results = await work.execute(async (effect) => [
     await effect(["a/b"], fail),
     await effect(["a"], () => effect(["b"], fail)),
