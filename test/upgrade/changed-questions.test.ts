@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { z } from "zod";
 import { useMeshes } from "../support/mesh.ts";
 import { start, type Build } from "./processes.ts";
-import { EIGHTH_RELEASE, hasRelease } from "./released-build.ts";
+import { NINTH_RELEASE, hasRelease } from "./released-build.ts";
 
 const meshes = useMeshes();
 const patient = { timeout: 30_000 };
@@ -15,12 +15,12 @@ async function refunder(build: Build, ...args: string[]) {
 }
 
 test.skipIf(!hasRelease)(
-  "today's host rewords a question of 0.8.0, whose retry then asks the old words again",
+  "today's host rewords a question of 0.9.0, whose retry then asks the old words again",
   async () => {
     const mesh = await meshes.join();
     const { deadLetters } = mesh.tasks;
     const open = async () => (await mesh.questions.list()).questions;
-    await using old = await refunder(EIGHTH_RELEASE, "Refund $5?", "mended");
+    await using old = await refunder(NINTH_RELEASE, "Refund $5?", "mended");
     await mesh.publish(topic("refunds", { schema: z.string(), durable: true }), "pen");
     await expect.poll(open, patient).toMatchObject([{ text: "Refund $5?" }]);
     await using next = await refunder("current", "Refund $50?");
@@ -31,10 +31,8 @@ test.skipIf(!hasRelease)(
     const { id } = (await deadLetters.list())[0]!;
     process.kill(next.pid, "SIGUSR2");
     await expect.poll(() => mesh.agents.list("cashier"), patient).toHaveLength(0);
-    await using back = await refunder(EIGHTH_RELEASE, "Refund $5?", "mended");
+    await using back = await refunder(NINTH_RELEASE, "Refund $5?", "mended");
     await expect.poll(() => mesh.agents.list("cashier"), patient).toHaveLength(1);
-    const dropping = deadLetters.retry(id, { dropFailures: true });
-    await expect(dropping).rejects.toThrow("older than 0.9.0");
     await deadLetters.retry(id);
     await expect.poll(open, patient).toMatchObject([{ text: "Refund $5?" }]);
     await mesh.questions.answer((await open())[0]!.id, "no");

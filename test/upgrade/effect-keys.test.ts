@@ -10,10 +10,11 @@ const KINDS = ["task", "listener", "node"];
 
 /** Kills a host of 0.5.0 in the middle of each kind of work, and lets today's build continue. */
 async function upgrade(before: string, after: string) {
+  const mesh = await meshes.join();
   const old = start(meshes, FIFTH_RELEASE, "cashier", "old", before);
   onTestFinished(async () => old[Symbol.asyncDispose]());
   await old.waitForLine("ready", 60_000);
-  const run = remoteGraph(await meshes.join(), "billing").invoke({}, { thread: "t" });
+  const run = remoteGraph(mesh, "billing").invoke({}, { thread: "t" });
   run.catch(() => undefined); // the handler prints how it ends
   for (const kind of KINDS) await old.waitForLine(`${kind} began bob`);
   await old.kill("SIGKILL");

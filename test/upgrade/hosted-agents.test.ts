@@ -35,9 +35,9 @@ test.skipIf(!hasRelease).each(sized(UPGRADES, [...UPGRADES, ROLLBACK]))(
       const script = [[call("pack")], isMidway ? [call("bill")] : [call("ship"), call("bill")]];
       return steps(request, script, results.toSorted().join().replaceAll('"', ""));
     });
+    const mesh = await meshes.join();
     await using before = start(meshes, from, "framework-host", server.url);
     await before.waitForLine("ready", 120_000);
-    const mesh = await meshes.join();
     const submit = (name: string, job = name) =>
       mesh.submit(agent(name, { capabilities: { run } }), "run", `Job ${job}`);
     const waiting = await Promise.all([...LOOPS, "langgraph"].map((name) => submit(name)));

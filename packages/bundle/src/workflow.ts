@@ -9,29 +9,20 @@ export {
 } from "@plexus/workflow";
 // oxfmt-ignore
 export type {
-  AgentAnswer, AgentFunction, AgentInput, AgentReply, Agents, AgentSpec, AgentTool, AggregateInput,
-  Bid, BreakpointOptions, BusyPolicy, Cache, Caller, Channel, Channels, ChatMessage, ChatModels,
-  Checkpointer, Collected, Commander, CommonOptions, CompileOptions, ConcurrentChannels,
-  ConcurrentOptions, ContractNetChannels, ContractNetOptions, Contractor, ConversationChannels,
-  ConversationInput, ConversationOutput, DebateChannels, DebateOptions, DecideNodeOptions,
-  DurabilityMode, EventKinds, FailedReaction, FailureOptions, Goto, GraphDescription,
-  GraphHostOptions, GraphMesh, GraphOptions, GraphShape, Handoff, HistoryOptions, HostedGraph,
-  Interrupt, InvokeOptions, JudgeInput, Message, Migration, ModelAgentOptions, NetworkAgentSpec,
-  NetworkChannels, NetworkOptions, NewChatMessage, NewEvent, NewMessage, NodeContext, NodeFunction,
-  NodeLog,
-  NodeOptions, NodeReturn, Outcome, OwnedThread, PatternGraph, PatternOptions, Peer, PendingWait,
-  Proposed, PublishedEvent, ReactionChannels, ReactionOptions, ReadRange, Rejection, RemoteGraph,
-  RemoteOptions, RouteContext, RunRange, RunReport, RunResult, RunsCheck, RunStatus, RunStep,
-  SequentialOptions, SharingOptions, StateDifference, StateOf, StateSnapshot, StepReport,
-  StoredRecord, StoredSnapshot, StoredThread, StreamItem, StreamMode, StuckRun, SubgraphOptions,
-  Submitter, Subscriber, SupervisorOptions, Team, ThreadState, ToolCall, ToolResult, ToolSpec,
+  AgentAnswer, AgentFunction, AgentInput, AgentReply, Agents, AgentSpec, AggregateInput, Bid,
+  BusyPolicy, Cache, Channel, Channels, ChatMessage, ChatModels, Checkpointer, Collected,
+  CompileOptions, ConcurrentChannels, ConcurrentOptions, ContractNetChannels, ContractNetOptions,
+  Contractor, ConversationChannels, ConversationInput, ConversationOutput, DebateChannels,
+  DebateOptions, DecideNodeOptions, DurabilityMode, EventKinds, FailedReaction, Goto,
+  GraphDescription, GraphHostOptions, GraphOptions, GraphShape, Handoff, HistoryOptions,
+  HostedGraph, Interrupt, InvokeOptions, JudgeInput, Message, Migration, ModelAgentOptions,
+  NetworkAgentSpec, NetworkChannels, NetworkOptions, NewChatMessage, NewEvent, NewMessage,
+  NodeContext, NodeFunction, NodeLog, NodeOptions, NodeReturn, Outcome, OwnedThread, PatternGraph,
+  PatternOptions, Peer, PendingWait, Proposed, PublishedEvent, ReactionChannels, ReactionOptions,
+  ReadRange, Rejection, RemoteGraph, RemoteOptions, RouteContext, RunRange, RunReport, RunResult,
+  RunsCheck, RunStatus, RunStep, SequentialOptions, StateDifference, StateOf, StateSnapshot,
+  StepReport, StoredRecord, StoredSnapshot, StoredThread, StreamItem, StreamMode, StuckRun,
+  SubgraphOptions, Subscriber, SupervisorOptions, Team, ThreadState, ToolCall, ToolResult, ToolSpec,
   UpdateOf, VoteOptions,
 } from "@plexus/workflow";
 export type { Attachment } from "@plexus/core";
-
-// Deprecated exports. See the imported file for the reasons.
-// oxfmt-ignore
-export {
-  graphOf, hostedGraphs, knownGraphs, MAX_PART_BYTES, readCourse, taskOf,
-} from "./earlier/workflow.ts";
-export type { CourseEvent } from "./earlier/workflow.ts";

@@ -1,12 +1,8 @@
 export { LocalWorkspaces } from "./local-workspaces.ts";
 export type {
-  CommandContext,
   ContentStore,
-  PutContentOptions,
   RecordedCommand,
-  WorkspaceHandlers,
   WorkspaceMesh,
-  WorkspaceOwner,
   WorkspaceRecords,
 } from "./base/mesh-port.ts";
 export { MAX_CONTENT, nameOf } from "./base/content-name.ts";
@@ -43,6 +39,3 @@ export { writeGitCommits, type GitFile } from "./directories/git-commits.ts";
 export { mergeLines, textOf } from "./base/text-merge.ts";
 export { repairToolInput } from "./editing/tool.ts";
 export { pathOf as editorPath } from "./editing/paths.ts";
-
-/** @deprecated Use `repairToolInput`. */
-export { repairToolInput as meantInput } from "./editing/tool.ts";

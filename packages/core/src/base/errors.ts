@@ -100,7 +100,10 @@ export const ERROR_CODES = {
     retryable: false,
     meaning: "A limit of the broker or the account is reached.",
   },
-  INCOMPATIBLE_BROKER: { retryable: false, meaning: "The broker lacks a feature Plexus needs." },
+  INCOMPATIBLE_BROKER: {
+    retryable: false,
+    meaning: "The broker or its mesh does not fit this Plexus.",
+  },
 } as const satisfies Record<string, { retryable: boolean; meaning: string }>;
 
 /** The string literal union of {@link ERROR_CODES}. */
@@ -187,8 +190,6 @@ export function isOfOperation(error: unknown): error is MeshError {
 export interface UnsafeCall {
   /** For example `billing.debit`. */
   readonly capability: string;
-  /** The policy `givesUpUnsafeCalls` of the process that has made the call. */
-  readonly givesUp: boolean;
   /** True if the caller's own signal has ended the call, and not a drain or a cancellation. */
   readonly wasAborted: boolean;
 }

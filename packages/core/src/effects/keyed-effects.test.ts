@@ -250,13 +250,27 @@ describe("a nested effect", () => {
   });
 });
 
+const failingAround = (effect: Effect) => effect(["a"], () => effect(["b"], () => 1).then(fail));
+
 test("a name with a slash does not share the record of a nested effect", async () => {
   const work = new Work();
-  const nested = (effect: Effect) => effect(["a"], () => effect(["b"], () => 1).then(fail));
-  await work.execute((effect) => nested(effect).catch(() => effect(["a/b"], () => 2)));
+  await work.execute((effect) => failingAround(effect).catch(() => effect(["a/b"], () => 2)));
   const results = await work.execute(async (effect) => [
     await effect(["a/b"], fail),
     await effect(["a"], () => effect(["b"], fail)),
   ]);
   expect(results).toEqual([2, 1]);
 });
+
+test.for([() => "notes", fail])(
+  "an adapter's call does not share the record of the handler's effect of that name",
+  async (own) => {
+    const work = new Work();
+    const execution = work.execute(async (effect) => {
+      await effect<string>("review", own).catch(() => undefined);
+      return effect("review", () => "review AbCd1234", { use: 0 });
+    });
+    await expect(execution).rejects.toMatchObject({ code: "INVALID_CONTRACT" });
+    expect(work.ran).toEqual(["review"]);
+  },
+);

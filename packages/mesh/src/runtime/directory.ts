@@ -37,10 +37,8 @@ export interface InstanceInfo {
   readonly startedAt: number;
   /** Base URL of the process's /metrics, /livez and /readyz, if it serves them. */
   readonly http?: string;
-  /** The stored forms and requests that the instance understands. Instances before version 0.5.0 announce none. */
+  /** The stored forms and requests that the instance understands. A host without Plexus announces none. */
   readonly features?: readonly HostFeature[];
-  /** The `defaults` of the instance's process. Absent before release 0.9.0. */
-  readonly defaults?: string;
   /** Set if the instance obeys `plexus halt`. A host without Plexus does not. */
   readonly obeysHalts?: true;
   /** Set if the instance obeys `plexus queue pause`. */
@@ -61,6 +59,11 @@ export interface InstanceInfo {
   readonly obstacles?: readonly Obstacle[];
   /** The instance's reasons for having made no progress for half a minute although it is connected. */
   readonly stalled?: readonly string[];
+}
+
+/** False for a host that speaks the wire format without Plexus. */
+export function runsPlexus({ info }: Peer): boolean {
+  return info.features !== undefined;
 }
 
 /** The client id of the process that hosts an instance. */
