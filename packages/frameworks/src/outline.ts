@@ -72,7 +72,7 @@ function isText(part: unknown): part is { text: string } {
 function attachmentOf(part: Record<string, unknown>): Attachment {
   const given = part["data"] ?? part["image"] ?? part["file"] ?? part["audio"] ?? part["url"];
   const data = isPlainObject(given) ? given["data"] : given;
-  const inline = typeof data === "string" ? /^data:([^;,]*)[^,]*,/.exec(data) : null;
+  const inline = typeof data === "string" ? /^data:([^;,]*)(?:;[^,]*)?,/.exec(data) : null;
   const kind = /image|screenshot|audio/.exec(String(part["type"]))?.[0];
   const usual = kind ? (kind === "audio" ? kind : "image") : "application/pdf";
   const named = inline?.[1] || (typeof part["mediaType"] === "string" ? part["mediaType"] : usual);

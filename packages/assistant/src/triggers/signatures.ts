@@ -44,7 +44,11 @@ const SCHEMES = {
   },
   stripe: {
     claim(headers) {
-      const parts = headers.get("stripe-signature")?.split(/\s*,\s*/) ?? [];
+      const parts =
+        headers
+          .get("stripe-signature")
+          ?.split(",")
+          .map((part) => part.trim()) ?? [];
       const [time] = behind("t=", parts);
       return time
         ? { sign: hexHmac(`${time}.`), signatures: behind("v1=", parts), time }

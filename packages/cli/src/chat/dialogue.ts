@@ -168,7 +168,7 @@ export class Dialogue implements Disposable {
 
   async #take(line: string): Promise<TurnResult | undefined> {
     if (line.trim() === "") return undefined;
-    const [, command, rest = ""] = /^(\/[a-z]+)(?:\s+(.*))?$/.exec(line.trim()) ?? [];
+    const [, command, rest = ""] = /^(\/[a-z]+)(?:\s+(\S.*))?$/.exec(line.trim()) ?? [];
     switch (command) {
       case undefined:
         return this.#end(this.#send(line.replace(/^\/\//, "/")));

@@ -44,7 +44,7 @@ export function row(label: string, text: string): string {
 
 /** A model's or a person's text, on one line. */
 export function prose(text: string): string {
-  return oneLine(text.trim().replaceAll(/\s*\n\s*/g, " "));
+  return oneLine(text.trim().replaceAll(/(?<!\s)\s*\n\s*/g, " "));
 }
 
 /** Formats the last lines of a command's output. */

@@ -193,7 +193,10 @@ function attempt(form: JsonForm, value: unknown, dialect: Dialect): unknown {
 
 /** Normalizes base64 or base64url to the standard alphabet, without padding. */
 function bare(base64: string): string {
-  return base64.replaceAll("-", "+").replaceAll("_", "/").replace(/=+$/, "");
+  return base64
+    .replaceAll("-", "+")
+    .replaceAll("_", "/")
+    .replace(/(?<!=)=+$/, "");
 }
 
 /** Throws for any `LongInteger` that is left after conversion, because the schema expects no bigint there. */

@@ -138,7 +138,7 @@ async function converse(
     const ask = { system: SYSTEM, messages, prompt, tools: inOrder(tools) };
     const answer = await llm.run(agent, ask, { ...options, name });
     const lack = lackOf(answer, editor.uncommitted);
-    if (/^\W*unfinished\W*:/im.test(answer.text))
+    if (/^(?:(?!$)\W)*unfinished\W*:/im.test(answer.text))
       return { state: "failed", note: cut(answer.text, 500) };
     if (answer.steps > STEPS && (lack || !/^\W*(?:done|no change)\b/i.test(answer.text)))
       return { state: "failed", note: cut(`${OUT_OF_STEPS} ${answer.text}`.trim(), 500) };
@@ -168,7 +168,7 @@ function lackOf(
   const hasCommitted = messages
     .flatMap((message) => (message.role === "tool" ? message.results : []))
     .some(({ name, output }) => name === "commit" && String(output).startsWith("Committed"));
-  if (hasCommitted || /^\W*no change/im.test(text)) return undefined;
+  if (hasCommitted || /^(?:(?!$)\W)*no change/im.test(text)) return undefined;
   return {
     reminder: `You have changed no file: only calls of tools do that. Make them now. ${NO_CHANGE}`,
     note: "It changed no file. Can this model call tools?",

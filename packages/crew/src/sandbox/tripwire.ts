@@ -39,7 +39,7 @@ export function isCode(path: string, bytes: Uint8Array): boolean {
 
 /** Whether a TypeScript file declares only types, judged by the lines that begin a statement. */
 function hasOnlyTypes(text: string): boolean {
-  const code = text.replaceAll(/^\s*(?:\/\/.*|\/\*[^]*?\*\/)/gm, "").trim();
+  const code = text.replaceAll(/^[ \t]*(?:\/\/.*|\/\*[^]*?(?:\*\/|(?![^])))/gm, "").trim();
   return (
     !/\b(?:const|let|var|function|class|enum)\s+[\w${[]/.test(code) &&
     code.split("\n").every((line) => !/^\S/.test(line) || TYPES.test(line))

@@ -166,7 +166,7 @@ function isValue(value: unknown): value is string | number {
 /** The title or visible text of an HTML page, on one line. */
 function pageText(html: string): string {
   const start = html.slice(0, MAX_PARSED);
-  const title = /<title[^>]*>([^<]*)/i.exec(start)?.[1] ?? "";
-  const text = title.trim() === "" ? start.replace(/<[^>]*>/g, " ") : title;
+  const title = /<title[^<>]*>([^<]*)/i.exec(start)?.[1] ?? "";
+  const text = title.trim() === "" ? start.replace(/<[^<>]*>/g, " ") : title;
   return text.replace(/\s+/g, " ").trim();
 }

@@ -84,7 +84,7 @@ export interface OtherFailure {
 const MAX_OTHERS = 8;
 /** How providers state the size of a model's context when they refuse a prompt. */
 const CONTEXT_SIZE =
-  /(?:context(?: length| limit| window| size)?|maximum (?:prompt|model) length|tokens allowed)(?: is(?: only)?| of|:)? \(?(\d{1,3}(?:,\d{3})+|\d{3,})\b(?! \+)|\d (?:tokens )?> (\d+)|(\d+) maximum context length/i;
+  /(?:context(?: length| limit| window| size)?|maximum (?:prompt|model) length|tokens allowed)(?: is(?: only)?| of|:)? \(?(\d{1,3}(?:,\d{3})+|\d{3,})\b(?! \+)|\d (?:tokens )?> (\d+)|(?<!\d)(\d+) maximum context length/i;
 
 type FailureOptions = Partial<Omit<Failure, "kind" | "message" | "rule">>;
 

@@ -29,7 +29,8 @@ const TOO_LARGE =
   /too (?:large|big|high)|at most|maximum|less than or equal|exceed|range|\d > \d|<=/i;
 const CONTEXT =
   /context(?: length| limit| window| size)?(?: is(?: only)?| of)? \(?(\d+)|\+ \d+ > (\d+)/i;
-const PROMPT = /(\d+) (?:in the messages|input tokens|of text input)|(\d+) \+ \d+ > /i;
+const PROMPT =
+  /(?<!\d)(\d+) (?:in the messages|input tokens|of text input)|(?<!\d)(\d+) \+ \d+ > /i;
 /** The fewest output tokens for a useful answer. With less room in the context, the prompt is too long. */
 const USEFUL = 256;
 

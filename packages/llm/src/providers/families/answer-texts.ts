@@ -15,7 +15,7 @@ export const ANSWER_TEXTS: readonly (readonly [FailureKind, RegExp])[] = [
   ],
   [
     "auth",
-    /(?:incorrect|invalid|missing|no|expired|malformed|wrong) (?:or \w+ )?(?:\w+ )?(?:api[-_ ]?keys?|(?:access|auth\w*|bearer|subscription) (?:key|token)s?|credentials)\b|(?:api[ _-]?|access |auth\w* |subscription )(?:key|token)s? (?:is |was |has |has been )?(?:not|invalid|incorrect|expired|disabled|missing|required|revoked|blocked)|authentication (?:fail|required|error)|(?:not |un)authori[sz]ed|location is not supported|(?:account|organization) .{0,40}(?:disabled|deactivated|suspended)/i,
+    /(?:incorrect|invalid|missing|no|expired|malformed|wrong) (?:or \w+ )?(?:\w+ )?(?:api[-_ ]?keys?|(?:access|auth\w{0,20}|bearer|subscription) (?:key|token)s?|credentials)\b|(?:api[ _-]?|access |auth\w{0,20} |subscription )(?:key|token)s? (?:is |was |has |has been )?(?:not|invalid|incorrect|expired|disabled|missing|required|revoked|blocked)|authentication (?:fail|required|error)|(?:not |un)authori[sz]ed|location is not supported|(?:account|organization) .{0,40}(?:disabled|deactivated|suspended)/i,
   ],
   ["unsupported", SCHEMA_TOO_LARGE],
   ["unsupported", /maximum tokens you requested exceeds the model limit/i], // Bedrock's message about the output limit
@@ -25,7 +25,7 @@ export const ANSWER_TEXTS: readonly (readonly [FailureKind, RegExp])[] = [
   ],
   [
     "refused",
-    /content[ _](?:management|moderation|filter\w*|safety)|content polic|usage polic|usage guidelines|acceptable use|\bflagged\b|safety (?:system|filter|polic|reasons)|violat\w+ .{0,60}(?:polic|guideline|terms)|moderation|content exists risk|inappropriate content|guardrail/i,
+    /content[ _](?:management|moderation|filter\w*|safety)|content polic|usage polic|usage guidelines|acceptable use|\bflagged\b|safety (?:system|filter|polic|reasons)|violat\w{1,20} .{0,60}(?:polic|guideline|terms)|moderation|content exists risk|inappropriate content|guardrail/i,
   ],
   ["unsupported", /no endpoints found that support/i],
   // This pattern must precede `missing`: "For this model, JSON mode is not available" does not mean that the model is gone.
