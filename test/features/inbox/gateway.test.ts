@@ -43,7 +43,7 @@ test("callers see and answer the questions that their rights name", async () => 
 });
 
 test("webhooks tell of a question until it expires, through a failure and a change of gateways", async () => {
-  const got: Record<string, unknown[]> = { "/own": [], "/slack": [] };
+  const got: Record<string, unknown[]> = { "/own": [], "/slack": [], "/discord": [] };
   let requests = 0;
   await using receiver = createServer((request, response) => {
     void json(request).then((body) => {
@@ -61,7 +61,9 @@ test("webhooks tell of a question until it expires, through a failure and a chan
   const mesh = await meshes.join();
   await hostGraph(mesh, refund);
   const { id } = await askRefund(mesh, "t");
-  await mesh.questions.post("Ping <!channel>?", { from: "bot" });
+  await mesh.questions.post("Ping <!channel>? **Pay** [here](https://pay.example)", {
+    from: "bot",
+  });
   const first = await meshes.gateway(options);
   await first.post("/webhooks", { url: `${origin}/own`, questions: { from: "refund" } });
   await expect
@@ -74,7 +76,18 @@ test("webhooks tell of a question until it expires, through a failure and a chan
   });
   await expect
     .poll(() => got["/slack"], patient)
-    .toEqual([{ text: expect.stringContaining("Ping &lt;!channel&gt;?") }]);
+    .toEqual([{ text: expect.stringContaining("Ping &lt;!channel&gt;?"), mrkdwn: false }]);
+  await first.post("/webhooks", {
+    url: `${origin}/discord`,
+    questions: { from: "bot" },
+    format: "discord",
+  });
+  const escaped = String.raw`\<!channel\>? \*\*Pay\*\* \[here\]\(https\://pay.example\)`;
+  await expect
+    .poll(() => got["/discord"], patient)
+    .toMatchObject([
+      { content: expect.stringContaining(escaped), allowed_mentions: { parse: [] } },
+    ]);
   await first.close();
   await mesh.questions.remind(id);
   await meshes.gateway(options);

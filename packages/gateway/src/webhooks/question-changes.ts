@@ -15,6 +15,8 @@ interface QuestionChange {
 /** Maximum open questions that a webhook follows. Older questions beyond that are delivered once newer ones have closed. */
 const MAX_FOLLOWED = 500;
 const MAX_CHAT_TEXT = 1_900;
+/** Discord's flag for a message without previews of links. */
+const SUPPRESS_EMBEDS = 4;
 
 /** Yields the differences between the inbox and the state that a webhook has already received. */
 export async function* questionChanges(
@@ -59,7 +61,7 @@ function changeOf(
   return now[1] === reminders ? undefined : "reminded";
 }
 
-/** Builds a notification's body. Mentions are disabled, because a model may have written the question and could ping a whole channel. */
+/** Builds a notification's body. A customer or a model may have written the question, so a chat gets plain text. */
 function bodyOf(event: string, question: Question, format: string | undefined): unknown {
   const { id, from, state, to, claim, by = claim?.by, answer } = question;
   const people = by ? ` by ${by}` : to.length > 0 ? `, for ${to.join(", ")}` : "";
@@ -68,8 +70,18 @@ function bodyOf(event: string, question: Question, format: string | undefined): 
     .trim()
     .slice(0, MAX_CHAT_TEXT)
     .toWellFormed();
-  if (format === "discord") return { content: text, allowed_mentions: { parse: [] } };
+  if (format === "discord")
+    return { content: forDiscord(text), allowed_mentions: { parse: [] }, flags: SUPPRESS_EMBEDS };
   if (format === "slack")
-    return { text: text.replaceAll("&", "&amp;").replaceAll("<", "&lt;").replaceAll(">", "&gt;") };
+    return {
+      text: text.replaceAll("&", "&amp;").replaceAll("<", "&lt;").replaceAll(">", "&gt;"),
+      mrkdwn: false,
+    };
   return { type: `question.${event}`, text, data: question };
+}
+
+/** Escapes Markdown, mentions, addresses and lists. The escapes count toward Discord's limit. */
+function forDiscord(text: string): string {
+  const escaped = text.replaceAll(/[\\*_~`|<>#@[\]()-]|:(?=\S)|(?<=\d)\.(?= )/g, "\\$&");
+  return escaped.slice(0, MAX_CHAT_TEXT).toWellFormed();
 }
