@@ -258,7 +258,7 @@ describe.skipIf(noHelm)("the chart", () => {
       on: "on",
     };
     const agents = {
-      no: { module: "./echo.ts", args: texts, env },
+      no: { module: "./echo.ts", args: texts },
       "1e3": { module: "./echo.ts" },
     };
     const rendered = await project.render(
@@ -266,7 +266,7 @@ describe.skipIf(noHelm)("the chart", () => {
       "--release",
       "y",
     );
-    const all = await project.template(rendered.chart, {}, "y");
+    const all = await project.template(rendered.chart, { agents: { no: { pod: { env } } } }, "y");
     const { container } = podOf(all, "y-agent-no");
     expect(container.args!.map(arrived)).toEqual(["echo.ts", ...texts]);
     expect(

@@ -38,15 +38,15 @@ describe("plexus deploy render", () => {
     });
   });
 
-  test("leaves out the logins of this machine, and says what may be wrong", async () => {
-    const env = { PLEXUS_PASSWORD: "hunter2", API_KEY: "k" };
+  test("leaves out all variables, and says what may be wrong", async () => {
+    const env = { PLEXUS_PASSWORD: "hunter2", MAIL: "smtp://a:b@c", TONE: "warm" };
     const file = project.meshFile({ agents: { a: { module, env, scale: { max: 3 } } } });
     const { chart, notes } = await project.render(file, "--scaler", "hpa");
-    expect(notes.join("\n")).toMatch(/probes: false[^]*left out PLEXUS_PASSWORD[^]*API_KEY.*plain/);
+    expect(notes.join("\n")).toMatch(/probes: false[^]*left out MAIL, TONE\./);
     expect(parse(readFileSync(`${chart}/values.yaml`, "utf8"))).toHaveProperty("agents.a", {
       module: "echo.ts",
       hpa: { min: 1, max: 3, cpu: 70, downAfterSeconds: 60 },
-      pod: { env: { API_KEY: "k", PLEXUS_END_ON_DRAIN: "1" } },
+      pod: { env: { PLEXUS_END_ON_DRAIN: "1" } },
     });
   });
 

@@ -10,14 +10,13 @@ export type Scaler = (typeof SCALERS)[number];
 
 type Entry = LoadedMesh["agents"][string];
 
-/** Variables that the chart sets itself. In a mesh file they describe the local machine, so they are left out. */
+/** Variables that the chart sets itself. In a mesh file they describe the local machine. */
 const OF_THE_CHART = new Set([
   ...CONNECTION_VARIABLES,
   "PLEXUS_MESH",
   "PLEXUS_NAME",
   "PLEXUS_HTTP_PORT",
 ]);
-const LIKE_A_SECRET = /(?:KEY|TOKEN|SECRET|PASSWORD)$/i;
 /** The longest stabilization window that Kubernetes accepts. */
 const MAX_WINDOW_SECONDS = 3_600;
 
@@ -36,14 +35,14 @@ export function agentValues(draft: Draft, scaler: Scaler): Record<string, object
   return Object.fromEntries(
     entries.map(([name, entry]) => {
       const { module, graphs, args, scale, replicas } = entry;
-      const env = { ...(scale && REPLICA_ENV), ...environment(draft, name, entry) };
+      noteVariables(draft, name, entry);
       const values = {
         module: inImage(draft, module),
         ...(graphs && { graphs }),
         ...(args.length > 0 && { args }),
         ...(!hosts(entry) && { probes: false }),
         ...(scale ? scaling(draft, name, scale, scaler) : { replicas }),
-        ...(Object.keys(env).length > 0 && { pod: { env } }),
+        ...(scale && { pod: { env: REPLICA_ENV } }),
       };
       return [name, values];
     }),
@@ -55,16 +54,13 @@ function hosts({ role, graphs }: Entry): boolean {
   return role.grants.some(({ right }) => right === "hosts");
 }
 
-function environment({ notes }: Draft, name: string, { env }: Entry): Record<string, string> {
-  const kept = Object.entries(env).filter(([variable]) => !OF_THE_CHART.has(variable));
-  const dropped = Object.keys(env).filter((variable) => OF_THE_CHART.has(variable));
-  if (dropped.length > 0)
-    notes.push(`${name}: left out ${dropped.join(", ")}. The chart says how pods join the mesh.`);
-  for (const [variable] of kept.filter(([one]) => LIKE_A_SECRET.test(one)))
-    notes.push(
-      `${name}: ${variable} stands in values.yaml as plain text. A secret belongs in pod.envFromSecrets.`,
-    );
-  return Object.fromEntries(kept);
+/** Names the variables that the chart lacks. It holds no value of `env`, since any may be a secret. */
+function noteVariables({ notes }: Draft, name: string, { env }: Entry): void {
+  const needed = Object.keys(env).filter((variable) => !OF_THE_CHART.has(variable));
+  if (needed.length === 0) return;
+  notes.push(
+    `${name}: left out ${needed.join(", ")}. Set what its pods need in agents.${name}.pod.env of your values, and secrets in pod.envFromSecrets.`,
+  );
 }
 
 function scaling(draft: Draft, name: string, policy: Policy, scaler: Scaler): object {

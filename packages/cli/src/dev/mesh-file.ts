@@ -27,7 +27,7 @@ export interface AgentEntry {
   readonly replicas?: number;
   /** A policy by which the autoscaler sets the number of processes, in place of `replicas`. */
   readonly scale?: ScalePolicy;
-  /** Variables to add to the environment of each process. */
+  /** Variables to add to the environment of each process. `plexus deploy render` leaves them out. */
   readonly env?: Readonly<Record<string, string>>;
   /** Arguments of the script. */
   readonly args?: readonly string[];

@@ -45,7 +45,7 @@ export function writeProject(folder: string, files: ReadonlyMap<string, string>)
   return [...files].flatMap(([path, text]) => {
     const file = join(folder, path);
     mkdirSync(dirname(file), { recursive: true });
-    if (!existsSync(file)) writeFileSync(file, text);
+    if (!existsSync(file)) writeFileSync(file, text, path === ".env" ? { mode: 0o600 } : {});
     // The last matching line counts, so the user's exclusions must follow the template's list.
     else if (path === ".dockerignore")
       writeFileSync(file, `${text}\n${readFileSync(file, "utf8")}`);

@@ -33,7 +33,7 @@ export class BrokerProcess {
 
   /** Sets the text of the configuration file for the next start. */
   configure(text: string): void {
-    writeFileSync(this.#configFile, text);
+    writeFileSync(this.#configFile, text, { mode: 0o600 }); // it may hold passwords
   }
 
   /**

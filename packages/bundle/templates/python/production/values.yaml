@@ -8,7 +8,7 @@ agents:
     imports: [./with-service.ts]
     replicas: 2
     pod:
-      env: { SERVICE_SECRET: null } # not that of mesh.ts: with-service.ts makes one for each pod
+      # with-service.ts sets SERVICE_PORT, and makes a SERVICE_SECRET for each pod.
       envFromSecrets: [model-keys] # PLEXUS_LLM_MODEL and the key of its provider
 
 # With the Prometheus operator, `true` scrapes the pods and installs the alerts.
