@@ -56,7 +56,7 @@ export {
   withoutWords,
 } from "./base/errors.ts";
 export type { ErrorCode, MeshErrorOptions, WireError } from "./base/errors.ts";
-export { causeLines, withRootCause } from "./base/error-cause.ts";
+export { causeLines, isError, withRootCause } from "./base/error-cause.ts";
 export { stackOf } from "./base/error-stack.ts";
 export { MAX_TIMER_MS, toMs, toTimerMs } from "./base/duration.ts";
 export type { Duration } from "./base/duration.ts";
@@ -312,6 +312,8 @@ export {
   normalizePath,
 } from "./workspace/path.ts";
 export { withoutSecrets } from "./base/secrets.ts";
+export { withoutControls } from "./base/controls.ts";
+export { errorFields } from "./base/error-fields.ts";
 export { assertStrategy } from "./workspace/strategy.ts";
 export { filesOf, findFile } from "./workspace/tree.ts";
 export { MAX_PART_BYTES } from "./contracts/checkpointer.ts";
@@ -460,7 +462,7 @@ export { summaryText, withOpening } from "./loop/summarizer.ts";
 export type { Summarise, SummaryFailure } from "./loop/summarizer.ts";
 export type { PromptMessage } from "./loop/message.ts";
 export type { AnsweredCall, CallOutcome, LoopTool } from "./loop/tool-call.ts";
-export { errorText } from "./loop/tool-errors.ts";
+export { errorText, outputJson } from "./loop/tool-errors.ts";
 export { callTool, outcomeOfResult, type ToolLimits } from "./loop/tool-call.ts";
 export {
   isHandoffLock,

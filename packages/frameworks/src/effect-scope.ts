@@ -13,7 +13,14 @@ import {
 } from "@plexus/core";
 import { aborted, type Recording } from "./recording.ts";
 import type { Change, Tracked } from "./run-context.ts";
-import { fromStored, revivedError, storedError, toStored, type StoredError } from "./stored.ts";
+import {
+  errorForModel,
+  fromStored,
+  revivedError,
+  storedError,
+  toStored,
+  type StoredError,
+} from "./stored.ts";
 
 /** A tool call that a model has requested. */
 export interface ToolUse {
@@ -156,7 +163,7 @@ export class EffectScope {
             if (recording.signal.aborted) throw recording.signal.reason;
             const spent = meshErrorIn(error, "BUDGET_EXCEEDED");
             if (spent) throw spent;
-            thrown = error;
+            thrown = failsRun ? error : errorForModel(error);
             outcome = { error: storedError(error), ...(failsRun && { attempt }) };
           }
           const changes = changed?.() ?? [];

@@ -1,4 +1,4 @@
-import { isPlainObject } from "@plexus/core";
+import { errorFields, isPlainObject, withoutSecrets } from "@plexus/core";
 
 const ADDRESS = "plexus:url";
 
@@ -11,9 +11,9 @@ export function toStored(value: unknown): unknown {
   if (value instanceof ArrayBuffer) return new Uint8Array(value);
   if (value instanceof URL) return { [ADDRESS]: value.href };
   if (Array.isArray(value)) return value.map(toStored);
+  if (value instanceof Error) return toStored(errorFields(value));
   if ("toJSON" in value && typeof value.toJSON === "function") return toStored(value.toJSON());
   const fields = Object.entries(value).map(([key, one]) => [key, toStored(one)] as const);
-  if (value instanceof Error) fields.push(["name", value.name], ["message", value.message]);
   return Object.fromEntries(fields.filter(([, one]) => one !== undefined));
 }
 
@@ -43,11 +43,18 @@ export interface StoredError {
   readonly thrown?: unknown;
 }
 
+/** Keeps what a model may read of an error. */
 export function storedError(error: unknown): StoredError {
-  if (error instanceof Error) return { name: error.name, message: error.message };
-  const thrown = toStoredIfPossible(error);
-  const message = typeof error === "string" ? error : (JSON.stringify(thrown) ?? String(error));
+  if (error instanceof Error) return { name: error.name, message: withoutSecrets(error.message) };
+  const thrown = toStored(errorFields({ error })["error"]);
+  const message = typeof thrown === "string" ? thrown : (JSON.stringify(thrown) ?? String(error));
   return { name: "Error", message, ...(thrown !== undefined && { thrown }) };
+}
+
+/** Returns what a framework gets of a tool's error: the error itself, unless its text has secrets. */
+export function errorForModel(error: unknown): unknown {
+  const stored = storedError(error);
+  return error instanceof Error && error.message === stored.message ? error : revivedError(stored);
 }
 
 /** Recreates a recorded error for a replay to throw. */

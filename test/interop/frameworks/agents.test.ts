@@ -276,6 +276,17 @@ describe.each(KINDS)("an agent of $name", ({ host, delegate }) => {
     expect(server.count).toBe(1);
   });
 
+  test("keeps the password and the request in a tool's error from the model", async () => {
+    const failing = (message: string) => ({
+      run: () => Promise.reject(Object.assign(new Error(message), { headers: { key: "heron" } })),
+    });
+    const tools = { a: failing("mysql://app:heron@db is down"), b: failing("Refused.") };
+    server.always((request) => steps(request, [[call("a", "x"), call("b", "x")]], "Done."));
+    await using clerk = await host(await meshes.join(), { url: server.url, tools });
+    expect([await clerk.run("Go."), server.count]).toEqual(["Done.", 2]);
+    expect(JSON.stringify(server.calls.at(-1)!.body)).not.toContain("heron");
+  });
+
   test("answers with an object, also after its stream has broken off", async () => {
     server.next({ kind: "reset", afterChunks: 5 });
     server.always({ kind: "reply", text: '{"refunds":4}' });

@@ -1,4 +1,4 @@
-import type { QuestionEntry, ReportEntry, TurnCost } from "@plexus/core";
+import { withoutSecrets, type QuestionEntry, type ReportEntry, type TurnCost } from "@plexus/core";
 import type { ConversationEvent, EventOf } from "../client/events.ts";
 import type { JobOutcome, JobUpdate } from "../log/protocol/job-commands.ts";
 import { excerptOf } from "../log/job-words.ts";
@@ -50,7 +50,7 @@ export class ChildView {
 
   get outcome(): JobOutcome {
     const { status, text, output, error } = this.#result!;
-    if (error) return { status: "failed", text: error.message };
+    if (error) return { status: "failed", text: withoutSecrets(error.message) };
     if (status !== "completed") return { status: "canceled", text: "The assistant was stopped." };
     return { status, text: output === undefined ? text : JSON.stringify(output) };
   }

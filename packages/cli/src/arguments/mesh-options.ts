@@ -1,4 +1,4 @@
-import { closest, defined, toMs, token, type Duration } from "@plexus/core";
+import { closest, defined, toMs, token, withoutSecrets, type Duration } from "@plexus/core";
 import {
   DEFAULT_SERVER,
   connect,
@@ -245,17 +245,18 @@ export function joinAsService(
 
 /** A logger that prints the runtime's warnings and errors as plain lines for a terminal. */
 export function readableLog(say: (line: string) => void): Logger {
+  const write = (text: string): void => say(oneLine(`plexus: ${withoutSecrets(text)}`));
   const log: Logger = {
     debug: () => undefined,
     info: () => undefined,
     warn: (fields, message) => {
       const { reason } = fields as { reason?: unknown };
       const adds = typeof reason === "string" && !message.includes(reason);
-      say(oneLine(`plexus: ${message}${adds ? `: ${reason}` : ""}`));
+      write(adds ? `${message}: ${reason}` : message);
     },
     error: (fields, message) => {
       const { err } = fields as { err?: Error };
-      say(oneLine(`plexus: ${message}${err === undefined ? "" : `: ${err.message}`}`));
+      write(err === undefined ? message : `${message}: ${err.message}`);
     },
     child: () => log,
   };

@@ -2,7 +2,7 @@ import type { ProcessEvent } from "@plexus/local";
 import { describeDecision, type ScalingEvent } from "@plexus/ops";
 import type { BrokerFacts } from "./broker.ts";
 import { shown } from "./store.ts";
-import { note, paint, print, printJson } from "../terminal/output.ts";
+import { escapeControls, note, paint, print, printJson } from "../terminal/output.ts";
 import { CrashOutput } from "./crash-output.ts";
 import { ownStyle } from "../terminal/terminal.ts";
 
@@ -171,7 +171,7 @@ function logLine(line: string): string {
     const [level, color] = LEVELS[entry.level] ?? ["log", "dim"];
     const said = entry.err?.message?.split(": ") ?? []; // pino joins the messages of causes with ": "
     const cause = said.every((part) => entry.msg?.includes(part)) ? "" : `: ${said.join(": ")}`;
-    return `${paint(color, level)} ${entry.msg ?? ""}${cause}`;
+    return `${paint(color, level)} ${escapeControls(`${entry.msg ?? ""}${cause}`)}`;
   } catch {
     return line;
   }

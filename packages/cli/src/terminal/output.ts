@@ -1,12 +1,10 @@
 import { once } from "node:events";
 import { inspect } from "node:util";
-import { isConversation, toJson } from "@plexus/core";
+import { isConversation, toJson, withoutControls } from "@plexus/core";
 import { escapeControls, ownStyle, paint, visible, write } from "./terminal.ts";
 import { conversationLines } from "./conversation.ts";
 
 export { escapeControls, paint, write };
-
-const ODD = /[\u007f-\u009f\u2028\u2029]|\p{Bidi_Control}/gu;
 
 /** One line on stdout. */
 export function print(line: string): void {
@@ -20,9 +18,7 @@ export function printJson(value: unknown): void {
 
 /** Serializes to JSON, and also escapes the characters that a terminal would obey or that some readers treat as line breaks. */
 export function jsonOf(value: unknown): string {
-  return (JSON.stringify(toJson(value)) ?? "null").replaceAll(ODD, (char) => {
-    return `\\u${char.codePointAt(0)!.toString(16).padStart(4, "0")}`;
-  });
+  return withoutControls(JSON.stringify(toJson(value)) ?? "null");
 }
 
 /** Values as one JSON array on stdout, each as it comes. */

@@ -10,7 +10,7 @@ const OWN_STYLE = new RegExp(`${OWN}(?=\\[[\\d;]*m)`, "gu");
 /** Control characters other than LF, CRLF and tab, and bidi controls. U+009B alone begins an escape sequence, as ESC [ does. */
 const STEERING =
   // oxlint-disable-next-line no-control-regex -- that is what it is about
-  /[\u0000-\u0008\u000b\u000c\u000e-\u001f\u007f-\u009f]|\r(?!\n)|\p{Bidi_Control}/gu;
+  /[\u0000-\u0008\u000b\u000c\u000e-\u001f\u007f-\u009f\u2028\u2029]|\r(?!\n)|\p{Bidi_Control}/gu;
 
 /** The original `write` of stdout, once other output is diverted. */
 let ownWrite: typeof process.stdout.write | undefined;

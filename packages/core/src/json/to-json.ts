@@ -8,7 +8,7 @@ export function toJson(value: unknown): unknown {
 
 const convertPlain = jsonConverter((value) => value);
 
-/** Makes a variant of {@link toJson}. `fieldsOf` chooses the fields of each object that has no JSON form of its own. */
+/** Makes a variant of {@link toJson}. `fieldsOf` chooses the fields of each object that is no collection. */
 export function jsonConverter(fieldsOf: (value: object) => object): (value: unknown) => unknown {
   return function convert(value: unknown): unknown {
     if (typeof value === "bigint") return value.toString();
@@ -24,9 +24,10 @@ export function jsonConverter(fieldsOf: (value: object) => object): (value: unkn
         : pairs.map(([key, item]) => [convert(key), item]);
     }
     if (Array.isArray(value)) return value.map(convert);
+    const chosen = fieldsOf(value);
     // Dates, and other objects that define their own JSON form.
-    if ("toJSON" in value && typeof value.toJSON === "function") return convert(value.toJSON());
-    const fields = Object.entries(fieldsOf(value));
+    if ("toJSON" in chosen && typeof chosen.toJSON === "function") return convert(chosen.toJSON());
+    const fields = Object.entries(chosen);
     return Object.fromEntries(fields.map(([key, item]) => [key, convert(item)]));
   };
 }

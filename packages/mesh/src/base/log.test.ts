@@ -1,3 +1,5 @@
+import { execFile } from "node:child_process";
+import { promisify } from "node:util";
 import { agent } from "@plexus/core";
 import { startProxy } from "@plexus/testing";
 import { expect, test } from "vitest";
@@ -55,4 +57,28 @@ test("answers that cannot be sent are told of once, and how many there were when
   await expect.poll(() => warnings.at(-1)?.[0]).toContain("restored");
   expect(warnings.filter(([text]) => text.includes("dropped"))).toHaveLength(1);
   expect(warnings.at(-1)![1]).toMatchObject({ dropped: 50 });
+});
+
+test("the log has no request, password or control character, whichever field holds an error", async () => {
+  const program = String.raw`
+    import { createLogger } from "${import.meta.resolve("./log.ts")}";
+    const request = { headers: { cookie: "heron" }, body: "heron", status: 409 };
+    const text = "redis://app:heron@cache is full\u009b\u2029\u2066";
+    const err = Object.assign(new Error(text), request);
+    const log = createLogger({});
+    log.error(err);
+    log.error({ err: { message: text, ...request } }, text);
+    log.error({ err: new AggregateError([err, request], "all", { cause: err }) }, "failed");
+    log.error({ error: err, tries: [{ last: err }], reason: text }, "failed");
+    log.child({ err }).error({}, "failed");`;
+  const args = [...process.execArgv, "--input-type=module", "--eval", program];
+  const env = { PLEXUS_LOG_LEVEL: "warn" };
+  const { stderr } = await promisify(execFile)(process.execPath, args, { env });
+  expect(stderr).not.toMatch(/heron|[\u009b\u2029\u2066]/);
+  const lines = stderr.trimEnd().split("\n");
+  expect(lines).toHaveLength(5);
+  for (const line of lines) {
+    expect(line).toContain('"status":409');
+    expect(JSON.stringify(JSON.parse(line))).toContain("@cache is full\u009b\u2029\u2066");
+  }
 });

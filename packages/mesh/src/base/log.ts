@@ -1,4 +1,12 @@
-import { isMeshError, tracing, withoutSecrets } from "@plexus/core";
+import {
+  errorFields,
+  isError,
+  isMeshError,
+  isPlainObject,
+  tracing,
+  withoutControls,
+  withoutSecrets,
+} from "@plexus/core";
 import { pino } from "pino";
 import { fromEnvironment, wrongVariable } from "./environment.ts";
 
@@ -10,6 +18,9 @@ export interface Logger {
   error(fields: object, message: string): void;
   child(fields: object): Logger;
 }
+
+/** Limits the depth of fields, which can form a cycle. */
+const MAX_DEPTH = 6;
 
 /** Creates a logger that writes JSON lines to stderr at PLEXUS_LOG_LEVEL (default `warn`). Throws `INVALID_INPUT` for a bad level. */
 export function createLogger(fields: object): Logger {
@@ -25,22 +36,42 @@ export function createLogger(fields: object): Logger {
       base: fields,
       mixin: (_line, _level, log) =>
         "trace" in log.bindings() ? {} : { trace: tracing.origin().trace },
-      serializers: { err: described },
+      // pino applies these in this order. Only a serializer also sees the fields of a child logger.
+      formatters: { log: ({ err, ...others }) => ({ ...(cleaned(others) as object), err }) },
+      serializers: { err: described, msg: cleaned },
+      hooks: { streamWrite: (line) => `${withoutControls(line.trimEnd())}\n` },
     },
     pino.destination({ dest: 2, sync: true }),
   );
 }
 
-/** Serializes an error for the log, without secrets. Never throws, although reading a value that a handler has thrown may. */
-function described(error: unknown): unknown {
+/** Copies a field of a log line without secrets, and describes each error in it. */
+function cleaned(value: unknown, depth = 0): unknown {
+  if (typeof value === "string") return withoutSecrets(value);
+  if (isError(value)) return described(value, depth);
+  if (!Array.isArray(value) && !isPlainObject(value)) return value;
+  if (depth > MAX_DEPTH) return "[nested]";
+  if (Array.isArray(value)) return value.map((item) => cleaned(item, depth + 1));
+  return Object.fromEntries(
+    Object.entries(value).map(([name, item]) => [name, cleaned(item, depth + 1)]),
+  );
+}
+
+/** Serializes the listed fields of a thrown value. Never throws, although reading the value may. */
+function described(error: unknown, depth = 0): unknown {
   try {
-    const serialized = pino.stdSerializers.err(error as Error); // appends the message of the cause
-    if (!(error instanceof Error)) return serialized;
-    const { cause, message } = error;
-    const wraps = isMeshError(error) && cause instanceof Error && message.includes(cause.message);
-    serialized.message = withoutSecrets(wraps ? message : serialized.message);
-    if (typeof serialized.stack === "string") serialized.stack = withoutSecrets(serialized.stack);
-    return serialized;
+    if (typeof error !== "object" || error === null) return cleaned(error);
+    if (!isError(error)) return errorFields(error);
+    const { type, message, stack } = pino.stdSerializers.err(error); // these include the causes
+    const { cause } = error;
+    const wraps = isMeshError(error) && isError(cause) && error.message.includes(cause.message);
+    return {
+      type,
+      ...errorFields(error),
+      message: withoutSecrets(wraps ? error.message : message),
+      stack: withoutSecrets(stack),
+      ...(isMeshError(error) && { details: cleaned(error.details, depth + 1) }),
+    };
   } catch {
     return { message: "it cannot be described" };
   }

@@ -1,4 +1,10 @@
-import { fromWireError, logAttempt, type NextAttempt } from "@plexus/core";
+import {
+  fromWireError,
+  logAttempt,
+  withoutControls,
+  withoutSecrets,
+  type NextAttempt,
+} from "@plexus/core";
 import type { NodeContext, NodeLog } from "../model/context.ts";
 import type { RunEvent } from "../model/event.ts";
 import type { Plan } from "../model/plan.ts";
@@ -28,7 +34,10 @@ export class GraphLog {
       if (log?.[level]) log[level](fields, said);
       else if (level !== "warn" && level !== "error") return;
       else if (log) log.warn(fields, said);
-      else process.stderr.write(`${place.graph}.${node}: ${said}\n`);
+      else
+        process.stderr.write(
+          `${withoutControls(withoutSecrets(`${place.graph}.${node}: ${said}`))}\n`,
+        );
     };
     return { debug: at("debug"), info: at("info"), warn: at("warn"), error: at("error") };
   }

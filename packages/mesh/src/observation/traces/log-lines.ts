@@ -1,5 +1,5 @@
 import { types } from "node:util";
-import { stackOf, toJson, truncate, withoutSecrets } from "@plexus/core";
+import { outputJson, stackOf, truncate, withoutSecrets } from "@plexus/core";
 import type { Logger } from "../../base/log.ts";
 import type { Batch } from "./batches.ts";
 
@@ -80,7 +80,7 @@ function entryOf(level: LogLine["level"], bound: object, [first, second]: unknow
     return {
       level,
       text,
-      fields: clip(JSON.stringify(toJson(Object.fromEntries(fields))), MAX_FIELDS),
+      fields: clip(JSON.stringify(outputJson(Object.fromEntries(fields))), MAX_FIELDS),
     };
   } catch {
     return { level, text, fields: "(they cannot be described)" };
