@@ -28,7 +28,7 @@ const TOOLS: Record<string, { run(): unknown; model: string; customer?: string }
   returns: { run: () => "receipt-17", model: "receipt-17" },
   throws: {
     run: () => Promise.reject(leaky()),
-    model: "hunter22",
+    model: "[hidden]@bank.example",
     customer: "bank.example is down",
   },
   declines: {
@@ -41,7 +41,7 @@ const TOOLS: Record<string, { run(): unknown; model: string; customer?: string }
     model: "No ledger-7 runs.",
     customer: "The tool has failed.",
   },
-  catches: { run: () => ({ tries: [{ error: leaky() }] }), model: "PIN-4711" },
+  catches: { run: () => ({ tries: [{ error: leaky() }] }), model: "tries" },
   hangs: {
     run: () => new Promise(() => undefined),
     model: "may have taken effect",
@@ -109,6 +109,7 @@ it.each(WAYS)(
       return Object.values(TOOLS).filter(({ model }) => !prompts.includes(model));
     };
     await expect.poll(unread, PATIENT).toEqual([]);
+    expect(JSON.stringify(rig.provider.calls)).not.toMatch(/hunter22|PIN-4711/);
     const given = [{ cents: 1_200, speed: "instant" }, { role: "clerk", region: "eu" }, "ann"];
     expect(ruled).toEqual(CALLS.map(() => given));
     const withTimeout = [...given, 300];
