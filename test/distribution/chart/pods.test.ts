@@ -64,8 +64,8 @@ describe.skipIf(noHelm)("the containers of a secured mesh, as processes", () => 
     };
     await plexus("auth", "init", "mesh.ts");
     const { chart, next } = await project.render("--secure");
-    const pod = { env: { GREETING: "$(PLEXUS_MESH) {{ .Release.Name }}" } };
-    const manifests = await project.template(chart, { agents: { echo: { pod } } });
+    const env = { GREETING: "$(PLEXUS_MESH) {{ .Release.Name }}" };
+    const manifests = await project.template(chart, { agents: { echo: { pod: { env } } } });
 
     const { nats } = parse(readFileSync(`${chart}/values.yaml`, "utf8")) as {
       nats: { config: { merge: BrokerConfig } };

@@ -57,6 +57,9 @@ const call = (name: string, order: string, id = `${name}-${order}`) => ({
 const noting = (name: string) => ({
   run: ({ order }: { order: string }) => (ran.push(`${name} ${order}`), `${name} did ${order}`),
 });
+const failing = (message: string) => ({
+  run: () => Promise.reject(Object.assign(new Error(message), { headers: { key: "heron" } })),
+});
 
 const orderOf = ({ body }: { body: object }) => /order (\w\d)\?/.exec(JSON.stringify(body))![1]!;
 const linesOf = (order: string) => ["done", "lost", "refunded"].map((end) => `${order} is ${end}`);
@@ -277,9 +280,6 @@ describe.each(KINDS)("an agent of $name", ({ host, delegate }) => {
   });
 
   test("keeps the password and the request in a tool's error from the model", async () => {
-    const failing = (message: string) => ({
-      run: () => Promise.reject(Object.assign(new Error(message), { headers: { key: "heron" } })),
-    });
     const tools = { a: failing("mysql://app:heron@db is down"), b: failing("Refused.") };
     server.always((request) => steps(request, [[call("a", "x"), call("b", "x")]], "Done."));
     await using clerk = await host(await meshes.join(), { url: server.url, tools });
