@@ -14,7 +14,7 @@ export type { ConversationMetadata } from "./log/protocol/detail-inputs.ts";
 export type { ConversationDetails, Feedback } from "./client/details.ts";
 export type { AssistantShow } from "./log/shown.ts";
 export type { AiSdkTool } from "./ai-sdk/definition.ts";
-export { UserFacingError } from "./user-facing-error.ts";
+export { UserFacingError, userTextOf } from "./user-facing-error.ts";
 export { serve, type ServeOptions, type ServedAssistant } from "./serve.ts";
 export type {
   AgentAsTools,

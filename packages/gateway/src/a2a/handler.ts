@@ -1,7 +1,7 @@
 import { AgentCard, type StreamResponse } from "@a2a-js/sdk";
 import { A2AError } from "@a2a-js/sdk/errors";
 import type { A2ARequestHandler } from "@a2a-js/sdk/server";
-import { isMeshError } from "@plexus/core";
+import { logged } from "../base/errors.ts";
 import { isAssistantTaskId } from "../facade/assistant-tasks.ts";
 import {
   cancelAssistantTask,
@@ -37,9 +37,8 @@ interface Binding {
 /** The operations of A2A for one request, as the SDK's transports call them. */
 export function handlerOf(context: RequestContext, binding: Binding): A2ARequestHandler {
   const fail = (err: unknown): never => {
-    if (!isMeshError(err) && !(err instanceof A2AError) && !context.signal.aborted)
-      context.edge.mesh.log.error({ err }, "the gateway has failed at a request of A2A");
-    throw binding.translate(err);
+    const isExpected = err instanceof A2AError || context.signal.aborted;
+    throw binding.translate(isExpected ? err : logged(err, context.edge.mesh.log));
   };
   async function* paced(
     events: () => Promise<AsyncIterable<StreamResponse>>,

@@ -1,4 +1,5 @@
 import { parseServers } from "@plexus/mesh";
+import { disclosed } from "../base/errors.ts";
 import { personOf } from "../facade/inbox.ts";
 import type { Edge } from "../server/edge.ts";
 import { sendJson } from "../server/exchange.ts";
@@ -59,6 +60,6 @@ export function mountConsole(edge: Edge, { local, server, notice }: ConsoleOptio
     if (name === "session")
       return sendJson(c, 200, sessionOf(viewer, Boolean(access.keptSecret(c))));
     dispatch ??= new Dispatch(edge, routes(edge, notice));
-    return dispatch.answer(c, name, viewer);
+    return dispatch.answer(c, name, viewer).catch((error) => Promise.reject(disclosed(error)));
   });
 }

@@ -1,7 +1,7 @@
 import { MeshError, ignoring, quote, role, toMeshError, topicAgent } from "@plexus/core";
 import { checkRole, type Mesh, type TopicInfo, type TopicLag } from "@plexus/mesh";
 import { z } from "zod";
-import { publicError } from "../base/errors.ts";
+import { disclosed, publicError } from "../base/errors.ts";
 import { pageNumber, paged } from "./frame/paging.ts";
 import { read, write, type Backend } from "./frame/route.ts";
 
@@ -61,7 +61,7 @@ export function topicRoutes({ mesh }: Backend) {
       return {
         ...info,
         subscriptions: undefined,
-        problem: publicError(toMeshError(error)).message,
+        problem: publicError(disclosed(toMeshError(error))).message,
       };
     }
   }

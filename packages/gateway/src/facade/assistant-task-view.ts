@@ -1,6 +1,6 @@
 import type { ConversationEvent, EventOf } from "@plexus/assistant";
 import { fromWireError, toJson, type QuestionEntry } from "@plexus/core";
-import { publicError, type PublicError } from "../base/errors.ts";
+import { disclosed, publicError, type PublicError } from "../base/errors.ts";
 
 /** A message to an assistant, seen as a task. It covers the message's turn, and the later turns that handle its approvals. */
 export interface AssistantTaskView {
@@ -104,7 +104,7 @@ export class AssistantTaskFold {
   #endTurn(end: EventOf<"turn-end">): void {
     const { status, error, output } = end;
     this.turn = undefined;
-    if (error) this.#become("failed", end, { error: publicError(fromWireError(error)) });
+    if (error) this.#become("failed", end, { error: publicError(disclosed(fromWireError(error))) });
     else if (status !== "completed") this.#become("canceled", end);
     else if (this.#waiting.size > 0) this.#become("working", end);
     else if (this.view.questions.length > 0) this.#become("input_required", end);

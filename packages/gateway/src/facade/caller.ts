@@ -9,7 +9,7 @@ import {
   type Duration,
 } from "@plexus/core";
 import type { CallOptions as MeshCallOptions } from "@plexus/mesh";
-import { Refusal } from "../base/errors.ts";
+import { Disclosed, Refusal, logged } from "../base/errors.ts";
 import { CallerAssistants, asAgent } from "./assistants.ts";
 import { CallerInbox } from "./inbox.ts";
 import { CallerModels } from "./models.ts";
@@ -154,7 +154,7 @@ export class Caller {
       return toJson(await runningHandler.forTenant(this.identity.tenant, call)) ?? null;
     } catch (error) {
       outcome = toMeshError(error).code;
-      throw authorizer.inTermsOf(key, error);
+      throw logged(authorizer.inTermsOf(key, error), authorizer.shared.mesh.log);
     } finally {
       end(outcome);
     }
@@ -179,7 +179,11 @@ export class Caller {
       const stream = runningHandler.forTenant(this.identity.tenant, () =>
         offer.agent!.stream(capability, input, { timeout: timeoutMs, ...this.#bounded(options) }),
       );
-      const result = stream.result.then((value) => toJson(value) ?? null);
+      let failure: unknown; // the result and the chunks fail with one error, which is logged once
+      const fail = (error: unknown): never => {
+        throw (failure ??= logged(error, authorizer.shared.mesh.log));
+      };
+      const result = stream.result.then((value) => toJson(value) ?? null, fail);
       result.then(
         () => ended("ok"),
         (error: unknown) => ended(toMeshError(error).code),
@@ -187,7 +191,11 @@ export class Caller {
       return {
         result,
         async *[Symbol.asyncIterator]() {
-          for await (const chunk of stream) yield toJson(chunk) ?? null;
+          try {
+            for await (const chunk of stream) yield toJson(chunk) ?? null;
+          } catch (error) {
+            fail(error);
+          }
         },
       };
     } catch (error) {
@@ -234,7 +242,7 @@ export class Caller {
     } catch (error) {
       await mesh.tasks.get(task.id, task).cancel();
       throw late.aborted
-        ? new MeshError("TIMEOUT", `${agent}.${capability} has not answered within ${ms} ms.`)
+        ? new Disclosed("TIMEOUT", `${agent}.${capability} has not answered within ${ms} ms.`)
         : error;
     }
     return this.tasks.result(task.id);

@@ -53,7 +53,9 @@ test("calls take and give JSON, and keep the timeout of the contract", async () 
   const { ada } = await replica();
   expect(await ada.call("desk", "later", "1970-01-01T00:00:01Z")).toBe("1000");
   expect(await Array.fromAsync(await ada.stream("desk", "spell", "ab"))).toEqual(["a", "b"]);
-  await expect(ada.call("desk", "hang", "")).rejects.toThrow(/300 ms|deadline/);
+  const began = performance.now();
+  await expect(ada.call("desk", "hang", "")).rejects.toThrow(/No answer came in time|deadline/);
+  expect(performance.now() - began).toBeLessThan(5_000);
   await fails(ada.call("desk", "constructor", ""), "NO_CAPABILITY");
   await fails(ada.call("desk", "echo", "", { key: "once" }), "INVALID_INPUT");
 });

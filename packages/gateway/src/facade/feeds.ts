@@ -1,6 +1,7 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { numberAt, toJson, topicPattern, type Topic } from "@plexus/core";
+import { numberAt, topicPattern, type Topic } from "@plexus/core";
 import type { EventContext, Mesh, Subscription } from "@plexus/mesh";
+import { shownEvent } from "./shown-event.ts";
 import { TopicPositions } from "./topic-positions.ts";
 
 /** An event of a topic. All listeners receive the same object. */
@@ -93,7 +94,7 @@ export class Feeds {
         if (phase === "live" || phase === "ended") return;
         [position, busy] = [context.sequence, true];
         try {
-          await listener(eventOf(value, context, positions));
+          await listener(eventOf(shownEvent(topic, value), context, positions));
         } finally {
           busy = false;
           join();
@@ -120,7 +121,7 @@ export class Feeds {
   #open(topic: Topic, where: Where, positions: TopicPositions): Feed {
     const members: Feed["members"] = new Set();
     const tell = (value: unknown, context: EventContext) => {
-      const event = eventOf(value, context, positions);
+      const event = eventOf(shownEvent(topic, value), context, positions);
       for (const member of members) member(event);
       return members.size > CROWD ? nextTurn() : undefined;
     };
@@ -133,11 +134,10 @@ export class Feeds {
 }
 
 function eventOf(
-  given: unknown,
+  value: unknown,
   { sequence }: EventContext & { readonly sequence?: number },
   positions: TopicPositions,
 ): TopicEvent {
-  const value = toJson(given) ?? null;
   return {
     position: sequence && positions.positionOf(sequence),
     value,

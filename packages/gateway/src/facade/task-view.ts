@@ -47,7 +47,7 @@ export async function viewOf(mesh: Mesh, record: TaskRecord): Promise<TaskView> 
     ...(endedAt !== undefined && { endedAt }),
     ...(progress !== undefined && { progress }),
     ...(note !== undefined && { note }),
-    ...(error && { error: publicError(fromWireError(error)) }),
+    ...(error && { error: publicError(fromWireError(error), known.id) }),
     ...(state === "completed" && { result: toJson(await handle.result()) ?? null }),
   };
 }

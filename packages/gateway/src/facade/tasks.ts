@@ -1,4 +1,5 @@
 import { MeshError, ignoring, quote, toJson, type Duration } from "@plexus/core";
+import { withId } from "../base/errors.ts";
 import { revocation, type Authorizer } from "./authorizer.ts";
 import { answerQuestion } from "./questions.ts";
 import { TaskRecords, newestRecords, type TaskRecord } from "./task-records.ts";
@@ -101,7 +102,8 @@ export class CallerTasks {
       });
       await Promise.allSettled([result]);
       await this.#assertSession();
-      return toJson(await result) ?? null;
+      // Log nothing here: the task's record has the whole error, and is erased with its person.
+      return toJson(await result.catch((error) => Promise.reject(withId(error, id)))) ?? null;
     } finally {
       release();
     }

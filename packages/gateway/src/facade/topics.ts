@@ -4,12 +4,12 @@ import {
   onAbort,
   quote,
   runningHandler,
-  toJson,
   toJsonSchema,
   type Topic,
 } from "@plexus/core";
 import { eventFromJson } from "@plexus/mesh";
 import type { EventListener, Where } from "./feeds.ts";
+import { shownEvent } from "./shown-event.ts";
 import { TopicPositions } from "./topic-positions.ts";
 import { endingWith, type Authorizer } from "./authorizer.ts";
 
@@ -95,7 +95,10 @@ export class CallerTopics {
     const found = topic.durable && (await mesh.topics.last(topic, { where }));
     if (!found) return undefined;
     const positions = await TopicPositions.of(mesh, topic);
-    return { position: positions.positionOf(found.sequence), value: toJson(found.value) };
+    return {
+      position: positions.positionOf(found.sequence),
+      value: shownEvent(topic, found.value),
+    };
   }
 
   /** Subscribes to a topic. Resolves, once no event can be missed, with a function that unsubscribes. The listener may run earlier. */

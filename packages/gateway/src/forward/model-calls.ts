@@ -2,7 +2,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { canonicalJson, isMeshError, quote, toJson, toMeshError } from "@plexus/core";
 import type { Answer, CallOptions, Models } from "@plexus/llm";
-import { Refusal, statusOf } from "../base/errors.ts";
+import { Refusal, disclosed, statusOf } from "../base/errors.ts";
 import { askOf } from "../models/ask.ts";
 import { completions } from "../models/completions.ts";
 import { AnswerConstraints } from "../models/constraints.ts";
@@ -52,7 +52,7 @@ export async function serveModel(parts: Parts, asked: ModelRequest): Promise<voi
   const { path, body, request, response } = asked;
   const dialect = DIALECTS.get(path);
   const told = (error: unknown) =>
-    (parts.round.lastError = requestFault(error) ?? toMeshError(error));
+    disclosed((parts.round.lastError = requestFault(error) ?? toMeshError(error)));
   try {
     const recorded = recorderOf(parts, asked);
     if (dialect)

@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { didYouMean, quote, toJson, toMeshError, type EffectKey } from "@plexus/core";
 import { z } from "zod";
-import { Refusal } from "../base/errors.ts";
+import { Refusal, disclosed } from "../base/errors.ts";
 import { writeError } from "../server/exchange.ts";
 import { parseBody, readBody, stringify, valueFor, withBigints } from "./bodies.ts";
 import { problemsOf } from "./options.ts";
@@ -68,7 +68,7 @@ export class Requests {
       const text = stringify(await this.#answer(path, body, response));
       response.setHeader("content-type", "application/json").end(text);
     } catch (error) {
-      writeError(response, (round.lastError = toMeshError(error)));
+      writeError(response, disclosed((round.lastError = toMeshError(error))));
     }
   }
 

@@ -8,7 +8,7 @@ import {
   type EffectKey,
 } from "@plexus/core";
 import type { HandlerHost, ListenerContext } from "@plexus/mesh";
-import type { Refusal } from "../base/errors.ts";
+import { statusOf, type Refusal } from "../base/errors.ts";
 import { ended } from "./addresses.ts";
 import type { ForwardOptions } from "./options.ts";
 import type { Answer, Posted } from "./service.ts";
@@ -166,6 +166,7 @@ export class Round {
   }
 
   #explained(failure: Error): Error {
+    if (statusOf(failure) < 500) return failure; // a refusal's message reaches outside callers
     const told = this.lastError?.message;
     if (told !== undefined && !failure.message.includes(told))
       failure.message += ` (Before that, the host had refused a request of it: ${told})`;

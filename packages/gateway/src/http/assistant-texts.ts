@@ -1,6 +1,7 @@
 import { randomUUID } from "node:crypto";
 import { customerConversation } from "@plexus/assistant";
 import { MeshError, toMeshError } from "@plexus/core";
+import { disclosed } from "../base/errors.ts";
 import type { Caller } from "../facade/caller.ts";
 import { questionText } from "../facade/assistant-task-view.ts";
 import type { Edge, Exchange } from "../server/edge.ts";
@@ -52,7 +53,7 @@ export async function* assistantTexts(
     const problem = `${asked.model} has not answered in time. Its turn goes on.`;
     const told = late.aborted ? new MeshError("TIMEOUT", problem) : error;
     outcome = toMeshError(told).code;
-    throw told;
+    throw disclosed(told);
   } finally {
     admitted.end(outcome);
   }

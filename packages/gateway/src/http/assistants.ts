@@ -1,6 +1,6 @@
 import { CHAT_ROUTES, type ChatRoute } from "@plexus/assistant";
 import { MeshError, onAbort, toMeshError } from "@plexus/core";
-import { publicError } from "../base/errors.ts";
+import { disclosed, publicError } from "../base/errors.ts";
 import type { Edge, Exchange } from "../server/edge.ts";
 import { EventStream } from "../server/event-stream.ts";
 import { SENT, readJson, sendJson, signalOf } from "../server/exchange.ts";
@@ -41,7 +41,7 @@ async function answer(
     return SENT;
   } catch (error) {
     outcome = toMeshError(error).code;
-    throw error;
+    throw disclosed(error);
   } finally {
     endless.delete(leave);
     ignore();
@@ -70,7 +70,7 @@ async function answer(
       await new EventStream(c).pour(answered.frames, (error) => {
         if (left.signal.aborted) return ":\n\n";
         outcome = toMeshError(error).code;
-        return answered.failed(publicError(error));
+        return answered.failed(publicError(disclosed(error)));
       });
     }
   }

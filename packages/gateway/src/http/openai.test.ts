@@ -85,7 +85,7 @@ test("it understands the errors, and does not repeat a call that has failed", as
   expect(runs).toHaveLength(1);
   await expect(
     Array.fromAsync(await completions.create({ ...failing, stream: true })),
-  ).rejects.toThrow("lost for words");
+  ).rejects.toThrow("The handler threw an error of its own");
   await expect(
     completions.create({ ...failing, model: "parrot.count", stream: true }),
   ).rejects.toThrow(NotFoundError);
@@ -108,7 +108,7 @@ test("an agent answers the Responses API and Anthropic's messages, and refuses w
   expect((await claude.create(asked)).content).toEqual([{ type: "text", text }]);
   expect(await claude.stream(asked).finalText()).toBe(text);
   await expect(claude.stream({ ...asked, messages: said("a", "fail") }).done()).rejects.toThrow(
-    "lost for words",
+    "The handler threw an error of its own",
   );
   await expect(
     responses.create({ ...input, text: { format: { type: "json_object" } } }),

@@ -17,7 +17,7 @@ import type { McpSettings } from "./options.ts";
 import { PlainCalls, isId } from "./plain-call.ts";
 import { whenOver } from "./reply.ts";
 import { isMeshUri } from "./resources.ts";
-import { disclosed } from "./results.ts";
+import { shownError } from "./results.ts";
 import { openService, type Service } from "./service.ts";
 import { Sessions } from "./sessions.ts";
 
@@ -95,7 +95,7 @@ function refuse(
     error = { code: thrown.code, message: thrown.message, data: thrown.data };
     if (thrown.code !== INTERNAL_ERROR) status = 200;
   } else {
-    const data = disclosed(thrown, mesh.log);
+    const data = shownError(thrown, mesh.log);
     const unread = status === 400 && incoming.method === "POST" && body === undefined;
     error = {
       code: unread ? PARSE_ERROR : status < 500 ? INVALID_REQUEST : INTERNAL_ERROR,

@@ -13,7 +13,7 @@ import type { Caller } from "../facade/caller.ts";
 import type { Exchange } from "../server/edge.ts";
 import { signalOf } from "../server/exchange.ts";
 import { Reply } from "./reply.ts";
-import { disclosed, failureOf, resultOf, type Era } from "./results.ts";
+import { shownError, failureOf, resultOf, type Era } from "./results.ts";
 import { type Json } from "./schemas.ts";
 import type { Peer, Service } from "./service.ts";
 import type { Sessions } from "./sessions.ts";
@@ -119,7 +119,7 @@ export class PlainCalls {
       result = resultOf(value, era, tool.listed.outputSchema);
     } catch (error) {
       if (signal.aborted) return reply.end();
-      result = failureOf(disclosed(error, facade.mesh.log));
+      result = failureOf(shownError(error, facade.mesh.log));
     } finally {
       clearTimeout(timer);
     }

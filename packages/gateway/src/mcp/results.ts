@@ -6,9 +6,9 @@ import {
   type CallToolResult,
   type Tool,
 } from "@modelcontextprotocol/server";
-import { isMeshError, isObject } from "@plexus/core";
+import { isObject } from "@plexus/core";
 import type { Logger } from "@plexus/mesh";
-import { publicError, statusOf, type PublicError } from "../base/errors.ts";
+import { logged, publicError, statusOf, type PublicError } from "../base/errors.ts";
 
 /** The generation of the MCP protocol. `legacy` is version 2025-11-25 and earlier. */
 export type Era = "modern" | "legacy";
@@ -57,10 +57,9 @@ export function failureOf(error: PublicError): CallToolResult {
   };
 }
 
-/** Strips an error for the caller, and logs an unexpected error whose details the caller does not get. */
-export function disclosed(err: unknown, log: Logger): PublicError {
-  if (!isMeshError(err)) log.error({ err }, "the gateway has failed at an MCP request");
-  return publicError(err);
+/** Strips an error for the caller, and logs what the caller does not get. */
+export function shownError(err: unknown, log: Logger): PublicError {
+  return publicError(logged(err, log));
 }
 
 /** Runs `work`, and converts the mesh's errors to JSON-RPC errors. */
@@ -69,7 +68,7 @@ export async function inProtocol<T>(log: Logger, work: () => Promise<T>): Promis
     return await work();
   } catch (error) {
     if (error instanceof ProtocolError) throw error;
-    const shown = disclosed(error, log);
+    const shown = shownError(error, log);
     const code = [400, 404, 410].includes(statusOf(error)) ? INVALID_PARAMS : INTERNAL_ERROR;
     throw new ProtocolError(code, shown.message, shown);
   }

@@ -1,7 +1,7 @@
 import { randomBytes, randomInt } from "node:crypto";
-import { MeshError, ignoring, isMeshError } from "@plexus/core";
+import { ignoring, isMeshError } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
-import { Refusal } from "../base/errors.ts";
+import { Disclosed, Refusal } from "../base/errors.ts";
 import type { McpSettings } from "./options.ts";
 import { SESSIONS } from "./shared.ts";
 
@@ -123,5 +123,5 @@ async function untilWritten<T>(write: () => Promise<T>): Promise<T> {
       if (!isMeshError(error, "CONFLICT")) throw error;
     }
   }
-  throw new MeshError("OVERLOADED", "Too many requests change your sessions at once. Try again.");
+  throw new Disclosed("OVERLOADED", "Too many requests change your sessions at once. Try again.");
 }

@@ -10,10 +10,11 @@ import {
 } from "@modelcontextprotocol/server";
 import { declaresTasksExtension } from "@modelcontextprotocol/server/ext/tasks";
 import { MeshError, ignoring, isMeshError, quote } from "@plexus/core";
+import { Disclosed } from "../base/errors.ts";
 import type { TaskView } from "../facade/task-view.ts";
 import { callAssistant } from "./assistant-call.ts";
 import { answerForms, elicitationsOf } from "./forms.ts";
-import { disclosed, failureOf, resultOf, textOf } from "./results.ts";
+import { shownError, failureOf, resultOf, textOf } from "./results.ts";
 import type { Json } from "./schemas.ts";
 import type { Peer, Service } from "./service.ts";
 import { errorOf, handleOf, tasksMissing } from "./tasks.ts";
@@ -66,7 +67,7 @@ export class ToolCall {
       return this.#result(await this.#peer.caller.call(agent, capability, input, { signal, key }));
     } catch (error) {
       if (error instanceof ProtocolError || signal.aborted) throw error;
-      return failureOf(disclosed(error, this.#service.facade.mesh.log));
+      return failureOf(shownError(error, this.#service.facade.mesh.log));
     }
   }
 
@@ -153,7 +154,7 @@ export class ToolCall {
       return await this.#outcome(task.id, AbortSignal.any([signal, late.signal]));
     } catch (error) {
       if (late.signal.aborted)
-        throw new MeshError("TIMEOUT", `Task ${task.id} has not ended yet, and goes on.`, {
+        throw new Disclosed("TIMEOUT", `Task ${task.id} has not ended yet, and goes on.`, {
           retryable: false,
         });
       if (this.#isCanceled(key)) await tasks.cancel(task.id);

@@ -1,7 +1,8 @@
+import { randomUUID } from "node:crypto";
 import { isMeshError, withRootCause, type ErrorCode } from "@plexus/core";
 import type { FailureKind } from "@plexus/llm";
 import type { Logger } from "@plexus/mesh";
-import { Refusal, statusOf } from "../base/errors.ts";
+import { Refusal, logged, publicError, statusOf } from "../base/errors.ts";
 import { TooLong } from "./wire.ts";
 
 /** Failure kinds after which the caller has to change its request. */
@@ -11,6 +12,9 @@ const OF_REQUEST = new Set<FailureKind | undefined>([
   "refused",
   "exhausted",
 ]);
+
+/** These describe the caller's own budget, and the answer to its own demands. */
+const OF_CALLER = new Set<ErrorCode>(["BUDGET_EXCEEDED", "INVALID_OUTPUT"]);
 
 /** Generic messages for callers, because a provider's own message can reveal the operator's account and URLs. */
 const OF_PROVIDER: Partial<Record<ErrorCode, string>> = {
@@ -36,7 +40,7 @@ export function requestFault(err: unknown): Refusal | undefined {
 
 /** Converts a model failure for the caller, with the headers that tell clients whether and when to retry. */
 export function callerFailure(err: unknown, group: string, log: Logger): unknown {
-  if (!isMeshError(err) || err instanceof Refusal) return err;
+  if (!isMeshError(err) || err instanceof Refusal) return logged(err, log);
   const fault = requestFault(err);
   if (fault) return fault;
   const { kind, retryAfterMs, isDown } = (err.details ?? {}) as {
@@ -54,15 +58,17 @@ export function callerFailure(err: unknown, group: string, log: Logger): unknown
   };
   const isHeldBack = err.code === "RATE_LIMITED" && kind === undefined;
   const reason = isHeldBack ? HELD_BACK : OF_PROVIDER[err.code];
-  if (reason !== undefined || statusOf(err) === 502) {
-    // While a breaker is open, the log has the cause already.
-    log[err.code === "BREAKER_OPEN" ? "debug" : "warn"](
-      { group, code: err.code, reason: withRootCause(err, 2_000) },
-      "a group of models gave no answer",
-    );
+  if (reason === undefined) {
+    const { message } = OF_CALLER.has(err.code) ? err : publicError(logged(err, log));
+    return new Refusal(statusOf(err), err.code, message, headers);
   }
-  if (reason === undefined) return new Refusal(statusOf(err), err.code, err.message, headers);
-  const text = `Model ${group} gave no answer: ${reason}. The gateway's log says more.`;
+  const errorId = randomUUID();
+  // While a breaker is open, the log has the cause already.
+  log[err.code === "BREAKER_OPEN" ? "debug" : "warn"](
+    { group, code: err.code, reason: withRootCause(err, 2_000), errorId },
+    "a group of models gave no answer",
+  );
+  const text = `Model ${group} gave no answer: ${reason}. Error id: ${errorId}`;
   if (isDown) return new Refusal(503, "MODEL_FAILED", text, headers);
   return err.code === "UNAUTHORIZED"
     ? new Refusal(502, "MODEL_FAILED", text, headers)

@@ -389,7 +389,7 @@ test("an unknown price is not 0, and is no way around a budget in dollars", asyn
     plexus: { costUsd: null, unpriced: true },
   });
   await expect((await start({ modelBudget: { usd: 1 } })).chat.create(ask)).rejects.toThrow(
-    /price .* is unknown/,
+    /^500 A contract or option is malformed. Error id/,
   );
 });
 

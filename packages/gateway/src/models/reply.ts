@@ -1,5 +1,5 @@
-import { MeshError } from "@plexus/core";
 import type { Answer, AnswerStream, SectionLabel, TextSection } from "@plexus/llm";
+import { Disclosed } from "../base/errors.ts";
 import type { AnswerConstraints } from "./constraints.ts";
 import type { Chat, Reply } from "./dialect.ts";
 import type { MetadataSealer } from "./metadata-sealer.ts";
@@ -39,7 +39,7 @@ export class Replier {
     const problem = this.#constraints.problem(answer);
     if (problem === undefined) return answer;
     const text = `Model ${answer.model}: the answer fails its check: ${problem}`;
-    throw new MeshError("INVALID_OUTPUT", text);
+    throw new Disclosed("INVALID_OUTPUT", text);
   }
 
   /** The frames that follow the text of a stream. */

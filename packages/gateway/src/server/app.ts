@@ -1,7 +1,7 @@
-import { isMeshError, quote } from "@plexus/core";
+import { quote } from "@plexus/core";
 import type { Logger } from "@plexus/mesh";
 import { Hono } from "hono";
-import { Refusal } from "../base/errors.ts";
+import { Refusal, logged } from "../base/errors.ts";
 import type { App } from "./edge.ts";
 import { SENT, writeError } from "./exchange.ts";
 
@@ -31,8 +31,7 @@ export function createApp(log: Logger): App {
     return SENT;
   });
   app.onError((err, c) => {
-    if (!isMeshError(err)) log.error({ err }, "the gateway has failed at a request");
-    writeError(c.env.outgoing, err);
+    writeError(c.env.outgoing, logged(err, log));
     return SENT;
   });
   return app;

@@ -1,9 +1,9 @@
 import { randomUUID } from "node:crypto";
-import { MeshError, isMeshError, raceSignal, settledWithin } from "@plexus/core";
+import { MeshError, raceSignal, settledWithin } from "@plexus/core";
 import type { PlainLink } from "@plexus/mesh";
 import { z } from "zod";
 import { bodyLimits } from "../base/settings.ts";
-import { publicError, statusOf } from "../base/errors.ts";
+import { logged, publicError, statusOf } from "../base/errors.ts";
 import type { Caller } from "../facade/caller.ts";
 import type { Edge } from "../server/edge.ts";
 import type { SynadiaOptions } from "./options.ts";
@@ -97,8 +97,7 @@ export class PromptHost {
     const stop = new AbortController();
     const running = this.#answer(reply, data, stop.signal)
       .catch((error: unknown) => {
-        if (!isMeshError(error)) this.#edge.mesh.log.error({ err: error }, "a prompt has failed");
-        const { code, message } = publicError(error);
+        const { code, message } = publicError(logged(error, this.#edge.mesh.log));
         const status = STATUSES.has(statusOf(error)) ? statusOf(error) : 500;
         const headers = { [ERROR_CODE]: String(status), [ERROR_TEXT]: code };
         this.#link.publish(

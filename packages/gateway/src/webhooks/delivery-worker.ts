@@ -5,10 +5,10 @@ import {
   raceSignal,
   retryAfterMs,
   sleep,
-  toJson,
   webhookSignature,
 } from "@plexus/core";
-import { Refusal, publicError } from "../base/errors.ts";
+import { Refusal, disclosed, publicError } from "../base/errors.ts";
+import { shownEvent } from "../facade/shown-event.ts";
 import type { Caller } from "../facade/caller.ts";
 import { TopicPositions } from "../facade/topic-positions.ts";
 import type { Facade } from "../facade/facade.ts";
@@ -149,7 +149,7 @@ export class DeliveryWorker {
             type: "event",
             topic,
             position,
-            data: toJson(value) ?? null,
+            data: shownEvent(contract, value),
           });
           this.#note({ after: position });
         } catch (error) {
@@ -184,7 +184,7 @@ export class DeliveryWorker {
     const id = `msg_${digest([this.#owner, name, task, topic, what])}`;
     const time = String(Math.floor(Date.now() / 1_000));
     const body = JSON.stringify(value);
-    const answer = await this.#services.facade.outgoing.request(url, {
+    const sent = this.#services.facade.outgoing.request(url, {
       method: "POST",
       headers: {
         "content-type": "application/json",
@@ -198,6 +198,8 @@ export class DeliveryWorker {
       signal: this.#delivering,
       maxBytes: 1,
     });
+    // These errors describe the owner's own receiver.
+    const answer = await sent.catch((error) => Promise.reject(disclosed(error)));
     const { status } = answer;
     if (status < 200 || status > 299) {
       const { date = "", "retry-after": wish = "" } = answer.headers;

@@ -1,6 +1,7 @@
 import { hash } from "node:crypto";
-import { BatchQueue, MeshError, backoffMs, getOrInsert, isMeshError, sleep } from "@plexus/core";
+import { BatchQueue, backoffMs, getOrInsert, isMeshError, sleep } from "@plexus/core";
 import type { Bucket } from "@plexus/mesh";
+import { Disclosed } from "../base/errors.ts";
 import { decrypt, encrypt } from "../base/cipher.ts";
 import type { Facade } from "../facade/facade.ts";
 import { BUCKET } from "./options.ts";
@@ -96,7 +97,7 @@ export class WebhookStore {
         await sleep(backoffMs({ firstMs: 2, maxMs: 100 }, attempt, Math.random));
       }
     }
-    throw new MeshError("OVERLOADED", "Your webhooks are changing too fast. Try again.");
+    throw new Disclosed("OVERLOADED", "Your webhooks are changing too fast. Try again.");
   }
 
   #encrypt(owner: string, webhooks: readonly Webhook[]): Buffer | undefined {

@@ -1,6 +1,6 @@
 import { ignoring, toMeshError } from "@plexus/core";
 import { storedDataOf, type Mesh, type TopicFigures } from "@plexus/mesh";
-import { publicError } from "../../base/errors.ts";
+import { disclosed, publicError } from "../../base/errors.ts";
 
 /** An arrow between a topic and one of its publishers or subscribers. */
 export interface TopicLink extends Pick<TopicFigures, "topic" | "role" | "name"> {
@@ -13,7 +13,7 @@ export interface TopicLink extends Pick<TopicFigures, "topic" | "role" | "name">
 export async function storedLinks(mesh: Mesh) {
   const problems: { topic: string | undefined; message: string }[] = [];
   const failed = (topic?: string) => (error: unknown) => {
-    problems.push({ topic, message: publicError(toMeshError(error)).message });
+    problems.push({ topic, message: publicError(disclosed(toMeshError(error))).message });
     return [];
   };
   const topics = await mesh.topics().catch(failed());

@@ -1,6 +1,6 @@
 import { MeshError, quote, raceSignal, toJson, withoutFiles } from "@plexus/core";
 import { plainAddress } from "../../base/addresses.ts";
-import { Refusal, publicError } from "../../base/errors.ts";
+import { Refusal, disclosed, publicError } from "../../base/errors.ts";
 import type { Exchange } from "../../server/edge.ts";
 import { EventStream, frame } from "../../server/event-stream.ts";
 import { SENT, readJson, sendJson, signalOf } from "../../server/exchange.ts";
@@ -79,7 +79,7 @@ export class Dispatch {
       try {
         for await (const piece of pieces) yield frame(JSON.stringify(withoutFiles(toJson(piece))));
       } catch (error) {
-        if (!signal.aborted) throw error;
+        if (!signal.aborted) throw disclosed(error);
       }
     }
     const timer = setTimeout(() => late.abort(), WATCH_MS);
@@ -123,5 +123,9 @@ export class Dispatch {
 }
 
 async function* framesOf(pieces: AsyncIterable<unknown>): AsyncGenerator<string> {
-  for await (const piece of pieces) yield frame(JSON.stringify(toJson(piece) ?? null));
+  try {
+    for await (const piece of pieces) yield frame(JSON.stringify(toJson(piece) ?? null));
+  } catch (error) {
+    throw disclosed(error);
+  }
 }
