@@ -254,8 +254,8 @@ test("callers of the gateway get no stack, cause or words of a provider, and nob
     .result()
     .catch(() => undefined);
   const seen = await ask(`/tasks/${id}`);
-  expect(seen).toContain("fetch failed");
-  expect(seen).not.toMatch(/reachBank|bank-3/);
+  expect(seen).toContain(`Error id: ${id}`);
+  expect(seen).not.toMatch(/fetch failed|reachBank|bank-3/);
 
   const { token, refreshToken } = await mesh.tokens.issue({ subject: "ada", scopes: ["x"] });
   const secrets = [createApiKey().key, token, refreshToken];

@@ -1,5 +1,5 @@
 import { agent, describeAgent } from "@plexus/core";
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { z } from "zod";
 import { ERAS, clientOf } from "../mcp/clients.ts";
 import { ask, deskClient } from "../../support/a2a.ts";
@@ -96,10 +96,8 @@ test("MCP clients learn what only reads, and an imported tool keeps that and get
   );
   await desk();
   const files = { url: `http://127.0.0.1:${port}/mcp`, era: "legacy" } as const;
-  const client = await clientOf(
-    ERAS[1],
-    `${(await t.gateway({ import: { mcp: { files } } })).url}/mcp`,
-  );
+  const gateway = await t.gateway({ import: { mcp: { files } } });
+  const client = await clientOf(ERAS[1], `${gateway.url}/mcp`);
   await expect
     .poll(async () => (await client.listTools()).tools.map((one) => one.annotations))
     .toEqual([
@@ -123,7 +121,7 @@ test("MCP clients learn what only reads, and an imported tool keeps that and get
   });
   expect(content).toEqual([{ type: "text", text: JSON.stringify(structuredContent) }]);
   expect((await find({})).content).toMatchObject([{ text: expect.stringContaining("query") }]);
-  expect((await find({ query: "ask" })).content).toMatchObject([
-    { text: expect.stringContaining("cannot answer") },
-  ]);
+  const warn = vi.spyOn(gateway.mesh.log, "warn");
+  expect(await find({ query: "ask" })).toMatchObject({ isError: true });
+  expect(JSON.stringify(warn.mock.calls)).toContain("cannot answer");
 });
