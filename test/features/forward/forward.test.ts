@@ -42,6 +42,12 @@ async function openQuestion(mesh: Mesh) {
   return (await list())[0]!;
 }
 
+test("the request names the tenant of its work, if that has one", async () => {
+  const { mesh, run } = await hosted(({ tenant = "none" }) => ({ output: tenant }));
+  const task = await mesh.submit(Clerk, "work", "A7", { tenant: "nörth/1" });
+  expect([await task.result(), await run()]).toEqual(["nörth/1", "none"]);
+});
+
 describe("the service's answer", () => {
   test("a call carries dates, long integers and nothing as its contract says", async () => {
     const { mesh, seen } = await hosted(({ input, response }) => {

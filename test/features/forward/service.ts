@@ -10,6 +10,7 @@ interface Posted {
   readonly id: string;
   readonly attempt: number;
   readonly input: unknown;
+  readonly tenant?: string;
   readonly event?: { readonly key: string };
   readonly url: string;
   readonly models: string;

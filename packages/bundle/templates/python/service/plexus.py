@@ -38,6 +38,7 @@ class Context:
     def __init__(self, work: dict[str, Any]) -> None:
         self.id: str = work["id"]  # the same in every execution
         self.attempt: int = work["attempt"]
+        self.tenant: str | None = work.get("tenant")  # the customer whom the work is for
         self.url: str = work["url"]
         self.models: str = work["models"]  # the base_url of an OpenAI client
         self.token: str = work["token"]  # and its api_key
