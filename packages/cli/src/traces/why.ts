@@ -1,3 +1,4 @@
+import { runningHandler } from "@plexus/core";
 import { explain, type Explanation } from "@plexus/gateway/why";
 import type { Command } from "commander";
 import { meshCommand, nameArgument, type MeshOptions } from "../arguments/mesh-options.ts";
@@ -27,13 +28,21 @@ export function whyCommand(): Command {
       "explain the run of this graph, if the id has several meanings",
       nameArgument,
     )
+    .option("--tenant <name>", "find this tenant's task too, if several tenants use the key")
     .addHelpText(
       "after",
       "\nIt needs no trace, and says what was not recorded. Values are shortened without --wide or --json.",
     )
     .inspectAction(
-      async (mesh, id: string, options: MeshOptions & { graph?: string }, signal: AbortSignal) => {
-        const explanation = await explain(mesh, id, { graph: options.graph, signal });
+      async (
+        mesh,
+        id: string,
+        options: MeshOptions & { graph?: string; tenant?: string },
+        signal: AbortSignal,
+      ) => {
+        const explanation = await runningHandler.forTenant(options.tenant, () =>
+          explain(mesh, id, { graph: options.graph, signal }),
+        );
         return options.json ? printJson(explanation) : show(explanation);
       },
     );

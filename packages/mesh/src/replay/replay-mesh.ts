@@ -14,11 +14,12 @@ import { nowMs } from "../base/clock.ts";
 import type { ConnectOptions } from "../connect-options.ts";
 import type { SharedState } from "../data/state/shared-state.ts";
 import type { TaskHandle } from "../durable/tasks/handle.ts";
-import { keyedId } from "../durable/tasks/keyed-task.ts";
+import { isForeign } from "../durable/tasks/key-owner.ts";
+import { keyedId, tenantsId } from "../durable/tasks/keyed-task.ts";
 import type { SubmitOptions } from "../durable/tasks/submit-options.ts";
 import { Mesh, REPLAY_MESH } from "../mesh.ts";
 import type { AnyHandler } from "../messaging/calls/served-call.ts";
-import { currentScope } from "../runtime/handler-context.ts";
+import { currentTenant, currentScope } from "../runtime/handler-context.ts";
 import { Session } from "../session.ts";
 import { dropWrites } from "../transport/connection/read-only.ts";
 import { OpenScope } from "./open-scope.ts";
@@ -189,9 +190,13 @@ export class ReplayMesh extends Mesh {
     let child: TaskHandle | undefined;
     if (scope instanceof OpenScope && !scope.once && options?.key !== undefined) {
       const tasks = this.#session.tasks.of(contract.name);
-      const id = keyedId(contract.name, name, options.key);
-      if (await scope.reading(tasks.services.store.queued(id)))
-        child = tasks.open(id, contract.capabilities[name]);
+      const tenant = options.tenant ?? currentTenant();
+      const plainId = keyedId(contract.name, name, options.key);
+      for (const id of [plainId, tenantsId(plainId, tenant)]) {
+        const queued = await scope.reading(tasks.services.store.queued(id));
+        if (queued && !isForeign({ queued }, tenant))
+          child = tasks.open(id, contract.capabilities[name]);
+      }
     }
     return (child ?? (await super.submit(contract, name, input, options))) as never;
   }

@@ -25,6 +25,7 @@ export async function submitOnce<H extends TaskHandle>(
     name: `submit ${name}`,
     value: input,
     id: options.key,
+    ...(options.key !== undefined && options.tenant && { target: options.tenant }),
     cure: "Give the submission a key: { key: `${context.id}:name:${item.id}` }.",
     secret: route.secret ?? true,
     terms: {

@@ -35,7 +35,8 @@ import {
 } from "../dead-letters/dead-letters.ts";
 import { validateTaskId, type Handle, type TaskHandle } from "../tasks/handle.ts";
 import { findCopy } from "../tasks/kept-results.ts";
-import { keyedId } from "../tasks/keyed-task.ts";
+import { currentTenant } from "../../runtime/handler-context.ts";
+import { keyedId, tenantsId } from "../tasks/keyed-task.ts";
 import { checkListOptions, type ListOptions } from "../tasks/list-options.ts";
 import { listTasks, searchIds, type ListTasksOptions } from "../search/list.ts";
 import { Offers, type Wanted } from "../tasks/offers.ts";
@@ -44,7 +45,7 @@ import type { TaskStatus } from "../tasks/status.ts";
 import type { SubmitOptions } from "../tasks/submit-options.ts";
 import { isSecret } from "../../runtime/sends/follow-up.ts";
 import { submitOnce } from "./submit-once.ts";
-import { durableCapability } from "../tasks/submitter.ts";
+import { durableCapability } from "../tasks/durable-capability.ts";
 import { Tasks, type TaskOptions } from "../workers/tasks.ts";
 import { wake } from "../tasks/requeue.ts";
 import { noTask } from "../tasks/watch.ts";
@@ -181,7 +182,9 @@ export class TaskRouter {
     const lot =
       id === undefined ? Math.random : () => hash("sha256", id, "buffer").readUInt32BE() / 2 ** 32;
     const asked = { capability, input };
-    const earlier = id === undefined ? undefined : await this.#earlier(id);
+    const tenant = options.tenant ?? currentTenant();
+    const own = id && tenant && (await this.#earlier(tenantsId(id, tenant)));
+    const earlier = own || (id && (await this.#earlier(id)));
     if (earlier) {
       const given = earlier.capability === capability ? input : asked;
       return this.#submitByName(earlier.agent, earlier.capability, given, options, asked);

@@ -1,7 +1,8 @@
 import type { EnvelopeFields } from "@plexus/core";
 import type { Delivery } from "../../transport/pulling/delivery.ts";
 import { LEDGER, type TaskLedger } from "../../runtime/sends/task-ledger.ts";
-import { EVENT, HISTORY, INPUT, KEPT_HEADERS, eventOf, headersOf } from "../tasks/message.ts";
+import { EVENT, HISTORY, KEPT_HEADERS, eventOf, headersOf } from "../tasks/message.ts";
+import { ownedInput } from "../tasks/key-owner.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { summaryHeaders } from "./result-summary.ts";
 
@@ -23,7 +24,7 @@ export function keptHeaders(run: Run): Record<string, string> {
 
 export function resultHeaders(run: Run, result: EnvelopeFields): Record<string, string> {
   const { delivered, stoppedEvents: stopped } = run;
-  const headers = headersOf(delivered, INPUT, EVENT, HISTORY);
+  const headers = Object.assign(headersOf(delivered, EVENT, HISTORY), ownedInput(delivered));
   if (stopped) headers[EVENT] = JSON.stringify({ ...eventOf(delivered), stopped });
   Object.assign(headers, summaryHeaders(run.owner.services.runtime, result, headers[EVENT]));
   return withLedger(run, headers);

@@ -15,7 +15,7 @@ import type { z } from "zod";
 import { outsideSchema } from "../../base/schema-issues.ts";
 import { aboutWhom } from "../../base/key.ts";
 import { aboutToken } from "../tasks/submit-options.ts";
-import { durableCapability } from "../tasks/submitter.ts";
+import { durableCapability } from "../tasks/durable-capability.ts";
 import {
   CATCH_UPS,
   OVERLAPS,

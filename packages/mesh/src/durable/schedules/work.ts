@@ -1,4 +1,4 @@
-import { MeshError, entity, getOrInsert, type Entity } from "@plexus/core";
+import { DEFAULT_TENANT, MeshError, entity, getOrInsert, type Entity } from "@plexus/core";
 import { z } from "zod";
 import type { CommandOptions } from "../entities/command-route.ts";
 import type { Session } from "../../session.ts";
@@ -31,6 +31,7 @@ export class ScheduledWork implements Work {
     if ("graph" in target) return this.#run(schedule, key, input);
     const task = await this.#session.tasks.submitByName(target.agent, target.capability, input, {
       key: `schedule:${key}`,
+      ...(!manual && { tenant: DEFAULT_TENANT }), // whichever work has started this scheduler
       unattended: true,
       anyInput: true,
       timeout: "reference" in schedule && schedule.reference ? LARGE_TIMEOUT_MS : TIMEOUT_MS,

@@ -1,6 +1,6 @@
 import { MeshError, getOrInsert, token, type TaskState } from "@plexus/core";
 import { storedEventId } from "../../base/event-task-id.ts";
-import { keyedId } from "../tasks/keyed-task.ts";
+import { isOfKey, keyedId } from "../tasks/keyed-task.ts";
 import type { FoundTask } from "./task-digest.ts";
 
 /** Selects tasks for a search or a bulk action. */
@@ -70,5 +70,5 @@ function keyMatcher(text: string): (task: FoundTask) => boolean {
       keyedId("*", capability, text),
     ]);
   };
-  return (task) => task.handles?.key === text || idsOfKey(task).includes(task.id);
+  return (task) => task.handles?.key === text || idsOfKey(task).some((id) => isOfKey(task.id, id));
 }

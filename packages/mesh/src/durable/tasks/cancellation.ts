@@ -17,7 +17,8 @@ import { runInScope } from "../../runtime/handler-context.ts";
 import { envelopeBytes, readEnvelope, submitterOf } from "../../runtime/stored-envelope.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { dropInput } from "./large-values.ts";
-import { EVENT, INPUT, START, finalState, readResult, resultFields, headersOf } from "./message.ts";
+import { ownedInput } from "./key-owner.ts";
+import { EVENT, START, finalState, readResult, resultFields, headersOf } from "./message.ts";
 import type { TaskServices } from "./services.ts";
 import {
   isDetached,
@@ -205,7 +206,7 @@ export async function recordCanceled(
   const canceled = canceledError(why);
   const fields = resultFields(about, runtime.client, { error: canceled }, task.seq);
   const bytes = Uint8Array.from(envelopeBytes(fields));
-  const headers = headersOf(queued, INPUT, START, EVENT, LEDGER);
+  const headers = { ...headersOf(queued, START, EVENT, LEDGER), ...ownedInput(queued) };
   const { subjects } = runtime;
   const subject = store.isolated ? subjects.canceled(id) : subjects.done(id);
   const options = { ...store.unended(id), ...(Object.keys(headers).length > 0 && { headers }) };

@@ -1,5 +1,12 @@
 import { hash } from "node:crypto";
-import { MeshError, hexToUlid, isSameInput, ofOperation, quote } from "@plexus/core";
+import {
+  DEFAULT_TENANT,
+  MeshError,
+  hexToUlid,
+  isSameInput,
+  ofOperation,
+  quote,
+} from "@plexus/core";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { INPUT, START, finalState, readResult } from "./message.ts";
 import type { TaskServices } from "./services.ts";
@@ -11,6 +18,19 @@ export function keyedId(agent: string, capability: string, key: string): string 
   // Hash ill-formed text as UTF-16, because UTF-8 would turn all lone surrogates into the same character.
   const hashed = key.isWellFormed() ? text : Buffer.from(text, "utf16le");
   return hexToUlid(hash("sha256", hashed, "hex").slice(0, 32));
+}
+
+/** The characters of a key's plain id with which the ids of all its tenants begin: 63 bits. */
+const OF_KEY = 13;
+
+/** Derives the id of a tenant's task, for a key whose plain id another tenant has taken. */
+export function tenantsId(plainId: string, tenant = DEFAULT_TENANT): string {
+  return plainId.slice(0, OF_KEY) + keyedId("", plainId, tenant).slice(OF_KEY);
+}
+
+/** True if a task, of whichever tenant, has the key with this plain id. */
+export function isOfKey(id: string, plainId: string): boolean {
+  return id.startsWith(plainId.slice(0, OF_KEY));
 }
 
 /**
@@ -56,7 +76,7 @@ export function hasTaskKey(
   }: { readonly id: string; readonly agent: string; readonly capability: string },
   key: string,
 ): boolean {
-  return [agent, "*"].some((whose) => keyedId(whose, capability, key) === id);
+  return [agent, "*"].some((whose) => isOfKey(id, keyedId(whose, capability, key)));
 }
 
 /** Throws `CONFLICT` if the key's existing task or result has the fingerprint of a different input. */
@@ -65,7 +85,9 @@ export function assertSameInput(
   task: { readonly id: string; readonly name: string; readonly key: string },
   input: string,
 ): void {
-  if (isSameInput(found.header(INPUT), input)) return;
+  const stored = found.header(INPUT);
+  // The header of a submission with `anyInput` has only its last part, the owner.
+  if (stored?.startsWith(".") || isSameInput(stored, input)) return;
   const { id, name, key } = task;
   const text = `Key ${quote(key)} of ${name} has task ${id}, which has another input. Use another key for this input, or pass \`anyInput: true\` to accept that task.`;
   throw ofOperation(

@@ -27,7 +27,7 @@ import { LEDGER } from "../../runtime/sends/task-ledger.ts";
 export const HISTORY = "Plexus-History"; // JSON of the attempts that failed
 export const STACK = "Plexus-Stack"; // JSON of the last failure's stack trace, with its causes
 export const RETRY = "Plexus-Retry"; // JSON of a retry policy that replaces the contract's
-export const INPUT = "Plexus-Input"; // the fingerprint of the input, for a task with a key
+export const INPUT = "Plexus-Input"; // the input's fingerprint and the key's owner
 export const START = "Plexus-Start"; // the submitted `delay` or `at`, for a task with a key
 export const DEADLINE = "Plexus-Deadline"; // the deadline in ms by the broker's clock
 export const FLOW = "Plexus-Flow"; // the flow key and arrival time of a task that flow control has held back

@@ -15,7 +15,7 @@ import type { Budget } from "../../runtime/message-chains.ts";
 export interface SubmitOptions {
   /** Default `normal`. */
   readonly priority?: Priority;
-  /** An idempotency key. Submissions to a capability with the same key, from any process, are one task while its result is kept. */
+  /** An idempotency key. Submissions to a capability with the same key and tenant, from any process, are one task while its result is kept. */
   readonly key?: string;
   /**
    * Accepts the key's existing task even if its input differs, for inputs that are regenerated on each submission. By default, a different
@@ -37,7 +37,7 @@ export interface SubmitOptions {
   readonly deadline?: Duration;
   /** Replaces the contract's retry policy for this task. */
   readonly retry?: RetryPolicy;
-  /** The tenant for which the task is submitted. Default `default`. */
+  /** The tenant for which the task is submitted. Default: the running work's. `default` means none. */
   readonly tenant?: string;
   /**
    * Selects the instance that executes the task. The default, `pull`, lets the first instance with a free slot take it. Other strategies

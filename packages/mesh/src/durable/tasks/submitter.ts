@@ -5,7 +5,6 @@ import {
   PRIORITIES,
   belowKey,
   encodeChecked,
-  didYouMean,
   fingerprint,
   hasCountedCalls,
   keyBucket,
@@ -15,15 +14,16 @@ import {
   runningHandler,
   toMs,
   type Agent,
-  type Capability,
   type EnvelopeFields,
   validate,
 } from "@plexus/core";
 import { noteUnsafeSend } from "../../runtime/unsafe-sends.ts";
 import { nowMs, nowUs } from "../../base/clock.ts";
-import { currentScope, outgoingTrace } from "../../runtime/handler-context.ts";
+import { currentScope, currentTenant, outgoingTrace } from "../../runtime/handler-context.ts";
 import type { Peer } from "../../runtime/directory.ts";
-import { currentOfKey, assertSameInput, keyedId } from "./keyed-task.ts";
+import { currentOfKey, assertSameInput, keyedId, tenantsId } from "./keyed-task.ts";
+import { inputHeader, isForeign, needsOwnId } from "./key-owner.ts";
+import { durableCapability } from "./durable-capability.ts";
 import { leavesWaitOpen } from "./retry.ts";
 import { keptResult } from "./kept-results.ts";
 import { brokerTime } from "../../transport/jetstream/broker-time.ts";
@@ -74,6 +74,14 @@ export interface Asked {
   readonly input: unknown;
 }
 
+/** What a submission has learned about its key, when it starts again with another id. */
+interface Redirection {
+  /** The id of the key's next task, after its first task was canceled. */
+  readonly successor?: string;
+  /** True if another tenant has taken the key's plain id. */
+  readonly hasOwnId?: boolean;
+}
+
 const SUBMIT_TIMEOUT_MS = 30_000;
 const ANY = "*";
 
@@ -106,7 +114,6 @@ export class TaskSubmitter implements HandleOwner {
   /**
    * Resolves once the task is stored.
    * @param wanted the original request, if Plexus chose the agent. Equal keys are then one task, whichever agent has it.
-   * @param successor the id of the key's next task, after its first task was canceled
    */
   async submit(
     contract: Agent,
@@ -114,7 +121,7 @@ export class TaskSubmitter implements HandleOwner {
     input: unknown,
     options: SubmitOptions,
     wanted?: Asked,
-    successor?: string,
+    { successor, hasOwnId = false }: Redirection = {},
   ): Promise<Handle> {
     const capability = durableCapability(contract, name);
     const { services } = this;
@@ -148,7 +155,9 @@ export class TaskSubmitter implements HandleOwner {
     }
     if (key === undefined) scope?.noteUnrecorded();
     const whose = wanted ? ANY : contract.name;
-    const firstId = key === undefined ? newId() : keyedId(whose, wanted?.capability ?? name, key);
+    const owner = options.tenant ?? currentTenant() ?? DEFAULT_TENANT;
+    const plainId = key === undefined ? newId() : keyedId(whose, wanted?.capability ?? name, key);
+    const firstId = hasOwnId ? tenantsId(plainId, owner) : plainId;
     const id = successor ?? firstId;
     const contentType = typeWithUnknownFields(capability.input, input);
     let personal: PersonalKey | undefined;
@@ -175,7 +184,8 @@ export class TaskSubmitter implements HandleOwner {
       });
       currentScope()?.ledger?.sent("task", task.name, found?.id ?? id);
       if (key === undefined) noteUnsafeSend({ runtime, kind: "task", target: task.name })?.(true);
-      const keyed = key === undefined ? undefined : { id: firstId, input: print };
+      const keyed =
+        key === undefined ? undefined : { id: firstId, input: inputHeader(print, owner) };
       const handle = new Handle(this, found?.id ?? id, !found, capability, !keyed, keyed);
       if (found) handle.found = found.result ? finalState(readResult(found.result)) : "open";
       return handle;
@@ -199,7 +209,8 @@ export class TaskSubmitter implements HandleOwner {
     // An earlier execution of the handler has paid for a task that it has submitted with this key.
     const mayBePaid = key !== undefined && runningHandler.isRepeat() && hasCountedCalls(lineage);
     const find = () => services.retryUntilDecided(() => store.find(id), { untilMs });
-    const isPaid = successor !== undefined || (mayBePaid && (await find()) !== undefined);
+    const isRedirected = id !== plainId;
+    const isPaid = isRedirected || (mayBePaid && (await find()) !== undefined);
     const charged = !isPaid && runtime.chains.charge(lineage);
     if (charged) await charged;
     await services.retryUntilDecided(() => store.open(), { untilMs });
@@ -207,11 +218,23 @@ export class TaskSubmitter implements HandleOwner {
       const result = await services.retryUntilDecided(() => store.result(id), { untilMs });
       return result ? { id, result } : keptResult(services, id);
     };
+    const redirect = (to: Redirection) =>
+      this.submit(contract, name, input, options, wanted, { hasOwnId, ...to });
+    const isTaken = (found: Parameters<typeof isForeign>[0] | undefined) =>
+      !hasOwnId && found !== undefined && isForeign(found, owner);
+    const withOwnId = () => redirect({ hasOwnId: true });
+    // Work without a tenant saves the further reads, and learns of another owner by those below.
+    const isOfTenant = key !== undefined && owner !== DEFAULT_TENANT && !hasOwnId;
+    const looks = () => needsOwnId(services, plainId, owner);
+    if (isOfTenant && !isRedirected && (await services.retryUntilDecided(looks, { untilMs })))
+      return withOwnId();
     const first = key === undefined ? undefined : await findResult();
+    if (isTaken(first)) return withOwnId();
     if (first !== undefined) {
       const follow = () => currentOfKey(services, first, options);
       const current = successor ? first : await services.retryUntilDecided(follow, { untilMs });
-      if (!current.result) return this.submit(contract, name, input, options, wanted, current.id);
+      if (!current.result) return redirect({ successor: current.id });
+      if (isTaken(current)) return withOwnId();
       assertSameTerms(current.result, current.id);
       return submitted(current);
     }
@@ -259,7 +282,7 @@ export class TaskSubmitter implements HandleOwner {
     else if (parent?.statedAttempts && leavesWaitOpen(options.retry, capability.durable))
       parent.statedAttempts.submitted(id, task.name);
     if (options.onBehalfOf?.length) headers[ON_BEHALF_OF] = options.onBehalfOf.join();
-    if (print !== undefined) headers[INPUT] = print;
+    if (key !== undefined) headers[INPUT] = inputHeader(print, owner);
     const start = key === undefined ? undefined : startOf(options);
     if (start !== undefined) headers[START] = start;
     this.watch.expect(id);
@@ -299,6 +322,7 @@ export class TaskSubmitter implements HandleOwner {
       // The task is already stored.
       const found = await find();
       if (blob && found && "queued" in found) await dropInputUnless(services, found.queued, bytes);
+      if (isTaken(found)) return withOwnId();
       if (found) assertSameTerms("result" in found ? found.result : found.queued);
       const others = found && "queued" in found ? parentsOf(found.queued) : [];
       const isShared = others.length > 0 && !others.some((one) => parents.includes(one));
@@ -310,6 +334,8 @@ export class TaskSubmitter implements HandleOwner {
       return submitted(key === undefined ? undefined : { id, result });
     }
     if (tenant !== DEFAULT_TENANT) announceQueued(services, target);
+    // Another tenant's task may have come and gone since the first read. A host then drops this one.
+    if (isOfTenant && isTaken(await findResult())) return withOwnId();
     const isOffered = runtime.directory.candidates(contract.name, name).length > 0;
     if (options.cancelWithParent) await parent?.addCancelLink(childLink(services, id)); // link again: the parent may be canceled by now
     if (options.cancelWithParent) linkToRun(services, id);
@@ -365,21 +391,4 @@ export class TaskSubmitter implements HandleOwner {
       origin: scope?.agent,
     });
   }
-}
-
-type Submittable = Capability & Required<Pick<Capability, "durable">>;
-
-/** Returns a contract's durable capability. Throws `INVALID_CONTRACT` if the capability does not exist or is not durable. */
-export function durableCapability(contract: Agent, name: string): Submittable {
-  const { name: agent, capabilities } = contract;
-  const capability = Object.hasOwn(capabilities, name) ? capabilities[name] : undefined;
-  if (isSubmittable(capability)) return capability;
-  const text = capability
-    ? `${agent}.${name} cannot be submitted: declare it \`durable: true\` in the contract.`
-    : `The contract of ${agent} has no capability ${name}.${didYouMean(name, Object.keys(capabilities))}`;
-  throw new MeshError("INVALID_CONTRACT", text);
-}
-
-function isSubmittable(capability: Capability | undefined): capability is Submittable {
-  return capability?.durable !== undefined;
 }

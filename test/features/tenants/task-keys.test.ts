@@ -1,0 +1,103 @@
+import { agent, topic } from "@plexus/core";
+import type { Mesh, SubmitOptions } from "@plexus/mesh";
+import { jetstreamManager } from "@nats-io/jetstream";
+import { expect, test } from "vitest";
+import { z } from "zod";
+import { upTo, useMeshes } from "../../support/mesh.ts";
+
+const meshes = useMeshes();
+const job = { input: z.string(), output: z.string(), durable: true } as const;
+const Press = agent("press", { capabilities: { print: job, order: job } });
+const key = "issue 12";
+const print = (mesh: Mesh, tenant: string, options: SubmitOptions = {}) =>
+  mesh.submit(Press, "print", `for ${tenant}`, { tenant, key, ...options });
+
+async function host(mesh: Mesh) {
+  const printed: string[] = [];
+  await mesh.host(Press, {
+    print: (text) => (printed.push(text), text),
+    order: async (text) => (await mesh.submit(Press, "print", text, { key })).result(),
+  });
+  return printed;
+}
+
+test.each([
+  { tenants: ["north", "south", "default"], anyInput: false },
+  { tenants: ["default", "north", "south"], anyInput: true },
+])("$tenants have a task each, while it waits and when it has ended", async (row) => {
+  const { tenants, anyInput } = row;
+  const mesh = await meshes.join();
+  const all = () => Array.fromAsync(tenants, (tenant) => print(mesh, tenant, { anyInput }));
+  const ids = async () => (await all()).map(({ id }) => id);
+  const first = await ids();
+  expect(new Set(first).size).toBe(3);
+  expect(await ids()).toEqual(first);
+  const printed = await host(mesh);
+  const texts = tenants.map((tenant) => `for ${tenant}`);
+  expect(await Promise.all((await all()).map((task) => task.result()))).toEqual(texts);
+  expect(await ids()).toEqual(first);
+  expect(await (await print(mesh, "west", { anyInput })).result()).toBe("for west");
+  expect(printed).toHaveLength(4);
+  expect((await mesh.tasks.search({ text: key })).tasks).toHaveLength(4);
+});
+
+test("tenants that race for a key get their own results, once each", async () => {
+  const [one, two] = [await meshes.join(), await meshes.join()];
+  const printed = await host(one);
+  const tenants = upTo(24).map((n) => `shop-${n % 12}`);
+  const results = tenants.map(async (tenant, n) =>
+    (await print(n < 12 ? one : two, tenant)).result(),
+  );
+  expect(await Promise.all(results)).toEqual(tenants.map((tenant) => `for ${tenant}`));
+  expect(printed).toHaveLength(12);
+});
+
+test("a key outlives the result of the tenant that has used it first", async () => {
+  const mesh = await meshes.join();
+  const printed = await host(mesh);
+  const [first, second] = [await print(mesh, "north"), await print(mesh, "south")];
+  await Promise.all([first.result(), second.result()]);
+  const { streams } = await jetstreamManager(await meshes.nats());
+  const filter = `${meshes.name}.done.${first.id}`;
+  expect((await streams.purge(`${meshes.name}-results`, { filter })).purged).toBe(1);
+  expect((await print(mesh, "south")).id).toBe(second.id);
+  expect(printed).toHaveLength(2);
+  const other = mesh.submit(Press, "print", "other", { tenant: "south", key });
+  await expect(other).rejects.toMatchObject({ code: "CONFLICT", details: { task: second.id } });
+});
+
+test("one tenant's cancellation leaves the key to the others", async () => {
+  const mesh = await meshes.join();
+  await (await print(mesh, "north")).cancel();
+  await (await print(mesh, "south")).cancel();
+  await host(mesh);
+  expect(await (await print(mesh, "west")).result()).toBe("for west");
+  expect(await (await print(mesh, "south", { ifCanceled: "anew" })).result()).toBe("for south");
+  await expect((await print(mesh, "north")).result()).rejects.toMatchObject({ code: "CANCELED" });
+});
+
+test("a child's key belongs to the tenant of its parent", async () => {
+  const mesh = await meshes.join();
+  await host(mesh);
+  for (const tenant of ["north", "south"])
+    expect(await (await mesh.submit(Press, "order", tenant, { tenant })).result()).toBe(tenant);
+});
+
+test("a listener that runs again gets each tenant's task, in whichever order it asks", async () => {
+  const mesh = await meshes.join();
+  await host(mesh);
+  const Days = topic("days", { schema: z.int(), durable: true });
+  const retry = { attempts: 2, first: 5, max: 5 };
+  const Editor = agent("editor", { capabilities: { day: { on: Days, durable: { retry } } } });
+  const results = Promise.withResolvers<string[]>();
+  await mesh.host(Editor, {
+    async day(_, { attempt }) {
+      const tenants = attempt === 1 ? ["north", "south"] : ["south", "north"];
+      const tasks = await Array.fromAsync(tenants, (tenant) => print(mesh, tenant));
+      if (attempt === 1) throw new Error("Out of ink.");
+      results.resolve(await Promise.all(tasks.map((task) => task.result())));
+    },
+  });
+  await mesh.publish(Days, 1);
+  expect(await results.promise).toEqual(["for south", "for north"]);
+});

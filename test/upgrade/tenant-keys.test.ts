@@ -1,0 +1,44 @@
+import { agent } from "@plexus/core";
+import type { Mesh } from "@plexus/mesh";
+import { expect, it } from "vitest";
+import { z } from "zod";
+import { useMeshes } from "../support/mesh.ts";
+import { outcome, start } from "./processes.ts";
+import { NINTH_RELEASE, hasRelease } from "./released-build.ts";
+
+const meshes = useMeshes();
+const SLOW = { timeout: 120_000 };
+const job = { input: z.string(), output: z.string(), durable: true } as const;
+const Kiln = agent("kiln", { capabilities: { fire: job } });
+
+const submit = (mesh: Mesh, key: string, tenant: string) =>
+  mesh.submit(Kiln, "fire", "pots", { key, tenant });
+/** The hosts answer with the id of the task. */
+const run = async (...given: Parameters<typeof submit>) => (await submit(...given)).result();
+async function submitOld(key: string, tenant: string): Promise<string> {
+  await using old = start(meshes, NINTH_RELEASE, "tenant-keys", "submit", key, tenant);
+  return await outcome(old, "task");
+}
+
+it.runIf(hasRelease)("a task that 0.9.0 has queued is found only by its tenant", SLOW, async () => {
+  const stored = await submitOld("monday", "north");
+  const mesh = await meshes.join();
+  expect((await submit(mesh, "monday", "south")).id).not.toBe(stored);
+  expect((await submit(mesh, "monday", "north")).id).toBe(stored);
+  await mesh.host(Kiln, { fire: (_, { id }) => id });
+  expect(await run(mesh, "monday", "north")).toBe(stored);
+  expect(await run(mesh, "monday", "west")).not.toBe(stored);
+});
+
+it.runIf(hasRelease)("with a host of 0.9.0, a key is one task in either order", SLOW, async () => {
+  await using old = start(meshes, NINTH_RELEASE, "tenant-keys", "host");
+  await old.waitForLine("ready", 60_000);
+  const mesh = await meshes.join();
+  const stored = await submitOld("monday", "north");
+  await mesh.tasks.get(stored).result();
+  expect(await run(mesh, "monday", "north")).toBe(stored);
+
+  const fresh = await run(mesh, "friday", "north");
+  expect(await submitOld("friday", "north")).toBe(fresh);
+  expect(await run(mesh, "friday", "south")).not.toBe(fresh);
+});
