@@ -1,4 +1,4 @@
-import { isMeshError, runningHandler, tracing } from "@plexus/core";
+import { jsonDigest, isMeshError, runningHandler, tracing } from "@plexus/core";
 import type { Answer, CallOptions } from "./answers/answer.ts";
 import { CallTime } from "./base/call-time.ts";
 import type { Fleet } from "./base/fleet.ts";
@@ -37,8 +37,10 @@ export function beginCall(
   request: ModelRequest,
   options: CallOptions,
 ): OpenCall {
-  const { timeout, wait, agent = route, run, confirm = false, idempotencyKey } = options;
+  const { timeout, wait, agent = route, run, confirm = false } = options;
   const { tenant = runningHandler.tenant() } = options;
+  const { idempotencyKey: key } = options;
+  const idempotencyKey = key && tenant ? jsonDigest([tenant, key]) : key;
   const handling = fleet.handling?.();
   const time = new CallTime({
     ...timeoutOf(timeout, group, groups.strong(group)),

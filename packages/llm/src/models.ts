@@ -316,7 +316,9 @@ class OpenModels implements Models {
       let found: { reply: ModelReply; model: string };
       let cache: Answer["cache"];
       if (cacheable) {
-        const cached = await this.#cache.get(this.#cacheKey(group, request, options), ask, {
+        const tenant = options.cache === "shared" ? undefined : call.scope.tenant;
+        const key = this.#cacheKey(group, request, { tenant, cacheScope: options.cacheScope });
+        const cached = await this.#cache.get(key, ask, {
           time: call.time,
           signal: call.signal,
           keeps: ({ reply }) => reply.finishReason !== "other", // the reply may be incomplete
@@ -340,14 +342,14 @@ class OpenModels implements Models {
   }
 
   /** The key covers all the group's models, because interchangeable models may share cached answers. */
-  #cacheKey(group: Group, request: ModelRequest, { cacheScope }: CallOptions): string {
+  #cacheKey(group: Group, request: ModelRequest, scope: object): string {
     const all = [...group.deployments, ...(this.#groups.strong(group)?.deployments ?? [])];
     const models = all.map(({ spec: { provider, model, sdkModel, providerOptions } }) =>
       providerOptions || sdkModel
         ? [sdkModel?.provider ?? provider, model, providerOptions]
         : [provider, model],
     );
-    return jsonDigest({ models, request, ...(cacheScope !== undefined && { cacheScope }) });
+    return jsonDigest({ models, request, ...scope });
   }
 
   #call(route: string, group: Group, request: ModelRequest, options: CallOptions): OpenCall {

@@ -37,7 +37,10 @@ export function factsOf({
   const { id, user, tenant } = conversation;
   // Without a user, key the facts by conversation. The prefix cannot collide with a user id, since no escaped id begins with "%c".
   const about = user === undefined ? `%chat:${assistant.name}:${escaped(id)}` : escaped(user);
-  return memory?.about(fitting(about), tenant ? { tenant: fitting(escaped(tenant)) } : {});
+  return memory?.about(
+    fitting(about),
+    tenant ? { tenant: fitting(escaped(tenant)) } : { shared: true },
+  );
 }
 
 /** Escapes "/", which a memory uses to separate the tenant from the id. */

@@ -21,7 +21,7 @@ export const modelOptions = z.strictObject({
   budgets: omissible(z.custom<BudgetOptions>(isObject, "expected such as { mesh: { usd: 100 } }")),
   /** Prices by model, or the path of a JSON file with them. */
   prices: omissible(z.custom<Prices | string>((one) => typeof one === "string" || isObject(one))),
-  /** The answer cache for requests at temperature 0, or `false`. With `shared`, callers also get each other's cached answers. */
+  /** The answer cache for requests at temperature 0, or `false`. With `shared`, the callers of one tenant share their answers. */
   cache: z
     .union([
       z.literal(false),

@@ -60,8 +60,11 @@ export interface CallOptions extends BudgetScope {
    * fails with `details.retryAfterMs`. Also limits the wait for budget that calls in flight have reserved. Default: the call's timeout.
    */
   readonly wait?: Duration;
-  /** Whether to read and write the fleet's answer cache. Default: only at temperature 0. Streams are never cached. */
-  readonly cache?: boolean;
+  /**
+   * Whether to read and write the fleet's answer cache. Default: only at temperature 0. Streams are
+   * never cached. Each tenant has its own answers, except in calls with `shared`.
+   */
+  readonly cache?: boolean | "shared";
   /** Only calls with the same scope share cached answers. */
   readonly cacheScope?: string;
   /**
@@ -76,7 +79,7 @@ export interface CallOptions extends BudgetScope {
    * the process is killed first, the whole reservation counts as spent. Tool loops in durable tasks default to true.
    */
   readonly confirm?: boolean;
-  /** Sent to gateways that use idempotency keys to recognize a repeated request. */
+  /** Sent to gateways that use idempotency keys to recognize a repeated request, with the call's tenant. */
   readonly idempotencyKey?: string;
 }
 

@@ -20,15 +20,18 @@ export interface FactState {
 /** Reads and writes the stored facts about one subject, such as a user, with no access to the facts about other subjects. */
 export class FactStore {
   readonly #state: FactState;
-  readonly #key: string;
+  readonly #key: () => string;
 
-  constructor(state: FactState, key: string) {
+  /** @param key is called for each use, because it depends on the tenant of the running work */
+  constructor(state: FactState, key: () => string) {
     this.#state = state;
     this.#key = key;
   }
 
   async read({ signal }: Abortable): Promise<StoredFact[]> {
-    return (await this.#state.get(this.#key, { consistency: "leader", signal }))?.value.facts ?? [];
+    return (
+      (await this.#state.get(this.#key(), { consistency: "leader", signal }))?.value.facts ?? []
+    );
   }
 
   /** `change` runs again after a write conflict. It must not throw, or the state would copy the facts of all ids to this process. */
@@ -36,6 +39,8 @@ export class FactStore {
     change: (facts: StoredFact[]) => StoredFact[],
     { signal }: Abortable,
   ): Promise<void> {
-    await this.#state.update(this.#key, (now) => ({ facts: change(now?.facts ?? []) }), { signal });
+    await this.#state.update(this.#key(), (now) => ({ facts: change(now?.facts ?? []) }), {
+      signal,
+    });
   }
 }

@@ -1,4 +1,4 @@
-import { MeshError, type MemoryUse, type State } from "@plexus/core";
+import { MeshError, jsonDigest, runningHandler, type MemoryUse, type State } from "@plexus/core";
 import { checkNumber } from "../base/check-number.ts";
 import { silentLog, type Log } from "../base/log.ts";
 import type { Tool } from "../tools/tool.ts";
@@ -28,8 +28,13 @@ export interface Facts extends FactList {
 
 /** Options of {@link Memory.about}. */
 export interface AboutOptions {
-  /** Separates equal ids of different tenants, and charges embeddings to the tenant. The id to forget is then `<tenant>/<id>`. */
+  /**
+   * Separates equal ids of different tenants, and charges embeddings to the tenant. The id to
+   * forget is then `<tenant>/<id>`. Default: the tenant of the running work, if it has one.
+   */
   readonly tenant?: string;
+  /** Reaches the facts that belong to no tenant, from the work of any tenant. */
+  readonly shared?: boolean;
   /** A model gets only the tool `recall`. */
   readonly readOnly?: boolean;
 }
@@ -68,8 +73,13 @@ export function openMemory(
   const embedder = new Embedder(llm, log, Math.floor(VECTOR_BYTES / maxFacts));
   return {
     about(id, options = {}) {
-      const store = new FactStore(state, keyOf(id, options));
-      const { tenant, readOnly = false } = options;
+      const key = keyOf(id, options);
+      const { tenant, shared = false, readOnly = false } = options;
+      const openedFor = runningHandler.tenant();
+      const store = new FactStore(state, () => {
+        const running = runningHandler.tenant() ?? openedFor;
+        return shared || tenant || !running ? key : `${keyPart(running)}/${key}`;
+      });
       const facts = new FactList({ store, embedder, log, maxFacts, minSimilarity, tenant });
       return Object.assign(facts, {
         tools: (use: FactOptions = {}) => factTools(facts, readOnly, use),
@@ -80,10 +90,19 @@ export function openMemory(
   };
 }
 
+/** Escapes a tenant's name as assistants do, so that both reach the same facts. */
+function keyPart(tenant: string): string {
+  const escaped = tenant.replaceAll("%", "%25").replaceAll("/", "%2F");
+  return escaped.length <= 500 ? escaped : `%long:${jsonDigest(escaped)}`;
+}
+
 /** Builds the storage key. Validation is strict, because a missing or misspelt id or tenant would merge many people's facts. */
 function keyOf(id: string, options: AboutOptions): string {
-  if (Object.keys(options).some((name) => name !== "tenant" && name !== "readOnly")) {
-    throw new MeshError("INVALID_INPUT", "The options of about() are { tenant, readOnly }.");
+  if (Object.keys(options).some((name) => !["tenant", "shared", "readOnly"].includes(name))) {
+    throw new MeshError(
+      "INVALID_INPUT",
+      "The options of about() are { tenant, shared, readOnly }.",
+    );
   }
   const parts = Object.hasOwn(options, "tenant") ? [options.tenant, id] : [id];
   if (parts.every((one) => typeof one === "string" && /^[^/]{1,500}$/.test(one))) {

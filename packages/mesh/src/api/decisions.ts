@@ -17,6 +17,7 @@ import { rightAnswer } from "../trust/decisions/right-answer.ts";
 import { DEFAULT_TOPIC } from "../trust/decisions/terms.ts";
 import { validateKey } from "../base/key.ts";
 import type { Session } from "../session.ts";
+import { isForeign, tenantsDecision } from "../trust/decisions/decisions.ts";
 import { ignoring } from "../base/expected-errors.ts";
 
 interface Abortable {
@@ -193,16 +194,20 @@ export class MeshDecisions {
   async #find(id: string, topic: string | undefined): Promise<Poll> {
     const box = this.#session.decisions;
     validateKey(id);
-    const topics =
-      topic === undefined ? await box.topics(keys.motion("*", id)) : [token("Topic", topic)];
+    const within = topic === undefined ? "*" : token("Topic", topic);
+    const ownId = tenantsDecision(id);
+    const isOwn = ownId !== undefined && (await box.topics(keys.motion(within, ownId))).length > 0;
+    const storedId = isOwn ? ownId : id;
+    const topics = topic === undefined ? await box.topics(keys.motion("*", storedId)) : [within];
     if (topics.length > 1) {
       throw new MeshError(
         "INVALID_INPUT",
         `There is a decision ${quote(id)} in each of ${topics.join(", ")}. Name the topic.`,
       );
     }
-    const stored = topics[0] && (await box.read(keys.motion(topics[0], id)));
-    if (stored) return Poll.of(box, stored);
+    const stored = topics[0] && (await box.read(keys.motion(topics[0], storedId)));
+    const poll = stored && Poll.of(box, stored);
+    if (poll && !isForeign(poll.motion)) return poll;
     throw new MeshError(
       "NO_DECISION",
       `There is no decision ${quote(id)}. See which there are: plexus decide list`,

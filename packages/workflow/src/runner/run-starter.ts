@@ -1,4 +1,11 @@
-import { KeyedLock, fingerprint, raceSignal, runningHandler, tracing } from "@plexus/core";
+import {
+  KeyedLock,
+  MeshError,
+  fingerprint,
+  raceSignal,
+  runningHandler,
+  tracing,
+} from "@plexus/core";
 import { breakpointsIn, breakpointsOf } from "../model/breakpoint.ts";
 import { onBusy } from "../model/busy-policy.ts";
 import { newId } from "../model/id.ts";
@@ -17,6 +24,14 @@ import { busy, waitingSignal, type Sessions } from "./session.ts";
 import { droppedOfInput, checkDroppedFields } from "./unknown-fields.ts";
 
 const nothing = (): void => undefined;
+
+/** Throws `CONFLICT` if another tenant has used the thread, whose state a new run would inherit. */
+function assertOwnThread({ tenant: owner }: RunState, thread: string): void {
+  const tenant = runningHandler.tenant();
+  if (owner === undefined || tenant === undefined || owner.name === tenant) return;
+  const text = `Thread ${thread} belongs to another tenant. Put the tenant into the thread's name.`;
+  throw new MeshError("CONFLICT", text, { retryable: false });
+}
 
 /** Starts runs. If the thread already has an unfinished run, applies the caller's busy policy to the new input. */
 export class RunStarter {
@@ -64,6 +79,7 @@ export class RunStarter {
         thread,
         { ...options, undone, ends, retries },
         (driver) => {
+          assertOwnThread(driver.run, thread);
           if (id !== undefined && driver.run.run === id) {
             assertInputOf(driver.run, this.#plan, thread, input);
             const continues =

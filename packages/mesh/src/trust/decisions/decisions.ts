@@ -1,5 +1,8 @@
 import { randomUUID } from "node:crypto";
 import {
+  MeshError,
+  jsonDigest,
+  runningHandler,
   canceledError,
   canonicalJson,
   isMeshError,
@@ -82,10 +85,17 @@ export class Decisions extends BallotBox {
     super.close();
   }
 
-  async #hold(terms: Terms, asking: Asking): Promise<ClosedDecision> {
-    const motion = await this.#motion(terms, asking.options);
+  async #hold(terms: Terms, asking: Asking, id = asking.options.id): Promise<ClosedDecision> {
+    const ownId = id !== undefined && id === asking.options.id ? tenantsDecision(id) : undefined;
+    if (ownId && (await this.read(keys.motion(terms.topic, ownId))))
+      return this.#hold(terms, asking, ownId);
+    const motion = await this.#motion(terms, asking.options, validateKey(id ?? newId()));
     const earlier = await this.putOrRead(keys.motion(motion.topic, motion.id), motion, motion);
     const poll = earlier ? Poll.of(this, earlier) : new Poll(this, motion);
+    if (isForeign(poll.motion)) {
+      if (ownId) return this.#hold(terms, asking, ownId);
+      throw new MeshError("DUPLICATE", `Another tenant has the decision ${motion.id}.`);
+    }
     poll.accepts = (ballot) => isNormal(motion, ballot, asking.options);
     if (earlier) {
       assertSameTerms(poll.motion, terms);
@@ -96,11 +106,11 @@ export class Decisions extends BallotBox {
     return runVote(poll, asking);
   }
 
-  async #motion(terms: Terms, options: DecideOptions): Promise<Motion> {
-    const id = validateKey(options.id ?? newId());
+  async #motion(terms: Terms, options: DecideOptions, id: string): Promise<Motion> {
     const ms = durationOf(options);
     const from = {
       ...tracing.origin(),
+      tenant: runningHandler.tenant(),
       ...(options.thread !== undefined && { thread: validateKey(options.thread) }),
       ...(options.about !== undefined && { about: aboutWhom(options.about) }),
     };
@@ -119,6 +129,18 @@ export class Decisions extends BallotBox {
       at,
     );
   }
+}
+
+/** The id under which the running work's tenant decides if another tenant has taken `id`. */
+export function tenantsDecision(id: string): string | undefined {
+  const tenant = runningHandler.tenant();
+  return tenant && jsonDigest([tenant, id]).slice(0, 26);
+}
+
+/** True if work for one tenant has opened the decision, and the running work is for another. */
+export function isForeign({ origin }: Motion): boolean {
+  const [owner, tenant] = [origin["tenant"], runningHandler.tenant()];
+  return owner !== undefined && tenant !== undefined && owner !== tenant;
 }
 
 /** True if a voter's signed answer is already normalised. The asker cannot change it without breaking the signature. */
