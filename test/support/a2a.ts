@@ -35,7 +35,7 @@ export const Desk = agent("desk", {
   },
 });
 const refund = new StateGraph({ sure: z.boolean() }, { name: "refund" })
-  .addNode("ask", (_, ctx) => ({ sure: ctx.interrupt("Pay?", z.boolean()) }))
+  .addNode("ask", (_, ctx) => ({ sure: ctx.interrupt("Pay?", z.boolean(), { for: "caller" }) }))
   .addEdge(START, "ask")
   .addEdge("ask", END)
   .compile();

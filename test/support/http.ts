@@ -54,7 +54,7 @@ export async function serve(
 /** Hosts `refunds.pay`, whose tasks ask "Pay?". */
 export async function hostRefunds(mesh: Mesh): Promise<void> {
   const graph = new StateGraph({ sure: z.boolean() }, { name: "refund" })
-    .addNode("ask", (_, ctx) => ({ sure: ctx.interrupt("Pay?", z.boolean()) }))
+    .addNode("ask", (_, ctx) => ({ sure: ctx.interrupt("Pay?", z.boolean(), { for: "caller" }) }))
     .addEdge(START, "ask")
     .addEdge("ask", END)
     .compile();

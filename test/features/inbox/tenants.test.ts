@@ -14,12 +14,8 @@ function keyOf(name: string, tenant?: string, tenants?: string[]) {
   const questions = { from: ["*"], may: ["answer" as const, "manage" as const], tenants };
   return testKey(name, { tenant, questions });
 }
-const [north, south, plain] = [
-  keyOf("north", "north"),
-  keyOf("south", "south"),
-  keyOf("plain", undefined, []),
-];
-const [all, both] = [keyOf("all"), keyOf("both", "south", ["north"])];
+const [north, south, plain] = [keyOf("north", "north"), keyOf("south", "south"), keyOf("plain")];
+const [all, both] = [keyOf("all", undefined, ["*"]), keyOf("both", "south", ["north"])];
 const keys = [north, south, plain, all, both];
 const options = { questions: true, callers: { keys: keys.map(({ entry }) => entry) } };
 

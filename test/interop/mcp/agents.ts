@@ -124,9 +124,11 @@ function fail(): never {
 function ask(
   tool: string,
   node: number,
-  context: { interrupt(value: string, schema: z.ZodType): unknown },
+  context: { interrupt(value: string, schema: z.ZodType, options: { for: "caller" }): unknown },
 ) {
-  QUESTIONS[tool]![node]?.forEach((schema, at) => context.interrupt(`Question ${at + 1}`, schema));
+  QUESTIONS[tool]![node]?.forEach((schema, at) =>
+    context.interrupt(`Question ${at + 1}`, schema, { for: "caller" }),
+  );
   return {};
 }
 

@@ -65,8 +65,8 @@ describe.for(ERAS)("a client of %s, with two gateways that take turns", (era) =>
   test("answers a workflow's questions, is asked again after a wrong answer, and may decline", async () => {
     const graph = new StateGraph({ sure: z.boolean(), parts: z.array(z.int()) }, { name: "refund" })
       .addNode("ask", (_, ctx) => ({
-        sure: ctx.interrupt("Pay?", z.boolean()),
-        parts: ctx.interrupt("Parts?", z.array(z.int())),
+        sure: ctx.interrupt("Pay?", z.boolean(), { for: "caller" }),
+        parts: ctx.interrupt("Parts?", z.array(z.int()), { for: "caller" }),
       }))
       .addEdge(START, "ask")
       .addEdge("ask", END)

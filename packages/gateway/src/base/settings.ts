@@ -78,8 +78,7 @@ export const rights = z.strictObject({
       from: z.array(z.string()),
       may: z.array(z.enum(["answer", "relay", "manage"])).default([]),
       /**
-       * Other tenants whose questions the caller may access: names, `"default"` for questions without a tenant, or `"*"`. Default: none, or
-       * all for a caller without a tenant.
+       * Other tenants whose questions the caller may access: names, `"default"` for questions without a tenant, or `"*"`. Default: none.
        */
       tenants: z.array(z.string().min(1)).optional(),
     })

@@ -163,8 +163,8 @@ test("tasks and their keys belong to their caller, at every replica", async () =
 test("a task shows its workflow's questions, and takes only answers that fit", async () => {
   const graph = new StateGraph({ sure: z.boolean(), euros: z.number() }, { name: "refund" })
     .addNode("ask", (_, ctx) => ({
-      sure: ctx.interrupt("Pay?", z.boolean()),
-      euros: ctx.interrupt("How much?", z.number()),
+      sure: ctx.interrupt("Pay?", z.boolean(), { for: "caller" }),
+      euros: ctx.interrupt("How much?", z.number(), { for: "caller" }),
     }))
     .addEdge(START, "ask")
     .addEdge("ask", END)

@@ -31,6 +31,11 @@ export class CallerInbox {
     return right === "read" || questions.may.includes(right);
   }
 
+  /** True if the caller may answer the questions of this graph, assistant or program. */
+  mayAnswer(from: string): boolean {
+    return this.may("read") && this.may("answer") && this.#sees(from);
+  }
+
   /** Throws `UNAUTHORIZED` unless the caller has this right. */
   demand(right: Parameters<CallerInbox["may"]>[0]): void {
     if (this.may(right)) return;
@@ -105,19 +110,11 @@ export class CallerInbox {
   /** The tenants whose questions the caller may access. Undefined means all tenants. */
   #tenants(): string[] | undefined {
     const { tenant, questions } = this.#authorizer.identity;
-    const tenants = furtherTenants(tenant, questions!);
+    const { tenants = [] } = questions!;
     return tenants.includes("*") ? undefined : [tenant ?? DEFAULT_TENANT, ...tenants];
   }
 
   #sees(from: string): boolean {
     return this.#authorizer.identity.questions!.from.some((one) => one === "*" || one === from);
   }
-}
-
-/** The other tenants whose questions a caller may access. A caller without a tenant is the operator's, and defaults to all. */
-export function furtherTenants(
-  tenant: string | undefined,
-  right: { readonly tenants?: readonly string[] | undefined },
-): readonly string[] {
-  return right.tenants ?? (tenant === undefined ? ["*"] : []);
 }

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { MAX_TIMER_MS, fromWireError, settledWithin, toJson, type TaskState } from "@plexus/core";
-import type { Mesh } from "@plexus/mesh";
 import { publicError, type PublicError } from "../base/errors.ts";
+import type { Authorizer } from "./authorizer.ts";
 import { questionsOf, type Question } from "./questions.ts";
 import type { TaskRecord } from "./task-records.ts";
 
@@ -15,32 +15,33 @@ export interface TaskView extends Omit<TaskRecord, "owner"> {
   readonly note?: string;
   readonly result?: unknown;
   readonly error?: PublicError;
-  /** The first open question, while a workflow's task is `input_required`. */
+  /** The first open question for the caller, while a workflow's task is `input_required`. */
   readonly question?: Question;
-  /** All open questions. */
+  /** All open questions for the caller. Empty if the workflow waits only for staff. */
   readonly questions?: readonly Question[];
 }
 
 /** A watcher also polls at this interval, because the events of a running task can be lost. */
 const LOOK_MS = 5_000;
 const SOON_MS = 100;
+const FOR_STAFF = "The task waits for an answer from staff.";
 
-export async function viewOf(mesh: Mesh, record: TaskRecord): Promise<TaskView> {
+export async function viewOf(authorizer: Authorizer, record: TaskRecord): Promise<TaskView> {
   const { owner: _, ...known } = record;
-  const handle = mesh.tasks.get(known.id, known);
+  const handle = authorizer.shared.mesh.tasks.get(known.id, known);
   const status = await handle.status();
   const { state, endedAt, progress, note, error } = status;
-  if (state === "input_required") {
-    const questions = await questionsOf(mesh, status);
-    if (questions === undefined) return { ...known, state, note: status.waitsFor!.message };
-    // After an answer, the task keeps its waiting state while its workflow runs.
-    return questions[0]
-      ? { ...known, state, question: questions[0], questions }
-      : { ...known, state: "working" };
-  }
   // A task that has woken only to check for an answer is still waiting for input.
-  const open = status.asked && (await questionsOf(mesh, status));
-  if (open?.[0]) return { ...known, state: "input_required", question: open[0], questions: open };
+  const hasAsked = state === "input_required" || status.asked !== undefined;
+  const open = hasAsked ? await questionsOf(authorizer, status) : undefined;
+  if (open?.waits) {
+    const questions = open.own.map(({ question }) => question);
+    const first = questions[0] ? { question: questions[0] } : { note: FOR_STAFF };
+    return { ...known, state: "input_required", ...first, questions };
+  }
+  // After an answer, the task keeps its waiting state while its workflow runs.
+  if (state === "input_required")
+    return open ? { ...known, state: "working" } : { ...known, state, note: FOR_STAFF };
   return {
     ...known,
     state: status.asked ? "working" : state,
@@ -53,9 +54,9 @@ export async function viewOf(mesh: Mesh, record: TaskRecord): Promise<TaskView> 
 }
 
 /** Reads a task's first view. No host answers a status request for a task that ends meanwhile, so the end triggers a fresh read. */
-async function firstView(mesh: Mesh, record: TaskRecord): Promise<TaskView> {
+async function firstView(authorizer: Authorizer, record: TaskRecord): Promise<TaskView> {
   const seen = new AbortController();
-  const ended = mesh.tasks
+  const ended = authorizer.shared.mesh.tasks
     .get(record.id, record)
     .result({ signal: seen.signal })
     .then(
@@ -63,7 +64,10 @@ async function firstView(mesh: Mesh, record: TaskRecord): Promise<TaskView> {
       () => undefined,
     );
   try {
-    return (await Promise.race([viewOf(mesh, record), ended])) ?? (await viewOf(mesh, record));
+    return (
+      (await Promise.race([viewOf(authorizer, record), ended])) ??
+      (await viewOf(authorizer, record))
+    );
   } finally {
     seen.abort();
   }
@@ -71,12 +75,12 @@ async function firstView(mesh: Mesh, record: TaskRecord): Promise<TaskView> {
 
 /** Yields the task's current view, then each change until the task ends. */
 export async function* viewsOf(
-  mesh: Mesh,
+  authorizer: Authorizer,
   record: TaskRecord,
   signal: AbortSignal | undefined,
 ): AsyncGenerator<TaskView, void, void> {
   const { owner: _, ...known } = record;
-  await using events = mesh.tasks
+  await using events = authorizer.shared.mesh.tasks
     .get(record.id, record)
     .events({ timeout: MAX_TIMER_MS, ...(signal && { signal }) });
   const listen = () => {
@@ -85,7 +89,7 @@ export async function* viewsOf(
     return heard;
   };
   let next = listen();
-  let view = await firstView(mesh, record);
+  let view = await firstView(authorizer, record);
   let waitMs = LOOK_MS;
   yield view;
   while (view.endedAt === undefined) {
@@ -104,7 +108,7 @@ export async function* viewsOf(
       };
     } else if (event?.type === "started" && view.state !== "input_required") {
       view = { ...view, state: "working" };
-    } else view = await viewOf(mesh, record);
+    } else view = await viewOf(authorizer, record);
     if (!isDeepStrictEqual(view, before)) yield view;
   }
 }

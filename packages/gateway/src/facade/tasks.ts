@@ -63,7 +63,7 @@ export class CallerTasks {
       });
     authorizer.audit("submit", `${agent}.${capability}`, "ok", { id });
     const earlier = key === undefined ? undefined : await this.#find(id);
-    if (earlier) return viewOf(mesh, earlier);
+    if (earlier) return viewOf(authorizer, earlier);
     const known = { id, agent, capability, createdAt: Date.now(), meta };
     await mesh.publish(TaskRecords, { ...known, owner: authorizer.owner });
     return { ...known, state: "submitted" };
@@ -71,14 +71,14 @@ export class CallerTasks {
 
   async get(id: string): Promise<TaskView> {
     this.#authorizer.count();
-    return viewOf(this.#authorizer.shared.mesh, await this.#own(id));
+    return viewOf(this.#authorizer, await this.#own(id));
   }
 
   /** Yields the task's current view, then each change until the task ends. The signal aborts the watch with `CANCELED`. */
   async *watch(id: string, { signal }: Abortable = {}): AsyncGenerator<TaskView, void, void> {
     const release = this.#authorizer.shared.quotas.hold(this.#authorizer.owner);
     try {
-      for await (const task of viewsOf(this.#authorizer.shared.mesh, await this.#own(id), signal)) {
+      for await (const task of viewsOf(this.#authorizer, await this.#own(id), signal)) {
         await this.#assertSession();
         yield task;
       }
@@ -124,13 +124,8 @@ export class CallerTasks {
     const { mesh } = this.#authorizer.shared;
     this.#authorizer.count();
     const record = await this.#own(id);
-    await answerQuestion(
-      mesh,
-      await mesh.tasks.get(id, record).status(),
-      answer,
-      question,
-      this.#authorizer.identity.principal,
-    );
+    const status = await mesh.tasks.get(id, record).status();
+    await answerQuestion(this.#authorizer, status, answer, question);
     this.#authorizer.audit("answer", `${record.agent}.${record.capability}`, "ok", { id });
   }
 
@@ -154,7 +149,7 @@ export class CallerTasks {
       const records = await newestRecords(mesh, authorizer.owner, limit + 1, before, wanted);
       const views = records
         .slice(0, limit)
-        .map((record) => viewOf(mesh, record).catch(ignoring("NO_TASK", "FORGOTTEN")));
+        .map((record) => viewOf(authorizer, record).catch(ignoring("NO_TASK", "FORGOTTEN")));
       return {
         tasks: (await Promise.all(views)).filter((view) => view !== undefined),
         next: records[limit] && records[limit - 1]!.id,

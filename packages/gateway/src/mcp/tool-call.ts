@@ -182,7 +182,8 @@ export class ToolCall {
         if (task.endedAt !== undefined) return failureOf(errorOf(task));
         if (task.progress !== undefined)
           await this.#report(task.progress, { total: 1, message: task.note });
-        if (!task.question) continue;
+        if (!task.questions) continue;
+        if (!task.question) throw waitsForStaff(task);
         if (!this.#showsForms || this.#refusedAnswers >= MAX_REFUSED_ANSWERS)
           throw unanswered(task);
         if (this.#peer.era === "modern")
@@ -218,6 +219,11 @@ export class ToolCall {
     const text = `Task ${task.id} has asked ${quote(declined.text)}, and is canceled because this client has declined or dismissed the form. A client that runs without a person does that with every form, so calling again will not help there.`;
     throw new MeshError("CANCELED", text, { retryable: false });
   }
+}
+
+function waitsForStaff({ id }: TaskView): MeshError {
+  const text = `Task ${id} waits for an answer from staff, and then goes on. Do not call again.`;
+  return new MeshError("INPUT_REQUIRED", text, { retryable: false });
 }
 
 function unanswered({ id, question }: TaskView): MeshError {

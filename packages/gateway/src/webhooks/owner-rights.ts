@@ -3,7 +3,6 @@ import type { Settings } from "../base/settings.ts";
 import { LOCAL } from "../facade/facade.ts";
 import type { Identity } from "../facade/authorizer.ts";
 import type { Webhook } from "./webhook.ts";
-import { furtherTenants } from "../facade/inbox.ts";
 
 /**
  * The current rights of a webhook's owner. Keys and certificates are looked up again. Any other credential stays valid for events until it
@@ -27,7 +26,7 @@ export function ownerRightsOf({ identity, task }: Webhook, { callers }: Settings
     const readers = own.flatMap((one) => one.questions ?? []);
     const from = readers.flatMap((one) => one.from);
     // Allow only the tenants that all the caller's API keys share, so that one key's tenants do not combine with another key's graphs.
-    const reach = readers.map((right) => furtherTenants(tenant, right));
+    const reach = readers.map((right) => right.tenants ?? []);
     const tenants = reach
       .flat()
       .filter((one) => reach.every((list) => list.includes(one) || list.includes("*")));

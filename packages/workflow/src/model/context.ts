@@ -33,6 +33,8 @@ export interface QuestionOptions extends WaitOptions {
   readonly timeout?: Duration | undefined;
   /** For a question without a key: distinguishes it from other questions of the node that have the same value. */
   readonly name?: string | undefined;
+  /** With `"caller"`, a gateway lets the caller of the run's task read and answer. Default: staff. */
+  readonly for?: "caller" | "staff" | undefined;
 }
 
 /**

@@ -69,6 +69,16 @@ export function answerSchemasOf(run: RunState): Record<string, unknown> | undefi
   return schemas;
 }
 
+/** The keys of the open questions that are meant for the caller, by interrupt id. */
+export function callerQuestionsOf(run: RunState): Record<string, string> | undefined {
+  let keys: Record<string, string> | undefined;
+  for (const { id, task } of waitingTasks(run)) {
+    if (task.state.is !== "waiting" || task.state.wait.kind !== "interrupt") continue;
+    if (task.state.wait.forCaller) (keys ??= {})[id] = questionKey(run, id, task.state.wait);
+  }
+  return keys;
+}
+
 /** A key that identifies a question within its thread. The interrupt id is not enough, because a node's questions share it. */
 export function questionKey({ run }: RunState, task: string, wait: Wait): string {
   const named = wait.kind === "interrupt" && wait.name !== undefined;

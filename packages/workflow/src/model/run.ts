@@ -32,6 +32,7 @@ export type Wait = { readonly asked?: Asked } & (
       readonly op: number;
       readonly value: unknown;
       readonly problem?: string;
+      readonly forCaller?: true;
       /** The JSON Schema that an answer must match. */
       readonly takes?: unknown;
       readonly until?: number;

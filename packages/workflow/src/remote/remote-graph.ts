@@ -245,10 +245,11 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
       if (value === undefined) {
         throw new MeshError("INVALID_INPUT", "A command without resume is for nodes to return.");
       }
-      const { answerer } = options;
+      const { answerer, question } = options;
       const message = {
         value,
         answerer,
+        question,
         ...breakpoints,
         ...(interrupt !== undefined && { interrupt }),
       };

@@ -3,6 +3,7 @@ import { MeshError, type WireError, type Checkpointer } from "@plexus/core";
 import { pausedNodes } from "../model/breakpoint.ts";
 import {
   answerSchemasOf,
+  callerQuestionsOf,
   interruptsOf,
   pendingWaits,
   type Interrupt,
@@ -38,6 +39,8 @@ export interface StateSnapshot {
   readonly interrupts: readonly Interrupt[];
   /** The JSON Schemas of the expected answers, by interrupt id, for the interrupts that have a schema. */
   readonly answerSchemas?: Readonly<Record<string, unknown>>;
+  /** @internal The keys of the questions that are meant for the caller, by interrupt id. */
+  readonly callerQuestions?: Readonly<Record<string, string>>;
   readonly waits: readonly PendingWait[];
   /** The nodes that are paused at a breakpoint, if any. `invoke(null)` continues them. */
   readonly paused?: readonly string[];
@@ -182,6 +185,7 @@ export function snapshotOf(
   const { status, step, error, tasks } = run;
   const paused = pausedNodes(run);
   const answerSchemas = answerSchemasOf(run);
+  const callerQuestions = callerQuestionsOf(run);
   const open = isOver(run) ? [] : tasks.filter(({ state }) => state.is !== "done");
   return {
     thread,
@@ -194,6 +198,7 @@ export function snapshotOf(
     next: [...open.map(({ node }) => node), ...(isOver(run) ? [] : run.deferred)],
     interrupts: interruptsOf(run),
     ...(answerSchemas && { answerSchemas }),
+    ...(callerQuestions && { callerQuestions }),
     waits: pendingWaits(run),
     ...(paused.length > 0 ? { paused } : {}),
     ...(error === undefined ? {} : { error }),

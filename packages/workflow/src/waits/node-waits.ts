@@ -59,6 +59,7 @@ export class NodeWaits {
       value: question,
       ...(problem !== undefined && { problem }),
       ...takes(schema),
+      ...(options.for === "caller" && { forCaller: true }),
       ...this.#until(waiting.offer, timeout),
     });
     return this.#await(waiting, waitFor, takeAnswer(schema));
