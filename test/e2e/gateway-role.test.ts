@@ -22,6 +22,7 @@ test("with its role alone, a gateway serves all that its options name, and no ot
     topics: ["*"],
     states: ["*"],
     tenant: "acme",
+    allTenants: ["*"],
     budget: { calls: 5 },
   };
   const options = { port: 0, topics: [News], states: [Flags], callers: { tokens } };

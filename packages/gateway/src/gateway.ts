@@ -3,6 +3,7 @@ import { MeshError } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import { Callers, proofOf } from "./callers/callers.ts";
 import { Proofs } from "./callers/proofs.ts";
+import { checkTenantRights } from "./tenant-rights.ts";
 import { mountResourceMetadata } from "./callers/resource-metadata.ts";
 import { openFacade } from "./facade/facade.ts";
 import { checkGatewayOptions, type GatewayOptions } from "./options.ts";
@@ -60,6 +61,7 @@ export async function startGateway(mesh: Mesh, options: GatewayOptions = {}): Pr
   try {
     const facade = await openFacade(mesh, checked);
     closers.push(() => facade.catalog.close());
+    checkTenantRights(facade, checked);
     const proofs = new Proofs(facade, url);
     const callers = new Callers(proofs, checked.limits.recheck);
     closers.push(() => callers.close());

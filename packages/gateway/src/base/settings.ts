@@ -36,6 +36,9 @@ export const secureUrl = z
 const agents = z.array(
   z.string().regex(/^(\*|[\w-]+(\.([\w-]+|\*))?)$/, 'expected "agent", "agent.capability" or "*"'),
 );
+const storeName = z
+  .string()
+  .regex(/^(topic|state|entity):./, 'expected "topic:", "state:" or "entity:" and a name');
 export const contract = <T extends { kind: string }>(kind: T["kind"]) =>
   z.custom<T>(
     (value) => (value as T | null)?.kind === kind,
@@ -85,6 +88,13 @@ export const rights = z.strictObject({
     .optional(),
   /** The caller's tenant. The caller's tasks wait in that tenant's queue, and the questions that its work asks belong to that tenant. */
   tenant: name.optional(),
+  /**
+   * Keeps a caller with a tenant to that tenant's data, by the parameter that holds the tenant:
+   * `{ "topic:orders": "customer", "state:settings": "key", "entity:cart": "key" }`.
+   */
+  perTenant: z.record(storeName, z.string()).optional(),
+  /** Where a caller with a tenant reads the data of all tenants: `"topic:prices"`, or `"*"`. */
+  allTenants: z.array(storeName.or(z.literal("*"))).optional(),
   /** The caller's request rate limit, counted separately at each gateway. */
   rate: z.strictObject({ requests: count, per: duration.prefault("1s") }).optional(),
   /** Limits on all the work that one of the caller's calls or tasks causes. */

@@ -96,6 +96,8 @@ export class Issuer {
         questions,
         rate,
         budget,
+        perTenant: this.options.perTenant,
+        allTenants: this.options.allTenants,
         publishes: this.options.publishes,
         models: this.options.models,
         modelBudget: this.options.modelBudget,

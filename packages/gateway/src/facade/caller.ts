@@ -17,6 +17,7 @@ import type { OfferedAgent } from "./offer.ts";
 import { Authorizer, type Identity, type Shared } from "./authorizer.ts";
 import { CallerStates } from "./states.ts";
 import { CallerTasks } from "./tasks.ts";
+import { assertOwnKey, keyedStore } from "./tenancy.ts";
 import { CallerTopics } from "./topics.ts";
 
 export interface CallOptions {
@@ -133,6 +134,9 @@ export class Caller {
       authorizer.find(agent, capability) ?? (await authorizer.demand(agent, capability));
     const { key } = options;
     const target = `${agent}.${capability}`;
+    const entityKey = (input as { key?: unknown } | null)?.key;
+    if (offer.described.kind === "entity" && typeof entityKey === "string")
+      assertOwnKey(this.identity, keyedStore("entity", agent), entityKey);
     if (key === undefined && offer.tasksOnly?.has(capability))
       return this.#callAsTask(agent, capability, input, options);
     if (key !== undefined && offer.agent) {

@@ -9,7 +9,8 @@ import {
   type QuestionList,
 } from "@plexus/mesh";
 import type { Authorizer } from "./authorizer.ts";
-import { readableTopics } from "./topics.ts";
+import { spansTenants, topicStore } from "./tenancy.ts";
+import { publicName, readableTopics } from "./topics.ts";
 
 /** The person's name under which questions are addressed to a caller: `ada` for `key:ada`. */
 export function personOf(principal: string): string {
@@ -94,11 +95,13 @@ export class CallerInbox {
     return changed;
   }
 
-  /** Removes the content of later events unless the caller may read their topic. */
+  /** Removes the content of later events unless the caller may read all of their topic. */
   #forCaller(question: Question): Question {
     if (question.laterEvents === undefined) return question;
     const { events, problem, ...counted } = question.laterEvents;
-    const mayRead = readableTopics(this.#authorizer).some(({ name }) => name === counted.topic);
+    const topic = readableTopics(this.#authorizer).find(({ name }) => name === counted.topic);
+    const mayRead =
+      topic && spansTenants(this.#authorizer.identity, topicStore(publicName(topic), topic));
     // The mesh's reason may describe the gateway's role and its broker.
     const reason = problem && { problem: "The gateway cannot check all events of the topic." };
     return {

@@ -1,6 +1,7 @@
 import { quote, toJson, toJsonSchema, type State } from "@plexus/core";
 import { Refusal } from "../base/errors.ts";
 import type { Authorizer } from "./authorizer.ts";
+import { assertOwnKey, boundParameter, isOwnKey, keyedStore } from "./tenancy.ts";
 import { held } from "./topics.ts";
 
 export interface OfferedState {
@@ -41,12 +42,12 @@ export class CallerStates {
 
   async keys(name: string): Promise<string[]> {
     this.#authorizer.count();
-    return this.#open(name).keys();
+    return (await this.#open(name).keys()).filter((key) => this.#isOwn(name, key));
   }
 
   async get(name: string, key: string): Promise<StateValue | undefined> {
     this.#authorizer.count();
-    const found = await this.#open(name).get(key);
+    const found = await this.#open(name, key).get(key);
     return found && shown(found);
   }
 
@@ -59,16 +60,27 @@ export class CallerStates {
       signal,
     }: { readonly key?: string | undefined; readonly signal?: AbortSignal | undefined } = {},
   ): Promise<() => void> {
-    const state = this.#open(name);
+    const state = this.#open(name, key);
+    const tell = (change: StateValue) => {
+      if (this.#isOwn(name, change.key)) listener(shown(change));
+    };
     return held(this.#authorizer, signal, () =>
-      state.watch((change) => listener(shown(change)), key === undefined ? {} : { key }),
+      state.watch(tell, key === undefined ? {} : { key }),
     );
   }
 
-  #open(name: string) {
+  #isOwn(name: string, key: string): boolean {
+    return isOwnKey(this.#authorizer.identity, keyedStore("state", name), key);
+  }
+
+  #open(name: string, key?: string) {
     const contract = this.#allowed().find((one) => one.name === name);
     if (!contract)
       throw new Refusal(404, "INVALID_INPUT", `No state ${quote(name)} is offered to you.`);
+    const { identity } = this.#authorizer;
+    // Without a key, this checks only that the rights say whose data the caller reads.
+    if (key === undefined) boundParameter(identity, keyedStore("state", name));
+    else assertOwnKey(identity, keyedStore("state", name), key);
     this.#authorizer.sample("state", name);
     return this.#authorizer.shared.mesh.state(contract);
   }

@@ -10,6 +10,7 @@ import {
 import { eventFromJson } from "@plexus/mesh";
 import type { EventListener, Where } from "./feeds.ts";
 import { shownEvent } from "./shown-event.ts";
+import { assertOwnEvents, topicStore } from "./tenancy.ts";
 import { TopicPositions } from "./topic-positions.ts";
 import { endingWith, type Authorizer } from "./authorizer.ts";
 
@@ -78,6 +79,7 @@ export class CallerTopics {
   contract(name: string, where: Where = {}): Topic {
     const topic = readableTopics(this.#authorizer).find((one) => publicName(one) === name);
     if (!topic) throw new MeshError("NO_TOPIC", `No topic ${quote(name)} is offered to you.`);
+    assertOwnEvents(this.#authorizer.identity, topicStore(name, topic), where);
     const unknown = Object.keys(where).find((one) => !topic.parameters.includes(one));
     if (unknown === undefined) return topic;
     throw new MeshError("INVALID_INPUT", `Topic ${topic.name} has no parameter ${quote(unknown)}.`);
@@ -139,6 +141,9 @@ export class CallerTopics {
         `No topic ${quote(name)} takes events from you. The gateway's operator can list it in publishes.`,
       );
     }
+    const { identity } = authorizer;
+    const store = topicStore(name, topic);
+    if (identity.perTenant?.[store.name]) assertOwnEvents(identity, store, inputOf(topic, event));
     return this.publishOn(topic, event);
   }
 

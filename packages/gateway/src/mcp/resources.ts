@@ -99,7 +99,7 @@ export class Resources {
       begun = true;
       return stop;
     }
-    const { durable } = caller.topics.contract(address.topic);
+    const { durable } = caller.topics.contract(address.topic, address.where);
     const stop = await caller.topics.follow(
       address.topic,
       ({ value }) => {

@@ -180,7 +180,7 @@ export class DeliveryWorker {
     await this.#checkSession();
     this.#delivering.throwIfAborted();
     const caller = this.#caller(); // look the caller up again, because its key may have expired
-    if (topic !== undefined) caller.topics.contract(topic);
+    if (topic !== undefined) caller.topics.contract(topic, this.#webhook.where);
     const id = `msg_${digest([this.#owner, name, task, topic, what])}`;
     const time = String(Math.floor(Date.now() / 1_000));
     const body = JSON.stringify(value);

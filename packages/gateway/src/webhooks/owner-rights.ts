@@ -37,6 +37,8 @@ export function ownerRightsOf({ identity, task }: Webhook, { callers }: Settings
         agents: all("agents"),
         topics: all("topics"),
         states: [],
+        perTenant: Object.fromEntries(own.flatMap((one) => Object.entries(one.perTenant ?? {}))),
+        allTenants: own.flatMap((one) => one.allTenants ?? []),
         questions: from.length > 0 ? { from, may: [], tenants } : undefined,
       };
   }

@@ -1,0 +1,45 @@
+import { MeshError } from "@plexus/core";
+import { LOCAL, type Facade } from "./facade/facade.ts";
+import { covers } from "./facade/selection.ts";
+import { keyedStore, tenancyProblem, topicStore } from "./facade/tenancy.ts";
+import { publicName } from "./facade/topics.ts";
+import type { CheckedOptions } from "./options.ts";
+
+/**
+ * Throws `INVALID_INPUT` if an entry with a tenant would read other tenants' data without saying so.
+ * A token that brings its own tenant, and an entity that starts later, are checked at each request.
+ */
+export function checkTenantRights(facade: Facade, options: CheckedOptions): void {
+  const { keys = [], certificates = [], issuers = [], tokens } = options.callers ?? {};
+  const entries = [
+    ...keys,
+    ...certificates,
+    ...issuers.map((one) => ({ ...one, name: one.issuer, tenant: one.tenantClaim ?? one.tenant })),
+    ...(options.anp?.callers ?? []).map((one) => ({ ...one, name: one.did })),
+    ...(tokens ? [{ ...tokens, name: "tokens" }] : []),
+  ];
+  const entities = facade
+    .callerFor(LOCAL)
+    .agents()
+    .filter(({ kind }) => kind === "entity");
+  for (const entry of entries) {
+    const topics = options.topics.filter((one) => lists(entry.topics, publicName(one)));
+    const states = options.states.filter(({ name }) => lists(entry.states, name));
+    const commanded = entities.filter(({ name, capabilities }) =>
+      Object.keys(capabilities).some((command) => covers(entry.agents, name, command)),
+    );
+    for (const store of [
+      ...topics.map((one) => topicStore(publicName(one), one)),
+      ...states.map(({ name }) => keyedStore("state", name)),
+      // A caller with a budget cannot use entities.
+      ...(entry.budget ? [] : commanded).map(({ name }) => keyedStore("entity", name)),
+    ]) {
+      const problem = tenancyProblem(entry, store);
+      if (problem) throw new MeshError("INVALID_INPUT", `The caller ${entry.name}: ${problem}`);
+    }
+  }
+}
+
+function lists(right: readonly string[], name: string): boolean {
+  return right.includes("*") || right.includes(name);
+}
