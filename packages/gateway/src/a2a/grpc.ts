@@ -14,6 +14,7 @@ import { statusOf } from "../base/errors.ts";
 import type { Caller } from "../facade/caller.ts";
 import { revocation } from "../facade/authorizer.ts";
 import type { Edge, Proof } from "../server/edge.ts";
+import { assertNotForwarded } from "../server/origins.ts";
 import { a2aError, statusNameOf } from "./errors.ts";
 import { grpcServer, listenForGrpc } from "./grpc-listener.ts";
 import { handlerOf } from "./handler.ts";
@@ -70,6 +71,7 @@ function methodOf(
     call.once("cancelled", () => gone.abort(new MeshError("CANCELED", "The caller has gone.")));
     let recheck: NodeJS.Timeout | undefined;
     try {
+      if (!edge.settings.callers) assertNotForwarded(Object.keys(call.metadata.getMap()));
       const proof = proofOf(call);
       const caller = await edge.authenticate(proof);
       if (call.request === TOO_DEEP || isDeeper(call.request)) throw tooDeep("The request");

@@ -6,17 +6,29 @@ import type { Settings } from "../base/settings.ts";
 import { deliversEvent } from "./event-paths.ts";
 
 const DNS_NAME = /^[\w-]+(\.[\w-]+)+$/;
+const FORWARDING =
+  /^(forwarded|via|x-forwarded-.*|(x-real|x-client|true-client|cf-connecting)-ip)$/;
+
+/** Refuses a request that a proxy has passed on. For a gateway that trusts whoever reaches it. */
+export function assertNotForwarded(headerNames: readonly string[]): void {
+  const header = headerNames.find((name) => FORWARDING.test(name));
+  if (header === undefined) return;
+  const text = `A gateway without callers serves only its own machine, and the header ${header} says that this request was forwarded. Its operator can admit callers with the option callers.`;
+  throw new Refusal(403, "UNAUTHORIZED", text);
+}
 
 /** Checks the Host and Origin headers, which keeps out unlisted web pages, including those that use DNS rebinding. */
 export class Origins {
   readonly #hosts: ReadonlySet<string>;
   readonly #origins: ReadonlySet<string>;
   readonly #scheme: string;
+  readonly #trustsAll: boolean;
   #lastHost = "localhost";
 
-  constructor({ url, hosts, cors, tls }: Settings) {
+  constructor({ url, hosts, cors, tls, callers }: Settings) {
     this.#hosts = new Set(url === undefined ? hosts : [...hosts, new URL(url).hostname]);
     this.#origins = new Set(url === undefined ? cors : [...cors, url]);
+    this.#trustsAll = callers === undefined;
     this.#scheme = tls ? "https" : "http";
   }
 
@@ -24,6 +36,7 @@ export class Origins {
   admit(request: IncomingMessage, response: ServerResponse): boolean {
     const { headers, method } = request;
     const { host = "", origin } = headers;
+    if (this.#trustsAll) assertNotForwarded(Object.keys(headers));
     if (host !== this.#lastHost) {
       const name = host.replace(/:\d+$/, "").toLowerCase();
       if (!isLoopback(name) && !this.#hosts.has(name)) {
