@@ -145,7 +145,7 @@ export function assertTitle(
   );
 }
 
-/** Validates `show` strictly, because a misspelled option would show customers the detail that it was meant to hide. */
+/** Validates `show` strictly, so that a misspelled option is not ignored. */
 export function assertShow(show: AssistantShow, assert: Assert): void {
   assert(!Array.isArray(show), "show is an object, such as { cost: false }.");
   assertKeys("show", show, SHOW_OPTIONS, assert);

@@ -5,7 +5,7 @@ const USER_FACING = "USER_FACING";
 
 /**
  * An error whose message is meant for the user of a chat. Throw it in a tool, in a capability that serves as a tool, or in
- * `instructions`. A gateway's callers get it from any handler. Customers get the message even if the assistant hides exceptions, and never get its `cause`.
+ * `instructions`. A gateway's callers get it from any handler. Customers get the message whatever `show` says, and never get its `cause`.
  *
  * @example
  * ```ts

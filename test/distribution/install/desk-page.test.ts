@@ -59,10 +59,7 @@ describe.skipIf(noBrowser)("the chat page of plexus init", { timeout: 300_000 },
     expect(await page.getByRole("link", { name: "Shipping rates" }).getAttribute("href")).toBe(
       "https://example.com/shipping",
     );
-    const thought = page.getByText("so a table is best");
-    expect(await thought.isVisible()).toBe(false);
-    await page.getByText("Reasoning").click();
-    await thought.waitFor();
+    expect(await page.getByText("so a table is best").count()).toBe(0);
     await page.getByRole("heading", { name: "Shipping costs" }).waitFor();
     await chat.say("Send me a return label", "Stick this label");
     expect(await messages.last().getByRole("img").getAttribute("src")).toMatch(/^data:image\/svg/);

@@ -18,7 +18,7 @@ import { testKey } from "../../support/gateway.ts";
 import { silent } from "../../support/mesh.ts";
 
 const rig = useAssistants();
-const STRICT = { exceptions: false, cost: false, model: false, staff: false };
+const OPEN = { exceptions: true, cost: true, model: true, staff: true };
 const say = (text: string) => ({ kind: "reply", text }) as const;
 const calling = (...names: string[]) => ({
   kind: "reply" as const,
@@ -90,7 +90,6 @@ it("lets no planted secret out through any protocol, while staff and the log get
       return "The discount code is SECRET-instructions.";
     },
     tools: [orders, refund, Depot, { assistant: "billing" }],
-    show: STRICT,
   });
   await mesh.host(Depot, {
     stock() {
@@ -145,7 +144,11 @@ it("lets no planted secret out through any protocol, while staff and the log get
   const clicked = await ask("ada", "/assistants/shop", { ...said("c"), messages: [click] });
   expect(clicked).toContain("Only staff may approve refund.");
   rig.provider.always(echo);
-  const outcome = chat.answer(question.id, true, { by: "SECRET-staff" });
+  const outcome = chat.answer(
+    question.id,
+    { approved: false, reason: "SECRET-remark" },
+    { by: "SECRET-staff" },
+  );
   await expect(outcome.result).rejects.toThrow("SECRET-instructions");
 
   expect(await ask("ada", "/assistants/shop/c/messages")).toContain('"errorText":"Sold out."');
@@ -159,27 +162,27 @@ it("lets no planted secret out through any protocol, while staff and the log get
   expect(seen.flatMap((text) => planted.exec(text) ?? [])).toEqual([]);
 
   const whole = JSON.stringify((await chat.history()).events);
-  for (const kept of ["reasoning", "exception", "model", "staff", "instructions"]) {
+  for (const kept of ["reasoning", "exception", "model", "staff", "remark", "instructions"]) {
     expect(whole).toContain(`SECRET-${kept}`);
   }
   expect(whole).toContain("plexus llm budget");
   expect(logged).toContain("tool orders of shop has failed: SECRET-exception at db-3");
 });
 
-it("hides what was stored before the option was set, and keeps hiding while no host runs", async () => {
+it("hides what was stored before the option was removed, and keeps hiding while no host runs", async () => {
   const client = await rig.meshes.join();
   const talk = (id: string) => {
     rig.provider.next(calling("orders"), say("Sorry."));
     return conversation(client, "shop", id, { user: "ada" }).send("Hi").result;
   };
-  const first = await host("shop", { tools: [orders] });
+  const first = await host("shop", { tools: [orders], show: OPEN });
   await talk("early");
-  const byDefault = await eventsAtRoute("early");
-  expect(byDefault).toMatch(/SECRET-model.*costUsd[^]*SECRET-exception/);
-  expect(byDefault).not.toContain("SECRET-reasoning");
+  const open = await eventsAtRoute("early");
+  expect(open).toMatch(/SECRET-model.*costUsd[^]*SECRET-exception/);
+  expect(open).not.toContain("SECRET-reasoning");
   await first.served.drain();
 
-  const second = await host("shop", { tools: [orders], show: STRICT });
+  const second = await host("shop", { tools: [orders] });
   await talk("late");
   expect(await eventsAtRoute("early")).not.toMatch(/SECRET|costUsd/);
   await second.served.drain();
@@ -187,13 +190,13 @@ it("hides what was stored before the option was set, and keeps hiding while no h
 });
 
 it.each([
-  [{}, "SECRET-exception at db-3"],
-  [{ exceptions: false }, "The tool has failed."],
+  [OPEN, "SECRET-exception at db-3"],
+  [{}, "The tool has failed."],
 ])("shows after a hand-off to show: %j only what both assistants show", async (show, output) => {
   await host("billing", { tools: [orders], show });
   const { mesh } = await host("shop", {
     handoffs: [{ assistant: "billing" }],
-    show: { reasoning: true, cost: false },
+    show: { reasoning: true, exceptions: true },
   });
   const transfer = { ...calling("transfer_to_billing"), reasoning: "Billing knows." };
   rig.provider.next(transfer, calling("orders"), say("Sorry."));
@@ -204,18 +207,14 @@ it.each([
   expect(events).not.toMatch(/SECRET-reasoning|costUsd/);
 });
 
-it.each([
-  [undefined, 1],
-  [{ exceptions: true }, 0],
-  [{ exceptions: false }, 0],
-])("with show: %j, a route warns %i times that customers get exceptions", async (show, times) => {
-  const spec = { tools: [orders], ...(show && { show }) };
-  const { mesh, logged } = await host("shop", spec);
-  const route = chatHandler(mesh, assistant("shop", spec), { owner: () => ({ user: "ada" }) });
-  for (const id of ["a", "b"]) {
-    rig.provider.next(calling("orders"), say("Sorry."));
-    await conversation(mesh, "shop", id, { user: "ada" }).send("Hi").result;
-    await route(new Request(`http://app.test/api/chat/${id}/messages`));
-  }
-  expect(logged.filter((line) => line.includes("exceptions: false"))).toHaveLength(times);
+it("gives customers their own reason for a refusal", async () => {
+  const { mesh } = await host("shop", { tools: [refund], userApproves: ["refund"] });
+  rig.provider.next(calling("refund"), say("May I?"), say("As you wish."));
+  const chat = conversation(mesh, "shop", "c", { user: "ada" });
+  const [question] = (await chat.send("Hi").result).questions;
+  const refusal = { approved: false, reason: "I prefer a voucher." };
+  await chat.answer(question!.id, refusal, { asUser: true }).result;
+  const route = chatHandler(mesh, "shop", { owner: () => ({ user: "ada" }) });
+  const page = await route(new Request("http://app.test/api/chat/c/messages"));
+  expect(await page.text()).toContain(refusal.reason);
 });

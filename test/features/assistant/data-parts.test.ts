@@ -31,9 +31,7 @@ it.each(["its own assistant", "a hand-off"])(
     });
     const expert = assistant("expert", { tools: [weather] });
     const { mesh } = await rig.host(expert);
-    await rig.host(
-      assistant("desk", { tools: [weather], handoffs: [expert], show: { cost: false } }),
-    );
+    await rig.host(assistant("desk", { tools: [weather], handoffs: [expert] }));
     if (speaker === "a hand-off") rig.provider.next(calling("transfer_to_expert"));
     rig.provider.next(calling("weather"), { kind: "reply", text: "It is sunny." });
     const route = chatHandler(mesh, "desk", {

@@ -75,7 +75,7 @@ function richAnswer() {
 }
 
 it("an answer of streamText shows on a page as it did, and the model reads only its texts and its own calls", async () => {
-  const { chat, page } = await open({ reasoning: true });
+  const { chat, page } = await open({ exceptions: true, reasoning: true });
   const answer = (await richAnswer()).at(-1)!;
   const data = { type: "data-card", id: "k", data: { attachments: [{ data: 1 }] } };
   const parts = [...answer.parts, data, { type: "custom", kind: "a.b" }];

@@ -218,7 +218,7 @@ describe("a check before the model", () => {
     expect(held).toMatchObject({ text: "One moment.", questions: [{ call: { name: "check" } }] });
     const { questions } = await mesh.questions.list({ from: desk.name });
     expect(questions.at(-1)!.text).toMatch(
-      /^May this message pass for ada in conversation c\? Reason: ".+" Text: My lawyer has ####$/,
+      /^May this message pass for ada in conversation c\? If you refuse, the user will read your reason\. Reason: ".+" Text: My lawyer has ####$/,
     );
     expect(await chat.answer(refused.questions[0]!.id, false).result).toMatchObject({
       blocked: true,

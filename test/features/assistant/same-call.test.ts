@@ -90,10 +90,9 @@ it.each(WAYS)(
       }),
     );
     const { front, message } = PLACES[place]!;
-    const { mesh } = await rig.host(
-      assistant("teller", { tools, context, show: { exceptions: true } }),
-    );
-    if (front) await rig.host(assistant("front", { ...front, context }));
+    const show = { exceptions: true };
+    const { mesh } = await rig.host(assistant("teller", { tools, context, show }));
+    if (front) await rig.host(assistant("front", { ...front, context, show }));
     const [home, owner] = [front ? "front" : "teller", { user: "ann" }];
     const chat = conversation(mesh, home, "c", owner);
 

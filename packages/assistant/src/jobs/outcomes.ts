@@ -25,7 +25,6 @@ export function failure(job: Pick<Job, "kind" | "startedAt">, why: string): JobO
 /**
  * Converts the result of a call to the outcome of its job.
  * @param showsExceptions the setting of the assistant that has the tool, which after a hand-off is not the conversation's own.
- * It is off unless set, because programs of version 0.4.0 rely on hidden exceptions of jobs.
  */
 export function outcomeOfCall(
   name: string,

@@ -2,13 +2,13 @@ import type { ConversationEntry } from "@plexus/core";
 
 /** The parts of a conversation that its customers get only if the assistant shows them. Staff and your own code get all of them. */
 export interface AssistantShow {
-  /** The text of an exception that a tool or the `instructions` have thrown, without passwords and keys. Default true, for jobs false. */
+  /** The text of an exception that a tool or the `instructions` have thrown, without passwords and keys. Default false. */
   readonly exceptions?: boolean;
-  /** The dollars and tokens of replies and turns. Default true. */
+  /** The dollars and tokens of replies and turns. Default false. */
   readonly cost?: boolean;
-  /** The name of the model that has written a reply. Default true. */
+  /** The name of the model that has written a reply. Default false. */
   readonly model?: boolean;
-  /** The name of the person who has answered an approval. Default true. */
+  /** Who has answered an approval, and the reason that staff have given. Default false. */
   readonly staff?: boolean;
   /** The model's reasoning, as `parts` of replies. No reader gets these otherwise. Default false. */
   readonly reasoning?: boolean;
@@ -24,10 +24,10 @@ export interface AssistantShow {
 export type Shown = readonly string[];
 
 const DEFAULTS: Required<AssistantShow> = {
-  exceptions: true,
-  cost: true,
-  model: true,
-  staff: true,
+  exceptions: false,
+  cost: false,
+  model: false,
+  staff: false,
   reasoning: false,
   sources: true,
   diagnostics: false,
@@ -41,7 +41,7 @@ export function shownBy(show: AssistantShow = {}): Shown {
   return SHOW_OPTIONS.filter((name) => show[name] ?? DEFAULTS[name]);
 }
 
-/** The setting assumed for an entry or a host that names none, as in earlier releases. */
+/** The setting assumed for an entry or a host that names none. */
 export const DEFAULT_SHOWN = shownBy();
 
 /** Intersects two `show` settings, keeping only the details that both reveal. An undefined `limit` hides nothing. */

@@ -6,15 +6,12 @@ import { listConversations, type ConversationList, type ListOptions } from "../c
 import type { ReaderView } from "../client/source.ts";
 import { DEFAULT_SHOWN, narrowed, shownBy, type Shown } from "../log/shown.ts";
 import { requestError } from "./customer-errors.ts";
-import { customerEvent, showsException } from "./customer-view.ts";
+import { customerEvent } from "./customer-view.ts";
 import { EXPIRED } from "./request-lifetime.ts";
 import { withMetadata, type MessageMetadata } from "./message-metadata.ts";
 
 /** For each mesh, the `show` settings that the hosts of its assistants last announced. */
 const announced = new WeakMap<Mesh, Map<string, Shown>>();
-
-/** For each mesh, the assistants about whose exceptions it has warned. */
-const warned = new WeakMap<Mesh, Set<string>>();
 
 /** A conversation whose events, pages and errors have passed the customers' view. Every outside protocol reads through it. */
 export function customerConversation(
@@ -58,18 +55,9 @@ export function learnShown(mesh: Mesh, assistant: string): Shown | undefined {
   return known.get(assistant);
 }
 
-function warnOfExceptions(mesh: Mesh, assistant: string): void {
-  const known = warned.get(mesh) ?? new Set<string>();
-  if (known.has(assistant)) return;
-  warned.set(mesh, known.add(assistant));
-  const text = `a customer of assistant ${assistant} has got the text of an exception. Set show: { exceptions: false } to hide such texts, or true if they are meant for customers.`;
-  mesh.log.warn({ assistant }, text);
-}
-
 function viewOf(mesh: Mesh, assistant: Assistant | string): ReaderView {
   const name = nameOf(assistant);
   const defined = typeof assistant === "string" ? undefined : shownBy(assistant.show);
-  const hasChosen = typeof assistant !== "string" && assistant.show?.exceptions !== undefined;
   let current: Shown | undefined;
   const learn = () => {
     const ofHosts = learnShown(mesh, name);
@@ -79,7 +67,6 @@ function viewOf(mesh: Mesh, assistant: Assistant | string): ReaderView {
     event(event) {
       // A stream may outlast a deploy, so refresh the setting. Skip frequent events: text has no setting, and deltas follow a start.
       if (event.type !== "text" && !(event.type === "part" && "delta" in event.piece)) learn();
-      if (!hasChosen && showsException(event, current)) warnOfExceptions(mesh, name);
       return customerEvent(event, current);
     },
     error(err) {

@@ -66,9 +66,12 @@ export function toolError(result: Partial<ToolResultEntry>, shown: Shown): strin
   const { output, userText, diagnostic, question, call } = result;
   if (userText !== undefined) return userText;
   const text = typeof output === "string" ? output : JSON.stringify(output ?? null);
-  // A person's refusal, and the outcome that another assistant has reported, hold no text of a tool.
-  const isOutcome = text.startsWith(REFUSED_CALL) || call?.id === `call-${question}`;
-  if (question !== undefined && isOutcome) return text;
+  if (question !== undefined) {
+    // The result of a refusal quotes the reason, which staff may have written.
+    if (text.startsWith(REFUSED_CALL)) return shown.includes("staff") ? text : `${REFUSED_CALL}.`;
+    // The outcome that another assistant has reported holds no text of a tool.
+    if (call?.id === `call-${question}`) return text;
+  }
   return textIfShown(text, diagnostic === undefined, shown) ?? TOOL_FAILED;
 }
 

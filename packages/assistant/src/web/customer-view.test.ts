@@ -2,9 +2,9 @@ import { MeshError } from "@plexus/core";
 import { expect, it } from "vitest";
 import { assistant } from "../assistant.ts";
 import type { ConversationEvent } from "../client/events.ts";
-import { DEFAULT_SHOWN, shownBy, stamped } from "../log/shown.ts";
+import { DEFAULT_SHOWN, SHOW_OPTIONS, stamped } from "../log/shown.ts";
 import { UserFacingError, marksOf } from "../user-facing-error.ts";
-import { customerEvent, showsException } from "./customer-view.ts";
+import { customerEvent } from "./customer-view.ts";
 
 const place = { turn: "t", position: "1", at: 0 };
 const call = { id: "c", name: "orders", input: {} };
@@ -12,7 +12,7 @@ const cost = { inputTokens: 1, outputTokens: 2, costUsd: 3 };
 const leftOut = [{ what: "file", why: "size", count: 1 }];
 const said = { type: "reply", ...place, text: "Hi", finishReason: "length", leftOut, ms: 1 };
 const reply = { ...said, ...cost, model: "m", toolCalls: [{ ...call, meta: { thought: "x" } }] };
-const ALL = shownBy({ reasoning: true, diagnostics: true });
+const ALL = SHOW_OPTIONS;
 
 const view = (event: object, current?: readonly string[]) =>
   customerEvent(event as ConversationEvent, current) as Record<string, unknown> | undefined;
@@ -25,12 +25,12 @@ const ended = (error: MeshError, show?: readonly string[]) =>
 
 it("leaves out the types and the fields that it does not list", () => {
   expect(view({ type: "unheard-of", ...place })).toBeUndefined();
-  expect(view({ ...reply, later: 1 })).toEqual({ ...reply, toolCalls: [call] });
+  expect(view({ ...reply, show: ALL, later: 1 })).toEqual({ ...reply, toolCalls: [call] });
 });
 
 it("shows a part only if both the stored and the present setting allow it", () => {
   expect(view({ ...reply, show: ALL }, ALL)).toEqual({ ...reply, toolCalls: [call] });
-  expect(view(reply, ALL)).toEqual({ ...reply, toolCalls: [call] });
+  expect(view(reply, ALL)).toEqual({ ...said, toolCalls: [call] });
   expect(view({ ...reply, show: [] }, ALL)).toEqual({ ...said, toolCalls: [call] });
   expect(view({ ...reply, show: ALL }, [])).toEqual({ ...said, toolCalls: [call] });
 });
@@ -41,11 +41,13 @@ it("stores the stricter of two settings, and nothing for the default", () => {
   expect(stamped({ ...answer, show: ["cost"] }, ALL)).toEqual({ ...answer, show: ["cost"] });
 });
 
-it("shows a tool's exception without its secrets, unless exceptions are hidden", () => {
+it("shows a tool's exception only on request, and without its secrets", () => {
   const error = new Error("cannot open postgres://app:tulip42@db/shop");
-  expect(thrown(error)).toBe("cannot open postgres://[hidden]@db/shop");
-  expect(thrown(new MeshError("UNAUTHORIZED", "Not your order."))).toBe("Not your order.");
-  expect(thrown(error, [])).toBe("The tool has failed.");
+  expect(thrown(error, ["exceptions"])).toBe("cannot open postgres://[hidden]@db/shop");
+  expect(thrown(new MeshError("UNAUTHORIZED", "Not your order."), ["exceptions"])).toBe(
+    "Not your order.",
+  );
+  expect(thrown(error)).toBe("The tool has failed.");
   expect(thrown(new UserFacingError("Sold out.", { cause: error }), [])).toBe("Sold out.");
 });
 
@@ -53,15 +55,17 @@ it("hides Plexus's own errors in a tool's result, also wrapped or stored without
   const absent = new MeshError("NO_AGENT", "Start it with plexus up.");
   const budget = "Budget user:ada does not cover this call, which may take $1.";
   const wrapped = new Error(`lookup: ${absent.message}`, { cause: absent });
-  for (const text of [thrown(absent), thrown(wrapped), failure(budget)]) {
+  const show = ["exceptions"];
+  for (const text of [thrown(absent, show), thrown(wrapped, show), failure(budget, { show })]) {
     expect(text).toBe("The tool has failed.");
   }
   expect(thrown(absent, ALL)).toBe(absent.message);
 });
 
-it("shows a person's refusal even if exceptions are hidden", () => {
+it("shows that staff have refused a call, and their reason only on request", () => {
   const refusal = "A person has refused this call: Too late.";
-  expect(failure(refusal, { question: "q", show: [] })).toBe(refusal);
+  expect(failure(refusal, { question: "q" })).toBe("A person has refused this call.");
+  expect(failure(refusal, { question: "q", show: ["staff"] })).toBe(refusal);
 });
 
 it("replaces a provider's words in the error of a turn, unless diagnostics are shown", () => {
@@ -90,8 +94,8 @@ it("tells a customer whose file the model does not read, and does not ask them t
   expect(ended(error)).toMatchObject({ message: "The assistant cannot read this kind of file." });
 });
 
-it("notices that the text of a returned error reaches a customer", () => {
+it("hides the text of an error that a tool has returned", () => {
   const errors = [{ path: [], output: "db-3 is down" }];
-  const event = { type: "tool-result", ...place, call, output: {}, errors, ms: 1 } as const;
-  expect([showsException(event, undefined), showsException(event, [])]).toEqual([true, false]);
+  const event = { type: "tool-result", ...place, call, output: {}, errors, ms: 1 };
+  expect(view(event)!["output"]).toEqual({ name: "Error", message: "The tool has failed." });
 });

@@ -8,7 +8,7 @@ import {
   type TurnCost,
 } from "@plexus/core";
 import type { ConversationEvent, EventOf } from "../client/events.ts";
-import { DEFAULT_SHOWN, SHOW_OPTIONS, narrowed, type Shown } from "../log/shown.ts";
+import { DEFAULT_SHOWN, narrowed, type Shown } from "../log/shown.ts";
 import { withErrorTexts } from "../returned-errors.ts";
 import { toolError, turnError } from "./customer-errors.ts";
 
@@ -25,7 +25,7 @@ const FIELDS: { readonly [Type in ConversationEvent["type"]]: readonly (keyof Ev
   steer: ["turn", "inputs"],
   reply: ["turn", "text", "finishReason", "userTools", "leftOut", "speaker", "ms"],
   question: ["turn", "id", "answerer", "reason", "outputSchema", "from", "speaker"],
-  answer: ["id", "approved", "reason", "output", "error", "ended"],
+  answer: ["id", "approved", "output", "error", "ended"],
   "tool-result": ["turn", "failed", "question", "approval", "written", "ms"],
   report: ["id", "assistant", "text", "jobs"],
   job: [],
@@ -55,19 +55,6 @@ export function customerEvent(
   const shown = narrowed(event.show ?? DEFAULT_SHOWN, current);
   const fields = ["type", ...FIELDS[event.type], "position", "at"];
   return { ...pick(event, fields), ...filtered(event, shown) } as ConversationEvent;
-}
-
-/** Whether a customer gets a text in this event only because the assistant shows exceptions. */
-export function showsException(event: ConversationEvent, current: Shown | undefined): boolean {
-  const hasFailed =
-    event.type === "tool-result"
-      ? event.failed || event.errors?.length
-      : event.type === "turn-end" && event.error;
-  if (!hasFailed) return false;
-  const stricter = (current ?? SHOW_OPTIONS).filter((option) => option !== "exceptions");
-  return (
-    JSON.stringify(customerEvent(event, current)) !== JSON.stringify(customerEvent(event, stricter))
-  );
 }
 
 const call = (one: ConversationCall) => pick(one, ["id", "name", "input"]);
@@ -100,7 +87,8 @@ function filtered(event: ConversationEvent, shown: Shown): object {
     case "question":
       return question(event);
     case "answer":
-      return shown.includes("staff") ? pick(event, ["by"]) : {};
+      if (shown.includes("staff")) return pick(event, ["by", "reason"]);
+      return event.isUsersReason ? pick(event, ["reason"]) : {};
     case "report":
       return { waiting: event.waiting.map(call), ...costField(event.cost) };
     case "job":

@@ -61,6 +61,4 @@ export const support = assistant("support", {
   tools: [track, refund, pickDay, reschedule, Triage], // Triage is an agent in other processes
   userApproves: ["reschedule"],
   title: true, // the model names each conversation for the list
-  // Customers get only the reasoning. To tell them of an error, throw a UserFacingError in a tool.
-  show: { reasoning: true, exceptions: false, cost: false, model: false, staff: false },
 });

@@ -20,5 +20,4 @@ When all have answered, write a short report from their findings alone, and end 
   tools: [{ assistant: "researcher", description: "Answers one question.", background: true }],
   jobs: { slots: 2, deadline: "10m" }, // two researchers at a time for each process
   budget: { tokens: 1_000_000, per: "conversation" }, // it covers the researchers, too
-  show: { exceptions: false, model: false, staff: false },
 });

@@ -110,6 +110,9 @@ export function QuestionCard({ question, onAnswered }: Props) {
         <Readable value={details} label="Question" />
       )}
       {question.laterEvents && <LaterEvents {...question.laterEvents} />}
+      {open && tool && tool.held && (
+        <p class="muted">If you refuse, the user will read your reason.</p>
+      )}
 
       {open ? (
         <Answering question={question} onAnswered={onAnswered} />

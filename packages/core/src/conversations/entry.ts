@@ -274,6 +274,8 @@ export interface AnswerEntry extends Requested {
   readonly ended?: "expired" | "withdrawn";
   /** @internal Set if the user wrote `reason`, which must then pass the guardrail checks before the model reads it. */
   readonly guarded?: true;
+  /** @internal Readers get this in place of `guarded`. A customer may read such a `reason`. */
+  readonly isUsersReason?: true;
   /** @internal The program that forwarded the answer to the inbox. */
   readonly via?: string;
   /** @internal The id of the command that added this entry. */

@@ -93,6 +93,7 @@ export function visible(recorded: Recorded<ConversationEntry>): Recorded<Visible
   const event: Record<string, unknown> = {
     ...(entry.type === "question" ? shownQuestion(entry) : entry),
   };
+  if (entry.type === "answer" && entry.guarded) event["isUsersReason"] = true;
   if (entry.type === "report") delete event["attachments"];
   if (entry.type === "job") event["job"] = shownJob({ job: entry.job, ...entry.change });
   if ("fullOutput" in entry) event["output"] = entry.fullOutput;

@@ -29,7 +29,7 @@ interface CheckInput {
 
 /** Renders the question for a message or reply that an assistant's check has held. A deleted conversation's question has no input. */
 function wordsOfCheck(held: string, fields: Record<string, unknown>): string {
-  const asked = `May this ${held} pass${whereOf(fields)}?`;
+  const asked = `May this ${held} pass${whereOf(fields)}? If you refuse, the user will read your reason.`;
   const input = fields["input"] as CheckInput | undefined;
   if (!input) return asked;
   const calls = input.toolCalls?.map(({ name }) => name).join(", ");
