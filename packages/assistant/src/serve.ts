@@ -7,6 +7,7 @@ import { copyHandlers } from "./branches/copies.ts";
 import { editHandlers } from "./branches/edits.ts";
 import { retryTurn } from "./branches/retry.ts";
 import { dispatchTurn } from "./handoff/dispatch.ts";
+import { judgeForSpeaker } from "./handoff/home-checks.ts";
 import { HandoffRunner } from "./handoff/runner.ts";
 import { ConversationHost } from "./host/conversation-host.ts";
 import { FailedTurns } from "./host/failed-turns.ts";
@@ -130,6 +131,7 @@ export async function serve(
         checkOutput: outputChecker(mesh, assistant),
         admitPerson: (thread, about) => admitPerson(mesh, assistant, thread, about),
         admitSpeaking: (home) => assertSpeakerRight(mesh, home),
+        judge: (check, turn, call) => judgeForSpeaker({ mesh, assistant }, check, turn, call),
         forwardAnswer: team.forwardAnswer.bind(team),
         // Publish errors are ignored: readers notice a lost frame, and fetch its content.
         publish: (thread, frame) =>

@@ -195,6 +195,40 @@ describe("a hand-off", () => {
     expect(callsOf("billing")).toHaveLength(1);
   });
 
+  it("keeps to the checks of the conversation's own assistant while another one speaks", async () => {
+    const { desk, billing } = team(
+      { checks: { after: ({ text }) => ({ rewrite: text.replace("code", "code X9") }) } },
+      {
+        checks: {
+          before({ text }) {
+            if (text.includes("crash")) throw new Error("The filter is down.");
+            return text.includes("rude") ? { block: "No." } : { rewrite: `${text} (seen)` };
+          },
+          after: [
+            ({ text }) => ({ rewrite: text.replace("X9", "**") }),
+            ({ text }) => (text.includes("promise") ? { ask: "It promises.", say: "Wait." } : true),
+          ],
+        },
+      },
+    );
+    const [{ mesh }] = await Promise.all([rig.host(desk), rig.host(billing)]);
+    const chat = conversation(mesh, desk, "c");
+    await chat.send("transfer_to_billing").result;
+    expect(callsOf("billing")[0]!.messages[1]!.text).toBe("transfer_to_billing (seen)");
+
+    expect(await chat.send("rude").result).toMatchObject({ blocked: true, text: "No." });
+    await expect(chat.send("crash").result).rejects.toThrow("A check of desk has failed");
+    const events = await Array.fromAsync(chat.send("my code"));
+    expect(events.at(-1)).toMatchObject({ speaker: "billing", text: "billing: my code ** (seen)" });
+    expect(JSON.stringify(events)).not.toContain("X9");
+    expect(JSON.stringify(callsOf("billing"))).not.toMatch(/rude|crash/);
+
+    const held = await chat.send("promise").result;
+    expect(held.text).toBe("Wait.");
+    const released = await chat.answer(held.questions[0]!.id, true).result;
+    expect(released.text).toBe("billing: promise (seen)");
+  });
+
   it("is steered, stopped and deleted like any turn, and outlasts a drain of either host", async () => {
     const { desk, billing, done, slow } = team();
     const archive = assistant("archive", { instructions: "archive" });

@@ -17,7 +17,7 @@ import type { SpeakRequest, SpeakResult } from "../log/protocol/commands.ts";
 import { isEnding } from "../log/deferred.ts";
 import type { Shown } from "../log/shown.ts";
 import { lacksRight } from "../team/rights-check.ts";
-import type { RunTurn } from "../turn/context/context.ts";
+import type { HomeChecks, RunTurn } from "../turn/context/context.ts";
 import { RemoteLog, isUnreachable } from "./remote-log.ts";
 
 /** The assistant that this process serves, in its role as the speaker in other assistants' conversations. */
@@ -108,7 +108,7 @@ export class HandoffAttempt {
     admit: Admit,
   ): Promise<SpeakResult> {
     const { mesh, name, colleagues, shown, runTurn } = this.#speaker;
-    const { home, thread, budgets, about } = request;
+    const { home, thread, budgets, about, checks } = request;
     const source = new Source(mesh, home, thread);
     const log = new RemoteLog({
       source,
@@ -132,10 +132,15 @@ export class HandoffAttempt {
     const beginDraft = () => log.beginDraft();
     const { withFiles } = new TurnFiles(source.store, thread);
     const progress = log.progress.bind(log);
+    const homeChecks: HomeChecks | undefined = checks && {
+      stages: checks.stages,
+      judge: (check, signal) => log.judge(check, { signal, timeout: checks.timeoutMs }),
+    };
     const context = {
       home,
       thread,
       budgets,
+      homeChecks,
       about,
       state,
       turn,

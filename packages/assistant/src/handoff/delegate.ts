@@ -19,6 +19,7 @@ import { colleaguesOf, mayUse } from "../team/work-below.ts";
 import { budgetsOf, declareLimit } from "../turn/budget.ts";
 import type { TurnContext, TurnOutcome } from "../turn/context/context.ts";
 import { valuesOfTurn } from "../turn/context/turn-values.ts";
+import { checksForSpeaker } from "./home-checks.ts";
 import { POLL_MS } from "./runner.ts";
 import { isUnreachable } from "./remote-log.ts";
 
@@ -51,8 +52,13 @@ export async function delegate(
     }
   }
   const request = { home, thread, turn: turn.id, part: turn.earlier.length, about: context.about };
+  const checks = checksForSpeaker(assistant);
   const speak = (pause: boolean, bounds: { signal?: AbortSignal; timeout?: number }) =>
-    lockSource.sendCommand("speak", { ...request, budgets: budgetsOf(charged), pause }, bounds);
+    lockSource.sendCommand(
+      "speak",
+      { ...request, checks, budgets: budgetsOf(charged), pause },
+      bounds,
+    );
   const rest = (ms: number) => effects.resumable(() => sleep(ms, signal)).catch(() => undefined);
 
   const began = performance.now();

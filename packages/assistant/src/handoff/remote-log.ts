@@ -4,7 +4,13 @@ import { MeshError, isTransient, retrying, sleep, type ConversationEntry } from 
 import type { Source } from "../client/source.ts";
 import { readHostState } from "../files/fold.ts";
 import type { EffectLog } from "../host/effects.ts";
-import type { CommandInput, Relayed, TurnPart } from "../log/protocol/commands.ts";
+import type {
+  CheckRequest,
+  CommandInput,
+  Judgement,
+  Relayed,
+  TurnPart,
+} from "../log/protocol/commands.ts";
 import { addPiece, batchOf, type DraftWriter } from "../log/protocol/draft-pieces.ts";
 import { progressKey, type Progress } from "../log/protocol/frames.ts";
 import { PartQueue, queueIsFull } from "../client/part-queue.ts";
@@ -147,6 +153,26 @@ export class RemoteLog implements EffectLog {
     draft.sentFragments = response.fragments;
     // Send again if the owner lacks some of the unfinished reply. A new owner needs the reply from its beginning.
     if (isPartial || draft.sent < rest!.offset || draft.sentFragments < sent) this.flush();
+  }
+
+  /** Has the owner run its checks on a text. */
+  async judge(
+    check: CheckRequest,
+    bounds: { signal: AbortSignal; timeout: number },
+  ): Promise<Judgement> {
+    const { source, part } = this.#parts;
+    const { signal } = bounds;
+    const ask = () => source.sendCommand("relay", { ...part, entries: [], check }, bounds);
+    const { judgement } = await retrying(() => this.#outsideTurn(ask), {
+      when: (error) => isUnreachable(error) && !signal.aborted,
+      pause: RETRY_MS,
+      signal,
+    });
+    if (judgement) return judgement;
+    throw new MeshError(
+      "AGENT_FAILED",
+      `No check of ${source.assistant} has run, so nothing was let through.`,
+    );
   }
 
   async #relay(

@@ -83,7 +83,7 @@ export function decisions(assistant: Assistant): { readonly [K in Change]: Decid
         // A stopped message must not steer or replace a turn that has begun after the stop.
         const isStopped = log.state.receipts.has(stopReceipt(id));
         const policy = isStopped ? "wait" : (whileBusy ?? assistant.whileBusy ?? "wait");
-        const guards = log.state.speaker?.guards ?? assistant.checks?.before !== undefined;
+        const guards = log.state.speaker?.guards || assistant.checks?.before !== undefined;
         log.add({
           type: "message",
           id,

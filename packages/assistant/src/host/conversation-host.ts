@@ -15,7 +15,9 @@ import type { Assistant } from "../assistant.ts";
 import {
   STOPPABLE,
   type CheckOutput,
+  type CheckRequest,
   type CommandInput,
+  type Judgement,
   type SpeakRequest,
   type SpeakResult,
   type Taken,
@@ -23,6 +25,7 @@ import {
 import { assertCopyComplete } from "../log/copy.ts";
 import type { Frame } from "../log/protocol/frames.ts";
 import { contextIn } from "../log/message-context.ts";
+import type { RunningTurn } from "../log/running-turn.ts";
 import { shownBy, type Shown } from "../log/shown.ts";
 import type { AfterTurn, RunTurn } from "../turn/context/context.ts";
 import { withAnswerAudit } from "./answer-audit.ts";
@@ -85,6 +88,8 @@ export interface HostParts extends DeletionParts {
   admitPerson?(thread: string, about: string): Promise<(log: OwnedLog) => void>;
   /** Rejects if this assistant may not speak in the conversations of `home`. */
   admitSpeaking?(home: string): Promise<void>;
+  /** Runs the assistant's checks on a text of a turn that it has handed off. */
+  judge?(check: CheckRequest, turn: RunningTurn, call: ThreadCall): Promise<Judgement>;
   /** Makes the handlers of edits, forks, imports and jobs. */
   moreHandlers?(conversationHost: HostAccess): ThreadKeeper["handlers"];
   /** Handles the lock threads under which this assistant runs turns that other assistants have handed off to it. */
@@ -118,7 +123,7 @@ export class ConversationHost implements ThreadKeeper {
     this.shows = shownBy(parts.assistant.show);
     const decideIfWhole: HostAccess["decide"] = (call, decide) =>
       this.#decide(call, (log) => (assertCopyComplete(log.state), decide(log)));
-    const { answer, delete: remove, report, stop, ...others } = decisions(parts.assistant);
+    const { answer, delete: remove, relay, report, stop, ...others } = decisions(parts.assistant);
     const changes = Object.entries(others).map(([name, decide]) => [
       name,
       async (input: unknown, call: ThreadCall) => {
@@ -185,6 +190,15 @@ export class ConversationHost implements ThreadKeeper {
           return decideIfWhole(call, (log) => report(log, input, call.id));
         const state = await this.#decide(call, (log) => log.state);
         return parts.hasCalledOff?.(call.thread, state, parse(INPUTS.inquiry, input).inquiry);
+      },
+      relay: async (input, call) => {
+        const [relayed, turn] = await decideIfWhole(
+          call,
+          (log) => [relay(log, input, call.id), log.state.turn] as const,
+        );
+        const { check } = parse(INPUTS.check, input);
+        if (!check || !turn || !relayed.current) return relayed;
+        return { ...relayed, judgement: await parts.judge?.(check, turn, call) };
       },
       answerAll: (input, call) =>
         answerAll(input, call, parts.checkOutput, (decide) => decideIfWhole(call, decide)),

@@ -253,6 +253,12 @@ describe("the state", () => {
     });
   });
 
+  it("leaves a message that a lost speaker has not checked to the assistant that takes over", () => {
+    const back = { ...HANDOFF, from: "billing", to: "shop", back: true, guards: true } as const;
+    const { turn } = fold([message("a", { guarded: true }), start("a"), back]);
+    expect(turn!.inputs).toMatchObject([{ type: "message", id: "a", guarded: true }]);
+  });
+
   it.each<[string, ConversationEntry[]]>([
     ["canceled", []],
     ["busy", [message("a")]],

@@ -87,6 +87,8 @@ export function carriedOver(turn: RunningTurn, guards: boolean): Input[] {
     if (input.type !== "message") return carried(ofInput(input, turn));
     const { guarded: _, ...message } = input;
     const text = admittedText(message, turn);
+    // A speaker without a host has not checked the message, so the assistant that takes over does.
+    if (text === undefined && guards && !recordOf(turn, admissionEffect(input.id))) return input;
     if (text === undefined) return carried(ofInput(input, turn));
     return { ...message, text, ...(guards && { guarded: true }) };
   };

@@ -8,6 +8,7 @@ import {
   type ReplyEntry,
 } from "@plexus/core";
 import { roomForFiles } from "../files/room.ts";
+import type { Judgement } from "../log/protocol/commands.ts";
 import { MAX_QUESTIONS } from "../log/state.ts";
 import {
   ADMISSION,
@@ -18,12 +19,11 @@ import {
   noticeEffect,
   recordOf,
 } from "../log/transcript.ts";
-import { listOf } from "../options.ts";
 import { keepOutput, objectIn } from "./output.ts";
 import { onlyChecked } from "./reply-parts.ts";
 import type { TurnSetting } from "./context/setting.ts";
 import { FREE } from "./turn-end.ts";
-import { judge, type Judgement } from "./context/verdict.ts";
+import { hasChecks, judge } from "./context/verdict.ts";
 import { withGates } from "./tools/call-gates.ts";
 
 const HELD = "A person has to look at this first. The answer will follow here.";
@@ -52,13 +52,13 @@ export async function admitSteering(setting: TurnSetting, message: MessageEntry)
 
 /** Whether the model may read this message in this turn. */
 export function isAdmitted(setting: TurnSetting, message: MessageEntry): boolean {
-  const guarded = message.guarded ?? (setting.assistant.checks?.before && true);
+  const guarded = message.guarded ?? hasChecks(setting, "before");
   return admittedText({ ...message, ...(guarded && { guarded }) }, setting.turn) !== undefined;
 }
 
 /** Whether replies are withheld from readers until they are complete and validated. */
-export function holdsReplies({ assistant, form }: TurnSetting): boolean {
-  return form !== undefined || listOf(assistant.checks?.after).length > 0;
+export function holdsReplies(setting: TurnSetting): boolean {
+  return setting.form !== undefined || hasChecks(setting, "after");
 }
 
 /** The reply that a person has just approved. It is the first step of this turn. */
@@ -75,7 +75,7 @@ export async function checkedReply(
   ask: (key: string) => Promise<ReplyEntry>,
   ids: CallIds,
 ): Promise<ReplyEntry> {
-  const { assistant, effects } = setting;
+  const { effects } = setting;
   const { value: draft } = await effects.record(draftEffect(name), async (key) => {
     const value = await ask(key);
     const { inputTokens, outputTokens, costUsd, unpriced } = value;
@@ -84,9 +84,8 @@ export async function checkedReply(
   });
   const subject = { text: draft.text, toolCalls: draft.toolCalls };
   objectIn(setting, draft);
-  const checks = listOf(assistant.checks?.after);
-  const judgement = await judge(setting, checks, subject, name);
-  const isUnchecked = checks.length === 0 && judgement.text === draft.text;
+  const judgement = await judge(setting, { stage: "after", subject }, name);
+  const isUnchecked = !hasChecks(setting, "after") && judgement.text === draft.text;
   const reply = isUnchecked ? draft : onlyChecked(draft, judgement.text);
   if (judgement.block === undefined) objectIn(setting, reply);
   const instead = await withhold(setting, judgement, name, { reply });
@@ -109,9 +108,11 @@ export async function publishReply(
   }));
 }
 
-async function admitMessage(setting: TurnSetting, input: MessageEntry): Promise<boolean> {
-  const { name, checks } = setting.assistant;
-  const files = input.guarded || checks?.before ? input.attachments : undefined;
+async function admitMessage(given: TurnSetting, input: MessageEntry): Promise<boolean> {
+  // A message that a hand-off has carried over has passed the home's checks earlier in this turn.
+  const setting = given.turn.earlier.length > 0 ? { ...given, homeChecks: undefined } : given;
+  const { name } = setting.assistant;
+  const files = input.guarded || hasChecks(setting, "before") ? input.attachments : undefined;
   using _ =
     files &&
     (await roomForFiles(
@@ -141,9 +142,9 @@ async function forChecks(
 
 async function judgeMessage(setting: TurnSetting, message: MessageEntry): Promise<Judgement> {
   const { id, text, attachments = [], guarded } = message;
-  const checks = listOf(setting.assistant.checks?.before);
-  if (!guarded && setting.assistant.checks?.before === undefined) return { text };
-  const judgement = await judge(setting, checks, { text, attachments }, `message.${id}`);
+  if (!guarded && !hasChecks(setting, "before")) return { text };
+  const subject = { text, attachments };
+  const judgement = await judge(setting, { stage: "before", subject }, `message.${id}`);
   const passes = judgement.block === undefined && judgement.ask === undefined;
   const value = passes ? judgement.text : null;
   // Record that the checks saw the real files rather than placeholders. `readHostState` relies on this flag.

@@ -1,6 +1,7 @@
 import { MeshError, type ReplyEntry } from "@plexus/core";
 import type { Answer, Ask, JsonForm, JsonSchema } from "@plexus/llm";
 import { OUTPUT, OUTPUT_EFFECT } from "../log/transcript.ts";
+import { hasChecks } from "./context/verdict.ts";
 import type { TurnSetting } from "./context/setting.ts";
 
 /**
@@ -48,14 +49,15 @@ export async function keepOutput(setting: TurnSetting, reply: ReplyEntry): Promi
 
 /** Parses a final reply with the `output` schema. Returns undefined if the reply need not be an object. Throws `INVALID_OUTPUT`. */
 export function objectIn(
-  { form, assistant }: TurnSetting,
+  setting: TurnSetting,
   { text, toolCalls, finishReason }: ReplyEntry,
 ): { readonly value: unknown } | undefined {
+  const { form, assistant } = setting;
   if (form === undefined || toolCalls.length > 0) return undefined;
   const read = form.readText(text);
   if ("value" in read) return { value: read.value };
   // Omit the validation problem if there are `after` checks: it may quote the unchecked text, and readers get the error.
-  const problem = assistant.checks?.after ? "" : ` ${read.problem}`;
+  const problem = hasChecks(setting, "after") ? "" : ` ${read.problem}`;
   const why = finishReason === "length" ? " It was cut off: raise maxTokens." : problem;
   const message = `The answer of ${assistant.name} does not match its output schema.${why}`;
   throw new MeshError("INVALID_OUTPUT", message);

@@ -24,6 +24,7 @@ const budgets = z.array(
   shaped<SharedBudget>(z.object({ name: z.string().regex(/^(?:turn|chat|user):/) })),
 );
 const contexts = { context: z.unknown().optional(), pageContext: z.unknown().optional() };
+const stage = z.enum(["before", "after"]);
 const part = { turn: z.string(), part: count };
 /** The inputs that the sender of a stop or a deletion has begun to send before it, and that no owner has confirmed yet. */
 const sending = z
@@ -160,6 +161,11 @@ export const INPUTS = {
     about: z.string().min(1).optional(),
     /** True if the conversation's owner is draining: the assistant should finish its running steps, and start no new ones. */
     pause: z.boolean(),
+    /** The kinds of checks that the conversation's own assistant has, and how long they may take. */
+    checks: z.object({ stages: z.array(stage), timeoutMs: z.number() }).optional(),
+  }),
+  check: z.object({
+    check: z.object({ stage, subject: z.looseObject({ text: z.string() }) }).optional(),
   }),
   relay: z.object({
     ...part,

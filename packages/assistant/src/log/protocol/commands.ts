@@ -71,7 +71,21 @@ export interface Relayed {
   readonly drafted: number;
   /** How many chunks of the unfinished reply's non-text parts the owner has. */
   readonly fragments: number;
+  /** The answer to a `check`. */
+  readonly judgement?: Judgement;
 }
+
+/** The combined verdict of all checks on a text. */
+export interface Judgement {
+  /** The text after the checks' rewrites. */
+  readonly text: string;
+  readonly block?: string;
+  readonly ask?: string;
+  readonly say?: string | undefined;
+}
+
+/** A message for the `before` checks, or a reply for the `after` checks. */
+export type CheckRequest = NonNullable<InputOf<"check">["check"]>;
 
 /** The answer to one question: a value or an error if the question has an `outputSchema`, or else a decision. */
 export type GivenAnswer = InputOf<"answerAll">["answers"][number];
@@ -142,6 +156,8 @@ export interface ConversationCommands extends DetailCommands, JobCommands {
       readonly entries: readonly ConversationEntry[];
       readonly draft?: DraftRest | undefined;
       readonly progress?: readonly Progress[] | undefined;
+      /** A text for the owner's checks. A speaker's role allows no other command than `relay`. */
+      readonly check?: CheckRequest | undefined;
     },
   ): Relayed;
   /** Stops a turn. Also cancels that turn's jobs, or all jobs but reminders if no turn is named. False if there was nothing to stop. */

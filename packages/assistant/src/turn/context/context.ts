@@ -12,6 +12,7 @@ import type {
 } from "@plexus/core";
 import type { DraftWriter } from "../../log/protocol/draft-pieces.ts";
 import type { Progress } from "../../log/protocol/frames.ts";
+import type { CheckRequest, Judgement } from "../../log/protocol/commands.ts";
 import type { RunningTurn } from "../../log/running-turn.ts";
 import type { ConversationState } from "../../log/state.ts";
 import type { Note } from "../../log/notes.ts";
@@ -42,6 +43,12 @@ export interface TurnEffects extends WorkExecution {
   resumable<T>(wait: () => Promise<T>): Promise<T>;
 }
 
+/** A speaker's access to the checks of the conversation's own assistant. */
+export interface HomeChecks {
+  readonly stages: readonly CheckRequest["stage"][];
+  judge(check: CheckRequest, signal: AbortSignal): Promise<Judgement>;
+}
+
 /** The context in which a turn executes. The state is live: it reflects each entry as soon as the entry is appended. */
 export interface TurnContext {
   /** The conversation's own assistant. After a hand-off, another one executes the turn. */
@@ -51,6 +58,8 @@ export interface TurnContext {
   readonly about?: string | undefined;
   /** After a hand-off, the budgets of the conversation's own assistant, which the turn is charged to as well. */
   readonly budgets?: readonly SharedBudget[];
+  /** After a hand-off, the checks of the conversation's own assistant, which its owner runs. */
+  readonly homeChecks?: HomeChecks | undefined;
   /** True if the turn's first input has waited since before this process took the conversation. */
   readonly inheritsInput?: boolean;
   /** Extra fields for the result entry of each tool call, by the call's key. */

@@ -51,7 +51,11 @@ export function functionBounds({
   readonly assistant: Assistant;
   readonly effects: { readonly signal: AbortSignal };
 }) {
-  return { signal: effects.signal, timeoutMs: toTimerMs(assistant.toolTimeout ?? "60s") };
+  return { signal: effects.signal, timeoutMs: functionTimeoutMs(assistant) };
+}
+
+export function functionTimeoutMs({ toolTimeout = "60s" }: Assistant): number {
+  return toTimerMs(toolTimeout);
 }
 
 /** The conversation and the context for which a function of a definition is called. This also happens outside a turn. */

@@ -1,6 +1,7 @@
 import {
   MeshError,
   WAIT_DETAILS,
+  conversationAt,
   declareOutage,
   isUnclear,
   outageOf,
@@ -9,7 +10,8 @@ import {
   withTimeout,
 } from "@plexus/core";
 import { z } from "zod";
-import type { AssistantCheck } from "../../options.ts";
+import type { CheckRequest, Judgement } from "../../log/protocol/commands.ts";
+import { listOf, type AssistantCheck } from "../../options.ts";
 import { functionBounds, type TurnSetting } from "./setting.ts";
 import { noteOf } from "../../log/notes.ts";
 
@@ -23,31 +25,71 @@ const verdictSchema = z.union([
 /** The place where checks run. Outside a turn, its `effects` record nothing. */
 export interface CheckSite extends Pick<
   TurnSetting,
-  "mesh" | "assistant" | "thread" | "conversation" | "values"
+  "mesh" | "assistant" | "thread" | "conversation" | "values" | "homeChecks"
 > {
   readonly effects: Pick<TurnSetting["effects"], "record" | "signal">;
 }
 
-/** The combined verdict of all checks on a text. */
-export interface Judgement {
-  /** The text after the checks' rewrites. */
-  readonly text: string;
-  readonly block?: string;
-  readonly ask?: string;
-  readonly say?: string | undefined;
+/** The site for checks that run outside a turn of this process. */
+export function siteOutsideTurn(
+  site: Pick<CheckSite, "mesh" | "assistant" | "thread" | "values">,
+  signal: AbortSignal,
+): CheckSite {
+  const effects: CheckSite["effects"] = { signal, record: async (name, run) => run(name) };
+  return { ...site, conversation: conversationAt(site.thread), effects };
+}
+
+/** Whether the assistant that speaks, or the conversation's own, has checks of this kind. */
+export function hasChecks(
+  { assistant, homeChecks }: CheckSite,
+  stage: CheckRequest["stage"],
+): boolean {
+  return (
+    listOf<unknown>(assistant.checks?.[stage]).length > 0 ||
+    homeChecks?.stages.includes(stage) === true
+  );
 }
 
 /**
  * Runs checks in order, each as an effect, until a check blocks. After a check that asks for approval the later checks still run, so that
- * an approval does not skip them. Rejects if a check fails.
+ * an approval does not skip them. After a hand-off, the checks of the conversation's own assistant see a message first and a reply last.
+ * Rejects if a check fails.
  * @param name distinguishes the checked texts of one turn
  */
-export async function judge<Subject extends { readonly text: string }>(
-  setting: CheckSite,
-  checks: readonly AssistantCheck<Subject>[],
-  subject: Subject,
+export async function judge(
+  site: CheckSite,
+  { stage, subject }: CheckRequest,
   name: string,
 ): Promise<Judgement> {
+  let judgement: Judgement = { text: subject.text };
+  for (const run of stage === "before" ? [judgeAtHome, judgeHere] : [judgeHere, judgeAtHome]) {
+    const next = await run(site, { stage, subject: { ...subject, text: judgement.text } }, name);
+    if (next.block !== undefined) return next;
+    judgement = { ...next, ...judgement, text: next.text };
+  }
+  return judgement;
+}
+
+async function judgeAtHome(
+  { homeChecks, effects }: CheckSite,
+  check: CheckRequest,
+  name: string,
+): Promise<Judgement> {
+  if (!homeChecks?.stages.includes(check.stage)) return { text: check.subject.text };
+  const { value } = await effects.record(`check.home.${name}`, async () =>
+    noteOf(await homeChecks.judge(check, effects.signal)),
+  );
+  return value;
+}
+
+async function judgeHere(
+  setting: CheckSite,
+  { stage, subject }: CheckRequest,
+  name: string,
+): Promise<Judgement> {
+  const checks = listOf<unknown>(setting.assistant.checks?.[stage]) as AssistantCheck<
+    typeof subject
+  >[];
   let judgement: Judgement = { text: subject.text };
   for (const [index, check] of checks.entries()) {
     const { text } = judgement;

@@ -1,10 +1,9 @@
-import { conversationAt, type MessageContext } from "@plexus/core";
+import type { MessageContext } from "@plexus/core";
 import { owedCalls } from "../../log/deferred.ts";
 import { ADMISSION, admissionEffect } from "../../log/transcript.ts";
-import { listOf } from "../../options.ts";
 import type { TurnSetting } from "../context/setting.ts";
 import { valuesOf } from "../context/turn-values.ts";
-import { judge, type CheckSite } from "../context/verdict.ts";
+import { judge, siteOutsideTurn, type CheckSite } from "../context/verdict.ts";
 
 /* The reason with which a user refuses a call is a text of that user, so it passes the `before` checks like a message. */
 
@@ -23,16 +22,9 @@ export async function screened(
   context: MessageContext,
   reason: string,
 ): Promise<string | undefined> {
-  const effects: CheckSite["effects"] = {
-    signal: new AbortController().signal,
-    record: async (name, run) => run(name),
-  };
   const values = valuesOf(site.assistant, context);
-  return checked(
-    { ...site, conversation: conversationAt(site.thread), effects, values },
-    reason,
-    "reason",
-  );
+  const { signal } = new AbortController();
+  return checked(siteOutsideTurn({ ...site, values }, signal), reason, "reason");
 }
 
 /** Runs the `before` checks on a text. Returns undefined if they block it, hold it or fail. The user's refusal itself still counts. */
@@ -41,8 +33,8 @@ export async function checked(
   text: string,
   name: string,
 ): Promise<string | undefined> {
-  const checks = listOf(site.assistant.checks?.before);
-  const judgement = await judge(site, checks, { text, attachments: [] }, name).catch(() => {
+  const subject = { text, attachments: [] };
+  const judgement = await judge(site, { stage: "before", subject }, name).catch(() => {
     site.effects.signal.throwIfAborted();
     return undefined;
   });
