@@ -2,7 +2,7 @@ import type { EnvelopeFields } from "@plexus/core";
 import type { Delivery } from "../../transport/pulling/delivery.ts";
 import { LEDGER, type TaskLedger } from "../../runtime/sends/task-ledger.ts";
 import { EVENT, HISTORY, KEPT_HEADERS, eventOf, headersOf } from "../tasks/message.ts";
-import { ownedInput } from "../tasks/key-owner.ts";
+import { ownedInput } from "../tasks/keyed-task.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { summaryHeaders } from "./result-summary.ts";
 

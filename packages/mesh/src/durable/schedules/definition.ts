@@ -14,8 +14,7 @@ import {
 import type { z } from "zod";
 import { outsideSchema } from "../../base/schema-issues.ts";
 import { aboutWhom } from "../../base/key.ts";
-import { aboutToken } from "../tasks/submit-options.ts";
-import { durableCapability } from "../tasks/durable-capability.ts";
+import { aboutToken, durableCapability } from "../tasks/submit-options.ts";
 import {
   CATCH_UPS,
   OVERLAPS,

@@ -17,7 +17,7 @@ import { runInScope } from "../../runtime/handler-context.ts";
 import { envelopeBytes, readEnvelope, submitterOf } from "../../runtime/stored-envelope.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { dropInput } from "./large-values.ts";
-import { ownedInput } from "./key-owner.ts";
+import { ownedInput } from "./keyed-task.ts";
 import { EVENT, START, finalState, readResult, resultFields, headersOf } from "./message.ts";
 import type { TaskServices } from "./services.ts";
 import {

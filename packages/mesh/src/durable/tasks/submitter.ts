@@ -21,9 +21,16 @@ import { noteUnsafeSend } from "../../runtime/unsafe-sends.ts";
 import { nowMs, nowUs } from "../../base/clock.ts";
 import { currentScope, currentTenant, outgoingTrace } from "../../runtime/handler-context.ts";
 import type { Peer } from "../../runtime/directory.ts";
-import { currentOfKey, assertSameInput, keyedId, tenantsId } from "./keyed-task.ts";
-import { inputHeader, isForeign, needsOwnId } from "./key-owner.ts";
-import { durableCapability } from "./durable-capability.ts";
+import {
+  currentOfKey,
+  assertSameInput,
+  keyedId,
+  tenantsId,
+  inputHeader,
+  isForeign,
+  needsOwnId,
+  type Redirection,
+} from "./keyed-task.ts";
 import { leavesWaitOpen } from "./retry.ts";
 import { keptResult } from "./kept-results.ts";
 import { brokerTime } from "../../transport/jetstream/broker-time.ts";
@@ -66,20 +73,18 @@ import { outsideSchema } from "../../base/schema-issues.ts";
 import { assertSameIsolation } from "../../runtime/isolation.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
 import { dropInputUnless, taskWithInput, noHostForLarge } from "./large-values.ts";
-import { aboutToken, dueAt, startOf, type SubmitOptions } from "./submit-options.ts";
+import {
+  aboutToken,
+  dueAt,
+  durableCapability,
+  startOf,
+  type SubmitOptions,
+} from "./submit-options.ts";
 
 /** The capability and input of a submission that lets Plexus choose the agent. */
 export interface Asked {
   readonly capability: string;
   readonly input: unknown;
-}
-
-/** What a submission has learned about its key, when it starts again with another id. */
-interface Redirection {
-  /** The id of the key's next task, after its first task was canceled. */
-  readonly successor?: string;
-  /** True if another tenant has taken the key's plain id. */
-  readonly hasOwnId?: boolean;
 }
 
 const SUBMIT_TIMEOUT_MS = 30_000;
