@@ -187,6 +187,8 @@ describe("the execution's address", () => {
   test("malformed options are refused at once", () => {
     expect(() => forward("localhost:8000")).toThrow("url: expected a URL");
     expect(() => forward("http://localhost", { emit: [] } as ForwardOptions)).toThrow('"emit"');
+    for (const secret of [undefined, ""])
+      expect(() => forward("http://localhost", { secret })).toThrow("options.secret: expected");
   });
 
   test("an effect keeps its idempotency key until it is finished, and then its exact result", async () => {

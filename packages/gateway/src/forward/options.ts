@@ -10,7 +10,10 @@ export interface ForwardOptions {
   readonly emits?: readonly Topic[] | undefined;
   /** The agents that the service may call. */
   readonly calls?: readonly Agent[] | undefined;
-  /** Sent as `Authorization: Bearer <secret>`, so that the service can refuse everybody else. */
+  /**
+   * Sent as `Authorization: Bearer <secret>`, so that the service can refuse everybody else.
+   * `forward` throws for `secret: undefined`, which an unset variable gives.
+   */
   readonly secret?: string | undefined;
   /** Where the host takes the service's requests. Default: a free port of 127.0.0.1. */
   readonly listen?:
@@ -39,9 +42,9 @@ const schema = z.object({
     emits: contracts("topic"),
     calls: contracts("agent"),
     secret: z
-      .string()
+      .string("expected a text. Set its variable, or leave the option out to send no secret")
       .regex(/^[!-~]+$/, "expected visible ASCII characters")
-      .optional(),
+      .exactOptional(),
     listen: z
       .strictObject({
         host: z.string().min(1).optional(),
