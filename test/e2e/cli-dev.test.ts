@@ -131,6 +131,25 @@ it("runs an entry's command, restarts it with its children, and stops it after t
   }
 });
 
+it("gives an entry's command no login but the one that the entry names", async () => {
+  writeFileSync(join(folder, "login.sh"), 'echo "[$PLEXUS_CREDS][$PLEXUS_TOKEN]"; exec sleep 600');
+  const command = ["sh", "login.sh"];
+  const agents = {
+    bare: { module: "./greeter.ts", command },
+    named: { module: "./greeter.ts", command, env: { PLEXUS_CREDS: "own.creds" } },
+  };
+  writeFileSync(join(folder, "mesh.ts"), `export default ${JSON.stringify({ agents })};`);
+  const args = ["dev", join(folder, "mesh.ts"), "--secure", "--port", "0", "--json"];
+  await using running = startPlexus(args, {}, folder);
+  const { events, seen, reading } = follow(running);
+  await seen("line", 1, "bare.command");
+  await seen("line", 1, "named.command");
+  await running.kill("SIGINT");
+  await reading;
+  const said = (name: string) => events.find((one) => one.process === name && one.line)!.line;
+  expect([said("bare.command"), said("named.command")]).toEqual(["[][]", "[own.creds][]"]);
+});
+
 it("starts a crashed process again, later each time", async () => {
   only("clerk");
   const process = start("--json");

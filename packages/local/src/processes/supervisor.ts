@@ -10,8 +10,8 @@ export interface ProcessSpec {
   /** True if `script` is a program that serves the scripts. It runs without Node, and stops last. */
   readonly isService?: boolean;
   readonly args?: readonly string[];
-  /** Added to this process's environment. */
-  readonly env?: Readonly<Record<string, string>>;
+  /** Added to this process's environment; `undefined` removes a variable. */
+  readonly env?: Readonly<Record<string, string | undefined>>;
   readonly cwd?: string;
   /** Options for Node itself. */
   readonly execArgv?: readonly string[];
