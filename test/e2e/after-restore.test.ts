@@ -7,7 +7,7 @@ import { assistant, conversation, serve, type Conversation } from "@plexus/assis
 import { agent, topic } from "@plexus/core";
 import { startGateway } from "@plexus/gateway";
 import { tool } from "@plexus/llm";
-import { connect, type Mesh } from "@plexus/mesh";
+import { connect, type Mesh, type TokenSession } from "@plexus/mesh";
 import { backUpMesh, restoreMesh } from "@plexus/mesh/backup";
 import { scriptedModel, startBroker, type ScriptStep } from "@plexus/testing";
 import { Command, END, START, StateGraph, hostGraph, remoteGraph } from "@plexus/workflow";
@@ -246,3 +246,29 @@ test("a topic's reader is told if a restore has lost its position", async () => 
     },
   );
 }, 60_000);
+
+test("a restore revokes the sessions of its backup, also for work that outlives them", async () => {
+  const grant = { subject: "grace", scopes: ["*"] };
+  await acrossRestore(
+    async ({ tokens }, backUp) => {
+      const live = await tokens.issue(grant);
+      const ended = await tokens.issue({ ...grant, lifetime: 1 });
+      await backUp();
+      await tokens.revoke({ subject: "grace" });
+      return { live, ended };
+    },
+    async ({ tokens }, { live, ended }) => {
+      const invalid = { details: { token: "invalid" } };
+      await expect(tokens.verify(live.token)).rejects.toMatchObject(invalid);
+      await expect(tokens.refresh(live.refreshToken)).rejects.toMatchObject(invalid);
+      expect(await tokens.isRevoked(ended)).toBe(true);
+      // 0.9.0 has stored only these two fields with a webhook.
+      expect(await tokens.isRevoked({ id: ended.id, endsAt: ended.endsAt })).toBe(true);
+
+      // Later sessions are not revoked, even when newer ones have taken their slots.
+      const later: TokenSession[] = [];
+      while (later.length < 40) later.push(await tokens.issue({ ...grant, lifetime: 1 }));
+      expect(await Promise.all(later.map((one) => tokens.isRevoked(one)))).not.toContain(true);
+    },
+  );
+});

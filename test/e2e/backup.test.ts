@@ -196,9 +196,16 @@ test("a mesh that is backed up under load continues on a cluster, after its brok
   expect((await succeeds("restore", folder, "--check")).stdout).toContain("is whole");
 
   await using cluster = await startCluster();
-  const restored = await succeeds("restore", folder, "--server", cluster.url, "--json");
+  const restored = await succeeds(
+    "restore",
+    folder,
+    "--server",
+    cluster.url,
+    "--keep-sessions",
+    "--json",
+  );
   expect(JSON.parse(restored.stdout)).toMatchObject({ mesh: "plexus", server: broker.version });
-  expect(restored.stderr).toMatch(/^Sessions that were revoked since .* --end-sessions/m);
+  expect(restored.stderr).toMatch(/^Sessions that were revoked since .* are valid again/m);
   const again = await plexus(["restore", folder, "--server", cluster.url]);
   expect(again).toMatchObject({ code: 1, stderr: expect.stringContaining("already holds mesh") });
   const monitor = ["--monitor", cluster.brokers[0]!.monitorUrl];
@@ -238,7 +245,7 @@ test("a secured mesh continues elsewhere, too, with an admin's credentials and i
     : startBroker({ config: config(0) }));
   const push = ["auth", "push", "--dir", authority.folder.path, "--server", target.url];
   await succeeds(...push, "--account-only");
-  await succeeds("restore", folder, "--end-sessions", "--server", target.url, ...admin);
+  await succeeds("restore", folder, "--server", target.url, ...admin);
   await succeeds(...push);
   await using second = await joinAs("second", target.url, {
     creds: await secured.issue("second", "shop"),

@@ -1,6 +1,6 @@
 import { mayVouch } from "@plexus/core";
 import { openIdentity, restoreMesh, verifyBackup } from "@plexus/mesh/backup";
-import type { Command } from "commander";
+import { Option, type Command } from "commander";
 import { brokerAccess } from "../arguments/broker-access.ts";
 import { meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
 import { interruptible } from "../terminal/interrupt.ts";
@@ -9,7 +9,7 @@ import { hasBucket, noteMissed, progressNote, sizeOf } from "./report.ts";
 
 interface RestoreOptions extends MeshOptions {
   readonly check?: true;
-  readonly endSessions?: true;
+  readonly keepSessions?: true;
 }
 
 const UNVOUCHED =
@@ -20,7 +20,8 @@ export function restoreCommand(): Command {
   return meshCommand("restore", "bring a backup into a broker or cluster that lacks its mesh")
     .argument("<folder>", "what plexus backup has written")
     .option("--check", "only verify the backup; this needs no broker")
-    .option("--end-sessions", "end all sessions, as those revoked since the backup are valid again")
+    .option("--keep-sessions", "keep the backup's sessions, also those revoked since")
+    .addOption(new Option("--end-sessions", "end all sessions (default)").conflicts("keepSessions"))
     .addHelpText(
       "after",
       "\nStart the mesh's processes afterwards. A restore that was broken off can be repeated. Progress goes to stderr.",
@@ -43,17 +44,17 @@ async function check(folder: string, { json }: RestoreOptions): Promise<void> {
 async function restore(folder: string, options: RestoreOptions): Promise<void> {
   const { mesh, access } = brokerAccess(options);
   const onProgress = progressNote(options.json);
-  const { endSessions } = options;
+  const { keepSessions } = options;
   const identity = openIdentity({})?.first;
   const admin = identity && mayVouch(identity) ? identity : undefined;
   const done = await interruptible((signal) =>
-    restoreMesh(folder, access, { mesh, admin, endSessions, signal, onProgress }),
+    restoreMesh(folder, access, { mesh, admin, keepSessions, signal, onProgress }),
   );
   if (!admin && hasBucket(done, "+trust")) note(UNVOUCHED);
   noteMissed(done);
-  const sessions = endSessions
-    ? "All sessions are ended, so their users must sign in again."
-    : `Sessions that were revoked since ${done.began} are valid again. Revoke them again, or restore into an empty broker with --end-sessions.`;
+  const sessions = keepSessions
+    ? `Sessions that were revoked since ${done.began} are valid again. Revoke them again.`
+    : "All sessions and their webhooks are ended, so their users must sign in again.";
   const hasSessions = hasBucket(done, "+tokens");
   if (hasSessions && options.json) note(oneLine(sessions));
   if (options.json) return printJson(done);

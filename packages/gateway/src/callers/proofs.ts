@@ -92,8 +92,14 @@ export class Proofs {
   }
 
   async #bySession(proof: Proof, token: string, rights: Rights): Promise<Caller> {
-    const { id, subject, tenant, scopes, expiresAt, endsAt } = await this.#sessionOf(proof, token);
-    const who = { principal: `token:${subject}`, scopes, expiresAt, session: { id, endsAt } };
+    const session = await this.#sessionOf(proof, token);
+    const { id, subject, tenant, scopes, issuedAt, expiresAt, endsAt } = session;
+    const who = {
+      principal: `token:${subject}`,
+      scopes,
+      expiresAt,
+      session: { id, issuedAt, endsAt },
+    };
     if (tenant === undefined) return this.callerFor({ ...rights, ...who });
     if (tenant !== (rights.tenant ?? tenant)) {
       throw this.#refusal(proof, "invalid_token", "This gateway serves another tenant's tokens.");

@@ -26,7 +26,7 @@ export interface Identity extends Rights {
   /** When the caller's credential expires, in milliseconds since the epoch. */
   readonly expiresAt?: number | undefined;
   /** The session, if the caller uses a session token. */
-  readonly session?: Pick<TokenSession, "id" | "endsAt"> | undefined;
+  readonly session?: (Pick<TokenSession, "id" | "endsAt"> & { issuedAt?: number }) | undefined;
 }
 
 /** The error for a caller whose session was revoked while its request or webhook was still active. */

@@ -153,7 +153,8 @@ export class MeshTokens {
 
   /** Asks the broker whether a session was revoked, for work that outlasts a token, such as a webhook. Refresh and expiry do not count. */
   async isRevoked(
-    session: Pick<TokenSession, "id" | "endsAt"> & { readonly subject?: string },
+    session: Pick<TokenSession, "id" | "endsAt"> &
+      Partial<Pick<TokenSession, "subject" | "issuedAt">>,
     options: { readonly signal?: AbortSignal } = {},
   ): Promise<boolean> {
     if (!ID.test(session?.id) || typeof session.endsAt !== "number")
@@ -161,7 +162,7 @@ export class MeshTokens {
         "INVALID_INPUT",
         "Give the session that verify(), issue() or list() has returned.",
       );
-    return this.#table(options).isRevoked(session.id, session.endsAt, session.subject);
+    return this.#table(options).isRevoked(session);
   }
 
   /** Lists the sessions that have not ended, oldest first. */

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import type { StreamInfo } from "@nats-io/jetstream";
 import { MeshError, isMeshError, mapConcurrently, sleep, type Identity } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
-import { restoreMark, restoreOf } from "../streams/restore-mark.ts";
+import { SESSIONS_ENDED, restoreMark, restoreOf } from "../streams/restore-mark.ts";
 import { isLasting } from "./back-up.ts";
 import { readManifest, type Manifest, type Restored } from "./folder.ts";
 import {
@@ -32,8 +32,8 @@ interface RestoreOptions extends BackupOptions {
    * signatures as of the restore.
    */
   readonly admin?: Identity | undefined;
-  /** Ends all sessions of the backup, because some may have been revoked since. */
-  readonly endSessions?: boolean | undefined;
+  /** Keeps the backup's sessions, also those that have been revoked since. Default: all end. */
+  readonly keepSessions?: boolean | undefined;
 }
 
 const nameOf = ({ config }: StreamInfo): string => config.name;
@@ -90,7 +90,7 @@ export async function restoreMesh(
     const signTimestamp =
       options.admin && timestampSigner(options.admin, manifest.began, connection.link.maxPayload);
     await new RollForward(connection, path, manifest, signTimestamp).all(restored, meter.count);
-    if (options.endSessions) await endSessions(connection);
+    if (!options.keepSessions) await endSessions(connection);
     await target.open();
   } catch (cause) {
     if (!isMeshError(cause)) throw cause;
@@ -100,11 +100,16 @@ export async function restoreMesh(
   return summaryOf(manifest);
 }
 
-/** Empties each slot of the table of sessions. The bucket's other keys list revocations, and stay. */
+/**
+ * Empties each slot of the table of sessions, and stores the time for their webhooks, which can
+ * outlive a session. The bucket's other keys list revocations, and stay.
+ */
 async function endSessions(connection: BackupConnection): Promise<void> {
-  const found = await connection.streams.info(`KV_${connection.mesh}-+tokens`, ">");
-  const slots = Object.keys(found?.state.subjects ?? {}).filter((one) => /\.[\da-f]{4}$/.test(one));
-  await mapConcurrently(slots, AT_ONCE, (subject) =>
+  const bucket = `${connection.mesh}-+tokens`;
+  const found = await connection.streams.info(`KV_${bucket}`, ">");
+  if (found === undefined) return;
+  const slots = Object.keys(found.state.subjects ?? {}).filter((one) => /\.[\da-f]{4}$/.test(one));
+  await mapConcurrently([...slots, `$KV.${bucket}.${SESSIONS_ENDED}`], AT_ONCE, (subject) =>
     connection.store({ subject, headers: [["KV-Operation", ["DEL"]]], data: "" }),
   );
 }

@@ -27,3 +27,6 @@ export function assertRestored(info: StreamInfo): void {
 export function restoresIn({ metadata }: Pick<StreamConfig, "metadata">): Restore[] {
   return JSON.parse(metadata?.[RESTORES] ?? "[]") as Restore[];
 }
+
+/** A key of the sessions' bucket. A restore stores a removal marker there when it ends them all. */
+export const SESSIONS_ENDED = "restored";

@@ -3,6 +3,7 @@ import { MeshError } from "@plexus/core";
 import { z } from "zod";
 import { unlessConflict } from "../../base/expected-errors.ts";
 import type { Buckets, StoredBucket } from "../../data/state/bucket.ts";
+import { SESSIONS_ENDED } from "../../transport/streams/restore-mark.ts";
 import { Revocations } from "./revocations.ts";
 import { valueIn } from "./stored-value.ts";
 
@@ -24,6 +25,14 @@ export type SessionRecord = z.output<typeof Record>;
 
 /** The tombstone of a revoked session, kept until its slot is reused. Earlier releases see an empty slot. */
 const Revoked = z.object({ revoked: z.string() });
+
+/** What work that outlives a session has kept of it. */
+interface KnownSession {
+  readonly id: string;
+  readonly endsAt: number;
+  readonly subject?: string;
+  readonly issuedAt?: number;
+}
 
 interface Place {
   readonly record: SessionRecord | undefined;
@@ -107,12 +116,15 @@ export class SessionTable {
   }
 
   /** True if a session was revoked. Before `endsAt` a missing record proves that, but afterwards a new session may have the slot. */
-  async isRevoked(id: string, endsAt: number, subject: string | undefined): Promise<boolean> {
+  async isRevoked({ id, endsAt, subject, issuedAt = 0 }: KnownSession): Promise<boolean> {
     const found = await this.#bucket.stream.read(id.slice(0, KEY_DIGITS));
     const value = found && !found.removed ? found.value : undefined;
     if (value && valueIn(Record, value)?.id === id) return false;
     if (Date.now() < endsAt || (value && valueIn(Revoked, value)?.revoked) === id) return true;
     if ((await this.#revocations.timeOf(`id ${id}`)) !== undefined) return true;
+    // A restore has lost the revocations since its backup, so it revokes every earlier session.
+    const restore = await this.#bucket.stream.read(SESSIONS_ENDED);
+    if (restore && issuedAt < restore.storedAt) return true;
     // Only a revocation of the subject after the session's end counts. An earlier one has found this session by id, or came before it.
     const at = subject && (await this.#revocations.timeOf(`subject ${subject}`));
     return typeof at === "number" && at >= endsAt;
