@@ -84,7 +84,8 @@ pruner:
 
 credentials:
   # Each workload mounts its own Secret: <name of its Deployment>-creds, or pod.credentialsSecret.
-  enabled: false
+  # False makes an open mesh, unless you give the brokers and the pods logins of your own.
+  enabled: true
   # The variables that name files of that Secret, each with its key.
   files:
     PLEXUS_CREDS: plexus.creds
@@ -132,7 +133,7 @@ nats:
     jetstream:
       enabled: true
       # The size is also each broker's max_file_store, unless you set maxSize. The monitor measures its use.
-      # With --secure, `plexus auth push` limits the account to 80% of it, so that a full mesh can be pruned.
+      # In a secured mesh, `plexus auth push` limits the account to 80% of it, so that a full mesh can be pruned.
       # With the default retention and the memory below, it carries 3 events of 2 kB a second through
       # four listeners, or 1 if each has subjects of its own. See docs/operating/capacity.md.
       # To change it later, see "Enlarging the brokers' volumes" in docs/operating/kubernetes.md.

@@ -25,8 +25,23 @@
 {{- fail "nats.config.cluster.tls is enabled, but the brokers would not trust each other's certificates. Set nats.tlsCA.enabled and nats.tlsCA.secretName." }}
 {{- end }}
 {{- $settings := dig "config" "merge" dict $values.nats | keys | join " " }}
-{{- if and $values.credentials.enabled (not (regexMatch "operator|authorization|accounts|include" $settings)) }}
-{{- fail "credentials.enabled, but the brokers would admit every client. Run `plexus deploy render --secure`, or give nats.config.merge an authorization." }}
+{{- $isOpen := or (contains "no_auth_user" $settings) (not (regexMatch "operator|authorization|accounts|include" $settings)) }}
+{{- $stayOpen := "To keep an open release as it is, render with --open, or set credentials.enabled: false." }}
+{{- if and $values.credentials.enabled $isOpen }}
+{{- fail (print "credentials.enabled, but the brokers would admit every client. Run `plexus deploy render`, or give nats.config.merge an authorization. " $stayOpen) }}
+{{- end }}
+
+{{- /* Streams belong to an account, so the brokers would show none of them under another one. */}}
+{{- if .Release.IsUpgrade }}
+{{- $name := dig "configMap" "name" "" $values.nats | default (printf "%s-config" (include "plexus.brokerName" .)) }}
+{{- with lookup "v1" "ConfigMap" ($values.nats.namespaceOverride | default .Release.Namespace) $name | dig "data" "nats.conf" "" }}
+{{- if and (contains "operator" $settings) (not (regexMatch "\"operator\"|include " .)) }}
+{{- fail (printf "The release %s is open, and its data would be out of reach in a secured account. Nothing was changed. To keep it as it is, render with --open. To secure it, see \"Securing an open release\" in docs/operating/kubernetes.md of the package plexus." $release) }}
+{{- end }}
+{{- if and $isOpen (contains "\"operator\"" .) }}
+{{- fail (printf "The release %s is secured, and open brokers would show none of its data. Nothing was changed. Render without --open." $release) }}
+{{- end }}
+{{- end }}
 {{- end }}
 {{- end }}
 

@@ -98,7 +98,12 @@ export class Project implements Disposable {
 
   /** `helm template`, in the namespace `prod`. */
   async template(chart: string, values: object = {}, release = "shop"): Promise<Manifest[]> {
-    const file = this.write(`values-${++this.#count}.json`, JSON.stringify(values));
+    // Helm reads the file as YAML, which refuses some characters that JSON leaves unescaped.
+    const json = JSON.stringify(values).replaceAll(
+      /[^ -~]/gu,
+      (char) => `\\U${char.codePointAt(0)!.toString(16).padStart(8, "0")}`,
+    );
+    const file = this.write(`values-${++this.#count}.yaml`, json);
     const text = await helm("template", release, chart, "--namespace", "prod", "--values", file);
     return parseAllDocuments(text, { version: "1.1" }).flatMap((document) => {
       if (document.errors[0]) throw document.errors[0];

@@ -102,7 +102,7 @@ describe.skipIf(noHelm)("the chart", () => {
   afterAll(() => project[Symbol.dispose]());
   beforeAll(async () => {
     project = new Project();
-    ({ chart } = await project.render());
+    ({ chart } = await project.render("--open"));
     [usual, everything] = await Promise.all([
       project.template(chart),
       project.template(chart, EVERYTHING),
@@ -263,6 +263,7 @@ describe.skipIf(noHelm)("the chart", () => {
     };
     const rendered = await project.render(
       project.meshFile({ mesh: "007", agents }),
+      "--open",
       "--release",
       "y",
     );
@@ -349,6 +350,13 @@ describe.skipIf(noHelm)("the chart", () => {
     [{ nats: { enabled: false }, brokers: "nats://a:b@c" }, "holds a login"],
     [{ nats: { config: { jetstream: { memoryStore: { enabled: false } } } } }, "Plexus needs"],
     [{ credentials: { enabled: true } }, "would admit every client"],
+    [
+      {
+        credentials: { enabled: true },
+        nats: { config: { merge: { accounts: {}, no_auth_user: "a" } } },
+      },
+      "To keep an open release as it is, render with --open",
+    ],
     [{ nats: { config: { cluster: { tls: { enabled: true } } } } }, "Set nats.tlsCA.enabled"],
     [{ image: "" }, "image is empty"],
   ])("refuses %j", async (values, message) => {
@@ -357,7 +365,7 @@ describe.skipIf(noHelm)("the chart", () => {
 
   test("prints the name that the gateway serves, and commands that log in", async () => {
     // `helm template` leaves the notes out.
-    const { chart: own } = await project.render();
+    const { chart: own } = await project.render("--open");
     writeFileSync(
       join(own, "templates", "notes.yaml"),
       'kind: Notes\nmetadata: { name: notes }\ntext: {{ include (print .Template.BasePath "/NOTES.txt") . | quote }}',

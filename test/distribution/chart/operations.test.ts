@@ -23,6 +23,7 @@ describe.skipIf(noHelm)("the chart of a mesh without a retention", () => {
     project = new Project();
     ({ chart } = await project.render(
       project.meshFile({ mesh: "shop", agents: { echo: { module: "./echo.ts" } } }),
+      "--open",
     ));
   });
 

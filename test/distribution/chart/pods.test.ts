@@ -63,7 +63,7 @@ describe.skipIf(noHelm)("the containers of a secured mesh, as processes", () => 
       if (code !== 0) throw new Error(stderr);
     };
     await plexus("auth", "init", "mesh.ts");
-    const { chart, next } = await project.render("--secure");
+    const { chart, next } = await project.render();
     const env = { GREETING: "$(PLEXUS_MESH) {{ .Release.Name }}" };
     const manifests = await project.template(chart, { agents: { echo: { pod: { env } } } });
 

@@ -9,7 +9,7 @@ const project = new Project();
 afterAll(() => project[Symbol.dispose]());
 
 const render = (...args: string[]) =>
-  project.plexus("deploy", "render", "--image", "shop:1", ...args);
+  project.plexus("deploy", "render", "--image", "shop:1", "--open", ...args);
 const read = (...path: string[]): unknown => parse(readFileSync(project.path(...path), "utf8"));
 const module = "./echo.ts";
 
@@ -41,7 +41,7 @@ describe("plexus deploy render", () => {
   test("leaves out all variables, and says what may be wrong", async () => {
     const env = { PLEXUS_PASSWORD: "hunter2", MAIL: "smtp://a:b@c", TONE: "warm" };
     const file = project.meshFile({ agents: { a: { module, env, scale: { max: 3 } } } });
-    const { chart, notes } = await project.render(file, "--scaler", "hpa");
+    const { chart, notes } = await project.render(file, "--open", "--scaler", "hpa");
     expect(notes.join("\n")).toMatch(/probes: false[^]*left out MAIL, TONE\./);
     expect(parse(readFileSync(`${chart}/values.yaml`, "utf8"))).toHaveProperty("agents.a", {
       module: "echo.ts",
@@ -53,17 +53,18 @@ describe("plexus deploy render", () => {
   const one = { agents: { a: { module } } };
   const scaled = { agents: { a: { module, scale: { min: 0, max: 2 } } } };
   test.each<[string, object, string[]]>([
-    ["A_b and a-b would both be", { agents: { A_b: { module }, "a-b": { module } } }, []],
-    ["at most 63 characters", { agents: { ["a".repeat(51)]: { module } } }, []],
-    ["cannot name a release", { ...one, mesh: "7up" }, []],
-    ["has no callers", { ...one, gateway: {} }, []],
-    ["an HPA cannot start", scaled, ["--scaler", "hpa"]],
-    ["scale.target.backlog", scaled, ["--scaler", "keda"]],
-    ["not in the image", one, ["--context", "elsewhere"]],
+    ["A_b and a-b would both be", { agents: { A_b: { module }, "a-b": { module } } }, ["--open"]],
+    ["at most 63 characters", { agents: { ["a".repeat(51)]: { module } } }, ["--open"]],
+    ["cannot name a release", { ...one, mesh: "7up" }, ["--open"]],
+    ["has no callers", { ...one, gateway: {} }, ["--open"]],
+    ["an HPA cannot start", scaled, ["--open", "--scaler", "hpa"]],
+    ["scale.target.backlog", scaled, ["--open", "--scaler", "keda"]],
+    ["not in the image", one, ["--open", "--context", "elsewhere"]],
     ["holds a login", one, ["--brokers", "nats://a:b@c"]],
     ["plexus auth init", one, ["--secure", "--dir", project.path("none")]],
-    ["needs a role for agents.a", one, ["--secure", "--brokers", "nats://a"]],
-    ["holds something other", one, ["--out", project.folder]],
+    ["pass --open", one, ["--dir", project.path("none")]],
+    ["needs a role for agents.a", one, ["--brokers", "nats://a"]],
+    ["holds something other", one, ["--open", "--out", project.folder]],
   ])("refuses and writes nothing: %s", async (message, definition, args) => {
     const file = project.path(project.meshFile(definition));
     const words = [file, "--image", "shop:1", "--out", project.path("refused"), ...args];

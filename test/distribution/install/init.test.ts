@@ -232,7 +232,17 @@ describe("plexus init", { timeout: SLOW }, () => {
   });
 
   test("the command writes a Helm chart whose paths are those of the project", async () => {
-    await desk.run("npx", "--no", "--", "plexus", "deploy", "render", "--image", "desk:1");
+    await desk.run(
+      "npx",
+      "--no",
+      "--",
+      "plexus",
+      "deploy",
+      "render",
+      "--image",
+      "desk:1",
+      "--open",
+    );
     const values = readFileSync(desk.path("chart", "values.yaml"), "utf8");
     const paths = [...values.matchAll(/^ *(?:cli|meshFile|module): "?([^"\n]+)/gm)];
     expect(paths.map(([, path]) => existsSync(desk.path(path!)))).toEqual(Array(6).fill(true));

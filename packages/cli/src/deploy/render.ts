@@ -19,7 +19,7 @@ interface RenderOptions {
   readonly brokers?: string;
   readonly scaler: Scaler;
   readonly gateway: boolean;
-  readonly secure?: true;
+  readonly open?: true;
   readonly dir?: string;
   readonly context?: string;
   readonly json?: true;
@@ -41,7 +41,8 @@ export function renderCommand(): Command {
         .default("plexus"),
     )
     .option("--no-gateway", "leave out the mesh file's gateway")
-    .option("--secure", "give each workload its role, with credentials from a Secret")
+    .option("--open", "use no roles: every client that reaches the brokers may do everything")
+    .addOption(new Option("--secure", "give each workload its role (default)").conflicts("open"))
     .option("--dir <folder>", "the authority's folder (PLEXUS_AUTH_DIR; default: .plexus/auth)")
     .option("--context <folder>", "the image's working directory here (default: the project)")
     .option("--json", "machine-readable output")
@@ -55,10 +56,10 @@ export function renderCommand(): Command {
 async function render(given: string | undefined, options: RenderOptions): Promise<void> {
   if (given === undefined) throw new UsageError("There is no mesh.ts here. Name a mesh file.");
   checkOptions(options);
-  const { image, brokers, scaler, secure, out } = options;
+  const { image, brokers, scaler, open, out } = options;
   const declared = await loadMeshFile(given);
   const definition = options.gateway ? declared : { ...declared, gateway: false as const };
-  const authority = secure && brokers === undefined ? authorityOf(options.dir) : undefined;
+  const authority = !open && brokers === undefined ? authorityOf(options.dir) : undefined;
   const mesh = options.mesh ?? definition.mesh ?? authority?.mesh ?? "plexus";
   if (authority && authority.mesh !== mesh)
     throw new UsageError(`The authority is that of mesh ${authority.mesh}, not of ${mesh}.`);
@@ -76,14 +77,14 @@ async function render(given: string | undefined, options: RenderOptions): Promis
     draft.notes.push(
       "Set monitor.pod.env.PLEXUS_MAX_FILE_STORE to your brokers' max_file_store, such as 20Gi. Otherwise no alert warns you before their store is full.",
     );
-  else if (!secure)
+  else if (open)
     draft.notes.push(
-      'Without --secure the account has no limit, and a cluster of full brokers cannot prune. For a new release, see "A limit on the account" in the manual\'s page on Kubernetes.',
+      'With --open the account has no limit, and a cluster of full brokers cannot prune. For a new release, see "A limit on the account" in the manual\'s page on Kubernetes.',
     );
   const isScaled = Object.values(definition.agents).some(({ scale }) => scale);
-  const { logins, without } = secure
-    ? await loginsOf(draft, isScaled && scaler === "plexus")
-    : { logins: [], without: [] };
+  const { logins, without } = open
+    ? { logins: [], without: [] }
+    : await loginsOf(draft, isScaled && scaler === "plexus");
   const settings = {
     image,
     mesh,
@@ -93,7 +94,7 @@ async function render(given: string | undefined, options: RenderOptions): Promis
     ...Object.fromEntries(without.map((service) => [`${service}.enabled`, false])),
     ...(isScaled && scaler === "keda" && { "serviceMonitor.enabled": true }),
     ...(definition.retention && { "pruner.enabled": true }),
-    ...(secure && { "credentials.enabled": true }),
+    ...(open && { "credentials.enabled": false }),
     ...under("nats.config.merge", authority?.config ?? {}),
     ...(brokers !== undefined && { brokers, nats: { enabled: false } }),
   };
@@ -107,11 +108,11 @@ async function render(given: string | undefined, options: RenderOptions): Promis
   for (const step of next) print(`  ${step}`);
 }
 
-function checkOptions({ image, brokers, secure, dir }: RenderOptions): void {
+function checkOptions({ image, brokers, open, dir }: RenderOptions): void {
   if (!/^\w[\w.:/@-]*$/.test(image))
     throw new UsageError("--image takes a name such as registry.example.com/shop:1.4.0.");
-  if (dir !== undefined && (!secure || brokers !== undefined))
-    throw new UsageError("--dir needs --secure, and has no use with --brokers.");
+  if (dir !== undefined && (open || brokers !== undefined))
+    throw new UsageError("--dir has no use with --open or --brokers.");
   if (brokers === undefined) return;
   if (brokers.includes("@"))
     throw new UsageError(
@@ -125,7 +126,7 @@ function under(path: string, values: object): object {
 }
 
 function nextSteps(
-  { out, brokers, secure, dir }: RenderOptions,
+  { out, brokers, open, dir }: RenderOptions,
   release: string,
   logins: readonly Login[],
 ): string[] {
@@ -141,14 +142,14 @@ function nextSteps(
     ]),
     ...(hasBrokers ? [`helm dependency update ${chart}`] : []),
     `helm upgrade --install ${release} ${chart}`,
-    ...(secure && hasBrokers
+    ...(!open && hasBrokers
       ? [
           `kubectl rollout status statefulset/${nats}`,
           `kubectl port-forward service/${nats} 4222 &`,
         ]
       : []),
-    ...(secure
-      ? [`plexus auth push --server ${shellWord(brokers ?? "nats://127.0.0.1:4222")}${authority}`]
-      : []),
+    ...(open
+      ? []
+      : [`plexus auth push --server ${shellWord(brokers ?? "nats://127.0.0.1:4222")}${authority}`]),
   ];
 }

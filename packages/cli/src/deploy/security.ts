@@ -15,6 +15,9 @@ export interface Login {
 /** The folder for accounts, on each broker's JetStream volume. */
 const ACCOUNTS = "/data/accounts";
 
+const OR_OPEN =
+  "For a mesh without roles, or to upgrade a release that was rendered without --secure, pass --open.";
+
 const login = (deployment: string, role: string): Login => ({
   principal: deployment,
   role,
@@ -30,11 +33,12 @@ export async function loginsOf(
   isAutoscaled: boolean,
 ): Promise<{ logins: Login[]; without: string[] }> {
   const logins = Object.entries(agents).map(([name, { role }]) => {
-    if (!role) throw new UsageError(`--secure needs a role for agents.${name}.`);
+    if (!role) throw new UsageError(`A secured chart needs a role for agents.${name}. ${OR_OPEN}`);
     return login(deploymentOf(release, name), role.name);
   });
   if (gateway) {
-    if (!gateway.role) throw new UsageError("--secure needs a gatewayRole() for the gateway.");
+    if (!gateway.role)
+      throw new UsageError(`A secured chart needs a gatewayRole() for the gateway. ${OR_OPEN}`);
     logins.push(login(`${release}-gateway`, gateway.role.name));
   }
 
@@ -47,7 +51,7 @@ export async function loginsOf(
     if (!taken.has(service) && roles.some(({ name }) => name === service))
       logins.push(login(`${release}-${service}`, service));
     else if (service === "autoscaler")
-      throw new UsageError(`The autoscaler cannot log in: ${missing}.`);
+      throw new UsageError(`The autoscaler cannot log in: ${missing}. ${OR_OPEN}`);
     else {
       without.push(service);
       notes.push(`The ${service} is switched off: ${missing}.`);
@@ -66,7 +70,7 @@ export function authorityOf(dir: string | undefined): { mesh: string; config: ob
   const folder = new Folder(authorityFolder(dir));
   if (!folder.hasAuthority)
     throw new UsageError(
-      `The brokers need the public keys of an authority, and ${folder.path} holds none. Run \`plexus auth init\`, or pass --dir or --brokers.`,
+      `The brokers need the public keys of an authority, and ${folder.path} holds none. Run \`plexus auth init\`, or pass --dir or --brokers. ${OR_OPEN}`,
     );
   const { operator, trust } = folder.load();
   if (!operator)

@@ -29,7 +29,7 @@ if [ ! -f "$keys/authority.json" ]; then
   echo "The keys of the mesh are in $keys. Keep a copy in a safe place."
 fi
 plexus auth role add mesh.ts --offline >/dev/null
-chart=$(plexus deploy render --release "$release" --image "$image" --secure --out .plexus/chart --json)
+chart=$(plexus deploy render --release "$release" --image "$image" --out .plexus/chart --json)
 logins=$(printf %s "$chart" | node -p 'const { notes, logins } = JSON.parse(fs.readFileSync(0));
   for (const note of notes) console.error(note);
   logins.map(({ principal, role }) => `${principal}:${role}`).join(" ")')
