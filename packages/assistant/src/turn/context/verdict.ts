@@ -61,13 +61,12 @@ export async function judge(
   { stage, subject }: CheckRequest,
   name: string,
 ): Promise<Judgement> {
-  let judgement: Judgement = { text: subject.text };
-  for (const run of stage === "before" ? [judgeAtHome, judgeHere] : [judgeHere, judgeAtHome]) {
-    const next = await run(site, { stage, subject: { ...subject, text: judgement.text } }, name);
-    if (next.block !== undefined) return next;
-    judgement = { ...next, ...judgement, text: next.text };
-  }
-  return judgement;
+  const [judgeFirst, judgeLast] =
+    stage === "before" ? [judgeAtHome, judgeHere] : [judgeHere, judgeAtHome];
+  const first = await judgeFirst(site, { stage, subject }, name);
+  if (first.block !== undefined) return first;
+  const last = await judgeLast(site, { stage, subject: { ...subject, text: first.text } }, name);
+  return last.block === undefined ? { ...last, ...first, text: last.text } : last;
 }
 
 async function judgeAtHome(
