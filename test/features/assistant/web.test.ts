@@ -359,8 +359,8 @@ it("is offered by a gateway to each caller apart, and never as an entity", async
   await mesh.host(Notes, { send: (text) => text });
   rig.provider.always((request) => say(`re: ${lastOf(request)}`));
   const keys = [
-    testKey("ada", { tenant: "acme" }),
-    testKey("bob", { tenant: "acme" }),
+    testKey("ada", { tenant: "acme", agents: ["shop"] }),
+    testKey("bob", { tenant: "acme", agents: ["shop"] }),
     testKey("eve", { agents: ["assistant-shop", "assistant-notes"] }),
   ];
   const gateway = await startGateway(await rig.meshes.join(), {
