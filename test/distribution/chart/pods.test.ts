@@ -63,8 +63,9 @@ describe.skipIf(noHelm)("the containers of a secured mesh, as processes", () => 
       if (code !== 0) throw new Error(stderr);
     };
     await plexus("auth", "init", "mesh.ts");
-    const { chart, next } = await project.render("--secure");
-    const manifests = await project.template(chart);
+    const { chart, next } = await project.render();
+    const env = { GREETING: "$(PLEXUS_MESH) {{ .Release.Name }}" };
+    const manifests = await project.template(chart, { agents: { echo: { pod: { env } } } });
 
     const { nats } = parse(readFileSync(`${chart}/values.yaml`, "utf8")) as {
       nats: { config: { merge: BrokerConfig } };

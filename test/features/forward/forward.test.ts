@@ -42,6 +42,12 @@ async function openQuestion(mesh: Mesh) {
   return (await list())[0]!;
 }
 
+test("the request names the tenant of its work, if that has one", async () => {
+  const { mesh, run } = await hosted(({ tenant = "none" }) => ({ output: tenant }));
+  const task = await mesh.submit(Clerk, "work", "A7", { tenant: "nörth/1" });
+  expect([await task.result(), await run()]).toEqual(["nörth/1", "none"]);
+});
+
 describe("the service's answer", () => {
   test("a call carries dates, long integers and nothing as its contract says", async () => {
     const { mesh, seen } = await hosted(({ input, response }) => {
@@ -181,6 +187,8 @@ describe("the execution's address", () => {
   test("malformed options are refused at once", () => {
     expect(() => forward("localhost:8000")).toThrow("url: expected a URL");
     expect(() => forward("http://localhost", { emit: [] } as ForwardOptions)).toThrow('"emit"');
+    for (const secret of [undefined, ""])
+      expect(() => forward("http://localhost", { secret })).toThrow("options.secret: expected");
   });
 
   test("an effect keeps its idempotency key until it is finished, and then its exact result", async () => {

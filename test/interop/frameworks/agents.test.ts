@@ -57,6 +57,9 @@ const call = (name: string, order: string, id = `${name}-${order}`) => ({
 const noting = (name: string) => ({
   run: ({ order }: { order: string }) => (ran.push(`${name} ${order}`), `${name} did ${order}`),
 });
+const failing = (message: string) => ({
+  run: () => Promise.reject(Object.assign(new Error(message), { headers: { key: "heron" } })),
+});
 
 const orderOf = ({ body }: { body: object }) => /order (\w\d)\?/.exec(JSON.stringify(body))![1]!;
 const linesOf = (order: string) => ["done", "lost", "refunded"].map((end) => `${order} is ${end}`);
@@ -274,6 +277,14 @@ describe.each(KINDS)("an agent of $name", ({ host, delegate }) => {
     await expect.poll(() => ran).toEqual(["began", "aborted"]);
     await clerk[Symbol.asyncDispose]();
     expect(server.count).toBe(1);
+  });
+
+  test("keeps the password and the request in a tool's error from the model", async () => {
+    const tools = { a: failing("mysql://app:heron@db is down"), b: failing("Refused.") };
+    server.always((request) => steps(request, [[call("a", "x"), call("b", "x")]], "Done."));
+    await using clerk = await host(await meshes.join(), { url: server.url, tools });
+    expect([await clerk.run("Go."), server.count]).toEqual(["Done.", 2]);
+    expect(JSON.stringify(server.calls.at(-1)!.body)).not.toContain("heron");
   });
 
   test("answers with an object, also after its stream has broken off", async () => {

@@ -9,7 +9,8 @@ import {
   type QuestionList,
 } from "@plexus/mesh";
 import type { Authorizer } from "./authorizer.ts";
-import { readableTopics } from "./topics.ts";
+import { spansTenants, topicStore } from "./tenancy.ts";
+import { publicName, readableTopics } from "./topics.ts";
 
 /** The person's name under which questions are addressed to a caller: `ada` for `key:ada`. */
 export function personOf(principal: string): string {
@@ -29,6 +30,11 @@ export class CallerInbox {
     if (!this.#authorizer.shared.settings.questions || !questions) return false;
     if (scopes && missingScope(scopes, [`questions:${right}`])) return false;
     return right === "read" || questions.may.includes(right);
+  }
+
+  /** True if the caller may answer the questions of this graph, assistant or program. */
+  mayAnswer(from: string): boolean {
+    return this.may("read") && this.may("answer") && this.#sees(from);
   }
 
   /** Throws `UNAUTHORIZED` unless the caller has this right. */
@@ -89,11 +95,13 @@ export class CallerInbox {
     return changed;
   }
 
-  /** Removes the content of later events unless the caller may read their topic. */
+  /** Removes the content of later events unless the caller may read all of their topic. */
   #forCaller(question: Question): Question {
     if (question.laterEvents === undefined) return question;
     const { events, problem, ...counted } = question.laterEvents;
-    const mayRead = readableTopics(this.#authorizer).some(({ name }) => name === counted.topic);
+    const topic = readableTopics(this.#authorizer).find(({ name }) => name === counted.topic);
+    const mayRead =
+      topic && spansTenants(this.#authorizer.identity, topicStore(publicName(topic), topic));
     // The mesh's reason may describe the gateway's role and its broker.
     const reason = problem && { problem: "The gateway cannot check all events of the topic." };
     return {
@@ -105,19 +113,11 @@ export class CallerInbox {
   /** The tenants whose questions the caller may access. Undefined means all tenants. */
   #tenants(): string[] | undefined {
     const { tenant, questions } = this.#authorizer.identity;
-    const tenants = furtherTenants(tenant, questions!);
+    const { tenants = [] } = questions!;
     return tenants.includes("*") ? undefined : [tenant ?? DEFAULT_TENANT, ...tenants];
   }
 
   #sees(from: string): boolean {
     return this.#authorizer.identity.questions!.from.some((one) => one === "*" || one === from);
   }
-}
-
-/** The other tenants whose questions a caller may access. A caller without a tenant is the operator's, and defaults to all. */
-export function furtherTenants(
-  tenant: string | undefined,
-  right: { readonly tenants?: readonly string[] | undefined },
-): readonly string[] {
-  return right.tenants ?? (tenant === undefined ? ["*"] : []);
 }

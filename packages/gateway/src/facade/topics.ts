@@ -4,12 +4,13 @@ import {
   onAbort,
   quote,
   runningHandler,
-  toJson,
   toJsonSchema,
   type Topic,
 } from "@plexus/core";
 import { eventFromJson } from "@plexus/mesh";
 import type { EventListener, Where } from "./feeds.ts";
+import { shownEvent } from "./shown-event.ts";
+import { assertOwnEvents, topicStore } from "./tenancy.ts";
 import { TopicPositions } from "./topic-positions.ts";
 import { endingWith, type Authorizer } from "./authorizer.ts";
 
@@ -78,6 +79,7 @@ export class CallerTopics {
   contract(name: string, where: Where = {}): Topic {
     const topic = readableTopics(this.#authorizer).find((one) => publicName(one) === name);
     if (!topic) throw new MeshError("NO_TOPIC", `No topic ${quote(name)} is offered to you.`);
+    assertOwnEvents(this.#authorizer.identity, topicStore(name, topic), where);
     const unknown = Object.keys(where).find((one) => !topic.parameters.includes(one));
     if (unknown === undefined) return topic;
     throw new MeshError("INVALID_INPUT", `Topic ${topic.name} has no parameter ${quote(unknown)}.`);
@@ -95,7 +97,10 @@ export class CallerTopics {
     const found = topic.durable && (await mesh.topics.last(topic, { where }));
     if (!found) return undefined;
     const positions = await TopicPositions.of(mesh, topic);
-    return { position: positions.positionOf(found.sequence), value: toJson(found.value) };
+    return {
+      position: positions.positionOf(found.sequence),
+      value: shownEvent(topic, found.value),
+    };
   }
 
   /** Subscribes to a topic. Resolves, once no event can be missed, with a function that unsubscribes. The listener may run earlier. */
@@ -136,6 +141,9 @@ export class CallerTopics {
         `No topic ${quote(name)} takes events from you. The gateway's operator can list it in publishes.`,
       );
     }
+    const { identity } = authorizer;
+    const store = topicStore(name, topic);
+    if (identity.perTenant?.[store.name]) assertOwnEvents(identity, store, inputOf(topic, event));
     return this.publishOn(topic, event);
   }
 

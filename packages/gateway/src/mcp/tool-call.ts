@@ -10,10 +10,11 @@ import {
 } from "@modelcontextprotocol/server";
 import { declaresTasksExtension } from "@modelcontextprotocol/server/ext/tasks";
 import { MeshError, ignoring, isMeshError, quote } from "@plexus/core";
+import { Disclosed } from "../base/errors.ts";
 import type { TaskView } from "../facade/task-view.ts";
 import { callAssistant } from "./assistant-call.ts";
 import { answerForms, elicitationsOf } from "./forms.ts";
-import { disclosed, failureOf, resultOf, textOf } from "./results.ts";
+import { shownError, failureOf, resultOf, textOf } from "./results.ts";
 import type { Json } from "./schemas.ts";
 import type { Peer, Service } from "./service.ts";
 import { errorOf, handleOf, tasksMissing } from "./tasks.ts";
@@ -66,7 +67,7 @@ export class ToolCall {
       return this.#result(await this.#peer.caller.call(agent, capability, input, { signal, key }));
     } catch (error) {
       if (error instanceof ProtocolError || signal.aborted) throw error;
-      return failureOf(disclosed(error, this.#service.facade.mesh.log));
+      return failureOf(shownError(error, this.#service.facade.mesh.log));
     }
   }
 
@@ -153,7 +154,7 @@ export class ToolCall {
       return await this.#outcome(task.id, AbortSignal.any([signal, late.signal]));
     } catch (error) {
       if (late.signal.aborted)
-        throw new MeshError("TIMEOUT", `Task ${task.id} has not ended yet, and goes on.`, {
+        throw new Disclosed("TIMEOUT", `Task ${task.id} has not ended yet, and goes on.`, {
           retryable: false,
         });
       if (this.#isCanceled(key)) await tasks.cancel(task.id);
@@ -181,7 +182,8 @@ export class ToolCall {
         if (task.endedAt !== undefined) return failureOf(errorOf(task));
         if (task.progress !== undefined)
           await this.#report(task.progress, { total: 1, message: task.note });
-        if (!task.question) continue;
+        if (!task.questions) continue;
+        if (!task.question) throw waitsForStaff(task);
         if (!this.#showsForms || this.#refusedAnswers >= MAX_REFUSED_ANSWERS)
           throw unanswered(task);
         if (this.#peer.era === "modern")
@@ -217,6 +219,11 @@ export class ToolCall {
     const text = `Task ${task.id} has asked ${quote(declined.text)}, and is canceled because this client has declined or dismissed the form. A client that runs without a person does that with every form, so calling again will not help there.`;
     throw new MeshError("CANCELED", text, { retryable: false });
   }
+}
+
+function waitsForStaff({ id }: TaskView): MeshError {
+  const text = `Task ${id} waits for an answer from staff, and then goes on. Do not call again.`;
+  return new MeshError("INPUT_REQUIRED", text, { retryable: false });
 }
 
 function unanswered({ id, question }: TaskView): MeshError {

@@ -1,7 +1,22 @@
+// A key belongs to its tenant. The first tenant to use a key gets the key's plain id, which earlier
+// releases derive too, and each further one gets its own id. A result names no tenant, so the
+// owner is a third part of the `Plexus-Input` header, which hosts of every release copy to it.
 import { hash } from "node:crypto";
-import { MeshError, hexToUlid, isSameInput, ofOperation, quote } from "@plexus/core";
+import {
+  DEFAULT_TENANT,
+  MeshError,
+  hexToUlid,
+  isSameInput,
+  ofOperation,
+  quote,
+} from "@plexus/core";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
-import { INPUT, START, finalState, readResult } from "./message.ts";
+import { ifReadable } from "../../base/expected-errors.ts";
+import { readEnvelope } from "../../runtime/stored-envelope.ts";
+import { addressOf } from "../../transport/tasks/task-lane.ts";
+import { keptResult } from "./kept-results.ts";
+import { tenantOfTask } from "./tenant.ts";
+import { INPUT, KEYED, RECHECK, START, finalState, readResult } from "./message.ts";
 import type { TaskServices } from "./services.ts";
 import { startOf, type SubmitOptions } from "./submit-options.ts";
 
@@ -11,6 +26,19 @@ export function keyedId(agent: string, capability: string, key: string): string 
   // Hash ill-formed text as UTF-16, because UTF-8 would turn all lone surrogates into the same character.
   const hashed = key.isWellFormed() ? text : Buffer.from(text, "utf16le");
   return hexToUlid(hash("sha256", hashed, "hex").slice(0, 32));
+}
+
+/** The characters of a key's plain id with which the ids of all its tenants begin: 63 bits. */
+const OF_KEY = 13;
+
+/** Derives the id of a tenant's task, for a key whose plain id another tenant has taken. */
+export function tenantsId(plainId: string, tenant = DEFAULT_TENANT): string {
+  return plainId.slice(0, OF_KEY) + keyedId("", plainId, tenant).slice(OF_KEY);
+}
+
+/** True if a task, of whichever tenant, has the key with this plain id. */
+export function isOfKey(id: string, plainId: string): boolean {
+  return id.startsWith(plainId.slice(0, OF_KEY));
 }
 
 /**
@@ -56,7 +84,7 @@ export function hasTaskKey(
   }: { readonly id: string; readonly agent: string; readonly capability: string },
   key: string,
 ): boolean {
-  return [agent, "*"].some((whose) => keyedId(whose, capability, key) === id);
+  return [agent, "*"].some((whose) => isOfKey(id, keyedId(whose, capability, key)));
 }
 
 /** Throws `CONFLICT` if the key's existing task or result has the fingerprint of a different input. */
@@ -65,10 +93,63 @@ export function assertSameInput(
   task: { readonly id: string; readonly name: string; readonly key: string },
   input: string,
 ): void {
-  if (isSameInput(found.header(INPUT), input)) return;
+  const stored = found.header(INPUT);
+  // The header of a submission with `anyInput` has only its last part, the owner.
+  if (stored?.startsWith(".") || isSameInput(stored, input)) return;
   const { id, name, key } = task;
   const text = `Key ${quote(key)} of ${name} has task ${id}, which has another input. Use another key for this input, or pass \`anyInput: true\` to accept that task.`;
   throw ofOperation(
     new MeshError("CONFLICT", text, { retryable: false, details: { key, task: id } }),
   );
+}
+
+type Queued = Pick<StoredMessage, "header" | "subject" | "data">;
+
+function ownerOf(tenant = DEFAULT_TENANT): string {
+  return tenant === DEFAULT_TENANT ? "-" : hash("sha256", tenant, "base64url").slice(0, 22);
+}
+
+/** Formats the `Plexus-Input` header. Earlier releases compare only its first two parts. */
+export function inputHeader(fingerprint: string | undefined, tenant: string | undefined): string {
+  const [given, made = given] = (fingerprint ?? "").split(".");
+  return `${given}.${made}.${ownerOf(tenant)}`;
+}
+
+/** That header of a queued task with a key, with the owner even if an earlier release stored it. */
+export function ownedInput(task: Queued): Record<string, string> {
+  const input = task.header(INPUT);
+  if (input?.split(".")[2]) return { [INPUT]: input };
+  if (!input && task.header(RECHECK) !== KEYED) return {};
+  const lane = addressOf(task.subject).tenant;
+  const tenant = ifReadable(() => tenantOfTask(readEnvelope(task.data), lane));
+  return { [INPUT]: inputHeader(input, tenant) };
+}
+
+/** True for another tenant's task. A result that only earlier releases wrote has no known owner. */
+export function isForeign(
+  found: { readonly result?: StoredMessage | undefined; readonly queued?: Queued | undefined },
+  tenant: string | undefined,
+): boolean {
+  const input = found.queued ? ownedInput(found.queued)[INPUT] : found.result?.header(INPUT);
+  const owner = input?.split(".")[2];
+  return owner !== undefined && owner !== ownerOf(tenant);
+}
+
+/** True if the tenant has its own task under the key, or if another's waits under the plain id. */
+export async function needsOwnId(services: TaskServices, plainId: string, tenant: string) {
+  const { store } = services;
+  const ownId = tenantsId(plainId, tenant);
+  const [own, queued] = await Promise.all([store.queued(ownId), store.queued(plainId)]);
+  // Read the results after the queue, because a task leaves the queue once it has its result.
+  if (own ?? (await store.result(ownId)) ?? (await keptResult(services, ownId))) return true;
+  // The loser of a race waits in the queue until a host drops it. The result then names the owner.
+  return isForeign({ queued }, tenant) && (await store.result(plainId)) === undefined;
+}
+
+/** What a submission has learned about its key, when it starts again with another id. */
+export interface Redirection {
+  /** The id of the key's next task, after its first task was canceled. */
+  readonly successor?: string;
+  /** True if another tenant has taken the key's plain id. */
+  readonly hasOwnId?: boolean;
 }

@@ -1,8 +1,10 @@
 import {
   MeshError,
+  didYouMean,
   escapeKey,
   toMs,
   type Agent,
+  type Capability,
   type Duration,
   type PlacementSpec,
   type Priority,
@@ -15,7 +17,7 @@ import type { Budget } from "../../runtime/message-chains.ts";
 export interface SubmitOptions {
   /** Default `normal`. */
   readonly priority?: Priority;
-  /** An idempotency key. Submissions to a capability with the same key, from any process, are one task while its result is kept. */
+  /** An idempotency key. Submissions to a capability with the same key and tenant, from any process, are one task while its result is kept. */
   readonly key?: string;
   /**
    * Accepts the key's existing task even if its input differs, for inputs that are regenerated on each submission. By default, a different
@@ -37,7 +39,7 @@ export interface SubmitOptions {
   readonly deadline?: Duration;
   /** Replaces the contract's retry policy for this task. */
   readonly retry?: RetryPolicy;
-  /** The tenant for which the task is submitted. Default `default`. */
+  /** The tenant for which the task is submitted. Default: the running work's. `default` means none. */
   readonly tenant?: string;
   /**
    * Selects the instance that executes the task. The default, `pull`, lets the first instance with a free slot take it. Other strategies
@@ -85,4 +87,21 @@ export function dueAt({ delay, at }: SubmitOptions): number | undefined {
   if (due === undefined) return undefined;
   if (!Number.isFinite(due)) throw new MeshError("INVALID_INPUT", "at is not a time.");
   return due <= Date.now() ? undefined : due;
+}
+
+type Submittable = Capability & Required<Pick<Capability, "durable">>;
+
+/** Returns a contract's durable capability. Throws `INVALID_CONTRACT` if the capability does not exist or is not durable. */
+export function durableCapability(contract: Agent, name: string): Submittable {
+  const { name: agent, capabilities } = contract;
+  const capability = Object.hasOwn(capabilities, name) ? capabilities[name] : undefined;
+  if (isSubmittable(capability)) return capability;
+  const text = capability
+    ? `${agent}.${name} cannot be submitted: declare it \`durable: true\` in the contract.`
+    : `The contract of ${agent} has no capability ${name}.${didYouMean(name, Object.keys(capabilities))}`;
+  throw new MeshError("INVALID_CONTRACT", text);
+}
+
+function isSubmittable(capability: Capability | undefined): capability is Submittable {
+  return capability?.durable !== undefined;
 }
