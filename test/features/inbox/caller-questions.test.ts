@@ -72,10 +72,6 @@ test("no protocol shows a caller a question for staff, or takes its answer", asy
     accept: "application/json, text/event-stream",
   };
   const send = async (path: string, body: object) => (await post(path, body, headers)).text();
-  const waiver = await jsonOf(
-    post("/agents/airline/waive", {}, { ...headers, prefer: "respond-async" }),
-  );
-  await expect.poll(open, patient).toHaveLength(1);
   const { id } = await submit("rebook", guest);
   const message = { messageId: "1", taskId: id, role: "ROLE_USER", parts: [{ text: "true" }] };
   const params = { name: "airline_rebook", arguments: {} };
@@ -83,15 +79,18 @@ test("no protocol shows a caller a question for staff, or takes its answer", asy
     JSON.stringify(await read(id, guest)),
     await send("/a2a/airline/message:send", { message }),
     await send("/mcp", { jsonrpc: "2.0", id: 1, method: "tools/call", params }),
-    JSON.stringify(await read(waiver.id, guest)),
   ];
+  const waiver = await jsonOf(
+    post("/agents/airline/waive", {}, { ...guest.headers, prefer: "respond-async" }),
+  );
+  await expect.poll(open, patient).toHaveLength(3);
+  seen.push(JSON.stringify(await read(waiver.id, guest)));
   expect(seen).toEqual(
     [/from staff/, /asks you nothing/, /from staff/, /working/].map((text) =>
       expect.stringMatching(text),
     ),
   );
   expect(seen.join()).not.toContain("SECRET");
-  expect(await open()).toHaveLength(3);
 });
 
 test("a caller that may answer in the inbox answers all questions of its own task", async () => {
