@@ -406,7 +406,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     "messaging/calls": ["runtime/chains", "runtime/membership", "runtime/parts", ...MESH_BASE],
     "data/leases": ["data/state", ...MESH_BASE],
     replication: [".", "transport/connection", "base"],
-    "trust/tokens": ["base", "data/state"],
+    "trust/tokens": ["base", "data/state", "transport/streams"],
     "durable/questions": [
       "durable/tasks",
       ".",

@@ -11,13 +11,10 @@ import type { CheckedOptions } from "./options.ts";
  */
 export function checkTenantRights(facade: Facade, options: CheckedOptions): void {
   const { keys = [], certificates = [], issuers = [], tokens } = options.callers ?? {};
-  const entries = [
-    ...keys,
-    ...certificates,
-    ...issuers.map((one) => ({ ...one, name: one.issuer, tenant: one.tenantClaim ?? one.tenant })),
-    ...(options.anp?.callers ?? []).map((one) => ({ ...one, name: one.did })),
-    ...(tokens ? [{ ...tokens, name: "tokens" }] : []),
-  ];
+  const entries = [...keys, ...certificates, ...(tokens ? [{ ...tokens, name: "tokens" }] : [])];
+  for (const one of issuers)
+    entries.push({ ...one, name: one.issuer, tenant: one.tenantClaim ?? one.tenant });
+  for (const one of options.anp?.callers ?? []) entries.push({ ...one, name: one.did });
   const entities = facade
     .callerFor(LOCAL)
     .agents()

@@ -150,6 +150,8 @@ export function programs(seed: number): Program[] {
 
 const ITEMS = ["a", "b", "c", "d", "e"];
 
+const asking = (id: string) => ({ key: ["ask", id] }) as const;
+
 /** Returns the program's node. Each result names its item, so `wrong` gets a line where a swap happens. */
 function nodeOf({ shape, body, trigger, seed }: Program, wrong: string[], rewriting: Rewriting) {
   const draw = draws(seed);
@@ -163,7 +165,6 @@ function nodeOf({ shape, body, trigger, seed }: Program, wrong: string[], rewrit
     if (failed.size < failed.add(what).size) throw new Error("The bank is offline.");
   };
   const check = (own: string, got = own) => got === own || wrong.push(`${own} got ${got}`);
-  const asking = (id: string) => ({ key: ["ask", id] }) as const;
   let executions = 0;
 
   return async (_: unknown, context: NodeContext) => {
