@@ -103,6 +103,8 @@ export async function recordedRun(
     modelOf(await provider.getModel(name), name || getDefaultModel());
   const runner = new Runner({
     ...config,
+    // The SDK's own default sends prompts and tools' results to OpenAI, whoever serves the model.
+    tracingDisabled: config.tracingDisabled ?? true,
     modelProvider: { getModel },
     ...(typeof config.model === "object" && { model: modelOf(config.model, original.name) }),
   });

@@ -3,12 +3,14 @@ import {
   OutputGuardrailTripwireTriggered,
   RunContext,
   Usage,
+  setTraceProcessors,
+  setTracingDisabled,
   tool,
   type Model,
 } from "@openai/agents";
 import { hostRecorded } from "@plexus/frameworks";
 import { hostAgent, recordedRun } from "@plexus/frameworks/openai-agents";
-import { expect, test, vi } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
 import { useMeshes } from "../../support/mesh.ts";
 
@@ -105,4 +107,29 @@ test("a provider's outage is retried also where Plexus does not limit the model"
     limits: false,
   });
   expect(await hosted.run("Go.")).toBe("Done.");
+});
+
+test("the SDK traces a hosted run only if its runner asks for that", async () => {
+  const traced: string[] = [];
+  const ignore = async () => undefined;
+  setTraceProcessors([
+    {
+      onTraceStart: async () => void traced.push("trace"),
+      onSpanEnd: async ({ spanData }) => void traced.push(spanData.type),
+      onTraceEnd: ignore,
+      onSpanStart: ignore,
+      shutdown: ignore,
+      forceFlush: ignore,
+    },
+  ]);
+  setTracingDisabled(false); // the SDK turns tracing off under a test runner
+  onTestFinished(() => setTracingDisabled(true));
+  const mesh = await meshes.join();
+  const agent = clerk(() => "Found.");
+
+  await using quiet = await hostAgent(mesh, "quiet", agent);
+  expect([await quiet.run("Go."), traced]).toEqual(["Done.", []]);
+  await using open = await hostAgent(mesh, "open", agent, { runner: { tracingDisabled: false } });
+  await open.run("Go.");
+  expect(traced).toEqual(expect.arrayContaining(["trace", "function"]));
 });
