@@ -169,6 +169,18 @@ it("lets no planted secret out through any protocol, while staff and the log get
   expect(logged).toContain("tool orders of shop has failed: SECRET-exception at db-3");
 });
 
+it("gives a customer an id that finds the turn's exception in the host's log", async () => {
+  const logged: object[] = [];
+  const log = { ...silent, warn: (fields: object) => void logged.push(fields), child: () => log };
+  const instructions = () => Promise.reject(new Error("SECRET-instructions-threw"));
+  const { mesh } = await rig.host(assistant("shop", { instructions }), {}, { log });
+  await conversation(mesh, "shop", "c", { user: "ada" }).send("Hi").result.catch(String);
+
+  const told = /could not answer\. Error id: ([^"]+)"/.exec(await eventsAtRoute("c"));
+  const err = expect.objectContaining({ message: "SECRET-instructions-threw" });
+  expect(logged).toContainEqual(expect.objectContaining({ turn: told![1], err }));
+});
+
 it("hides what was stored before the option was removed, and keeps hiding while no host runs", async () => {
   const client = await rig.meshes.join();
   const talk = (id: string) => {

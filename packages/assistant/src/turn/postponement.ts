@@ -34,13 +34,13 @@ export function failureOf(turn: RunningTurn, error: MeshError): AttemptFailure {
 export function factsOf(
   { home, thread }: { readonly home: string; readonly thread: string },
   { caller }: ConversationState,
-  { postponed, speaker = home }: RunningTurn,
+  { id, postponed, speaker = home }: RunningTurn,
 ): WorkFacts {
   return {
     kind: "turn",
     owner: home,
     title: `a turn of assistant ${speaker}`,
-    fields: { assistant: home, conversation: thread },
+    fields: { assistant: home, conversation: thread, turn: id },
     attempt: postponed?.attempt ?? 1,
     history: postponed ? [{ code: postponed.code, ...keptOf(postponed) }] : [],
     progressedAt: postponed?.hasProgressed && Infinity,

@@ -27,7 +27,7 @@ const SENTENCES: Readonly<Record<string, string>> = {
   NO_AGENT: UNAVAILABLE,
   HALTED: UNAVAILABLE,
   BREAKER_OPEN: UNAVAILABLE,
-  MODEL_FAILED: "The assistant could not answer. Try again.",
+  MODEL_FAILED: `${TURN_FAILED} Try again.`,
   NOT_CONNECTED: "The chat cannot be reached now.",
   TIMEOUT: "The assistant has not answered in time.",
   STEP_LIMIT: "The assistant has not reached an answer. Try a simpler request.",
@@ -49,12 +49,16 @@ const ONLY_STAFF = /^Only staff may approve [^,]+/;
 const QUOTES_DIAGNOSTIC =
   /\bBudget .{1,300} does not cover |\bplexus llm |^Model \S+: (?:HTTP \d|the|it)/;
 
-/** The error of a failed turn for a customer. It keeps its code, and has no details and no causes. */
-export function turnError(error: WireError, shown: Shown): WireError {
+/**
+ * The error of a failed turn for a customer. It keeps its code, and has no details and no causes.
+ * A sentence that names no reason ends with the turn's id, which the host's log has too.
+ */
+export function turnError(error: WireError, turn: string, shown: Shown): WireError {
   const { code, retryable } = error;
   const diagnostic = diagnosticCodeOf(error);
   const isUnreadable = diagnostic === "MODEL_FAILED" && "mediaType" in Object(error.details);
-  const instead = isUnreadable ? UNREADABLE : (SENTENCES[diagnostic ?? code] ?? TURN_FAILED);
+  const sentence = isUnreadable ? UNREADABLE : (SENTENCES[diagnostic ?? code] ?? TURN_FAILED);
+  const instead = sentence.startsWith(TURN_FAILED) ? `${sentence} Error id: ${turn}` : sentence;
   // Tell the application's own exceptions from other `AGENT_FAILED` errors: only the exceptions have a `cause`.
   const isException = code === "AGENT_FAILED" && error.cause !== undefined && !diagnostic;
   const message = userTextOf(error) ?? textIfShown(error.message, isException, shown) ?? instead;

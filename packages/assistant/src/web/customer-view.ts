@@ -94,7 +94,7 @@ function filtered(event: ConversationEvent, shown: Shown): object {
     case "job":
       return { job: { ...shownJob(event.job, shown), ...costField(event.job.cost) } };
     case "turn-end": {
-      const error = event.error && { error: turnError(event.error, shown) };
+      const error = event.error && { error: turnError(event.error, event.turn, shown) };
       return { questions: event.questions.map(question), ...error, ...cost(event) };
     }
     default:
