@@ -1,9 +1,10 @@
 import { agent, topic } from "@plexus/core";
 import type { Mesh, SubmitOptions } from "@plexus/mesh";
+import { startProxy } from "@plexus/testing";
 import { jetstreamManager } from "@nats-io/jetstream";
 import { expect, test } from "vitest";
 import { z } from "zod";
-import { upTo, useMeshes } from "../../support/mesh.ts";
+import { gate, upTo, useMeshes } from "../../support/mesh.ts";
 
 const meshes = useMeshes();
 const job = { input: z.string(), output: z.string(), durable: true } as const;
@@ -50,6 +51,26 @@ test("tenants that race for a key get their own results, once each", async () =>
   );
   expect(await Promise.all(results)).toEqual(tenants.map((tenant) => `for ${tenant}`));
   expect(printed).toHaveLength(12);
+});
+
+test("work without a tenant does not get a tenant's task that ends while it submits", async () => {
+  await using proxy = await startProxy({ target: meshes.broker.url });
+  const [mesh, far] = [await meshes.join(), await meshes.join({ servers: proxy.url })];
+  const [began, looked] = [gate(), gate()];
+  await mesh.host(Press, {
+    print: (text) => (began.open(), looked.opened.then(() => text)),
+    order: (text) => text,
+  });
+  await (await far.submit(Press, "order", "opens the streams")).result();
+  const { id } = await print(mesh, "north");
+  await began.opened;
+  const nats = await meshes.nats();
+  nats.subscribe(`$JS.API.STREAM.MSG.GET.${meshes.name}-results`, {
+    callback: (_, request) => void (request.string().includes(id) && looked.open()),
+  });
+  await nats.flush();
+  proxy.delay(200);
+  expect(await (await print(far, "default")).result()).toBe("for default");
 });
 
 test("a key outlives the result of the tenant that has used it first", async () => {

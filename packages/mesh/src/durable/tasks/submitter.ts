@@ -229,10 +229,10 @@ export class TaskSubmitter implements HandleOwner {
       !hasOwnId && found !== undefined && isForeign(found, owner);
     const withOwnId = () => redirect({ hasOwnId: true });
     // Work without a tenant saves the further reads, and learns of another owner by those below.
-    const isOfTenant = key !== undefined && owner !== DEFAULT_TENANT && !hasOwnId;
+    const mayBeTaken = key !== undefined && !isRedirected;
+    const isOfTenant = mayBeTaken && owner !== DEFAULT_TENANT;
     const looks = () => needsOwnId(services, plainId, owner);
-    if (isOfTenant && !isRedirected && (await services.retryUntilDecided(looks, { untilMs })))
-      return withOwnId();
+    if (isOfTenant && (await services.retryUntilDecided(looks, { untilMs }))) return withOwnId();
     const first = key === undefined ? undefined : await findResult();
     if (isTaken(first)) return withOwnId();
     if (first !== undefined) {
@@ -340,7 +340,7 @@ export class TaskSubmitter implements HandleOwner {
     }
     if (tenant !== DEFAULT_TENANT) announceQueued(services, target);
     // Another tenant's task may have come and gone since the first read. A host then drops this one.
-    if (isOfTenant && isTaken(await findResult())) return withOwnId();
+    if (mayBeTaken && isTaken(await findResult())) return withOwnId();
     const isOffered = runtime.directory.candidates(contract.name, name).length > 0;
     if (options.cancelWithParent) await parent?.addCancelLink(childLink(services, id)); // link again: the parent may be canceled by now
     if (options.cancelWithParent) linkToRun(services, id);
