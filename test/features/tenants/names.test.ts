@@ -1,7 +1,16 @@
 import { agent, runningHandler } from "@plexus/core";
 import { explain } from "@plexus/gateway/why";
 import { memory, openMemory, type CallOptions } from "@plexus/llm";
-import { END, MemoryCheckpointer, START, StateGraph, append } from "@plexus/workflow";
+import {
+  Command,
+  END,
+  MemoryCheckpointer,
+  START,
+  StateGraph,
+  append,
+  hostGraph,
+  remoteGraph,
+} from "@plexus/workflow";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { useMeshes } from "../../support/mesh.ts";
@@ -59,6 +68,33 @@ test("a run does not inherit the state of another tenant's thread", async () => 
   await run("north");
   await expect(run("south")).rejects.toMatchObject({ code: "CONFLICT" });
   expect((await run("north")).output).toEqual({ lines: ["north", "north"] });
+});
+
+test("a tenant's work neither reads nor steers another tenant's thread", async () => {
+  const graph = new StateGraph({ word: z.string() }, { name: "vault" })
+    .addNode("ask", (_, ctx) => ({ word: String(ctx.interrupt("Which word?")) }))
+    .addEdge(START, "ask")
+    .addEdge("ask", END)
+    .compile();
+  await hostGraph(await meshes.join(), graph);
+  const vault = remoteGraph(await meshes.join(), graph);
+  const thread = "door";
+  const answer = (resume: string) => vault.invoke(new Command({ resume }), { thread });
+  await as("north", () => vault.invoke({ word: "" }, { thread }));
+  const uses: (() => Promise<unknown>)[] = [
+    () => vault.getState(thread),
+    () => vault.getStateHistory(thread),
+    () => Array.fromAsync(vault.replay(thread, { mode: "values" })),
+    () => vault.watch(thread).result,
+    () => vault.fork(thread),
+    () => vault.updateState(thread, { word: "mud" }),
+    () => vault.signal(thread, "knock", 1),
+    () => vault.cancel(thread),
+    () => answer("mud"),
+  ];
+  for (const use of uses) await expect(as("south", use)).rejects.toThrow("another tenant");
+  expect((await vault.getState(thread)).status).toBe("waiting");
+  expect((await as("north", () => answer("sesame"))).output).toEqual({ word: "sesame" });
 });
 
 test("why finds the ended task of a tenant that was second to use its key", async () => {

@@ -18,7 +18,7 @@ import { onlyBacksOff, wakesAt } from "../model/task-lookup.ts";
 import { mermaid } from "./mermaid.ts";
 import type { Plan } from "../model/plan.ts";
 import { asks, interruptsOf } from "../model/interrupt.ts";
-import type { RunState } from "../model/run.ts";
+import { assertOwnThread, type RunState } from "../model/run.ts";
 import { Sessions, busy } from "../runner/session.ts";
 import {
   answeredTask,
@@ -104,6 +104,7 @@ export class CompiledGraph<Input = unknown, Output = unknown> {
     options: Omit<InvokeOptions, "thread"> = {},
   ): Promise<RunResult<Output>> {
     const run = await this.#sessions.run(thread, options, (driver) => {
+      assertOwnThread(driver.run, thread);
       takeWithListener(driver, options, () => {
         if (wasTaken(driver, options.id)) return;
         if (isOver(driver.run)) {
@@ -137,6 +138,7 @@ export class CompiledGraph<Input = unknown, Output = unknown> {
   ): Promise<boolean> {
     let canceled = false;
     await this.#sessions.run(thread, { ends: "cancel" }, (driver) => {
+      assertOwnThread(driver.run, thread);
       if (run !== undefined && driver.run.run !== run) return "leave";
       if (question && !wasTaken(driver, id) && !asks(driver.run, question)) return "leave";
       canceled = wasTaken(driver, id) || cancelRun(driver, { reason, ...(id && { id }) });
@@ -155,6 +157,7 @@ export class CompiledGraph<Input = unknown, Output = unknown> {
   ): Promise<RunResult<Output>> {
     const { id, listener, repeat }: InvokeOptions = options;
     const run = await this.#sessions.run(thread, {}, (driver) => {
+      assertOwnThread(driver.run, thread);
       if (driver.run.run === "") {
         throw new MeshError("NO_RUN", `On thread ${thread} there has been no run.`);
       }
@@ -214,6 +217,7 @@ export class CompiledGraph<Input = unknown, Output = unknown> {
       let updated = false;
       // Another call may hold the thread briefly, so retry.
       await this.#sessions.run(thread, {}, (driver, fresh) => {
+        assertOwnThread(driver.run, thread);
         const executes = !isOver(driver.run) && driver.run.status !== "waiting";
         if (executes || (!fresh && tries >= MAX_UPDATE_TRIES)) throw busy(thread);
         if (!fresh) return "leave";
@@ -272,6 +276,7 @@ export class CompiledGraph<Input = unknown, Output = unknown> {
     if (input === null || input instanceof Command) {
       return this.#sessions
         .run(thread, { ...options, retries: input === null }, (driver) => {
+          assertOwnThread(driver.run, thread);
           takeWithListener(driver, options, () => {
             if (!wasTaken(driver, options.id)) this.#steer(driver, input, thread, options);
           });

@@ -1,4 +1,6 @@
 import {
+  MeshError,
+  runningHandler,
   type RunChild,
   type ModelBudgets,
   type RecordOrigin,
@@ -300,6 +302,14 @@ const MAX_TAKEN = 64;
 /** The tenant of the current run. Undefined if the run has none, or was started by an earlier release. */
 export function tenantOf({ run, tenant }: RunState): string | undefined {
   return tenant?.run === run ? tenant.name : undefined;
+}
+
+/** Throws `CONFLICT` if the running work is for one tenant, and another has used the thread. */
+export function assertOwnThread({ tenant: owner }: RunState, thread: string): void {
+  const tenant = runningHandler.tenant();
+  if (owner === undefined || tenant === undefined || owner.name === tenant) return;
+  const text = `Thread ${thread} belongs to another tenant. Put the tenant into the thread's name.`;
+  throw new MeshError("CONFLICT", text, { retryable: false, details: { thread } });
 }
 
 /** Remembers a command's id, if it has one, so that a repeat of the command is recognized. */

@@ -8,6 +8,7 @@ import {
   isMeshError,
   onAbort,
   overloaded,
+  runningHandler,
   stackOf,
   withoutSecrets,
   type Checkpointer,
@@ -225,7 +226,8 @@ export class GraphOwner implements ThreadKeeper {
 
   async resume(thread: string): Promise<void> {
     try {
-      await this.#graph.resume(thread);
+      // The owner continues every tenant's runs, whichever work has woken it.
+      await runningHandler.forTenant(undefined, () => this.#graph.resume(thread));
     } catch (error) {
       if (parkedIn(error)) this.#host?.giveWayToEarlier();
       else if (!isFailure(error) && isMeshError(error, "GRAPH_CHANGED"))

@@ -200,6 +200,7 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
     } catch (error) {
       // With a generated name, a conflict means that an owner created this fork and died before it replied.
       if (options.to !== undefined || !isMeshError(error, "CONFLICT")) throw error;
+      if (error.details !== undefined) throw error; // `thread` belongs to another tenant
     }
     return to;
   }

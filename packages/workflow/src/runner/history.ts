@@ -12,7 +12,7 @@ import {
 import { assertRecorded, readPast } from "../storage/past-states.ts";
 import type { Plan } from "../model/plan.ts";
 import { decodeEvents, decodeSnapshot, encodeSnapshot } from "../storage/record.ts";
-import type { RunState, RunStatus } from "../model/run.ts";
+import { assertOwnThread, type RunState, type RunStatus } from "../model/run.ts";
 import { recordedGraph } from "../model/recorded-graph.ts";
 import { itemsOf, type StreamItem, type StreamMode } from "./stream.ts";
 import { isOver } from "../model/task.ts";
@@ -101,9 +101,10 @@ export class History {
     { limit: most, before, values = true }: HistoryOptions = {},
   ): AsyncGenerator<StateSnapshot, void> {
     const options = { most, before, values };
-    return readPast(this.#plan, this.#kept, thread, options, (reader) =>
-      snapshotOf(thread, reader, values),
-    );
+    return readPast(this.#plan, this.#kept, thread, options, (reader) => {
+      assertOwnThread(reader.run, thread);
+      return snapshotOf(thread, reader, values);
+    });
   }
 
   async fork(thread: string, upTo: number | undefined, to: string): Promise<string> {
@@ -137,6 +138,7 @@ export class History {
     const reader = new ThreadReader(this.#plan, stored.snapshot);
     for (const recorded of decodeEvents(stored.records)) {
       const effects = reader.apply(recorded);
+      assertOwnThread(reader.run, thread);
       const { event } = recorded;
       if (event.type !== "graph") yield* itemsOf(wanted, event, effects, reader) as StreamItem<M>[];
     }
@@ -149,6 +151,7 @@ export class History {
     const stored = await this.#kept.read(thread, { upTo });
     if (checkpoint === undefined) assertRecorded(thread, stored);
     const reader = readThread(this.#plan, stored);
+    assertOwnThread(reader.run, thread);
     const isThere = stored.snapshot !== undefined || stored.records.length > 0;
     // Require an exact match: a position between the records of a large event is not a checkpoint.
     if (checkpoint === undefined || (isThere && reader.position === checkpoint)) return reader;

@@ -1,17 +1,10 @@
-import {
-  KeyedLock,
-  MeshError,
-  fingerprint,
-  raceSignal,
-  runningHandler,
-  tracing,
-} from "@plexus/core";
+import { KeyedLock, fingerprint, raceSignal, runningHandler, tracing } from "@plexus/core";
 import { breakpointsIn, breakpointsOf } from "../model/breakpoint.ts";
 import { onBusy } from "../model/busy-policy.ts";
 import { newId } from "../model/id.ts";
 import type { Plan } from "../model/plan.ts";
 import { unfinished, withSalvaged } from "../model/salvage.ts";
-import type { RunState, Writes } from "../model/run.ts";
+import { assertOwnThread, type RunState, type Writes } from "../model/run.ts";
 import { isOver } from "../model/task.ts";
 import type { Driver } from "./driver.ts";
 import { cancelRun } from "./cancel.ts";
@@ -24,14 +17,6 @@ import { busy, waitingSignal, type Sessions } from "./session.ts";
 import { droppedOfInput, checkDroppedFields } from "./unknown-fields.ts";
 
 const nothing = (): void => undefined;
-
-/** Throws `CONFLICT` if another tenant has used the thread, whose state a new run would inherit. */
-function assertOwnThread({ tenant: owner }: RunState, thread: string): void {
-  const tenant = runningHandler.tenant();
-  if (owner === undefined || tenant === undefined || owner.name === tenant) return;
-  const text = `Thread ${thread} belongs to another tenant. Put the tenant into the thread's name.`;
-  throw new MeshError("CONFLICT", text, { retryable: false });
-}
 
 /** Starts runs. If the thread already has an unfinished run, applies the caller's busy policy to the new input. */
 export class RunStarter {
