@@ -5,6 +5,7 @@ import {
   copyFileSync,
   existsSync,
   lstatSync,
+  readFileSync,
   readdirSync,
   writeFileSync,
 } from "node:fs";
@@ -40,9 +41,14 @@ if (!existsSync("/broker/routes.conf")) {
   );
 }
 
+// After a restore no role has its file. A revoked one gets none, but for `admin`, which restores.
+const { principals } = JSON.parse(readFileSync("/authority/authority.json", "utf8"));
+const revoked = principals.filter(({ logins }) => logins.length === 0).map(({ name }) => name);
 for (const role of roles) {
   const file = `/secrets/${role}/plexus.creds`;
-  if (!existsSync(file)) auth("issue", role, "--role", role, "--out", file, "--offline");
+  if (existsSync(file)) continue;
+  if (role !== "admin" && revoked.includes(role)) console.log(`${role} stays revoked.`);
+  else auth("issue", role, "--role", role, "--out", file, "--offline");
 }
 
 function giveToUser(path) {
