@@ -90,11 +90,15 @@ test("a tenant's work neither reads nor steers another tenant's thread", async (
     () => vault.updateState(thread, { word: "mud" }),
     () => vault.signal(thread, "knock", 1),
     () => vault.cancel(thread),
+    () => vault.delete(thread),
     () => answer("mud"),
   ];
   for (const use of uses) await expect(as("south", use)).rejects.toThrow("another tenant");
   expect((await vault.getState(thread)).status).toBe("waiting");
   expect((await as("north", () => answer("sesame"))).output).toEqual({ word: "sesame" });
+  await expect(as("south", () => vault.delete(thread))).rejects.toThrow("another tenant");
+  expect(await as("north", () => vault.delete(thread))).toBe(true);
+  expect(await as("north", () => vault.delete(thread))).toBe(false);
 });
 
 test("why finds the ended task of a tenant that was second to use its key", async () => {

@@ -148,6 +148,8 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
    * `CONFLICT` while its run is unfinished. In a mesh with roles, only an admin may delete threads.
    */
   async delete(thread: string): Promise<boolean> {
+    // Reading the thread refuses work for another tenant than the thread's.
+    if (runningHandler.tenant() !== undefined) await this.getState(thread).catch(unlessMissing);
     if (this.#mesh.deleteThread) return this.#mesh.deleteThread(graphContract(this.name), thread);
     throw new MeshError("INVALID_CONTRACT", "This mesh cannot delete threads.");
   }
@@ -336,4 +338,8 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
     });
     return stream.until(result);
   }
+}
+
+function unlessMissing(error: unknown): void {
+  if (!isMeshError(error, "NO_RUN")) throw error;
 }
