@@ -5,7 +5,7 @@ import { RESERVATION, type NewEffect, type RecordOrigin } from "./record.ts";
 import { ResultOrder, type Turn } from "./result-order.ts";
 import type { KeyUse } from "./used-keys.ts";
 
-/** What the store of an execution does with values. */
+/** The functions with which an execution's store copies and writes values. */
 export interface EffectValues {
   /** Copies a result, in its recorded form. */
   copy(value: unknown): unknown;

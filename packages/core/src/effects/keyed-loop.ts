@@ -15,7 +15,7 @@ export interface KeyedContext {
   ): Promise<T>;
 }
 
-/** What tells a tool loop from the other loops of its handler. */
+/** These fields tell a tool loop from the other loops of its handler. */
 interface LoopIdentity {
   /** The key that the user has given. */
   readonly key: EffectKey | undefined;

@@ -12,7 +12,7 @@ export interface Slot {
   needsReservation?: boolean;
 }
 
-/** What the work has stored besides its effects. */
+/** Describes the records that the work has besides its effects. */
 export interface OtherRecords {
   /** The names under which the store keeps something other than an effect. */
   readonly occupied?: Iterable<string>;

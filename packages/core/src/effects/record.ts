@@ -67,7 +67,7 @@ export function isReservation(name: string): boolean {
   return name.startsWith(RESERVATION);
 }
 
-/** What earlier executions have stored about one effect. A reservation has no result. */
+/** One effect of an earlier execution. It has no result if only its id is reserved. */
 export interface StoredEffect {
   readonly id: string;
   readonly origin: RecordOrigin | undefined;

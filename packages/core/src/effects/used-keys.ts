@@ -1,6 +1,6 @@
 import type { EffectCall, ReadKey } from "./effect-key.ts";
 
-/** What came before one call, among the calls of the same handler or enclosing effect. */
+/** The position of one call among the calls of the same handler or enclosing effect. */
 export interface KeyUse {
   /** The number of earlier calls with the same name. A retry keeps the number of its first try. */
   readonly use: number;

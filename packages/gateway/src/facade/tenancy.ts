@@ -6,7 +6,7 @@ import type { Rights } from "../base/settings.ts";
 export interface Store {
   /** The name as rights have it: `topic:orders`, `state:flags` or `entity:cart`. */
   readonly name: string;
-  /** What a right can bind to the tenant. */
+  /** The parts of this store's names that a right can bind to the tenant. */
   readonly parameters: readonly string[];
 }
 

@@ -146,7 +146,7 @@ export async function needsOwnId(services: TaskServices, plainId: string, tenant
   return isForeign({ queued }, tenant) && (await store.result(plainId)) === undefined;
 }
 
-/** What a submission has learned about its key, when it starts again with another id. */
+/** Tells a submission why it starts again with another id. */
 export interface Redirection {
   /** The id of the key's next task, after its first task was canceled. */
   readonly successor?: string;

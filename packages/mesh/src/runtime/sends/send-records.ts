@@ -23,7 +23,7 @@ const ADOPTED = `${FOLLOW_UP}adopted `;
 /** The name of an intent, with its group and its number. */
 const INTENT = new RegExp(`^${FOLLOW_UP}(\\S+) (\\d+)$`);
 
-/** What makes two sends to one target equal. */
+/** Two sends to one target are equal if these fields are. */
 export type Content = Pick<Intent, "value" | "tenant" | "start">;
 
 /** A send without an id that the handler has requested. */

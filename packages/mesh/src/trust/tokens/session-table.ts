@@ -26,7 +26,7 @@ export type SessionRecord = z.output<typeof Record>;
 /** The tombstone of a revoked session, kept until its slot is reused. Earlier releases see an empty slot. */
 const Revoked = z.object({ revoked: z.string() });
 
-/** What work that outlives a session has kept of it. */
+/** The fields of a session that are stored with work that outlives it. */
 interface KnownSession {
   readonly id: string;
   readonly endsAt: number;
