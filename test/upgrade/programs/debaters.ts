@@ -22,14 +22,12 @@ for (const [name, from, to] of [
   const answer = { on: { topic: from, ...options }, durable: { ackWait: "3s" } } as const;
   await mesh.host(agent(name, { capabilities: { answer } }), {
     async answer({ seat, text }, context) {
-      const spoken = { text, at: Date.now(), pid: process.pid };
-      await mesh.publish(Spoken, spoken, { id: context.id, detached: true });
+      await mesh.publish(Spoken, { text, at: Date.now(), pid: process.pid }, { detached: true });
       if (text.startsWith("aside")) return;
       await sleep(50); // in place of a model
       for (const n of [0, 1]) {
         const reply = { seat: (2 * seat + n) % 16, text: text + n };
-        if (typeof context.emit === "function") context.emit(to, reply);
-        else await mesh.publish(to, reply, { id: reply.text }); // 0.5.0 has no emit
+        context.emit(to, reply);
       }
     },
   });
