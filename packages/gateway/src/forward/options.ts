@@ -42,9 +42,9 @@ const schema = z.object({
     emits: contracts("topic"),
     calls: contracts("agent"),
     secret: z
-      .string("expected a text. Set its variable, or leave the option out to send no secret")
+      .string()
       .regex(/^[!-~]+$/, "expected visible ASCII characters")
-      .exactOptional(),
+      .optional(),
     listen: z
       .strictObject({
         host: z.string().min(1).optional(),
@@ -59,6 +59,11 @@ const schema = z.object({
 export function checkForward(url: string, options: ForwardOptions): void {
   const { error } = schema.safeParse({ url, options });
   if (error) throw new MeshError("INVALID_CONTRACT", `forward(): ${problemsOf(error)}`);
+  if ("secret" in options && options.secret === undefined) {
+    const text =
+      "forward(): options.secret is undefined. Set its variable, or leave the option out to send no secret.";
+    throw new MeshError("INVALID_CONTRACT", text);
+  }
 }
 
 /** The issues of a failed parse, on one line. */
