@@ -85,7 +85,7 @@ test("under dev --secure the gateway has its role and avoids a taken port; plexu
   await using taken = createServer().listen(0, "127.0.0.1");
   await once(taken, "listening");
   declare(
-    `gateway: { port: ${(taken.address() as AddressInfo).port}, role: gatewayRole("gateway", { calls: [Triage], submits: [Desk], runs: [{ graph: "ticket" }] }) },`,
+    `gateway: { port: ${(taken.address() as AddressInfo).port}, questions: true, role: gatewayRole("gateway", { calls: [Triage], submits: [Desk], runs: [{ graph: "ticket" }] }, { questions: true }) },`,
     'import { gatewayRole } from "plexus/gateway"; import { Desk, Triage } from "./contracts.ts";',
   );
   await using dev = startShared(["dev", "--secure", "--port", "0"], {}, folder);

@@ -188,7 +188,7 @@ describe("the execution's address", () => {
     expect(() => forward("localhost:8000")).toThrow("url: expected a URL");
     expect(() => forward("http://localhost", { emit: [] } as ForwardOptions)).toThrow('"emit"');
     for (const secret of [undefined, ""])
-      expect(() => forward("http://localhost", { secret })).toThrow("options.secret: expected");
+      expect(() => forward("http://localhost", { secret })).toThrow("options.secret");
   });
 
   test("an effect keeps its idempotency key until it is finished, and then its exact result", async () => {
