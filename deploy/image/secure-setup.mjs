@@ -43,11 +43,11 @@ if (!existsSync("/broker/routes.conf")) {
 
 // After a restore no role has its file. A revoked one gets none, but for `admin`, which restores.
 const { principals } = JSON.parse(readFileSync("/authority/authority.json", "utf8"));
-const revoked = principals.filter(({ logins }) => logins.length === 0).map(({ name }) => name);
+const revoked = new Set(principals.filter((one) => one.logins.length === 0).map((one) => one.name));
 for (const role of roles) {
   const file = `/secrets/${role}/plexus.creds`;
   if (existsSync(file)) continue;
-  if (role !== "admin" && revoked.includes(role)) console.log(`${role} stays revoked.`);
+  if (role !== "admin" && revoked.has(role)) console.log(`${role} stays revoked.`);
   else auth("issue", role, "--role", role, "--out", file, "--offline");
 }
 

@@ -172,8 +172,10 @@ it("lets no planted secret out through any protocol, while staff and the log get
 it("gives a customer an id that finds the turn's exception in the host's log", async () => {
   const logged: object[] = [];
   const log = { ...silent, warn: (fields: object) => void logged.push(fields), child: () => log };
-  const instructions = () => Promise.reject(new Error("SECRET-instructions-threw"));
-  const { mesh } = await rig.host(assistant("shop", { instructions }), {}, { log });
+  const shop = assistant("shop", {
+    instructions: () => Promise.reject(new Error("SECRET-instructions-threw")),
+  });
+  const { mesh } = await rig.host(shop, {}, { log });
   await conversation(mesh, "shop", "c", { user: "ada" }).send("Hi").result.catch(String);
 
   const told = /could not answer\. Error id: ([^"]+)"/.exec(await eventsAtRoute("c"));

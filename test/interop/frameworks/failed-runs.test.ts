@@ -109,9 +109,10 @@ test("a provider's outage is retried also where Plexus does not limit the model"
   expect(await hosted.run("Go.")).toBe("Done.");
 });
 
+const ignore = async () => undefined;
+
 test("the SDK traces a hosted run only if its runner asks for that", async () => {
   const traced: string[] = [];
-  const ignore = async () => undefined;
   setTraceProcessors([
     {
       onTraceStart: async () => void traced.push("trace"),
