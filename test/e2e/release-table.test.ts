@@ -92,11 +92,7 @@ const ROWS: Record<
     { task: "waits" },
     { task: "waits" },
   ],
-  "shorten a topic's `keep`": [
-    { keep: SHORT_MS },
-    { isNextHandled: false },
-    { isNextHandled: false },
-  ],
+  "shorten a topic's `keep`": [{ keep: SHORT_MS }, {}, {}],
 };
 
 /** What the handlers have done, by the id of their order. */
@@ -146,20 +142,6 @@ async function host(code: Code, trace: Trace) {
   };
 }
 
-/** Resolves when the broker has deleted the events that are older than the short `keep`. */
-async function untilExpired(): Promise<void> {
-  const nats = await meshes.nats();
-  type Streams = {
-    streams: { config: { max_age: number; name: string }; state: { messages: number } }[];
-  };
-  await vi.waitUntil(async () => {
-    const { streams } = (await nats.request("$JS.API.STREAM.LIST")).json<Streams>();
-    return streams.every(
-      (one) => one.config.max_age !== SHORT_MS * 1e6 || one.state.messages === 0,
-    );
-  }, patiently);
-}
-
 async function answerAll(mesh: Mesh, code: Code): Promise<void> {
   const answer = code.answer === FIRST.answer ? true : "yes";
   for (const { id, text } of (await mesh.questions.list()).questions)
@@ -181,7 +163,7 @@ async function fateOf([from, ...later]: [Code, ...Code[]]): Promise<Fate> {
     if (shortens) await sleep(1.5 * SHORT_MS); // the events must be older than the new keep
     const old = running;
     running = await host(code, trace);
-    if (shortens) await untilExpired();
+    if (shortens) await sleep(SHORT_MS); // the new host looks for events to delete meanwhile
     await old.close();
   }
   const letterOf = async (isTask: boolean) =>
@@ -224,7 +206,7 @@ describe.each(Object.entries(ROWS))("%s", (_, [change, deploy, rollback]) => {
 
   test("as a rollback", async () => {
     await (await host(FIRST, new Trace())).close();
-    // A shorter keep harms the work that is open when it is deployed, and a rollback comes too late.
+    // A shorter keep could harm only the work that is open when it is deployed.
     const fate = await fateOf(change.keep ? [FIRST, changed, FIRST] : [changed, FIRST]);
     expect(fate).toEqual({ ...UNHARMED, ...rollback });
   });

@@ -31,7 +31,7 @@ export const WAITING = [
   "e2e/tool-waits",
   "repeats/unsafe-repeats",
   "e2e/awaited-results",
-  "e2e/waits-and-expiry",
+  "features/retention/keep",
   "drained-model-calls",
   "assistant/route-streams",
   "stopped-hosts",

@@ -1,4 +1,4 @@
-import { allowedUntil, type Topic } from "@plexus/core";
+import { allowedUntil } from "@plexus/core";
 import { AnswerWatch } from "./durable/questions/answer-watch.ts";
 import { removeDependent, removeFromAll } from "./durable/questions/dependents.ts";
 import { Notes, QUESTION_BUCKET } from "./durable/questions/notes.ts";
@@ -14,7 +14,7 @@ import { States } from "./data/state/states.ts";
 import { TaskRouter } from "./durable/isolation/task-router.ts";
 import type { TaskOptions } from "./durable/workers/tasks.ts";
 import { Subscriptions } from "./durable/subscriptions/subscriptions.ts";
-import { lossesByKeep } from "./durable/releases/shorter-keep.ts";
+import type { Keeper } from "./messaging/topics/services.ts";
 import { Topics } from "./messaging/topics/topics.ts";
 import { WorkspaceStore } from "./data/workspace/workspace-store.ts";
 import type { KeyCache } from "./trust/forgetting/key-cache.ts";
@@ -33,6 +33,7 @@ export abstract class Features {
   abstract readonly leases: Leases;
   abstract readonly registry: Registry;
   abstract readonly personalKeys: KeyCache;
+  abstract readonly keeper: Keeper;
   usesForgettable = false;
   readonly #taskOptions: TaskOptions;
   #tasks: TaskRouter | undefined;
@@ -87,18 +88,8 @@ export abstract class Features {
 
   get topics(): Topics {
     const runtime = this.requireOpen();
-    return (this.#topics ??= new Topics(runtime, this.named, this.lossesByKeep));
+    return (this.#topics ??= new Topics(runtime, this.named, this.keeper));
   }
-
-  /** Never rejects. A role changes no `keep`, so it has nothing to announce. */
-  readonly lossesByKeep = async (topic: Topic): Promise<string[]> => {
-    const { link, log } = this.requireOpen();
-    if (link.refusals.role) return [];
-    return lossesByKeep(this, topic).catch((err: unknown) => {
-      log.warn({ err }, `it is unknown whether the keep of ${topic.name} deletes unhandled events`);
-      return [];
-    });
-  };
 
   protected get named(): Subscriptions {
     return (this.#named ??= new Subscriptions(this.requireOpen(), this.#taskOptions));

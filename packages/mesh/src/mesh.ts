@@ -59,6 +59,7 @@ import { nowMs } from "./base/clock.ts";
 import { allowancesOf, type Allowance } from "./runtime/chains/budget.ts";
 import { assertProtection, onlySpends } from "./runtime/trust.ts";
 import { sessions } from "./session-of.ts";
+import { keepTopics } from "./retention/keep-topics.ts";
 import { Session } from "./session.ts";
 import { refuseDefaults, type ConnectOptions } from "./connect-options.ts";
 import type { SharedState } from "./data/state/shared-state.ts";
@@ -94,7 +95,7 @@ import { forget, type ForgetOptions, type ForgetReport } from "./trust/forgettin
 export async function connect(options: ConnectOptions = {}): Promise<Mesh> {
   refuseDefaults(options);
   const replayed: unknown = Reflect.get(globalThis, REPLAY_MESH);
-  if (replayed === undefined) return new Mesh(await Session.open(options));
+  if (replayed === undefined) return new Mesh(keepTopics(await Session.open(options)));
   if (replayed instanceof Mesh) return (replayed as Replayed).adopt(options);
   const text = "The program uses another copy of Plexus. Run the project's own: npx plexus replay.";
   throw new MeshError("INVALID_INPUT", text);

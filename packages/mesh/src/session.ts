@@ -59,6 +59,7 @@ import { Watchdog } from "./messaging/calls/watchdog.ts";
 import { cancelChildrenOver } from "./durable/threads/run-children.ts";
 import { withDevMesh } from "./dev-mesh.ts";
 import { KeyCache } from "./trust/forgetting/key-cache.ts";
+import { TopicKeeper } from "./retention/topic-keeper.ts";
 import { tracePolicy } from "./observation/traces/policy.ts";
 import { Tracer } from "./observation/traces/tracer.ts";
 
@@ -76,6 +77,7 @@ export class Session extends Features implements HostingContext {
   readonly trust: OpenLink["trust"];
   readonly directory = new Directory(nowMs);
   readonly subscriptions = new Set<Subscription>();
+  readonly keeper: TopicKeeper = new TopicKeeper(this);
   readonly hosting: Hosting;
   readonly leases: Leases;
   readonly registry: Registry;
@@ -342,6 +344,7 @@ export class Session extends Features implements HostingContext {
     const text = `This connection to mesh ${this.mesh} is closed.`;
     this.#ended.abort(new MeshError("NOT_CONNECTED", text));
     for (const part of this.parts()) part.close();
+    this.keeper.close();
     this.#watchdog.close();
     this.#runtime.saturation.close();
     this.#replicas.close();

@@ -29,7 +29,7 @@ const ROWS: Record<string, Row> = {
   "new effect": { does: [...AS_BEFORE, "mailed"] },
   "state field": { tier: "gold" },
   rename: {},
-  "shorter keep": { refusal: /shorter keep/ },
+  "shorter keep": {},
 };
 
 const PROGRAM = join(import.meta.dirname, "release-program.ts");

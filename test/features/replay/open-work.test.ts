@@ -97,7 +97,6 @@ test(
         /advise unjudged.*"ask.1.model"/,
         /named notice.*anew/,
         /order fails.*key of the recorded effect "charge"/,
-        /order fails.*shorter keep.*deletes 2 events/,
         /ship notice/,
       ),
     });
@@ -208,10 +207,6 @@ test(
     expect(said.map(({ detail }) => detail)).toContainEqual(
       expect.stringMatching(/event 2, event 3/),
     );
-
-    const publisher = await meshes.join({ log });
-    await publisher.publish(shopContracts(["keep"]).Orders, { id: "2" });
-    expect(about(/shorter keep .* deletes 2 events that shop\.order/)).toHaveLength(1);
   },
 );
 
@@ -229,11 +224,6 @@ test("the role of an isolated agent may do all three checks", SLOW, async () => 
   };
   expect(await replay("", undefined, env)).toMatchObject({ code: 0, tried: 8, found: [] });
   expect(warnings.filter((text) => /may not|permission/i.test(text))).toEqual([]);
-  // A role changes no `keep`, so the events are still there when its host warns.
-  await hostShop(await site.join("next", "shop", { log }), ["keep"], nothing);
-  await expect.poll(() => warnings.join("\n"), PATIENT).toMatch(/shorter keep .* deletes 2 events/);
-  expect(await replay("keep", undefined, env)).toMatchObject({
-    code: 1,
-    found: like(/deletes 2 events/),
-  });
+  await hostShop(await site.join("next", "shop", { log }), ["required"], nothing);
+  await expect.poll(() => warnings.join("\n"), PATIENT).toMatch(/does not fit the schema/);
 });

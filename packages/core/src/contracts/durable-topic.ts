@@ -8,9 +8,17 @@ export interface DurableTopic {
    * later, because keys would move to other partitions and lose their order.
    */
   readonly partitions?: number;
-  /** How long an event is kept, whether or not it has been read. Default 7 d. */
+  /** The age at which an event is deleted, if every listener and named subscription has handled it. Default 7 d. */
   readonly keep?: Duration;
-  /** The most bytes to store. The oldest events are deleted to make room. Default: `Infinity`. */
+  /**
+   * The age at which an event is deleted even if it has not been handled, for a deadline that the
+   * law sets. Such an event is lost, and leaves no dead letter. Default: `Infinity`.
+   */
+  readonly deleteUnhandledAfter?: Duration;
+  /**
+   * The most bytes to store. The oldest handled events make room. If there are none, `publish`
+   * rejects with `LIMIT_EXCEEDED`. Default: `Infinity`.
+   */
   readonly maxBytes?: number;
   /** How long an event's id is remembered, so that a second event of the same id is not stored. Default 2 min. */
   readonly dedupe?: Duration;
@@ -20,13 +28,14 @@ export interface DurableTopic {
 export interface ResolvedDurableTopic {
   readonly partitions: number;
   readonly keepMs: number;
+  readonly deleteUnhandledAfterMs?: number | undefined;
   readonly maxBytes: number | undefined;
   readonly dedupeMs: number;
   /** @internal The limits that the contract states. If absent, as in roles that 0.4.0 stored, they are those that differ from the defaults. */
   readonly stated?: readonly Limit[];
 }
 
-const LIMITS = ["keepMs", "maxBytes", "dedupeMs"] as const;
+const LIMITS = ["keepMs", "maxBytes", "dedupeMs", "deleteUnhandledAfterMs"] as const;
 type Limit = (typeof LIMITS)[number];
 const KEEP_MS = 7 * 86_400_000;
 const DEDUPE_MS = 120_000;
@@ -44,7 +53,9 @@ export function resolveDurableTopic(
     durable === true || (typeof durable === "object" && durable !== null),
     "use true or options",
   );
-  const { partitions = 1, keep, maxBytes, dedupe } = durable === true ? {} : durable;
+  const options = durable === true ? {} : durable;
+  const { partitions = 1, keep, maxBytes, dedupe, deleteUnhandledAfter: deadline } = options;
+  const deadlineMs = deadline === undefined || deadline === Infinity ? Infinity : toMs(deadline);
   const keepMs = keep === undefined ? KEEP_MS : toMs(keep);
   const dedupeMs = dedupe === undefined ? Math.min(DEDUPE_MS, keepMs) : toMs(dedupe);
   assert(
@@ -52,6 +63,11 @@ export function resolveDurableTopic(
     `partitions must be 1 to ${MAX_PARTITIONS}`,
   );
   assert(keepMs >= MIN_KEEP_MS, `keep must be at least ${MIN_KEEP_MS} ms`);
+  assert(deadlineMs >= MIN_KEEP_MS, `deleteUnhandledAfter must be at least ${MIN_KEEP_MS} ms`);
+  assert(
+    deadlineMs >= Math.max(keep === undefined ? 0 : keepMs, dedupe === undefined ? 0 : dedupeMs),
+    "deleteUnhandledAfter deletes handled events too, so keep and dedupe cannot be longer",
+  );
   assert(
     maxBytes === undefined ||
       maxBytes === Infinity ||
@@ -67,8 +83,9 @@ export function resolveDurableTopic(
     keepMs,
     maxBytes: maxBytes === Infinity ? undefined : maxBytes,
     dedupeMs,
+    ...(deadlineMs < Infinity && { deleteUnhandledAfterMs: deadlineMs }),
   };
-  const given = { keepMs: keep, maxBytes, dedupeMs: dedupe };
+  const given = { keepMs: keep, maxBytes, dedupeMs: dedupe, deleteUnhandledAfterMs: deadline };
   const stated = LIMITS.filter((limit) => given[limit] !== undefined);
   return stated.length === statedLimits(resolved).length ? resolved : { ...resolved, stated };
 }
@@ -78,6 +95,7 @@ export function statedLimits(durable: ResolvedDurableTopic): readonly Limit[] {
   const defaults = {
     keepMs: KEEP_MS,
     maxBytes: undefined,
+    deleteUnhandledAfterMs: undefined,
     dedupeMs: Math.min(DEDUPE_MS, durable.keepMs),
   };
   return durable.stated ?? LIMITS.filter((limit) => durable[limit] !== defaults[limit]);
@@ -95,6 +113,7 @@ export function withLimitsOf(
     ...own,
     keepMs,
     maxBytes: source("maxBytes")?.maxBytes,
+    deleteUnhandledAfterMs: source("deleteUnhandledAfterMs")?.deleteUnhandledAfterMs,
     dedupeMs,
     stated: LIMITS.filter(source),
   };

@@ -18,7 +18,7 @@ export async function mountSenders(edge: Edge, senders: Senders): Promise<void> 
   for (const topic of senderTopics(senders)) {
     const windowMs = await frontOf(edge.mesh).applyDedupe(topic);
     if (windowMs >= REDELIVERY_MS) continue;
-    const text = `gateway.senders: topic ${topic.name} remembers ids for ${windowMs / 1_000} s, and a sender's redeliveries need 4 days. On a secured mesh, pass the gateway's options to gatewayRole() and run plexus auth push. Otherwise raise the max_age and duplicate_window of the topic's stream, or the broker's limit on them.`;
+    const text = `gateway.senders: topic ${topic.name} remembers ids for ${windowMs / 1_000} s, and a sender's redeliveries need 4 days. On a secured mesh, pass the gateway's options to gatewayRole() and run plexus auth push. Otherwise raise the topic's keep, or the broker's limit on duplicate_window.`;
     throw new MeshError("INVALID_INPUT", text);
   }
 

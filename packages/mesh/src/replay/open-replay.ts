@@ -18,12 +18,10 @@ import { QUESTION_BUCKET } from "../durable/questions/notes.ts";
 import {
   OpenWorkReader,
   isAbandoned,
-  listenersOf,
   type FittingTask,
   type OpenWork,
   type Release,
 } from "../durable/releases/open-work.ts";
-import { lossByKeep } from "../durable/releases/shorter-keep.ts";
 import { cancelLinksOf, type CancelLink } from "../durable/tasks/cancel-links.ts";
 import { HISTORY, parseHistory } from "../durable/tasks/message.ts";
 import { EffectRecords } from "../durable/workers/effect-records.ts";
@@ -141,11 +139,6 @@ class Trials {
     if (this.#session.trust && !Object.values(capabilities).some(({ durable }) => durable)) return;
     assertSameIsolation(this.#session.requireOpen(), name);
     const release = { contract, tasks: this.#session.tasks.services(name), session: this.#session };
-    for (const listener of listenersOf(release)) {
-      const isChosen = only === undefined || only === listener.capability;
-      const why = isChosen ? await lossByKeep(listener) : undefined;
-      if (why) this.findings.push({ verdict: "fails", why, queue: listener.name, id: "keep" });
-    }
     const reader = new OpenWorkReader(release, { limit, only });
     const all = reader.read();
     const work = async (): Promise<void> => {

@@ -113,24 +113,28 @@ function unacknowledgedFrom(consumer: ConsumerInfo): number {
  * topic's own, whose signature proves the publisher, and a confidential event may have no copy.
  */
 async function oldestGivenUp(pass: Pass, queues: readonly TaskServices[], named: Named) {
-  if (!pass.runtime.trust || !(await hasDeadLetters(queues, named))) return Infinity;
+  const letters = pass.runtime.trust ? await countDeadLetters(queues, named) : 0;
+  if (letters === 0) return Infinity;
   const { config, state } = named.stream;
   const notes = pass.session.topics.services.store.skipped(named.topic, named.subscription);
-  let oldest = Infinity;
+  let [oldest, noted] = [Infinity, 0];
   for await (const note of pass.messages(config.name, notes)) {
     const sequence = Number(note.header("Nats-Msg-Id")?.split(" ").at(-1));
     if (sequence >= state.first_seq) oldest = Math.min(oldest, sequence);
+    noted++;
   }
-  return oldest;
+  // A full topic takes no note, so the event of such a dead letter may be any.
+  return noted < letters ? state.first_seq : oldest;
 }
 
-/** Also true while a dead letter is queued for its retry. */
-async function hasDeadLetters(queues: readonly TaskServices[], { topic, subscription }: Named) {
+/** Also counts the dead letters that are queued for their retry. */
+async function countDeadLetters(queues: readonly TaskServices[], { topic, subscription }: Named) {
   const agent = topicAgent(topic);
+  let count = 0;
   for (const tasks of queues) {
-    if ((await deadTasks(tasks, agent, subscription)).size > 0) return true;
+    count += (await deadTasks(tasks, agent, subscription)).size;
     const queued = await queuedSubjects(tasks, agent, subscription);
-    if (queued.some((subject) => addressOf(subject).priority !== PINNED)) return true;
+    count += queued.filter((subject) => addressOf(subject).priority !== PINNED).length;
   }
-  return false;
+  return count;
 }

@@ -63,7 +63,7 @@ done
   fail "The new mesh.ts does not work for the pruner. To deploy it anyway, set CHECK=no."
 
 started=yes
-once setup # only after the check, because new roles also apply a topic's shorter `keep`
+once setup # only after the check, because new roles also apply the limits of topics
 for service in $agents; do
   count=$(containers "$service" | wc -l)
   $compose up -d --no-deps --no-recreate --scale "$service=$((count * 2))" "$service"

@@ -87,14 +87,13 @@ test("an event whose result has expired is unknown, even if a later skip covers 
 
 test("a waiting event that the topic has deleted is expired", async () => {
   const [mesh, release] = [await meshes.join(), gate()];
-  const on = topic("tickets.{customer}", { schema, durable: { maxBytes: 4_096 } });
+  const on = topic("tickets.{customer}", { schema, durable: { deleteUnhandledAfter: "3s" } });
   await mesh.host(agent("triage", { capabilities: { sort: { on } } }), {
     sort: () => release.opened,
   });
   await inTurn(upTo(2), () => mesh.publish(on, { customer: "k-1" }));
   await expect.poll(found(mesh, "k-1")).toEqual(["working", "waiting"]);
-  await inTurn(upTo(50), () => mesh.publish(on, { customer: "k-2" }));
-  await expect.poll(found(mesh, "k-1")).toEqual(["working", "expired"]);
+  await expect.poll(found(mesh, "k-1"), { timeout: 10_000 }).toEqual(["working", "expired"]);
   release.open();
 });
 

@@ -16,7 +16,6 @@ import {
   type ListenerSubscription,
 } from "./subscription.ts";
 import { formerHosts, formerLog, readOrInherit } from "./succession.ts";
-import { shareTurns } from "./turns.ts";
 
 const BACKOFF = { firstMs: 50, maxMs: 2_000 };
 const WATCHERS = 3; // this many successors on the ring ping the host that dispatches
@@ -43,7 +42,6 @@ export class Listener {
   constructor(subscription: ListenerSubscription, instance: string) {
     this.#subscription = subscription;
     this.#instance = instance;
-    shareTurns(subscription, () => this.#newLog());
   }
 
   /** Creates the subscription unless it exists, so that it gets every later event. */

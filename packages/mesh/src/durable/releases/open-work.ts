@@ -68,7 +68,7 @@ interface Bounds {
 const PAGE = 64;
 
 /** The listeners of a contract. */
-export function listenersOf({ contract, tasks, session }: Release): ListenerSubscription[] {
+function listenersOf({ contract, tasks, session }: Release): ListenerSubscription[] {
   return Object.entries(contract.capabilities).flatMap(([capability, { on }]) => {
     const name = `${contract.name}.${capability}`;
     return on ? { contract, capability, name, on, tasks, topics: session.topics.services } : [];
@@ -76,7 +76,7 @@ export function listenersOf({ contract, tasks, session }: Release): ListenerSubs
 }
 
 /** The position with which a listener would continue: its own, or that of the one it replaces. */
-export async function positionFor(listener: ListenerSubscription): Promise<Position | undefined> {
+async function positionFor(listener: ListenerSubscription): Promise<Position | undefined> {
   const { tasks, contract, capability, name, on } = listener;
   const log = new PositionLog(
     tasks,
@@ -92,7 +92,7 @@ export async function positionFor(listener: ListenerSubscription): Promise<Posit
 }
 
 /** The sequences of the events that wait in the topic behind their keys, in order. */
-export function waitingIn({ keys }: Position): number[] {
+function waitingIn({ keys }: Position): number[] {
   const waiting = [...keys.values()].flatMap(({ events, task }) => events.slice(task ? 1 : 0));
   return waiting.toSorted((a, b) => a - b);
 }

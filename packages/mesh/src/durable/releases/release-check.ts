@@ -1,8 +1,7 @@
 import { getOrInsert } from "@plexus/core";
 import { singleFlight } from "../../base/single-flight.ts";
 import { listenerNamed } from "../listeners/subscription.ts";
-import { OpenWorkReader, isAbandoned, listenersOf, type Release } from "./open-work.ts";
-import { lossByKeep } from "./shorter-keep.ts";
+import { OpenWorkReader, isAbandoned, type Release } from "./open-work.ts";
 
 /** The result of a host's check of its agent's open work, which runs no handler. */
 export interface ReleaseCheck {
@@ -18,7 +17,6 @@ const FIRST_LOOK_MS = 2_000;
 const REFUSED =
   "Keep a host of the earlier code until they have ended, or make the contract accept them.";
 const LEFT = "Host that agent with that capability until they have ended, or cancel them.";
-const KEEP = "Keep the longer keep until they are handled.";
 
 /** Compares an agent's open work with its contract. */
 async function checkRelease(release: Release): Promise<ReleaseCheck> {
@@ -41,7 +39,6 @@ async function checkRelease(release: Release): Promise<ReleaseCheck> {
   const among = `of ${checked} open tasks and events${open > checked ? ` (${open} are open in all)` : ""}`;
   // Any process may ask for this check, and a schema's message can quote the input.
   const isPrivate = tasks.runtime.trust !== undefined || contract.forgettable;
-  const losses = await Promise.all(listenersOf(release).map(lossByKeep));
   const problems = [
     ...Array.from(refused, ([queue, { why, ids }]) => ({
       text: `The input of ${ids.length} ${among} does not fit the schema of ${queue} in version ${contract.version}: ${named(ids)} (${isPrivate ? "plexus replay --open says why" : why}).`,
@@ -51,7 +48,6 @@ async function checkRelease(release: Release): Promise<ReleaseCheck> {
       text: `${ids.length} ${among} wait for ${queue}, which ${contract.name} does not take over: ${named(ids)}.`,
       remedy: LEFT,
     })),
-    ...losses.filter((text) => text !== undefined).map((text) => ({ text, remedy: KEEP })),
   ];
   return { checked, open, problems };
 }

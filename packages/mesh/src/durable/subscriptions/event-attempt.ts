@@ -1,7 +1,6 @@
 import {
   concludeAttempt,
   decodeCopy,
-  isMeshError,
   isParked,
   runAttempt,
   toMeshError,
@@ -26,7 +25,6 @@ import { eventSubject, readStored } from "../../messaging/topics/read-stored.ts"
 import type { NamedEventHandler } from "../../messaging/topics/stored-event.ts";
 import { eventValue } from "../../messaging/topics/subscriber.ts";
 import { newId, noteBadMessage, type Runtime } from "../../runtime/runtime.ts";
-import { limitWait } from "../dead-letters/wait-limit.ts";
 import { nakAfter, type EventFailures } from "./event-failures.ts";
 import type { EventLetters } from "./event-letters.ts";
 import { EventScope, type ReadEvent } from "./event-scope.ts";
@@ -170,15 +168,9 @@ export class EventAttempt implements AttemptedWork {
     member.outcomes.conclude(event, ACK);
   }
 
-  async postpone(error: MeshError, wanted: NextAttempt, endWait?: () => void): Promise<void> {
+  async postpone(error: MeshError, next: NextAttempt, endWait?: () => void): Promise<void> {
     const { event, member } = this;
-    const { turn } = event;
-    const next = turn ? await limitWait(event.records.services, turn, error, wanted) : wanted;
     if (this.released) return endWait?.();
-    if (isMeshError(next)) {
-      endWait?.();
-      return concludeAttempt(member.runtime, this, failure(next, true), this.scope?.work?.workEnd);
-    }
     const { refusals, delayMs } = next;
     member.failures.add(event, error, next);
     if (isParked(error)) {

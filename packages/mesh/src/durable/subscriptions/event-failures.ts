@@ -1,5 +1,7 @@
 import {
   MeshError,
+  STREAM_FULL,
+  isMeshError,
   patienceOf,
   resolveRetry,
   withRootCause,
@@ -126,7 +128,10 @@ export class EventFailures {
       await store.open(this.#topic);
       return js.publish(subject, note, { headers });
     };
-    await this.#services.retryUntilDecided(write, { untilMs: Infinity });
+    await this.#services.retryUntilDecided(write, { untilMs: Infinity }).catch((cause: unknown) => {
+      // A full topic may get room only once this subscription has gone on, so it goes without.
+      if (!isMeshError(cause) || cause.details !== STREAM_FULL) throw cause;
+    });
   }
 }
 

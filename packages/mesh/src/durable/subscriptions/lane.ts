@@ -8,7 +8,6 @@ import { ContinuousPull } from "../../transport/pulling/continuous-pull.ts";
 import type { Delivery } from "../../transport/pulling/delivery.ts";
 import type { ConsumerAddress } from "../../transport/pulling/pull-requests.ts";
 import { EPOCH } from "../../transport/stores/topic-store.ts";
-import type { Turn } from "../dead-letters/wait-limit.ts";
 import { RETRIES, type OpenEvent } from "./open-event.ts";
 
 /** The services that one partition of a named subscription (a `Lane`) needs from its subscriber. */
@@ -121,17 +120,6 @@ export class Lane {
     if (handled) this.#handled ??= HandledRanges.decode(handled);
     this.#epochUntilMs = nowMs() + EPOCH_MS;
     return (this.#epoch = epoch);
-  }
-
-  turnOf({ sequence, storedAt }: Place): Turn {
-    const { js } = this.#services;
-    const { stream, consumer } = this.#address;
-    const behind = async () => {
-      const info = await js.api<ConsumerInfo>(`CONSUMER.INFO.${stream}.${consumer}`, {});
-      const oldest = await js.next(stream, info.config.filter_subject ?? ">", sequence + 1);
-      return oldest && { count: Math.max(1, info.num_pending), storedAt: oldest.storedAt };
-    };
-    return { js, stream, storedAt, behind, isRedelivered: true };
   }
 
   #take(delivery: Delivery): void {

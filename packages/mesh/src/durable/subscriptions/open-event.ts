@@ -1,7 +1,6 @@
 import { settledWithin, type Permit, type Waiting } from "@plexus/core";
 import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import type { Delivery } from "../../transport/pulling/delivery.ts";
-import type { Turn } from "../dead-letters/wait-limit.ts";
 import type { FailedAttempt } from "../tasks/message.ts";
 import { taskId } from "../tasks/negative-ack.ts";
 import type { EventRecords } from "./event-records.ts";
@@ -17,7 +16,6 @@ interface Source {
   /** The last sequence that a backup has brought. A restore forgets which of these events had been delivered. */
   readonly restoredUpTo: number;
   epoch(): Promise<string>;
-  turnOf(delivery: Delivery): Turn;
 }
 
 /** An event that the broker has delivered to this member, until the member answers. Its handler may run several times meanwhile. */
@@ -68,11 +66,6 @@ export class OpenEvent implements Waiting {
   /** The last delivery in which the handler failed, or 0. Each later one has lost its member. */
   get lastFailed(): number {
     return this.history.findLast(({ postponed }) => !postponed)?.attempt ?? 0;
-  }
-
-  /** Undefined for a retried dead letter, which holds up no event of the topic. */
-  get turn(): Turn | undefined {
-    return this.partition === RETRIES ? undefined : this.#source.turnOf(this.delivery);
   }
 
   get ended(): boolean {

@@ -11,7 +11,6 @@ import {
   type WorkFacts,
   type PastFailure,
   type RunningAttempt,
-  concludeAttempt,
   isMisfitRecord,
   isParked,
   runAttempt,
@@ -26,16 +25,9 @@ import type { RunReport } from "../tasks/host-query.ts";
 import type { HeldRun, OwningWorker } from "../ownership/held-run.ts";
 import { TaskOwnership } from "../ownership/task-ownership.ts";
 import { handleGroup, type GroupPart } from "./group-parts.ts";
-import { limitWait, listenerTurns } from "../dead-letters/wait-limit.ts";
 import { passOnMisfit, passToUntried } from "../outcomes/misfit-record.ts";
 import { TaskOutcome } from "../outcomes/outcome.ts";
-import {
-  UNRECORDED,
-  dueSince,
-  eventOf,
-  resultFields,
-  type TaskNotification,
-} from "../tasks/message.ts";
+import { UNRECORDED, dueSince, resultFields, type TaskNotification } from "../tasks/message.ts";
 import type { Execution, TaskScope } from "./scope.ts";
 import type { CancelLink } from "../tasks/cancel-links.ts";
 import { LinkedWork, type LinkedWorkOwner } from "./linked-work.ts";
@@ -300,17 +292,9 @@ export class TaskRun implements AskingRun, AttemptedWork, Execution, GatedRun, H
     return this.ending.record(outcome);
   }
 
-  async postpone(error: MeshError, decided: NextAttempt, endWait?: () => void): Promise<void> {
-    const wanted = this.departure?.nextOf(error, decided) ?? decided;
-    const { services, agent } = this.owner;
-    const event = eventOf(this.delivered);
-    const turnOf = listenerTurns.get(services)?.get(`${agent}.${this.address.capability}`);
-    const turn = event && turnOf && { ...turnOf(this.id), storedAt: event.storedAt };
-    const next = turn ? await limitWait(services, turn, error, wanted) : wanted;
-    if (!(next instanceof MeshError)) return this.ending.retry(error, this.envelope, next);
-    endWait?.();
-    const ended = { error: next, final: true };
-    return concludeAttempt(services.runtime, this, ended, this.scope?.work?.workEnd);
+  async postpone(error: MeshError, decided: NextAttempt): Promise<void> {
+    const next = this.departure?.nextOf(error, decided) ?? decided;
+    return this.ending.retry(error, this.envelope, next);
   }
 
   async giveUp(error: MeshError): Promise<void> {

@@ -22,7 +22,6 @@ import type { Once, Send } from "../../runtime/sends/follow-up.ts";
 import { StatedAttempts } from "../../runtime/sends/stated-attempts.ts";
 import { SEND_LOG, SendLog } from "../../runtime/sends/send-log.ts";
 import type { Logger } from "../../base/log.ts";
-import { WaitWatch } from "../dead-letters/wait-watch.ts";
 import type { CancelLink } from "../tasks/cancel-links.ts";
 import { recordedEffects } from "./recorded-effects.ts";
 import { EffectRecords, type Recording } from "./effect-records.ts";
@@ -82,7 +81,6 @@ export class TaskScope extends EmittingScope {
   #effects: Effects | undefined;
   #followUps: FollowUps | undefined;
   #sendLog: SendLog | undefined;
-  #waitWatch: WaitWatch | undefined;
   /** False once the handler has succeeded. Work that outlives the task is independent of it. */
   #recordsFollowUps = true;
   /** Set while the task waits for its last follow-ups. Work that outlives the task sends after them, and the task does not wait for that. */
@@ -216,7 +214,6 @@ export class TaskScope extends EmittingScope {
   override waitingForPerson<T>(answer: Promise<T>): Promise<T> {
     // A graph that runs inside the handler may have no record of its steps.
     if (runningHandler.inNode()) this.hasUnsafeWork = true;
-    this.#watch(answer);
     return this.#execution.slot.waitingForPerson(answer);
   }
 
@@ -248,16 +245,9 @@ export class TaskScope extends EmittingScope {
   }
 
   override waiting<T>(outcome: Promise<T>, task?: string): Promise<T> {
-    this.#watch(outcome);
     if (task) this.statedAttempts?.awaited(task);
     if (task) this.ledger?.awaited(task);
     return this.#execution.slot.waiting(outcome, task);
-  }
-
-  #watch(wait: Promise<unknown>): void {
-    if (this.#listener === undefined) return;
-    this.#waitWatch ??= WaitWatch.of(this.#services, this, this.#execution.address.capability);
-    this.#waitWatch?.add(wait);
   }
 
   /** The error that makes a replay impossible. The execution fails with this error even if the handler catches it. */

@@ -181,8 +181,17 @@ describe("a rewind", () => {
 });
 
 describe("events that expire unhandled", () => {
-  const Brief = topic("fills.{account}", { schema, durable: { partitions: 4, keep: "1s" } });
-  const Small = topic("fills.{account}", { schema, durable: { partitions: 4, maxBytes: 2_000 } });
+  const durable = { partitions: 4, deleteUnhandledAfter: "1s" } as const;
+  const Brief = topic("fills.{account}", { schema, durable });
+
+  /** Makes the broker drop the oldest events, as it does until a stream is migrated. */
+  async function dropOldest(): Promise<void> {
+    const { streams } = await jetstreamManager(await meshes.nats());
+    await streams.update(`${meshes.name}-evt-fills+{account}`, {
+      max_bytes: 2_000,
+      discard: "old",
+    });
+  }
 
   test("are counted while no process looks, logged by the next member, and remembered after a rewind", async () => {
     const warnings: unknown[] = [];
@@ -203,8 +212,9 @@ describe("events that expire unhandled", () => {
     const mesh = await meshes.join();
     const slow = gate();
     const got = new Set<number>();
-    await mesh.subscribe(Small, ({ n }) => slow.opened.then(() => got.add(n)), { name });
-    await Promise.all(upTo(100).map((n) => mesh.publish(Small, { account: "acme", n })));
+    await mesh.subscribe(Fills, ({ n }) => slow.opened.then(() => got.add(n)), { name });
+    await dropOldest();
+    await Promise.all(upTo(100).map((n) => mesh.publish(Fills, { account: "acme", n })));
     slow.open();
     await caughtUp(mesh);
     await expect.poll(async () => (await lagOf(mesh)).expired + got.size).toBe(100);
@@ -212,12 +222,13 @@ describe("events that expire unhandled", () => {
 
   test("are only those that match the filter, also while more arrive", async () => {
     const mesh = await meshes.join();
-    await (await member(mesh, Small, { account: "acme" })).stop();
-    await publish(mesh, 30, "else", Small);
+    await (await member(mesh, Fills, { account: "acme" })).stop();
+    await dropOldest();
+    await publish(mesh, 30, "else");
     expect(await lagOf(mesh)).toMatchObject({ expired: 0 });
     await inTurn(upTo(10), async (round) => {
-      await publish(mesh, 2, "acme", Small);
-      await publish(mesh, 2, "else", Small);
+      await publish(mesh, 2, "acme");
+      await publish(mesh, 2, "else");
       const { expired, pending } = await lagOf(mesh);
       expect(expired + pending).toBe(2 * round + 2);
     });
@@ -226,9 +237,10 @@ describe("events that expire unhandled", () => {
 
   test("do not include handled events, although other partitions are idle", async () => {
     const mesh = await meshes.join();
-    const { got } = await member(mesh, Small);
+    const { got } = await member(mesh, Fills);
+    await dropOldest();
     await inTurn(upTo(8), async (round) => {
-      await publish(mesh, 4, "acme", Small);
+      await publish(mesh, 4, "acme");
       await expect.poll(() => got.length).toBe(4 * round + 4);
     });
     expect(await stored(mesh)).toBeLessThan(32);

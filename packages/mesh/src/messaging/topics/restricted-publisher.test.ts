@@ -47,5 +47,5 @@ test("a size that is not raised, and a second contract that changes nothing, get
   await first.publish(sized(1e7), 1);
   expect(warnings.join()).toContain("the first one counts");
   await second.publish(sized(1e7), 2);
-  expect(warnings.join()).toContain("drops the oldest events beyond 100000 bytes");
+  expect(warnings.join()).toContain("holds only 100000 bytes");
 });

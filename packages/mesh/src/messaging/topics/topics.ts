@@ -17,7 +17,7 @@ import { TopicStatus, type TopicInfo } from "../../transport/stores/topic-status
 import type { ListOptions } from "../../transport/streams/stream-list.ts";
 import { TopicStore } from "../../transport/stores/topic-store.ts";
 import { NamedControl } from "./named-control.ts";
-import type { NamedSubscriptions, NamedMember, TopicServices } from "./services.ts";
+import type { Keeper, NamedSubscriptions, NamedMember, TopicServices } from "./services.ts";
 import { TopicReader } from "./reader.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import {
@@ -48,13 +48,10 @@ export class Topics {
   /** The named subscriptions, which acknowledge their events. */
   readonly #subscribers = new Set<NamedMember>();
   readonly #subscriptions: NamedSubscriptions;
+  readonly #keeper: Keeper;
 
-  /** @param lossesByKeep describes the unhandled events that a contract's `keep` would delete */
-  constructor(
-    runtime: Runtime,
-    subscriptions: NamedSubscriptions,
-    lossesByKeep: (topic: Topic) => Promise<string[]>,
-  ) {
+  constructor(runtime: Runtime, subscriptions: NamedSubscriptions, keeper: Keeper) {
+    this.#keeper = keeper;
     this.#subscriptions = subscriptions;
     const { link, subjects, client } = runtime;
     const inbox = `${subjects.inbox(client)}.evtjs`;
@@ -64,7 +61,7 @@ export class Topics {
       subjects,
       (text) => runtime.log.warn({}, text),
       (subject) => this.#streamsOn(subject),
-      lossesByKeep,
+      keeper.watch,
     );
     this.#services = new StoreClient(runtime, js, store, {
       reopen: async () => store.forget(),
@@ -82,7 +79,11 @@ export class Topics {
   publisher(contract: Topic): DurablePublisher {
     const { name, durable } = contract;
     const key = `${name} ${durable?.partitions} ${contract.subject} ${contract.stream}`; // so that a contract with the wrong partitions or place does not block the right one
-    const writer = getOrInsert(this.#writers, key, () => new TopicWriter(this.#services, contract));
+    const writer = getOrInsert(
+      this.#writers,
+      key,
+      () => new TopicWriter(this.#services, contract, this.#keeper),
+    );
     this.#declare(contract);
     return new DurablePublisher(this.#services, contract, writer);
   }

@@ -2,6 +2,7 @@ import {
   BatchQueue,
   ChurnSet,
   MeshError,
+  STREAM_FULL,
   backoffMs,
   isMeshError,
   ofOperation,
@@ -22,7 +23,7 @@ import {
   closedError,
 } from "../../runtime/retry-until-decided.ts";
 import { ReusedIds } from "./reused-ids.ts";
-import type { TopicServices } from "./services.ts";
+import type { Keeper, Room, TopicServices } from "./services.ts";
 
 /** One event that waits to be stored. */
 interface Entry extends Outgoing {
@@ -48,6 +49,8 @@ const MAX_QUEUED_BYTES = 64 * 1024 * 1024;
 const MAX_NUMBERED = 65_536; // the most subjects whose event numbers are tracked; beyond that, numbering restarts
 const SWEEP_MS = 50; // the least time between two sweeps, so a timeout may be this late
 const INCOMPLETE_BATCH = 10_176;
+/** The tries of an event in a full topic. With a role, they span two looks of an admin's keeper. */
+const ROOM_TRIES = 20;
 const BACKOFF = { firstMs: 50, maxMs: 1_000 };
 
 /**
@@ -57,6 +60,7 @@ const BACKOFF = { firstMs: 50, maxMs: 1_000 };
  */
 export class TopicWriter {
   readonly #services: TopicServices;
+  readonly #keeper: Keeper;
   readonly topic: Topic;
   readonly reusedIds: ReusedIds;
   readonly #numbers = new Map<string, number>();
@@ -70,8 +74,9 @@ export class TopicWriter {
   #sweepAtMs = Infinity;
 
   /** @param topic the contract from which the stream is created, if several have the same name */
-  constructor(services: TopicServices, topic: Topic) {
+  constructor(services: TopicServices, topic: Topic, keeper: Keeper) {
     this.#services = services;
+    this.#keeper = keeper;
     this.topic = topic;
     this.reusedIds = new ReusedIds(services, topic);
   }
@@ -238,21 +243,53 @@ export class TopicWriter {
 
   /** Stores events one by one. A transient error is thrown for a retry, and any other error rejects only its event. */
   async #storeSingly(entries: readonly Entry[]): Promise<void> {
+    let room: Room = { isFull: false }; // a topic that stays full refuses the others at once
     for (const entry of entries) {
-      if (entry.settled) continue;
-      const { id, subject, data, headers } = entry;
-      const onDuplicate = (first: number) => void this.reusedIds.dropped(id, subject, first);
-      try {
-        this.#settle(
-          entry,
-          await this.#services.js.publish(subject, data, { headers, onDuplicate }),
-        );
-      } catch (error) {
-        if (isTransientWriteError(error)) throw error;
-        entry.failure = toMeshError(error);
-        this.#settle(entry, entry.staged ? this.#outOfTime(entry) : entry.failure);
+      for (let tries = 1; !entry.settled; tries++) {
+        const refusal = await this.#store(entry);
+        if (refusal === undefined) break;
+        if (refusal.details !== STREAM_FULL || this.topic.stream !== undefined) {
+          this.#refuse(entry, refusal);
+          break;
+        }
+        entry.failure = this.#full(refusal);
+        entry.writing = false;
+        if (tries === ROOM_TRIES) room = { isFull: true };
+        if (!room.isFull) room = await this.#makeRoom(entry);
+        if (room.isFull) this.#refuse(entry, this.#full(refusal, room.heldBy));
       }
     }
+  }
+
+  /** Stores one event. Throws a transient error, and returns any other. */
+  async #store(entry: Entry): Promise<MeshError | undefined> {
+    const { id, subject, data, headers } = entry;
+    const onDuplicate = (first: number) => void this.reusedIds.dropped(id, subject, first);
+    entry.writing = true;
+    try {
+      this.#settle(entry, await this.#services.js.publish(subject, data, { headers, onDuplicate }));
+      return undefined;
+    } catch (error) {
+      if (isTransientWriteError(error)) throw error;
+      return toMeshError(error);
+    }
+  }
+
+  #makeRoom({ subject, data, headers }: Entry): Promise<Room> {
+    const bytes = subject.length + data.length + headerBytes(headers) + HEADER_BYTES;
+    return this.#keeper.makeRoom(this.#services.store.stream(this.topic.name), bytes);
+  }
+
+  #full(cause: MeshError, heldBy?: string): MeshError {
+    const { name } = this.topic;
+    const why = heldBy ? `Its oldest event is kept for ${heldBy}` : "It deletes no unhandled event";
+    const text = `Topic ${name} is full, and has refused the event. ${why}: see plexus topic lag '${name}'. Let its subscribers catch up, remove one that is gone, or raise durable.maxBytes (the stream's max_bytes).`;
+    return new MeshError("LIMIT_EXCEEDED", text, { cause, details: STREAM_FULL });
+  }
+
+  #refuse(entry: Entry, refusal: MeshError): void {
+    entry.failure = refusal;
+    this.#settle(entry, entry.staged ? this.#outOfTime(entry) : refusal);
   }
 
   /** Records a transient failure, and waits before the next attempt. */
@@ -289,10 +326,10 @@ export class TopicWriter {
     }
   }
 
-  #outOfTime({ failure, writing, doubtful }: Entry): MeshError {
+  #outOfTime({ failure, writing, doubtful, staged }: Entry): MeshError {
     const what = `Topic ${this.topic.name}: not confirmed in time`;
     const options = { cause: failure, details: { broker: true } };
-    if (writing || doubtful) {
+    if (writing || doubtful || staged) {
       return new MeshError("TIMEOUT", `${what}, it may or may not be stored.`, options);
     }
     if (failure === undefined) {

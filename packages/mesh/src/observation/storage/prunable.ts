@@ -7,7 +7,7 @@ import { HistoryEvidence } from "../../transport/jetstream/history-evidence.ts";
 import { GATEWAY_TASKS } from "../../transport/stores/topic-status.ts";
 import { TOPIC } from "../../transport/stores/topic-store.ts";
 import { belongsTo } from "../../transport/streams/mesh-streams.ts";
-import { ageMsOf } from "../../transport/streams/stream-age.ts";
+import { limitsOf, retainedMs } from "../../transport/stores/topic-limits.ts";
 import { sampleLayers, type Sample } from "./layers.ts";
 import type { Prunable } from "./suggested-prune.ts";
 import { age as formatAge } from "./units.ts";
@@ -74,7 +74,7 @@ async function measure(
   // The retry of a dead letter may continue a thread, or answer in a conversation.
   if (kind === "dead" || (flags === threads && (await hasDeadLetters(mesh))))
     return void kept.add(LETTERS_STAY);
-  const keepMs = ageMsOf(aged) || Infinity;
+  const keepMs = retainedMs(limitsOf(aged.config));
   const topics = all.filter((one) => belongsTo(mesh.mesh, one) && one.config.metadata?.[TOPIC]);
   // A result makes a repeated event's task run once, so results last as long as any event's id.
   const windows = flags === results ? [aged, ...topics] : [aged];

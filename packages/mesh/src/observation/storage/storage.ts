@@ -9,7 +9,7 @@ import { storeUse } from "../../transport/diagnosis/store-use.ts";
 import type { StreamInfo } from "../../transport/jetstream/broker-api.ts";
 import { HistoryEvidence } from "../../transport/jetstream/history-evidence.ts";
 import { belongsTo } from "../../transport/streams/mesh-streams.ts";
-import { ageMsOf } from "../../transport/streams/stream-age.ts";
+import { limitsOf, retainedMs } from "../../transport/stores/topic-limits.ts";
 import { surveyStreams } from "../../transport/streams/stream-list.ts";
 import {
   FILLING,
@@ -118,7 +118,7 @@ async function measure(
 ): Promise<StoredStream> {
   const { config, state } = info;
   const { name } = config;
-  const keepMs = ageMsOf(agedBy(info, all)) || Infinity;
+  const keepMs = retainedMs(limitsOf(agedBy(info, all).config));
   const { bytes, ms } = await recentWrites(services, info, keepMs);
   return {
     name,
@@ -127,7 +127,7 @@ async function measure(
     bytesPerMs: bytes / Math.max(1, ms, Math.min(HOUR_MS, meshAgeMs, keepMs)),
     oldestMs: since(info, state.first_ts),
     keepMs,
-    maxBytes: config.discard === "old" && config.max_bytes > 0 ? config.max_bytes : Infinity,
+    maxBytes: limitsOf(config).makesRoom ? config.max_bytes : Infinity,
   };
 }
 

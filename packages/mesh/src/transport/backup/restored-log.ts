@@ -86,7 +86,7 @@ export async function rememberIds(connection: BackupConnection, { config }: Rest
     for (const left = [...new Set(batch.flatMap(chosenId))]; left.length > 0;) {
       const ids = left.splice(0, AT_ONCE);
       const needed = state.bytes + Buffer.byteLength(ids.join()) + ids.length * PLACEHOLDER_BYTES;
-      // A full topic would drop its oldest events to make room for the placeholders.
+      // A full topic would refuse the placeholders.
       if (limit > 0 && needed > limit)
         await connection.streams.update(name, { max_bytes: (limit = needed) });
       await connection.skip(

@@ -5,6 +5,7 @@ import { apiAnswer } from "../jetstream/error.ts";
 import { UNCUT, isBeingPruned } from "../streams/audit-prune.ts";
 import { withinAccountLimit } from "../streams/consumer-limit.ts";
 import { REPLICAS, replicated } from "../streams/replicas.ts";
+import { migrationOf } from "../stores/topic-limits.ts";
 import { RESTORES, restoresIn } from "../streams/restore-mark.ts";
 import { TOO_FEW_NODES } from "../streams/streams.ts";
 import type { SavedStream, Write } from "./folder.ts";
@@ -101,12 +102,14 @@ async function begin(
   const kind = kindOf(connection.mesh, config.name);
   // Clear the max age that earlier releases set, or the broker would delete the effects of waiting tasks at once.
   if (kind === "effects") kept.max_age = 0;
+  // The same holds for the unhandled events of a topic.
+  if (kind === "topics") Object.assign(kept, migrationOf({ ...config, ...kept }));
   // Record the restore in the metadata of streams in which readers keep positions.
   if (kind === "topics" || kind === "journal") {
     const lastAt = Date.parse(state.last_ts) || 0;
     const backup = { sequence: end ?? state.last_seq, lastAt };
     const restores = withRestore(restoresIn(config), backup, Date.now());
-    kept.metadata = { ...config.metadata, [RESTORES]: JSON.stringify(restores) };
+    kept.metadata = { ...kept.metadata, [RESTORES]: JSON.stringify(restores) };
   }
   const ask = (own: Partial<StreamConfig>) =>
     withinAccountLimit(async (limit) => {

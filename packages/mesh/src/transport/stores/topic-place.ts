@@ -15,7 +15,7 @@ export function placeMetadata({ subject, stream }: OutsideTopic): Record<string,
 }
 
 /** The inverse of {@link placeMetadata}. */
-export function placeOf({ metadata = {} }: StreamConfig): OutsideTopic {
+export function placeOf({ metadata = {} }: Pick<StreamConfig, "metadata">): OutsideTopic {
   const { [OUTSIDE_SUBJECT]: subject, [OUTSIDE_STREAM]: stream } = metadata;
   return { ...(subject && { subject }), ...(stream && { stream }) };
 }

@@ -3,6 +3,7 @@ import { MeshError, type OutsideTopic, type Subjects } from "@plexus/core";
 import type { Link } from "../connection/link.ts";
 import type { ListOptions } from "../streams/stream-list.ts";
 import { Streams } from "../streams/streams.ts";
+import { expiresAfterMs, limitsOf } from "./topic-limits.ts";
 import { placeOf } from "./topic-place.ts";
 import { PARTITIONS, TOPIC, type TopicStore } from "./topic-store.ts";
 
@@ -21,7 +22,10 @@ export interface TopicInfo extends OutsideTopic {
   /** When the oldest and the newest event were stored, in milliseconds since the epoch. Undefined if the topic is empty. */
   readonly firstAt: number | undefined;
   readonly lastAt: number | undefined;
+  /** How long a handled event stays. */
   readonly keepMs: number;
+  /** The age at which the broker deletes events that are not handled, if there is one. */
+  readonly deleteUnhandledAfterMs: number | undefined;
   readonly maxBytes: number | undefined;
   readonly dedupeMs: number;
   /** The number of consumers, of both named subscriptions and running replays. */
@@ -149,7 +153,8 @@ function describeTopic({ config, state }: StreamInfo): TopicInfo {
     lastSequence: state.last_seq,
     firstAt: events > 0 ? Date.parse(state.first_ts) : undefined,
     lastAt: events > 0 ? Date.parse(state.last_ts) : undefined,
-    keepMs: config.max_age / NS_PER_MS,
+    keepMs: limitsOf(config).keepMs,
+    deleteUnhandledAfterMs: expiresAfterMs(config),
     maxBytes: config.max_bytes > 0 ? config.max_bytes : undefined,
     dedupeMs: config.duplicate_window / NS_PER_MS,
     consumers: state.consumer_count,

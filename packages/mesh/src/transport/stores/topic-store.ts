@@ -1,7 +1,7 @@
 import { randomUUID } from "node:crypto";
+import { isDeepStrictEqual } from "node:util";
 import {
   AckPolicy,
-  DiscardPolicy,
   RetentionPolicy,
   type ConsumerConfig,
   type ConsumerInfo,
@@ -24,7 +24,16 @@ import type { Link } from "../connection/link.ts";
 import type { ConsumerAddress } from "../pulling/pull-requests.ts";
 import { streamProblems, takesAll, type Concern } from "../streams/existing-stream.ts";
 import { restoresIn } from "../streams/restore-mark.ts";
+import { tryUpdate } from "../streams/streams.ts";
 import { CursorStore, NS_PER_MS, type From } from "./cursor-store.ts";
+import {
+  limitsOf,
+  migrationOf,
+  retainedMs,
+  settingsFor,
+  wantedLimits,
+  type TopicLimits,
+} from "./topic-limits.ts";
 import {
   aboutStream,
   assertPlace,
@@ -57,6 +66,7 @@ interface PartitionConsumer extends ConsumerAddress {
 
 /** The file-backed streams of durable topics, one per topic, and the consumers of named subscriptions. */
 export class TopicStore extends CursorStore {
+  readonly #link: Link;
   readonly #subjects: Subjects;
   readonly #opened = new Map<string, Promise<void>>();
   /** The first contract of each topic that this process has used. */
@@ -66,22 +76,23 @@ export class TopicStore extends CursorStore {
   readonly #warned = new Set<string>();
   readonly #warn: (text: string) => void;
   readonly #streamsOn: (subject: string) => Promise<string[]>;
-  readonly #lossesByKeep: (topic: Topic) => Promise<string[]>;
+  readonly #onOpen: (stream: string, limits: TopicLimits) => void;
 
   /**
    * @param streamsOn names the streams that take a subject, as far as this user may know them
-   * @param lossesByKeep describes the unhandled events that a contract's `keep` would delete
+   * @param onOpen gets the stream of each opened topic that stores its own events
    */
   constructor(
     link: Link,
     subjects: Subjects,
     warn: (text: string) => void = () => undefined,
     streamsOn: (subject: string) => Promise<string[]> = async () => [],
-    lossesByKeep: (topic: Topic) => Promise<string[]> = async () => [],
+    onOpen: (stream: string, limits: TopicLimits) => void = () => undefined,
   ) {
     super(link);
+    this.#link = link;
     this.#streamsOn = streamsOn;
-    this.#lossesByKeep = lossesByKeep;
+    this.#onOpen = onOpen;
     this.#warn = warn;
     this.#subjects = subjects;
   }
@@ -262,10 +273,10 @@ export class TopicStore extends CursorStore {
     this.streams.assertJetStream();
     const { name } = topic;
     const stream = this.stream(name);
-    const limits = {
-      max_age: durable.keepMs * NS_PER_MS,
-      max_bytes: durable.maxBytes ?? -1,
-      duplicate_window: durable.dedupeMs * NS_PER_MS,
+    const metadata = {
+      [TOPIC]: name,
+      [PARTITIONS]: String(durable.partitions),
+      ...placeMetadata(topic),
     };
     const { subject } = this.source(topic);
     const existing =
@@ -277,15 +288,9 @@ export class TopicStore extends CursorStore {
           name: stream,
           subjects: [...(existing ? [] : [subject]), this.skipped(name, "*")],
           retention: RetentionPolicy.Limits,
-          discard: DiscardPolicy.Old,
           allow_atomic: true,
           allow_batched: true,
-          metadata: {
-            [TOPIC]: name,
-            [PARTITIONS]: String(durable.partitions),
-            ...placeMetadata(topic),
-          },
-          ...limits,
+          ...settingsFor(wantedLimits(durable), metadata),
         },
         durable.maxBytes !== undefined,
       );
@@ -305,78 +310,57 @@ export class TopicStore extends CursorStore {
     this.#configs.set(name, (existing ?? info).config);
     const isShared = existing && !takesAll(existing.config, subject);
     this.warnOfSettings(topic, "topic", subject, isShared ? await this.#streamsOn(subject) : []);
-    const wanted = changedLimits(durable, info.config);
-    if (
-      statedLimits(durable).includes("dedupeMs") &&
-      wanted.max_age > 0 &&
-      wanted.max_age < limits.duplicate_window
-    )
+    const found = limitsOf(info.config);
+    const wanted = wantedLimits(durable, found);
+    if (statedLimits(durable).includes("dedupeMs") && wanted.dedupeMs < durable.dedupeMs)
       this.#warn(
         `topic ${name} keeps events, and so their ids, for less than its dedupe: state a longer keep`,
       );
-    const names = Object.keys(wanted) as (keyof typeof wanted)[];
-    if (names.some((limit) => info.config[limit] !== wanted[limit])) {
-      for (const loss of await this.#lossesByKeep(topic)) this.#warn(loss);
-      await this.#change(stream, wanted, info.config);
-    }
+    if (!isDeepStrictEqual(found, wanted)) await this.#change(info.config, found, wanted);
+    else await this.#migrate(info.config);
+    if (existing === undefined) this.#onOpen(stream, wanted);
+  }
+
+  /** A user who may not migrate a stream still uses it, as it did before the upgrade. */
+  async #migrate(config: StreamConfig): Promise<void> {
+    const migration = migrationOf(config);
+    if (!migration || (await tryUpdate(this.#link, config.name, migration))) return;
+    const text = `stream ${config.name} still deletes unhandled events, and this user may not change that. An admin does it with plexus auth push, or plexus auth provision.`;
+    if (!this.#warned.has(text)) this.#warn(text);
+    this.#warned.add(text);
   }
 
   /** Updates a stream's limits. The contract that was declared last wins, if its user and the broker's limits allow the change. */
-  async #change(
-    stream: string,
-    limits: Partial<StreamConfig> & { max_age: number },
-    { max_age: keptNs, max_bytes: bytes, duplicate_window: dedupeNs }: StreamConfig,
-  ): Promise<void> {
-    const { max_age } = limits;
-    for (const change of [limits, { max_age }]) {
+  async #change(config: StreamConfig, found: TopicLimits, wanted: TopicLimits): Promise<void> {
+    const { name: stream, metadata } = config;
+    // Fall back to changing only the ages if the broker's limits refuse the rest.
+    const ages = { ...found, keepMs: wanted.keepMs, deadlineMs: wanted.deadlineMs };
+    for (const change of [wanted, ages]) {
       try {
-        // Fall back to changing only the age if the broker's limits refuse the rest.
-        await this.streams.update(stream, change);
-        return;
+        return await this.streams.update(stream, settingsFor(change, metadata));
       } catch (error) {
-        if (
-          change === limits &&
-          (isMeshError(error, "UNAUTHORIZED") || isMeshError(error, "LIMIT_EXCEEDED"))
-        ) {
-          const less = [
-            bytes > 0 &&
-              bytes < (limits.max_bytes ?? 0) &&
-              `drops the oldest events beyond ${bytes} bytes`,
-            dedupeNs < limits.duplicate_window! && `remembers ids for only ${dedupeNs / 1e9} s`,
-            error.code === "UNAUTHORIZED" &&
-              keptNs > max_age &&
-              max_age > 0 &&
-              `keeps events for ${keptNs / 1e9} s`,
-          ].filter(Boolean);
-          if (less.length > 0)
-            this.#warn(
-              `stream ${stream} ${less.join(" and ")}, against its topic's contract. ${error.message}`,
-            );
-        }
-        if (isMeshError(error, "UNAUTHORIZED")) {
-          if (keptNs === 0 || (max_age > 0 && keptNs >= max_age)) return;
-          const text = `Stream ${stream} keeps events for ${keptNs / 1e9} s, less than its topic's keep, and this user may not change that. ${error.message}`;
-          throw new MeshError("UNAUTHORIZED", text, { details: error.details });
-        }
-        if (!isMeshError(error, "LIMIT_EXCEEDED")) throw error;
+        const isDenied = isMeshError(error, "UNAUTHORIZED");
+        if (!isDenied && !isMeshError(error, "LIMIT_EXCEEDED")) throw error;
+        const keptMs = retainedMs(found);
+        const less = [
+          found.maxBytes > 0 &&
+            found.maxBytes < wanted.maxBytes &&
+            `holds only ${found.maxBytes} bytes`,
+          found.dedupeMs < wanted.dedupeMs && `remembers ids for only ${found.dedupeMs / 1_000} s`,
+          isDenied && keptMs > retainedMs(wanted) && `keeps events for ${keptMs / 1_000} s`,
+          isDenied && found.deadlineMs !== wanted.deadlineMs && "has another deleteUnhandledAfter",
+        ].filter(Boolean);
+        if (change === wanted && less.length > 0)
+          this.#warn(
+            `stream ${stream} ${less.join(" and ")}, against its topic's contract. ${error.message}`,
+          );
+        if (!isDenied) continue;
+        if (keptMs >= retainedMs(wanted)) return;
+        const text = `Stream ${stream} keeps events for ${keptMs / 1_000} s, less than its topic's keep, and this user may not change that. ${error.message}`;
+        throw new MeshError("UNAUTHORIZED", text, { details: error.details });
       }
     }
   }
-}
-
-/** The limits of an existing stream, changed only where the contract states one. */
-function changedLimits(durable: ResolvedDurableTopic, config: StreamConfig) {
-  const stated = statedLimits(durable);
-  const max_age = stated.includes("keepMs") ? durable.keepMs * NS_PER_MS : config.max_age;
-  const dedupeNs = durable.dedupeMs * NS_PER_MS;
-  let window = config.duplicate_window;
-  if (stated.includes("dedupeMs")) window = dedupeNs;
-  else if (window === config.max_age) window = Math.max(window, dedupeNs); // a short keep had cut the default
-  return {
-    max_age,
-    max_bytes: stated.includes("maxBytes") ? (durable.maxBytes ?? -1) : config.max_bytes,
-    duplicate_window: Math.min(window, max_age || Infinity),
-  };
 }
 
 /** A topic's name as one token of a subject or of a stream's name. */

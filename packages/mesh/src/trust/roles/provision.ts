@@ -188,7 +188,7 @@ function create(session: Session, js: JetStream, store: Store): Promise<unknown>
     case "traces":
       return openTraceStore(runtime, js).make();
     case "topic":
-      return new TopicStore(link, subjects, warn, undefined, session.lossesByKeep).open({
+      return new TopicStore(link, subjects, warn, undefined, session.keeper.watch).open({
         ...topic(name, { schema, ...defined({ subject: store.subject, stream: store.stream }) }),
         durable: store.durable!,
       });
