@@ -1,5 +1,6 @@
+import { once } from "node:events";
 import { agent, topic } from "@plexus/core";
-import type { Mesh, SubmitOptions } from "@plexus/mesh";
+import type { Mesh, SubmitOptions, TaskHandle } from "@plexus/mesh";
 import { startProxy } from "@plexus/testing";
 import { jetstreamManager } from "@nats-io/jetstream";
 import { expect, test } from "vitest";
@@ -73,18 +74,51 @@ test("work without a tenant does not get a tenant's task that ends while it subm
   expect(await (await print(far, "default")).result()).toBe("for default");
 });
 
-test("a key outlives the result of the tenant that has used it first", async () => {
+test.each([
+  { tenant: "south", hasEnded: true },
+  { tenant: "default", hasEnded: true },
+  { tenant: "default", hasEnded: false },
+])("a key outlives the result of the tenant that has used it first: %o", async (row) => {
+  const { tenant, hasEnded } = row;
   const mesh = await meshes.join();
   const printed = await host(mesh);
-  const [first, second] = [await print(mesh, "north"), await print(mesh, "south")];
-  await Promise.all([first.result(), second.result()]);
+  const first = await print(mesh, "north");
+  const second = await print(mesh, tenant, hasEnded ? {} : { delay: "1h" });
+  await Promise.all([first.result(), hasEnded && second.result()]);
   const { streams } = await jetstreamManager(await meshes.nats());
   const filter = `${meshes.name}.done.${first.id}`;
   expect((await streams.purge(`${meshes.name}-results`, { filter })).purged).toBe(1);
-  expect((await print(mesh, "south")).id).toBe(second.id);
-  expect(printed).toHaveLength(2);
-  const other = mesh.submit(Press, "print", "other", { tenant: "south", key });
+  expect((await print(mesh, tenant)).id).toBe(second.id);
+  expect(printed).toHaveLength(hasEnded ? 2 : 1);
+  const other = mesh.submit(Press, "print", "other", { tenant, key });
   await expect(other).rejects.toMatchObject({ code: "CONFLICT", details: { task: second.id } });
+});
+
+test.each([
+  { tenant: "default", isFirstTied: true },
+  { tenant: "south", isFirstTied: true },
+  { tenant: "south", isFirstTied: undefined },
+])("cancelWithParent concerns only the task of its own tenant: %o", async (row) => {
+  const { tenant, isFirstTied } = row;
+  const mesh = await meshes.join();
+  const children = Promise.withResolvers<TaskHandle[]>();
+  await mesh.host(Press, {
+    print: (text) => text,
+    async order(text, { signal }) {
+      const first = { delay: "1h", ...(isFirstTied && { cancelWithParent: true }) } as const;
+      children.resolve([
+        await print(mesh, "north", first),
+        await print(mesh, tenant, { delay: "1h", cancelWithParent: !isFirstTied }),
+      ]);
+      await once(signal, "abort");
+      return text;
+    },
+  });
+  const parent = await mesh.submit(Press, "order", "both");
+  const tasks = await children.promise;
+  await parent.cancel();
+  const states = await Array.fromAsync(tasks, async (task) => (await task.status()).state);
+  expect(states).toEqual(isFirstTied ? ["canceled", "submitted"] : ["submitted", "canceled"]);
 });
 
 test("one tenant's cancellation leaves the key to the others", async () => {

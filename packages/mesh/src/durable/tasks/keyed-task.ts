@@ -135,15 +135,16 @@ export function isForeign(
   return owner !== undefined && owner !== ownerOf(tenant);
 }
 
-/** True if the tenant has its own task under the key, or if another's waits under the plain id. */
-export async function needsOwnId(services: TaskServices, plainId: string, tenant: string) {
+/** True if the tenant has its own task under the key. That task may outlive the plain id's. */
+export async function hasOwnTask(services: TaskServices, plainId: string, tenant: string) {
   const { store } = services;
-  const ownId = tenantsId(plainId, tenant);
-  const [own, queued] = await Promise.all([store.queued(ownId), store.queued(plainId)]);
-  // Read the results after the queue, because a task leaves the queue once it has its result.
-  if (own ?? (await store.result(ownId)) ?? (await keptResult(services, ownId))) return true;
-  // The loser of a race waits in the queue until a host drops it. The result then names the owner.
-  return isForeign({ queued }, tenant) && (await store.result(plainId)) === undefined;
+  const id = tenantsId(plainId, tenant);
+  const queued = store.queued(id);
+  // A task leaves the queue once it has its result, so the queue is asked first. Work without a
+  // tenant seldom has such a task, and saves a round trip by not waiting for that answer.
+  if (tenant !== DEFAULT_TENANT && (await queued)) return true;
+  const found = await Promise.all([queued, store.result(id), keptResult(services, id)]);
+  return found.some((one) => one !== undefined);
 }
 
 /** Tells a submission why it starts again with another id. */

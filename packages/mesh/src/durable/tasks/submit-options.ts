@@ -105,3 +105,9 @@ export function durableCapability(contract: Agent, name: string): Submittable {
 function isSubmittable(capability: Capability | undefined): capability is Submittable {
   return capability?.durable !== undefined;
 }
+
+/** The capability and input of a submission that lets Plexus choose the agent. */
+export interface Asked {
+  readonly capability: string;
+  readonly input: unknown;
+}

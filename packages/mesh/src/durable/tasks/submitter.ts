@@ -28,7 +28,7 @@ import {
   tenantsId,
   inputHeader,
   isForeign,
-  needsOwnId,
+  hasOwnTask,
   type Redirection,
 } from "./keyed-task.ts";
 import { leavesWaitOpen } from "./retry.ts";
@@ -78,14 +78,9 @@ import {
   dueAt,
   durableCapability,
   startOf,
+  type Asked,
   type SubmitOptions,
 } from "./submit-options.ts";
-
-/** The capability and input of a submission that lets Plexus choose the agent. */
-export interface Asked {
-  readonly capability: string;
-  readonly input: unknown;
-}
 
 const SUBMIT_TIMEOUT_MS = 30_000;
 const ANY = "*";
@@ -228,13 +223,13 @@ export class TaskSubmitter implements HandleOwner {
     const isTaken = (found: Parameters<typeof isForeign>[0] | undefined) =>
       !hasOwnId && found !== undefined && isForeign(found, owner);
     const withOwnId = () => redirect({ hasOwnId: true });
-    // Work without a tenant saves the further reads, and learns of another owner by those below.
     const mayBeTaken = key !== undefined && !isRedirected;
-    const isOfTenant = mayBeTaken && owner !== DEFAULT_TENANT;
-    const looks = () => needsOwnId(services, plainId, owner);
-    if (isOfTenant && (await services.retryUntilDecided(looks, { untilMs }))) return withOwnId();
-    const first = key === undefined ? undefined : await findResult();
-    if (isTaken(first)) return withOwnId();
+    const looks = () => hasOwnTask(services, plainId, owner);
+    const [hasOwn, first] = await Promise.all([
+      mayBeTaken && services.retryUntilDecided(looks, { untilMs }),
+      key === undefined ? undefined : findResult(),
+    ]);
+    if (hasOwn || isTaken(first)) return withOwnId();
     if (first !== undefined) {
       const follow = () => currentOfKey(services, first, options);
       const current = successor ? first : await services.retryUntilDecided(follow, { untilMs });
@@ -245,9 +240,12 @@ export class TaskSubmitter implements HandleOwner {
     }
     const parent = currentScope();
     const parents = runningParents();
-    if (parents.length > 0 && options.cancelWithParent === false)
-      await detach(services, id, untilMs);
+    // A task is detached only once it is stored, because until then the id may be another tenant's.
+    const isSpared = parents.length > 0 && options.cancelWithParent === false;
     if (options.cancelWithParent) {
+      const queued = () => services.retryUntilDecided(() => store.queued(id), { untilMs });
+      if (mayBeTaken && isTaken({ queued: await queued() }) && !(await findResult()))
+        return withOwnId();
       // Store the parent's links to this task before the task itself, so that a crash between the two leaves no orphan.
       linkToRun(services, id);
       await Promise.all([
@@ -333,7 +331,7 @@ export class TaskSubmitter implements HandleOwner {
       const isShared = others.length > 0 && !others.some((one) => parents.includes(one));
       const cascade = found && "queued" in found && otherCascade(found.queued, lineage);
       if (cascade) await share(services, id, cascade, untilMs);
-      else if (isShared) await detach(services, id, untilMs);
+      else if (isShared || isSpared) await detach(services, id, untilMs);
       else if (options.cancelWithParent) linkToRun(services, id);
       const result = found && "result" in found ? found.result : undefined;
       return submitted(key === undefined ? undefined : { id, result });
@@ -341,6 +339,7 @@ export class TaskSubmitter implements HandleOwner {
     if (tenant !== DEFAULT_TENANT) announceQueued(services, target);
     // Another tenant's task may have come and gone since the first read. A host then drops this one.
     if (mayBeTaken && isTaken(await findResult())) return withOwnId();
+    if (isSpared) await detach(services, id, untilMs);
     const isOffered = runtime.directory.candidates(contract.name, name).length > 0;
     if (options.cancelWithParent) await parent?.addCancelLink(childLink(services, id)); // link again: the parent may be canceled by now
     if (options.cancelWithParent) linkToRun(services, id);
