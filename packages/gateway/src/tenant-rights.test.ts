@@ -46,6 +46,7 @@ async function statuses(url: string, headers: Record<string, string>, clinic: st
 test.each([
   ["topic:visits", "clinic", { topics: ["*"] }],
   ["topic:visits", "clinic", { topics: ["visits"], perTenant: { "topic:visits": "ward" } }],
+  ["topic:visits", "clinic", { publishes: ["*"] }],
   ["state:beds", "key", { states: ["beds"], allTenants: ["topic:beds"] }],
   ["entity:chart", "key", { agents: ["*"] }],
 ])(
@@ -93,13 +94,27 @@ test("a bound right reaches its tenant's data, and one that spans tenants reache
 
 test("a token that brings its own tenant is checked at each request", async () => {
   const mesh = await hostClinics();
-  const rights = { agents: ["*"], topics: ["*"], states: ["*"] };
+  const rights = { agents: ["*"], topics: ["*"], states: ["*"], publishes: ["*"] };
   const silent = await meshes.gateway({ ...offered, callers: { tokens: rights } });
   const bound = await meshes.gateway({ ...offered, callers: { tokens: { ...rights, perTenant } } });
   const { token } = await mesh.tokens.issue({ subject: "ida", tenant: "east", scopes: ["*"] });
   const headers = { authorization: `Bearer ${token}` };
   expect(await statuses(silent.url, headers, "east")).toEqual([403, 403, 403]);
   expect((await fetch(`${silent.url}/states/beds`, { headers })).status).toBe(403);
+  expect((await silent.post("/topics/visits/events", { clinic: "east" }, headers)).status).toBe(
+    403,
+  );
   expect(await statuses(bound.url, headers, "east")).toEqual([200, 200, 200]);
   expect(await statuses(bound.url, headers, "west")).toEqual([403, 403, 403]);
+});
+
+test("a sender with a tenant's key publishes only that tenant's events", async () => {
+  const senders = { lab: { caller: "lab", events: { "*": Visits }, keepInvalid: true } };
+  const silent = testKey("lab", { ...nothing, tenant: "east" });
+  const starting = meshes.gateway({ senders, callers: { keys: [silent.entry] } });
+  await expect(starting).rejects.toThrow('perTenant: { "topic:visits": "clinic" }');
+  const { entry, headers } = testKey("lab", { ...nothing, tenant: "east", perTenant });
+  const { post } = await meshes.gateway({ senders, callers: { keys: [entry] } });
+  const send = async (clinic: string) => (await post("/senders/lab", { clinic }, headers)).status;
+  expect([await send("west"), await send("east")]).toEqual([403, 202]);
 });

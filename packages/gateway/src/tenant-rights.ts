@@ -6,7 +6,7 @@ import { publicName } from "./facade/topics.ts";
 import type { CheckedOptions } from "./options.ts";
 
 /**
- * Throws `INVALID_INPUT` if an entry with a tenant would read other tenants' data without saying so.
+ * Throws `INVALID_INPUT` if an entry with a tenant would reach other tenants' data without saying so.
  * A token that brings its own tenant, and an entity that starts later, are checked at each request.
  */
 export function checkTenantRights(facade: Facade, options: CheckedOptions): void {
@@ -20,7 +20,13 @@ export function checkTenantRights(facade: Facade, options: CheckedOptions): void
     .agents()
     .filter(({ kind }) => kind === "entity");
   for (const entry of entries) {
-    const topics = options.topics.filter((one) => lists(entry.topics, publicName(one)));
+    const topics = [
+      ...options.topics.filter((one) => lists(entry.topics, publicName(one))),
+      ...options.publishes.filter((one) => lists(entry.publishes ?? [], publicName(one))),
+      ...Object.values(options.senders ?? {})
+        .filter(({ caller }) => keys.some((key) => key === entry && key.name === caller))
+        .flatMap(({ events }) => Object.values(events)),
+    ];
     const states = options.states.filter(({ name }) => lists(entry.states, name));
     const commanded = entities.filter(({ name, capabilities }) =>
       Object.keys(capabilities).some((command) => covers(entry.agents, name, command)),

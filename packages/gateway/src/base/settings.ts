@@ -93,7 +93,7 @@ export const rights = z.strictObject({
    * `{ "topic:orders": "customer", "state:settings": "key", "entity:cart": "key" }`.
    */
   perTenant: z.record(storeName, z.string()).optional(),
-  /** Where a caller with a tenant reads the data of all tenants: `"topic:prices"`, or `"*"`. */
+  /** Where a caller with a tenant reads or writes the data of all tenants: `"topic:prices"`, or `"*"`. */
   allTenants: z.array(storeName.or(z.literal("*"))).optional(),
   /** The caller's request rate limit, counted separately at each gateway. */
   rate: z.strictObject({ requests: count, per: duration.prefault("1s") }).optional(),

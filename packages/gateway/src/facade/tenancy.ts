@@ -18,7 +18,7 @@ export function keyedStore(kind: "state" | "entity", name: string): Store {
   return { name: `${kind}:${name}`, parameters: ["key"] };
 }
 
-/** True if the caller may read the data of all tenants in a store. */
+/** True if the caller may use the data of all tenants in a store. */
 export function spansTenants(
   { tenant, perTenant, allTenants = [] }: Rights,
   { name }: Store,
@@ -28,7 +28,7 @@ export function spansTenants(
   return allTenants.includes(name) || allTenants.includes("*");
 }
 
-/** Explains why a caller's rights do not say whose data it reads in a store, if they do not. */
+/** Explains why a caller's rights do not say whose data it uses in a store, if they do not. */
 export function tenancyProblem(rights: Rights, store: Store): string | undefined {
   const { name, parameters } = store;
   if (spansTenants(rights, store)) return undefined;
@@ -36,7 +36,7 @@ export function tenancyProblem(rights: Rights, store: Store): string | undefined
   const choices = parameters.map((one) => `"${one}"`).join(" or ");
   const binding = `perTenant: { "${name}": ${choices || '"<a parameter that you add to the topic>"'} }`;
   return (
-    `A caller with a tenant would read other tenants' data in ${name}. In its rights, bind a ` +
+    `A caller with a tenant would reach other tenants' data in ${name}. In its rights, bind a ` +
     `parameter to its tenant with ${binding}, or share the data with allTenants: ["${name}"].`
   );
 }

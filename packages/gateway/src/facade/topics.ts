@@ -10,7 +10,7 @@ import {
 import { eventFromJson } from "@plexus/mesh";
 import type { EventListener, Where } from "./feeds.ts";
 import { shownEvent } from "./shown-event.ts";
-import { assertOwnEvents, topicStore } from "./tenancy.ts";
+import { assertOwnEvents, boundParameter, topicStore } from "./tenancy.ts";
 import { TopicPositions } from "./topic-positions.ts";
 import { endingWith, type Authorizer } from "./authorizer.ts";
 
@@ -141,14 +141,19 @@ export class CallerTopics {
         `No topic ${quote(name)} takes events from you. The gateway's operator can list it in publishes.`,
       );
     }
-    const { identity } = authorizer;
-    const store = topicStore(name, topic);
-    if (identity.perTenant?.[store.name]) assertOwnEvents(identity, store, inputOf(topic, event));
+    this.assertOwn(topic, event);
     return this.publishOn(topic, event);
   }
 
+  /** Throws unless the caller's rights let its tenant publish this event. */
+  assertOwn(topic: Topic, event: PostedEvent): void {
+    const { identity } = this.#authorizer;
+    const store = topicStore(publicName(topic), topic);
+    if (boundParameter(identity, store)) assertOwnEvents(identity, store, inputOf(topic, event));
+  }
+
   /**
-   * Like {@link publish}, but checks no right: the operator has chosen the topic for this caller.
+   * Like {@link publish}, but needs no right `publishes`: the operator has chosen the topic.
    * @param value the event's JSON, if it is converted already
    */
   async publishOn(topic: Topic, event: PostedEvent, value?: unknown): Promise<boolean> {
