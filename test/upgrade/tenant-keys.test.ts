@@ -1,4 +1,4 @@
-import { agent } from "@plexus/core";
+import { agent, runningHandler } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import { expect, it } from "vitest";
 import { z } from "zod";
@@ -42,3 +42,30 @@ it.runIf(hasRelease)("with a host of 0.9.0, a key is one task in either order", 
   expect(await submitOld("friday", "north")).toBe(fresh);
   expect(await run(mesh, "friday", "south")).not.toBe(fresh);
 });
+
+it.runIf(hasRelease)(
+  "a tenant finds a decision and a schedule of 0.9.0 by name",
+  SLOW,
+  async () => {
+    await using old = start(meshes, NINTH_RELEASE, "tenant-keys", "name", "daily");
+    await outcome(old, "stored");
+    const mesh = await meshes.join();
+    const { decisions, schedules } = mesh;
+    await mesh.host(Kiln, { fire: (_, { id }) => id });
+    // The task that a leader of 0.9.0 has submitted, if it died before it noted the firing.
+    const at = Math.floor(Date.now() / 1_000) * 1_000;
+    const time = new Date(at).toISOString().replaceAll(/[-:]|\.000/g, "");
+    const fired = await submit(mesh, `schedule:daily-${time}`, "default");
+    await runningHandler.forTenant("north", async () => {
+      const again = await mesh.decide("Fire?", { id: "daily", voters: { potter: () => "no" } });
+      expect([again.value, (await decisions.get("daily")).value]).toEqual(["yes", "yes"]);
+      expect((await schedules.get("daily")).input).toBe("pots");
+      expect([await decisions.list(), await schedules.list()]).toEqual([[], []]);
+      await schedules.set("daily", { agent: Kiln, capability: "fire", input: "pots", at });
+    });
+    const status = () => schedules.get("daily");
+    await expect
+      .poll(status, { timeout: 20_000 })
+      .toMatchObject({ tenant: "north", history: [{ id: fired.id }] });
+  },
+);

@@ -1,3 +1,4 @@
+import { BaseCheckpointSaver, MemorySaver } from "@langchain/langgraph";
 import { agent, runningHandler } from "@plexus/core";
 import { explain } from "@plexus/gateway/why";
 import { memory, openMemory, type CallOptions } from "@plexus/llm";
@@ -11,10 +12,12 @@ import {
   hostGraph,
   remoteGraph,
 } from "@plexus/workflow";
+import { langGraphJournal, langGraphSaver } from "@plexus/workflow/langgraph";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { useMeshes } from "../../support/mesh.ts";
 import { deployment, useModels } from "../../support/models.ts";
+import { asking, drafting, hosted } from "../../support/writer.ts";
 
 const meshes = useMeshes();
 const models = useModels();
@@ -57,6 +60,101 @@ test("tenants that choose one id have a decision each", async () => {
   await expect(get("west")).rejects.toMatchObject({ code: "NO_DECISION" });
 });
 
+test.each([
+  ["default", "north"],
+  ["north", "default"],
+])("a decision of %s is not that of %s", async (first, second) => {
+  const mesh = await meshes.join();
+  for (const tenant of [first, second, first]) {
+    const voters = { clerk: () => tenant };
+    expect((await as(tenant, () => mesh.decide("Who?", { id: "7", voters }))).value).toBe(tenant);
+    expect((await as(tenant, () => mesh.decisions.get("7"))).value).toBe(tenant);
+  }
+  await expect(as("west", () => mesh.decisions.get("7"))).rejects.toThrow("no decision");
+});
+
+test("a tenant lists only its own decisions, and work without a tenant lists all", async () => {
+  const mesh = await meshes.join();
+  const tenants = ["north", "south", "default"];
+  for (const tenant of tenants) {
+    const options = { id: "7", thread: "loans", voters: { clerk: () => tenant } };
+    await as(tenant, () => mesh.decide("Who?", options));
+  }
+  const list = async (tenant: string, options = {}) =>
+    (await as(tenant, () => mesh.decisions.list(options))).map(({ value }) => value);
+  expect(await list("north", { limit: 1 })).toEqual(["north"]);
+  expect(await list("south")).toEqual(["south"]);
+  expect(await list("south", { thread: "loans" })).toEqual(["south"]);
+  expect(await list("default")).toEqual(tenants.toReversed());
+});
+
+test("a schedule belongs to the tenant whose work has set it, and fires for it", async () => {
+  const mesh = await meshes.join();
+  const job = { input: z.string(), output: z.null(), durable: true } as const;
+  const Bell = agent("bell", { forgettable: true, capabilities: { ring: job } });
+  const rung: string[] = [];
+  const ring = (how: string) => (rung.push(`${how} for ${runningHandler.tenant()}`), null);
+  await mesh.host(Bell, { ring });
+  const graph = new StateGraph({ how: z.string() }, { name: "chime" })
+    .addNode("ring", ({ how }) => (ring(how), {}))
+    .addEdge(START, "ring")
+    .addEdge("ring", END)
+    .compile();
+  await hostGraph(mesh, graph);
+  const { schedules } = mesh;
+  const spec = { agent: Bell, capability: "ring", input: "task", every: "1d" } as const;
+  await as("north", () => schedules.set("noon", { ...spec, about: "ann" }));
+  await as("north", () => schedules.set("dusk", { graph, input: { how: "run" }, at: Date.now() }));
+  await schedules.set("common", spec);
+  for (const name of ["noon", "common"]) {
+    await expect(as("south", () => schedules.set(name, spec))).rejects.toThrow("not this tenant's");
+    for (const verb of ["get", "pause", "resume", "trigger"] as const)
+      await expect(as("south", () => schedules[verb](name) as Promise<unknown>)).rejects.toThrow(
+        "no schedule",
+      );
+    expect(await as("south", () => schedules.remove(name))).toBe(false);
+  }
+  const names = async () => (await schedules.list()).map(({ name }) => name);
+  expect(await as("north", names)).toEqual(["dusk", "noon"]);
+  await schedules.set("noon", { ...spec, about: "ann" });
+  await schedules.trigger("noon");
+  await expect
+    .poll(() => rung.toSorted(), { timeout: 10_000 })
+    .toEqual(["run for north", "task for north"]);
+  await as("south", () => mesh.forget("ann"));
+  expect(await names()).toEqual(["common", "dusk"]);
+});
+
+test.each(["in memory", "on the broker"])(
+  "a tenant does not reach another's thread of a hosted LangGraph graph, %s",
+  async (where) => {
+    const journal = langGraphJournal("writer");
+    const saver =
+      where === "in memory"
+        ? new MemorySaver()
+        : langGraphSaver(await meshes.join(), journal, BaseCheckpointSaver);
+    const graph = drafting(asking, saver);
+    const { writer } = await hosted(meshes, graph);
+    const thread = "essay";
+    const start = () => writer.invoke({ input: { topic: "owls" }, thread });
+    const resume = () => writer.resume({ thread, resume: true });
+    await as("north", start);
+    const uses: (() => Promise<unknown>)[] = [
+      start,
+      resume,
+      () => writer.getState({ thread }),
+      () => writer.stream({ input: { topic: "mud" }, thread }),
+    ];
+    for (const use of uses) await expect(as("south", use)).rejects.toThrow("another tenant");
+    expect((await writer.getState({ thread })).interrupts).toHaveLength(1);
+    expect(await as("north", resume)).toMatchObject({ output: { drafts: ["about owls"] } });
+    const history = graph.getStateHistory({ configurable: { thread_id: thread } });
+    expect(await Array.fromAsync(history)).toHaveLength(4);
+    await saver.deleteThread(thread);
+    expect((await as("south", start)).status).toBe("waiting");
+  },
+);
+
 test("a run does not inherit the state of another tenant's thread", async () => {
   const graph = new StateGraph({ lines: append(z.string()) })
     .addNode("note", () => ({}))
@@ -89,6 +187,7 @@ test("a tenant's work neither reads nor steers another tenant's thread", async (
     () => vault.fork(thread),
     () => vault.updateState(thread, { word: "mud" }),
     () => vault.signal(thread, "knock", 1),
+    () => vault.applyTimeouts(thread),
     () => vault.cancel(thread),
     () => vault.delete(thread),
     () => answer("mud"),

@@ -29,7 +29,7 @@ export interface DecisionRecord<Value = unknown> {
   readonly reason: Folded["reason"] | undefined;
   readonly scores: Folded["scores"];
   readonly votes: readonly DecisionVote[];
-  /** The work that asked for the decision: `trace`, `handled` (the id of a task or call), `thread`, `tenant`. */
+  /** The work that asked for the decision: `trace`, `handled` (the id of a task or call), `thread`, `tenant` (`default` for none). */
   readonly origin: Readonly<Record<string, string>>;
   readonly openedAt: number;
   readonly deadline: number;

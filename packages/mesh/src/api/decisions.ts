@@ -17,7 +17,8 @@ import { rightAnswer } from "../trust/decisions/right-answer.ts";
 import { DEFAULT_TOPIC } from "../trust/decisions/terms.ts";
 import { validateKey } from "../base/key.ts";
 import type { Session } from "../session.ts";
-import { isForeign, tenantsDecision } from "../trust/decisions/decisions.ts";
+import { currentTenant, mayList, mayName } from "../runtime/handler-context.ts";
+import { tenantsDecision } from "../trust/decisions/decisions.ts";
 import { ignoring } from "../base/expected-errors.ts";
 
 interface Abortable {
@@ -59,7 +60,10 @@ export interface WeightChange {
 
 /** Errors for which `list` skips a decision. UNAUTHORIZED: only roles that decide or vote in the topic may read a person's key. */
 const UNLISTED = ["UNTRUSTED", "NO_DECISION", "FORGOTTEN", "UNAUTHORIZED"] as const;
-const Named = z.object({ id: z.string().max(1_024) });
+const Named = z.object({
+  id: z.string().max(1_024),
+  origin: z.record(z.string(), z.string()).optional(),
+});
 
 /** The decisions of a mesh, and the weights of their voters. */
 export class MeshDecisions {
@@ -82,24 +86,25 @@ export class MeshDecisions {
     );
   }
 
-  /** Lists decisions, newest first. Omits decisions whose records fail verification. */
+  /** Lists decisions, newest first. Omits those whose records fail verification, and in a tenant's work those of others. */
   async list(options: ListDecisionsOptions = {}): Promise<DecisionRecord[]> {
     const { thread, handled, signal } = options;
     const topic = options.topic === undefined ? "*" : token("Topic", options.topic);
-    const key =
-      (thread ?? handled) === undefined
-        ? keys.motion(topic)
-        : keys.closings(topic, thread, handled);
+    const isNamed = (thread ?? handled) !== undefined;
+    const key = isNamed ? keys.closings(topic, thread, handled) : keys.motion(topic);
+    const tenant = currentTenant();
     const newest = this.#session.decisions.newest(key, limitOf(options), (stored) => {
       const named = recordIn(stored, Named);
+      // Skip other tenants' decisions here where possible, so that they take up none of the limit.
+      if (tenant && named?.origin && named.origin["tenant"] !== tenant) return undefined;
       return named && { id: named.id, topic: topicOf(stored.subject) };
     });
+    const isShown = isNamed ? mayName : mayList;
     const found: DecisionRecord[] = [];
     for (const one of await raceSignal(newest, signal)) {
-      const decision = await this.get(one.id, { topic: one.topic, signal }).catch(
-        ignoring(...UNLISTED),
-      );
-      if (decision) found.push(decision);
+      const reading = this.#poll(one.id, one.topic).then((poll) => poll?.read());
+      const decision = await raceSignal(reading, signal).catch(ignoring(...UNLISTED));
+      if (decision && isShown(decision.origin["tenant"])) found.push(decision);
     }
     return found;
   }
@@ -192,26 +197,27 @@ export class MeshDecisions {
   }
 
   async #find(id: string, topic: string | undefined): Promise<Poll> {
+    const ownId = tenantsDecision(validateKey(id));
+    const poll = (await this.#poll(ownId, topic)) ?? (await this.#poll(id, topic));
+    if (poll && mayName(poll.motion.origin["tenant"])) return poll;
+    throw new MeshError(
+      "NO_DECISION",
+      `There is no decision ${quote(id)}. See which there are: plexus decide list`,
+    );
+  }
+
+  async #poll(id: string, topic: string | undefined): Promise<Poll | undefined> {
     const box = this.#session.decisions;
-    validateKey(id);
-    const within = topic === undefined ? "*" : token("Topic", topic);
-    const ownId = tenantsDecision(id);
-    const isOwn = ownId !== undefined && (await box.topics(keys.motion(within, ownId))).length > 0;
-    const storedId = isOwn ? ownId : id;
-    const topics = topic === undefined ? await box.topics(keys.motion("*", storedId)) : [within];
+    const topics =
+      topic === undefined ? await box.topics(keys.motion("*", id)) : [token("Topic", topic)];
     if (topics.length > 1) {
       throw new MeshError(
         "INVALID_INPUT",
         `There is a decision ${quote(id)} in each of ${topics.join(", ")}. Name the topic.`,
       );
     }
-    const stored = topics[0] && (await box.read(keys.motion(topics[0], storedId)));
-    const poll = stored && Poll.of(box, stored);
-    if (poll && !isForeign(poll.motion)) return poll;
-    throw new MeshError(
-      "NO_DECISION",
-      `There is no decision ${quote(id)}. See which there are: plexus decide list`,
-    );
+    const stored = topics[0] && (await box.read(keys.motion(topics[0], id)));
+    return stored ? Poll.of(box, stored) : undefined;
   }
 }
 

@@ -76,6 +76,21 @@ export function currentTenant(): string | undefined {
   return namedTenant(inner && inner.scope === scope ? inner.tenant : scope?.tenant);
 }
 
+/** The owner to store with what the running code makes: its tenant, or else the default tenant. */
+export function owningTenant(): string {
+  return currentTenant() ?? DEFAULT_TENANT;
+}
+
+/** True if the running code may list a record of this owner. Work without a tenant sees all. */
+export function mayList(owner: string | undefined): boolean {
+  return currentTenant() === undefined || owner === currentTenant();
+}
+
+/** Like {@link mayList}, for a record that the code names. Those of 0.9.0 have no known owner. */
+export function mayName(owner: string | undefined): boolean {
+  return owner === undefined || mayList(owner);
+}
+
 /** Maps the default tenant to undefined, which means no tenant. */
 export function namedTenant(tenant: string | undefined): string | undefined {
   return tenant === DEFAULT_TENANT ? undefined : tenant;

@@ -12,6 +12,7 @@ import {
   type LeaseRequest,
   type SaverStore,
 } from "./thread-lease.ts";
+import { checkOwner } from "./thread-owner.ts";
 import {
   INTERRUPT,
   digestOf,
@@ -100,6 +101,7 @@ export class LangGraphRuns {
   }
 
   async state(thread: string, id?: string): Promise<LangGraphState> {
+    await checkOwner(this.#graph, this.#configurableOf(thread));
     const found = await this.#read(thread, id);
     if (found === undefined) {
       const what = id === undefined ? "" : ` at checkpoint ${id}`;
@@ -128,8 +130,11 @@ export class LangGraphRuns {
     this.#busy.add(thread);
     let threadLease: ThreadLease | undefined;
     try {
+      if (this.#saverStore)
+        threadLease = await ThreadLease.acquire(this.#saverStore, thread, leaseRequest);
+      const claim = await checkOwner(this.#graph, this.#configurableOf(thread, threadLease));
       let startPlan: StartPlan;
-      if (this.#saverStore === undefined) {
+      if (threadLease === undefined) {
         startPlan = fresh(
           this.#name,
           thread,
@@ -137,7 +142,6 @@ export class LangGraphRuns {
           "input" in ask ? undefined : await this.#read(thread),
         );
       } else {
-        threadLease = await ThreadLease.acquire(this.#saverStore, thread, leaseRequest);
         const run = { id: recorded ?? digestOf(ask), task };
         startPlan = planStart(
           this.#name,
@@ -149,6 +153,7 @@ export class LangGraphRuns {
         );
         await threadLease.note(startPlan.run!);
       }
+      await claim?.();
       const { values, open } =
         startPlan.outcome ??
         (yield* this.#execute(thread, startPlan.input, request, signal, threadLease));
@@ -184,11 +189,7 @@ export class LangGraphRuns {
       ...(threadLease && config?.["checkpointDuring"] === undefined && { durability: "sync" }),
       ...config,
       ...this.#limit(recursionLimit),
-      configurable: {
-        ...this.#configurable,
-        thread_id: thread,
-        ...(threadLease && { [THREAD_LEASE]: threadLease }),
-      },
+      configurable: this.#configurableOf(thread, threadLease),
       streamMode: [...new Set([...wanted, "values"])],
       subgraphs,
       signal: threadLease === undefined ? signal : AbortSignal.any([signal, threadLease.signal]),
@@ -208,14 +209,14 @@ export class LangGraphRuns {
 
   #read(thread: string, checkpoint?: string): Promise<ThreadState | undefined> {
     return readThread(this.#name, this.#graph, {
-      ...this.#configurable,
-      thread_id: thread,
+      ...this.#configurableOf(thread),
       ...(checkpoint === undefined ? {} : { checkpoint_id: checkpoint }),
     });
   }
 
-  get #configurable(): object {
-    return (this.#options.config?.["configurable"] as object | undefined) ?? {};
+  #configurableOf(thread: string, threadLease?: ThreadLease) {
+    const given = this.#options.config?.["configurable"] as object | undefined;
+    return { ...given, thread_id: thread, ...(threadLease && { [THREAD_LEASE]: threadLease }) };
   }
 
   #limit(asked = Infinity): { readonly recursionLimit?: number } {

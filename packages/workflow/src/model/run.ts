@@ -305,7 +305,10 @@ export function tenantOf({ run, tenant }: RunState): string | undefined {
 }
 
 /** Throws `CONFLICT` if the running work is for one tenant, and another has used the thread. */
-export function assertOwnThread({ tenant: owner }: RunState, thread: string): void {
+export function assertOwnThread(
+  { tenant: owner }: { readonly tenant?: { readonly name: string } | undefined },
+  thread: string,
+): void {
   const tenant = runningHandler.tenant();
   if (owner === undefined || tenant === undefined || owner.name === tenant) return;
   const text = `Thread ${thread} belongs to another tenant. Put the tenant into the thread's name.`;

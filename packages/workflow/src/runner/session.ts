@@ -15,7 +15,7 @@ import {
 } from "../storage/continuation.ts";
 import { canUndo } from "../storage/migration.ts";
 import type { Plan } from "../model/plan.ts";
-import { emptyRun, type RunState } from "../model/run.ts";
+import { assertOwnThread, emptyRun, type RunState } from "../model/run.ts";
 import { RunLog, acquireThread } from "../threads/run-log.ts";
 import { initialValues } from "../engine/schedule.ts";
 import { isOver } from "../model/task.ts";
@@ -108,6 +108,7 @@ export class Sessions {
     const found = checkpointer && continuationOf(await checkpointer.read(thread), plan, migrations);
     if (!found || isOver(found.run))
       throw new MeshError("NO_RUN", `On thread ${thread} no run is under way.`);
+    assertOwnThread(found.run, thread);
     if (found.is === "stuck") throw stuckError(found, plan);
     const setting = { plan, run: found.run, thread, host: this.#host };
     const deadlines = new Map<string, number | undefined>();

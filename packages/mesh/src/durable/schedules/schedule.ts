@@ -71,6 +71,8 @@ export interface Definition {
   readonly priority?: Priority | undefined;
   readonly deadlineMs?: number | undefined;
   readonly about?: string | undefined;
+  /** The tenant whose work has set the schedule, and for which it fires. `default` means none. */
+  readonly tenant?: string | undefined;
   readonly overlap: (typeof OVERLAPS)[number];
   readonly catchUp: (typeof CATCH_UPS)[number];
   readonly graceMs: number;

@@ -14,6 +14,7 @@ import {
 } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { operatorName } from "../../runtime/halts/requests.ts";
+import { currentTenant, mayList, mayName, owningTenant } from "../../runtime/handler-context.ts";
 import { capabilitiesOf } from "../../runtime/membership/described.ts";
 import { problemOf } from "../../base/json-schema-problem.ts";
 import { retryUntilDecided } from "../../runtime/retry-until-decided.ts";
@@ -94,6 +95,8 @@ export class Schedules {
       await blob?.keep();
       const { now, keys } = await this.#store.open();
       const found = await this.#store.find(`*.${name}`);
+      if (found.some((one) => !mayName(one.record?.tenant)))
+        throw invalid(`Schedule ${name} is not this tenant's. Put the tenant into its name.`);
       const other = found.find((one) => one.record && one.key !== key)?.record;
       if (other)
         throw invalid(
@@ -125,7 +128,9 @@ export class Schedules {
   }
 
   async list(): Promise<Schedule[]> {
-    const records = (await this.#store.all()).flatMap(({ record }) => record ?? []);
+    const records = (await this.#store.all()).flatMap(({ record }) =>
+      record && mayList(record.tenant) ? record : [],
+    );
     if (records.length === 0) return [];
     return this.#standings(
       records.toSorted((a, b) => (a.name < b.name ? -1 : 1)),
@@ -229,7 +234,9 @@ export class Schedules {
 
   async #find(name: string): Promise<Stored | undefined> {
     if (!isToken(name) || !(await this.#store.look())) return undefined;
-    return (await this.#store.find(`*.${name}`)).find(({ record }) => record);
+    return (await this.#store.find(`*.${name}`)).find(
+      ({ record }) => record && mayName(record.tenant),
+    );
   }
 
   async #getOrThrow(name: string): Promise<Stored & { record: ScheduleRecord }> {
@@ -311,7 +318,8 @@ function redefined(
   now: number,
 ): ScheduleRecord {
   const { when } = definition;
-  const record = { fired: 0, history: [], ...old, ...definition };
+  const tenant = old ? (old.tenant ?? currentTenant()) : owningTenant();
+  const record = { fired: 0, history: [], ...old, ...definition, tenant };
   if (isDeepStrictEqual(old?.when, when)) return record;
   const due = timeAfter(when, "at" in when ? now - JUST_NOW_MS : now);
   if (due !== undefined) return { ...record, due, waiting: undefined };

@@ -1,7 +1,16 @@
-import { DEFAULT_TENANT, MeshError, entity, getOrInsert, type Entity } from "@plexus/core";
+import {
+  DEFAULT_TENANT,
+  MeshError,
+  entity,
+  getOrInsert,
+  runningHandler,
+  type Entity,
+} from "@plexus/core";
 import { z } from "zod";
 import type { CommandOptions } from "../entities/command-route.ts";
 import type { Session } from "../../session.ts";
+import { owningTenant } from "../../runtime/handler-context.ts";
+import { keyedId } from "../tasks/keyed-task.ts";
 import { ThreadStore } from "../threads/threads.ts";
 import { agentOf, inputAt } from "./definition.ts";
 import { withInput } from "./large-input.ts";
@@ -28,10 +37,20 @@ export class ScheduledWork implements Work {
     const time = new Date(due).toISOString().replaceAll(/[-:]|\.000|\./g, "");
     const key = `${name}-${time}${manual ? "-manual" : ""}`;
     const input = inputAt(await withInput(this.#session, schedule), due);
-    if ("graph" in target) return this.#run(schedule, key, input);
+    const tenant = schedule.tenant ?? (manual ? owningTenant() : DEFAULT_TENANT);
+    if ("graph" in target)
+      return runningHandler.forTenant(tenant, () => this.#run(schedule, key, input));
+    // A leader of 0.9.0 fires without the tenant, and may have died before it noted this firing.
+    const plainId = keyedId(target.agent, target.capability, `schedule:${key}`);
+    const { store } = this.#session.tasks.services(target.agent);
+    if (
+      tenant !== DEFAULT_TENANT &&
+      ((await store.queued(plainId)) ?? (await store.result(plainId)))
+    )
+      return plainId;
     const task = await this.#session.tasks.submitByName(target.agent, target.capability, input, {
       key: `schedule:${key}`,
-      ...(!manual && { tenant: DEFAULT_TENANT }), // whichever work has started this scheduler
+      tenant,
       unattended: true,
       anyInput: true,
       timeout: "reference" in schedule && schedule.reference ? LARGE_TIMEOUT_MS : TIMEOUT_MS,
@@ -51,7 +70,10 @@ export class ScheduledWork implements Work {
 
   async cancel(schedule: Definition, id: string): Promise<void> {
     const reason = `Schedule ${schedule.name} has fired again.`;
-    if ("graph" in schedule.target) await this.#command(schedule, id, "cancel", { reason });
+    if ("graph" in schedule.target)
+      await runningHandler.forTenant(undefined, () =>
+        this.#command(schedule, id, "cancel", { reason }),
+      );
     else await this.#session.tasks.open(id, agentOf(schedule)).cancel();
   }
 

@@ -2,7 +2,6 @@ import { randomUUID } from "node:crypto";
 import {
   MeshError,
   jsonDigest,
-  runningHandler,
   canceledError,
   canonicalJson,
   isMeshError,
@@ -14,7 +13,7 @@ import {
 } from "@plexus/core";
 import { termsFor, weightOf, type Motion, type SignedBallot } from "@plexus/core/decisions";
 import { nowMs } from "../../base/clock.ts";
-import { currentScope } from "../../runtime/handler-context.ts";
+import { currentScope, owningTenant } from "../../runtime/handler-context.ts";
 import { aboutWhom, validateKey } from "../../base/key.ts";
 import { closedError } from "../../runtime/retry-until-decided.ts";
 import { newId, type Runtime } from "../../runtime/runtime.ts";
@@ -92,7 +91,7 @@ export class Decisions extends BallotBox {
     const motion = await this.#motion(terms, asking.options, validateKey(id ?? newId()));
     const earlier = await this.putOrRead(keys.motion(motion.topic, motion.id), motion, motion);
     const poll = earlier ? Poll.of(this, earlier) : new Poll(this, motion);
-    if (isForeign(poll.motion)) {
+    if (![undefined, owningTenant()].includes(poll.motion.origin["tenant"])) {
       if (ownId) return this.#hold(terms, asking, ownId);
       throw new MeshError("DUPLICATE", `Another tenant has the decision ${motion.id}.`);
     }
@@ -110,7 +109,7 @@ export class Decisions extends BallotBox {
     const ms = durationOf(options);
     const from = {
       ...tracing.origin(),
-      tenant: runningHandler.tenant(),
+      tenant: owningTenant(),
       ...(options.thread !== undefined && { thread: validateKey(options.thread) }),
       ...(options.about !== undefined && { about: aboutWhom(options.about) }),
     };
@@ -132,15 +131,8 @@ export class Decisions extends BallotBox {
 }
 
 /** The id under which the running work's tenant decides if another tenant has taken `id`. */
-export function tenantsDecision(id: string): string | undefined {
-  const tenant = runningHandler.tenant();
-  return tenant && jsonDigest([tenant, id]).slice(0, 26);
-}
-
-/** True if work for one tenant has opened the decision, and the running work is for another. */
-export function isForeign({ origin }: Motion): boolean {
-  const [owner, tenant] = [origin["tenant"], runningHandler.tenant()];
-  return owner !== undefined && tenant !== undefined && owner !== tenant;
+export function tenantsDecision(id: string): string {
+  return jsonDigest([owningTenant(), id]).slice(0, 26);
 }
 
 /** True if a voter's signed answer is already normalised. The asker cannot change it without breaking the signature. */

@@ -1,4 +1,4 @@
-import { escapeKey } from "@plexus/core";
+import { escapeKey, runningHandler } from "@plexus/core";
 import type { Buckets } from "../../data/state/bucket.ts";
 import { FORGOTTEN } from "../../durable/questions/note.ts";
 import { Notes, QUESTION_BUCKET } from "../../durable/questions/notes.ts";
@@ -11,6 +11,9 @@ interface Schedules {
   remove(name: string): Promise<unknown>;
 }
 
+/** A tenant's work may forget a person too, and must not miss a schedule that others have set. */
+const inAllTenants = <T>(work: () => T): T => runningHandler.forTenant(undefined, work);
+
 /** Finds and removes the plaintext records that name an id in their `about` field: schedules, and questions asked by programs. */
 export class Mentions {
   readonly #schedules: Schedules;
@@ -22,15 +25,15 @@ export class Mentions {
   }
 
   async schedules(id: string): Promise<Schedule[]> {
-    return (await this.#schedules.list()).filter(({ about }) => about === id);
+    return (await inAllTenants(() => this.#schedules.list())).filter(({ about }) => about === id);
   }
 
   async pause(schedule: string): Promise<void> {
-    await this.#schedules.pause(schedule);
+    await inAllTenants(() => this.#schedules.pause(schedule));
   }
 
   async remove(schedule: string): Promise<void> {
-    await this.#schedules.remove(schedule);
+    await inAllTenants(() => this.#schedules.remove(schedule));
   }
 
   /** The ids of the questions about an id, grouped by asker. */
