@@ -86,6 +86,9 @@ test.each([
   const second = await print(mesh, tenant, hasEnded ? {} : { delay: "1h" });
   await Promise.all([first.result(), hasEnded && second.result()]);
   const { streams } = await jetstreamManager(await meshes.nats());
+  await streams.purge(`${meshes.name}-tasks`, {
+    filter: `${meshes.name}.task.*.*.*.*.${first.id}`,
+  });
   const filter = `${meshes.name}.done.${first.id}`;
   expect((await streams.purge(`${meshes.name}-results`, { filter })).purged).toBe(1);
   expect((await print(mesh, tenant)).id).toBe(second.id);
