@@ -408,8 +408,17 @@ groups:
           ) > 0
         labels: { severity: warning }
         annotations:
-          summary: 'A cascade or a slow cycle keeps starting itself again: {{ $labels.loop }}.{{ with printf "plexus_cascade_info{mesh=%q,loop=%q}" $labels.mesh $labels.loop | query }} Its first event is {{ . | first | label "event" }}.{{ end }}'
-          action: "If that is not intended, stop a cascade with `plexus task cancel --cascade`, or `plexus halt` one of its agents. The warning in the host's log names the first event, or the option that ends the cycle."
+          summary: "A slow cycle keeps starting itself again: {{ $labels.loop }}."
+          action: "If that is not intended, `plexus halt` one of its agents. The warning in the host's log names the option that ends the cycle."
+          runbook: docs/guides/cascades.md#loops
+
+      - alert: PlexusLoopPaused
+        expr: |
+          max by (mesh, owner) (max_over_time(plexus_work_open{state="loop"}[5m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "A loop through {{ $labels.owner }} is paused, and waits for an operator."
+          action: "`plexus doctor` names it. Continue it with `plexus task continue`, or stop it with `plexus task cancel --cascade`."
           runbook: docs/guides/cascades.md#loops
 
       - alert: PlexusWorkHangs
@@ -423,7 +432,7 @@ groups:
 
       - alert: PlexusWorkWaits
         expr: |
-          max by (mesh, kind, owner, state) (max_over_time(plexus_work_oldest_seconds{state!~"running|halt|answer"}[5m])) > 900
+          max by (mesh, kind, owner, state) (max_over_time(plexus_work_oldest_seconds{state!~"running|halt|answer|loop"}[5m])) > 900
         labels: { severity: warning }
         annotations:
           summary: "A {{ $labels.kind }} of {{ $labels.owner }} has waited for more than 15 minutes: {{ $labels.state }}."

@@ -107,20 +107,17 @@ tests:
           - { labels: '{alertname="PlexusDeadLetters",agent="a"}', value: 1 }
           - { labels: '{alertname="PlexusEventsLost",topic="b"}', value: 1 }
 
-  - name: the alert of a cascade names its first event
+  - name: a paused loop has its own alert
     interval: 1m
     input_series:
-      - { series: 'plexus_slow_loops_total{mesh="m",loop="a → a"}', values: _x5 1+0x10 }
-      - { series: 'plexus_cascade_info{mesh="m",loop="a → a",event="t#7"}', values: _x5 1+0x10 }
-    alert_rule_test:
-      - alertname: PlexusLoopGoesOn
-        eval_time: 8m
-        exp_alerts:
-          - exp_labels: { severity: warning, mesh: m, loop: a → a }
-            exp_annotations:
-              summary: "A cascade or a slow cycle keeps starting itself again: a → a. Its first event is t#7."
-              action: "If that is not intended, stop a cascade with `plexus task cancel --cascade`, or `plexus halt` one of its agents. The warning in the host's log names the first event, or the option that ends the cycle."
-              runbook: docs/guides/cascades.md#loops
+      - { series: 'plexus_work_open{owner="a",state="loop"}', values: 3+0x30 }
+      - { series: 'plexus_work_oldest_seconds{owner="a",state="loop"}', values: 0+60x30 }
+      - { series: "plexus_monitor_up", values: 1+0x30 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 25m
+        exp_samples:
+          - { labels: '{alertname="PlexusLoopPaused",owner="a"}', value: 1 }
 
   - name: a slow loop, work that waits, work that hangs, and halted work
     interval: 1m

@@ -8,9 +8,10 @@ import {
   type DeadLetterEvent,
   type DeadLetterTopic,
 } from "@plexus/core";
-import type { Mesh } from "@plexus/mesh";
+import { pausedLoops, type Mesh } from "@plexus/mesh";
 import { expect, test } from "vitest";
 import { z } from "zod";
+import { pauseAfter } from "../support/loops.ts";
 import { silent, useMeshes } from "../support/mesh.ts";
 import { NODE_ON_SOURCES, startProcess } from "../support/processes.ts";
 import { startSecured } from "../support/secured.ts";
@@ -133,18 +134,17 @@ test("a budget on the topic's listener ends a reaction that fails onto the same 
   expect(await stored(Losses)).toBe(4);
 });
 
-test("listeners that fail onto each other's topics are reported as a loop", async () => {
-  const warnings: unknown[] = [];
-  const log = { ...silent, warn: (_: unknown, text?: string) => void warnings.push(text) };
-  const mesh = await meshes.join({ log });
+test("listeners that fail onto each other's topics pause as a loop", async () => {
+  const mesh = await meshes.join();
+  const ping = () => pauseAfter(mesh, 2).then(fail);
   const capabilities = {
     ping: { on: Losses, durable: { ...durable, deadLetterTopic: Cracks } },
     pong: { on: Cracks, durable },
   };
-  await mesh.host(agent("office", { capabilities }), { ping: fail, pong: fail });
+  await mesh.host(agent("office", { capabilities }), { ping, pong: fail });
   await mesh.host(Courier, { carry() {}, weigh: fail });
   await mesh.submit(Courier, "weigh", 1);
-  await expect.poll(() => warnings.join("\n"), PATIENT).toContain("--cascade");
+  await expect.poll(() => pausedLoops(mesh), PATIENT).toMatchObject([{ returns: 2 }]);
 });
 
 test("the event of a task about a person lacks the error's message", async () => {

@@ -34,17 +34,13 @@ async function debate(builds: Build[], killAt: number, ...args: string[]) {
       lags.flat().every((one) => one.pending + one.ackPending === 0) && turns.length === before
     );
   };
-  return { mesh, hosts, turns, asides, ended: () => expect.poll(isOver, LONG).toBe(true) };
+  return { mesh, turns, asides, ended: () => expect.poll(isOver, LONG).toBe(true) };
 }
 
-test("three hosts report a cascade through a kill, and a stop ends only it", LONG, async () => {
-  const { mesh, hosts, turns, asides, ended } = await debate(THREE, 40);
+test("three hosts continue a cascade through a kill, and a stop ends only it", LONG, async () => {
+  const { mesh, turns, asides, ended } = await debate(THREE, 40);
   await mesh.publish(Claims, motion, { id: "motion" });
-  const log = () => hosts.map((host) => host.stderr()).join();
-  await expect
-    .poll(log, LONG)
-    .toMatch(/claims.{seat}#1 has caused a cascade.*con.answer → pro.answer/);
-  expect(turns.length).toBeLessThan(400);
+  await expect.poll(() => turns.length, LONG).toBeGreaterThan(150);
   const others = upTo(sized(100, 1_000));
   await Promise.all(others.map((n) => mesh.publish(Claims, { seat: n % 16, text: `aside ${n}` })));
   const stoppedAt = Date.now();

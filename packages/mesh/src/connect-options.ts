@@ -54,9 +54,10 @@ export interface ConnectOptions extends AccessOptions {
   /** How long results and dead letters of tasks are kept. */
   readonly tasks?: TaskOptions;
   /**
-   * The longest chain of messages in which each is sent by the handler of the previous one. The next message is refused with
-   * `BUDGET_EXCEEDED`. Each 100 ms that a handler runs takes one off the count. Default: PLEXUS_MAX_HOPS, else 1,000. Infinity means no
-   * limit. A loop whose handlers wait for models or append to journals is ended only by a bound that you have set.
+   * The longest chain of messages in which each is sent by the handler of the previous one, however
+   * long the handlers take. The next message is refused with `BUDGET_EXCEEDED`. A task's `delay`
+   * begins a new chain. Default: PLEXUS_MAX_HOPS, else 1,000 for a fast chain of calls and
+   * subscribers. Infinity means no limit. Loops of listeners, tasks and assistants also pause.
    */
   readonly maxHops?: number;
   readonly log?: Logger;

@@ -29,7 +29,7 @@ export type { IssuedToken, IssueTokenOptions, MeshTokens, TokenSession } from ".
 export { storageReader } from "./observation/storage/storage.ts";
 export type { StorageOutlook } from "./observation/storage/outlook.ts";
 export { storedDataOf, type StoredEntry } from "./stored-data.ts";
-export { avoidViolations, haltsOf } from "./session-of.ts";
+export { avoidViolations, haltsOf, loopsOf } from "./session-of.ts";
 export { hostOf, type HandlerHost } from "./replay/handler-host.ts";
 export { keyedId } from "./durable/tasks/keyed-task.ts";
 export { onClose } from "./on-close.ts";
@@ -77,7 +77,8 @@ export type {
   VersionFigures,
   WorkFigures,
 } from "./observation/figures/figures.ts";
-export type { Budget, ReportedCascade } from "./runtime/message-chains.ts";
+export { continueLoop, pausedLoops } from "./api/paused-loops.ts";
+export type { Budget, PausedLoop } from "./runtime/message-chains.ts";
 export type { MeshStream, StreamOptions } from "./messaging/calls/stream-call.ts";
 export type { Context, TaskContext } from "./runtime/handler-context.ts";
 export type { Balance, InstanceLoad, LaneLoad } from "./durable/search/balance.ts";

@@ -1,5 +1,6 @@
 import { MeshError } from "@plexus/core";
 import type { Halts } from "./runtime/halts.ts";
+import type { Chains } from "./runtime/message-chains.ts";
 import type { Session } from "./session.ts";
 import { withholdForbidden } from "./transport/connection/forbidden-subjects.ts";
 
@@ -16,6 +17,11 @@ export function sessionOf(mesh: object): Session {
 /** @internal Keeps a tool's requests that its user may not make from the broker and the audit trail. */
 export async function avoidViolations(mesh: object): Promise<void> {
   await withholdForbidden(sessionOf(mesh).requireOpen().link);
+}
+
+/** @internal The gate that pauses loops, for the packages that host work on a `Mesh`. */
+export function loopsOf(mesh: object): Chains["loops"] {
+  return sessionOf(mesh).requireOpen().chains.loops;
 }
 
 /** @internal The halts that a `Mesh` knows of, for the packages that host work on it. */

@@ -8,10 +8,12 @@ import {
 } from "@plexus/assistant";
 import { MeshError, agent, topic } from "@plexus/core";
 import { tool, type RunContext } from "@plexus/llm";
+import { continueLoop, pausedLoops } from "@plexus/mesh";
 import { beforeEach, describe, expect, it } from "vitest";
 import { z } from "zod";
 import { lastOf, until, useAssistants } from "../../support/assistants.ts";
 import { PATIENT, ask, atRest, lastText, obedient, orders, untilJobs } from "../../support/jobs.ts";
+import { pauseAfter } from "../../support/loops.ts";
 import { metric } from "../../support/mesh.ts";
 
 const rig = useAssistants();
@@ -235,6 +237,37 @@ describe("one message", () => {
     await mesh.publish(Pings, null);
     await expect.poll(() => metric(mesh, "plexus_cascades_stopped_total"), PATIENT).toBe(1);
   });
+
+  it.each([true, false])(
+    "pauses if its turns answer each other (unattended: %s)",
+    async (unattended) => {
+      let turns = 0;
+      const send = () =>
+        conversation(mesh, "echo", `c${turns}`).send(orders([["ping"]]), { unattended });
+      async function again(): Promise<void> {
+        if (++turns === 2) await pauseAfter(mesh, 2);
+        send().result.catch(() => undefined);
+      }
+      const { mesh } = await rig.host(
+        assistant("echo", { tools: [tool("ping", { ...spec, run: again })] }),
+      );
+      const Starts = topic("starts", { schema: z.null() });
+      await mesh.subscribe(Starts, async () => void (await send().result));
+      await mesh.publish(Starts, null);
+      await expect.poll(() => pausedLoops(mesh), PATIENT).toMatchObject([{ returns: 2 }]);
+      expect(turns).toBe(4);
+      const { id } = (await pausedLoops(mesh))[0]!;
+      await continueLoop(mesh, id);
+      await expect.poll(() => pausedLoops(mesh), PATIENT).toMatchObject([{ returns: 4 }]);
+      expect(turns).toBe(6);
+      const last = conversation(mesh, "echo", "c6");
+      await expect.poll(async () => (await last.details()).postponed?.waitsFor).toBe("loop");
+      await mesh.tasks.stopCascade(id);
+      await expect.poll(async () => (await last.details()).postponed, PATIENT).toBeUndefined();
+      expect((await atRest(last)).at(-1)).toMatchObject({ type: "turn-end", status: "stopped" });
+      expect([turns, await mesh.tasks.deadLetters.list()]).toEqual([6, []]);
+    },
+  );
 
   it("starts at most jobs.total jobs in its whole tree", async () => {
     await rig.host(assistant("aide", { tools }));

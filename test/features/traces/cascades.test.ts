@@ -6,7 +6,7 @@ import type { Mesh } from "@plexus/mesh";
 import { END, START, StateGraph, graphTask, hostGraph, remoteGraph } from "@plexus/workflow";
 import { expect, test } from "vitest";
 import { z } from "zod";
-import { fired, gate, metric, silent, upTo, useMeshes } from "../../support/mesh.ts";
+import { fired, gate, silent, upTo, useMeshes } from "../../support/mesh.ts";
 import { startSecured } from "../../support/secured.ts";
 
 const meshes = useMeshes();
@@ -22,30 +22,6 @@ const counts = (mesh: Mesh) =>
   expect.poll(async () => (await mesh.tasks.search()).counts, { timeout: 30_000 });
 const sow = (mesh: Mesh, contract = sower()) =>
   mesh.host(contract, { sow: (n, context) => context.emit(Shoots, n) });
-
-test.each([
-  ["a loop is", 1, 0],
-  ["a loop with a delay is not", 0, 150],
-  ["a wide import is not", 0, undefined],
-])("%s reported", async (_, reports, delay) => {
-  const mesh = await meshes.join();
-  await mesh.host(sower(), {
-    async sow(n) {
-      if (n === 0)
-        await mesh.submit(Helper, "water", 60, { key: "k", ...(delay ? { delay } : {}) });
-    },
-  });
-  await mesh.host(Grower, { grow() {} });
-  await mesh.host(Helper, {
-    water(count, context) {
-      for (const n of upTo(count)) context.emit(delay === undefined ? Shoots : Seeds, n + 1);
-    },
-  });
-  await mesh.publish(Seeds, 0);
-  await counts(mesh).toMatchObject({ completed: 62 });
-  expect(await metric(mesh, "plexus_slow_loops_total")).toBe(reports);
-  expect(await metric(mesh, "plexus_cascade_info", { event: `${Seeds.name}#1` })).toBe(reports);
-});
 
 test.each([
   ["no budget writes only its outbox", {}, 1],
@@ -216,24 +192,6 @@ test("of a run that fails after a stop, only the compensation reaches other agen
   await mesh.host(sower(), { sow: (n) => mesh.publish(Weeds, n) });
   await mesh.publish(Seeds, 0);
   await expect.poll(() => seen).toEqual([-1]);
-});
-
-test("a reported cascade shares no group with other events", async () => {
-  const mesh = await meshes.join();
-  const seen: number[][] = [];
-  const reap = { on: { topic: Seeds, gather: true } } as const;
-  await mesh.host(agent("reaper", { capabilities: { reap } }), {
-    async reap(all) {
-      seen.push(all);
-      if (all[0] !== 0) return;
-      await mesh.publish(Seeds, -1, { detached: true });
-      for (const n of upTo(50)) await mesh.publish(Seeds, n + 1);
-      await mesh.publish(Seeds, -2, { detached: true });
-      await expect.poll(() => metric(mesh, "plexus_slow_loops_total")).toBe(1);
-    },
-  });
-  await mesh.publish(Seeds, 0);
-  await expect.poll(() => seen.map(({ length }) => length)).toEqual([1, 1, 50, 1]);
 });
 
 test("a stop cancels a stored command, and other commands of its key go on", async () => {

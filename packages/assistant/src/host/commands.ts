@@ -1,4 +1,5 @@
 import {
+  ASSISTANT_PREFIX,
   MeshError,
   checkAttachments,
   quote,
@@ -92,7 +93,7 @@ export function decisions(assistant: Assistant): { readonly [K in Change]: Decid
           ...(guards && { guarded: true }),
           ...(caller && { caller }),
           ...admitContext(assistant, given, caller !== undefined),
-          ...request(given),
+          ...request(given, caller ? undefined : ASSISTANT_PREFIX + assistant.name),
         });
       });
     },
@@ -223,12 +224,12 @@ function assertQueueCapacity({ state }: OwnedLog, size: MessageSize): void {
 }
 
 /** Captures the budgets and the trace of the running command, so that they apply to its turn in whichever process runs the turn. */
-function request({ awaitsJobs, unattended }: Partial<CommandInput<"send">> = {}): Pick<
-  MessageEntry,
-  "request"
-> {
+function request(
+  { awaitsJobs, unattended }: Partial<CommandInput<"send">> = {},
+  receiver?: string,
+): Pick<MessageEntry, "request"> {
   const [budgets, trace] = [runningHandler.modelBudgets(), tracing.sampled()];
-  const chain = runningHandler.chain();
+  const chain = runningHandler.chain(receiver);
   const more = {
     ...(trace && { trace }),
     ...(chain && { chain }),

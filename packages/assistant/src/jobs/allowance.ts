@@ -1,4 +1,4 @@
-import { isMeshError, type AskingAssistant, type TurnRequest } from "@plexus/core";
+import type { AskingAssistant, TurnRequest } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import type { Assistant } from "../assistant.ts";
 import { JOB_DEFAULTS } from "../job-options.ts";
@@ -6,9 +6,7 @@ import type { NewJob } from "../log/protocol/job-commands.ts";
 import { ownJobs } from "../log/jobs.ts";
 import { requestOf } from "../log/running-turn.ts";
 import type { TurnContext } from "../turn/context/context.ts";
-
-/** The broker forgets the count of a tree that has started no job for this long. */
-const COUNT_TTL = "6h";
+import { addToCount } from "../turn/shared-count.ts";
 
 /** Bounds the work that one message sets off. It refuses new jobs and never a result, so all work that is paid for reaches the model. */
 export class JobAllowance {
@@ -60,20 +58,10 @@ export class JobAllowance {
   /** Adds to the count that all conversations of the tree share. Returns how many of the jobs fit. */
   async #count(wanted: number): Promise<number> {
     const { id, total } = this.tree;
-    // Every role that may ask models may write this bucket.
-    const bucket = this.#mesh.bucket("rates", { storage: "memory" });
-    for (const key = `jobs.${id}`; ;) {
-      try {
-        const { value = 0, revision = 0 } = (await bucket.get(key)) ?? {};
-        const fitting = Math.max(0, Math.min(wanted, total - Number(value)));
-        await bucket.put(key, Number(value) + fitting, { revision, ttl: COUNT_TTL });
-        return fitting;
-      } catch (err) {
-        if (isMeshError(err, "CONFLICT")) continue;
-        this.#warn("starts jobs that it cannot count toward jobs.total", { err });
-        return wanted;
-      }
-    }
+    return addToCount(this.#mesh, `jobs.${id}`, wanted, total).catch((err: unknown) => {
+      this.#warn("starts jobs that it cannot count toward jobs.total", { err });
+      return wanted;
+    });
   }
 
   #refuse(limit: "wakeUps" | "total", jobs: NewJob[]): NewJob[] {

@@ -11,6 +11,7 @@ import type { Served } from "../turn/context/setting.ts";
 import { runTurn } from "../turn/turn.ts";
 import { valuesOfTurn } from "../turn/context/turn-values.ts";
 import { obeyingCallers } from "./callers.ts";
+import { pauseLoop } from "./loop-gate.ts";
 import { chosenDefinition } from "./chosen.ts";
 import { ModelPool } from "./model-pool.ts";
 import { withPerson } from "./person.ts";
@@ -97,12 +98,14 @@ export class TurnExecutor implements AsyncDisposable {
   readonly run: RunTurn = async (given) => {
     const context = withPerson(this.#mesh, this.#assistant, given);
     await using opened = new AsyncDisposableStack();
-    const outcome = await obeyingCallers(this.#mesh, context, () =>
-      this.#served(context, opened).then(
+    const outcome = await obeyingCallers(this.#mesh, context, async () => {
+      const paused = await pauseLoop(this.#mesh, context);
+      if (paused) return { error: paused };
+      return this.#served(context, opened).then(
         (served) => runTurn(served, context),
         (error: unknown) => this.#unserved(context, error),
-      ),
-    );
+      );
+    });
     return { ...outcome, unstopped: await this.team.cancelIfEnded(context) };
   };
 

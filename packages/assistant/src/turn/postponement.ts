@@ -17,10 +17,10 @@ const RETRY = resolveRetry();
 /** How long in ms a person's turn waits for the brokers: several elections. */
 const BROKER_WAIT_MS = 60_000;
 
-/** Whether a turn may stay open after this error. A person gets every error at once, except that of an election of brokers. */
+/** Whether a turn may stay open after this error. A person gets every error at once, except that of an election of brokers or of a paused loop. */
 export function mayPostpone(turn: RunningTurn, error: MeshError): boolean {
   if (turn.ending) return false;
-  if (isUnattended(turn)) return true;
+  if (isUnattended(turn) || waitReasonOf(error) === "loop") return true;
   const { since = Date.now() } = turn.postponed?.refusals ?? {};
   return waitReasonOf(error) === "broker" && Date.now() - since < BROKER_WAIT_MS;
 }

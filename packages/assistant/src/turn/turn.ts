@@ -31,7 +31,8 @@ export async function runTurn(served: Served, context: TurnContext): Promise<Tur
   const setting = { ...served, ...context, conversation: conversationAt(thread) };
   const { budgets = [], trace: parent, chain } = requestOf(turn) ?? {};
   // The hops of a request do not limit the answer to a person, but only the work that this answer starts in the background.
-  const inherited = isUnattended(turn) || context.state.caller ? chain : undefined;
+  const inherited =
+    isUnattended(turn) || context.state.caller ? chain : chain && { ...chain, hopsLeft: undefined };
   // Like a group of events, a turn continues the first of its cascades that is not stopped.
   const cascades = cascadesOf(turn);
   const cascade = cascades.at(cascades.findIndex((one) => !one || !haltsOf(mesh).stopOf(one)));

@@ -9,6 +9,7 @@ import {
 import { notChecked, type Check, type DoctorOptions } from "./check.ts";
 import { deadLetterChecks } from "./dead-letters.ts";
 import { listenerChecks } from "./listeners.ts";
+import { loopChecks } from "./loops.ts";
 import { openWorkChecks } from "./open-work.ts";
 import { parkedChecks } from "./parked-work.ts";
 import { runChecks } from "./runs.ts";
@@ -43,6 +44,7 @@ export async function hostChecks(
     parkedChecks(mesh, options.timeout),
     deadLetterChecks(mesh),
     listenerChecks(mesh),
+    loopChecks(mesh),
     storageChecks(mesh, storeLimit),
   ]);
   return [

@@ -6,7 +6,7 @@ import { BudgetTable } from "../models/budgets.tsx";
 import { KEY_COLUMN } from "../tasks/tasks.tsx";
 import { Action, Badge, Table, Time, call, count, href, useData } from "../ui/index.ts";
 import { pausedName, queueButton } from "../schedules/queues.tsx";
-import { CascadeTable } from "../traces/cascades.tsx";
+import { LoopTable } from "../traces/cascades.tsx";
 
 const SHOWN = 8;
 /** Refresh interval in ms for data that costs the broker many requests. */
@@ -110,12 +110,12 @@ export function useConcerns(
     ),
     concern(
       {
-        title: "Cascades",
-        advice: "These events have caused a loop in the last 15 minutes.",
-        command: "plexus task cancel --cascade <event>",
+        title: "Paused loops",
+        advice: "Their work keeps coming back to the same handlers. It waits until you decide.",
+        command: "plexus task continue <loop>",
       },
-      useData("attention/cascades", {}, SLOW_MS),
-      (rows) => <CascadeTable rows={rows} />,
+      useData("attention/loops", {}, SLOW_MS),
+      (rows) => <LoopTable rows={rows} />,
     ),
     concern(
       {

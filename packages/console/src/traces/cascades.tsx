@@ -22,17 +22,35 @@ export function StopCascade({ id }: { id: string }) {
   );
 }
 
-export function CascadeTable({ rows }: { rows: Readonly<Output<"attention/cascades">> }) {
+function Decide({ id }: { id: string }) {
+  const run = async () => {
+    const limit = await call("tasks/continue-loop", { id });
+    notify(`The loop goes on shortly, and pauses again after ${count(limit)} returns.`);
+  };
+  return (
+    <>
+      <Action run={run}>Continue</Action> <StopCascade id={id} />
+    </>
+  );
+}
+
+/** A loop's id names its first event, unless no listener has led to it. */
+function beginningOf(id: string) {
+  const [, event] = /^(.+)@\d+$/.exec(id) ?? [];
+  return event ? <a href={href(["why", event])}>{event}</a> : id;
+}
+
+export function LoopTable({ rows }: { rows: Readonly<Output<"attention/loops">> }) {
   return (
     <Table
-      label="Cascades"
+      label="Paused loops"
       rows={rows}
       rowKey={({ id }) => id}
       columns={[
-        { title: "First event", cell: ({ event }) => <a href={href(["why", event])}>{event}</a> },
-        { title: "Loop", cell: ({ loop }) => loop },
-        { title: "Events", cell: ({ returns }) => `${count(returns)} or more` },
-        { title: "Next", number: true, cell: ({ id }) => <StopCascade id={id} /> },
+        { title: "Began with", cell: ({ id }) => beginningOf(id) },
+        { title: "Handlers", cell: ({ way }) => way },
+        { title: "Returns", cell: ({ returns }) => count(returns) },
+        { title: "Next", number: true, cell: ({ id }) => <Decide id={id} /> },
       ]}
     />
   );

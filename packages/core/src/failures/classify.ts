@@ -48,6 +48,7 @@ const KIND_OF_REASON: Record<WaitReason, PassingFailure["kind"]> = {
   broker: "mesh-paused",
   budget: "budget",
   answer: "question",
+  loop: "loop",
 };
 
 const KIND_OF_OUTAGE: Record<Outage["kind"], PassingFailure["kind"]> = {

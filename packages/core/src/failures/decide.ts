@@ -55,6 +55,8 @@ export const ACTIONS: Record<Failure["kind"], Record<Patience["kind"], Action>> 
   budget:         { patient: "wait",             awaited: "wait",             counted: "wait",    urgent: "wait",    "no-wait": "wait" },
   // The work has asked a person, and has left its host until the answer comes.
   question:       { patient: "wait",             awaited: "wait",             counted: "wait",    urgent: "wait",    "no-wait": "wait" },
+  // The work belongs to a paused loop. Only an operator or a deadline ends this wait.
+  loop:           { patient: "wait",             awaited: "wait",             counted: "wait",    urgent: "wait",    "no-wait": "wait" },
   // Only a host of 0.9.0 can match the work's records to its calls. Only a deadline ends this wait.
   parked:         { patient: "wait",             awaited: "wait",             counted: "wait",    urgent: "wait",    "no-wait": "wait" },
 };
@@ -69,6 +71,7 @@ const IS_OUTAGE: Record<WaitReason, boolean> = {
   capacity: false,
   budget: false,
   halt: false,
+  loop: false,
   answer: false,
 };
 

@@ -14,6 +14,7 @@ export type WaitReason =
   | "store"
   | "budget"
   | "halt"
+  | "loop"
   | "answer"
   | "capacity";
 
@@ -43,6 +44,7 @@ export interface PassingFailure extends AnyFailure {
     | "mesh-paused"
     | "budget"
     | "question"
+    | "loop"
     | "parked";
   readonly reason: WaitReason;
   /** The pause that was asked for, in ms. */

@@ -31,7 +31,8 @@ export function pause(verdict: Verdict, work: FailedWork, spread: Spread): numbe
   if (verdict.kind === "give up") return undefined;
   if (verdict.kind === "retry") return beforeRetry(verdict.afterMs, work, spread);
   if (verdict.failure.kind === "question") return untilAnswer(verdict);
-  if (verdict.failure.kind === "parked") return untilEarlierHost(verdict, work, spread);
+  if (verdict.failure.kind === "parked") return untilFreed(verdict, work, spread);
+  if (verdict.failure.kind === "loop") return untilFreed(verdict, work, spread);
   if (verdict.failure.kind === "budget") return untilRenewal(verdict, work, spread);
   return verdict.failure.isExact ? untilTurn(verdict) : afterRefusal(verdict, work, spread);
 }
@@ -72,8 +73,8 @@ function untilAnswer({ refusals, leftMs }: Wait): number {
   return Math.max(0, Math.min(backoffMs(POLL, refusals.postponed), leftMs + PAST_MS));
 }
 
-/** Nothing wakes parked work, so it polls for a host that can continue it. */
-function untilEarlierHost({ refusals, leftMs }: Wait, { now }: FailedWork, spread: Spread): number {
+/** Nothing wakes parked work or a paused loop, so they poll for a host or an operator's order. */
+function untilFreed({ refusals, leftMs }: Wait, { now }: FailedWork, spread: Spread): number {
   const pollMs = backoffMs(PARKED_POLL, refusals.postponed);
   const delayMs = Math.max(pollMs, pacedMs(refusals.since, now, POLL.maxMs, spread));
   return Math.max(0, Math.min(delayMs, leftMs + PAST_MS));

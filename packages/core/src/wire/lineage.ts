@@ -1,8 +1,8 @@
 import { decodePayload, encodePayload, lasting } from "./codec.ts";
-import type { Cascade } from "../base/ambient/running-handler.ts";
+import type { Cascade, Loop } from "../base/ambient/running-handler.ts";
 import { isSubject, isToken } from "../base/token.ts";
 
-export type { Cascade };
+export type { Cascade, Loop };
 
 /**
  * The data that a message inherits from the chain of messages that caused it. A number is the count of hops from the root request. Bytes
@@ -22,6 +22,8 @@ export interface Lineage {
   readonly rounds?: number | undefined;
   /** @internal Set from the first listener on. Releases before 0.7.0 do not pass it on. */
   readonly cascade?: Cascade | undefined;
+  /** @internal Releases before 0.10.0 do not pass it on. */
+  readonly loop?: Loop | undefined;
 }
 
 /** The limits that the sender of a request sets for all messages that the request causes. */
@@ -60,6 +62,9 @@ type Writable<T> = { -readonly [K in keyof T]: T[K] };
 const RETRY_STATES = ["exempt", "unpaid", "due"] as const;
 const MAX_TRAIL = 25; // the most names kept of a call chain: the first, plus twice the longest loop that is detected
 const MAX_LOOP = 12;
+const MAX_WAY = 50;
+/** A chain may come back this often without being counted, as results do to whoever asked for them. */
+const FREE_RETURNS = 1;
 const MAX_NAME = 80;
 const MAX_ACCOUNTS = 16;
 const MAX_KEYED = 8;
@@ -102,8 +107,9 @@ function least(a: number | undefined, b: number | undefined): number | undefined
 }
 
 /** Encodes a lineage for an envelope. */
-export function packLineage({ hops, trail, limits, tenant, rounds, cascade }: Lineage): Uint8Array {
-  if ((limits ?? tenant ?? cascade) === undefined && !rounds) return pack([hops, trail]);
+export function packLineage(lineage: Lineage): Uint8Array {
+  const { hops, trail, limits, tenant, rounds, cascade, loop } = lineage;
+  if ((limits ?? tenant ?? cascade ?? loop) === undefined && !rounds) return pack([hops, trail]);
   const accounts = (limits?.accounts ?? []).map(
     ({ id, calls = null, usd = null, tokens = null, counter = null, stored, repeat, retry }) =>
       [id, calls, usd, tokens, counter].concat(
@@ -114,15 +120,19 @@ export function packLineage({ hops, trail, limits, tenant, rounds, cascade }: Li
   );
   const { hops: left = null, until = null } = limits ?? {};
   const fields = [hops, trail, left, until, accounts];
-  if (cascade) {
-    const { id, way, members = null, unlisted, others, keyed, loops, latest } = cascade;
-    const listeners = way.slice(-MAX_LOOP);
-    const place: unknown[] = [id, listeners, members, unlisted, others, keyed, loops, latest];
-    while (place.at(-1) === undefined) place.pop();
-    return pack([...fields, tenant ?? null, rounds ?? 0, place]);
-  }
+  const place = cascade ? cascadeFields(cascade) : null;
+  const all = [...fields, tenant ?? null, rounds ?? 0, place];
+  if (loop) return pack([...all, [loop.id, loop.way, loop.returns, loop.counts]]);
+  if (cascade) return pack(all);
   if (rounds) return pack([...fields, tenant ?? null, rounds]);
   return pack(tenant === undefined ? fields : [...fields, tenant]);
+}
+
+function cascadeFields(cascade: Cascade): unknown[] {
+  const { id, way, members = null, unlisted, others, keyed, loops, latest } = cascade;
+  const fields = [id, way.slice(-MAX_WAY), members, unlisted, others, keyed, loops, latest];
+  while (fields.at(-1) === undefined) fields.pop();
+  return fields;
 }
 
 /** Copies into the pool of Node.js, because a buffer of its own is costly to allocate and to collect. */
@@ -149,7 +159,7 @@ function decodeLineage(packed: Uint8Array): Lineage {
   } catch {
     value = undefined;
   }
-  const [hops, names, left, until, accounts, tenant, rounds, cascade] = Array.isArray(value)
+  const [hops, names, left, until, accounts, tenant, rounds, cascade, loop] = Array.isArray(value)
     ? (value as unknown[])
     : [];
   const lineage: Writable<Lineage> = {
@@ -160,6 +170,7 @@ function decodeLineage(packed: Uint8Array): Lineage {
   if (typeof tenant === "string") lineage.tenant = tenant;
   if (count(rounds)) lineage.rounds = rounds as number;
   if (Array.isArray(cascade)) lineage.cascade = readCascade(cascade);
+  if (Array.isArray(loop)) lineage.loop = readLoop(loop);
   return lineage;
 }
 
@@ -181,11 +192,28 @@ export function afterPause(cascade: Cascade): Cascade {
   return { ...cascade, way: cascade.way.at(-1)?.split(".", 1) ?? [] };
 }
 
-/** The hops of a lineage that has nothing else, apart from a cascade. Otherwise undefined. */
+/** The loop of a message that arrives at a listener, a task or an assistant. */
+export function arrivedAt(name: string, id: string, before?: Pick<Loop, "way" | "returns">): Loop {
+  const { way = [], returns: earlier = 0 } = before ?? {};
+  const isBack = way.includes(name);
+  return {
+    id,
+    way: [...way.filter((one) => one !== name), name].slice(-MAX_WAY),
+    returns: isBack ? earlier + 1 : earlier,
+    counts: isBack && earlier >= FREE_RETURNS,
+  };
+}
+
+/** True for the id of a loop that no listener has led to. */
+export function isRequestLoop(id: unknown): id is `request:${string}` {
+  return typeof id === "string" && /^request:\w{26}$/.test(id);
+}
+
+/** The hops of a lineage that has nothing else, apart from a cascade or a loop. Otherwise undefined. */
 export function plainHops(heritage: Heritage = 0): number | undefined {
   if (typeof heritage === "number") return heritage;
-  const { hops, trail, limits, tenant, rounds, cascade } = readLineage(heritage);
-  if (cascade === undefined || trail.length > 0) return undefined;
+  const { hops, trail, limits, tenant, rounds, cascade, loop } = readLineage(heritage);
+  if ((cascade ?? loop) === undefined || trail.length > 0) return undefined;
   return (limits ?? tenant ?? rounds) === undefined ? hops : undefined;
 }
 
@@ -203,7 +231,7 @@ export function eventOfCascade(id: string): { topic: string; sequence: number; s
 function readCascade(fields: unknown[]): Cascade | undefined {
   const [id, way, members, unlisted, others, keyed, loops, latest] = fields;
   if (!isCascadeId(id) || !Array.isArray(way)) return undefined;
-  const cascade: Writable<Cascade> = { id, way: way.slice(-MAX_LOOP).filter(isSubject) };
+  const cascade: Writable<Cascade> = { id, way: way.slice(-MAX_WAY).filter(isSubject) };
   if (typeof members === "string") cascade.members = members;
   if (unlisted === true) cascade.unlisted = unlisted;
   if (typeof others === "string") cascade.others = others;
@@ -211,6 +239,12 @@ function readCascade(fields: unknown[]): Cascade | undefined {
   if (loops === true) cascade.loops = loops;
   if (isCascadeId(latest)) cascade.latest = latest;
   return cascade;
+}
+
+function readLoop([id, way, returns, counts]: unknown[]): Loop | undefined {
+  if (!(isRequestLoop(id) || isCascadeId(id)) || !Array.isArray(way)) return undefined;
+  const names = way.slice(-MAX_WAY).filter(isSubject);
+  return { id, way: names, returns: count(returns) ?? 0, counts: counts === true };
 }
 
 function readLimits(left: unknown, until: unknown, list: unknown): Limits | undefined {

@@ -1,12 +1,11 @@
-import { Workspaces, ignoring, mapConcurrently } from "@plexus/core";
-import { storageReader, storedDataOf, type TopicLag } from "@plexus/mesh";
+import { Workspaces } from "@plexus/core";
+import { pausedLoops, storageReader, storedDataOf, type TopicLag } from "@plexus/mesh";
 import { z } from "zod";
 import { read, type Backend } from "./frame/route.ts";
 
 /** A subscription counts as lagging with this many pending events, or with any pending events after `LAG_MS` of inactivity. */
 const LAG_EVENTS = 1_000;
 const LAG_MS = 30_000;
-const ASKED_AT_ONCE = 16;
 const MAX_WORKSPACES = 100;
 
 const nothing = z.object({});
@@ -32,16 +31,7 @@ export const attentionRoutes = ({ mesh }: Backend) => ({
       .filter(lags)
       .toSorted((a, b) => b.pending - a.pending);
   }),
-  "attention/cascades": read(nothing, async () => {
-    const hosts = mesh.agents().filter(({ listens }) => listens);
-    const reports = await mapConcurrently(hosts, ASKED_AT_ONCE, ({ instance }) =>
-      mesh.agents.inspect(instance, { timeout: "2s" }).catch(ignoring("NO_AGENT", "TIMEOUT")),
-    );
-    const all = reports
-      .flatMap((one) => one?.cascades ?? [])
-      .toSorted((a, b) => b.returns - a.returns);
-    return [...Map.groupBy(all, ({ id }) => id).values()].flatMap((same) => same.slice(0, 1));
-  }),
+  "attention/loops": read(nothing, () => pausedLoops(mesh)),
   "attention/conflicts": read(nothing, async () => {
     if (mesh.agents(Workspaces.name).length === 0) return [];
     const names = (await storedDataOf(mesh).workspaces()).slice(0, MAX_WORKSPACES);

@@ -1,5 +1,5 @@
 import { MeshError, causeLines, fromJson, ignoring, isToken } from "@plexus/core";
-import type { FoundTask, Mesh, TaskFilter } from "@plexus/mesh";
+import { continueLoop, type FoundTask, type Mesh, type TaskFilter } from "@plexus/mesh";
 import { graphContract, hostedGraphs, taskThread } from "@plexus/workflow";
 import { z } from "zod";
 import { Findings, field } from "../why/findings.ts";
@@ -123,6 +123,7 @@ export const taskRoutes = ({ mesh }: Backend) => ({
     throw new MeshError("CONFLICT", `Task ${id} has ended before.`, { retryable: false });
   }),
   "tasks/children-left": read(one, ({ id }) => mesh.tasks.childrenLeft([id])),
+  "tasks/continue-loop": write(one, idOf, ({ id }) => continueLoop(mesh, id)),
   "tasks/stop-cascade": write(one, idOf, ({ id }) => mesh.tasks.stopCascade(id)),
   // The tab sends these ids back, so that any gateway changes exactly the tasks that were counted.
   "tasks/eligible": read(filter.extend({ action }), async (input, { signal }) => {

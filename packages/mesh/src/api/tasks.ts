@@ -1,4 +1,4 @@
-import { isMeshError, raceSignal, type Topic } from "@plexus/core";
+import { isMeshError, isRequestLoop, raceSignal, type Topic } from "@plexus/core";
 import {
   actOn,
   eligible,
@@ -173,8 +173,9 @@ export class MeshTasks {
   }> {
     checkStop(id, options);
     const { topic, signal } = options;
-    const cascade = await raceSignal(this.requests.cascadeOf(id, topic?.name, signal), signal);
     this.#stops ??= new CascadeStops(this.#session);
+    if (topic === undefined && isRequestLoop(id)) return this.#stops.stop(id);
+    const cascade = await raceSignal(this.requests.cascadeOf(id, topic?.name, signal), signal);
     const stop = await this.#stops.stop(cascade);
     // The stop is in force, so a failed search for this hint must not report it as failed.
     const groups = await this.requests.largeGroups(cascade).catch((err: unknown) => {

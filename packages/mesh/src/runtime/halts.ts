@@ -55,6 +55,8 @@ export interface Orders {
   readonly canaries: readonly CanaryOrder[];
   /** The newest stops. Absent if a release before 0.7.0 has written the orders. */
   readonly stops?: readonly CascadeStop[] | undefined;
+  /** The loops that may go on until `limit` returns. A release before 0.10.0 drops this list. */
+  readonly continued?: readonly { readonly loop: string; readonly limit: number }[] | undefined;
 }
 
 /** This process's view of the mesh's halts, pauses and canary orders. */
@@ -68,6 +70,7 @@ export class Halts {
   pauses: Orders["pauses"] = [];
   scheduled: Orders["scheduled"] = [];
   canaries: Orders["canaries"] = [];
+  continued: Orders["continued"];
   /** By the id of the cascade. */
   readonly stops = new Map<string, CascadeStop>();
   #list: readonly Halt[] = [];
@@ -77,7 +80,8 @@ export class Halts {
     return this.#list;
   }
 
-  replace({ halts: list, pauses, scheduled, canaries, stops = [] }: Orders): void {
+  replace({ halts: list, pauses, scheduled, canaries, stops = [], continued }: Orders): void {
+    this.continued = continued;
     this.canaries = canaries;
     this.pauses = pauses;
     this.scheduled = scheduled;

@@ -1,17 +1,19 @@
-import type { Budget, Cascade, Heritage, MeshError } from "@plexus/core";
+import type { Budget, Heritage, Lineage, MeshError, PastFailure } from "@plexus/core";
 import type { Scope } from "./handler-context.ts";
 
 export type { Budget };
 
-/** A cascade that keeps returning to a listener. */
-export interface ReportedCascade {
+/** @internal A loop that waits until an operator continues or stops it. */
+export interface PausedLoop {
   readonly id: string;
-  /** The first event, as `plexus why` takes it. */
-  readonly event: string;
-  readonly loop: string;
-  /** How many events have returned. */
+  /** The handlers that the loop has passed. */
+  readonly way: string;
+  /** How often its work has come back to them. */
   readonly returns: number;
 }
+
+/** @internal Counts one more return of a loop under `key`. Resolves with false if that exceeds `limit`. */
+export type CountReturn = (key: string, limit: number) => Promise<boolean>;
 
 /** Messages that a budget of `calls` admits or refuses together. */
 export interface Charge {
@@ -44,6 +46,8 @@ export interface Sending {
   readonly admitted?: boolean;
   /** True for a call or a direct command, which each try of its sender makes again. */
   readonly isDirect?: boolean;
+  /** True for a task, which may come round a loop. */
+  readonly isTask?: boolean;
 }
 
 /** A request that waits to be sent. */
@@ -55,17 +59,26 @@ export interface Dispatched {
 /** Decides whether a chain may send another message, and computes the lineage that the message inherits. */
 export interface Chains {
   readonly tally: {
+    /** Returns the function that counts the returns of loops in the streams of an agent. */
+    returns(agent: string): CountReturn;
     /** Returns the function that records the cost of a handler's model call for its cascade. */
     expenses(
       scope: Scope | undefined,
     ): ((cost: Pick<Expense, "nanoUsd" | "unpriced">) => void) | undefined;
   };
-  readonly cascades: {
-    /** Counts an event that a listener has read, and reports its cascade if that keeps looping. */
-    arrived(listener: string, cascade: Cascade | undefined): void;
-    isReported(listener: string, id: string): boolean;
-    /** The cascades that this process has lately reported for an agent. */
-    reported(agent: string): ReportedCascade[];
+  readonly loops: {
+    /**
+     * Resolves with the error that postpones or ends a task or a turn, if its loop is paused or
+     * stopped. Returns undefined at once for work that has not come round a loop.
+     * @param last the failure after which the work runs again
+     */
+    admit(
+      place: Pick<Lineage, "loop" | "cascade" | "limits">,
+      last: PastFailure | undefined,
+      count: CountReturn,
+    ): Promise<MeshError | undefined> | undefined;
+    /** The paused loops whose work this process has lately postponed. */
+    readonly report: { readonly pausedLoops?: readonly PausedLoop[] };
   };
 
   /**

@@ -1,6 +1,7 @@
 import { MeshError, agent, sleep, topic } from "@plexus/core";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { z } from "zod";
+import { pauseAfter } from "../../../support/loops.ts";
 import { gate, upTo } from "../../../support/mesh.ts";
 import type { OpenConsole, TestConsole } from "../support.ts";
 
@@ -114,22 +115,26 @@ export function eventsPages(openConsole: OpenConsole): void {
     await card.getByRole("button", { name: "Reject" }).click();
   });
 
-  it("lists a cascade under Needs attention, and stops it", async () => {
+  it("lists a paused loop under Needs attention, continues it and stops it", async () => {
     const { mesh, page } = t;
     const Echoes = topic("echoes.{account}", { schema, durable: true });
     await mesh.host(agent("parrot", { capabilities: { repeat: { on: Echoes } } }), {
       async repeat({ account, n }, context) {
-        if (n === 50) await sleep(600_000, context.signal);
+        if (n === 1) await pauseAfter(mesh, 3);
         context.emit(Echoes, { account, n: n + 1 });
       },
     });
     await mesh.publish(Echoes, { account: "acme", n: 0 });
     const counts = async () => (await mesh.tasks.search({ agent: "parrot" })).counts;
-    await expect.poll(counts).toMatchObject({ completed: 50 });
+    const patient = { timeout: 45_000 };
+    await expect.poll(counts, patient).toMatchObject({ completed: 5 });
     await t.visit("/");
-    const row = page.getByRole("row", { name: /#1.*parrot.repeat → parrot.repeat/ });
+    const row = page.getByRole("row", { name: /#1.*parrot.repeat/ });
     await row.waitFor();
     await t.check("cascade");
+    await row.getByRole("button", { name: "Continue" }).click();
+    await expect.poll(counts, patient).toMatchObject({ completed: 8 });
+    await row.getByRole("cell", { name: "6", exact: true }).waitFor();
     await row.getByRole("button", { name: "Stop the cascade" }).click();
     await page.getByRole("dialog").getByRole("button", { name: "Stop the cascade" }).click();
     await expect.poll(counts).toMatchObject({ canceled: 1 });

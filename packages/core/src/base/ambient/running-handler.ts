@@ -34,14 +34,26 @@ export interface Cascade {
   readonly loops?: true | undefined;
 }
 
+/** @internal How often a chain of messages has come back to its own listeners, tasks and assistants. */
+export interface Loop {
+  /** The id of the cascade, or `request:<id>` if no listener has led to the message. */
+  readonly id: string;
+  /** The handlers that the chain has passed, each once, and the latest last. */
+  readonly way: readonly string[];
+  readonly returns: number;
+  /** True if this very message counts toward the loop's pause. */
+  readonly counts: boolean;
+}
+
 /** @internal The place of stored work in the chain of messages that has caused it. */
 export interface ChainPlace {
   readonly hops: number;
   readonly trail: readonly string[];
   readonly rounds?: number | undefined;
   /** The hops that the request's budget still allows. */
-  readonly hopsLeft?: number;
+  readonly hopsLeft?: number | undefined;
   readonly cascade?: Cascade | undefined;
+  readonly loop?: Loop | undefined;
 }
 
 /** A task or run that a node started, and that is canceled with the node's run. `agent` is set if the task is in that agent's streams. */
@@ -109,7 +121,7 @@ export const runningHandler = {
   /** The model budgets of the handler's request, to be recorded with work that outlives the handler. */
   modelBudgets: (): ModelBudgets => [],
   /** The handler's place in its chain of messages, to be recorded with work that outlives the handler. Undefined at a chain's start. */
-  chain: (): ChainPlace | undefined => undefined,
+  chain: (_receiver?: string): ChainPlace | undefined => undefined,
   /** Runs work under the model budgets, the place in a chain and the cascade that it has stored. */
   within: <T>(_budgets: ModelBudgets, work: () => T, _chain?: ChainPlace, _cascade?: Cascade): T =>
     work(),

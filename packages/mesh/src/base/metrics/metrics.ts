@@ -1,5 +1,5 @@
 import { ChurnSet, MAX_TIMER_MS, type WaitReason } from "@plexus/core";
-import { Gauge, Registry } from "prom-client";
+import { Registry } from "prom-client";
 import {
   fastCounter,
   fastGauge,
@@ -311,9 +311,6 @@ export class OpenWork {
   readonly #count: CellFamily;
   readonly #oldest: CellFamily;
   readonly #loops: CellFamily;
-  /** The first event of each loop's latest cascade, so that a loop has only one series. */
-  readonly #firstEvents = new Map<string, string>();
-  readonly #cascades: Gauge;
 
   constructor(registry: Registry) {
     const gauge = (name: string, help: string): CellFamily =>
@@ -322,12 +319,6 @@ export class OpenWork {
     this.#oldest = gauge("plexus_work_oldest_seconds", "The longest time in that state");
     const help = "Warnings about a cycle that keeps asking models or appending to journals";
     this.#loops = fastCounter(registry, "plexus_slow_loops_total", help, ["loop"]);
-    this.#cascades = new Gauge({
-      name: "plexus_cascade_info",
-      help: "The first event of the cascade that was last reported in a loop",
-      labelNames: ["loop", "event"],
-      registers: [registry],
-    });
   }
 
   /** Counts one execution until the returned function is called. */
@@ -349,14 +340,6 @@ export class OpenWork {
   /** Counts a warning about a cycle that goes on. `loop` is a label, so it must not contain an id. */
   slowLoop(loop: string): void {
     this.#loops.with({ loop }).value++;
-  }
-
-  /** Counts a warning about a cascade, and gives the alert its first event. */
-  cascade(loop: string, event: string): void {
-    this.slowLoop(loop);
-    this.#cascades.remove({ loop, event: this.#firstEvents.get(loop) ?? event });
-    this.#firstEvents.set(loop, event);
-    this.#cascades.set({ loop, event }, 1);
   }
 
   #add(entry: WorkEntry): () => void {

@@ -270,6 +270,7 @@ export class HostedEntity implements PartitionContext {
       runs: this.#partitions.all.reduce((sum, { runs }) => sum + runs, 0),
       queued: 0,
       tasks: undefined,
+      ...this.#runtime.chains.loops.report,
       shards: { partitions: this.partitions, keys: this.keys },
       draining: this.draining,
       requests: requestReport(this.served.values()),

@@ -1,4 +1,4 @@
-import { Fifo, Semaphore, getOrInsert, onAbort, type MeshError, cascadeOf } from "@plexus/core";
+import { Fifo, Semaphore, getOrInsert, onAbort, type MeshError } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { HandledRanges } from "../../messaging/topics/handled-ranges.ts";
 import { isExpiryMarker } from "../../messaging/topics/read-stored.ts";
@@ -202,7 +202,6 @@ export class Dispatcher {
   /** Lists the delivered events under their keys, as far as the limits allow. */
   async #read(): Promise<void> {
     const { read: before, filtered } = this.#position.progress;
-    const { tasks, name } = this.#subscription;
     const added = new Map<number, number[]>();
     const skipped = new Map<number, number[]>();
     let [read, readAt] = [before, 0];
@@ -227,7 +226,6 @@ export class Dispatcher {
       else {
         getOrInsert(added, key, () => []).push(sequence);
         this.#reader.remember(decoded);
-        tasks.runtime.chains.cascades.arrived(name, cascadeOf(decoded.envelope?.lineage));
       }
     }
     for (const [key, sequences] of skipped) {

@@ -76,10 +76,8 @@ export class Groups {
 
   /** A group ends before an event that does not parse, and where the tenant or the principal changes. */
   async #gather(first: ReadEvent, later: readonly number[]): Promise<ReadEvent[]> {
-    const { name, on, tasks } = this.#subscription;
+    const { on, tasks } = this.#subscription;
     const { maxPayload } = tasks.runtime.link;
-    const isReported = (id: string) => tasks.runtime.chains.cascades.isReported(name, id);
-    const firstCascade = cascadeIdOf(on.topic.name, first);
     const budgetKind = budgetKindOf(on, first);
     const group = [first];
     let bytes = MAX_GROUP_BYTES - first.message.data.length;
@@ -95,8 +93,6 @@ export class Groups {
       if (next.key !== first.key || tenantOf(next) !== tenantOf(first)) break;
       if (next.envelope!.principal !== first.envelope!.principal) break;
       if (budgetKindOf(on, next) !== budgetKind) break;
-      // A group's sends share one cascade, so a stop would miss the loop or hit the other events.
-      if (cascade !== firstCascade && [cascade, firstCascade].some(isReported)) break;
       group.push(next);
     }
     return group;

@@ -1,4 +1,5 @@
 import {
+  arrivedAt,
   bothLimits,
   cascadeOf,
   packLineage,
@@ -8,6 +9,7 @@ import {
   type Lineage,
   type Account,
   type Limits,
+  type Loop,
 } from "@plexus/core";
 import { isEventTask } from "../../base/event-task-id.ts";
 import { limitsOf } from "../../runtime/chains/budget.ts";
@@ -51,8 +53,7 @@ export function taskLineage(
   const { on } = subscription;
   const before = lineageOf(events[0]!);
   const cascade = taskCascade(subscription, events);
-  const { hops, tenant, rounds } = before;
-  const lineage = { hops, trail: before.trail, limits: before.limits, tenant, rounds, cascade };
+  const lineage = { ...before, cascade, loop: taskLoop(subscription.name, before) };
   const payers = hasListenerBudget(on, events[0]!) ? events : events.slice(0, 1);
   const limits = pooled(
     payers.map((event, at) => limitsFor(on, event, at ? `${task}-${at}` : task)),
@@ -68,11 +69,19 @@ export function taskLineage(
   return packLineage({ ...lineage, trail, limits: { ...limits, accounts } });
 }
 
+/** A cascade lists its listeners itself, so it needs a loop only when it has come back to one. */
+function taskLoop(listener: string, { cascade, loop }: Lineage): Loop | undefined {
+  if (!cascade || (!loop && !cascade.way.includes(listener))) return undefined;
+  const { way = [], returns = 0 } = loop ?? {};
+  const earlier = cascade.way.filter((one) => !way.includes(one));
+  return arrivedAt(listener, cascade.id, { way: [...earlier, ...way], returns });
+}
+
 function taskCascade(
   { name, on, tasks }: ListenerSubscription,
   events: readonly PlacedEvent[],
 ): Cascade {
-  const { halts, chains } = tasks.runtime;
+  const { halts } = tasks.runtime;
   const all = events.map(
     (event): Cascade =>
       cascadeOf(event.envelope?.lineage) ?? { id: placeOf(on.topic.name, event), way: [] },
@@ -83,9 +92,6 @@ function taskCascade(
   const last = placeOf(on.topic.name, events.at(-1)!);
   const latest = last === id ? undefined : last;
   const hasReturned = first.way.includes(name) && all.every((one) => one.id === id);
-  // A reported loop is nobody's reply any more, so a stop ends it.
-  if (hasReturned && chains.cascades.isReported(name, id))
-    return { ...first, way, latest, others: undefined, keyed: undefined };
   const loops = (hasReturned && halts.stops.has(id)) || undefined;
   const own: Cascade = { id, way, latest, keyed, loops, ...(unlisted && { unlisted }) };
   return all.length === 1 && first.others === undefined ? own : { ...own, ...otherCascades(all) };

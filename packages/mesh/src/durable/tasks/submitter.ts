@@ -135,6 +135,7 @@ export class TaskSubmitter implements HandleOwner {
       budget: options.budget,
       tenant: options.tenant,
       delayMs,
+      isTask: true,
     });
     let made: unknown;
     let clear = encodeChecked(input, (given) => {

@@ -27,7 +27,7 @@ import { forgotten } from "../../runtime/personal-keys.ts";
 import { readEnvelope, submitterOf } from "../../runtime/stored-envelope.ts";
 import type { FlowControl } from "../flow/flow-control.ts";
 import { inputOwner } from "../tasks/large-values.ts";
-import { DEADLINE, UNREADABLE, deadlineOf, eventOf } from "../tasks/message.ts";
+import { DEADLINE, FLOW, UNREADABLE, deadlineOf, eventOf } from "../tasks/message.ts";
 import { mayBeCopy } from "../ownership/copies.ts";
 import { EffectRecords } from "./effect-records.ts";
 import type { EndingOwner, EndingRun } from "../outcomes/ending-run.ts";
@@ -96,6 +96,7 @@ export const TASK_GATES: Gates<GatedRun> = {
     orGiveUp(reserveMemory),
     measureClock,
     checkDeadline,
+    pauseLoop,
     orGiveUp(decodeInput),
     orGiveUp(validateInput),
     orGiveUp(obeyLimits),
@@ -291,6 +292,23 @@ function findRequestedCancel(run: GatedRun): Result {
 
 function obeyCancel({ canceled }: GatedRun): Result {
   return canceled && final(canceled);
+}
+
+/** Postpones a task whose loop is paused. Comes before flow control, so that it holds no slot. */
+function pauseLoop(run: GatedRun): Result {
+  const { envelope, owner, ending, durability, delivered } = run;
+  if (typeof envelope.lineage !== "object") return undefined;
+  const { loops, tally } = owner.services.runtime.chains;
+  const place = readLineage(envelope.lineage);
+  if (!place.loop?.counts) return undefined;
+  // A task that flow control has held back was counted before, like one that has failed.
+  const last = ending.history().at(-1) ?? (delivered.header(FLOW) ? {} : undefined);
+  return loops.admit(place, last, tally.returns(owner.agent))?.then((error) => {
+    if (error?.code === "CANCELED") run.cancel(error);
+    if (!error?.retryable) return error && final(error);
+    ending.started(envelope, durability.retry);
+    return { error };
+  });
 }
 
 function isStopped({ ownership, canceled }: GatedRun): boolean {

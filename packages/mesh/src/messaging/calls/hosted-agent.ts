@@ -176,7 +176,6 @@ export class HostedAgent implements AsyncDisposable, CallOwner {
   }
 
   report(): InstanceReport {
-    const cascades = this.runtime.chains.cascades.reported(this.contract.name);
     return {
       ...this.info,
       ...this.faults.report,
@@ -185,7 +184,7 @@ export class HostedAgent implements AsyncDisposable, CallOwner {
       queued: this.gate.queued,
       tasks: this.tasks?.load,
       ...(this.tasks?.results && { taskResults: this.tasks.results }),
-      ...(cascades.length > 0 && { cascades }),
+      ...this.runtime.chains.loops.report,
       ...(this.runtime.link.refusals.lacksRoom && { lacksRoom: true }),
       shards: undefined,
       draining: this.draining,

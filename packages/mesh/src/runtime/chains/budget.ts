@@ -1,4 +1,5 @@
 import {
+  arrivedAt,
   bothLimits,
   packLineage,
   checkBudget,
@@ -7,6 +8,7 @@ import {
   toMs,
   type Limits,
   type Lineage,
+  type Loop,
   cascadeOf,
 } from "@plexus/core";
 import type { Budget } from "../message-chains.ts";
@@ -31,8 +33,10 @@ runningHandler.inTask = () => currentScope()?.durable === true;
 runningHandler.hasModelBudget = () => allowancesOf(currentScope()).length > 0;
 runningHandler.modelBudgets = () =>
   allowancesOf(currentScope()).map(({ chain: _chain, ...budget }) => budget);
-runningHandler.chain = () => {
-  const { limits, tenant: _, ...place } = lineageOf(currentScope());
+runningHandler.chain = (receiver) => {
+  const scope = currentScope();
+  const { limits, tenant: _, ...place } = lineageOf(scope);
+  if (scope && receiver && place.hops > 0) place.loop = loopAt(receiver, scope, place);
   if (limits?.hops !== undefined) return { ...place, hopsLeft: limits.hops };
   return place.hops > 0 ? place : undefined;
 };
@@ -70,6 +74,12 @@ export function lineageOf(scope: Scope | undefined): Lineage {
   const given = scope?.lineage ?? 0;
   const lineage = typeof given === "number" ? { hops: given, trail: [] } : readLineage(given);
   return lineage.hops > 0 && lineage.trail.length === 0 ? { ...lineage, trail: [""] } : lineage;
+}
+
+/** The loop of a handler's message to a task or an assistant. Its first sender gives it an id. */
+export function loopAt(receiver: string, sender: Scope, { cascade, loop }: Lineage): Loop {
+  const id = cascade?.id ?? loop?.id ?? (sender.loopId ??= `request:${newId()}`);
+  return arrivedAt(receiver, id, loop);
 }
 
 const nothing = (): void => undefined;

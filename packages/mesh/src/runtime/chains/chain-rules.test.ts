@@ -121,13 +121,26 @@ describe("a chain of messages that runs away", () => {
     await expect.poll(() => got).toEqual([1, 2, 3, 4, 5]);
   });
 
-  test("goes on for as long as it likes when it takes its time", async () => {
+  test("ends at a stated maxHops however long its handlers take", async () => {
     const mesh = await meshes.join({ maxHops: 2 });
     const got: number[] = [];
     await mesh.subscribe(Ping, async (n) => {
       got.push(n);
-      await sleep(110);
-      if (n < 6) await mesh.publish(Ping, n + 1);
+      await sleep(210);
+      await mesh.publish(Ping, n + 1);
+    });
+    await mesh.publish(Ping, 0);
+    await expect.poll(() => metric(mesh, "plexus_cascades_stopped_total")).toBe(1);
+    expect(got).toEqual([0, 1, 2]);
+  });
+
+  test("begins anew after a task's delay", async () => {
+    const mesh = await meshes.join({ maxHops: 2 });
+    const got: number[] = [];
+    await mesh.host(Ann, { ask: (n) => n, work: (n) => mesh.publish(Ping, n + 1).then(() => n) });
+    await mesh.subscribe(Ping, async (n) => {
+      got.push(n);
+      if (n < 6) await mesh.submit(Ann, "work", n, { delay: 150 });
     });
     await mesh.publish(Ping, 0);
     await expect.poll(() => got).toEqual([0, 1, 2, 3, 4, 5, 6]);

@@ -30,14 +30,14 @@ import {
 } from "../handler-context.ts";
 import { fromEnvironment } from "../../base/environment.ts";
 import type { Chains, Dispatched, Sending } from "../message-chains.ts";
-import { allowancesOf, limitsOf, lineageOf } from "./budget.ts";
+import { allowancesOf, limitsOf, lineageOf, loopAt } from "./budget.ts";
 import { newId, type Runtime } from "../runtime.ts";
 import { MessageCounter, storedCountOf, type StoredCounts } from "./message-counter.ts";
-import { CascadeWatch } from "./cascade-watch.ts";
+import { LoopPauses } from "./loop-pauses.ts";
 
 /** The default hop limit. A conversation of hundreds of turns stays far below it, and a runaway chain reaches it within a second. */
 const DEFAULT_MAX_HOPS = 1_000;
-/** A handler earns back one hop per this many ms of work, so a chain at this pace or slower can run forever. */
+/** A delay this long begins a new chain. Under the default limit, so much work earns back a hop. */
 const MS_PER_HOP = 100;
 /** The limit on nested calls. Each waiting call holds a slot, so a chain must end before an agent runs out of slots. */
 const MAX_DEPTH = 100;
@@ -58,11 +58,11 @@ runningHandler.isRepeat = () => (repeating.getStore() ?? currentScope()?.repeat)
 /** Passes lineage and budgets from each handled message to the messages that it causes, and stops runaway chains. */
 export class MessageChains implements Chains {
   readonly tally: MessageCounter;
-  readonly cascades: CascadeWatch;
+  readonly loops: LoopPauses;
   readonly #runtime: Runtime;
   readonly #maxHops: number;
-  /** The user's own `maxHops`, which also ends slow loops. By default, they are only reported. */
-  readonly #maxRounds: number;
+  /** The user's own `maxHops`, which also ends slow loops. */
+  readonly #stated: number | undefined;
   readonly #maxDepth: number;
   /** Chains with fewer hops than this take the fast path, which only increments the count. */
   readonly #longHops: number;
@@ -72,9 +72,9 @@ export class MessageChains implements Chains {
 
   constructor(runtime: Runtime, bound: number | undefined, stored: StoredCounts) {
     const maxHops = bound ?? DEFAULT_MAX_HOPS;
-    this.#maxRounds = bound ?? Infinity;
+    this.#stated = bound;
     this.tally = new MessageCounter(runtime, stored);
-    this.cascades = new CascadeWatch(runtime, (names) => this.#label("slow", circle(names)).loop);
+    this.loops = new LoopPauses(runtime);
     this.#runtime = runtime;
     this.#maxHops = maxHops;
     this.#maxDepth = Math.min(maxHops, Math.max(MAX_DEPTH, maxHops / 10));
@@ -87,42 +87,44 @@ export class MessageChains implements Chains {
     agent: string,
     capability?: string,
     depth = 0,
-    { budget, delayMs = 0, tenant: given, admitted, isDirect }: Sending = NOTHING_SPECIAL,
+    { budget, delayMs = 0, tenant: given, admitted, isDirect, isTask }: Sending = NOTHING_SPECIAL,
   ): Heritage | undefined {
     const tenant = given === undefined ? currentTenant() : namedTenant(given);
     if (budget === undefined && tenant === undefined) {
       if (scope === undefined) return undefined;
       const { lineage } = scope;
-      const isShort = typeof lineage === "number" && lineage < this.#longHops;
+      const isShort = !isTask && typeof lineage === "number" && lineage < this.#longHops;
       if (isShort && depth <= this.#longDepth && !scope.waitedForModel) return lineage + 1;
     }
     const own = budget && limitsOf(budget);
     const target = capability === undefined ? agent : `${agent}.${capability}`;
     if (scope === undefined) return packLineage({ hops: 0, trail: [target], limits: own, tenant });
-    const before = lineageOf(scope);
-    const rounds = this.#countRounds(before, target, scope.waitedForModel ? 1 : 0, delayMs);
-    const next = this.#follow({ ...before, rounds }, target, depth, scope, delayMs);
+    const before = this.#passedOn(scope, delayMs);
+    const rounds = this.#countRounds(before, target, scope.waitedForModel ? 1 : 0, 0);
+    const next = this.#follow({ ...before, rounds }, target, depth, scope);
+    const loop = isTask ? loopAt(target, scope, before) : before.loop;
     const cascade = this.#continued(before, scope, delayMs);
     if (!admitted && (next.limits?.until ?? Infinity) <= nowUs())
       throw this.#stop(next.trail, "its request's budget of time is used up");
-    if ((own ?? tenant ?? cascade) === undefined && next.trail.length === 0 && rounds === 0)
+    if ((own ?? tenant ?? cascade ?? loop) === undefined && next.trail.length === 0 && rounds === 0)
       return next.hops;
     const inherited = next.limits && this.#withRepeat(next.limits, isDirect ? scope : undefined);
     const limits = own ? bothLimits(inherited, own) : inherited;
-    return packLineage({ ...next, limits, tenant, rounds, cascade });
+    return packLineage({ ...next, limits, tenant, rounds, cascade, loop });
   }
 
   appended(scope: Scope, journal: string): Uint8Array {
-    const before = lineageOf(scope);
+    const before = this.#passedOn(scope, 0);
     const cascade = this.#continued(before, scope, 0);
     // A follower gets every stored event, so a stopped loop of followers has to end at its append.
     const stop = this.#runtime.halts.stopOf(cascade);
     if (stop) throw ofOperation(stop);
-    const rounds = this.#countRounds(before, journal, 1, scope.waitedForModel ? 0 : scope.workedMs);
+    const earned = scope.waitedForModel ? 0 : this.#earnedHops(scope);
+    const rounds = this.#countRounds(before, journal, 1, earned);
     // A follower may read the event much later, when the request's time is up and the process that counted its calls has gone.
     const limits = before.limits && { hops: before.limits.hops, accounts: allowancesOf(scope) };
     const trail = limits || this.#isLong(rounds) ? extendTrail(before.trail, journal) : [];
-    return packLineage({ hops: 0, trail, limits, rounds, cascade });
+    return packLineage({ hops: 0, trail, limits, rounds, cascade, loop: before.loop });
   }
 
   charge(heritage: Heritage | undefined, messages = 1): Promise<void> | undefined {
@@ -170,6 +172,21 @@ export class MessageChains implements Chains {
     }
   }
 
+  /** The part of a handler's lineage that its next message continues. */
+  #passedOn(scope: Scope, delayMs: number): Lineage {
+    const own = lineageOf(scope);
+    if (delayMs >= MS_PER_HOP) return { ...own, hops: 0, rounds: 0, loop: undefined };
+    if (!own.loop?.counts) return own;
+    const passed = { ...own, loop: { ...own.loop, counts: false } };
+    // This loop pauses by itself, so the default limit must not end it.
+    return this.#stated === undefined ? { ...passed, hops: 0, rounds: 0 } : passed;
+  }
+
+  /** Plexus cannot tell a tick's sleep from a model call, so work earns nothing against `maxHops`. */
+  #earnedHops(scope: Scope): number {
+    return this.#stated === undefined ? Math.floor(scope.workedMs / MS_PER_HOP) : 0;
+  }
+
   /** The cascade of a handler's next message. A group continues its first that is not stopped. */
   #continued({ cascade }: Lineage, scope: Scope, delayMs: number): Cascade | undefined {
     if (cascade === undefined || undoing.getStore()) return undefined;
@@ -183,9 +200,8 @@ export class MessageChains implements Chains {
   }
 
   /** Computes the next message's hop count, path and limits. The path is empty unless the message chain is long or has a budget. */
-  #follow(before: Lineage, target: string, depth: number, scope: Scope, delayMs: number): Lineage {
-    const restedMs = scope.workedMs + delayMs;
-    const hops = Math.max(1, before.hops + 1 - Math.floor(restedMs / MS_PER_HOP));
+  #follow(before: Lineage, target: string, depth: number, scope: Scope): Lineage {
+    const hops = Math.max(1, before.hops + 1 - this.#earnedHops(scope));
     const long = hops > this.#maxHops - NOTED_HOPS || depth > this.#longDepth;
     if (!long && !this.#isLong(before.rounds) && before.limits === undefined)
       return { hops, trail: [] };
@@ -198,21 +214,21 @@ export class MessageChains implements Chains {
   }
 
   /** Counts the slow steps of a chain, whose hops never add up. Warns about a long chain, and throws if a loop exceeds the user's bound. */
-  #countRounds(before: Lineage, target: string, added: 0 | 1, restedMs: number): number {
+  #countRounds(before: Lineage, target: string, added: 0 | 1, earned: number): number {
     const { rounds: earlier = 0 } = before;
-    const rounds = Math.max(0, earlier + added - Math.floor(restedMs / MS_PER_HOP));
+    const rounds = Math.max(0, earlier + added - earned);
     if (rounds <= earlier || !this.#isLong(rounds)) return rounds;
     const trail = extendTrail(before.trail, target);
     // Spare a handler that only reacts to the loop's last message. A loop that is too wide for the trail is stopped a little later.
     const spared = before.trail.includes(trail.at(-1)!) ? 0 : NOTED_HOPS;
-    if (rounds > this.#maxRounds + spared) throw this.#tooLong(trail);
+    if (rounds > (this.#stated ?? Infinity) + spared) throw this.#tooLong(trail);
     if (rounds % WARN_ROUNDS === 0 && this.#maxHops < Infinity) this.#reportSlow(trail, rounds);
     return rounds;
   }
 
   /** True if a chain with this many slow steps records its path, because a warning or a refusal is near. */
   #isLong(rounds = 0): boolean {
-    return rounds > Math.min(this.#maxRounds, WARN_ROUNDS) - NOTED_HOPS;
+    return rounds > Math.min(this.#stated ?? Infinity, WARN_ROUNDS) - NOTED_HOPS;
   }
 
   #tooLong(trail: readonly string[]): MeshError {

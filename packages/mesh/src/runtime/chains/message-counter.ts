@@ -81,6 +81,9 @@ export class MessageCounter {
     return anew;
   }
 
+  readonly returns: Chains["tally"]["returns"] = (agent) => async (key, calls) =>
+    (await this.#stored(agent, { key, calls, messages: 1 })) <= calls;
+
   /** An expense goes to the streams of the cascade's last listener, the same way as a count. */
   readonly expenses: Chains["tally"]["expenses"] = (scope) => {
     const cascade = cascadeOf(scope?.lineage);

@@ -46,6 +46,7 @@ export function decodeHalts(data: Uint8Array): HaltRecord | undefined {
       scheduled = [],
       canaries = [],
       stops,
+      continued,
     } = JSON.parse(Buffer.from(data).toString("utf8")) as Pick<HaltRecord, "version"> &
       Partial<Orders>;
     if (!Number.isSafeInteger(version) || !Array.isArray(halts)) return undefined;
@@ -56,6 +57,7 @@ export function decodeHalts(data: Uint8Array): HaltRecord | undefined {
       scheduled: scheduled.filter(isToken),
       canaries: canaries.filter(isCanaryOrder),
       ...(stops && { stops: stops.filter(isStop) }),
+      ...(continued && { continued: continued.filter((one) => Number.isSafeInteger(one?.limit)) }),
     };
   } catch {
     return undefined;

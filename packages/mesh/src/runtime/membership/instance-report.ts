@@ -1,7 +1,7 @@
 import type { describeAgent } from "@plexus/core";
 import type { InstanceInfo } from "../directory.ts";
 import type { RequestMetrics, TaskMetrics } from "../../base/metrics/metrics.ts";
-import type { ReportedCascade } from "../message-chains.ts";
+import type { PausedLoop } from "../message-chains.ts";
 
 /** An instance's answer to a `describe` request: its registry record plus live details. */
 export interface InstanceReport extends InstanceInfo {
@@ -17,7 +17,7 @@ export interface InstanceReport extends InstanceInfo {
   /** How many partitions an entity instance owns, and how many keys it has in memory. Undefined for an agent. */
   readonly shards: { readonly partitions: number; readonly keys: number } | undefined;
   /** @internal */
-  readonly cascades?: readonly ReportedCascade[];
+  readonly pausedLoops?: readonly PausedLoop[];
   /** @internal */
   readonly lacksRoom?: true;
   readonly draining: boolean;

@@ -80,6 +80,7 @@ export class Scope implements Omit<TaskContext, "emit"> {
   /** Set in a capability's handler: the capability, and the `Mesh` that hosts it. */
   declare hosted?: { readonly capability: Capability; readonly mesh: object };
   declare waitedForModel?: true; // also set by a wait for another handler that waits for a model
+  declare loopId?: string; // shared by the loops that this handler's tasks may begin
   declare absence?: MeshError; // set by a command that had found no host when time ran out
   /** Set in a repeated execution: the id under which its calls are counted. */
   declare repeat?: string;

@@ -1,0 +1,63 @@
+import { hash } from "node:crypto";
+import { BoundedMap, MeshError, canceledError, type Loop, type PastFailure } from "@plexus/core";
+import { nowMs } from "../../base/clock.ts";
+import type { Chains, CountReturn, PausedLoop } from "../message-chains.ts";
+import type { Runtime } from "../runtime.ts";
+
+/** A loop pauses when its work has come back this often, in all its branches together. */
+const MAX_RETURNS = 1_000;
+/** Paused work polls at least every five minutes, which renews its report. */
+const SHOWN_MS = 15 * 60_000;
+const MAX_SHOWN = 100;
+
+/** Pauses the tasks and turns that have come round a loop too often, and reports such loops. */
+export class LoopPauses {
+  readonly #runtime: Runtime;
+  readonly #paused = new BoundedMap<string, { loop: PausedLoop; atMs: number }>(MAX_SHOWN);
+
+  constructor(runtime: Runtime) {
+    this.#runtime = runtime;
+  }
+
+  readonly admit: Chains["loops"]["admit"] = ({ loop, cascade, limits }, last, count) => {
+    if (!loop?.counts || limits?.accounts.some(({ calls }) => calls !== undefined))
+      return undefined;
+    const stop = this.#runtime.halts.stops.get(loop.id);
+    // The stop of a cascade has its own gates, which may spare work for other cascades.
+    if (!stop || cascade) return this.#check(loop, last, count);
+    return Promise.resolve(canceledError(`${stop.by} has stopped ${loop.id}.`));
+  };
+
+  get report(): Chains["loops"]["report"] {
+    const { stops } = this.#runtime.halts;
+    const pausedLoops = [...this.#paused.values()]
+      .flatMap(({ loop, atMs }) => (nowMs() - atMs < SHOWN_MS ? loop : []))
+      .filter(({ id, returns }) => returns === this.#limit(id) && !stops.has(id));
+    return pausedLoops.length > 0 ? { pausedLoops } : {};
+  }
+
+  async #check(loop: Loop, last: PastFailure | undefined, count: CountReturn) {
+    const { id, way } = loop;
+    const limit = this.#limit(id);
+    const subject = `loop ${limit}`;
+    if (last && !/^loop \d+$/.test(last.subject ?? "")) return undefined; // it was counted before
+    // Paused work asks again only after an order, because the count may have expired meanwhile.
+    const key = hash("sha256", `loop ${id}`, "hex").slice(0, 24);
+    if (last?.subject !== subject && (await count(key, limit))) return undefined;
+    if (this.#runtime.halts.stops.has(id)) {
+      const text = `The work has come round a loop of the stopped cascade ${id}, but may also serve another cascade. A retry handles it.`;
+      return new MeshError("CONFLICT", text, { retryable: false });
+    }
+    const text = `A loop is paused after ${limit} returns. Continue it with plexus task continue '${id}', or stop it with plexus task cancel --cascade.`;
+    const paused = { id, way: way.join(" → "), returns: limit };
+    if (this.#paused.get(id)?.loop.returns !== limit)
+      this.#runtime.log.warn({ loop: paused }, text);
+    this.#paused.set(id, { loop: paused, atMs: nowMs() });
+    const wait = { ms: Number.MAX_SAFE_INTEGER, subject, reason: "loop" };
+    return new MeshError("HALTED", text, { retryable: true, details: { wait } });
+  }
+
+  #limit(id: string): number {
+    return this.#runtime.halts.continued?.find(({ loop }) => loop === id)?.limit ?? MAX_RETURNS;
+  }
+}
