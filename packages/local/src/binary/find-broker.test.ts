@@ -99,7 +99,6 @@ test("of the cached versions the tested one is used, or else the newest", async 
   expect(await find(["cache"])).toMatchObject({ version: "2.40.0" });
   const path = await cached(testedVersion);
   expect(await find(["cache"])).toEqual({ path, version: testedVersion, source: "cache" });
-  expect(await find(["npm"])).toMatchObject({ path });
 });
 
 test("native Windows is told to use WSL", async () => {

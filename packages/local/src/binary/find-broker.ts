@@ -9,8 +9,8 @@ import { fetchFromDebian } from "./fetch-debian.ts";
 import { fetchFromImage } from "./fetch-image.ts";
 import { fetchRelease, releaseUrl } from "./fetch-release.ts";
 
-/** Where a broker binary came from. `"npm"` is no longer reported. In the `sources` option, it means `"cache"`. */
-export type BrokerSource = "env" | "path" | "npm" | "cache" | "debian" | "release" | "docker";
+/** Where a broker binary came from. */
+export type BrokerSource = "env" | "path" | "cache" | "debian" | "release" | "docker";
 
 /** A nats-server on this machine. */
 export type BrokerBinary = {
@@ -80,7 +80,7 @@ export async function findBroker(options: FindBrokerOptions = {}): Promise<Broke
   const own = wanted("path") && (await attempt("path", () => findOnPath("nats-server", env)));
   if (own) return own;
 
-  const usesCache = wanted("cache") || wanted("npm");
+  const usesCache = wanted("cache");
   const cached = usesCache && (await attempt("cache", () => bestCached(cache)));
   if (cached) return cached;
 

@@ -147,7 +147,7 @@ export class Claim {
     const own = this.standing;
     if (other === undefined) return !own.owns;
     if (other.owns !== own.owns) return other.owns;
-    // Releases before 0.8.0 do not report `began`, and expect the later delivery to win.
+    // An execution that owns the task does not report `began`.
     if (other.began !== undefined && other.began !== own.began) return other.began;
     const lead = other.sequence - own.sequence || other.delivery - own.delivery;
     // The earlier of two running handlers has asked before the later one came, so it would never yield.
