@@ -105,7 +105,6 @@ export type { Intent } from "./effects/follow-up-records.ts";
 export { warnOnce, type WarningLog } from "./effects/warn-once.ts";
 export { isMisfitRecord } from "./effects/effect-schema.ts";
 export { inputDigest, type EffectOptions } from "./effects/effect-input.ts";
-export { warnOfIgnoredOption } from "./contracts/unknown-options.ts";
 export type { EnclosingEffect } from "./effects/enclosing-effect.ts";
 export { ambiguousName, isParked, parked } from "./effects/counted-records.ts";
 export { Effects, type EffectStore } from "./effects/effects.ts";

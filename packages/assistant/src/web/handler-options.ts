@@ -1,13 +1,4 @@
-import {
-  MeshError,
-  closest,
-  didYouMean,
-  warnOfIgnoredOption,
-  quote,
-  toMs,
-  toTimerMs,
-  type Duration,
-} from "@plexus/core";
+import { MeshError, didYouMean, quote, toMs, toTimerMs, type Duration } from "@plexus/core";
 import type { MessageMetadata } from "./message-metadata.ts";
 import { PAGE_HISTORIES } from "./ui-request.ts";
 
@@ -78,7 +69,7 @@ export function checkHandlerOptions(options: ChatHandlerOptions) {
       "chatHandler needs { owner: (request) => ({ user }) }, so that each person reaches only their own conversations.",
     );
   }
-  checkKeys("chatHandler", options, OPTIONS, isMisspelledLimit);
+  checkKeys("chatHandler", options, OPTIONS);
   const { owner, maxBodyBytes = MAX_BODY_BYTES, maxStreamTime = "1h" } = options;
   const { context, origins, rate = RATE, maxOpen = MAX_OPEN } = options;
   const { messageMetadata, pageHistory = "recent" } = options;
@@ -100,7 +91,7 @@ export function checkHandlerOptions(options: ChatHandlerOptions) {
   })) {
     if (!(value >= 1)) throw invalid(`${name} is a number of 1 or more, not ${quote(value)}.`);
   }
-  checkKeys("The rate of chatHandler", rate, ["requests", "per"], () => true);
+  checkKeys("The rate of chatHandler", rate, ["requests", "per"]);
   const per = toMs(rate.per ?? "1s");
   if (per === 0) throw invalid("rate.per is a duration above 0.");
   if (origins !== undefined && !(Array.isArray(origins) && origins.every(isOrigin))) {
@@ -130,25 +121,11 @@ function isOrigin(text: string): boolean {
   return url !== null && text === `${url.protocol}//${url.host}` && !text.includes("*");
 }
 
-/** Whether an unknown option is meant as a limit, which would not hold if the option were ignored. */
-function isMisspelledLimit(key: string, value: unknown): boolean {
-  const meant = closest(key, OPTIONS);
-  return meant === "rate" ? "requests" in Object(value) : meant?.startsWith("max") === true;
-}
-
-function checkKeys(
-  subject: string,
-  given: object,
-  known: readonly string[],
-  refuses: (key: string, value: unknown) => boolean,
-): void {
-  for (const [key, value] of Object.entries(given)) {
-    if (known.includes(key)) continue;
-    const advice = didYouMean(key, known) || ` It takes ${known.join(", ")}.`;
-    const text = `${subject} has no option ${quote(key)}.${advice}`;
-    if (refuses(key, value)) throw invalid(text);
-    warnOfIgnoredOption(text);
-  }
+function checkKeys(subject: string, given: object, known: readonly string[]): void {
+  const key = Object.keys(given).find((one) => !known.includes(one));
+  if (key === undefined) return;
+  const advice = didYouMean(key, known) || ` It takes ${known.join(", ")}.`;
+  throw invalid(`${subject} has no option ${quote(key)}.${advice}`);
 }
 
 function invalid(text: string): MeshError {

@@ -1,7 +1,7 @@
 import { Readable } from "node:stream";
 import { agent, callTool } from "@plexus/core";
 import type { ModelServer, StubCall } from "@plexus/testing";
-import { beforeEach, describe, expect, test, vi } from "vitest";
+import { beforeEach, describe, expect, test } from "vitest";
 import { z } from "zod";
 import { useMeshes } from "../../../../test/support/mesh.ts";
 import { deployment, useModels } from "../../../../test/support/models.ts";
@@ -191,21 +191,11 @@ describe("nothing about a tool is ignored", () => {
     [{ needsApproval: true }, "no option needsApproval. Did you mean approve?"],
     [{ requireConfirmation: true }, "no option requireConfirmation"],
     [{ run: undefined }, "run is a function"],
+    [{ timeOut: "1s" }, "no option timeOut. Did you mean timeout?"],
+    [{ onInputStart: () => 1 }, "It takes description, input, approve, timeout, wait"],
+    [{ background: true, wait: "1h" }, "wait cannot postpone it"],
   ])("tool() refuses %j", (more, message) => {
     expect(() => tool("wipe", { ...spec, ...more } as typeof spec)).toThrow(message);
-  });
-
-  test.each([
-    [{ timeOut: "1s" }, "no option timeOut. Did you mean timeout?"],
-    [
-      { onInputStart: () => 1 },
-      "It takes description, input, approve, timeout, wait, background, run.",
-    ],
-    [{ needsApproval: false }, "no option needsApproval"],
-  ])("tool() warns once of %j", (more, message) => {
-    using warn = vi.spyOn(process, "emitWarning").mockReturnValue();
-    for (let i = 0; i < 2; i++) tool("wipe", { ...spec, ...more });
-    expect(warn.mock.calls.map(([text]) => text)).toEqual([expect.stringContaining(message)]);
   });
 
   test("tool() takes a record that holds its own name and options without a value", () => {

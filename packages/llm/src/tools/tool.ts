@@ -4,7 +4,6 @@ import {
   closest,
   quote,
   toMs,
-  warnOfIgnoredOption,
   type Agent,
   type ApprovalRule,
   type ConversationAddress,
@@ -154,8 +153,10 @@ export function tool<
     const text = `Tool ${name}: run is a function that returns the result.`;
     throw new MeshError("INVALID_CONTRACT", text);
   }
-  if (background && wait !== undefined)
-    warnOfIgnoredOption(`Tool ${name} runs in the background, so wait cannot postpone it.`);
+  if (background && wait !== undefined) {
+    const text = `Tool ${name} runs in the background, so wait cannot postpone it. Remove wait.`;
+    throw new MeshError("INVALID_CONTRACT", text);
+  }
   const form = new JsonForm(input, `Tool ${name}`);
   return {
     name,
@@ -280,13 +281,7 @@ const PORTED: Readonly<Record<string, string>> = {
   execute: "run",
 };
 
-/** The names with which other libraries ask for a person's consent. */
-const CONSENT = /^(?:needs?|requires?)_?(?:approv|confirm)|^approvals?_?required$/i;
-
-/**
- * Warns of an unknown option. Throws `INVALID_CONTRACT` if ignoring it is unsafe: without `needsApproval` a tool would run unasked, and
- * without `only` the model would get every capability. A tool that the user answers has never accepted unknown options.
- */
+/** Throws `INVALID_CONTRACT` for an unknown option. */
 export function checkOptions(name: string, options: object, known: readonly string[]): void {
   for (const [option, value] of Object.entries(options)) {
     // Allow `tool(spec.name, spec)`, where ignoring `name` loses nothing.
@@ -295,11 +290,6 @@ export function checkOptions(name: string, options: object, known: readonly stri
     const meant = Object.hasOwn(PORTED, option) ? PORTED[option]! : closest(option, known);
     const hint =
       meant && known.includes(meant) ? `Did you mean ${meant}?` : `It takes ${known.join(", ")}.`;
-    const text = `Tool ${name} has no option ${option}. ${hint}`;
-    const guards =
-      meant === "approve" || CONSENT.test(option) || (meant === "only" && Array.isArray(value));
-    if ((guards && value !== false) || known.includes("by"))
-      throw new MeshError("INVALID_CONTRACT", text);
-    warnOfIgnoredOption(text);
+    throw new MeshError("INVALID_CONTRACT", `Tool ${name} has no option ${option}. ${hint}`);
   }
 }

@@ -159,10 +159,7 @@ test("tenants take turns", async () => {
   release.open();
   await expect.poll(() => order).toContain("small");
   expect(order.indexOf("small")).toBeLessThan(40);
-  using warning = vi.spyOn(process, "emitWarning").mockImplementation(() => undefined);
-  await publish(mesh, [100], { service: "other" }, { tenant: "" });
-  expect(warning.mock.calls).toEqual([[expect.stringContaining("a tenant is"), "PlexusWarning"]]);
-  await expect.poll(() => order).toContain(undefined);
+  await expect(publish(mesh, [100], {}, { tenant: "" })).rejects.toThrow("a tenant is");
 });
 
 test("10,000 keys in their quiet time stop no other key", async () => {

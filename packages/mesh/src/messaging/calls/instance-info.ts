@@ -22,18 +22,16 @@ export function canaryInfo({ canary }: HostOptions): Pick<InstanceInfo, "canary"
   throw wrongVariable("PLEXUS_CANARY", text, "a share from 0% to 100%, such as 5% or 0.05");
 }
 
-/** The canary fields of an owner of partitions. Earlier releases ignored PLEXUS_CANARY there, so a value without effect only warns. */
+/** The canary fields of an owner of partitions. A canary's process may also host entities. */
 export function ownerCanaryInfo(
   { log }: Runtime,
   agent: string,
   hasThreads: boolean,
 ): Pick<InstanceInfo, "canary" | "features"> {
-  const text = fromEnvironment("PLEXUS_CANARY");
-  const canary = hasThreads && text !== undefined ? parseShare(text) : undefined;
-  if (canary !== undefined) return { canary };
-  const why = hasThreads ? "it is not a share such as 5%" : "entities have no canaries";
-  if (text !== undefined) log.warn({ agent }, `PLEXUS_CANARY has no effect on ${agent}: ${why}.`);
-  return hasThreads ? {} : { features: HOST_FEATURES.filter((one) => one !== "canary-share") };
+  if (hasThreads) return canaryInfo({});
+  if (fromEnvironment("PLEXUS_CANARY") !== undefined)
+    log.warn({ agent }, `PLEXUS_CANARY has no effect on ${agent}: entities have no canaries.`);
+  return { features: HOST_FEATURES.filter((one) => one !== "canary-share") };
 }
 
 /** Makes the registry record of a new instance. Throws `INVALID_CONTRACT` for options out of range. */

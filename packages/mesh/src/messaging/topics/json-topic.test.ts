@@ -81,6 +81,12 @@ describe.each([{}, { durable: true as const }])("a JSON topic with %o", (options
   });
 });
 
+test("a publisher cannot name a tenant", async () => {
+  const mesh = await meshes.join();
+  const publish = async () => mesh.publish(orders(), { region: "eu", n: 1 }, { tenant: "acme" });
+  await expect(publish()).rejects.toThrow("cannot carry a tenant");
+});
+
 test("a header cannot name a tenant", async () => {
   const [mesh, nats] = [await meshes.join(), await meshes.nats()];
   const tenants: unknown[] = [];

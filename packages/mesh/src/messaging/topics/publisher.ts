@@ -10,7 +10,7 @@ import {
   plainHops,
 } from "@plexus/core";
 import { noteUnsafeSend, type UnsafeSend } from "../../runtime/unsafe-sends.ts";
-import { MeshError, warnOfIgnoredOption } from "@plexus/core";
+import { MeshError } from "@plexus/core";
 import { encodeChecked, fillDefaults } from "@plexus/core";
 import { topicSubject } from "@plexus/core";
 import { type Duration } from "@plexus/core";
@@ -219,10 +219,7 @@ export function eventFields(
   value: unknown,
   options?: PublishOptions,
 ): EnvelopeFields {
-  if (options?.tenant !== undefined && !carriesTenant(topic, options.tenant)) {
-    const { tenant: _, ...others } = options;
-    return eventFields(runtime, topic, value, others);
-  }
+  if (options?.tenant !== undefined) checkTenant(topic, options.tenant);
   const scope = currentScope();
   const cause = options?.detached === true ? undefined : scope;
   const id = newId();
@@ -239,15 +236,13 @@ export function eventFields(
   };
 }
 
-/** Warns of a tenant that an event cannot have. It is not refused, because earlier releases have accepted it. */
-function carriesTenant({ name, subject }: Topic, tenant: unknown): boolean {
+function checkTenant({ name, subject }: Topic, tenant: unknown): void {
   const isText = typeof tenant === "string" && tenant !== "";
-  if (isText && subject === undefined) return true;
+  if (isText && subject === undefined) return;
   const why = isText
     ? "plain JSON messages cannot carry a tenant"
     : "a tenant is a non-empty string";
-  warnOfIgnoredOption(`Topic ${name}: ${why}.`);
-  return false;
+  throw new MeshError("INVALID_INPUT", `Topic ${name}: ${why}.`);
 }
 
 function refuseOptions({ name }: Topic, { id, key }: PublishOptions): void {
