@@ -1,3 +1,5 @@
+import { decodeText } from "@plexus/core";
+
 const FORM = /^(application\/x-www-form-urlencoded|multipart\/form-data)/i;
 
 /** Parses JSON or a form, and rejects for anything else. The content type is not signed, so JSON is tried first whatever the type. */
@@ -8,7 +10,7 @@ export async function parseBody(
 ): Promise<unknown> {
   const type = headers.get("content-type") ?? "";
   try {
-    return parse(new TextDecoder().decode(raw));
+    return parse(decodeText(raw, "The body"));
   } catch (error) {
     if (!FORM.test(type)) throw error;
   }

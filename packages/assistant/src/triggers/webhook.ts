@@ -128,7 +128,8 @@ export function onWebhook(
     const proven = await authenticate(request, raw);
     if (proven instanceof Response) return proven;
     const body = await parseBody(raw, headers).catch(() => undefined);
-    if (body === undefined) return answer(400, "The body is neither JSON nor a form.");
+    if (body === undefined)
+      return answer(400, "The body is neither JSON nor a form. Send it in UTF-8.");
     if (isDeeper(body)) return answer(400, tooDeep("The body").message);
     const challenge = isSlack ? challengeIn(body) : undefined;
     if (challenge !== undefined) return answer(200, challenge);

@@ -184,7 +184,7 @@ export class SenderEndpoint implements Receiver {
 
 async function readBody(raw: Buffer, headers: Headers): Promise<unknown> {
   const body = await parseBody(raw, headers, parseLongJson).catch(() => {
-    throw new MeshError("INVALID_INPUT", "The body is neither JSON nor a form.");
+    throw new MeshError("INVALID_INPUT", "The body is neither JSON nor a form. Send it in UTF-8.");
   });
   if (isDeeper(body)) throw new Refusal(400, "INVALID_INPUT", tooDeep("The body").message);
   return body;

@@ -1,5 +1,5 @@
 import { randomUUID } from "node:crypto";
-import { MeshError, raceSignal, settledWithin } from "@plexus/core";
+import { MeshError, decodeText, raceSignal, settledWithin } from "@plexus/core";
 import type { PlainLink } from "@plexus/mesh";
 import { z } from "zod";
 import { bodyLimits } from "../base/settings.ts";
@@ -135,7 +135,7 @@ export class PromptHost {
   }
 
   #read(data: Uint8Array): string {
-    const text = new TextDecoder().decode(data);
+    const text = decodeText(data, "The prompt");
     const read = Envelope.safeParse(/^[\t\n\r ]*\{/.test(text) ? decode(data) : { prompt: text });
     if (read.success && data.length <= this.#maxKb * 1_024) return read.data.prompt;
     const wanted = `Send a text or { "prompt": "…" } of at most ${this.#maxKb} KB, without attachments.`;
