@@ -75,5 +75,10 @@ describe.skipIf(!images || !tool)("deploy/compose.secure.yaml", () => {
       .toContain("plexus_credentials_renewals_total 1");
     await load.stop();
     expect(load.failures).toEqual([]);
+
+    // A restore brings the authority back without the roles' files.
+    await compose("exec -T authority node plexus auth revoke analyst");
+    await compose("exec -T authority node -e", "fs.rmSync('/secrets/analyst/plexus.creds')");
+    expect(await compose("run --rm -T --no-deps setup")).toContain("analyst stays revoked.");
   }, 240_000);
 });

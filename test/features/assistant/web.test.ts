@@ -474,11 +474,11 @@ it("tells a page that a budget is spent, without the operator's figures and comm
   const page = await load(send, "c");
   await page.sendMessage({ text: "Hi" });
   const message = "This chat has reached its limit, so the assistant cannot answer.";
-  expect(page.error?.message).toBe(message);
+  expect(page.error?.message).toMatch(`${message} Error id: `);
 
   let seen = "";
   for await (const piece of (await send("/c/events")).body!.pipeThrough(new TextDecoderStream())) {
     if (/turn-end.*\n\n/.test((seen += piece))) break;
   }
-  expect(seen).toContain(`{"code":"BUDGET_EXCEEDED","message":"${message}"`);
+  expect(seen).toContain(`{"code":"BUDGET_EXCEEDED","message":"${page.error?.message}"`);
 });

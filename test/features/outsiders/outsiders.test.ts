@@ -89,6 +89,7 @@ async function start() {
     port: 0,
     callers: {
       keys: Object.values(KEYS).map(({ entry }) => entry),
+      tokens: OF_TENANTS,
       issuers: [{ issuer: receiver, agents: [] }],
     },
     agents: AGENTS,
@@ -173,10 +174,16 @@ it("no route tells an outsider a secret or another tenant's value", async () => 
   const credentials = Object.values(CREDENTIALS);
   const all = [...Object.values(INSIDE), ...credentials, FOREIGN, service, import.meta.dirname];
 
+  const { token } = await site.mesh.tokens.issue({ subject: "ada", tenant: "acme", scopes: ["*"] });
+  const outsiders = {
+    "a key of a tenant": KEYS["a key of a tenant"].headers,
+    "a key without a tenant": KEYS["a key without a tenant"].headers,
+    "a session token": { authorization: `Bearer ${token}` },
+    "a stranger": {},
+  };
   let failedTask = "";
-  for (const kind of ["a key of a tenant", "a key without a tenant", "a stranger"] as const) {
+  for (const [kind, who] of Object.entries(outsiders)) {
     const hasRights = kind !== "a stranger";
-    const who = hasRights ? KEYS[kind].headers : {};
     if (hasRights) failedTask = await submit(who, "book", "bad");
     const table = routes({ ...foreign, failedTask, receiver });
     expect(Object.keys(table).toSorted()).toEqual([...served].toSorted());

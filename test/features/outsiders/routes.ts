@@ -24,7 +24,7 @@ export interface Planted {
 export const HIDDEN = "Error id: ";
 const EVENTS = { accept: "text/event-stream" };
 const PUBLIC: Ask[] = [{}];
-const FAILING = ["find", "coded", "price", "list", "book"];
+export const FAILING = ["find", "coded", "price", "list", "book"];
 
 const rpc = (method: string, params: object) => ({ jsonrpc: "2.0", id: 1, method, params });
 const at = (...paths: string[]): Ask[] => paths.map((path) => ({ path }));

@@ -51,14 +51,14 @@ const QUOTES_DIAGNOSTIC =
 
 /**
  * The error of a failed turn for a customer. It keeps its code, and has no details and no causes.
- * A sentence that names no reason ends with the turn's id, which the host's log has too.
+ * A sentence that replaces its message ends with the turn's id, which the host's log has too.
  */
 export function turnError(error: WireError, turn: string, shown: Shown): WireError {
   const { code, retryable } = error;
   const diagnostic = diagnosticCodeOf(error);
   const isUnreadable = diagnostic === "MODEL_FAILED" && "mediaType" in Object(error.details);
   const sentence = isUnreadable ? UNREADABLE : (SENTENCES[diagnostic ?? code] ?? TURN_FAILED);
-  const instead = sentence.startsWith(TURN_FAILED) ? `${sentence} Error id: ${turn}` : sentence;
+  const instead = `${sentence} Error id: ${turn}`;
   // Tell the application's own exceptions from other `AGENT_FAILED` errors: only the exceptions have a `cause`.
   const isException = code === "AGENT_FAILED" && error.cause !== undefined && !diagnostic;
   const message = userTextOf(error) ?? textIfShown(error.message, isException, shown) ?? instead;

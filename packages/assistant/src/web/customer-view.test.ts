@@ -72,7 +72,9 @@ it("replaces a provider's words in the error of a turn, unless diagnostics are s
   const details = { model: "m", kind: "request" };
   const error = new MeshError("INVALID_INPUT", "Model m: bad prompt", { details });
   const told = { code: "INVALID_INPUT", retryable: false };
-  const message = "The assistant could not process this message.";
+  const message = expect.stringMatching(
+    /^The assistant could not process this message. Error id: /,
+  );
   expect(ended(error)).toEqual({ ...told, message });
   expect(ended(error, ALL)).toEqual({ ...told, message: error.message });
 });
@@ -91,7 +93,9 @@ it("tells a customer whose file the model does not read, and does not ask them t
   const error = new MeshError("MODEL_FAILED", text, {
     details: { model: "m", kind: "unsupported", mediaType: "application/zip" },
   });
-  expect(ended(error)).toMatchObject({ message: "The assistant cannot read this kind of file." });
+  expect(ended(error)).toMatchObject({
+    message: expect.stringContaining("cannot read this kind of file."),
+  });
 });
 
 it("hides the text of an error that a tool has returned", () => {

@@ -110,8 +110,12 @@ export function QuestionCard({ question, onAnswered }: Props) {
         <Readable value={details} label="Question" />
       )}
       {question.laterEvents && <LaterEvents {...question.laterEvents} />}
-      {open && tool && tool.held && (
-        <p class="muted">If you refuse, the user will read your reason.</p>
+      {open && tool && (
+        <p class="muted">
+          {tool.held
+            ? "If you refuse, the user will read your reason."
+            : "If you refuse, the model reads your reason, and may tell it to the user."}
+        </p>
       )}
 
       {open ? (

@@ -21,6 +21,7 @@ export class Disclosed extends MeshError {}
 const ROUTINE = new Set<ErrorCode>(["OVERLOADED", "RATE_LIMITED", "NOT_CONNECTED"]);
 
 const UNREACHABLE = "The mesh cannot be reached now. Try again.";
+const CANCELED = "The work was canceled.";
 
 /**
  * Decides what a caller from outside learns of an error, by any protocol. A message that is not
@@ -65,6 +66,8 @@ export function disclosed(error: unknown): unknown {
 function textForCaller(error: MeshError): string | undefined {
   if (error.code === "NOT_CONNECTED") return UNREACHABLE; // its message names the broker
   const wire = error.toJSON();
+  // Stored results name the process or the person in this text, and in no field.
+  if (error.code === "CANCELED" && wire.message.includes("Canceled by ")) return CANCELED;
   if (error instanceof Refusal || error instanceof Disclosed) return wire.message;
   const isRefusal = statusOf(error) < 500 && !isOfInside(wire);
   return userTextOf(wire) ?? (isRefusal ? wire.message : undefined);

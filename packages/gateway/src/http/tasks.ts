@@ -1,5 +1,6 @@
 import { MeshError } from "@plexus/core";
 import { z } from "zod";
+import { logged } from "../base/errors.ts";
 import type { Caller } from "../facade/caller.ts";
 import { shownTask, type TaskView } from "../facade/task-view.ts";
 import { waitForTask, watchUntil } from "../facade/watch-until.ts";
@@ -7,6 +8,7 @@ import type { Edge, Exchange } from "../server/edge.ts";
 import {
   EventStream,
   LAST_EVENT,
+  errorFrame,
   frame,
   stopsReader,
   wantsEvents,
@@ -67,7 +69,7 @@ export async function sendTask(
         yield frame(JSON.stringify(shownTask(task)), "task", id);
       }
     };
-    await new EventStream(c).pour(frames());
+    await new EventStream(c).pour(frames(), (error) => errorFrame(logged(error, edge.mesh.log)));
     return SENT;
   }
   const { waitMs } = preferences(c);

@@ -38,6 +38,11 @@ export function frame(data: string, event?: string, id?: number | string): strin
   return `${event ? `event: ${event}\n` : ""}${id === undefined ? "" : `id: ${id}\n`}data: ${data}\n\n`;
 }
 
+/** Formats the event that ends a failed stream. */
+export function errorFrame(error: unknown): string {
+  return frame(JSON.stringify({ error: publicError(error) }), "error");
+}
+
 /**
  * A response of server-sent events. Headers go out with the first event, so an earlier error keeps its status. Slow readers are dropped.
  */
@@ -84,7 +89,7 @@ export class EventStream {
    */
   async pour(
     frames: AsyncIterable<string>,
-    failed = (error: unknown) => frame(JSON.stringify({ error: publicError(error) }), "error"),
+    failed = errorFrame,
     waiting?: () => string | undefined,
   ): Promise<void> {
     this.#waiting = waiting;
