@@ -184,7 +184,32 @@ test.each([
   expect(steps).toHaveLength(waitCount);
 });
 
+const ofAdapter = (cause: object) => ({
+  code: "P2010",
+  meta: { driverAdapterError: { name: "DriverAdapterError", cause } },
+});
+const unresolved = new TypeError("fetch failed", { cause: { code: "ENOTFOUND" } });
+
 test.each<[object, boolean]>([
+  [{ name: "MongoBulkWriteError", errorResponse: { name: "MongoServerSelectionError" } }, true],
+  [{ name: "MongoBulkWriteError", errorResponse: { code: 121 } }, false],
+  [{ code: 91, codeName: "ShutdownInProgress" }, true],
+  [ofAdapter({ kind: "TooManyConnections" }), true],
+  [ofAdapter({ kind: "postgres", code: "57P03", severity: "FATAL" }), true],
+  [ofAdapter({ kind: "postgres", code: "22012", severity: "ERROR" }), false],
+  [ofAdapter({ kind: "ConnectionClosed" }), false],
+  [{ code: "", details: "TypeError: fetch failed\n\nCaused by: Error:  (EAI_AGAIN)" }, true],
+  [{ cause: { status: 0, cause: { code: "", details: "Caused by: (ECONNRESET)" } } }, false],
+  [{ code: "23505", details: "Key (name)=(ECONNREFUSED) already exists." }, false],
+  [{ name: "StorageUnknownError", originalError: unresolved }, true],
+  [{ name: "AuthRetryableFetchError", status: 0 }, true],
+  [{ name: "FunctionsFetchError", context: unresolved }, true],
+  [{ name: "FunctionsHttpError", context: new Response(null, { status: 429 }) }, true],
+  [{ name: "FunctionsHttpError", context: new Response(null, { status: 404 }) }, false],
+  [{ code: "ETIMEDOUT", timeoutType: "CONNECT_TIMEOUT", command: "CONN" }, true],
+  [{ code: "ETIMEDOUT", timeoutType: "SOCKET_TIMEOUT", command: "CONN" }, false],
+  [{ code: "EMESSAGE", responseCode: 454, command: "DATA" }, true],
+  [{ code: "EENVELOPE", responseCode: 454, command: "RCPT TO" }, false],
   [{ code: 503, response: { headers: {} } }, true],
   [{ code: 400, response: { headers: {} } }, false],
   [{ code: "ESOCKET", syscall: "connect", command: "CONN" }, true],

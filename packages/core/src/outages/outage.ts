@@ -1,4 +1,5 @@
-import { isObject, membersOf, readSigns, statusOf, type Fields } from "./read-signs.ts";
+import { at, isObject, readSigns, statusOf, type Fields } from "./read-signs.ts";
+import { WRAPPED } from "./signs.ts";
 
 /** An error's statement that a service takes no requests for now. */
 export interface Outage {
@@ -103,10 +104,10 @@ export function* chainOf(error: unknown): Generator<Fields> {
   }
 }
 
-/** Besides `cause`, the AI SDK has `lastError`, Stripe `detail`, and Slack `original`. */
-function causesOf({ cause, lastError, detail, original, response, errors }: Fields): unknown[] {
-  if (lastError) return [lastError];
-  return [cause, detail, original, response, ...membersOf(errors)];
+/** The errors that an error wraps. The AI SDK also lists earlier tries, which no longer matter. */
+function causesOf(error: Fields): unknown[] {
+  if (error["lastError"]) return [error["lastError"]];
+  return WRAPPED.flatMap((path) => at(error, path));
 }
 
 /**

@@ -31,8 +31,9 @@ export function readSigns(error: Fields, nowMs: number): Reading | undefined {
   );
   if (sign === undefined) return undefined;
   const [kind, fields] = sign;
-  const path = Object.keys(fields)[0]!;
-  const value = String(valuesOf(path).find(matcherOf(fields[path]!)));
+  const [path, wanted] = Object.entries(fields)[0]!;
+  const whole = String(valuesOf(path).find(matcherOf(wanted)));
+  const value = wanted instanceof RegExp ? wanted.exec(whole)![0] : whole;
   const named = "metadata" in fields ? `gRPC ${value}` : value;
   const text = path === "status" ? describeResponse(status!, response["url"]) : named;
   const afterMs = askedPauseMs(error, headers, nowMs);
@@ -69,7 +70,7 @@ function matcherOf(wanted: Sign[1][string]): (value: unknown) => boolean {
 }
 
 /** Returns the values at a path that are neither undefined nor null. */
-function at(root: unknown, path: string): unknown[] {
+export function at(root: unknown, path: string): unknown[] {
   let values = [root];
   for (const name of path.split(".")) {
     values = values
@@ -79,7 +80,7 @@ function at(root: unknown, path: string): unknown[] {
   return values;
 }
 
-export function membersOf(list: unknown): unknown[] {
+function membersOf(list: unknown): unknown[] {
   return Array.isArray(list) ? list.slice(0, MAX_MEMBERS) : [];
 }
 

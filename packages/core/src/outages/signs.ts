@@ -16,12 +16,32 @@ type Expected = readonly (string | number)[] | RegExp | true;
 export type Sign = readonly [Meaning, Readonly<Record<string, Expected>>];
 
 const AWS_THROTTLING =
-  /Throttl|^(ProvisionedThroughputExceededException|RequestLimitExceeded|BandwidthLimitExceeded|TooManyRequestsException|SlowDown)$/;
+  /^\w*Throttl\w*|^(ProvisionedThroughputExceededException|RequestLimitExceeded|BandwidthLimitExceeded|TooManyRequestsException|SlowDown)$/;
 const GOOGLE_LIMITS = [
   "rateLimitExceeded",
   "userRateLimitExceeded",
   "sharingRateLimitExceeded",
   "dailyLimitExceeded",
+];
+const UNREACHED = [
+  "ECONNREFUSED",
+  "ENOTFOUND",
+  "EAI_AGAIN",
+  "EHOSTUNREACH",
+  "ENETUNREACH",
+  "UND_ERR_CONNECT_TIMEOUT",
+];
+
+/** The paths at which clients keep the error, or the response, that has caused their own error. */
+export const WRAPPED = [
+  "cause",
+  "detail", // Stripe
+  "original", // Slack and Sequelize
+  "originalError", // Supabase's storage
+  "errorResponse", // MongoDB's bulk writes
+  "meta.driverAdapterError", // Prisma
+  "response",
+  "errors.*",
 ];
 
 /** The errors of other clients. The first row that matches counts, and none reads a `message`. */
@@ -29,8 +49,10 @@ const GOOGLE_LIMITS = [
 export const SIGNS: readonly Sign[] = [
   // MySQL stops, and MongoDB elects another primary. SMTP's other 4xx concern one mail.
   ["down",        { code: ["ER_SERVER_SHUTDOWN"] }],
-  ["down",        { codeName: ["NotWritablePrimary"] }],
+  ["down",        { codeName: ["NotWritablePrimary", "NotPrimaryNoSecondaryOk", "NotPrimaryOrSecondary", "ShutdownInProgress"] }],
   ["down",        { responseCode: [421], command: true }],
+  // Amazon SES throttles with 454. For a recipient, that reply can mean a refusal to relay.
+  ["rate-limit",  { responseCode: [454], code: ["EMESSAGE"] }],
   // HTTP. 529 is Anthropic's overload. 521 to 523 and 530 are Cloudflare's, which reaches no origin.
   ["rate-limit",  { status: [429] }],
   ["down",        { status: [502, 503, 521, 522, 523, 529, 530] }],
@@ -64,6 +86,7 @@ export const SIGNS: readonly Sign[] = [
   // Prisma reaches no database, or one that has too many connections.
   ["down",        { code: ["P1001", "P2037"], clientVersion: true }],
   ["down",        { errorCode: ["P1001", "P2037"], clientVersion: true }],
+  ["down",        { "cause.kind": ["DatabaseNotReachable", "TooManyConnections"], name: ["DriverAdapterError"] }],
   // MongoDB's driver finds no server.
   ["down",        { name: ["MongoServerSelectionError"] }],
   // ioredis has failed to connect too often.
@@ -72,11 +95,19 @@ export const SIGNS: readonly Sign[] = [
   ["down",        { name: ["ConnectionError", "NoLivingConnectionsError"], "meta.statusCode": [0] }],
   // Supabase's PostgREST answers these with a 503.
   ["down",        { code: ["PGRST000", "PGRST001", "PGRST002"] }],
+  // Its client copies the socket's code into `details`. Its client of Auth drops that code.
+  ["down",        { details: new RegExp(UNREACHED.join("|")), code: [""] }],
+  ["down",        { name: ["AuthRetryableFetchError"], status: [0] }],
+  // Its client of functions keeps the failure of `fetch`, or the response, in `context`.
+  ["down",        { "context.cause.code": UNREACHED, name: ["FunctionsFetchError"] }],
+  ["down",        { "context.status": [502, 503], name: ["FunctionsHttpError", "FunctionsRelayError"] }],
+  ["rate-limit",  { "context.status": [429], name: ["FunctionsHttpError", "FunctionsRelayError"] }],
   // Nodemailer could not connect.
   ["down",        { code: ["ESOCKET"], syscall: ["connect"] }],
+  ["down",        { timeoutType: ["CONNECT_TIMEOUT", "GREETING_TIMEOUT"], command: ["CONN"] }],
   ["down",        { code: ["EDNS"], command: ["CONN"] }],
   // Node.js and undici could not connect.
-  ["down",        { code: ["ECONNREFUSED", "ENOTFOUND", "EAI_AGAIN", "EHOSTUNREACH", "ENETUNREACH", "UND_ERR_CONNECT_TIMEOUT"] }],
+  ["down",        { code: UNREACHED }],
   ["down",        { code: ["ETIMEDOUT"], syscall: ["connect"] }],
 
   // Errors of a server. 520 and 524 are Cloudflare's 500 and 504.
@@ -86,6 +117,8 @@ export const SIGNS: readonly Sign[] = [
   ["unclear",     { type: ["StripeAPIError"] }], // also an answer that is not JSON, whose status Stripe drops
   // Broken connections. PostgreSQL ends them with 57P01 when it stops.
   ["unclear",     { code: ["ECONNRESET", "EPIPE", "UND_ERR_SOCKET", "57P01"] }],
+  ["unclear",     { "cause.kind": ["ConnectionClosed", "SocketTimeout"], name: ["DriverAdapterError"] }],
+  ["unclear",     { status: [0], "cause.code": [""] }], // any other request of Supabase without a response
   // Timeouts: of sockets, axios and undici, of `AbortSignal`, of OpenAI and Anthropic, and of an attempt
   ["unclear",     { code: ["ETIMEDOUT", "ECONNABORTED", "UND_ERR_HEADERS_TIMEOUT", "UND_ERR_BODY_TIMEOUT"] }],
   ["unclear",     { name: ["TimeoutError"] }],
