@@ -25,6 +25,10 @@ export function fitsIn(a: Amount, b: Amount): boolean {
   return a.nanoUsd <= b.nanoUsd && a.tokens <= b.tokens;
 }
 
+export function isSame(a: Amount, b: Amount): boolean {
+  return a.nanoUsd === b.nanoUsd && a.tokens === b.tokens;
+}
+
 /** The maximum of each field. */
 export function larger(a: Amount, b: Amount): Amount {
   return { nanoUsd: Math.max(a.nanoUsd, b.nanoUsd), tokens: Math.max(a.tokens, b.tokens) };

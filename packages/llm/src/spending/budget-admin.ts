@@ -108,7 +108,7 @@ async function writeLimit(bucket: Bucket, name: string, limit: BudgetLimit): Pro
   const wanted = limitOf(limit);
   const written = await changeBudget(bucket, name, (record = newBudget(wanted)) =>
     mayDeclare(bucket, name, record.limit, wanted)
-      ? { ...record, limit: wanted, alerted: 0 }
+      ? { ...record, limit: wanted, isSet: true, alerted: 0 }
       : undefined,
   );
   if (!written) return false;

@@ -1,9 +1,10 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { isMeshError, oneAtATime, sleep } from "@plexus/core";
-import { NOTHING, fitsIn, larger, minus, plus, type Amount } from "../base/amount.ts";
+import { NOTHING, fitsIn, isSame, larger, minus, plus, type Amount } from "../base/amount.ts";
 import {
   crossed,
   fold,
+  follow,
   force,
   refundAssumed,
   grant,
@@ -33,9 +34,9 @@ const CLOSING_MS = 3_000; // how long `close` waits for an unreachable broker
  * how much its calls have cost, and of the most that they may have cost: its {@link Ceiling}.
  */
 export class BudgetHolder {
+  readonly settings: BudgetSettings;
   readonly #bucket: Bucket;
   readonly #budget: string;
-  readonly #settings: BudgetSettings;
   readonly #client: string;
   #holder: string;
   #recorded = NOTHING;
@@ -66,7 +67,7 @@ export class BudgetHolder {
     this.#budget = budget;
     this.#client = client;
     this.#holder = newHolder(client, settings.onlySpends);
-    this.#settings = settings;
+    this.settings = settings;
   }
 
   /**
@@ -75,7 +76,7 @@ export class BudgetHolder {
    */
   reserve(need: Amount): Promise<void> | undefined {
     if (
-      this.#main === undefined ||
+      !this.#hasStatedLimit ||
       !this.#fits(need) ||
       !this.#ceiling.covers(this.#committed(need))
     ) {
@@ -90,7 +91,8 @@ export class BudgetHolder {
   async room(reread = false): Promise<Amount> {
     if (reread) await this.#inTurn(() => this.#read());
     while (this.#main === undefined) await this.#inTurn(async () => this.#main ?? this.#read());
-    return roomFor(this.#main.record, this.#holder, plus(this.#spent, this.#reserved));
+    const record = follow(this.#main.record, this.settings);
+    return roomFor(record, this.#holder, plus(this.#spent, this.#reserved));
   }
 
   /** Whether calls are in flight or spending is waiting to be recorded. */
@@ -130,6 +132,12 @@ export class BudgetHolder {
     });
   }
 
+  /** False until the record is read, and while its limit has yet to follow the code. */
+  get #hasStatedLimit(): boolean {
+    const record = this.#main?.record;
+    return record !== undefined && isSame(record.limit, follow(record, this.settings).limit);
+  }
+
   #fits(need: Amount): boolean {
     return fitsIn(this.#missing(need), NOTHING);
   }
@@ -145,12 +153,18 @@ export class BudgetHolder {
 
   /** Enlarges this process's share and reserves `need`. The caller awaits `waited` outside the lock, so one write serves many calls. */
   async #raise(need: Amount): Promise<{ waited: boolean | Promise<boolean> }> {
-    const { reclaimer } = this.#settings;
+    const { reclaimer } = this.settings;
     await reclaimer.announce();
     if (this.#main === undefined) await this.#read();
+    // A share that was granted under another limit may be too large, so return its unused part.
+    if (!this.#hasStatedLimit)
+      await this.#change((record) =>
+        keep(follow(record, this.settings), this.#holder, this.#committed()),
+      );
+    const enlarge = (record: BudgetRecord) =>
+      grant(follow(record, this.settings), this.#holder, this.#missing(need));
     while (!this.#fits(need)) {
-      if (await this.#change((record) => grant(record, this.#holder, this.#missing(need))))
-        continue;
+      if (await this.#change(enlarge)) continue;
       if (!(await reclaimer.reclaim(this.#budget, this.#main!.record))) throw this.#exceeded(need);
     }
     this.#take(need);
@@ -201,8 +215,8 @@ export class BudgetHolder {
       await this.#rejoin();
       return this.#read();
     }
-    if (found) this.#settings.onStoredLimit?.(found.limit);
-    this.#adopt(found ?? newBudget(this.#settings.limit), entry?.revision ?? 0);
+    if (found) this.settings.onStoredLimit?.(follow(found, this.settings).limit);
+    this.#adopt(found ?? newBudget(this.settings.limit), entry?.revision ?? 0);
   }
 
   /** Reads this process's share from the budget's record, which is accurate because only this process changes that share. */
@@ -233,7 +247,7 @@ export class BudgetHolder {
         continue;
       }
       const told = recordSpending(changed, this.#holder, this.#spent);
-      const { record: noted, threshold } = crossed(told, this.#settings.thresholds);
+      const { record: noted, threshold } = crossed(told, this.settings.thresholds);
       this.#main = undefined;
       try {
         this.#adopt(noted, await this.#bucket.put(this.#budget, noted, { revision }));
@@ -241,7 +255,7 @@ export class BudgetHolder {
         if (!isMeshError(error, "CONFLICT")) throw error;
         continue;
       }
-      if (threshold !== undefined) this.#settings.alert({ threshold, used: used(noted) });
+      if (threshold !== undefined) this.settings.alert({ threshold, used: used(noted) });
       return true;
     }
   }
@@ -293,7 +307,7 @@ export class BudgetHolder {
     const { record } = this.#main ?? {};
     return (
       record !== undefined &&
-      shouldReport(record, this.#holder, this.#spent, this.#settings.thresholds)
+      shouldReport(record, this.#holder, this.#spent, this.settings.thresholds)
     );
   }
 
@@ -323,7 +337,7 @@ export class BudgetHolder {
     this.#former.set(this.#holder, said);
     this.#free(this.#ceiling.reset());
     this.#recorded = NOTHING;
-    this.#holder = newHolder(this.#client, this.#settings.onlySpends);
+    this.#holder = newHolder(this.#client, this.settings.onlySpends);
     this.#granted = NOTHING;
     this.#revision = 0;
     this.#listed = false;
@@ -336,7 +350,7 @@ export class BudgetHolder {
     const own = { spent: this.#spent, ceiling: this.#committed(), sealed: false };
     await putIf(this.#bucket, holderKey(this.#budget, this.#holder), own, 0);
     await changeBudget(this.#bucket, this.#budget, (found) => {
-      let record = found ?? newBudget(this.#settings.limit);
+      let record = found ?? newBudget(this.settings.limit);
       for (const [holder, said] of this.#former) record = fold(record, holder, said);
       return keep(refundAssumed(record, [...this.#former.keys()]), this.#holder, this.#committed());
     });
@@ -372,14 +386,9 @@ export class BudgetHolder {
 
   /** Builds the refusal. A call that would fit without the calls in flight may wait for them. */
   #exceeded(need: Amount): BudgetExceeded {
-    const { record } = this.#main!;
+    const record = recordSpending(this.#main!.record, this.#holder, this.#spent);
     const free = minus(this.#granted, plus(this.#spent, this.#reserved));
-    const refusal = refuse(
-      this.#budget,
-      recordSpending(record, this.#holder, this.#spent),
-      free,
-      need,
-    );
+    const refusal = refuse(this.#budget, record, free, need);
     const holders = heldBy(record, this.#holder, this.#missing(need, NOTHING));
     if (holders === undefined) this.#waiting.wakeFirst(); // the next waiting call may be hopeless too
     return new BudgetExceeded(refusal, async (signal, patient) => {

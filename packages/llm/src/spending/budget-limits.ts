@@ -35,7 +35,7 @@ export interface BudgetScope {
   readonly reserve?: Reserve;
 }
 
-/** A budget, and the limit that it gets if it is new. */
+/** A budget with a name and a limit of your choice. */
 export interface NamedBudget extends PeriodLimit {
   readonly name: string;
 }

@@ -3,9 +3,9 @@ import type { Reclaimer } from "./reclaimer.ts";
 
 /** The settings and callbacks of a `BudgetHolder`, which manages one process's share of a budget. */
 export interface BudgetSettings {
-  /** The limit of a new budget. */
-  readonly limit: Amount;
-  /** Called with the limit of an existing budget, whenever it is read. */
+  /** The limit that the code has stated for the latest call. */
+  limit: Amount;
+  /** Called with the limit that holds for an existing budget, whenever it is read. */
   readonly onStoredLimit?: (limit: Amount) => void;
   /** See `Fleet.onlySpends`. */
   readonly onlySpends?: boolean | undefined;

@@ -1,6 +1,7 @@
 import {
   NOTHING,
   fitsIn,
+  isSame,
   larger,
   minus,
   plus,
@@ -15,6 +16,10 @@ import type { Calendar } from "./calendar.ts";
 export interface BudgetRecord {
   /** The spending limit. Infinity means that a unit is unlimited. */
   readonly limit: Amount;
+  /** The limit on the total that code has stated last. Earlier releases do not store it. */
+  readonly stated?: Amount;
+  /** True once an operator or a configuration has set the limit. */
+  readonly isSet?: true;
   /** The total spending of the processes that have returned their shares of the budget. */
   readonly settled: Amount;
   /** The share of the budget set aside for each process, alive or dead. Each process reports its spending in a record of its own. */
@@ -75,10 +80,27 @@ export function declare(record: BudgetRecord, period: BudgetPeriod): BudgetRecor
   const before = record.period;
   if (before === undefined) return { ...record, period };
   const { declared, timeZone } = period;
-  const same = fitsIn(before.declared, declared) && fitsIn(declared, before.declared);
+  const same = isSame(before.declared, declared);
   if (same && before.timeZone === timeZone) return record;
   const changed = { ...record, period: { ...period, label: before.label } };
   return same ? changed : { ...changed, limit: declared, alerted: 0 };
+}
+
+/**
+ * Gives a budget on the total the limit that the code states, unless somebody has set another.
+ * An earlier release leaves no sign of that, except that the limit is not the stated one.
+ * A role that only spends may not raise a limit.
+ */
+export function follow(
+  record: BudgetRecord,
+  { limit: stated, onlySpends }: { limit: Amount; onlySpends?: boolean | undefined },
+): BudgetRecord {
+  const { limit, period, isSet } = record;
+  if (period || isSet || !isSame(limit, record.stated ?? stated)) return record;
+  if (isSame(limit, stated)) return { ...record, stated };
+  const allowed = onlySpends ? smaller(limit, stated) : stated;
+  if (isSame(limit, allowed)) return record;
+  return { ...record, limit: allowed, stated: allowed, alerted: 0 };
 }
 
 /** The part of a budget's limit that is neither spent nor set aside for a process. */

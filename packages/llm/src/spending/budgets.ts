@@ -197,7 +197,9 @@ export class Budgets {
         limit: limitOf(limit),
         onlySpends: this.#fleet.onlySpends,
         thresholds: alertAt,
-        onStoredLimit: (stored) => this.#staleLimits.check(name, limit, stored),
+        onStoredLimit: (stored) => {
+          if (!limit.per) this.#staleLimits.check(name, holder!.settings.limit, stored);
+        },
         alert: (alert) => this.#alert({ budget: name, ...alert }),
       });
       const [calendar, made] = [calendarOf(limit), holder];
@@ -210,7 +212,8 @@ export class Budgets {
         );
       }
     }
-    this.#periods.get(holder)?.declareNext(limitOf(limit));
+    holder.settings.limit = limitOf(limit);
+    this.#periods.get(holder)?.declareNext(holder.settings.limit);
     this.#holders.set(name, holder);
     return holder;
   }

@@ -1,6 +1,8 @@
 import { expect, test } from "vitest";
 import { deployment, useModels } from "../../../../test/support/models.ts";
 import { localFleet } from "../base/local-fleet.ts";
+import { budgetBucket, readBudget, setBudget } from "./budget-admin.ts";
+import { newBudget } from "./budget.ts";
 import { readUsage, usageBucket } from "./usage-ledger.ts";
 
 const models = useModels();
@@ -34,21 +36,51 @@ test.each([{ agents: { usd: 1 } }, { mesh: { dollars: 1 } }])(
   },
 );
 
-test("a total budget whose limit has changed in the code gets one warning", async () => {
+/** A fleet whose calls use 100 tokens each, and whose releases state different limits. */
+async function releases() {
+  const server = await models.server();
+  server.always({ kind: "reply", text: "Hi", usage: { inputTokens: 1, outputTokens: 99 } });
   const warnings: string[] = [];
   const log = {
     info: () => undefined,
     warn: (_: object, text: string) => void warnings.push(text),
   };
-  const groups = { default: { deployments: [deployment(await models.server())] } };
-  const fleet = localFleet();
-  for (const usd of [40, 40, 3]) {
-    const budgets = { agent: { usd }, mesh: { usd, per: "day" } } as const;
-    await using llm = await models.open({ fleet, groups, log, budgets });
-    for (const agent of ["desk", "depot"])
-      await llm.generate(agent, { prompt: "Hi", maxTokens: 9 });
-  }
+  const [fleet, groups] = [localFleet(), { default: { deployments: [deployment(server)] } }];
+  const open = (tokens: number) =>
+    models.open({ fleet, groups, log, budgets: { agent: { tokens }, alertAt: [] } });
+  return { open, warnings, bucket: budgetBucket(fleet) };
+}
+const ASK = { prompt: "Hi", maxTokens: 99 };
+const REFUSED = { code: "BUDGET_EXCEEDED" };
+
+test("a total budget follows the code down and up, also beside a process of the old code", async () => {
+  const { open, warnings, bucket } = await releases();
+  const [old, lowered] = [await open(9_000), await open(300)];
+  for (let n = 0; n < 3; n++) await old.generate("desk", ASK);
+  await expect(lowered.generate("desk", ASK)).rejects.toMatchObject(REFUSED);
+  expect((await readBudget(bucket, "agent:desk"))!.limit.tokens).toBe(300);
+  for (let n = 0; n < 3; n++) await old.generate("desk", ASK);
+  await expect(lowered.generate("desk", ASK)).rejects.toMatchObject(REFUSED);
+  await (await open(2_000)).generate("desk", ASK);
+  expect(warnings).toEqual([]);
+});
+
+test("a call's own budget holds as soon as a later call lowers it", async () => {
+  const llm = await (await releases()).open(1e9);
+  const ask = (tokens: number) => llm.generate("desk", ASK, { budget: { name: "job", tokens } });
+  await ask(1e6);
+  await expect(ask(150)).rejects.toMatchObject(REFUSED);
+});
+
+test("an operator's limit on the total outlasts a change of the code, with one warning", async () => {
+  const { open, warnings, bucket } = await releases();
+  await (await open(5_000)).generate("desk", ASK);
+  await setBudget(bucket, "agent:desk", { tokens: 5_000 });
+  // An earlier release does not store who has set a limit.
+  await bucket.put("agent:depot", newBudget({ nanoUsd: Infinity, tokens: 5_000 }));
+  const lowered = await open(10);
+  for (const agent of ["desk", "depot"]) await lowered.generate(agent, ASK);
   expect(warnings).toEqual([
-    expect.stringContaining("agent:desk keeps its stored limit of $40, although the code names $3"),
+    expect.stringContaining("agent:desk keeps its stored limit of 5000 tokens, although the code"),
   ]);
 });
