@@ -59,6 +59,7 @@ export function beginCall(
       ...(run === undefined ? {} : { run }),
       ...(options.budget && { budget: options.budget }),
       ...(options.reserve && { reserve: options.reserve }),
+      ...(options.needsPrice && { needsPrice: true }),
     },
     cost: new CallCost(),
     confirm,

@@ -204,7 +204,7 @@ export class UsageMeter {
     const text = upperBound(asked, least);
     const files = this.#fileTokensOf(deployment)(asked);
     const bound = { ...text, inputTokens: text.inputTokens + files };
-    if (pricing(bound) === undefined && budgets.countsMoney(call.scope)) {
+    if (pricing(bound) === undefined && (await budgets.countsMoney(call.scope, call.signal))) {
       throw unpricedError(deployment.id, deployment.spec);
     }
     const factor = writeFactor(deployment.promptCache, asked);

@@ -33,6 +33,8 @@ export interface BudgetScope {
   readonly budget?: NamedBudget | readonly NamedBudget[];
   /** @internal Enforces the limits in place of the stored budgets. The call's timeout does not run while this function waits. */
   readonly reserve?: Reserve;
+  /** @internal True if the caller keeps a limit in dollars of its own. */
+  readonly needsPrice?: boolean;
 }
 
 /** A budget with a name and a limit of your choice. */

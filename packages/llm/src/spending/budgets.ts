@@ -65,8 +65,11 @@ export class Budgets {
   }
 
   /** Whether a dollar limit applies to calls in this scope, in which case their price must be known. */
-  countsMoney(scope: BudgetScope): boolean {
-    return this.#names(scope).some(({ limit }) => limit.usd !== undefined);
+  async countsMoney(scope: BudgetScope, signal: AbortSignal): Promise<boolean> {
+    const budgets = this.#names(scope);
+    if (scope.needsPrice || budgets.some(({ limit }) => limit.usd !== undefined)) return true;
+    // An operator may have given a budget in tokens a limit in dollars.
+    return (await this.#rooms(budgets, signal)).some(({ nanoUsd }) => nanoUsd < Infinity);
   }
 
   /** The limits that the code gives to the budgets of a scope. */
@@ -129,12 +132,7 @@ export class Budgets {
     };
     try {
       if (wish.least === wish.most) return await take(wish.least);
-      const asked = budgets.map(async ({ name, limit }) => {
-        const holder = this.#holder(name, limit);
-        await this.#periods.get(holder)?.enter();
-        return holder.room();
-      });
-      const rooms = await raceSignal(Promise.all(asked), signal);
+      const rooms = await this.#rooms(budgets, signal);
       const shares = rooms.map((room, i) => this.#inFlight.shareOf(budgets[i]!.name, room));
       const tokens = longestWithin(shares.reduce(smaller), wish);
       return await take(tokens).catch((error: unknown) => {
@@ -156,6 +154,15 @@ export class Budgets {
     );
     await Promise.all(this.#leaving);
     this.#reclaimer?.close();
+  }
+
+  #rooms(budgets: readonly Charged[], signal: AbortSignal | undefined): Promise<Amount[]> {
+    const asked = budgets.map(async ({ name, limit }) => {
+      const holder = this.#holder(name, limit);
+      await this.#periods.get(holder)?.enter();
+      return holder.room();
+    });
+    return raceSignal(Promise.all(asked), signal);
   }
 
   /** A call counts in the period in which it ends. If the broker is away then, it may count in the one before. */

@@ -84,3 +84,11 @@ test("an operator's limit on the total outlasts a change of the code, with one w
     expect.stringContaining("agent:desk keeps its stored limit of 5000 tokens, although the code"),
   ]);
 });
+
+test("an operator's limit in dollars refuses a model without a price", async () => {
+  const { price: _, ...model } = deployment(await models.server(), { model: "our-own" });
+  const fleet = localFleet();
+  await setBudget(budgetBucket(fleet), "mesh", { usd: 3 });
+  const llm = await models.open({ fleet, model, budgets: { mesh: { tokens: 1e6 } } });
+  await expect(llm.generate("desk", ASK)).rejects.toThrow("give it a price");
+});

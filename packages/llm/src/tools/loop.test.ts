@@ -176,6 +176,17 @@ describe("a tool loop", () => {
     expect(server.count).toBe(7);
   });
 
+  test("with a bound of money asks no model without a price, also as a fallback", async () => {
+    const { price: _, ...unpriced } = deployment(await models.server(), { model: "our-own" });
+    const desk = { deployments: [deployment(server)], fallback: ["own"], attempts: 1 };
+    llm = await models.open({ groups: { desk, own: { deployments: [unpriced] } } });
+    server.always({ kind: "status", status: 503 });
+    const ask = { prompt: "Add", tools: [sum] };
+    for (const route of ["own", "desk"])
+      await expect(llm.run(route, ask, { maxCostUsd: 1 })).rejects.toThrow("give it a price");
+    expect(await llm.run("own", ask)).toMatchObject({ unpriced: true });
+  });
+
   test("that is started again goes on where it was recorded, and pays for nothing twice", async () => {
     script([{ name: "once", input: {} }], [{ name: "once", input: {} }]);
     const ledger = new Map<string, unknown>();

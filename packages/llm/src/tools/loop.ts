@@ -38,7 +38,7 @@ export type Effects = Recorder;
 export interface LoopOptions extends CallOptions, PromptOptions {
   /** Maximum number of model calls, including the last. Default 10. */
   readonly maxSteps?: number;
-  /** The loop makes no further model call once it has spent this many US dollars. */
+  /** After this many US dollars, the loop makes no further model call. It needs a model's price. */
   readonly maxCostUsd?: number;
   /**
    * If true, an answer that is empty or truncated inside a tool call ends the loop with no text and the `finishReason` `other` or `length`,
@@ -87,7 +87,7 @@ export interface LoopAnswer {
   readonly steps: number;
   readonly usage: Usage;
   readonly costUsd: number;
-  /** Set if a model has no price. `costUsd`, and therefore `maxCostUsd`, leave out such models. */
+  /** Set if a model has no price. `costUsd` leaves out such models. */
   readonly unpriced?: true;
   /** The whole conversation. Pass it to a later call to continue. */
   readonly messages: readonly Message[];
@@ -188,6 +188,7 @@ export async function runTools(
     confirm: options.confirm ?? effects !== once,
   };
   const { check: _, cache: __, ...aside } = { agent: route, ...asking };
+  const needsPrice = maxCostUsd < Infinity;
   const end = await runToolLoop<Answer, ToolResult>({
     options,
     prompt: {
@@ -205,7 +206,7 @@ export async function runTools(
           models.generate(
             options.summary?.route ?? route,
             { ...(asked.tools && rest), ...asked },
-            { ...aside, idempotencyKey },
+            { ...aside, idempotencyKey, needsPrice },
           ),
         );
         charge(written);
@@ -229,7 +230,7 @@ export async function runTools(
     records: recordsOf(name),
     askPerson,
     askModel: (request, idempotencyKey) =>
-      answerOf(models, route, { ...rest, ...request }, { ...asking, idempotencyKey }),
+      answerOf(models, route, { ...rest, ...request }, { ...asking, idempotencyKey, needsPrice }),
     beforeStep(next) {
       step = next;
       demandMoney();
