@@ -32,7 +32,7 @@ export interface HostAgentOptions<Input = string, Output = string> extends Pick<
   readonly input?: z.ZodType<Input>;
   /** The schema of the agent's output. Default: a string. */
   readonly output?: z.ZodType<Output>;
-  /** The model layer with your budgets, prices and groups. Default: a new one, which applies the mesh's and each request's budgets. */
+  /** The model layer with your budgets, prices and groups. Default: a new one, which applies only each request's budget. */
   readonly llm?: Models;
   /** Makes the agent stream, and receives each piece of text. A replay may deliver recorded text again. */
   readonly onText?: (text: string, context: NodeContext) => void;

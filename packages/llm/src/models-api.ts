@@ -86,6 +86,11 @@ export interface Models extends AsyncDisposable {
   contextOf?(route: string): number | undefined;
   /** @internal The group that limits and prices relayed calls of a caller's own model. The first call for a model sets its limits. */
   groupFor?(provider: string, modelId: string, limits?: OwnLimits): string;
+  /**
+   * @internal Opens another model under the budgets, prices and other settings of this client.
+   * @param fleet the model's fleet, unless this client has budgets to share
+   */
+  openBeside?(model: ModelSpec, fleet: Fleet): Promise<Models>;
   /** Estimates the cost of the given token counts, without contacting a provider. */
   quote(route: string, tokens: Pick<Usage, "inputTokens" | "outputTokens">): Quote;
   /** @internal Deletes prompts and answers from the call log. */

@@ -82,6 +82,7 @@ export async function openModels(options: ModelsOptions = {}): Promise<Models> {
 }
 
 class OpenModels implements Models {
+  readonly #options: ModelsOptions;
   readonly #fleet: Fleet;
   readonly #groups: OpenGroups;
   readonly #health: Health;
@@ -101,6 +102,7 @@ class OpenModels implements Models {
   constructor(options: ModelsOptions) {
     const { fleet = localFleet() } = options;
     const log = options.log ?? fleet.log ?? silentLog;
+    this.#options = options;
     this.#fleet = fleet;
     const { maxTokens } = options;
     const specs = groupsOf(options, process.env);
@@ -233,6 +235,11 @@ class OpenModels implements Models {
 
   groupFor(...own: Parameters<OpenGroups["own"]>): string {
     return this.#groups.own(...own);
+  }
+
+  openBeside(...[model, fleet]: Parameters<NonNullable<Models["openBeside"]>>): Promise<Models> {
+    const { groups: _, routes: __, ...settings } = this.#options;
+    return openModels({ ...settings, model, fleet: settings.budgets ? this.#fleet : fleet });
   }
 
   cachesPrompts(route: string): boolean {

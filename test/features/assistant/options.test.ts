@@ -1,11 +1,19 @@
 import { randomUUID } from "node:crypto";
 import { assistant, conversation, type AssistantSpec, type Conversation } from "@plexus/assistant";
-import { budgetBucket, memory, openMemory, readBudget, setBudget, tool } from "@plexus/llm";
+import {
+  budgetBucket,
+  memory,
+  openMemory,
+  openModels,
+  readBudget,
+  setBudget,
+  tool,
+} from "@plexus/llm";
 import { scriptedModel } from "@plexus/testing";
-import { describe, expect, expectTypeOf, it, vi } from "vitest";
+import { describe, expect, expectTypeOf, it } from "vitest";
 import { z } from "zod";
 import { lastOf, shown, useAssistants } from "../../support/assistants.ts";
-import { gate, inTurn, silent } from "../../support/mesh.ts";
+import { gate, inTurn } from "../../support/mesh.ts";
 
 const rig = useAssistants();
 const say = (text: string) => ({ kind: "reply", text }) as const;
@@ -327,12 +335,15 @@ describe("a check after the model", () => {
 });
 
 it.each([
-  ["an object", scriptedModel(["a", "b"]), 1],
-  ["a function that returns objects", () => scriptedModel(["a"]), 1],
-  ["a name", "default", 0],
-])("warns once if a model bypasses the budgets of llm: %s", async (_, model, warnings) => {
-  const warn = vi.fn<typeof silent.warn>();
-  const { mesh } = await rig.host(assistant("own", { model }), {}, { log: { ...silent, warn } });
-  for (const id of ["one", "two"]) await conversation(mesh, "own", id).send("Hello").result;
-  expect(warn.mock.calls.filter(([, text]) => text?.includes("budgets"))).toHaveLength(warnings);
+  ["an object", scriptedModel(["a", "b"])],
+  ["a function that returns objects", () => scriptedModel(["a"])],
+])("the budgets of llm apply to a model that is %s", async (_, model) => {
+  const fleet = await rig.meshes.join();
+  await using llm = await openModels({ fleet, groups: {}, budgets: { tenant: { tokens: 1e6 } } });
+  await setBudget(budgetBucket(fleet), "tenant:poor", { tokens: 1 });
+  const { mesh, drain } = await rig.host(assistant("own", { model }), { llm });
+  const ask = (tenant: string) => conversation(mesh, "own", "c", { tenant }).send("Hello").result;
+  await expect(ask("poor")).rejects.toMatchObject({ details: { budget: "tenant:poor" } });
+  expect((await ask("rich")).text).toBe("a");
+  await drain();
 });

@@ -1,5 +1,12 @@
 import { toMeshError } from "@plexus/core";
-import { JsonForm, openMemory, openModels, type Models, type Tool } from "@plexus/llm";
+import {
+  JsonForm,
+  openMemory,
+  openModels,
+  type ModelSpec,
+  type Models,
+  type Tool,
+} from "@plexus/llm";
 import type { Mesh } from "@plexus/mesh";
 import type { Assistant } from "../assistant.ts";
 import { CHOICE, CHOICE_EFFECT, type Choice } from "../log/choice.ts";
@@ -20,14 +27,9 @@ import { Team } from "./team.ts";
 /** Adds the tools about jobs to those of a turn. */
 type Equip = (chosen: Assistant, turn: TurnContext, tools: readonly Tool[]) => readonly Tool[];
 
-const warned = new WeakSet<Assistant>();
-
-/** A model object gets a client of its own, which does not know the budgets of the shared one. */
-function warnOfOwnModel({ log }: Mesh, assistant: Assistant): void {
-  if (warned.has(assistant)) return;
-  warned.add(assistant);
-  const text = `the model of assistant ${assistant.name} is an object, so the budgets and groups of the option llm do not apply to it. Put the object into a group of openModels(), and name that group as the model.`;
-  log.warn({ assistant: assistant.name }, text);
+/** Opens a model that is not one of the shared groups. The shared budgets apply to it too. */
+function openOwn(fleet: Mesh, model: ModelSpec, shared: Models | undefined): Promise<Models> {
+  return shared?.openBeside?.(model, fleet) ?? openModels({ fleet, model });
 }
 
 /** Executes the turns of one assistant in this process, each with the model, the tools and the budget that its definition chooses. */
@@ -54,11 +56,11 @@ export class TurnExecutor implements AsyncDisposable {
     const skills = await openSkills(assistant, mesh.log);
     if (shared && typeof model !== "object")
       return new TurnExecutor(mesh, assistant, equip, team, shared, shared, skills);
-    if (shared) warnOfOwnModel(mesh, assistant);
     // If `model` is a function, no default model is needed. The client opened here then only ranks memory facts and erases logged calls.
     const needsNone = model === undefined && perTurn?.model && !process.env["PLEXUS_LLM_MODEL"];
-    const given = needsNone ? { groups: {} } : model && { model };
-    const models = await openModels({ fleet: mesh, ...given });
+    const models = await (model
+      ? openOwn(mesh, model, shared)
+      : openModels({ fleet: mesh, ...(needsNone && { groups: {} }) }));
     try {
       return new TurnExecutor(mesh, assistant, equip, team, models, undefined, skills);
     } catch (error) {
@@ -83,10 +85,7 @@ export class TurnExecutor implements AsyncDisposable {
     this.#mesh = mesh;
     this.#assistant = assistant;
     this.#shared = shared;
-    this.#pool = new ModelPool((model) => {
-      if (shared) warnOfOwnModel(mesh, assistant);
-      return openModels({ fleet: mesh, model });
-    });
+    this.#pool = new ModelPool((model) => openOwn(mesh, model, shared));
     this.#fixed = {
       memory: memory && openMemory(mesh, memory, { llm: models }),
       form: output && new JsonForm(output, `The output of ${name}`),
