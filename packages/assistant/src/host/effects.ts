@@ -5,11 +5,12 @@ import {
   raceSignal,
   runningHandler,
   type ConversationEntry,
+  type TurnCost,
   type Permit,
   WorkEnd,
 } from "@plexus/core";
 import { offerResult, type Takeover } from "@plexus/workflow";
-import { PAUSE, isEnding, pauseEffect } from "../log/deferred.ts";
+import { PAUSE, UNANSWERED, isEnding, pauseEffect } from "../log/deferred.ts";
 import type { RunningTurn } from "../log/running-turn.ts";
 import { openCalls, recordOf } from "../log/transcript.ts";
 import type { TurnEffects } from "../turn/context/context.ts";
@@ -78,6 +79,13 @@ export class Effects implements TurnEffects {
       this.#running.delete(running);
       this.#endWaits();
     }
+  }
+
+  async charge(cost: TurnCost): Promise<void> {
+    const [log, turn] = [this.#log, this.#turn];
+    if (log.thread.signal.aborted || log.state.turn !== turn) return;
+    log.add({ ...UNANSWERED.of(true), cost, effect: `unanswered.${turn.steps.length}` });
+    await log.stored();
   }
 
   async holdCalls(): Promise<void> {

@@ -66,6 +66,9 @@ export function refusalText({ reason }: AnswerInput): string {
 export const PAUSE = stepNote<readonly string[]>(/^pause\./);
 export const pauseEffect = ({ steps }: RunningTurn): string => `pause.${steps.length}`;
 
+/** The note whose `cost` is that of model calls which have left no reply. */
+export const UNANSWERED = stepNote<true>(/^unanswered\./);
+
 const RULING = stepNote<{ readonly asks?: boolean; readonly problem?: string }>(/\.rule$/);
 
 /** The effects of the open calls that the turn's last execution may have begun, as far as the log shows. */

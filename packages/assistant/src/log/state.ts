@@ -28,7 +28,7 @@ import { colleaguesIn } from "./choice.ts";
 import { continuationOf, noteContinuable, type Continuable } from "./continuation.ts";
 import { contextIn, contextOfTurn } from "./message-context.ts";
 import type { Input, RunningTurn } from "./running-turn.ts";
-import { PAUSE, applyTakeover } from "./deferred.ts";
+import { PAUSE, UNANSWERED, applyTakeover } from "./deferred.ts";
 import { ERASURES, nextReview, type Erasure } from "./review-time.ts";
 import { loadedSkills } from "./skills.ts";
 import { admittedText, carriedOver, isNotice, messagesOf, recordOf } from "./transcript.ts";
@@ -170,7 +170,7 @@ export function apply(
     turn.steps.push(entry);
     if (PAUSE.in(entry)) turn.pausedAt = turn.steps.length;
     else turn.lost = 0;
-    const isProgress = entry.effect !== undefined && !PAUSE.in(entry);
+    const isProgress = entry.effect !== undefined && !PAUSE.in(entry) && !UNANSWERED.in(entry);
     if (turn.postponed && isProgress) turn.postponed = { ...turn.postponed, hasProgressed: true };
   }
   applyDefinition(state, entry);

@@ -1,5 +1,5 @@
-import { isMeshError, type CallIds, type ReplyEntry } from "@plexus/core";
-import type { Answer, Ask, CallOptions } from "@plexus/llm";
+import { isMeshError, type CallIds, type ReplyEntry, type TurnCost } from "@plexus/core";
+import type { Answer, Ask, CallOptions, Charge } from "@plexus/llm";
 import { roomForFiles } from "../files/room.ts";
 import { requestFields, settingsOf } from "../prompt/model-settings.ts";
 import { isUnattended } from "../log/unattended.ts";
@@ -7,7 +7,7 @@ import { budgetsOf } from "./budget.ts";
 import { askForObject } from "./output.ts";
 import { StepIds, draftWriter, partsOfAnswer, withDefinitions } from "./reply-parts.ts";
 import type { TurnSetting } from "./context/setting.ts";
-import { costOf, plus } from "./turn-end.ts";
+import { FREE, costOf, plus } from "./turn-end.ts";
 import { withQuotedFiles } from "../log/user-text.ts";
 
 /** Maximum attempts at a streamed reply. The model layer cannot retry after the first piece, but a conversation can retract pieces. */
@@ -31,6 +31,21 @@ export function callOptions(setting: TurnSetting): CallOptions {
   };
 }
 
+/** Makes model calls for one record. If they fail or are stopped, the turn still has their cost. */
+export async function charged<T>(
+  setting: TurnSetting,
+  ask: (options: CallOptions) => Promise<T>,
+): Promise<T> {
+  let cost: TurnCost = FREE;
+  const onCharge = (charge: Charge) => void (cost = plus(cost, costOf(charge)));
+  try {
+    return await ask({ ...callOptions(setting), onCharge });
+  } catch (error) {
+    if (cost.inputTokens + cost.outputTokens > 0) await setting.effects.charge(cost);
+    throw error;
+  }
+}
+
 /** A reply, with the descriptions of the tools' files that the model layer has replaced by notes. */
 export type ModelStep = ReplyEntry & Pick<Answer, "unshown" | "displaced">;
 
@@ -48,20 +63,20 @@ export async function askForReply(
   const stepIds = new StepIds(ids);
   for (let attempt = 1; ; attempt++) {
     const idempotencyKey = attempt === 1 ? key : `${key}:${attempt}`;
-    const stream = models.stream(route, ask, {
-      ...callOptions(setting),
-      idempotencyKey,
-    });
-    let writePiece = draftWriter(setting, stepIds);
-    stream.onPiece = (piece) =>
-      piece ? writePiece(piece) : void (writePiece = draftWriter(setting, stepIds));
     let said = "";
-    try {
+    const read = async (options: CallOptions): Promise<Answer> => {
+      const stream = models.stream(route, ask, { ...options, idempotencyKey });
+      let writePiece = draftWriter(setting, stepIds);
+      stream.onPiece = (piece) =>
+        piece ? writePiece(piece) : void (writePiece = draftWriter(setting, stepIds));
       for await (const piece of stream) {
         said += piece;
         writePiece(piece);
       }
-      const answer = await stream.answer;
+      return stream.answer;
+    };
+    try {
+      const answer = await charged(setting, read);
       const toolCalls = answer.toolCalls.map((call) => ({ ...call, id: stepIds.of(call.id) }));
       return { ...replyOf(setting, [answer], began), toolCalls };
     } catch (error) {
@@ -80,10 +95,12 @@ export async function askForDraft(
   const { models, route, form } = setting;
   using _ = await roomForFiles(setting.effects, request.messages);
   const began = performance.now();
-  const generate = (ask: Ask, place = "") =>
-    models.generate(route, ask, { ...callOptions(setting), idempotencyKey: key + place });
   const ask = await stepAsk(setting, request);
-  const answers = form ? await askForObject(form, ask, generate) : [await generate(ask)];
+  const answers = await charged(setting, async (options) => {
+    const generate = (one: Ask, place = "") =>
+      models.generate(route, one, { ...options, idempotencyKey: key + place });
+    return form ? askForObject(form, ask, generate) : [await generate(ask)];
+  });
   return replyOf(setting, answers, began);
 }
 

@@ -2,7 +2,7 @@ import type { Summarise, Summary, SummaryFailure, SummaryOptions } from "@plexus
 import type { Assistant } from "../assistant.ts";
 import { refusalIn } from "../prompt/refusal.ts";
 import { roomForFiles } from "../files/room.ts";
-import { askOf, callOptions, withBytes } from "./reply.ts";
+import { askOf, charged, withBytes } from "./reply.ts";
 import type { TurnSetting } from "./context/setting.ts";
 import { costOf } from "./turn-end.ts";
 import { noteOf } from "../log/notes.ts";
@@ -32,9 +32,10 @@ export function summarizer(setting: TurnSetting): Summarise {
     const note = await effects.record(name, async (idempotencyKey) => {
       using _ = await roomForFiles(effects, ask.messages);
       const request = await withBytes(setting, ask.tools ? askOf(setting, ask, "summary") : ask);
-      const options = { ...callOptions(setting), idempotencyKey };
       try {
-        const answer = await models.generate(route ?? setting.route, request, options);
+        const answer = await charged(setting, (options) =>
+          models.generate(route ?? setting.route, request, { ...options, idempotencyKey }),
+        );
         return { ...noteOf(answer.text), cost: costOf(answer) };
       } catch (err) {
         effects.signal.throwIfAborted();
