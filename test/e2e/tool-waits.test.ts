@@ -1,5 +1,13 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { agent, entity, toMeshError, topic, waitReasonOf } from "@plexus/core";
+import {
+  MeshError,
+  agent,
+  entity,
+  toMeshError,
+  topic,
+  waitReasonOf,
+  type RetryPolicy,
+} from "@plexus/core";
 import { agentTool, tool, type LoopOptions, type Models, type Tool } from "@plexus/llm";
 import type { ModelServer } from "@plexus/testing";
 import { beforeEach, expect, test, vi } from "vitest";
@@ -29,10 +37,10 @@ function callAll(tools: readonly Tool[]): void {
 }
 
 const Trips = topic("trips", { schema: z.string(), durable: true });
-const Planner = agent("planner", { capabilities: { plan: { on: Trips } } });
 
 /** Hosts a listener with these tools, and publishes one event. */
-async function listen(tools: readonly Tool[], instead?: LoopOptions) {
+async function listen(tools: readonly Tool[], instead?: LoopOptions, retry: RetryPolicy = {}) {
+  const Planner = agent("planner", { capabilities: { plan: { on: Trips, retry } } });
   callAll(tools);
   const mesh = await meshes.join();
   const answers: string[] = [];
@@ -170,15 +178,52 @@ test("a tool waits if its time runs out because an entity has no host", async ()
   expect(server.count).toBe(1);
 });
 
-test.each([
-  ["ferry", {}, undefined, 'wait: "1d".'],
-  ["taxi", { wait: "1h" }, {}, "effects: context"],
-] as const)("a listener warns once that %s cannot wait", async (name, options, loop, cure) => {
-  using warn = vi.spyOn(process, "emitWarning").mockReturnValue();
-  const { mesh, answers } = await listen([serviceTool(name, options).tool], loop);
-  await mesh.publish(Trips, "Bergen");
-  await expect.poll(() => answers).toEqual(Array(2).fill(expect.stringContaining("503")));
-  expect(warn).toHaveBeenCalledExactlyOnceWith(expect.stringContaining(cure), "PlexusWarning");
+test("a listener's tool waits without an option, and nothing else is repeated", async () => {
+  const [ferry, hotel] = [serviceTool("ferry", {}, 2), serviceTool("hotel", {}, 0)];
+  const { answers } = await listen([ferry.tool, hotel.tool]);
+  await expect.poll(() => answers).toEqual(["ferry done,hotel done"]);
+  expect([server.count, hotel.keys.length, new Set(ferry.keys).size]).toEqual([2, 1, 1]);
+});
+
+test("a tool without wait has that of its listener", async () => {
+  const ferry = serviceTool("ferry", {});
+  const { mesh } = await listen([ferry.tool], undefined, { wait: "1s" });
+  await expect.poll(() => mesh.tasks.deadLetters.list()).toHaveLength(1);
+  expect(ferry.keys.length).toBeGreaterThan(1);
+});
+
+test.each(ENTRANCES.filter(({ name }) => /task|node|modelAgent$/.test(name)))(
+  "$name, for which a caller waits, lets the model read the outage of a tool without wait",
+  async (entrance) => {
+    const tools = [serviceTool("ferry", {}).tool];
+    callAll(tools);
+    const job = { messages: [{ role: "user" as const, text: "Oslo" }], tools };
+    const messages = await entrance.run(llm, job, () => meshes.join());
+    expect(messages.at(-1)).toMatchObject({ text: expect.stringContaining("503") });
+  },
+);
+
+test.each([refusal(503), new MeshError("RATE_LIMITED", "Later.")])(
+  "a tool does not repeat an unsafe call that has begun and met %s",
+  async (error) => {
+    const Bank = agent("bank", {
+      capabilities: { pay: { input: z.object({}), output: z.void() } },
+    });
+    const [other, pay] = [await meshes.join(), vi.fn<() => Promise<void>>()];
+    await other.host(Bank, { pay: pay.mockRejectedValue(error) });
+    const { mesh, answers } = await listen([agentTool(other, Bank, "pay")]);
+    await expect.poll(() => mesh.tasks.deadLetters.list()).toHaveLength(1);
+    expect([answers, pay.mock.calls.length]).toEqual([[], 1]);
+  },
+);
+
+test("an event whose loop records nothing becomes a dead letter that names the cure", async () => {
+  const taxi = serviceTool("taxi", {});
+  const { mesh, answers } = await listen([taxi.tool], {});
+  await expect
+    .poll(() => mesh.tasks.deadLetters.list())
+    .toMatchObject([{ message: expect.stringContaining("effects: context") }]);
+  expect([answers, server.count, taxi.keys.length]).toEqual([[], 1, 1]);
 });
 
 test("a wait that is no duration is refused", () => {

@@ -452,7 +452,13 @@ export { Prompter, checkPromptOptions } from "./loop/prompter.ts";
 export type { LoopMemory, MemoryUse, PromptOptions } from "./loop/prompter.ts";
 export type { SummaryOptions } from "./loop/summarizer.ts";
 export { runToolLoop, type LoopRecords } from "./loop/recorded-loop.ts";
-export { allCalls, callDigest, isPostponement, type Postponable } from "./loop/tool-wait.ts";
+export {
+  allCalls,
+  callDigest,
+  isPostponement,
+  toolPostponement,
+  type Postponable,
+} from "./loop/tool-wait.ts";
 export { runSteps, type LoopSteps, type PlannedCall } from "./loop/tool-loop.ts";
 export { cutBytes, outputText, resultGap } from "./loop/result-cutter.ts";
 export { withTimeout } from "./resilience/with-timeout.ts";

@@ -11,6 +11,7 @@ import {
   raceSignal,
   readKey,
   toJson,
+  toolPostponement,
   type EffectKey,
   type KeyedContext,
 } from "@plexus/core";
@@ -156,7 +157,10 @@ export class EffectScope {
     );
   }
 
-  /** Executes a tool once. Its error is recorded too, because the model may have read it, and so are its changes to the context. */
+  /**
+   * Executes a tool once, unless an outage postpones the work. Any other error is recorded, because
+   * the model may have read it, and so are the tool's changes to the context.
+   */
   async tool(
     { id, name }: ToolUse,
     execute: () => unknown,
@@ -178,8 +182,10 @@ export class EffectScope {
               outcome = { value: toStored(await execute()) };
             } catch (error) {
               if (recording.signal.aborted) throw recording.signal.reason;
-              const spent = meshErrorIn(error, "BUDGET_EXCEEDED");
-              if (spent) throw spent;
+              const ending =
+                meshErrorIn(error, "BUDGET_EXCEEDED") ??
+                toolPostponement({ name }, own, error, "yes");
+              if (ending) throw ending;
               thrown = failsRun ? error : errorForModel(error);
               outcome = { error: storedError(error), ...(failsRun && { attempt }) };
             }

@@ -1,6 +1,6 @@
 import { assistant, conversation } from "@plexus/assistant";
-import type { Duration } from "@plexus/core";
-import { describe, expect, it } from "vitest";
+import { MeshError, agent, type Duration } from "@plexus/core";
+import { describe, expect, it, vi } from "vitest";
 import { z } from "zod";
 import { uiHistory } from "../../../packages/assistant/src/web/ui-history.ts";
 import { lastOf, useAssistants } from "../../support/assistants.ts";
@@ -19,10 +19,10 @@ describe.each([
   { approve: false, handsOff: false },
   { approve: true, handsOff: false },
   { approve: true, handsOff: true },
-])("a tool with wait in an unattended turn, with %o,", ({ approve, handsOff }) => {
+])("a tool in an unattended turn, with %o,", ({ approve, handsOff }) => {
   /** Starts a turn that calls two tools, and returns when `seat` has failed once. */
-  async function start(wait: Duration, error = refusal(503)) {
-    const seat = Object.assign(serviceTool("seat", { wait, approve }), { error });
+  async function start(wait?: Duration, error = refusal(503)) {
+    const seat = Object.assign(serviceTool("seat", { ...(wait && { wait }), approve }), { error });
     const hotel = serviceTool("hotel", {}, 0);
     const { mesh } = await rig.host(
       assistant("clerk", { context, tools: [seat.tool, hotel.tool] }),
@@ -63,7 +63,7 @@ describe.each([
   }
 
   it("postpones the turn", async () => {
-    const { seat, letters, expectDone } = await start("1d");
+    const { seat, letters, expectDone } = await start();
     seat.refusals = 1;
     await expectDone(1);
     expect(await letters()).toEqual([]);
@@ -88,7 +88,7 @@ describe.each([
   });
 
   it("lets a person go first, and keeps its call", async () => {
-    const { chat, seat, untilPostponed, expectDone } = await start("1d", FOR_AN_HOUR);
+    const { chat, seat, untilPostponed, expectDone } = await start(undefined, FOR_AN_HOUR);
     for (const refusals of [Infinity, 0]) {
       await untilPostponed();
       seat.refusals = refusals;
@@ -129,4 +129,32 @@ it("the model reads a tool's outage if a person waits for the turn", async () =>
   rig.provider.next(calling("seat"));
   rig.provider.always((request) => ({ kind: "reply", text: lastOf(request) }));
   expect((await conversation(mesh, "clerk", "c").send("Oslo").result).text).toContain("503");
+});
+
+it("the model of an unattended turn reads that a colleague's turn has failed at a limit", async () => {
+  const instructions = () => {
+    throw new MeshError("RATE_LIMITED", "No more today.");
+  };
+  await rig.host(assistant("expert", { instructions }));
+  const { mesh } = await rig.host(assistant("clerk", { tools: [{ assistant: "expert" }] }));
+  rig.provider.next({
+    kind: "reply",
+    toolCalls: [{ name: "ask_expert", input: { message: "?" } }],
+  });
+  rig.provider.always((request) => ({ kind: "reply", text: lastOf(request) }));
+  const turn = conversation(mesh, "clerk", "c").send("Oslo", { unattended: true });
+  expect((await turn.result).text).toContain("No more today.");
+});
+
+it("a turn that was handed off does not repeat an unsafe call that has begun", async () => {
+  const Bank = agent("bank", { capabilities: { pay: { input: z.object({}), output: z.void() } } });
+  const pay = vi.fn<() => Promise<void>>().mockRejectedValue(refusal(503));
+  const { mesh } = await rig.host(assistant("clerk", { tools: [{ agent: Bank }] }));
+  await mesh.host(Bank, { pay });
+  await rig.host(assistant("front", { handoffs: [{ assistant: "clerk" }] }));
+  rig.provider.next(calling("transfer_to_clerk"));
+  rig.provider.next(calling("bank_pay"));
+  await conversation(mesh, "front", "c").send("Oslo", { unattended: true }).accepted;
+  await expect.poll(() => mesh.tasks.deadLetters.list()).toHaveLength(1);
+  expect(pay).toHaveBeenCalledOnce();
 });

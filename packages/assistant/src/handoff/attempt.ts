@@ -1,6 +1,8 @@
 import {
+  MeshError,
   bytesInMemory,
   canceledError,
+  endsAllWork,
   memoryBudget,
   onAbort,
   raceSignal,
@@ -166,7 +168,11 @@ export class HandoffAttempt {
     for (const entry of closing) log.add(entry);
     // Flush the draft, because a stopped turn keeps the model's partial reply.
     if (turn.ending || closing.length > 0) await log.stored();
-    return { is: "ended", error: outcome.error.toJSON(), summary, unstopped };
+    // The owner cannot see that another attempt would repeat an unsafe call.
+    const { code, message } = outcome.error;
+    const isFinal = endsAllWork(outcome.error);
+    const error = isFinal ? new MeshError(code, message, { retryable: false }) : outcome.error;
+    return { is: "ended", error: error.toJSON(), summary, unstopped };
   }
 
   /** Abandons the attempt at once, as if the process had crashed. */

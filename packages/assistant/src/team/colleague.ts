@@ -5,6 +5,7 @@ import {
   canceledError,
   conversationAt,
   conversationThread,
+  failedTasks,
   type Job,
 } from "@plexus/core";
 import { tool, type ToolContext } from "@plexus/llm";
@@ -98,7 +99,10 @@ export class Colleague {
         const asked = event.questions.map((one) => relayedQuestion(one, this.name, turn.id));
         remarks.set(key, { cost: plus(FREE, event), asked });
       }
-      return stream.result;
+      return stream.result.catch((error: MeshError) => {
+        failedTasks.set(error, key); // the turn has ended, so the call must not wait for it
+        throw error;
+      });
     };
     try {
       return this.#resultOf(await awaitRemote(context, answer), home);

@@ -1,7 +1,13 @@
 import type { ErrorCode, MeshError } from "../base/errors.ts";
 import { isParked } from "../effects/counted-records.ts";
 import { evidenceOf, outageOf, type Outage } from "../outages/outage.ts";
-import { decisiveError, detailsOf, pushbackOf, statedWaitOf } from "../resilience/pushback.ts";
+import {
+  decisiveError,
+  detailsOf,
+  pushbackOf,
+  statedWaitOf,
+  type StatedWait,
+} from "../resilience/pushback.ts";
 import type { Failure, PassingFailure, WaitReason } from "./failure.ts";
 import { shortageOf } from "./shortage.ts";
 import { unsafeCallOf } from "./unsafe-call.ts";
@@ -75,7 +81,7 @@ export function classify(thrown: ThrownError, now = Date.now()): Failure {
   const step = statedWaitOf(error);
   const isAsking = answerable && error.code === "INPUT_REQUIRED";
   const reason = isAsking ? "answer" : waitReasonOf(error);
-  const kind = reason && kindOf(reason, step?.ms);
+  const kind = reason && kindOf(reason, step);
   const isHostLost = Boolean(detailsOf(cause)["hostLost"]);
   const facts = { isRetryable, step, isHostLost, unsafeCall: unsafeCallOf(error) };
   // The caller's own signal is a time limit, which leaves open whether the callee has acted.
@@ -116,10 +122,10 @@ export function classify(thrown: ThrownError, now = Date.now()): Failure {
 }
 
 /** Returns undefined for the failure of a tool that has `wait: 0`. */
-function kindOf(reason: WaitReason, stepMs: number | undefined) {
+function kindOf(reason: WaitReason, step: StatedWait | undefined) {
   const kind = KIND_OF_REASON[reason] ?? "refusal"; // a later release may send another reason
-  if (stepMs === undefined || (kind !== "refusal" && kind !== "shortage")) return kind;
-  return stepMs > 0 ? "tool-wait" : undefined;
+  if (step === undefined || (kind !== "refusal" && kind !== "shortage")) return kind;
+  return step.ms === 0 ? undefined : "tool-wait";
 }
 
 /** Returns the reason to wait that a Plexus error states. Undefined if waiting cannot help. */

@@ -47,7 +47,8 @@ export const ACTIONS: Record<Failure["kind"], Record<Patience["kind"], Action>> 
   refusal:        { patient: "wait",             awaited: "wait",             counted: "wait",    urgent: "wait",    "no-wait": "retry" },
   // An agent has no host (NO_AGENT), or the store is full. A full store is not retryable, so "retry" gives up.
   shortage:       { patient: "wait",             awaited: "wait",             counted: "wait",    urgent: "retry",   "no-wait": "retry" },
-  // A tool that has its own `wait` has met a failure from `stray` to `shortage`. Ten strays end it.
+  // A tool has met a failure from `stray` to `shortage`, in patient work or with its own `wait`.
+  // Ten strays end it.
   "tool-wait":    { patient: "wait",             awaited: "wait",             counted: "wait",    urgent: "wait",    "no-wait": "wait" },
   // The brokers are away or elect a leader, or an operator has halted an agent.
   "mesh-paused":  { patient: "wait",             awaited: "wait",             counted: "wait",    urgent: "wait",    "no-wait": "wait" },
@@ -118,6 +119,8 @@ export function decide(met: Failure, work: FailedWork): Verdict {
 /** True if a callee that is not idempotent has begun and then met an outage. */
 export function forbidsRepeat(failure: Failure): boolean {
   if (!("reason" in failure) || !failure.unsafeCall) return false;
+  // Only a tool that states its `wait` accepts a repeat after a limit.
+  if (failure.step && failure.step.ms === undefined) return true;
   return failure.outage !== undefined || IS_OUTAGE[failure.reason];
 }
 

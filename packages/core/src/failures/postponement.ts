@@ -5,14 +5,15 @@ import { outageReason, waitReasonOf } from "./classify.ts";
 import { unsafeCallOf } from "./unsafe-call.ts";
 
 /**
- * Wraps the error of a step that has its own `wait`, such as a tool. The result postpones the work
- * for up to `waitMs`, whatever its retry policy says. Undefined if waiting cannot help.
+ * Wraps the error of a step, such as a tool, so that it postpones the work. Undefined if waiting
+ * cannot help.
+ * @param waitMs the step's own `wait`, which replaces that of the work's retry policy
  * @param subject names the step; the time counts from its first postponement
  * @param isWaiting true if the step has postponed its work before, so that a 500 or a timeout does too
  */
 export function postponement(
   thrown: unknown,
-  waitMs: number,
+  waitMs: number | undefined,
   subject: string,
   isWaiting = false,
 ): MeshError | undefined {
@@ -22,9 +23,10 @@ export function postponement(
   const isStray = isWaiting && isUnclear(error) && unsafeCallOf(error) === undefined;
   if (reason === undefined && !isStray) return undefined;
   const decisive = decisiveError(error);
+  const step = { subject, ...(waitMs !== undefined && { ms: waitMs }) };
   const wait: StatedWait = reason
-    ? { ms: waitMs, subject, reason }
-    : { ms: waitMs, subject, reason: "provider", isStray: true };
+    ? { ...step, reason }
+    : { ...step, reason: "provider", isStray: true };
   const retryAfterMs = pushbackOf(error)?.afterMs ?? outage?.afterMs ?? 0;
   const details = { ...detailsOf(decisive), retryAfterMs, wait };
   return new MeshError(decisive.code, error.message, { retryable: true, cause: thrown, details });

@@ -10,7 +10,7 @@ import type { GuardedTool } from "./approval.ts";
 import { toolBan } from "./tool-ban.ts";
 import { errorText, outputJson } from "./tool-errors.ts";
 import type { PromptTool } from "./tool-search.ts";
-import { toolPostponement, type Postponable } from "./tool-wait.ts";
+import { mayWait, toolPostponement, type Postponable } from "./tool-wait.ts";
 
 /** A tool as the loop executes it. */
 export interface LoopTool extends Omit<PromptTool, "run">, GuardedTool {
@@ -119,7 +119,7 @@ export function failedCall({ id, name }: LoopCall, why: string): LoopResult {
 
 /**
  * Executes one tool call. A failure becomes the call's result, for the model to read. Rejects only
- * if the loop's signal has fired, or if the tool's `wait` postpones the loop.
+ * if the loop's signal has fired, or if the tool's outage postpones or ends the loop.
  * @param onError gets the tool's exception, or the error of its timeout
  */
 export async function callTool(
@@ -136,11 +136,12 @@ export async function callTool(
   const timeoutMs = timeout === undefined ? undefined : toTimerMs(timeout);
   const silentMs = timeoutMs === undefined && limits.endsSilent ? silence.ms : undefined;
   const waitMs = timeoutMs ?? silentMs;
+  const waits = mayWait(tool, limits.postponable);
   const late = new AbortController();
   const expire = (): void => {
     const text = `The tool has not answered within its timeout of ${waitMs} ms. It may have taken effect all the same.`;
     // A command that has found no host is an outage, and not the tool's own slowness.
-    const absence = tool.wait === undefined ? undefined : limit?.failHostless();
+    const absence = waits ? limit?.failHostless() : undefined;
     late.abort(absence ?? new DOMException(limits.timeoutText ?? text, "TimeoutError"));
   };
   const limit = waitMs === undefined ? undefined : new WorkTimeout(waitMs, expire);
@@ -164,7 +165,7 @@ export async function callTool(
   } catch (error) {
     if (limits.signal?.aborted) throw error;
     // The timeout has also aborted the tool's request. Let a `breaker()` around it judge that error.
-    if (late.signal.aborted && tool.wait !== undefined) await nextTurn();
+    if (late.signal.aborted && waits) await nextTurn();
     const postponed = toolPostponement(tool, key, error, limits.postponable);
     if (postponed) throw postponed;
     onError?.(error);

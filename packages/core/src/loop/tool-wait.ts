@@ -1,12 +1,13 @@
+import { failedTasks } from "../base/caller-stack.ts";
 import { toMs, type Duration } from "../base/duration.ts";
 import { MeshError, isMeshError } from "../base/errors.ts";
-import { warnOnce } from "../base/warn-once.ts";
 import { runningHandler } from "../base/ambient/running-handler.ts";
 import { jsonDigest } from "../json/canonical-json.ts";
 import { waitingCalls } from "../failures/current-wait.ts";
 import { postponement } from "../failures/postponement.ts";
 import { inheritUnsafeCall } from "../failures/unsafe-call.ts";
-import { detailsOf, pushbackOf, statedWaitOf } from "../resilience/pushback.ts";
+import { chainOf } from "../outages/outage.ts";
+import { MAX_PUSHBACK_MS, detailsOf, pushbackOf, statedWaitOf } from "../resilience/pushback.ts";
 import { errorText } from "./tool-errors.ts";
 
 /**
@@ -19,35 +20,44 @@ const DIGEST_LENGTH = 8;
 /** Bounds the subject of a wait, which is stored in a header. */
 const MAX_NAMED_CALLS = 100;
 
+interface WaitingTool {
+  readonly name: string;
+  readonly wait?: Duration | undefined;
+}
+
+/** False if the model reads a tool's outage. Any tool waits in work that waits out outages. */
+export function mayWait({ wait }: WaitingTool, postponable: Postponable): boolean {
+  if (postponable === "never") return false;
+  return (postponable === "yes" && wait !== undefined) || runningHandler.isPatient();
+}
+
 /**
  * Returns the error that postpones a loop after its tool has thrown, or undefined if the model is
- * to read the failure. Warns if unattended work thereby loses a call that could have waited.
+ * to read the failure. For a loop that cannot continue later, the error gives the work up.
  * @param key the call's idempotency key; each call has the whole of its tool's `wait`
  */
 export function toolPostponement(
-  { name, wait }: { readonly name: string; readonly wait?: Duration | undefined },
+  tool: WaitingTool,
   key: string,
   thrown: unknown,
   postponable: Postponable,
 ): MeshError | undefined {
-  if (postponable === "never") return undefined;
+  if (!mayWait(tool, postponable)) return undefined;
+  const { name, wait } = tool;
   const call = callDigest(key);
   const isWaiting = waitingCalls().includes(call);
-  const error = postponement(thrown, toMs(wait ?? 0), `tool ${name} ${call}`, isWaiting);
-  if (error === undefined) return undefined;
-  if (postponable === "yes" && wait !== undefined) {
-    const { code, details } = error;
-    const options = { retryable: true, cause: thrown, details };
-    return new MeshError(code, `Tool ${name}: ${errorText(thrown)}`, options);
+  const waitMs = wait === undefined ? undefined : toMs(wait);
+  const error = postponement(thrown, waitMs, `tool ${name} ${call}`, isWaiting);
+  // A task or turn that has failed for good would give the repeated call the same error.
+  if (error === undefined || [...chainOf(thrown)].some((one) => failedTasks.has(one)))
+    return undefined;
+  const text = `Tool ${name}: ${errorText(thrown)}`;
+  if (postponable === "unrecorded") {
+    const cure = `The loop cannot wait for the tool, because it would repeat its steps. Give llm.run the options { effects: context, key: ["ask"] }.`;
+    return new MeshError("INVALID_CONTRACT", `${cure} ${text}`, { cause: thrown });
   }
-  if (runningHandler.isPatient()) {
-    const forLoop =
-      postponable === "yes" ? "" : ', and the loop needs { effects: context, key: ["ask"] }';
-    warnOnce(
-      `Tool ${name} has met an outage or a rate limit. The model reads the error, so the work may end without that call. To postpone the work instead, the tool needs an option such as wait: "1d"${forLoop}.`,
-    );
-  }
-  return undefined;
+  const { code, details } = error;
+  return new MeshError(code, text, { retryable: true, cause: thrown, details });
 }
 
 /** Names a call in the subject of a wait. @param key the call's idempotency key */
@@ -55,7 +65,7 @@ export function callDigest(key: string): string {
   return jsonDigest(key).slice(0, DIGEST_LENGTH);
 }
 
-/** Whether an error postpones its work for a tool's `wait`. */
+/** Whether an error postpones its work for a tool. */
 export function isPostponement(error: unknown): boolean {
   return isMeshError(error) && statedWaitOf(error) !== undefined;
 }
@@ -80,7 +90,8 @@ export async function allCalls<T>(calls: readonly Promise<T>[]): Promise<T[]> {
 
 /** Postponed calls run again together, so they share a subject, the longest `wait` and `Retry-After`. */
 function together(errors: readonly MeshError[]): MeshError {
-  const longest = errors.reduce((a, b) => (statedWaitOf(b)!.ms > statedWaitOf(a)!.ms ? b : a));
+  const msOf = (one: MeshError) => statedWaitOf(one)!.ms ?? MAX_PUSHBACK_MS;
+  const longest = errors.reduce((a, b) => (msOf(b) > msOf(a) ? b : a));
   if (errors.length === 1) return longest;
   const retryAfterMs = Math.max(...errors.map((one) => pushbackOf(one)?.afterMs ?? 0));
   const { code, message, cause } = longest;

@@ -40,9 +40,10 @@ export function detailsOf({ details }: MeshError): Record<string, unknown> {
   return Object(details) as Record<string, unknown>;
 }
 
-/** The `details.wait` of an error from a step that has its own `wait`. */
+/** The `details.wait` of an error from a step that postpones its work, such as a tool. */
 export interface StatedWait {
-  readonly ms: number;
+  /** The step's own `wait`. Without one, the step waits as long as its work would. */
+  readonly ms?: number;
   readonly subject: string;
   readonly reason: string;
   /** Set if the step was waiting already, and has now met only an unclear failure. */
@@ -51,7 +52,7 @@ export interface StatedWait {
 
 export function statedWaitOf(error: MeshError): StatedWait | undefined {
   const wait = detailsOf(decisiveError(error))["wait"] as Partial<StatedWait> | undefined;
-  const isWhole = typeof wait?.ms === "number" && wait.subject && wait.reason;
+  const isWhole = wait?.subject && wait.reason && typeof (wait.ms ?? 0) === "number";
   return isWhole ? (wait as StatedWait) : undefined;
 }
 

@@ -58,7 +58,7 @@ export interface Tool {
   readonly approve?: ApprovalRule | undefined;
   /** Timeout of each call, unless the loop has a `toolTimeout`. */
   readonly timeout?: Duration | undefined;
-  /** How long an outage of a call may postpone a durable loop. Default: the model reads the error. */
+  /** How long an outage of a call may postpone a durable loop. See {@link tool}. */
   readonly wait?: Duration | undefined;
   /** If set, an assistant runs each call as a background job, and its model gets the job's id at once instead of the result. */
   readonly background?: true;
@@ -124,7 +124,8 @@ export function tool<
         readonly timeout?: Duration;
         /**
          * How long an outage or a rate limit may postpone a durable loop, which then continues at
-         * this tool. After that time the work fails. Default: the model reads the error.
+         * this tool. After that time the work fails. Default: as long as the work itself waits
+         * out an outage. In work that does not, the model reads the error.
          */
         readonly wait?: Duration;
         /** In an assistant: the model gets a receipt at once, and is woken with the result. `timeout` is then the job's deadline. */

@@ -75,7 +75,7 @@ export interface AgentTool {
   readonly approve?: ApprovalRule | undefined;
   /** The timeout of each call. The agent's `toolTimeout` overrides it. */
   readonly timeout?: Duration | undefined;
-  /** How long an outage of a call may postpone the node. Default: the model reads the error. */
+  /** How long an outage of a call may postpone the node. Default: as for `tool()`. */
   readonly wait?: Duration | undefined;
   check(input: unknown): { readonly value: unknown } | { readonly problem: string };
   run(input: unknown, context: { readonly signal: AbortSignal; readonly key: string }): unknown;

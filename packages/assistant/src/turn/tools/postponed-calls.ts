@@ -5,7 +5,7 @@ import type { RunningTurn } from "../../log/running-turn.ts";
 import { openCalls, recordOf } from "../../log/transcript.ts";
 
 /*
- * A tool with `wait` postpones its turn, and its call stays open. If the turn ends meanwhile, a
+ * A tool's outage postpones its turn, and its call stays open. If the turn ends meanwhile, a
  * later turn runs the call as a deferred one, from a question that the owner answers at once.
  */
 
