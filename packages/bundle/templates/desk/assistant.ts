@@ -24,7 +24,6 @@ const refund = tool("refund", {
   description: "Pays money back to the customer",
   input: z.object({ euros: z.number().positive() }),
   approve: true, // staff must allow each call, and the chat goes on meanwhile
-  wait: "1d", // in a turn that an event has started, an outage postpones the call
   run({ euros }, { key }) {
     // Give the key to your payment service. It stays the same if a crash repeats the call.
     // If the service refuses, throw new Error("…", { cause: response }).

@@ -91,8 +91,8 @@ export class BudgetHolder {
   async room(reread = false): Promise<Amount> {
     if (reread) await this.#inTurn(() => this.#read());
     while (this.#main === undefined) await this.#inTurn(async () => this.#main ?? this.#read());
-    const record = follow(this.#main.record, this.settings);
-    return roomFor(record, this.#holder, plus(this.#spent, this.#reserved));
+    const committed = plus(this.#spent, this.#reserved);
+    return roomFor(follow(this.#main.record, this.settings), this.#holder, committed);
   }
 
   /** Whether calls are in flight or spending is waiting to be recorded. */
@@ -175,8 +175,7 @@ export class BudgetHolder {
 
   /** Releases the reservations of calls that will not be sent. */
   #free(need: Amount): void {
-    if (fitsIn(need, NOTHING)) return;
-    void this.settle(need, NOTHING);
+    if (!fitsIn(need, NOTHING)) void this.settle(need, NOTHING);
   }
 
   #take(need: Amount): void {
