@@ -40,7 +40,7 @@ const Trips = topic("trips", { schema: z.string(), durable: true });
 
 /** Hosts a listener with these tools, and publishes one event. */
 async function listen(tools: readonly Tool[], instead?: LoopOptions, retry: RetryPolicy = {}) {
-  const Planner = agent("planner", { capabilities: { plan: { on: Trips, retry } } });
+  const Planner = agent("planner", { capabilities: { plan: { on: Trips, durable: { retry } } } });
   callAll(tools);
   const mesh = await meshes.join();
   const answers: string[] = [];

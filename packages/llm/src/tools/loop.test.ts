@@ -177,7 +177,10 @@ describe("a tool loop", () => {
   });
 
   test("with a bound of money asks no model without a price, also as a fallback", async () => {
-    const { price: _, ...unpriced } = deployment(await models.server(), { model: "our-own" });
+    const { price: _, ...unpriced } = deployment(await models.server(), {
+      id: "own",
+      model: "our-own",
+    });
     const desk = { deployments: [deployment(server)], fallback: ["own"], attempts: 1 };
     llm = await models.open({ groups: { desk, own: { deployments: [unpriced] } } });
     server.always({ kind: "status", status: 503 });
