@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import { z } from "zod";
 import { useMeshes } from "../support/mesh.ts";
 import { outcome, start } from "./processes.ts";
-import { RELEASES, hasRelease } from "./released-build.ts";
+import { NINTH_RELEASE, RELEASES, hasRelease } from "./released-build.ts";
 
 const meshes = useMeshes();
 const Shop = agent("shop", {
@@ -38,6 +38,24 @@ test.skipIf(!hasRelease).each(RELEASES.slice(0, 3))(
       order: (_input, context) => context.effect("charge", () => "charged again"),
     });
     expect(await (await mesh.tasks.deadLetters.retry(id)).result()).toBe("charged on Friday");
+  },
+  120_000,
+);
+
+test.skipIf(!hasRelease)(
+  "the dead letters of 0.9.0 lose their age, which its processes do not bring back",
+  async () => {
+    const fail = async () => {
+      await using old = start(meshes, NINTH_RELEASE, "shop", "1d");
+      await outcome(old, "failed");
+    };
+    const { streams } = await jetstreamManager(await meshes.nats());
+    const dead = () => streams.info(`${meshes.name}-dead`);
+    await fail();
+    expect((await dead()).config.max_age).toBe(14 * 86_400e9);
+    await (await (await meshes.join()).host(Shop, { order: () => "" })).drain();
+    await fail();
+    expect(await dead()).toMatchObject({ config: { max_age: 0 }, state: { messages: 2 } });
   },
   120_000,
 );

@@ -1,10 +1,12 @@
 import { getOrInsert, mapConcurrently, unescapeKey } from "@plexus/core";
 import { allowExpiry, expireKey } from "./expiring-keys.ts";
+import { neededBudgets } from "./letter-needs.ts";
 import { CONCURRENCY, type Pass, type Tally } from "./pass.ts";
 
 interface Key {
   readonly subject: string;
   readonly sequence: number;
+  readonly storedAt: number;
   readonly isOld: boolean;
   readonly isRemoved: boolean;
 }
@@ -30,11 +32,14 @@ export async function pruneBudgets(pass: Pass, ageMs: number, tally: Tally): Pro
     if (message.header("Nats-TTL") !== undefined) continue;
     const name = (unescapeKey(subject.slice(prefix.length).split(".")[0]!) ?? "").split("~")[0]!;
     const isRemoved = message.header("KV-Operation") !== undefined;
-    const key = { subject, sequence, isOld: storedAt <= aged.cutoff, isRemoved };
+    const key = { subject, sequence, storedAt, isOld: storedAt <= aged.cutoff, isRemoved };
     getOrInsert(budgets, name, () => []).push(key);
   }
+  const isNeeded = await neededBudgets(pass, ageMs);
   const due = [...budgets].flatMap(([name, keys]) => {
-    const whole = OF_ONE_USE.test(name) && keys.every(({ isOld }) => isOld);
+    const whole =
+      OF_ONE_USE.test(name) &&
+      keys.every(({ isOld, storedAt }) => isOld && !isNeeded(name, storedAt));
     // Delete the budget's own key first. If that key has changed meanwhile, the records of the processes that use it are still needed.
     const going = whole
       ? keys.toSorted((a, b) => a.subject.length - b.subject.length)

@@ -15,6 +15,7 @@ import {
 import { newId } from "../runtime/runtime.ts";
 import type { StoredMessage } from "../transport/jetstream/stored-message.ts";
 import { KeyStore } from "../transport/stores/key-store.ts";
+import { neededThreads } from "./letter-needs.ts";
 import { CONCURRENCY, inPieces, isFull, type Aged, type Pass, type Tally } from "./pass.ts";
 
 /** The metadata that a prune keeps of a subject's last message. `encrypted` and `ended` are set only for a thread's record. */
@@ -69,6 +70,8 @@ export class ThreadEraser {
   readonly #stream: string;
   readonly #keys: KeyStore;
   #hasCapacity = false;
+  /** The threads that stay for the retry of a dead letter, or for a queued task. */
+  #needed: ReadonlySet<string> = new Set();
   /** The lowest sequence of a last record among the threads that stay, except for the old unfinished ones. */
   #oldestKept = Infinity;
 
@@ -84,6 +87,7 @@ export class ThreadEraser {
   async prune(ageMs: number): Promise<void> {
     const aged = await this.#pass.aged(this.#stream, ageMs);
     if (aged === undefined) return;
+    this.#needed = await neededThreads(this.#pass, this.#contract.name);
     const index = this.#subject(INDEX_PARTITION, INDEXED);
     const indexed = await this.#pass.ask(() => this.#pass.js.last(this.#stream, index));
     for (let partition = 0; partition < this.#contract.partitions; partition++) {
@@ -147,7 +151,8 @@ export class ThreadEraser {
     for (const [token, subjects] of threads) {
       const messages = subjects.flatMap((subject) => last.get(subject) ?? []);
       const record = last.get(this.#subject(partition, token));
-      if (messages.length === 0 || messages.some(({ storedAt }) => storedAt > cutoff)) {
+      const isYoung = messages.some(({ storedAt }) => storedAt > cutoff);
+      if (messages.length === 0 || isYoung || this.#needed.has(token)) {
         this.#keep(record?.sequence);
         continue;
       }

@@ -77,7 +77,7 @@ export class WorkLetters<Ref> implements FailedWork<Ref> {
       }
       const task = this.#queue.task(id, encodePayload(ref));
       const headers = { [ABOUT]: JSON.stringify(about.slice(0, MAX_ABOUT)) };
-      await this.#services.retryUntilDecided(async () => {
+      await this.#whenRoom(async () => {
         await store.open();
         await this.#queue.store(id, task, error, [this.#attempt(attempts, error)], headers);
       });
@@ -87,7 +87,9 @@ export class WorkLetters<Ref> implements FailedWork<Ref> {
       );
       return id;
     } catch (err) {
-      if (this.#services.closed && !isRefusal(err)) throw err;
+      // Work whose letter has found no room must not end, so that its next owner fails it again.
+      if (isMeshError(err, "LIMIT_EXCEEDED") || (this.#services.closed && !isRefusal(err)))
+        throw err;
       runtime.log.warn(
         { err, ...fields },
         `a ${this.#owner.kind} has failed for good, and its dead letter cannot be stored`,
@@ -120,6 +122,22 @@ export class WorkLetters<Ref> implements FailedWork<Ref> {
     } = this.#services;
     const scopes = trust?.directory.roles[trust.principal.role];
     return !scopes || "*" in scopes || (store.isolated && STORES_LETTERS + this.#agent in scopes);
+  }
+
+  /** Repeats a write that the broker's limits refuse, until an operator has made room. */
+  async #whenRoom(write: () => Promise<void>): Promise<void> {
+    const { runtime } = this.#services;
+    const operation = { agent: this.#agent, what: "store a dead letter" };
+    for (;;) {
+      try {
+        await this.#services.retryUntilDecided(write);
+        return runtime.stalls.succeeded(operation);
+      } catch (error) {
+        if (!isMeshError(error, "LIMIT_EXCEEDED") || this.#retries.closed) throw error;
+        runtime.stalls.failed(operation, error, 0);
+        await sleep(PAUSE_MS);
+      }
+    }
   }
 
   #watch(): void {
@@ -190,7 +208,7 @@ export class WorkLetters<Ref> implements FailedWork<Ref> {
           const history = [this.#attempt(attempt, error)];
           const store = () =>
             this.#queue.store(id, { bytes: data }, error, history, headersOf(delivery, ABOUT));
-          await this.#services.retryUntilDecided(store);
+          await this.#whenRoom(store);
           this.#queue.count(error);
           return { error: new MeshError(error.code, history[0]!.message) };
         }

@@ -37,7 +37,10 @@ export class EventLetters {
 
   /** Stores an event as a dead letter, and resolves with the letter's id. Resolves with undefined if this process cannot keep records. */
   async store(event: OpenEvent, error: MeshError): Promise<string | undefined> {
-    if (!(await this.#records.open())) return undefined;
+    if (!(await this.#records.open())) {
+      if (this.#records.limit) throw this.#records.limit; // the event waits for room
+      return undefined;
+    }
     const id = await event.id();
     const task = this.#taskOf(event, id);
     await event.effects.write(() => this.#queue.store(id, task, error, event.history));

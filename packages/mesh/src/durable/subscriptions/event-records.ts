@@ -1,4 +1,4 @@
-import { isMeshError, ruleOf } from "@plexus/core";
+import { isMeshError, ruleOf, type MeshError } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { ifReadable, ignoring, unlessConflict } from "../../base/expected-errors.ts";
 import type { StuckKey } from "../../messaging/topics/subscription-control.ts";
@@ -45,6 +45,8 @@ export class EventRecords {
   /** For each partition, the sequence up to which its pins are no longer needed. */
   readonly #finished = new Map<number, number>();
   #unpinning: NodeJS.Timeout | undefined;
+  /** The broker's limit that has kept this process from creating the streams, if one has. */
+  limit: MeshError | undefined;
   #opened: Promise<boolean> | undefined;
   #refusedUntilMs = -Infinity;
   #hasWarned = false;
@@ -94,11 +96,12 @@ export class EventRecords {
       this.#opened = undefined;
       if (!isRefusal(err) && !isMeshError(err, "INVALID_CONTRACT")) throw err;
       this.#refusedUntilMs = nowMs() + ASK_AGAIN_MS;
+      this.limit = err.code === "LIMIT_EXCEEDED" ? err : undefined;
       const remedy =
         err.code === "UNAUTHORIZED"
           ? "An admin allows it with plexus auth push, in a mesh with isolated streams."
           : err.message;
-      const text = `${this.#title} cannot record effects or dead letters: work that is delivered again repeats its effects, and work that is given up is only logged. ${remedy}`;
+      const text = `${this.#title} cannot record effects or dead letters: work that is delivered again repeats its effects, and work that fails for good ${this.limit ? "waits" : "is only logged"}. ${remedy}`;
       log.warn({ err, agent }, text);
       return false;
     }

@@ -42,7 +42,7 @@ import { CallCounts } from "../flow/call-counts.ts";
 export interface TaskOptions {
   /** How long results and keys are kept. Effects are kept as long, and also while their task is queued or a dead letter. Default 1 d. */
   readonly results?: Duration;
-  /** How long dead letters are kept. Default 14 d. */
+  /** Deletes dead letters at this age. Default: each stays until it is retried or discarded. */
   readonly deadLetters?: Duration;
 }
 

@@ -375,3 +375,13 @@ test("an event that fails for good during the backup keeps its dead letter", asy
   await restored.host(Counter, { count });
   await expect.poll(() => restored.tasks.deadLetters.list()).toHaveLength(1);
 });
+
+test("a restore removes the age that earlier releases gave to dead letters", async () => {
+  await store();
+  const all = (await manager()).streams;
+  await all.update(`${t.name}-dead`, { max_age: 14 * 86_400e9 });
+  await backUp();
+  await erase();
+  await restore();
+  expect((await all.info(`${t.name}-dead`)).config.max_age).toBe(0);
+});

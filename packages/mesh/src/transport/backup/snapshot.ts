@@ -8,6 +8,7 @@ import { REPLICAS, replicated } from "../streams/replicas.ts";
 import { migrationOf } from "../stores/topic-limits.ts";
 import { RESTORES, restoresIn } from "../streams/restore-mark.ts";
 import { TOO_FEW_NODES } from "../streams/streams.ts";
+import { hasFormerAge } from "../tasks/task-retention.ts";
 import type { SavedStream, Write } from "./folder.ts";
 import { feedsBackup } from "./live-feeds.ts";
 import { kindOf } from "./order.ts";
@@ -100,8 +101,8 @@ async function begin(
   if (feedsBackup(config)) delete kept.republish;
   if (end !== undefined) Object.assign(kept, WHILE_TRIMMED);
   const kind = kindOf(connection.mesh, config.name);
-  // Clear the max age that earlier releases set, or the broker would delete the effects of waiting tasks at once.
-  if (kind === "effects") kept.max_age = 0;
+  // Clear the max age that earlier releases set, or the broker would delete old effects and dead letters at once.
+  if (kind === "effects" || (kind === "dead" && hasFormerAge(config))) kept.max_age = 0;
   // The same holds for the unhandled events of a topic.
   if (kind === "topics") Object.assign(kept, migrationOf({ ...config, ...kept }));
   // Record the restore in the metadata of streams in which readers keep positions.

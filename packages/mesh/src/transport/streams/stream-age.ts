@@ -17,7 +17,7 @@ export function hasExpired(info: StreamInfo, storedAt: number): boolean {
 }
 
 /** The `by` argument of the last {@link giveAge} call for this stream, or undefined if there was none. */
-export function whoseAge({ config }: StreamInfo): string | undefined {
+export function whoseAge({ config }: Pick<StreamInfo, "config">): string | undefined {
   return config.metadata?.[CHOSEN_BY];
 }
 

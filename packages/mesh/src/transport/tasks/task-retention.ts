@@ -1,4 +1,4 @@
-import type { StreamInfo } from "@nats-io/jetstream";
+import { DiscardPolicy, type StreamConfig, type StreamInfo } from "@nats-io/jetstream";
 import { toMeshError, toMs, type Duration } from "@plexus/core";
 import type { Logger } from "../../base/log.ts";
 import type { Link } from "../connection/link.ts";
@@ -6,7 +6,9 @@ import type { Retention } from "./task-store.ts";
 import { ageMsOf, giveAge, whoseAge } from "../streams/stream-age.ts";
 import { Streams, tryUpdate } from "../streams/streams.ts";
 
-const DEFAULTS = { results: "1d", deadLetters: "14d" } as const;
+const DEFAULTS = { results: "1d", deadLetters: 0 } as const;
+/** The age that releases up to 0.9.0 gave to the stream of dead letters by default. */
+const FORMER_LETTERS_NS = 14 * 86_400e9;
 const FLAGS = { results: "--results", deadLetters: "--dead-letters" } as const;
 type Kind = keyof typeof DEFAULTS;
 
@@ -16,7 +18,7 @@ export function taskRetention(
   log: Logger,
   options: { readonly [K in Kind]?: Duration },
 ): Retention {
-  const warned = new Set<Kind | "effects">();
+  const warned = new Set<Kind | "effects" | "expiry">();
 
   /** Applies one option to an existing stream, and resolves with the stream's resulting max age. */
   async function settle(option: Kind, found: StreamInfo): Promise<number> {
@@ -24,7 +26,11 @@ export function taskRetention(
     const wanted = options[option];
     if (wanted === undefined) return keptMs;
     const wantedMs = toMs(wanted);
-    if (Math.abs(keptMs - wantedMs) < 1) return keptMs;
+    // An option of 14 days is recorded, so that processes without it leave the age alone.
+    if (Math.abs(keptMs - wantedMs) < 1) {
+      if (hasFormerAge(found.config) && !link.refusals.role) await apply(link, found, wantedMs);
+      return keptMs;
+    }
     const why = objection(link, found, option, wantedMs) ?? (await apply(link, found, wantedMs));
     if (why === undefined) return wantedMs;
     if (!warned.has(option)) {
@@ -45,7 +51,12 @@ export function taskRetention(
         const text = `Stream ${effects.config.name} deletes effects after ${ageMsOf(effects) / 1_000} s, so a task that waits longer repeats them. This user may not change that. An admin does it with plexus auth push, or plexus auth provision.`;
         log.warn({ keptMs: ageMsOf(effects) }, text);
       }
-      await settle("deadLetters", deadLetters);
+      if (options.deadLetters !== undefined) await settle("deadLetters", deadLetters);
+      else if (!(await keepLetters(link, deadLetters)) && !warned.has("expiry")) {
+        warned.add("expiry");
+        const text = `Stream ${deadLetters.config.name} deletes dead letters after 14 days, and this user may not change that. An admin does it with plexus auth push, or plexus auth provision.`;
+        log.warn({ keptMs: ageMsOf(deadLetters) }, text);
+      }
       return settle("results", results);
     },
   };
@@ -59,6 +70,17 @@ export async function removeAge(link: Link, effects: StreamInfo): Promise<boolea
   return ageMsOf(effects) === 0 || tryUpdate(link, effects.config.name, { max_age: 0 });
 }
 
+/** True if a stream of dead letters has the age of an earlier release, which nobody has chosen. */
+export function hasFormerAge(config: StreamConfig): boolean {
+  return config.max_age === FORMER_LETTERS_NS && whoseAge({ config }) === undefined;
+}
+
+/** Removes that age. Returns false if it stays, as it does for a user who may not change streams. */
+async function keepLetters(link: Link, { config }: StreamInfo): Promise<boolean> {
+  const settings = { max_age: 0, discard: DiscardPolicy.New };
+  return !hasFormerAge(config) || tryUpdate(link, config.name, settings);
+}
+
 function objection(
   link: Link,
   info: StreamInfo,
@@ -70,7 +92,9 @@ function objection(
   if (whoseAge(info) === "prune") return "a prune has set the age";
   const keptMs = ageMsOf(info);
   if ((wantedMs || Infinity) > (keptMs || Infinity)) return undefined;
-  if (whoseAge(info) || keptMs !== toMs(DEFAULTS[option])) return "a longer age was chosen before";
+  const isDefault = option === "deadLetters" && hasFormerAge(info.config);
+  if (whoseAge(info) || (keptMs !== toMs(DEFAULTS[option]) && !isDefault))
+    return "a longer age was chosen before";
   return info.state.messages > 0 ? "a shorter age would delete what is stored" : undefined;
 }
 
