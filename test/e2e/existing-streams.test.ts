@@ -190,7 +190,7 @@ test("a mirror's events that are older than the mirror are not repeated either",
 test("a stopped subscription warns once of the events that it skips in a new stream", async () => {
   const { mesh, streams, create, Orders, send, warnings } = await existing({ allow_direct: true });
   const visit = async () =>
-    (await mesh.subscribe(Orders, () => {}, { name: "ledger" })).unsubscribe();
+    (await mesh.subscribe(Orders, () => {}, { name: "ledger", from: "new" })).unsubscribe();
   await send(1);
   await visit();
   await streams.delete(shop());

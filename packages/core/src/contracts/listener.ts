@@ -29,7 +29,10 @@ export interface Gather {
 /** The topic that a capability listens to, with the options of that subscription. */
 export interface Listening<T extends Topic = Topic> {
   readonly topic: T;
-  /** Where the subscription starts when the agent is first hosted. Default "new". */
+  /**
+   * Where the subscription starts when the agent is first hosted. Default: at the first event. If
+   * another subscriber may have handled the stored events, `host` asks for `from` or `replaces`.
+   */
   readonly from?: From;
   /** Selects events by the topic's parameters. Default: all events. */
   readonly where?: Readonly<Record<string, string | number>>;
@@ -99,7 +102,7 @@ export function resolveListener(
     (spec.on as Topic | null)?.kind === "topic" ? { topic: spec.on } : spec.on
   ) as Listening;
   assert(on?.topic?.kind === "topic", "on takes a topic, or { topic } with options");
-  const { topic, from = "new", where, afterDeadLetter = "continue", replaces, gather = false } = on;
+  const { topic, from, where, afterDeadLetter = "continue", replaces, gather = false } = on;
   assertKnown(`${name}: on`, on, [...OPTIONS, "budget"]);
   for (const option of OPTIONS)
     assert(!(option in spec), `${option} belongs inside on, as in on: { topic, from }`);
@@ -110,7 +113,7 @@ export function resolveListener(
     "its input is the schema of its topic, so leave input out",
   );
   assert(["continue", "wait"].includes(afterDeadLetter), 'afterDeadLetter is "continue" or "wait"');
-  checkFrom(from);
+  if (from !== undefined) checkFrom(from);
   try {
     if (on.budget !== undefined) checkBudget(on.budget);
   } catch (cause) {

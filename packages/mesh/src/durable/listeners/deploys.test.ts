@@ -74,7 +74,7 @@ test("the hosts of an agent warn of its listener that has open events and no hos
   const { mesh, about } = await joinWarned();
   await (await mesh.host(triage("sort"), { sort() {} })).drain();
   await publish(mesh, upTo(2));
-  await mesh.host(triage("classify"), { classify() {} });
+  await mesh.host(triage("classify", { from: "new" }), { classify() {} });
   await expect.poll(() => about("triage.sort has 2 open events")).toHaveLength(1);
 });
 
@@ -195,7 +195,7 @@ test("a successor that was hosted without replaces is told how to get the backlo
   const classify = ({ n }: Ticket) => void seen.push(n);
   await (await mesh.host(triage("sort"), { sort() {} })).drain();
   await publish(mesh, upTo(2));
-  await (await mesh.host(triage("classify"), { classify })).drain();
+  await (await mesh.host(triage("classify", { from: "new" }), { classify })).drain();
   const host = () => mesh.host(triage("classify", { replaces: "triage.sort" }), { classify });
   const late = await host();
   await expect.poll(() => about("remove triage.classify")).not.toHaveLength(0);

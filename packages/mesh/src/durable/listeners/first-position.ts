@@ -1,5 +1,6 @@
 import { MeshError, sleep, type From } from "@plexus/core";
 import { isComplete, subscriptionsIn } from "../../messaging/topics/consumers.ts";
+import { unstatedFrom } from "../../messaging/topics/first-start.ts";
 import { HANDLED } from "../../messaging/topics/handled-ranges.ts";
 import type { ConsumerInfo } from "../../transport/jetstream/broker-api.ts";
 import type { TopicServices } from "../../messaging/topics/services.ts";
@@ -88,9 +89,8 @@ export async function firstProgress(
   isStreamNew: boolean,
   assertNeeded: () => Promise<void>,
 ): Promise<Progress> {
-  const { topics, on, name } = subscription;
-  const { replaces } = on;
-  const from = isStreamNew ? "all" : (on.from ?? "new");
+  const { topics, on, name, contract } = subscription;
+  const { replaces, topic, where } = on;
   const startingAt = async (start: From): Promise<Progress> => {
     const read = await sequenceBefore(topics, origin.stream, start);
     const { last_seq: last, last_ts: time } = (await topics.js.info(origin.stream)).state;
@@ -99,6 +99,11 @@ export async function firstProgress(
   };
   const consumers = await replacedConsumers(subscription);
   if (replaces === undefined || consumers.length === 0) {
+    const siblings = Object.entries(contract.capabilities)
+      .filter(([, capability]) => capability.on?.topic.name === topic.name)
+      .map(([capability]) => `${contract.name}.${capability}`);
+    const stated = isStreamNew ? "all" : on.from;
+    const from = stated ?? (await unstatedFrom(topics, { name, topic, where, siblings }));
     const text = `${name} replaces ${replaces}, but topic ${on.topic.name} has no such subscription. It starts from ${JSON.stringify(from)}`;
     if (replaces !== undefined) topics.runtime.log.warn({ subscription: name }, text);
     return startingAt(from);

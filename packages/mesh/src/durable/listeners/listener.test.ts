@@ -50,9 +50,10 @@ test("keys of one partition run side by side on all hosts, and each key in order
   await expect.poll(() => seen).toEqual(all(customers, 5));
 });
 
-test("a listener begins with new events, and its handler knows the event in every attempt", async () => {
+test("a listener can begin with new events, and its handler knows the event in every attempt", async () => {
   const mesh = await meshes.join();
-  const Triage = agent("triage", { capabilities: { sort: { on: Tickets } } });
+  const on = { topic: Tickets, from: "new" } as const;
+  const Triage = agent("triage", { capabilities: { sort: { on } } });
   await mesh.publish(Tickets, { customer: "early", n: 0 });
   const attempts: unknown[] = [];
   let paid = 0;

@@ -1,5 +1,6 @@
 import {
   checkFrom,
+  ignoring,
   MeshError,
   Semaphore,
   settledWithin,
@@ -10,6 +11,7 @@ import {
 import { drainLimits, watchForBroker, type DrainLimits } from "../../base/drain-limits.ts";
 import type { Cell } from "../../base/metrics/histogram.ts";
 import { countEvents } from "../../messaging/topics/event-count.ts";
+import { unstatedFrom } from "../../messaging/topics/first-start.ts";
 import { READY } from "../../messaging/topics/publisher.ts";
 import type { TopicServices } from "../../messaging/topics/services.ts";
 import type {
@@ -19,6 +21,7 @@ import type {
 import type { Subscription } from "../../messaging/topics/subscriber.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { assertCanFetch } from "../../transport/connection/permission-probe.ts";
+import { isNoConsumer } from "../../transport/jetstream/error.ts";
 import type { Delivery } from "../../transport/pulling/delivery.ts";
 import type { ConsumerAddress } from "../../transport/pulling/pull-requests.ts";
 import type { From } from "../../transport/stores/cursor-store.ts";
@@ -42,7 +45,7 @@ export class NamedSubscriber implements Subscription, LaneOwner {
   readonly #runtime: Runtime;
   readonly #topic: Topic;
   readonly #name: string;
-  readonly #from: From;
+  readonly #from: From | undefined;
   readonly #where: NamedSubscribeOptions["where"];
   readonly #records: EventRecords;
   readonly #retries: RetryConsumer;
@@ -76,12 +79,12 @@ export class NamedSubscriber implements Subscription, LaneOwner {
     options: NamedSubscribeOptions,
     onEnd: () => void,
   ) {
-    const { name, from = "new", where, ackWait = "5s" } = options;
+    const { name, from, where, ackWait = "5s" } = options;
     const { concurrency = (topic.durable?.partitions ?? 1) + 1 } = options; // one more for retried dead letters
     const ensure = (condition: boolean, text: string): void => {
       if (!condition) throw new MeshError("INVALID_CONTRACT", `Subscription ${name}: ${text}.`);
     };
-    checkFrom(from);
+    if (from !== undefined) checkFrom(from);
     ensure(!("group" in options), "members of a name are a group already");
     ensure(Number.isInteger(concurrency) && concurrency >= 1, "concurrency must be 1 or more");
     this.#ackWaitMs = toTimerMs(ackWait);
@@ -262,7 +265,7 @@ export class NamedSubscriber implements Subscription, LaneOwner {
     const addresses = await store.subscription(
       this.#topic,
       this.#name,
-      this.#startIn(born),
+      await this.#startIn(born),
       this.#where ?? {},
       this.#ackWaitMs,
     );
@@ -295,9 +298,16 @@ export class NamedSubscriber implements Subscription, LaneOwner {
   }
 
   /** Where a missing consumer starts. @param born when the topic's stream was created */
-  #startIn(born: string): From {
+  async #startIn(born: string): Promise<From> {
     if (this.#born !== undefined && born !== this.#born) return "all";
-    return this.#position ? { sequence: this.#position.doneUpTo + 1 } : this.#from;
+    if (this.#position) return { sequence: this.#position.doneUpTo + 1 };
+    if (this.#from !== undefined) return this.#from;
+    const [name, topic, where] = [this.#name, this.#topic, this.#where];
+    const { js, store } = this.#services;
+    const { stream } = store.source(topic);
+    const info = js.api(`CONSUMER.INFO.${stream}.${store.consumerName(topic, name, 0)}`, {});
+    if (await info.catch(ignoring(isNoConsumer))) return "new"; // the consumer keeps its own start
+    return unstatedFrom(this.#services, { name, topic, where, siblings: [] });
   }
 
   /** Recovers from a consumer that does not answer: recreates missing consumers, and pulls again. */

@@ -149,7 +149,10 @@ describe("a named subscription", () => {
     const [mesh, other] = [await meshes.join(), await meshes.join()];
     await mesh.publish(Numbers, -1);
     const got: number[] = [];
-    const first = await other.subscribe(Numbers, (n) => void got.push(n), { name: "ledger" });
+    const first = await other.subscribe(Numbers, (n) => void got.push(n), {
+      name: "ledger",
+      from: "new",
+    });
     await Promise.all(upTo(50).map((n) => mesh.publish(Numbers, n)));
     await expect.poll(() => got.length).toBe(50);
     await first.unsubscribe();

@@ -41,7 +41,10 @@ export interface NamedSubscribeOptions<Parameter extends string = string> extend
 > {
   /** The subscription's name. All subscribers with the same name share one stored position, and divide the events among them. */
   readonly name: string;
-  /** Where the subscription starts when it is first created. Default "new". */
+  /**
+   * Where the subscription starts when it is first created. Default: at the first event. If another
+   * subscriber may have handled the stored events, `subscribe` asks for this option.
+   */
   readonly from?: From;
   /** Partitions that this process works on at a time. Default: all. */
   readonly concurrency?: number;

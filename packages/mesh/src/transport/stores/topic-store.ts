@@ -119,6 +119,11 @@ export class TopicStore extends CursorStore {
     return stream === own ? "" : `${own}~`;
   }
 
+  consumerName(topic: Topic, subscription: string, partition: number): string {
+    const prefix = this.consumerPrefix(topic.name, this.source(topic).stream);
+    return `${prefix}${subscription}+p${partition}`;
+  }
+
   /** The subject that records the events that a subscription has given up. */
   skipped(topic: string, subscription: string): string {
     return this.#subjects.skipped(oneToken(topic), subscription);
@@ -220,7 +225,7 @@ export class TopicStore extends CursorStore {
       epoch?: string,
     ): Promise<ConsumerInfo> => {
       const config = {
-        durable_name: `${this.consumerPrefix(topic.name, stream)}${name}+p${i}`,
+        durable_name: this.consumerName(topic, name, i),
         filter_subject: brokerSubject(
           this.#subjects.mesh,
           topic,
