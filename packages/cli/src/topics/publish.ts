@@ -62,7 +62,7 @@ export function topicPublishCommand(): Command {
     )
     .addHelpText(
       "after",
-      "\nA topic needs --contract if it is new, is not durable, or has several partitions.\nAn id is remembered for the topic's dedupe, by default 2 minutes.",
+      "\nA topic needs --contract if it is new, is not durable, or has several partitions.\nAn id is remembered for a day, or for the dedupe that the contract states.",
     )
     .meshAction(publish);
 }

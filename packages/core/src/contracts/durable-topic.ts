@@ -20,7 +20,10 @@ export interface DurableTopic {
    * rejects with `LIMIT_EXCEEDED`. Default: `Infinity`.
    */
   readonly maxBytes?: number;
-  /** How long an event's id is remembered, so that a second event of the same id is not stored. Default 2 min. */
+  /**
+   * How long the broker keeps every event's id in memory, so that a second event of the same id is
+   * not stored. Default: 2 min, and a day for the ids that are given to `publish`.
+   */
   readonly dedupe?: Duration;
 }
 

@@ -240,8 +240,9 @@ export class DurablePublisher {
       const timeoutMs = timeout === undefined ? DEFAULT_TIMEOUT_MS : toMs(timeout);
       // A write may be retried only within the broker's deduplication window.
       const deadlineMs = nowMs() + Math.min(timeoutMs, this.#store.dedupeMs(topic));
-      const sequence = await this.#writer.add(message, id ?? fields.id, deadlineMs);
-      scope?.ledger?.published(topic.name, sequence, fields.sentAt / 1_000);
+      const isStated = options.id !== undefined;
+      const sequence = await this.#writer.add(message, id ?? fields.id, deadlineMs, isStated);
+      if (sequence > 0) scope?.ledger?.published(topic.name, sequence, fields.sentAt / 1_000);
       if (id !== undefined) this.#writer.reusedIds.confirmed(id, subject);
       this.#published.value++;
       this.#runtime.figures.topics.published(topic.name, scope?.agent);

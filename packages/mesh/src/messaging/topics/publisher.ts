@@ -33,7 +33,7 @@ import { warnOfChangedParameter } from "./value-warnings.ts";
 /** Options for publishing an event. `id` and `key` apply only to durable topics. */
 export interface PublishOptions {
   /**
-   * Idempotency key, for the whole topic: events with the same id are stored once within the topic's `dedupe` window, and once in all
+   * Idempotency key, for the whole topic: events with the same id are stored once within a day or the topic's `dedupe`, and once in all
    * executions of a task. Subscribers see it escaped or hashed unless it is 1 to 255 printable ASCII characters without spaces.
    * Default: a new id for each event, so that retried writes are stored once.
    */

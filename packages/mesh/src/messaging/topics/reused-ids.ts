@@ -27,7 +27,7 @@ export class ReusedIds {
     const [first, ms] = [this.#recent.get(id), nowMs()];
     const isDropped = first && ms - first.ms < this.#services.store.dedupeMs(this.#topic);
     if (!isDropped) this.#recent.set(id, { subject, ms });
-    else if (first.subject !== subject) this.#warn(id, subject, first.subject);
+    else if (first.subject !== subject) this.warn(id, subject, first.subject);
   }
 
   /** Compares a dropped event with the stored one that the broker has named. Never rejects. */
@@ -38,13 +38,13 @@ export class ReusedIds {
       const all = store.source(this.#topic);
       const first = await js.next(all.stream, all.subject, sequence);
       if (first?.sequence === sequence && first.subject !== subject)
-        this.#warn(id, subject, first.subject);
+        this.warn(id, subject, first.subject);
     } catch (error) {
       this.#mayRead = !isMeshError(error, "UNAUTHORIZED");
     }
   }
 
-  #warn(id: string, subject: string, first: string): void {
+  warn(id: string, subject: string, first?: string): void {
     if (!this.#watching) return;
     this.#watching = false;
     const topic = this.#topic.name;

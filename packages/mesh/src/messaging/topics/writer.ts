@@ -24,10 +24,13 @@ import {
 } from "../../runtime/retry-until-decided.ts";
 import { ReusedIds } from "./reused-ids.ts";
 import type { Keeper, Room, TopicServices } from "./services.ts";
+import { StatedIds } from "./stated-ids.ts";
 
 /** One event that waits to be stored. */
 interface Entry extends Outgoing {
   readonly id: string;
+  /** "due" while the id that a publisher has stated is still to be announced. */
+  stated: "no" | "due" | "announced";
   deadlineMs: number;
   resolve(sequence: number): void;
   reject(error: MeshError): void;
@@ -63,6 +66,7 @@ export class TopicWriter {
   readonly #keeper: Keeper;
   readonly topic: Topic;
   readonly reusedIds: ReusedIds;
+  readonly #statedIds: StatedIds;
   readonly #numbers = new Map<string, number>();
   readonly #queue = new BatchQueue<Entry>((waiting) => this.#persist(this.#nextBatch(waiting)), {
     defer: true,
@@ -79,6 +83,7 @@ export class TopicWriter {
     this.#keeper = keeper;
     this.topic = topic;
     this.reusedIds = new ReusedIds(services, topic);
+    this.#statedIds = new StatedIds(services, topic, this.reusedIds);
   }
 
   /** Checks that an event can be queued. Throws `MESSAGE_TOO_LARGE`, `OVERLOADED`, or `NOT_CONNECTED` after closing. */
@@ -106,18 +111,33 @@ export class TopicWriter {
     return (this.#numbers.get(subject) ?? 0) + 1;
   }
 
-  /** Queues an event, and resolves with its sequence or that of a later event in its batch. */
+  /**
+   * Queues an event, and resolves with its sequence or that of a later event in its batch. Resolves
+   * with 0 for the repeat of an id that the publisher has stated.
+   */
   add(
     { subject, data, headers: given }: Outgoing,
     id: string,
     deadlineMs: number,
+    isStated: boolean,
   ): Promise<number> {
     if (this.#numbers.size > MAX_NUMBERED) this.#numbers.clear();
     this.#numbers.set(subject, this.nextNumber(subject));
     return new Promise((resolve, reject) => {
       const headers = { ...given, "Nats-Msg-Id": id };
       const state = { settled: false, failure: undefined, writing: false, doubtful: false };
-      const entry: Entry = { id, subject, data, headers, deadlineMs, resolve, reject, ...state };
+      const stated = isStated ? "due" : "no";
+      const entry: Entry = {
+        id,
+        stated,
+        subject,
+        data,
+        headers,
+        deadlineMs,
+        resolve,
+        reject,
+        ...state,
+      };
       this.#queue.add(entry);
       this.#unsettled.add(entry);
       this.#bytes += data.length;
@@ -126,8 +146,9 @@ export class TopicWriter {
   }
 
   /** Resolves when no event is waiting to be stored. */
-  settled(): Promise<void> {
-    return this.#queue.settled();
+  async settled(): Promise<void> {
+    await this.#queue.settled();
+    await this.#statedIds.settled();
   }
 
   close(): void {
@@ -151,10 +172,11 @@ export class TopicWriter {
   async #persist(batch: readonly Entry[]): Promise<void> {
     let singly = this.topic.stream !== undefined; // an existing stream may allow no batches
     for (let attempt = 1; ; attempt++) {
-      const left = batch.filter((entry) => !entry.settled);
+      let left = batch.filter((entry) => !entry.settled);
       if (left.length === 0) return;
       try {
         await this.#open();
+        if (left.some(({ stated }) => stated === "due")) left = await this.#withoutRepeats(left);
       } catch (error) {
         if (!isTransientWriteError(error))
           for (const entry of left) this.#settle(entry, toMeshError(error));
@@ -196,6 +218,17 @@ export class TopicWriter {
     if (runtime.link.connected) await unlessReconnected(runtime, store.open(this.topic));
     else throw new MeshError("NOT_CONNECTED", "there is no broker.");
     store.assertWritable(this.topic);
+  }
+
+  /** Announces the stated ids, and returns the events that are still to be stored. */
+  async #withoutRepeats(entries: readonly Entry[]): Promise<Entry[]> {
+    const due = entries.filter(({ stated }) => stated === "due");
+    const repeats = await unlessReconnected(this.#services.runtime, this.#statedIds.announce(due));
+    for (const [i, entry] of due.entries()) {
+      if (repeats[i]) this.#settle(entry, 0);
+      else entry.stated = "announced";
+    }
+    return entries.filter((entry) => !entry.settled);
   }
 
   /** Stores events in an ordered write, or in an atomic batch if sharing a flush is quicker. */
@@ -349,7 +382,8 @@ export class TopicWriter {
     entry.settled = true;
     this.#unsettled.delete(entry);
     this.#bytes -= entry.data.length;
-    if (typeof outcome === "number") entry.resolve(outcome);
-    else entry.reject(outcome);
+    if (typeof outcome !== "number") return entry.reject(outcome);
+    if (entry.stated === "announced") this.#statedIds.confirm(entry);
+    entry.resolve(outcome);
   }
 }

@@ -43,6 +43,7 @@ const OF_ONE_NAME = new Set([
   "kv",
   "pbft",
   "ballot",
+  "id",
 ]);
 /** The subjects on which halts are stored. No agent, lease or task can have this name. */
 const HALTS = /^(?:\$KV\.[^.]+-(?:registry|leases)|[^.]+\.task)\.halts$/;
@@ -252,6 +253,8 @@ function meaningOfMessage(kind: string, name: string, part: string, rest: string
       return `change state ${name}`;
     case "blob":
       return "store files of workspaces";
+    case "id":
+      return `record the ids of events of topic ${name.replaceAll("+", ".")}`;
     case "skip":
       return `note what a subscription to topic ${name.replaceAll("+", ".")} has given up`;
     case "ctl":

@@ -2,6 +2,7 @@ import {
   MeshError,
   defined,
   demandRole,
+  ignoring,
   isMeshError,
   isIsolated,
   raceSignal,
@@ -18,6 +19,7 @@ import { AuditStore } from "../../transport/stores/audit-store.ts";
 import { BallotStore } from "../../transport/stores/ballot-store.ts";
 import { BlobStore } from "../../transport/stores/blob-store.ts";
 import { openBucket } from "../../transport/stores/bucket-store.ts";
+import { IdStore } from "../../transport/stores/id-store.ts";
 import { JournalStore } from "../../transport/stores/journal-store.ts";
 import { StateStore } from "../../transport/stores/state-store.ts";
 import { TopicStore } from "../../transport/stores/topic-store.ts";
@@ -141,6 +143,10 @@ async function createAll(
       signal.throwIfAborted();
       if (kind === "letters") await createLetters(session, name);
     }
+    // A publisher warns if this stream has found no room, and publishes without it.
+    const { link, subjects } = session.requireOpen();
+    if (stores.some(({ kind }) => kind === "topic"))
+      await new IdStore(link, subjects.mesh).open().catch(ignoring("LIMIT_EXCEEDED"));
   } finally {
     js.close();
   }

@@ -240,6 +240,13 @@ export function permitScans(allow: AllowedSubjects, { right, kind, name, letters
   if (right === "reads" || right === "deadLetters") allow.consume(stream("results"), `${root}.>`);
 }
 
+/** Lets a publisher record the ids that it states. It publishes without this too, as 0.9.0 did. */
+export function permitIds(allow: AllowedSubjects, grant: Grant): void {
+  if (grant.right !== "publishes" || !grant.durable) return;
+  for (const verb of ["STREAM.INFO", "STREAM.MSG.GET"]) allow.request(verb, `${allow.mesh}-ids`);
+  allow.publish(`${allow.mesh}.id.${oneToken(grant)}.*`);
+}
+
 function submit(allow: AllowedSubjects, grant: Grant): void {
   const { name, only } = grant;
   const { root, stream } = allow.subjectsOf(name);
