@@ -13,7 +13,7 @@ import { gate, inTurn, silent, upTo } from "../../support/mesh.ts";
 
 const schema = z.object({ account: z.string() });
 const Fills = topic("fills.{account}", { schema, durable: { partitions: 4 } });
-const Clerk = agent("clerk", { capabilities: { file: { on: Fills } } });
+const Clerk = agent("clerk", { capabilities: { file: { on: { topic: Fills, from: "new" } } } });
 const roles = [
   role("scaler", {
     operates: ["inspect", "observe"],

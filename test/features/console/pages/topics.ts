@@ -79,7 +79,7 @@ export function topicsPage(openConsole: OpenConsole): void {
   it("leads to a named subscription's dead letter, and counts it only until it is retried", async () => {
     let calls = 0;
     const book = () => calls++ > 0 || Promise.reject(new Error("The books are closed."));
-    await t.mesh.subscribe(Orders, book, { name: "ledger", maxDeliveries: 1 });
+    await t.mesh.subscribe(Orders, book, { name: "ledger", from: "new", maxDeliveries: 1 });
     await t.mesh.publish(Orders, 4);
     await expect.poll(() => t.mesh.topics.lag(Orders)).toMatchObject([{ givenUp: 1 }]);
     await t.visit("/topics/orders/ledger");
