@@ -9,7 +9,7 @@ const meshes = useMeshes();
 const Ticket = z.object({ customer: z.string(), n: z.number() });
 const Tickets = topic("tickets.{customer}", { schema: Ticket, durable: true });
 type Ticket = z.infer<typeof Ticket>;
-const triage = (capability: string, options: Pick<Listening, "where" | "replaces"> = {}) =>
+const triage = (capability: string, options: Pick<Listening, "from" | "where" | "replaces"> = {}) =>
   agent("triage", { capabilities: { [capability]: { on: { topic: Tickets, ...options } } } });
 const publish = (mesh: Mesh, numbers: number[], customer = "a") =>
   Promise.all(numbers.map((n) => mesh.publish(Tickets, { customer, n })));
