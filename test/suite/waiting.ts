@@ -31,7 +31,7 @@ export const WAITING = [
   "assistant/unattended",
   "assistant/waiting-tools",
   "e2e/tool-waits",
-  "repeats/unsafe-repeats",
+  "repeats/repeated-sends",
   "e2e/awaited-results",
   "features/retention/keep",
   "drained-model-calls",

@@ -96,10 +96,14 @@ export type {
 export type { Repeat, RepeatCause } from "./contracts/repeat.ts";
 export { asInTask, directEffects } from "./effects/direct-effects.ts";
 export { encodeEffectResult } from "./effects/effect-result.ts";
-export { AwaitedResults, isAwaitedResult, type ResultRecords } from "./effects/awaited-results.ts";
-export { runningNode } from "./effects/running-node.ts";
-export { UnsafeSends, isSendCount } from "./effects/unsafe-sends.ts";
-export type { RepeatableWork, RepeatedSend } from "./effects/unsafe-sends.ts";
+export {
+  AwaitedResults,
+  RESULT,
+  isAwaitedResult,
+  type ResultRecords,
+} from "./effects/awaited-results.ts";
+export { runningNode, type SendingNode } from "./effects/running-node.ts";
+export { enclosingEffects } from "./effects/enclosing-effect.ts";
 export { FOLLOW_UP, SENT } from "./effects/follow-up-records.ts";
 export type { Intent } from "./effects/follow-up-records.ts";
 export { warnOnce, type WarningLog } from "./effects/warn-once.ts";

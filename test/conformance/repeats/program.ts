@@ -27,7 +27,7 @@ const counting = {
   fold: { added: (sum: number) => sum + 1 },
 } as const;
 
-/** Each place has targets of its own, so that a warning tells which send it is about. */
+/** Each place has targets of its own, so that a count tells which send it is about. */
 export function targetsOf(place: Place | "safe") {
   const idempotent = place === "safe";
   return {

@@ -302,4 +302,20 @@ describe("the execution's address", () => {
     expect(await run()).toBe('[{"at":"1970-01-01T00:00:00.000Z"},409]');
     expect(taken).toEqual([3]);
   });
+
+  test("a call whose input has changed since an earlier execution is not made", async () => {
+    const Stock = agent("stock", { capabilities: { take: { input: z.int(), output: z.void() } } });
+    const taken: number[] = [];
+    const { mesh, run } = await hosted(
+      async ({ attempt, post }) => {
+        await post("/calls", { agent: "stock", capability: "take", input: attempt });
+        if (attempt === 1) throw new Error("crashed");
+        return { output: "done" };
+      },
+      { calls: [Stock] },
+    );
+    await mesh.host(Stock, { take: (count) => void taken.push(count) });
+    await expect(run()).rejects.toThrow("its content differs");
+    expect(taken).toEqual([1]);
+  });
 });

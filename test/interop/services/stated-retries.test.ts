@@ -3,7 +3,7 @@ import type { Mesh } from "@plexus/mesh";
 import { END, START, StateGraph, graphTask, hostGraph } from "@plexus/workflow";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
-import { silent, useMeshes } from "../../support/mesh.ts";
+import { useMeshes } from "../../support/mesh.ts";
 
 const meshes = useMeshes();
 const Visits = topic("visits", { schema: z.string(), durable: true });
@@ -142,15 +142,9 @@ describe("the retry of stored commands", () => {
 const limited = () => Promise.reject(new MeshError("RATE_LIMITED", "Later."));
 
 describe("a repeat that can cost money", () => {
-  test.each([
-    [false, ["has ended with RATE_LIMITED"]],
-    [true, []],
-  ])("after a limit warns once if it is unsafe (idempotent: %s)", async (idempotent, reasons) => {
-    const found: string[] = [];
-    const warn = (_: unknown, text = "") =>
-      void (text.includes("has repeated") && found.push(text));
-    const [mesh, bank] = [await meshes.join({ log: { ...silent, warn } }), service(2)];
-    const Bank = agent(`bank-${idempotent}`, { capabilities: { debit: { ...job, idempotent } } });
+  test("a call that its callee has refused at a limit is made again", async () => {
+    const [mesh, bank] = [await meshes.join(), service(2)];
+    const Bank = agent("limited-bank", { capabilities: { debit: job } });
     await mesh.host(Bank, { debit: () => bank.call().catch(limited) });
     const bill = { on, durable: { retry: QUICK } };
     await mesh.host(agent("office", { capabilities: { bill } }), {
@@ -158,7 +152,6 @@ describe("a repeat that can cost money", () => {
     });
     await mesh.publish(Visits, "a");
     await expect.poll(() => bank.calls).toBe(3);
-    expect(found).toEqual(reasons.map((why) => expect.stringContaining(why)));
   });
 
   test.each([

@@ -188,11 +188,11 @@ export class Conversation<Output = unknown, Context = unknown> {
   /** Sends a message of the user. Await the stream's `result` for the answer, or iterate over it for the pieces. */
   send(text: string, options: SendOptions<Context> = {}): TurnStream<Output> {
     const { signal, attachments, whileBusy, awaitsJobs, replaces } = options;
-    const id = inputId(this.assistant, options.id);
+    const own = inputId(this.#source, options.id, [text, attachments, replaces, options.context]);
     const { comparedAt } = options;
     const place = replaces === undefined ? { follows: comparedAt } : { replaces, comparedAt };
     const message = { text, attachments, whileBusy, awaitsJobs, ...place, ...contextIn(options) };
-    const submit = (ticket: number, isRead: boolean) => {
+    const submit = (id: string, ticket: number, isRead: boolean) => {
       const { unattended = runningHandler.inTask() && !isRead } = options;
       const commandOptions = { id, signal, ticket };
       return sendMessage(
@@ -201,7 +201,7 @@ export class Conversation<Output = unknown, Context = unknown> {
         commandOptions,
       );
     };
-    return sendInput(this.#source, { id, replaces, signal }, submit);
+    return sendInput(this.#source, own, { replaces, signal }, submit);
   }
 
   /**
@@ -210,13 +210,13 @@ export class Conversation<Output = unknown, Context = unknown> {
    */
   regenerate(options: RegenerateOptions<Context> = {}): TurnStream<Output> {
     const { signal, replaces, comparedAt } = options;
-    const id = inputId(this.assistant, options.id);
+    const own = inputId(this.#source, options.id, [replaces, options.context]);
     const input = { comparedAt, ...contextIn(options) };
-    const submit = (ticket: number) =>
+    const submit = (id: string, ticket: number) =>
       replaces === undefined
         ? this.#source.sendCommand("regenerate", contextIn(options), { id, signal, ticket })
         : this.#source.sendCommand("redo", { replaces, ...input }, { id, signal, ticket });
-    return sendInput(this.#source, { id, replaces, signal }, submit);
+    return sendInput(this.#source, own, { replaces, signal }, submit);
   }
 
   /**

@@ -12,25 +12,38 @@ interface Sending {
 
 const unconfirmed = new ChurnSet<{ readonly source: Source; readonly input: Sending }>();
 
-/** Returns the id of a turn's input: the caller's own as a command carries it, or else a new one. */
-export function inputId(assistant: string, id: string | undefined): string {
-  if (id !== undefined) return commandId(id);
+/** The id of a turn's input, which may be sent once that id is `stored`. */
+interface InputId {
+  readonly id: string;
+  readonly stored?: Promise<void>;
+}
+
+/** Returns the caller's own id, that of an equal input of an earlier execution, or else a new one. */
+export function inputId(
+  { assistant, thread }: Source,
+  id: string | undefined,
+  value: unknown,
+): InputId {
+  if (id !== undefined) return { id: commandId(id) };
   const cure = "Give the message an id: { id: `${context.id}:name:${item.id}` }.";
-  runningHandler.sendsWithoutId(`message to ${assistant}`, cure);
-  return randomUUID();
+  const send = { name: `message to ${assistant}`, target: thread, value, cure };
+  return runningHandler.idOfSend(send) ?? { id: randomUUID() };
 }
 
 /** Sends the input of a turn, and lists it until an owner has answered. A stop or a deletion may reach the owner before it does. */
 export function sendInput<Output>(
   source: Source,
-  { id, replaces, signal }: Omit<Sending, "ticket"> & { readonly signal: AbortSignal | undefined },
-  submit: (ticket: number, isRead: boolean) => Promise<Taken>,
+  given: InputId,
+  { replaces, signal }: Pick<Sending, "replaces"> & { readonly signal: AbortSignal | undefined },
+  submit: (id: string, ticket: number, isRead: boolean) => Promise<Taken>,
 ): TurnStream<Output> {
-  const one = { source, input: { id, replaces, ticket: newTicket() } };
+  const one = { source, input: { id: given.id, replaces, ticket: newTicket() } };
   unconfirmed.add(one);
-  const send = (isRead: boolean) =>
-    submit(one.input.ticket, isRead).finally(() => unconfirmed.delete(one));
-  return new TurnStream(source, id, send, signal);
+  const send = (isRead: boolean) => {
+    const start = () => submit((one.input.id = given.id), one.input.ticket, isRead);
+    return (given.stored?.then(start) ?? start()).finally(() => unconfirmed.delete(one));
+  };
+  return new TurnStream(source, given.id, send, signal);
 }
 
 /** The inputs that this connection is sending to a conversation. */

@@ -54,7 +54,7 @@ export class Effects {
     carryOut: CarryOut,
     options?: EffectOptions,
   ): Promise<T> {
-    const parent = this.enclosing();
+    const [parent, outer] = [this.enclosing(), enclosingEffects.getStore()];
     try {
       const call = readCall(key, options, parent);
       const loaded = this.#keyed ?? this.#load();
@@ -62,7 +62,7 @@ export class Effects {
       this.#assertSound();
       const use = this.#keysOf(parent).add(call);
       const slot = this.#find(keyed.records, call, use);
-      const running = { id: slot.id, isBare: call.isBare, parent, owner: this };
+      const running = { id: slot.id, isBare: call.isBare, parent, outer, owner: this };
       const inside = (effect: NewEffect) => this.#inside(running, effect, carryOut);
       const record = await keyed.result({ call, use, slot, run, carryOut: inside });
       this.#assertSound();

@@ -7,6 +7,8 @@ export interface EnclosingEffect {
   /** This effect and all around it have only a string name. */
   readonly isBare: boolean;
   readonly parent: EnclosingEffect | undefined;
+  /** Like `parent`, but also the effect around the graph whose node this effect belongs to. */
+  readonly outer: EnclosingEffect | undefined;
   /** The effects of the same execution. A graph that runs inside an effect has its own. */
   readonly owner: object;
   /** The keys that this run has used. A retry of the effect may use them again. */

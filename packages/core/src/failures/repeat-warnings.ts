@@ -22,7 +22,7 @@ export function warnOfRepeat(
   { waitsFor }: NextAttempt,
 ): void {
   const { kind, attempt, patience, attemptReadAs } = work;
-  // All other work records its unsafe sends, and reports one when it is repeated.
+  // All other work records its sends, and makes none again that may have acted.
   const call = kind === "turn" && unsafeCallOf(error);
   if (call) {
     warnOnce(

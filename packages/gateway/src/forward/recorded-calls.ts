@@ -1,6 +1,7 @@
 import type { ServerResponse } from "node:http";
 import { unescape } from "node:querystring";
 import { MeshError, fingerprint, getOrInsert, quote, readKey, type EffectKey } from "@plexus/core";
+import { SendGroup, branchesMs, changedSend, type SendEntry } from "@plexus/mesh";
 import type { Round } from "./round.ts";
 
 /** The name of a model call's effect. With a key of the service, it is `model:<key>`. */
@@ -18,6 +19,8 @@ export interface Wanted {
   /** The key that the service has chosen, if any. */
   readonly key: EffectKey | undefined;
   readonly response: ServerResponse;
+  /** True for the call of a capability that is neither idempotent nor read-only. */
+  readonly isUnsafe?: boolean;
 }
 
 /** An effect that the service is running, with the keys of what is recorded inside it. */
@@ -49,6 +52,9 @@ export class RecordedCalls {
   /** The content of each call of this round, by the id of its record. */
   readonly #contents = new Map<string, string>();
   readonly #skipped = new Set<string>();
+  /** The recorded unsafe calls without a key, by their capability. */
+  readonly #groups = new Map<string, SendGroup<SendEntry>>();
+  #earlier: Promise<string[]> | undefined;
   #hasPaid = false;
 
   constructor(round: Round) {
@@ -63,7 +69,7 @@ export class RecordedCalls {
 
   /** Like {@link Round.record}, for a call that need not have a key. */
   async record<T>(
-    { name, content, key: given, response }: Wanted,
+    { name, content, key: given, response, isUnsafe }: Wanted,
     run: (idempotencyKey: string) => Promise<T>,
     isFatal: (error: unknown) => boolean,
   ): Promise<T> {
@@ -92,6 +98,7 @@ export class RecordedCalls {
       return run(idempotencyKey);
     };
     try {
+      if (isUnsafe && given === undefined) await this.#assertNoRepeat(name, id);
       const result = await this.#round.record(key, paying, isFatal);
       (outer ?? this.running.at(-1))?.calls.push(key);
       return result;
@@ -102,9 +109,34 @@ export class RecordedCalls {
     }
   }
 
+  /** Fails the execution if a new call may be a recorded one whose input has changed. */
+  async #assertNoRepeat(name: string, id: string): Promise<void> {
+    const { host, results } = this.#round.execution;
+    const read = async () => [...results.keys(), ...(await host.earlier()).map((one) => one.name)];
+    const earlier = await (this.#earlier ??= read());
+    const group = getOrInsert(this.#groups, name, () => {
+      const made = new SendGroup();
+      for (const one of new Set(earlier))
+        if (one.startsWith(`${name}@`) && !this.#skipped.has(one))
+          made.unused.push({ intent: { id: one }, blocks: true, isInDoubt: false });
+      return made;
+    });
+    const matches = (one: SendEntry) => one.intent.id === id;
+    const search = { matches, place: undefined, hasActed: undefined, onWait: branchesMs };
+    if (group.take(search) || results.has(id)) return;
+    const cure = `Give the call a key, or send it as it is with plexus dlq retry <id> --run ${name}.`;
+    while (!group.mayGoOn(search))
+      if (!(await group.unblock(search, () => undefined)))
+        throw this.#round.fail(changedSend({ name: `call ${name}`, cure }, "none"));
+  }
+
   /** Reads the records of calls that a recorded effect stands for, so that none counts as unused. */
   async skip(keys: readonly EffectKey[]): Promise<void> {
-    for (const key of keys) this.#skipped.add(readKey(key).id);
+    for (const key of keys) {
+      const { id } = readKey(key);
+      this.#skipped.add(id);
+      this.#groups.get(key[0])?.take({ matches: (one) => one.intent.id === id, place: undefined });
+    }
     await Promise.allSettled(
       keys.map(async (key) => this.#round.record(key, missing, () => false)),
     );

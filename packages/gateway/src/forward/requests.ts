@@ -112,7 +112,9 @@ export class Requests {
     const client = meshOf(round).get(target.agent);
     const run = async () =>
       toJson(await client[call.capability]!(input, { signal: round.signal })) ?? null;
-    const wanted = { name, content: toJson(input) ?? null, key: call.key, response };
+    const { idempotent, readOnly } = target.agent.capabilities[call.capability]!;
+    const isUnsafe = !idempotent && !readOnly;
+    const wanted = { name, content: toJson(input) ?? null, key: call.key, response, isUnsafe };
     return this.calls.record(wanted, run, concernsHost);
   }
 }

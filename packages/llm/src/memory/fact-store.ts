@@ -13,7 +13,7 @@ export interface FactState {
   update(
     key: string,
     change: (value: StoredFacts | undefined) => StoredFacts,
-    options: Abortable,
+    options: Abortable & { readonly isHarmless: true },
   ): Promise<unknown>;
 }
 
@@ -41,6 +41,7 @@ export class FactStore {
   ): Promise<void> {
     await this.#state.update(this.#key(), (now) => ({ facts: change(now?.facts ?? []) }), {
       signal,
+      isHarmless: true, // the same fact is not stored twice
     });
   }
 }

@@ -87,6 +87,14 @@ export class PersonalKey implements KeyLabel {
     }
   }
 
+  /** Leaves out the label, which names the person. The reader must know whose key it needs. */
+  get unlabeled() {
+    return {
+      encrypt: (clear: Uint8Array) => box(this.#secret, this.#head, clear),
+      decrypt: (boxed: unknown) => this.decrypt(Buffer.concat([this.#head, boxed as Uint8Array])),
+    };
+  }
+
   encryptValue(value: unknown): Uint8Array {
     return this.encrypt(encodePayload(value));
   }

@@ -43,10 +43,6 @@ runningHandler.identity = currentScope;
 runningHandler.scope = () => (currentScope()?.ended ? undefined : currentScope());
 runningHandler.ledger = () => currentScope()?.ledger;
 runningHandler.waiting = waitingFor;
-runningHandler.sendsWithoutId = (what, cure) => {
-  currentScope()?.noteUnsafeSend?.(); // another execution would start a second run or turn
-  currentScope()?.sendsWithoutId(what, cure);
-};
 runningHandler.warnOfAttempts = (text) => currentScope()?.statedAttempts?.warn(text);
 runningHandler.heldLimits = () => currentScope()?.heldLimits() ?? [];
 runningHandler.followsRun = async (graph) => currentScope()?.addCancelLink(`run-${graph}`);

@@ -69,6 +69,23 @@ function defaultThread(input: unknown, { id }: RemoteOptions): string {
   return fingerprint([runningHandler.tenant(), id, input]) || newId();
 }
 
+/** Chooses the thread. In work that may run again, a call without an id gets that of an equal earlier one. */
+function addressOf(
+  send: { name: string; value: unknown } | undefined,
+  options: RemoteOptions,
+  input?: unknown,
+) {
+  const cure = "Give the call an id: { id: `${context.id}:name:${item.id}` }.";
+  const found =
+    send && options.id === undefined
+      ? runningHandler.idOfSend({ ...send, target: options.thread ?? "", cure })
+      : undefined;
+  const thread = options.thread ?? found?.id ?? defaultThread(input, options);
+  const withId = <T>(call: (options: RemoteOptions) => Promise<T>): Promise<T> =>
+    found ? found.stored.then(() => call({ ...options, thread, id: found.id })) : call(options);
+  return { thread, withId };
+}
+
 /** A client for a graph that other processes host. Create it with {@link remoteGraph}. */
 export class RemoteGraph<Input = unknown, Output = unknown> {
   readonly name: string;
@@ -97,8 +114,11 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
     input: Input | Command | null,
     options: RemoteOptions = {},
   ): Promise<RunResult<Output>> {
-    const thread = options.thread ?? defaultThread(input, options);
-    return this.#result(thread, this.#give(input, options, thread));
+    const { thread, withId } = this.#address(input, options);
+    return this.#result(
+      thread,
+      withId((own) => this.#give(input, own, thread)),
+    );
   }
 
   /** Like `stream` of a local graph, but items are delivered at most once: some are lost if the thread's owner dies. */
@@ -106,8 +126,11 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
     input: Input | Command | null,
     options: RemoteOptions & { readonly mode?: M | readonly M[] } = {},
   ): AsyncIterable<StreamItem<M>> & { readonly result: Promise<RunResult<Output>> } {
-    const { mode = "updates" as M, thread = defaultThread(input, options) } = options;
-    return this.#streamed(thread, mode, (watcher) => this.#give(input, options, thread, watcher));
+    const { mode = "updates" as M } = options;
+    const { thread, withId } = this.#address(input, options);
+    return this.#streamed(thread, mode, (watcher) =>
+      withId((own) => this.#give(input, own, thread, watcher)),
+    );
   }
 
   /** Streams a thread's items from now on, until its run ends or waits. The default mode is `"updates"`. */
@@ -129,7 +152,8 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
   ): Promise<RunResult<Output>> {
     const message = { name: event, value: value ?? null };
     const use = { name: `signal ${this.name}`, target: thread, id: options.id, value: message };
-    const sending = this.#owners.follow(thread, "signal", message, options);
+    const { withId } = addressOf({ ...use, name: `${use.name} ${event}` }, { ...options, thread });
+    const sending = withId((own) => this.#owners.follow(thread, "signal", message, own));
     return this.#result(thread, watchId(this.#mesh.log, use, sending));
   }
 
@@ -232,6 +256,20 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
     const checkMs = Math.min(MAX_CHECK_MS, Math.max(1, toMs(within)));
     const response = await new HostedVersions(this.#mesh, this.name).ask({ checkMs });
     return response.flatMap(({ check }) => check ?? []);
+  }
+
+  #address(input: Input | Command | null, options: RemoteOptions) {
+    if (input instanceof Command)
+      return addressOf(
+        { name: `resume ${this.name}`, value: [input.resume, input.interrupt] },
+        options,
+      );
+    // Without an input the thread only continues, which repeats nothing.
+    return addressOf(
+      input === null ? undefined : { name: `run ${this.name}`, value: input },
+      options,
+      input,
+    );
   }
 
   #give(

@@ -85,10 +85,6 @@ export class ThreadClient {
   ): Promise<RunStatusReply> {
     const { signal, durability } = options;
     signal?.throwIfAborted();
-    if (options.id === undefined) {
-      const cure = "Give the call an id: { id: `${context.id}:name:${item.id}` }.";
-      runningHandler.sendsWithoutId(`run ${graphOf(this.#contract.name)}`, cure);
-    }
     const bounds = this.#throughOutages(boundsOf(options));
     const id = options.id === undefined ? newId() : idOf(verb, options.id);
     const run = verb === "invoke" ? id : undefined;

@@ -331,6 +331,7 @@ export class Driver {
     if (repeated) this.#takeover!.repeats("node", task.node, attempt);
     return {
       workEnd,
+      isStored: this.#log !== undefined,
       takeover: repeated ? this.#takeover : undefined,
       betweenEffects: () => this.#executing.betweenEffects(id),
       offer: (key, value) => offerResult(this.#handover, key, value),

@@ -2,6 +2,7 @@ import {
   noteProgress,
   afterMicrotasks,
   Effects,
+  enclosingEffects,
   type MeshError,
   paced,
   parked,
@@ -46,6 +47,8 @@ export interface ExecutionServices {
   readonly visits: number;
   readonly log: GraphLog;
   readonly workEnd: WorkEnd;
+  /** True if a checkpointer stores the run. */
+  readonly isStored?: boolean;
   now(): number;
   /** Resolves once all events so far are stored. Undefined if the run is not recorded. */
   stored(): Promise<void> | undefined;
@@ -88,6 +91,9 @@ export class ExecutionContext implements NodeContext {
   #hasRecorded = false;
   #kept: NodeRecords | undefined;
   #hasReturned = false;
+  readonly #outerEffect = enclosingEffects.getStore();
+  /** The conditions of `until` that are running. Each poll has to send anew. */
+  polls = 0;
 
   constructor(node: string, id: string, task: Task, around: ExecutionServices) {
     this.node = node;
@@ -111,6 +117,10 @@ export class ExecutionContext implements NodeContext {
 
   get visits(): number {
     return this.#around.visits;
+  }
+
+  get isStored(): boolean {
+    return this.#around.isStored === true;
   }
 
   get attempt(): number {
@@ -165,7 +175,8 @@ export class ExecutionContext implements NodeContext {
     options?: PollOptions & { readonly timeout?: undefined },
   ): Promise<void>;
   async until(condition: Condition, options: PollOptions = {}): Promise<boolean | void> {
-    const held = await this.#waits.holds(condition, options);
+    this.polls++;
+    const held = await this.#waits.holds(condition, options).finally(() => this.polls--);
     if (options.timeout !== undefined) return held;
   }
 
@@ -253,13 +264,14 @@ export class ExecutionContext implements NodeContext {
     }
   }
 
-  /** Keeps the results of the tasks that the node awaits, and its unsafe sends, while it runs. */
+  /** Keeps the results of the tasks that the node awaits, and its sends, while it runs. */
   get kept(): NodeRecords | undefined {
     if (this.#left || this.#hasReturned) return undefined;
     return (this.#kept ??= new NodeRecords({
       task: this.#task,
-      isTakenOver: this.#around.takeover !== undefined,
-      hasEnded: () => this.#left || this.#hasReturned,
+      around: this.#outerEffect,
+      stop: (error) => this.#answers.effects.stop(error),
+      hasLeft: () => this.#left,
       keepFirst: (name, value) => this.#around.note({ name, value }),
       warn: (text) => this.log.warn({}, text),
     }));

@@ -1,41 +1,40 @@
-import { AwaitedResults, UnsafeSends, type ResultRecords } from "@plexus/core";
+import {
+  AwaitedResults,
+  type EnclosingEffect,
+  type MeshError,
+  type ResultRecords,
+  type SendingNode,
+} from "@plexus/core";
 import type { Task } from "../model/run.ts";
 
-interface RecordingNode extends Omit<ResultRecords, "earlier"> {
+interface RecordingNode
+  extends Omit<ResultRecords, "earlier">, Pick<SendingNode, "around" | "stop"> {
   readonly task: Task;
-  /** True if another process had started this attempt. */
-  readonly isTakenOver: boolean;
-  hasEnded(): boolean;
+  hasLeft(): boolean;
 }
 
 /** The records, other than effects, that an attempt of a node keeps for the next one. */
-export class NodeRecords {
+export class NodeRecords implements SendingNode {
   readonly results: AwaitedResults;
-  readonly #node: RecordingNode;
-  readonly #records: ResultRecords;
-  #sends: UnsafeSends | undefined;
+  readonly records: ResultRecords;
+  readonly around: EnclosingEffect | undefined;
+  readonly stop: (error: MeshError) => MeshError;
+  sends: SendingNode["sends"];
 
   constructor(node: RecordingNode) {
     const { effects } = node.task;
     const earlier = () =>
       Object.keys(effects).map((name) => ({ name, value: () => effects[name] }));
-    this.#node = node;
-    this.#records = { ...node, earlier };
-    this.results = new AwaitedResults(this.#records);
-  }
-
-  sends(graph: string): UnsafeSends {
-    const node = this.#node;
-    const handler = `Node ${node.task.node} of graph ${graph}`;
-    const past = node.isTakenOver ? "lost" : "recorded";
-    return (this.#sends ??= new UnsafeSends({ owner: graph, handler, past }, () => ({
-      ...this.#records,
-      keepFirst: async (name, value) => node.hasEnded() || node.keepFirst(name, value),
-    })));
+    this.results = new AwaitedResults({ ...node, earlier });
+    const keepFirst = async (name: string, value: unknown) =>
+      node.hasLeft() || node.keepFirst(name, value);
+    this.records = { ...node, earlier, keepFirst };
+    this.around = node.around;
+    this.stop = node.stop;
   }
 
   /** Records both, because the node may run again. Never rejects. */
   async interrupted(thrown?: unknown): Promise<void> {
-    await Promise.all([this.results.interrupted(thrown), this.#sends?.interrupted(thrown)]);
+    await Promise.all([this.results.interrupted(thrown), this.sends?.interrupted(thrown)]);
   }
 }

@@ -30,7 +30,11 @@ interface Attempt {
   readonly client: string | undefined;
   readonly children: RunChildren;
   readonly execution: {
-    readonly context: WorkExecution & { readonly kept: NodeRecords | undefined };
+    readonly context: WorkExecution & {
+      readonly kept: NodeRecords | undefined;
+      readonly isStored: boolean;
+      readonly polls: number;
+    };
     readonly unattended: boolean;
     readonly isPatient: boolean;
     run(): Outcome;
@@ -77,9 +81,15 @@ currentStep.execution = () => {
   return node.attempt?.execution.context ?? node.execution;
 };
 runningNode.results = () => runningAttempt()?.execution.context.kept?.results;
-runningNode.sends = () => {
-  const attempt = runningAttempt();
-  return attempt?.execution.context.kept?.sends(attempt.plan.name);
+runningNode.sender = (inRecordedHandler) => {
+  if (runningAttempt() === undefined) return undefined;
+  // The records of a graph that stores nothing end with it, so the work around it keeps its sends.
+  for (let node = nodes.getStore(); node?.attempt; node = node.around) {
+    const { context } = node.attempt.execution;
+    if (context.polls > 0) return "polls";
+    if (context.isStored || !(node.around?.attempt ?? inRecordedHandler)) return context.kept;
+  }
+  return undefined;
 };
 runningHandler.run = () => {
   const node = nodes.getStore();

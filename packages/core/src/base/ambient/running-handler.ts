@@ -86,6 +86,20 @@ interface RunningScope {
   readonly pauseTimeout?: () => Disposable;
 }
 
+/** @internal A run or a message without an id. `cure` shows where an id belongs. */
+interface UnnamedSend {
+  readonly name: string;
+  readonly target: string;
+  readonly value: unknown;
+  readonly cure: string;
+}
+
+/** @internal The id that is the same in every execution of the work. Send once it is `stored`. */
+interface SendId {
+  readonly id: string;
+  readonly stored: Promise<void>;
+}
+
 /** Lets packages that do not import the mesh query the running handler. The mesh replaces these default implementations. */
 export const runningHandler = {
   /** True if the handler is running stored work, such as a task, for which no caller holds a connection open. */
@@ -137,8 +151,8 @@ export const runningHandler = {
   tenant: (): string | undefined => undefined,
   /** Runs work on behalf of a tenant, or of no tenant. The work's messages and requests belong to that tenant. */
   forTenant: <T>(_tenant: string | undefined, work: () => T): T => work(),
-  /** Reports that the handler starts a run or a turn without an id. A listener is warned once. @param cure what to write instead */
-  sendsWithoutId: (_what: string, _cure: string): void => undefined,
+  /** @internal Finds the id of a run or a message that has none. Undefined in code that runs only once. */
+  idOfSend: (_send: UnnamedSend): SendId | undefined => undefined,
   /** Awaits the outcome of a run. The handler of a task gives up its slot meanwhile. */
   waiting: <T>(outcome: Promise<T>): Promise<T> => outcome,
   /** Labels of the concurrency limits in which this task, or a task waiting for it, holds a slot. Used to detect deadlocks. */

@@ -94,11 +94,6 @@ export class Metrics {
     "Work executed again here because its result was never recorded",
     ["agent", "kind", "cause"],
   );
-  readonly unsafeRepeats = this.#counter(
-    "plexus_unsafe_repeats_total",
-    "Sends that are unsafe to repeat, and that a later execution of the same work has made again",
-    ["agent", "kind", "target"],
-  );
   readonly deadLetters = this.#counter("plexus_task_dead_letters_total", "Tasks given up, by why", [
     "agent",
     "capability",

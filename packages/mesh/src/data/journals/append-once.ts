@@ -1,51 +1,42 @@
 import { LANGGRAPH_PREFIX } from "@plexus/core";
-import { currentScope } from "../../runtime/handler-context.ts";
-import { afterStallCheck, sendUnsafely } from "../../runtime/unsafe-sends.ts";
+import { afterStallCheck, senderOf } from "../../runtime/send-once.ts";
 import { storedIds } from "../../transport/jetstream/stored-ids.ts";
 import type { Append, Appended } from "./append.ts";
 import { eventId } from "./record.ts";
 import type { JournalServices } from "./services.ts";
 
 /**
- * Stores appends that belong together. In a task, appends with ids are follow-ups, because the broker soon forgets ids.
- * @param haveIds true if the handler has given each append an id
+ * Stores appends that belong together. In work that may run again they are recorded, because the broker soon forgets ids.
+ * @param given the ids that the handler has given to the appends
  */
 export function appendOnce(
   services: JournalServices,
   journal: string,
   appends: readonly [Append, ...Append[]],
-  haveIds: boolean,
-  write: () => Promise<Appended[]>,
+  given: readonly (string | undefined)[],
+  write: (appends: readonly Append[]) => Promise<Appended[]>,
 ): Promise<Appended[]> {
   // A checkpointer's appends follow from what it has read, so it repeats none.
-  if (journal.startsWith(LANGGRAPH_PREFIX)) return write();
-  const id = haveIds ? appends.map((append) => append.id).join(" ") : undefined;
-  const start = () => asFollowUp(services, journal, appends, id, write);
-  const send = { runtime: services.runtime, kind: "append", target: journal } as const;
-  return haveIds ? start() : sendUnsafely(send, start);
-}
-
-function asFollowUp(
-  services: JournalServices,
-  journal: string,
-  appends: readonly [Append, ...Append[]],
-  id: string | undefined,
-  write: () => Promise<Appended[]>,
-): Promise<Appended[]> {
-  const once = currentScope()?.followUps(id);
-  if (once === undefined) return afterStallCheck(write);
+  if (journal.startsWith(LANGGRAPH_PREFIX)) return write(appends);
+  const id = given.includes(undefined) ? undefined : appends.map((one) => one.id).join(" ");
+  const once = senderOf(id);
+  if (once === undefined) return afterStallCheck(() => write(appends));
+  let sent: readonly Append[] = appends;
+  const withId = (own: string) =>
+    (sent = appends.map((one, at) => (given[at] === undefined ? { ...one, id: own } : one)));
   // Only the first sequence is recorded, because a key may name a person.
   const stored = once({
     name: `append ${journal}`,
     target: appends.map(({ token }) => token).join(" "),
     value: null,
+    content: appends.map(({ payload }) => payload),
     id,
     secret: true,
-    needsId: true,
     cure: "Give the append an id: { id: `${context.id}:name:${item.id}` }.",
-    send: async () => (await write())[0]!.sequence,
-    async find(_, since) {
-      const [{ token, id: own }] = appends;
+    send: async (own) => (await write(withId(own)))[0]!.sequence,
+    replayed: withId,
+    async find(intent, since) {
+      const { token, id: own } = withId(intent)[0]!;
       const source = {
         stream: services.store.stream(journal),
         subject: services.runtime.subjects.journal(journal, token),
@@ -59,7 +50,7 @@ function asFollowUp(
     },
   });
   return stored.then((first) =>
-    appends.map(({ key, id: own, count }, index) => ({
+    sent.map(({ key, id: own, count }, index) => ({
       key,
       sequence: first + index,
       ids: Array.from({ length: count }, (_, n) => eventId(own, n)),

@@ -10,6 +10,7 @@ import {
 import {
   appendDeadline,
   prepareAppend,
+  type Append,
   type AppendOf,
   type AppendOptions,
   type Appended,
@@ -124,15 +125,11 @@ export class OpenJournal implements JournalClient {
       { key, events, ...rest },
       this.#lineage(),
     );
-    const write = async () => [
-      await this.#counted(
-        1,
-        this.#writer.append(append, causes(), appendDeadline(timeout), signal),
-      ),
+    const write = async ([one]: readonly Append[]) => [
+      await this.#counted(1, this.#writer.append(one!, causes(), appendDeadline(timeout), signal)),
     ];
     const { services } = this.#context;
-    const hasId = rest.id !== undefined;
-    const appending = appendOnce(services, this.#journal.name, [append], hasId, write);
+    const appending = appendOnce(services, this.#journal.name, [append], [rest.id], write);
     return (await this.#watchIds([{ key, events, ...rest }], appending))[0]!;
   }
 
@@ -155,11 +152,11 @@ export class OpenJournal implements JournalClient {
       const text = `Journal ${name}: give each key once, with all its events.`;
       throw new MeshError("INVALID_INPUT", text);
     }
-    const haveIds = appends.every(({ id }) => id !== undefined);
-    const appending = appendOnce(this.#context.services, name, [first, ...others], haveIds, () =>
+    const ids = appends.map(({ id }) => id);
+    const appending = appendOnce(this.#context.services, name, [first, ...others], ids, (all) =>
       this.#counted(
         prepared.length,
-        this.#writer.appendAll(prepared, causes(), appendDeadline(timeout), signal),
+        this.#writer.appendAll(all, causes(), appendDeadline(timeout), signal),
       ),
     );
     return this.#watchIds(appends, appending);

@@ -141,10 +141,9 @@ export class EventAttempts implements AttemptedWork<boolean> {
     scope.work = attempt;
     scope.unattended = true;
     scope.durable = true; // its model calls wait for a slot and for a slow answer
-    const past = count?.deaths ? "lost" : this.effects.isUsed ? "recorded" : "none";
-    scope.repeatable = { owner, handler: `Follower ${owner}`, past };
     scope.recorded = this.effects.begin(scope, {
       attempt: this.#attempt,
+      isEndless: true,
       personalKey: () => personalKeyOf(runtime.personalKeys, this.#record),
     });
     const ended = metrics.work.running("follower", owner);

@@ -1,5 +1,5 @@
 import { type Logger } from "../../base/log.ts";
-import type { UnsafeSend } from "../../runtime/unsafe-sends.ts";
+import type { Runtime } from "../../runtime/runtime.ts";
 import type { Quorum } from "../../transport/jetstream/quorum.ts";
 import { StateStore } from "../../transport/stores/state-store.ts";
 import { StateBarrier } from "./barrier.ts";
@@ -14,5 +14,5 @@ export interface StateParts {
   readonly writer: StateWriter;
   readonly quorum: Quorum;
   readonly log: Logger;
-  readonly runtime: UnsafeSend["runtime"];
+  readonly runtime: Pick<Runtime, "trust" | "subjects">;
 }

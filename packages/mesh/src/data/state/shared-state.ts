@@ -9,7 +9,6 @@ import {
   type State,
 } from "@plexus/core";
 import { currentScope } from "../../runtime/handler-context.ts";
-import { sendUnsafely } from "../../runtime/unsafe-sends.ts";
 import type { z } from "zod";
 import { Deadline, type DeadlineOptions } from "../../runtime/deadline.ts";
 import {
@@ -20,6 +19,7 @@ import {
 import { StateReads, type ReadStateOptions } from "./reads.ts";
 import { applyUpdate } from "./newer-fields.ts";
 import type { StateParts } from "./parts.ts";
+import { updateOnce, type Updated } from "./update-once.ts";
 import type { Attempt, Change, StateWriter } from "./writer.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
 
@@ -47,6 +47,8 @@ export interface WriteStateOptions extends DeadlineOptions {
    * not checked.
    */
   readonly fence?: number;
+  /** @internal True for an update that a repeated execution may make again. */
+  readonly isHarmless?: boolean;
 }
 
 /**
@@ -126,7 +128,7 @@ export class StateAccess implements SharedState<z.ZodType> {
     options: WriteStateOptions = {},
   ): Promise<StateEntry<unknown>> {
     this.#assertValidValue(value);
-    return (await this.#update(key, () => value, options, "repeatable"))!;
+    return this.entry((await this.#update(key, () => value, options, "repeatable"))!.after);
   }
 
   async compareAndSwap(
@@ -156,13 +158,13 @@ export class StateAccess implements SharedState<z.ZodType> {
     change: (value: unknown) => unknown,
     options: WriteStateOptions = {},
   ): Promise<StateEntry<unknown> | undefined> {
-    const send = {
-      runtime: this.#parts.runtime,
-      kind: "update",
-      target: this.#contract.name,
-    } as const;
-    const start = () => this.#update(key, change, options, "once");
-    return sendUnsafely(send, start, (entry) => entry !== undefined);
+    const write = () => this.#update(key, change, options, "once");
+    const [contract, parts, personal] = [this.#contract, this.#parts, this.#personal];
+    const entry = (found: StoredState) => this.entry(found);
+    const updated = await (options.isHarmless
+      ? write()
+      : updateOnce({ contract, parts, personal, key, change, entry, write }));
+    return updated?.after.record.value === undefined ? undefined : entry(updated.after);
   }
 
   #update(
@@ -170,7 +172,7 @@ export class StateAccess implements SharedState<z.ZodType> {
     change: (value: unknown) => unknown,
     options: WriteStateOptions,
     kind: WriteKind,
-  ): Promise<StateEntry<unknown> | undefined> {
+  ): Promise<Updated | undefined> {
     return this.#writing(key, options, kind, async (deadline, writer) => {
       let base = this.#parts.replica.get(key) ?? (await writer.read(key, deadline));
       for (let attempt = 1; ; attempt++) {
@@ -194,9 +196,7 @@ export class StateAccess implements SharedState<z.ZodType> {
         }
         if (made !== undefined && (made.value !== undefined || base?.record.value !== undefined)) {
           const outcome: Attempt = await writer.put(key, base, made, deadline);
-          if (outcome.kind === "stored") {
-            return made.value === undefined ? undefined : this.entry(outcome.stored);
-          }
+          if (outcome.kind === "stored") return { before: base, after: outcome.stored };
           base = outcome.found;
           await writer.backOff(attempt, deadline);
           continue;

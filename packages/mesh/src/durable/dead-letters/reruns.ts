@@ -2,7 +2,7 @@
 // and the named records that precede it count as replaced. So every later execution, `why` and a
 // replay can tell them from the records alone.
 import { FOLLOW_UP, isAwaitedResult, type EffectRecord } from "@plexus/core";
-import { CHANGED, CHANGED_SENDS, WAIVED } from "../../runtime/sends/send-records.ts";
+import { CHANGED, CHANGED_SENDS, WAIVED } from "../../runtime/sends/refused-send.ts";
 import { LoopRecords, choosing, loopEffectOf, type LoopTurn } from "./loop-records.ts";
 
 type Named = Pick<EffectRecord, "name" | "origin">;

@@ -10,7 +10,6 @@ import {
   keyBucket,
   overloaded,
   partitionOf,
-  runningHandler,
   toMs,
   ulidToTraceparent,
   validate,
@@ -22,8 +21,8 @@ import {
 } from "@plexus/core";
 import { z } from "zod";
 import { nowMs, nowUs } from "../../base/clock.ts";
-import { isSecret, type Once } from "../../runtime/sends/follow-up.ts";
-import { afterStallCheck, sendUnsafely } from "../../runtime/unsafe-sends.ts";
+import { isSecret, type Cipher, type Once } from "../../runtime/sends/follow-up.ts";
+import { afterStallCheck, sendOnce } from "../../runtime/send-once.ts";
 import { outsideSchema } from "../../base/schema-issues.ts";
 import { currentScope, outgoingTrace } from "../../runtime/handler-context.ts";
 import { EntityCall } from "./command-call.ts";
@@ -108,6 +107,7 @@ export class EntityCaller {
   readonly #storing = new Map<string, Promise<unknown>>();
   #sending = 0;
   #era = 0;
+  #mayReadKeys = true;
 
   constructor(services: EntityServices, entity: Entity) {
     if (entity?.kind !== "entity") {
@@ -140,15 +140,11 @@ export class EntityCaller {
     } satisfies EntityHistory;
     for (const name of this.#routes.keys()) {
       const call = async (input: unknown, options?: CommandOptions): Promise<unknown> => {
-        const once = this.#once();
-        if (this.#isUnwatched()) return this.#execute(name, key, input, options);
+        const once = this.#once(name, options?.id);
+        if (once === undefined) return this.#direct(() => this.#execute(name, key, input, options));
         const route = this.#routes.get(name)!;
         let wasRead = false;
         const onRead = () => void (wasRead = true);
-        if (once === undefined) {
-          const execute = () => this.#execute(name, key, input, options, { ...route, onRead });
-          return this.#watched(name, options?.id, execute, () => !wasRead);
-        }
         // Record the output as it has arrived, because its schema may transform it.
         const output = await once({
           name: `command ${route.entity}.${name}`,
@@ -158,6 +154,7 @@ export class EntityCaller {
           cure: CURE,
           secret: isSecret(this.#entity),
           personal: this.#entity.forgettable,
+          cipher: this.#entity.forgettable ? () => this.#cipher(key) : undefined,
           entity: route.entity,
           wasRead: () => wasRead,
           markAsRead: onRead,
@@ -188,32 +185,33 @@ export class EntityCaller {
     currentScope()?.ledger?.sent("command", `${this.#entity.name}.${command}`);
   }
 
-  #once(): Once | undefined {
-    return makesOwnIds(this.#entity) ? undefined : currentScope()?.once;
-  }
-
-  /** True outside of handlers and nodes, and for Plexus's own entities, whose clients make the ids. */
-  #isUnwatched(): boolean {
-    return makesOwnIds(this.#entity) || !(currentScope() ?? runningHandler.inNode());
-  }
-
-  /** Sends a command that is no follow-up. Without an id, another execution would repeat it. */
-  #watched<T>(
-    name: string,
-    id: string | undefined,
-    send: () => Promise<T>,
-    hasActed?: () => boolean,
-  ): Promise<T> {
-    if (this.#isUnwatched()) return send();
-    const start = () => afterStallCheck(send);
-    const isRead = this.#entity.commands[name]!.readOnly === true;
-    if (id !== undefined || isRead) return start();
-    const target = `${this.#entity.name}.${name}`;
-    return sendUnsafely(
-      { runtime: this.#services.runtime, kind: "command", target },
-      start,
-      hasActed,
+  /** Undefined if the running work need not record the command. */
+  #once(name: string, id: string | undefined): Once | undefined {
+    if (makesOwnIds(this.#entity)) return undefined;
+    const ofListener = currentScope()?.once;
+    if (ofListener || id !== undefined || this.#entity.commands[name]!.readOnly) return ofListener;
+    const once = sendOnce();
+    return (
+      once &&
+      ((one) => once({ ...one, send: (...given) => afterStallCheck(() => one.send(...given)) }))
     );
+  }
+
+  #direct<T>(send: () => Promise<T>): Promise<T> {
+    return makesOwnIds(this.#entity) ? send() : afterStallCheck(send);
+  }
+
+  /** Undefined if the person is forgotten, or if this role may not read the entity's keys. */
+  async #cipher(key: string): Promise<Cipher | undefined> {
+    if (!this.#mayReadKeys) return undefined;
+    const bucket = keyBucket("agent", this.#entity.name);
+    try {
+      return (await this.#services.runtime.personalKeys.find(bucket, escapeKey(key)))?.unlabeled;
+    } catch (error) {
+      if (isMeshError(error, "UNAUTHORIZED")) this.#mayReadKeys = false;
+      else if (!isMeshError(error, "FORGOTTEN")) throw error;
+      return undefined;
+    }
   }
 
   #execute(
@@ -281,7 +279,7 @@ export class EntityCaller {
     input: unknown,
     options: SendOptions = {},
   ): Promise<SentCommandHandle<unknown>> {
-    const once = this.#once();
+    const once = this.#once(name, options.id);
     const use = {
       name: `send ${this.#entity.name}.${name}`,
       entity: this.#entity.name,
@@ -296,7 +294,7 @@ export class EntityCaller {
         secret: isSecret(this.#entity),
         send: (own, value, changed) =>
           this.#enqueue(name, key, value, withId(options, own, changed)),
-      }) ?? this.#watched(name, options.id, () => this.#enqueue(name, key, input, options));
+      }) ?? this.#direct(() => this.#enqueue(name, key, input, options));
     const { log } = this.#services.runtime;
     const { id, print, sequence } = await (options.anyInput ? sending : watchId(log, use, sending));
     if (once) this.#noteSent(this.#partition(key), sequence); // another process may have sent it

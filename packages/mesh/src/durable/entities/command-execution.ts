@@ -150,9 +150,6 @@ class CommandRun {
       scope.durable = scope.unattended = true;
       scope.patience = patienceOf("nobody", commandRetry(context.host.contract, name));
       if (durable.postponed || attempt > 1 || this.wasInterrupted) scope.repeat = newId();
-      // Nothing counts a command's deliveries, so any execution may have had one before it.
-      const past = this.wasInterrupted ? "lost" : "recorded";
-      scope.repeatable = { owner: context.entity, handler: `${context.entity}.${name}`, past };
       scope.recorded = durable.effects.begin(scope, {
         attempt,
         personalKey,

@@ -1,6 +1,6 @@
 import { DEFAULT_TENANT, isMeshError } from "@plexus/core";
 import { currentScope, currentTenant } from "../../runtime/handler-context.ts";
-import { afterStallCheck } from "../../runtime/unsafe-sends.ts";
+import { afterStallCheck, sendOnce } from "../../runtime/send-once.ts";
 import type { TaskHandle } from "../tasks/handle.ts";
 import { startOf, type SubmitOptions } from "../tasks/submit-options.ts";
 
@@ -9,9 +9,11 @@ interface Route<H> {
   readonly secret?: boolean;
   submit(input: unknown, options: SubmitOptions): Promise<H>;
   open(id: string): H;
+  /** How long results are kept, or 0 for ever. */
+  resultsMs(): number;
 }
 
-/** Submits a task. In a listener's handler, returns the handle of the task that an earlier execution has submitted, if there is one. */
+/** Submits a task. In work that runs again, returns the handle of the task that an earlier execution has submitted, if there is one. */
 export async function submitOnce<H extends TaskHandle>(
   name: string,
   input: unknown,
@@ -19,9 +21,12 @@ export async function submitOnce<H extends TaskHandle>(
   route: Route<H>,
 ): Promise<H> {
   const scope = currentScope();
-  if (scope?.once === undefined) return afterStallCheck(() => route.submit(input, options));
+  const isListener = scope?.once !== undefined;
+  const once = scope?.once ?? (options.key === undefined ? sendOnce() : undefined);
+  if (once === undefined) return afterStallCheck(() => route.submit(input, options));
   let submitAgain: (() => Promise<H>) | undefined;
-  const { id, found } = await scope.once({
+  let own: H | undefined;
+  const { id, found } = await once({
     name: `submit ${name}`,
     value: input,
     id: options.key,
@@ -32,7 +37,13 @@ export async function submitOnce<H extends TaskHandle>(
       tenant: options.tenant ?? currentTenant() ?? DEFAULT_TENANT,
       start: startOf(options) ?? "",
     },
-    async send(key, value, changed) {
+    mayHaveForgotten: (since) => Date.now() - since > (route.resultsMs() || Infinity),
+    async send(key, value, changed, isResent = false) {
+      if (!isListener) {
+        const ownId = { id: key, isResent };
+        own = await afterStallCheck(() => route.submit(value, { ...options, ownId }));
+        return { id: own.id, found: undefined };
+      }
       const isOwnKey = options.key === undefined;
       const lenient = (isOwnKey || changed) && { anyInput: true };
       const task = await route.submit(value, { ...options, key, ...lenient });
@@ -41,11 +52,12 @@ export async function submitOnce<H extends TaskHandle>(
     replayed(key, value) {
       submitAgain = () => {
         const text = `The result of an earlier execution's task of ${name} has expired, and the handler asks for it. The task is submitted again.`;
-        scope.log.warn({ task: id }, text);
+        scope?.log.warn({ task: id }, text);
         return route.submit(value, { ...options, key, anyInput: true });
       };
     },
   });
+  if (own) return own;
   const handle = Object.assign(route.open(id), found && { found });
   return submitAgain ? outlivingResult(handle, () => route.open(id), submitAgain) : handle;
 }

@@ -131,6 +131,7 @@ export class TaskRouter {
       secret: isSecret(contract),
       submit: (...given) => tasks.submit(contract, name, ...given),
       open: (id) => tasks.open(id, contract.capabilities[name]),
+      resultsMs: () => tasks.services.store.resultsMs,
     });
   }
 
@@ -143,6 +144,7 @@ export class TaskRouter {
     return submitOnce(`${agent}.${name}`, input, options, {
       submit: (...given) => this.#submitByName(agent, name, ...given),
       open: (id) => this.of(agent).open(id),
+      resultsMs: () => this.services(agent).store.resultsMs,
     });
   }
 
@@ -166,6 +168,7 @@ export class TaskRouter {
     return submitOnce<TaskHandle>(wanted.capability, input, options, {
       submit: (...given) => this.#submitWanted(wanted, ...given),
       open: (id) => this.open(id),
+      resultsMs: () => this.of(undefined).services.store.resultsMs,
     });
   }
 

@@ -1,4 +1,4 @@
-import type { MeshError, Permit, UnsafeSends } from "@plexus/core";
+import type { MeshError, Permit } from "@plexus/core";
 import type { Delivery } from "../../transport/pulling/delivery.ts";
 import type { TaskAddress } from "../../transport/tasks/task-lane.ts";
 import type { TaskServices } from "../tasks/services.ts";
@@ -27,7 +27,7 @@ export interface HeldRun {
   /** True if the handler only waits for work that is recorded elsewhere. */
   readonly follows: boolean;
   readonly permit: Permit | undefined;
-  readonly scope?: { readonly unsafeSends?: UnsafeSends } | undefined;
+  readonly scope?: { readonly sends?: { interrupted(): Promise<void> } } | undefined;
   cancel(reason: MeshError): void;
   acknowledge(): void;
   /** Called when the execution has released its task. */

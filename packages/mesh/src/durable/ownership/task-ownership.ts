@@ -298,7 +298,7 @@ export class TaskOwnership {
       const mark = this.#phase === "taken" ? undefined : why;
       const { delivered, scope } = this.#run;
       const leave = () => giveBack(this.#owner.services, delivered, mark);
-      const recording = scope?.unsafeSends?.interrupted(reason);
+      const recording = scope?.sends?.interrupted();
       const leaving = recording ? settledWithin(recording, RECORD_MS).then(leave) : leave();
       void leaving.then(() => this.#run.ended());
     }

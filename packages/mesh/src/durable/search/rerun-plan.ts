@@ -1,6 +1,6 @@
 import { FOLLOW_UP, MeshError, SENT, decodeRecorded, isTopicAgent, quote } from "@plexus/core";
 import { ignoring } from "../../base/expected-errors.ts";
-import { CHANGED_SENDS } from "../../runtime/sends/send-records.ts";
+import { CHANGED_SENDS } from "../../runtime/sends/refused-send.ts";
 import type { DeadLetter } from "../dead-letters/dead-letter.ts";
 import { choosing, loopEffectOf, type LoopTurn } from "../dead-letters/loop-records.ts";
 import {

@@ -7,6 +7,7 @@ import {
   type MeshError,
   type NewEffect,
 } from "@plexus/core";
+import type { Sender } from "../../runtime/sends/kept-sends.ts";
 import type { EffectAttempt, EffectScope, ScopeEffects } from "../../runtime/sends/work-effects.ts";
 import { EffectGate } from "../ownership/effect-gate.ts";
 import type { EffectRecords } from "../workers/effect-records.ts";
@@ -32,6 +33,8 @@ export class AttemptEffects implements ScopeEffects {
   readonly #store: Store;
   readonly #scope: EffectScope;
   readonly #attempt: EffectAttempt;
+  /** True if no earlier attempt is known. */
+  readonly #isFirst: boolean;
   #opening: Promise<EffectRecords | undefined> | undefined;
   #loaded: readonly EffectRecord[] | undefined;
   #effects: Effects | undefined;
@@ -40,6 +43,7 @@ export class AttemptEffects implements ScopeEffects {
     this.#store = store;
     this.#scope = scope;
     this.#attempt = attempt;
+    this.#isFirst = !store.isUsed && !store.work.isInherited;
     if (!store.isUsed && !store.work.isUncounted) this.#loaded = [];
   }
 
@@ -54,7 +58,7 @@ export class AttemptEffects implements ScopeEffects {
   /** If the read fails, the first effect reads again and gets the error. */
   load(): Promise<void> | undefined {
     const store = this.#store;
-    if (!store.isUsed && !store.work.isInherited) return undefined;
+    if (this.#isFirst) return undefined;
     const load = async (): Promise<void> => {
       if (await store.hasRecords()) this.#loaded = await this.#read();
     };
@@ -72,15 +76,28 @@ export class AttemptEffects implements ScopeEffects {
     run: (key: string) => T | Promise<T>,
     options?: EffectOptions,
   ): Promise<T> {
-    this.#effects ??= recordedEffects({
+    const carryOut = (one: NewEffect) => this.gate.pass(nothing, () => this.#carryOut(one));
+    return this.#keyed().effect(key, run, carryOut, options);
+  }
+
+  asSender(): Sender {
+    return {
+      earlier: () => this.#loaded ?? (this.#isFirst ? [] : this.earlier()),
+      keepFirst: (name, value) => this.keepFirst(name, value),
+      warn: (text) => this.warn(text),
+      stop: (error) => this.#keyed().stop(error),
+      waiver: this.#attempt.isEndless ? "none" : "retry",
+    };
+  }
+
+  #keyed(): Effects {
+    return (this.#effects ??= recordedEffects({
       earlier: () => this.#loaded ?? this.#read(),
       write: async (id, value) => {
         const records = await this.#open();
         return records ? records.write(id, value) : this.#remember(id, value);
       },
-    });
-    const carryOut = (one: NewEffect) => this.gate.pass(nothing, () => this.#carryOut(one));
-    return this.#effects.effect(key, run, carryOut, options);
+    }));
   }
 
   /** Unlike an effect, this opens no records for work that has none. */

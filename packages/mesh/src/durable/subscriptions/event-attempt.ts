@@ -13,7 +13,6 @@ import {
   type NextAttempt,
   type Permit,
   type PastFailure,
-  type RepeatableWork,
   type RunningAttempt,
   type StoredWork,
   type Topic,
@@ -119,7 +118,6 @@ export class EventAttempt implements AttemptedWork {
     this.member.countReceived();
     if (runtime.halts.skips(this.scope, topic.name)) return { value: undefined };
     this.scope.work = attempt;
-    this.scope.repeatable = { owner: name, handler: `Subscription ${name}`, past: this.#past };
     this.scope.patience = this.member.failures.patience;
     if (this.event.attempt > 1 || this.event.history.length > 0) this.scope.repeat = newId();
     const traced = runtime.spans?.around(handler, this.scope, "event", topic);
@@ -133,12 +131,6 @@ export class EventAttempt implements AttemptedWork {
       running.delete(this);
       return this.#handled(outcome);
     });
-  }
-
-  get #past(): RepeatableWork["past"] {
-    const { attempt, lastFailed, repeated } = this.event;
-    if (attempt - 1 > lastFailed) return "lost";
-    return repeated ? "recorded" : "none";
   }
 
   /** A cancellation or a halt is not a failure of the handler. */

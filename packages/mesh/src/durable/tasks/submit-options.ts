@@ -57,6 +57,8 @@ export interface SubmitOptions {
   readonly detached?: boolean;
   /** A budget that the task shares with all the work that it causes. */
   readonly budget?: Budget;
+  /** @internal Without `key`: the id of the task, and whether an earlier execution may have stored it. */
+  readonly ownId?: { readonly id: string; readonly isResent: boolean };
   /** @internal No caller waits for the result, so the task waits for a provider or for a budget that renews. */
   readonly unattended?: boolean;
   /** @internal With `key`: the agents that the submitter works for, and the labels by which their hosts may have the task canceled. */

@@ -17,7 +17,6 @@ import {
   type EnvelopeFields,
   validate,
 } from "@plexus/core";
-import { noteUnsafeSend } from "../../runtime/unsafe-sends.ts";
 import { nowMs, nowUs } from "../../base/clock.ts";
 import { currentScope, currentTenant, outgoingTrace } from "../../runtime/handler-context.ts";
 import type { Peer } from "../../runtime/directory.ts";
@@ -157,7 +156,10 @@ export class TaskSubmitter implements HandleOwner {
     if (key === undefined) scope?.noteUnrecorded();
     const whose = wanted ? ANY : contract.name;
     const owner = options.tenant ?? currentTenant() ?? DEFAULT_TENANT;
-    const plainId = key === undefined ? newId() : keyedId(whose, wanted?.capability ?? name, key);
+    const plainId =
+      key === undefined
+        ? (options.ownId?.id ?? newId())
+        : keyedId(whose, wanted?.capability ?? name, key);
     const firstId = hasOwnId ? tenantsId(plainId, owner) : plainId;
     const id = successor ?? firstId;
     const contentType = typeWithUnknownFields(capability.input, input);
@@ -184,7 +186,6 @@ export class TaskSubmitter implements HandleOwner {
         details: { id: found?.id ?? id },
       });
       currentScope()?.ledger?.sent("task", task.name, found?.id ?? id);
-      if (key === undefined) noteUnsafeSend({ runtime, kind: "task", target: task.name })?.(true);
       const keyed =
         key === undefined ? undefined : { id: firstId, input: inputHeader(print, owner) };
       const handle = new Handle(this, found?.id ?? id, !found, capability, !keyed, keyed);
@@ -291,7 +292,7 @@ export class TaskSubmitter implements HandleOwner {
     if (start !== undefined) headers[START] = start;
     this.watch.expect(id);
     if (peer) this.#placement.add(id, peer, resolveDurability(capability.durable).ackWaitMs);
-    let again = key !== undefined;
+    let again = key !== undefined || options.ownId?.isResent === true;
     const enqueue = (): Promise<unknown> => {
       const repeated = again;
       again = true;

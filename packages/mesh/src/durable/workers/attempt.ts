@@ -101,7 +101,7 @@ export class Attempt {
     const { services, agent } = this.#owner;
     const timers = this.#startTimers();
     const handler: Served["handler"] = served.capability.on
-      ? (given) => scope.withFollowUps(served, () => served.handler(given, scope.context))
+      ? (given) => scope.withFollowUps(() => served.handler(given, scope.context))
       : served.handler;
     try {
       const traced = services.runtime.spans?.around(

@@ -101,7 +101,7 @@ test("every kind of follow-up takes effect once, across a retry, a postponement 
   expect(await mesh.tasks.effects(task.id, "triage")).toEqual([]);
 });
 
-test("an ordinary task publishes in every attempt", async () => {
+test("an ordinary task publishes once too", async () => {
   const mesh = await meshes.join();
   await mesh.host(Mailer, {
     async mail(mail, { attempt }) {
@@ -111,7 +111,7 @@ test("an ordinary task publishes in every attempt", async () => {
     },
   });
   await (await mesh.submit(Mailer, "mail", "a")).result();
-  expect(await stored(mesh)).toEqual(["a", "a"]);
+  expect(await stored(mesh)).toEqual(["a"]);
 });
 
 test("follow-ups inside effects are not repeated with their effect, and do not stand in for others", async () => {
@@ -126,6 +126,21 @@ test("follow-ups inside effects are not repeated with their effect, and do not s
     await mesh.publish(Notes, "a");
   });
   expect(await stored(mesh)).toEqual(["a", "b", "c", "a"]);
+});
+
+test("an effect that is retried in its execution sends its follow-ups once", async () => {
+  const mesh = await meshes.join();
+  await run(mesh, async (_, context) => {
+    const note = (tries: number) =>
+      context.effect(["note"], async () => {
+        for (let n = 0; n < tries; n++) await mesh.publish(Notes, "a");
+        failIf(tries < 3);
+      });
+    await note(1)
+      .catch(() => note(2))
+      .catch(() => note(3));
+  });
+  expect(await stored(mesh)).toEqual(["a", "a", "a"]);
 });
 
 const CHANGED = /has no id, and its content differs.*\{ (id|key): .*--run changed-sends/;
@@ -294,6 +309,19 @@ test("a command that the handler has retried after a refusal is not executed aga
   expect(calls).toBe(2);
 });
 
+test("a forgettable entity's answer is replayed without asking the entity", async () => {
+  const mesh = await meshes.join();
+  const Personal = entity("personal", { ...list, forgettable: true });
+  const host = await hostList(mesh, Personal);
+  const output = await run(mesh, async (n) => {
+    const all = await mesh.get(Personal, "ada").add("a", { timeout: "5s" });
+    if (n === 1) await host[Symbol.asyncDispose]();
+    failIf(n === 1);
+    return all;
+  });
+  expect(output).toEqual(["a"]);
+});
+
 test("the key and the output of a forgettable entity stay out of the task's records", async () => {
   const mesh = await meshes.join();
   const Personal = entity("personal", { ...list, forgettable: true });
@@ -341,6 +369,24 @@ test.each([
     expect(warned.includes("may be stored twice")).toBe(subscribes.length === 0);
   },
 );
+
+test("a task that a lost host may have submitted is not submitted again once results have expired", async () => {
+  const tasks = { results: "1s" } as const;
+  const mesh = await meshes.join({ tasks });
+  const mails = await hostMailer(mesh);
+  await using way = await startLossyWay(meshes.broker.url);
+  const lost = await meshes.join({ servers: way.url, tasks });
+  const sort = (on: Mesh) => async () => void (await on.submit(Mailer, "mail", "a"));
+  await lost.host(Triage, { sort: sort(lost) }, { drainTimeout: 1 });
+  way.loseAnswerTo(`${mesh.mesh}.task.mailer`);
+  const task = await mesh.submit(Triage, "sort", null);
+  await expect.poll(() => mails).toEqual(["a"]);
+  await way[Symbol.asyncDispose]();
+  await sleep(1_500);
+  await mesh.host(Triage, { sort: sort(mesh) });
+  await expect(task.result()).rejects.toThrow("nothing tells whether");
+  expect(mails).toEqual(["a"]);
+});
 
 test("after the dedupe window, an unconfirmed publish is found in an existing stream without direct reads", async () => {
   const { streams } = await jetstreamManager(await meshes.nats());

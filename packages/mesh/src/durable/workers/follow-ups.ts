@@ -1,9 +1,9 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 import {
   FOLLOW_UP,
-  MeshError,
   SENT,
-  allowUnhandled,
+  asRecorded,
+  decodeRecorded,
   decodePayload,
   encodePayload,
   fingerprint,
@@ -11,20 +11,27 @@ import {
   isMeshError,
   tracing,
   type Intent,
+  type MeshError,
 } from "@plexus/core";
-import { nowMs } from "../../base/clock.ts";
 import type { EmittingScope } from "../../messaging/calls/emitting-scope.ts";
 import { newId } from "../../runtime/runtime.ts";
 import { EntityReads } from "../../runtime/sends/entity-reads.ts";
 import type { FollowUp } from "../../runtime/sends/follow-up.ts";
 import {
   CHANGED,
-  CHANGED_SENDS,
+  WAIVED,
+  branchesMs,
+  changedSend,
+  doubtfulSend,
+  isUndecided,
+} from "../../runtime/sends/refused-send.ts";
+import { currentPlace, type Place } from "../../runtime/sends/send-group.ts";
+import {
+  ENCRYPTED,
   SendRecords,
   type Entry,
   type Wanted,
 } from "../../runtime/sends/send-records.ts";
-import { isUndecided } from "../../runtime/unsafe-sends.ts";
 import type { TaskOwnership } from "../ownership/task-ownership.ts";
 import type { EffectRecords } from "./effect-records.ts";
 
@@ -42,6 +49,7 @@ interface Turn {
 interface Call {
   readonly followUp: FollowUp<unknown>;
   readonly turn: Turn;
+  readonly place: Place | undefined;
   /** Hashes the operation, the target and the enclosing effect with an id, or with none. */
   readonly groupOf: (id: string | undefined) => string;
   /** The fingerprint of the value. */
@@ -49,9 +57,6 @@ interface Call {
   /** A copy of the value, which the handler may change before it is sent. */
   readonly value: unknown;
 }
-
-/** How long a new send waits for a parallel branch to come to the next unused record. */
-const BRANCHES_MS = 2_000;
 
 /** For a replay, which owns no task. */
 const NEVER_STALLS: Stalls = { checkStall: () => undefined, stalls: 0 };
@@ -125,21 +130,18 @@ export class FollowUps {
   async #start(followUp: FollowUp<unknown>, turn: Turn): Promise<unknown> {
     if (this.#refusal) throw this.#stop(this.#refusal);
     const call = this.#callOf(followUp, turn);
-    if (followUp.id !== undefined) return this.#byId(call, followUp.id);
-    if (this.#scope.once !== undefined && !followUp.needsId) return this.#byContent(call);
-    this.#scope.sendsWithoutId(followUp.name, followUp.cure);
-    const intent = { id: newId(), at: Date.now(), value: call.print };
-    return this.#send(call, intent.id, intent, true);
+    return followUp.id === undefined ? this.#byContent(call) : this.#byId(call, followUp.id);
   }
 
   #callOf(followUp: FollowUp<unknown>, turn: Turn): Call {
     const { name, target, value } = followUp;
     const { effectKey } = this.#scope;
     const step = tracing.step(); // a graph that runs inside the handler skips its recorded steps too
-    const print = fingerprint(value);
+    const print = fingerprint(followUp.id === undefined ? (followUp.content ?? value) : value);
     return {
       followUp,
       turn,
+      place: currentPlace(),
       groupOf: (id) => fingerprint([name, target, id, effectKey, step?.graph, step?.step]),
       print,
       // `send` reports a value that cannot be encoded.
@@ -154,7 +156,7 @@ export class FollowUps {
     this.#uses.set(group, use);
     const name = `${FOLLOW_UP}${group} ${use}`;
     const known = await (this.#known ??= this.#load());
-    const sent = known.get(name + SENT);
+    const sent = known.get(name + SENT) ?? (await decrypted(call, known.get(name + ENCRYPTED)));
     if (sent) return replay(call, id, sent);
     if (
       this.#scope.once !== undefined &&
@@ -167,7 +169,7 @@ export class FollowUps {
     const own: Intent = { id: newId(), at: Date.now(), value: call.print };
     const store = async () => (await this.#records().keepFirst(name, own)) as Intent;
     const intent = await getOrInsert(this.#intents, name, store);
-    const answer = await this.#send(call, id, intent, intent.id === own.id);
+    const answer = await this.#send(call, id, { name, intent, isNew: intent.id === own.id });
     const result = await this.#keep(call, name, answer);
     known.set(name + SENT, { value: () => result });
     return result;
@@ -179,41 +181,46 @@ export class FollowUps {
     const records = this.#sendRecordsOf(known);
     const onWait = (): number => {
       turn.begin(); // the branch that it waits for may have to send something else first
-      return Math.min(BRANCHES_MS, (this.#scope.deadlineMs - nowMs()) / 2);
+      return branchesMs(this.#scope.deadlineMs);
     };
-    const wanted = { ...contentOf(call), hasActed: followUp.hasActed, onWait };
+    const wanted = { ...contentOf(call), place: call.place, hasActed: followUp.hasActed, onWait };
     const entry = await records.claim(wanted);
-    if (entry === undefined) return this.#refuse(followUp);
+    if (entry === undefined) return this.#refuse(changedSend(followUp, "option"));
     return this.#resume(call, entry, known, (error) => {
       // A target that can be asked about an id needs no record of its refusal.
       const isInDoubt = followUp.hasActed || this.#scope.canceled || isUndecided(error);
-      return records.release(wanted.group, entry, isMeshError(error) && !isInDoubt);
+      return records.release(wanted, entry, isMeshError(error) && !isInDoubt);
     });
   }
 
   /** Returns the recorded result of a send without an id, or sends it under its intent's id. */
   async #resume(
     call: Call,
-    { name, intent, isNew }: Entry,
+    entry: Entry,
     known: Known,
     onFailure?: (error: unknown) => Promise<void>,
   ): Promise<unknown> {
-    const sent = known.get(name + SENT);
+    const { name, intent, isNew } = entry;
+    const sent = known.get(name + SENT) ?? (await decrypted(call, known.get(name + ENCRYPTED)));
     if (sent) return replay(call, intent.id, sent);
-    const answer = await this.#send(call, intent.id, intent, isNew).catch(
+    const answer = await this.#send(call, intent.id, { name, intent, isNew }).catch(
       async (error: unknown) => {
         await onFailure?.(error);
         throw error;
       },
     );
-    return this.#keep(call, name, answer);
+    const result = await this.#keep(call, name, answer);
+    // A retry of the enclosing effect or node takes the entry again.
+    entry.isNew = false;
+    if (call.place && !call.followUp.wasRead?.()) {
+      const copy = asRecorded(result);
+      known.set(name + SENT, { value: () => asRecorded(copy) });
+    }
+    return result;
   }
 
-  async #refuse({ name, cure }: FollowUp<unknown>): Promise<never> {
+  async #refuse(error: MeshError): Promise<never> {
     if (this.#scope.canceled) throw this.#scope.canceled;
-    const text = `"${name}" has no id, and its content differs from what an earlier execution has sent to the same target. It may be a repeat, so it was not sent. ${cure} Take a value that changes, such as the time, from an effect. A retry then sends the new content, and repeats no equal send. To send it without a deploy: plexus dlq retry <id> --run ${CHANGED_SENDS} --yes`;
-    const error = new MeshError("INVALID_CONTRACT", text, { retryable: false });
-    allowUnhandled(error);
     // The handler's own error then decides, and its next execution may come to all records.
     if (this.hasFailed) throw error;
     if (this.#refusal) throw this.#stop(this.#refusal);
@@ -223,9 +230,14 @@ export class FollowUps {
     throw error;
   }
 
-  /** @param isNew true if nobody can have sent this intent yet */
-  async #send(call: Call, id: string, intent: Intent, isNew: boolean): Promise<unknown> {
+  async #send(
+    call: Call,
+    id: string,
+    { name, intent, isNew }: Pick<Entry, "name" | "intent" | "isNew">,
+  ) {
     const { followUp, turn, print, value } = call;
+    if (!isNew && (await this.#isBeyondRecall(followUp, name, intent)))
+      return this.#refuse(doubtfulSend(followUp, "option"));
     let found = isNew ? undefined : await followUp.find?.(id, intent.at);
     await turn.before;
     if (this.#refusal) throw this.#stop(this.#refusal);
@@ -243,11 +255,21 @@ export class FollowUps {
     return (await (this.#reads ??= this.#loadReads())).answer(command, followUp, send);
   }
 
+  /** True if a lost host may have sent an intent so long ago that the target has no trace of it. */
+  async #isBeyondRecall(followUp: FollowUp<unknown>, name: string, { at }: Intent) {
+    if (!followUp.mayHaveForgotten?.(at) || !this.#scope.ledger?.state.interrupted) return false;
+    const names = [...(await this.#known!).keys()];
+    return names.indexOf(name) > names.indexOf(WAIVED);
+  }
+
   /** Records the result of an intent. Resolves with the first that any execution has recorded. */
   async #keep({ followUp }: Call, intent: string, result: unknown): Promise<unknown> {
     if (followUp.wasRead?.()) return result;
-    if (followUp.personal && result !== undefined) return result;
-    return this.#records().keepFirst(intent + SENT, result);
+    if (!followUp.personal || result === undefined)
+      return this.#records().keepFirst(intent + SENT, result);
+    const encrypted = (await followUp.cipher?.())?.encrypt(encodePayload(result));
+    if (encrypted) await this.#records().keepFirst(intent + ENCRYPTED, encrypted);
+    return result;
   }
 
   #sendRecordsOf(known: Known): SendRecords {
@@ -284,6 +306,11 @@ export class FollowUps {
 
 function contentOf({ followUp, groupOf, print }: Call): Pick<Wanted, "group" | "content"> {
   return { group: groupOf(undefined), content: { value: print, ...followUp.terms } };
+}
+
+async function decrypted({ followUp }: Call, record: { value(): unknown } | undefined) {
+  const cipher = record && (await followUp.cipher?.());
+  return cipher && { value: () => decodeRecorded(cipher.decrypt(record.value())) };
 }
 
 async function replay(call: Call, id: string, sent: { value(): unknown }): Promise<unknown> {

@@ -78,7 +78,7 @@ test("a group with a recorded effect is split only by a retry with an input", as
   await expect.poll(() => paid).toEqual(["0,1,2,3,4", "0,1,2", "3,4", "5"]);
 });
 
-test("a group that has only made an unsafe send is still split", async () => {
+test("a group that has only published on a plain topic is still split", async () => {
   const [mesh, seen] = [await meshes.join(), [] as string[]];
   const Progress = topic("progress", { schema: z.null() });
   const { retry } = await failedGroup(() => mesh.publish(Progress, null).then(refuse));

@@ -2,7 +2,7 @@ import {
   FOLLOW_UP,
   MeshError,
   isOfOperation,
-  isSendCount,
+  RESULT,
   resolveGather,
   toMeshError,
   type WorkOutcome,
@@ -34,6 +34,8 @@ type Handle = (input: unknown, part?: GroupPart) => Promise<WorkOutcome>;
 
 /** The name of the record that says that a task's group is handled in parts. */
 export const IN_PARTS = `${FOLLOW_UP}parts`;
+/** Releases up to 0.9.0 have counted sends under this prefix, and no execution depends on that. */
+const SEND_COUNTS = `${RESULT}0 @sends-`;
 const HANDLED = `${FOLLOW_UP}handled`;
 export const STOPPED = `${FOLLOW_UP}stopped`;
 const SUFFIX = /#events-(\d+)-(\d+)$/;
@@ -54,7 +56,7 @@ export async function handleGroup(run: GatedRun, handle: Handle): Promise<WorkOu
   const { records } = run;
   try {
     const earlier = (await records?.earlier()) ?? [];
-    const names = earlier.map(({ name }) => name).filter((name) => !isSendCount(name));
+    const names = earlier.map(({ name }) => name).filter((name) => !name.startsWith(SEND_COUNTS));
     if (records && (names.includes(IN_PARTS) || (names.length === 0 && maySplit(run)))) {
       await records.keepFirst(IN_PARTS, true);
       return await handleParts(run, records, names, handle);

@@ -5,20 +5,19 @@ import {
   runningHandler,
   patienceOf,
   hasCountedCalls,
-  warnOnce,
   type Envelope,
   type ResolvedDurability,
   type MeshError,
   type EffectOptions,
   type EffectRecord,
   type NewEffect,
-  type RepeatableWork,
 } from "@plexus/core";
 import { EmittingScope } from "../../messaging/calls/emitting-scope.ts";
 import { mobilityOf, type Mobility } from "../../runtime/attempts/leaving.ts";
 import { personWaits, type PersonWait } from "../../runtime/attempts/person-waits.ts";
 import { newId } from "../../runtime/runtime.ts";
 import type { Once, Send } from "../../runtime/sends/follow-up.ts";
+import type { Sender } from "../../runtime/sends/kept-sends.ts";
 import { StatedAttempts } from "../../runtime/sends/stated-attempts.ts";
 import { SEND_LOG, SendLog } from "../../runtime/sends/send-log.ts";
 import type { Logger } from "../../base/log.ts";
@@ -67,11 +66,6 @@ function repeatsCalls(
   return attempt > 1 && hasCountedCalls(lineage);
 }
 
-function pastOf({ ownership, repeated }: Execution): RepeatableWork["past"] {
-  if (ownership.past.cause === "host_lost") return "lost";
-  return repeated ? "recorded" : "none";
-}
-
 /** The scope of a handler that executes a task. */
 export class TaskScope extends EmittingScope {
   readonly #services: TaskServices;
@@ -85,8 +79,6 @@ export class TaskScope extends EmittingScope {
   #recordsFollowUps = true;
   /** Set while the task waits for its last follow-ups. Work that outlives the task sends after them, and the task does not wait for that. */
   #ending: Promise<void> | undefined;
-  /** The hosted capability, if it listens. */
-  #listener: { readonly name: string } | undefined;
   /** True once the handler has done something outside an effect that a repeat would pay again. */
   hasUnrecordedWork = false;
   /** True once the handler has done something else outside an effect that is unsafe to repeat. */
@@ -117,9 +109,6 @@ export class TaskScope extends EmittingScope {
       this.statedAttempts = new StatedAttempts(work, { owner: execution.owner, warn });
     }
     if (repeatsCalls(execution, this)) this.repeat = newId();
-    const { agent, capability } = execution.address;
-    const past = pastOf(execution);
-    this.repeatable = { owner: agent, handler: `${agent}.${capability}`, past };
     this.#services = services;
     this.#execution = execution;
     this.#part = part;
@@ -266,12 +255,8 @@ export class TaskScope extends EmittingScope {
   }
 
   /** Runs a listener's handler, so that what it publishes, submits or commands takes effect once. */
-  async withFollowUps(
-    listener: { readonly name: string },
-    handler: () => unknown,
-  ): Promise<unknown> {
+  async withFollowUps(handler: () => unknown): Promise<unknown> {
     this.unattended = true; // also if the task was submitted without an event
-    this.#listener = listener;
     // V8 allocates a function literal that is assigned to a property in the old generation, from
     // where it would keep the whole task alive until a full GC. A variable avoids that.
     const once: Once = (followUp) => {
@@ -302,7 +287,7 @@ export class TaskScope extends EmittingScope {
   override followUps(id: string | undefined): Once | undefined {
     if (this.once) return this.once;
     const ending = this.#ending;
-    if (ending) return (one) => ending.then(() => one.send(id ?? newId(), one.value, false));
+    if (ending) return (one) => ending.then(() => one.send(one.id ?? newId(), one.value, false));
     if (!this.#recordsFollowUps) return undefined;
     // A send without an id only waits for its turn, so that it cannot overtake a send that is being recorded.
     if (id === undefined && !this.#followUps?.busy) return undefined;
@@ -318,18 +303,23 @@ export class TaskScope extends EmittingScope {
     return this.#ending.then(() => (this.#ending = undefined));
   }
 
-  override sendsWithoutId(what: string, cure: string): void {
-    if (this.#listener === undefined || this.once === undefined) return;
-    const text = `${this.agent}.${this.#listener.name}: the follow-up "${what}" has no id, so each execution sends it again. ${cure} In a loop, each item needs an id of its own. Inside an effect, use the effect's key in place of context.id.`;
-    warnOnce({ owner: this.#listener, warn: (line) => this.log.warn({}, line) }, text, "follow-up");
+  override asSender(): Sender {
+    return {
+      earlier: () => (this.#execution.repeated ? this.records.earlier() : []),
+      keepFirst: (name, value) => this.records.keepFirst(name, value),
+      warn: (text) => this.records.warn(text),
+      stop: this.#stop,
+      waiver: this.about === undefined ? "option" : "retry",
+    };
+  }
+
+  get #stop(): (error: MeshError) => MeshError {
+    return (error) => (this.#effects ??= recordedEffects(this.records)).stop(error);
   }
 
   get #sender(): FollowUps {
-    if (this.#followUps) return this.#followUps;
-    const stop = (error: MeshError) =>
-      (this.#effects ??= recordedEffects(this.records)).stop(error);
     const { ownership } = this.#execution;
-    return (this.#followUps = new FollowUps(this, () => this.records, stop, ownership));
+    return (this.#followUps ??= new FollowUps(this, () => this.records, this.#stop, ownership));
   }
 
   override get loadedRecords(): readonly EffectRecord[] | undefined {

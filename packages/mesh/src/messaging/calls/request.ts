@@ -22,11 +22,10 @@ import { assertTransferable } from "../../runtime/outbox.ts";
 import { OutgoingTransfer } from "../../runtime/parts/outgoing-transfer.ts";
 import { leewayField, renewedMs } from "../../runtime/chains/renewal.ts";
 import { newId } from "../../runtime/runtime.ts";
-import { noteUnsafeSend } from "../../runtime/unsafe-sends.ts";
 import { isBounded, type CallOptions, type Route } from "./route.ts";
 
-function isHarmless({ capability }: Route): boolean {
-  return capability.idempotent === true || capability.readOnly === true;
+export function isHarmless({ capability }: Route, options: CallOptions): boolean {
+  return options.isHarmless ?? (capability.idempotent === true || capability.readOnly === true);
 }
 
 /** The state that all attempts of one call share: its input, limits, span and metrics. */
@@ -59,8 +58,6 @@ export class CallRequest {
   readonly #payload: Uint8Array;
   readonly #parent: string | undefined;
   readonly #signal: AbortSignal | undefined;
-  /** Set if the call is unsafe to repeat, and its caller may run again. */
-  readonly #ended: ((hasActed: boolean) => void) | undefined;
   #firstId: string | undefined;
   #span: OpenSpan | undefined;
 
@@ -82,11 +79,8 @@ export class CallRequest {
     this.#signal = options.signal;
     this.#effect = scope?.effectKey;
     scope?.ledger?.sent("call", `${route.agent}.${route.name}`);
-    this.#isHarmless = options.isHarmless ?? isHarmless(route);
-    if (!this.#isHarmless) {
-      const target = `${route.agent}.${route.name}`;
-      this.#ended = noteUnsafeSend({ runtime: route.runtime, kind: "call", target });
-    }
+    this.#isHarmless = isHarmless(route, options);
+    if (!this.#isHarmless) scope?.noteUnsafeSend?.();
     const { spans } = route.runtime;
     this.#parent = spans ? spans.running() : outgoingTrace(scope);
     const bound = options.detached === true ? undefined : scope;
@@ -127,7 +121,7 @@ export class CallRequest {
   dispatch(call: Dispatched): void {
     const { runtime, agent, name } = this.#route;
     const go = () => runtime.chains.dispatch(call, this.bound, agent, name, this.budget);
-    const checking = this.#ended && this.scope?.checkStall?.();
+    const checking = !this.#isHarmless && this.scope?.checkStall?.();
     if (checking) checking.then(go, (loss: MeshError) => call.refused(loss));
     else go();
   }
@@ -203,7 +197,6 @@ export class CallRequest {
   /** Counts the call as answered, and ends its span. */
   succeeded(now: number): void {
     const { metrics } = this.#route;
-    this.#ended?.(true);
     metrics.ok.value++;
     this.#span?.end();
     metrics.duration.observe((now - this.#startedMs) / 1_000);
@@ -217,7 +210,6 @@ export class CallRequest {
   /** Counts the call as failed, and ends its span. */
   failed(error: MeshError): void {
     const { metrics, agent, name } = this.#route;
-    this.#ended?.(this.deliveries > 0);
     const capability = `${agent}.${name}`;
     // An imported tool says so in its error if it is idempotent, or was not reached.
     const { repeatable } = Object(error.details) as Record<string, unknown>;

@@ -1,6 +1,9 @@
-import { rejectAtCaller, type MeshError } from "@plexus/core";
+import { rejectAtCaller, unsafeCallOf, type Envelope, type MeshError } from "@plexus/core";
+import { isUndecided } from "../../runtime/sends/refused-send.ts";
+import { cipherOf, sendOnce, type SendOnce } from "../../runtime/send-once.ts";
+import { isHarmless } from "./request.ts";
 import { Exchange } from "./exchange.ts";
-import { timeoutMs, type CallOptions, type Route } from "./route.ts";
+import { checkOutput, timeoutMs, type CallOptions, type Route } from "./route.ts";
 
 /** A request with one answer. */
 class UnaryCall extends Exchange {
@@ -30,6 +33,15 @@ class UnaryCall extends Exchange {
   }
 }
 
+/** Resolves with the answer as it has arrived too, because its schema may transform it. */
+class RecordedCall extends UnaryCall {
+  protected override complete(envelope: Envelope): unknown {
+    return { arrived: envelope.value, output: super.complete(envelope) };
+  }
+}
+
+const CURE =
+  "Make the call in an effect of its own, or declare its capability idempotent or readOnly.";
 const NO_OPTIONS: CallOptions = {};
 
 /** Calls a capability and resolves with its validated answer, or rejects with a MeshError. */
@@ -38,7 +50,30 @@ export function callOnce(
   input: unknown,
   options: CallOptions = NO_OPTIONS,
 ): Promise<unknown> {
+  const once = isHarmless(route, options) ? undefined : sendOnce();
+  if (once) return recordedCall(once, route, input, options);
   return new Promise((resolve) => {
     new UnaryCall(route, input, options, resolve).start(options.signal);
   });
+}
+
+async function recordedCall(once: SendOnce, route: Route, input: unknown, options: CallOptions) {
+  const { runtime, agent, name } = route;
+  let answer: { arrived: unknown; output: unknown } | undefined;
+  const arrived = await once({
+    name: `call ${agent}.${name}`,
+    value: input,
+    cure: CURE,
+    cipher: cipherOf(runtime.trust, () =>
+      runtime.subjects.rpcInstance(agent, name, runtime.client),
+    ),
+    mayHaveActed: (error) => isUndecided(error) && unsafeCallOf(error) !== undefined,
+    async send(_, value) {
+      answer = (await new Promise<unknown>((resolve) => {
+        new RecordedCall(route, value, options, resolve).start(options.signal);
+      })) as typeof answer;
+      return answer!.arrived;
+    },
+  });
+  return answer ? answer.output : checkOutput(route, arrived);
 }

@@ -19,7 +19,7 @@ import {
   plainHops,
   lasting,
 } from "@plexus/core";
-import { afterStallCheck, sendUnsafely } from "../../runtime/unsafe-sends.ts";
+import { afterStallCheck, senderOf } from "../../runtime/send-once.ts";
 import { refusal, unheard } from "../../runtime/chains/chain-rules.ts";
 import { nowMs, nowUs } from "../../base/clock.ts";
 import { HEADER_ID } from "../../base/event-task-id.ts";
@@ -92,14 +92,10 @@ export class DurablePublisher {
         orderKey:
           options.key ?? ifReadable(() => this.#topic.key?.(decodeCopy(fields.payload) as never)),
       };
-      const once = currentScope()?.followUps(id);
-      const start = () =>
-        once
-          ? once(this.#followUp(value, subject, fields, id, labeled))
-          : afterStallCheck(() => this.#publish(subject, fields, id, labeled));
-      const isSafe = id !== undefined || currentScope()?.once !== undefined;
-      const send = { runtime: this.#runtime, kind: "event", target: this.#topic.name } as const;
-      const sending = isSafe ? start() : sendUnsafely(send, start);
+      const once = senderOf(id);
+      const sending = once
+        ? once(this.#followUp(value, subject, fields, id, labeled))
+        : afterStallCheck(() => this.#publish(subject, fields, id, labeled));
       // `ReusedIds` warns of an id that is used on two subjects.
       const use = {
         name: `publish ${this.#topic.name}`,

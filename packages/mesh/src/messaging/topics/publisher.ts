@@ -9,7 +9,6 @@ import {
   validate,
   plainHops,
 } from "@plexus/core";
-import { noteUnsafeSend, type UnsafeSend } from "../../runtime/unsafe-sends.ts";
 import { MeshError } from "@plexus/core";
 import { encodeChecked, fillDefaults } from "@plexus/core";
 import { topicSubject } from "@plexus/core";
@@ -65,8 +64,8 @@ export class Publisher {
   readonly #runtime: Runtime;
   readonly #topic: Topic;
   readonly #published: Cell;
-  /** Undefined for the streams of assistants and graphs, whose readers expect a new execution. */
-  readonly #asSend: UnsafeSend | undefined;
+  /** True for the streams of assistants and graphs, whose readers expect a new execution. */
+  readonly #isStream: boolean;
   readonly #subjects = new Map<string, string>();
   /** Subjects on which the broker has accepted an event. */
   readonly #proven = new Set<string>();
@@ -82,9 +81,8 @@ export class Publisher {
     this.#runtime = runtime;
     this.#topic = topic;
     this.#published = runtime.metrics.published.with({ topic: topic.name });
-    const isStream =
+    this.#isStream =
       topic.name.startsWith(ASSISTANT_PREFIX) || topic.name.startsWith("workflow-streams");
-    this.#asSend = isStream ? undefined : { runtime, kind: "plain-event", target: topic.name };
     const prefix = topic.subject ? 0 : runtime.subjects.event("").length;
     runtime.link.refusals.listen((subject, error) => {
       if (!this.#subjects.has(subject.slice(prefix))) return false;
@@ -121,7 +119,7 @@ export class Publisher {
 
   #send(subject: string, fields: EnvelopeFields): Promise<void> {
     const { pauseDetector } = this.#runtime.link;
-    if (this.#asSend) noteUnsafeSend(this.#asSend)?.(this.#runtime.link.connected);
+    if (!this.#isStream) currentScope()?.noteUnsafeSend?.();
     if (!pauseDetector.inDoubt()) return this.#sendNow(subject, fields);
     const kept = { ...fields, payload: fields.payload.slice() };
     const send = async (): Promise<void> => this.#sendNow(subject, kept);

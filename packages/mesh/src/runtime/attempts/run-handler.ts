@@ -26,14 +26,10 @@ export function runHandler<Input, S extends Scope>(
   wait = (handling: PromiseLike<unknown>): Promise<unknown> => Promise.resolve(handling),
 ): Ending {
   const refusal = scope.work?.refusal;
-  const wasLost = scope.repeatable?.past === "lost";
-  if (refusal && !wasLost) return { error: scope.canceled ?? refusal };
+  if (refusal) return { error: scope.canceled ?? refusal };
   const start = (): Ending => {
     try {
       if (scope.canceled) throw scope.canceled;
-      // The sends of a lost execution stay in doubt, even if this one does not get as far.
-      if (wasLost) scope.sends();
-      if (refusal) throw refusal;
       const ambiguous = ambiguousEffect(scope);
       if (ambiguous !== undefined) throw parked(ambiguous);
       const result = runInScope(scope, handler, input, scope);
@@ -52,8 +48,8 @@ export function runHandler<Input, S extends Scope>(
 
 /** Keeps what a failed attempt has awaited and sent, for the attempts that follow. */
 export function keepResults(scope: Scope, thrown: unknown): Promise<unknown> | undefined {
-  const { awaitedResults, unsafeSends } = scope;
-  const keeping = [awaitedResults, unsafeSends].flatMap((one) => one?.interrupted(thrown) ?? []);
+  const { awaitedResults, sends } = scope;
+  const keeping = [awaitedResults, sends].flatMap((one) => one?.interrupted(thrown) ?? []);
   return keeping.length > 0 ? settledWithin(Promise.all(keeping), COPY_MS) : undefined;
 }
 
@@ -62,10 +58,9 @@ function ambiguousEffect({ loadedRecords }: Scope): string | undefined {
 }
 
 function returned(scope: Scope, value: unknown): Ending {
-  if (isParked(scope.broken)) return threw(scope, scope.broken);
+  if (scope.broken) return threw(scope, scope.broken);
   scope.hasOutcome = true;
-  if (scope.broken) void keepResults(scope, undefined);
-  else scope.awaitedResults?.returned();
+  scope.awaitedResults?.returned();
   const outcome = (): WorkOutcome => (scope.broken ? { error: scope.broken } : { value });
   const sending = scope.returned();
   return sending ? sending.then(outcome, (thrown: unknown) => threw(scope, thrown)) : outcome();

@@ -1,7 +1,5 @@
 import {
   AwaitedResults,
-  UnsafeSends,
-  type RepeatableWork,
   asInTask,
   directEffects,
   readLineage,
@@ -27,6 +25,7 @@ import type { Context, TaskContext } from "../../base/context.ts";
 import type { Logger } from "../../base/log.ts";
 import { UNDECIDED, traceIdOf } from "../../base/traceparent.ts";
 import type { Once, Send } from "../sends/follow-up.ts";
+import type { KeptSends, Sender } from "../sends/kept-sends.ts";
 import type { ScopeEffects } from "../sends/work-effects.ts";
 import type { TaskLedger } from "../sends/task-ledger.ts";
 import type { StatedAttempts } from "../sends/stated-attempts.ts";
@@ -103,14 +102,12 @@ export class Scope implements Omit<TaskContext, "emit"> {
   declare awaitedResults?: AwaitedResults;
   /** True once `runHandler` has the handler's outcome. */
   declare hasOutcome?: true;
-  /** Set in a task. Notes a send that another execution would repeat, so that the handler stays. */
+  /** Set in a task. Notes a send without an id, so that the handler stays on its host. */
   noteUnsafeSend?(): void;
   /** Set in a task. Returns a promise after a stall, which rejects if another host has the task. */
   checkStall?(): Promise<void> | undefined;
-  /** Set in the handler of a task, a stored event or a stored command. */
-  declare repeatable?: RepeatableWork;
-  /** Set once such a handler has sent something that is unsafe to repeat. */
-  declare unsafeSends?: UnsafeSends;
+  /** Set once the handler has sent something without an id. */
+  declare sends?: KeptSends;
   /** Set in a task. Counts a call or a command as under way, until the returned function is called. */
   beginSend?(): () => void;
   /** Set in a task. */
@@ -230,10 +227,15 @@ export class Scope implements Omit<TaskContext, "emit"> {
     return records && (this.awaitedResults ??= new AwaitedResults(records));
   }
 
-  /** Counts the handler's unsafe sends, while it runs and if its work may run again. */
-  sends(): UnsafeSends | undefined {
-    const work = this.hasOutcome && !this.#canceled ? undefined : this.repeatable;
-    return work && (this.unsafeSends ??= new UnsafeSends(work, () => this.resultRecords!));
+  /** True while the handler's work may run again, and so has to know what it has sent. */
+  get recordsSends(): boolean {
+    const isTask = this.ledger !== undefined;
+    if (!isTask && this.recorded === undefined) return false;
+    return !this.hasOutcome || this.#canceled !== undefined || this.sends?.isEnding === true;
+  }
+
+  asSender(): Sender {
+    return this.recorded!.asSender();
   }
 
   /** The records of earlier executions, if they were read before the handler. */
@@ -282,11 +284,6 @@ export class Scope implements Omit<TaskContext, "emit"> {
 
   /** Present in a task that would wait out outages, did it not state `attempts`. */
   declare statedAttempts?: StatedAttempts;
-
-  /** Warns a listener of an append, a run or a message without an id. @param cure what to write instead */
-  sendsWithoutId(_what: string, _cure: string): void {
-    // Other handlers were never promised that such a message is sent once.
-  }
 
   /** True if this is a task's handler and it is still executing the task. */
   get executesTask(): boolean {
@@ -375,7 +372,7 @@ export class Scope implements Omit<TaskContext, "emit"> {
     if (this.#canceled) return;
     this.#canceled = reason;
     if (!this.hasOutcome) void this.awaitedResults?.interrupted();
-    if (!this.hasOutcome) void this.unsafeSends?.interrupted(reason);
+    if (!this.hasOutcome) void this.sends?.interrupted();
     this.#controller?.abort(reason);
     for (const listener of this.#listeners ?? []) listener(reason);
     this.#listeners = undefined;

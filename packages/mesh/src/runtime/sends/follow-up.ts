@@ -5,19 +5,24 @@ export interface FollowUp<T> {
   /** The subject or key that it goes to. */
   readonly target?: string;
   readonly value: unknown;
+  /** What tells two sends without an id apart, if that is not `value`. */
+  readonly content?: unknown;
   /** The idempotency key that the handler has given. */
   readonly id: string | undefined;
-  /** Shows where the id belongs, in the error or the warning for a follow-up without one. */
+  /** Shows where the id belongs, in the error for a follow-up without one. */
   readonly cure: string;
   /** For whom a task is submitted, and its `delay` or `at`. Both belong to its content. */
   readonly terms?: { readonly tenant: string; readonly start: string };
   /**
    * Sends a copy of the value under an idempotency key. The result is recorded, and returned to later executions.
    * @param changed true if an earlier execution may have used the key with another value
+   * @param isResent true if the send may have taken effect under this key
    */
-  send(id: string, value: unknown, changed: boolean): Promise<T>;
+  send(id: string, value: unknown, changed: boolean, isResent?: boolean): Promise<T>;
   /** For a target that soon forgets ids: looks for a follow-up that may have been sent since a time, in ms since the epoch. */
   find?(id: string, since: number): Promise<{ readonly result: T } | undefined>;
+  /** For a target that forgets an id with its result: true if it may have forgotten a send of this time. */
+  mayHaveForgotten?(since: number): boolean;
   /** For a command, which may be a read: asks whether the one with this id has changed anything. */
   readonly hasActed?: (id: string) => Promise<boolean>;
   /** The name of the entity, if this is a command. */
@@ -28,12 +33,25 @@ export interface FollowUp<T> {
   markAsRead?(): void;
   /** Called in place of `send` if an earlier execution has recorded the result. */
   replayed?(id: string, value: unknown): void;
-  /** True if the result may hold personal data, which must not be recorded. A later execution then sends the same id again. */
+  /** True if the result may hold personal data, which is recorded only if `cipher` encrypts it. Otherwise a later execution sends the same id again. */
   readonly personal?: boolean | undefined;
+  /** Encrypts the recorded result. Resolves with undefined if this process has no key. */
+  readonly cipher?: (() => Promise<Cipher | undefined>) | undefined;
   /** True if the target is forgettable or confidential, so that the sender may keep only hashes. */
   readonly secret?: boolean | undefined;
-  /** True if each execution sends it again when it has no id. A listener's other follow-ups are found by their content. */
-  readonly needsId?: boolean;
+}
+
+export interface Cipher {
+  encrypt(clear: Uint8Array): unknown;
+  decrypt(encrypted: unknown): Uint8Array;
+}
+
+/** A send without an id, as `KeptSends` takes it. */
+export interface KeptSend<T> extends Omit<FollowUp<T>, "id"> {
+  /** For a send that has no value to compare: true if it would have led to this recorded result. */
+  explains?(result: T): boolean;
+  /** Set if the target knows no ids, so that a send in doubt must not be made again. */
+  mayHaveActed?(error: unknown): boolean;
 }
 
 /** Sends a follow-up unless an earlier execution of the task has sent it. */

@@ -1,6 +1,7 @@
 import type { EffectRecord, MeshError, ResultRecords } from "@plexus/core";
 import type { Context, TaskContext } from "../../base/context.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
+import type { Sender } from "./kept-sends.ts";
 
 /** A stored command or a follower's event. @internal */
 export interface EffectOwner {
@@ -25,6 +26,8 @@ export interface EffectAttempt {
   readonly attempt: number;
   /** True if no retry follows, so that the branches of a failed handler may go on. */
   readonly isLast?: boolean;
+  /** True if the work is tried again without an operator even after it was given up. */
+  readonly isEndless?: boolean;
   /** Fetches the encryption key of the person whom the work is about, if it is about one. */
   personalKey?(): Promise<PersonalKey> | undefined;
 }
@@ -42,6 +45,7 @@ export interface ScopeEffects extends ResultRecords, Pick<TaskContext, "effect">
   /** Reads the effects of earlier attempts, if there are likely to be some. Never rejects. */
   load(): Promise<void> | undefined;
   threw(): void;
+  asSender(): Sender;
 }
 
 /** The effects of one piece of work that is not a task, across its attempts. @internal */

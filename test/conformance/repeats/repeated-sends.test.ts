@@ -6,7 +6,7 @@ import { END, START, StateGraph } from "@plexus/workflow";
 import * as fc from "fast-check";
 import { expect, test, vi } from "vitest";
 import { z } from "zod";
-import { fired, gate, metric, silent, useMeshes } from "../../support/mesh.ts";
+import { fired, gate, useMeshes } from "../../support/mesh.ts";
 import { NODE_ON_SOURCES, startProcess } from "../../support/processes.ts";
 import { sized } from "../../support/size.ts";
 import { ACK_WAIT_MS, Cart, Orders, PLACES, SENDS, Till, WORKS } from "./program.ts";
@@ -32,10 +32,8 @@ interface Cell {
   readonly stallMs: number;
 }
 
-/** The hosts of one cell, and what they have reported. */
+/** The hosts of one cell. */
 class Site {
-  readonly warnings: string[] = [];
-  readonly hosts: Mesh[] = [];
   readonly struck = gate();
   isDone = false;
   readonly cell: Cell;
@@ -48,10 +46,8 @@ class Site {
 
   /** Starts a host whose executions meet these faults, one each. */
   async host(...faults: ((mesh: Mesh, signal: AbortSignal) => unknown)[]) {
-    const warn = (_: unknown, text?: string) => void this.warnings.push(text!);
     const { work, at } = this.cell;
-    const mesh = await meshes.join({ log: { ...silent, warn } });
-    this.hosts.push(mesh);
+    const mesh = await meshes.join();
     const meet = (signal: AbortSignal) => (this.struck.open(), faults.shift()?.(mesh, signal));
     const hooks: Hooks = {
       strike: (signal) => at === "inside" && meet(signal),
@@ -153,7 +149,7 @@ async function stall(site: Site, meanwhile: () => Promise<unknown>): Promise<voi
   await expect.poll(() => said("has sent"), patiently).toBe(true);
   await expect.poll(() => (site.isDone ||= said("done")), patiently).toBe(true);
   first.child.kill("SIGTERM");
-  site.warnings.push(...(await first.result).stdout.split("\n"));
+  await first.result;
 }
 
 /** Hosts the targets of one place. Returns a function that counts what each has executed. */
@@ -194,7 +190,7 @@ const cells = Object.keys(CAUSES).flatMap((cause, row): Cell[] => {
 });
 
 test.each(cells)(
-  "after $cause $at effects, each send of a $work is made once or has its warning",
+  "after $cause $at effects, each send of a $work is made once",
   { timeout: 180_000 },
   async (cell) => {
     const site = new Site(cell, await meshes.join());
@@ -202,30 +198,21 @@ test.each(cells)(
     const countSafe = await countAt(site.mesh, "safe");
     await CAUSES[cell.cause]!(site);
     await site.finish();
-    const about = (target: string) =>
-      site.warnings.filter((text) => text.includes(` ${target}`) && text.includes("repeated"));
     const wrong = async () => {
       const found: string[] = [];
       for (const [index, place] of PLACES.entries()) {
         const counts = await counters[index]!();
         for (const send of SENDS) {
-          const [count, said] = [counts[send], about(`${place}-${send}`)];
-          const isAccused = said.some((text) => text.includes("has repeated"));
-          const isRight = count === 1 ? !isAccused : count > 1 && said.length > 0;
-          // Two hosts that execute the work side by side may each give the warning.
-          if (!isRight || said.length > (cell.cause === "stall" ? 2 : 1))
-            found.push(`${place} ${send}: ${count} times, with ${JSON.stringify(said)}`);
+          // A host that stalls records nothing before another one takes its work.
+          const mayRepeat = send === "plain-event" || cell.cause === "stall";
+          if (counts[send] === 0 || (counts[send] > 1 && !mayRepeat))
+            found.push(`${place} ${send}: ${counts[send]} times`);
         }
       }
       return found;
     };
     await expect.poll(wrong, { timeout: sized(30_000, 5_000) }).toEqual([]);
-    expect(about("safe-")).toEqual([]);
     expect(await countSafe()).toMatchObject({ command: 1, task: 1, event: 1, append: 1 });
-    if (cell.cause !== "outage") return;
-    const labels = { agent: "shop", kind: "call", target: "outside-call.act" };
-    expect(await metric(site.hosts[0]!, "plexus_unsafe_repeats_total", labels)).toBe(1);
-    expect(about("outside-call")[0]).toContain("has met an outage (HTTP 503)");
   },
 );
 
@@ -236,32 +223,38 @@ test("a host that has lost its task in a stall makes none of its remaining sends
   await countAt(site.mesh, "safe");
   await stall(site, () => site.finish());
   await expect.poll(countLate!).toEqual(Object.fromEntries(SENDS.map((send) => [send, 1])));
-  expect(site.warnings).toContainEqual(
-    expect.stringContaining("may have repeated the call outside"),
-  );
 }, 120_000);
 
-test("a node is warned of the call that its retry repeats, and not of one that it reaches first", async () => {
-  const warnings: string[] = [];
-  const mesh = await meshes.join({
-    log: { ...silent, warn: (_, text) => void warnings.push(text) },
-  });
-  const [early, late] = [targetsOf("outside").call, targetsOf("late").call];
-  for (const bank of [early, late]) await mesh.host(bank, { act: () => undefined });
-  const pay = async (_: unknown, { attempt }: { attempt: number }) => {
-    await mesh.get(early).act(null);
-    if (attempt < 3) throw status(500);
-    await mesh.get(late).act(null);
-    return {};
-  };
-  await new StateGraph({ note: z.string().optional() }, { name: "checkout" })
-    .addNode("pay", pay, { retry: { attempts: 3, first: "1ms" } })
+test.each([
+  ["by itself", false],
+  ["in a task", true],
+])("a node that is retried or polls %s repeats no call", async (_, isInTask) => {
+  const mesh = await meshes.join();
+  const calls = { outside: 0, open: 0, late: 0 };
+  const call = (place: keyof typeof calls) => mesh.get(targetsOf(place).call).act(null);
+  for (const place of ["outside", "open", "late"] as const)
+    await mesh.host(targetsOf(place).call, { act: () => void calls[place]++ });
+  const graph = new StateGraph({ note: z.string().optional() }, { name: "checkout" })
+    .addNode(
+      "pay",
+      async (__, context) => {
+        await call("outside");
+        if (context.attempt < 3) throw status(500);
+        await context.until(() => call("open").then(() => calls.open > 2), { every: "5ms" });
+        await call("late");
+        return {};
+      },
+      { retry: { attempts: 3, first: "1ms" } },
+    )
     .addEdge(START, "pay")
     .addEdge("pay", END)
-    .compile()
-    .invoke({});
-  expect(warnings).toEqual([
-    expect.stringMatching(/^Node pay of graph checkout has repeated the call outside-call.act/),
-  ]);
-  expect(await metric(mesh, "plexus_unsafe_repeats_total")).toBe(2);
+    .compile();
+  await mesh.host(Till, {
+    async pay(__, { attempt }) {
+      await graph.invoke({});
+      if (attempt === 1) throw new Error("planned");
+    },
+  });
+  await (isInTask ? (await mesh.submit(Till, "pay", null)).result() : graph.invoke({}));
+  expect(calls).toEqual({ outside: 1, open: isInTask ? 4 : 3, late: 1 });
 });

@@ -1,0 +1,104 @@
+import {
+  enclosingEffects,
+  runningHandler,
+  runningNode,
+  tracing,
+  type EnclosingEffect,
+  type SendingNode,
+} from "@plexus/core";
+import { currentScope, type Scope } from "./handler-context.ts";
+import { newId } from "./runtime.ts";
+import type { Trust } from "./trust.ts";
+import type { FollowUp, KeptSend, Once } from "./sends/follow-up.ts";
+import { KeptSends, type Origin } from "./sends/kept-sends.ts";
+import { branchesMs } from "./sends/refused-send.ts";
+import { currentPlace } from "./sends/send-group.ts";
+
+/** Makes a send without an id, unless an earlier execution of the running work has made it. */
+export interface SendOnce {
+  <T>(send: KeptSend<T>, idIfNew?: string): Promise<T>;
+  /** Stores the sends so far. */
+  store(): Promise<void>;
+}
+
+/** Undefined if the running code is executed only once. */
+export function sendOnce(): SendOnce | undefined {
+  const scope = currentScope();
+  scope?.noteUnsafeSend?.();
+  const node = runningNode.sender(scope?.recordsSends === true);
+  if (node === "polls" || (node === undefined && !scope?.recordsSends)) return undefined;
+  const sends = node ? sendsOfNode(node) : sendsOfHandler(scope!);
+  const step = tracing.step();
+  // The key of a handler's effect changes when an operator has the effect run again.
+  const outer = node ? "" : scope!.effectKey;
+  const origin: Origin = {
+    within: `${outer} ${step?.graph} ${step?.step} ${effectsInside(node?.around)}`,
+    place: currentPlace(),
+    onWait: () => branchesMs(scope?.deadlineMs),
+  };
+  const once = <T>(send: KeptSend<T>, id = newId()) => sends.once(send, origin, id);
+  return Object.assign(once, { store: () => sends.store() });
+}
+
+/** Returns the function that sends an event or an append, if the running work has to record it. */
+export function senderOf(id: string | undefined): Once | undefined {
+  const scope = currentScope();
+  const inOrder = scope?.followUps(id);
+  const once = id === undefined && !scope?.once ? sendOnce() : undefined;
+  if (once === undefined) return inOrder;
+  return (followUp) => {
+    const send = (own: string, value: unknown) =>
+      inOrder
+        ? inOrder({ ...followUp, id: own })
+        : afterStallCheck(() => followUp.send(own, value, false));
+    return once({ ...followUp, send });
+  };
+}
+
+function sendsOfNode(node: SendingNode): KeptSends {
+  node.sends ??= new KeptSends({ ...node.records, stop: node.stop, waiver: "retry" });
+  return node.sends as KeptSends;
+}
+
+function sendsOfHandler(scope: Scope): KeptSends {
+  if (scope.sends) return scope.sends;
+  scope.sends = new KeptSends(scope.asSender());
+  if (scope.canceled) void scope.sends.interrupted();
+  return scope.sends;
+}
+
+function effectsInside(around: EnclosingEffect | undefined): string {
+  let path = "";
+  for (let one = enclosingEffects.getStore(); one && one !== around; one = one.outer)
+    path += `${one.id} `;
+  return path;
+}
+
+runningHandler.idOfSend = (send) => {
+  const once = sendOnce();
+  if (once === undefined) return undefined;
+  const found = { id: newId(), stored: Promise.resolve() };
+  const use = (id: string): void => void (found.id = id);
+  const noting = once({ ...send, send: async (id) => use(id), replayed: use }, found.id);
+  // A run or a turn costs far more than this write, after which not even a crash repeats it.
+  found.stored = noting.then(() => once.store());
+  return found;
+};
+
+/** Encrypts a recorded result as the messages on a subject are, if those are confidential. */
+export function cipherOf(
+  trust: Trust | undefined,
+  subject: () => string,
+): FollowUp<unknown>["cipher"] {
+  if (trust === undefined) return undefined;
+  return async () => ({
+    encrypt: (clear) => trust.encryptLike(subject(), clear) ?? clear,
+    decrypt: (kept) => (kept instanceof Uint8Array ? kept : trust.decrypt(kept as never)),
+  });
+}
+
+/** Sends at once, unless the host has stalled. Then it rejects if another host has the task by now. */
+export function afterStallCheck<T>(send: () => Promise<T>): Promise<T> {
+  const checking = currentScope()?.checkStall?.();
+  return checking ? checking.then(send) : send();
+}

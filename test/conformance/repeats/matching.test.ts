@@ -1,0 +1,122 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import { MeshError, agent, state } from "@plexus/core";
+import type { Mesh, TaskContext } from "@plexus/mesh";
+import { END, START, StateGraph, hostGraph, remoteGraph } from "@plexus/workflow";
+import { expect, test } from "vitest";
+import { z } from "zod";
+import { useMeshes } from "../../support/mesh.ts";
+
+const meshes = useMeshes();
+const durable = { retry: { attempts: 3, first: 1, max: 1 } };
+const Shop = agent("shop", {
+  capabilities: { pay: { input: z.null(), output: z.unknown(), durable } },
+});
+const Bank = agent("bank", {
+  capabilities: { debit: { input: z.number(), output: z.number().transform((n) => `#${n}`) } },
+});
+
+function failIf(condition: boolean): void {
+  if (condition) throw new Error("planned");
+}
+
+/** Submits a task whose handler gets the number of its execution. A debit takes `cents` ms. */
+async function shop(pay: (mesh: Mesh, execution: number, context: TaskContext) => unknown) {
+  const mesh = await meshes.join();
+  const debits: number[] = [];
+  await mesh.host(Bank, {
+    async debit(cents) {
+      if (cents < 0) throw new MeshError("CONFLICT", "No such amount.");
+      const receipt = debits.push(cents);
+      await sleep(cents);
+      return receipt;
+    },
+  });
+  let executions = 0;
+  await mesh.host(Shop, { pay: (_, context) => pay(mesh, ++executions, context) });
+  const task = await mesh.submit(Shop, "pay", null);
+  const retry = async (...run: string[]) => {
+    await mesh.tasks.retry(task.id, run.length > 0 ? { run } : {});
+    return mesh.tasks.get(task.id).result();
+  };
+  return { mesh, debits, task, retry };
+}
+
+test("equal calls are counted, and get their recorded answers in any order", async () => {
+  const { debits, task } = await shop(async (mesh, n) => {
+    const receipts = [];
+    for (const cents of n === 1 ? [1, 2, 1] : [2, 1, 1, 1])
+      receipts.push(await mesh.get(Bank).debit(cents));
+    failIf(n === 1);
+    return receipts;
+  });
+  expect(await task.result()).toEqual(["#2", "#1", "#3", "#4"]);
+  expect(debits).toEqual([1, 2, 1, 1]);
+});
+
+test("a call that is under way when its handler throws is recorded with its answer", async () => {
+  const { debits, task } = await shop((mesh, n) =>
+    Promise.all([mesh.get(Bank).debit(300), sleep(50).then(() => failIf(n === 1))]),
+  );
+  expect([((await task.result()) as unknown[])[0], debits]).toEqual(["#1", [300]]);
+});
+
+test("a changed call waits for an operator, and a refused one stops none", async () => {
+  const { debits, task, retry } = await shop(async (mesh, n) => {
+    await mesh.get(Bank).debit(n === 1 ? -1 : Math.min(n, 3));
+    failIf(n === 2);
+  });
+  await expect(task.result()).rejects.toThrow("content differs");
+  await expect(retry()).rejects.toThrow(/content differs.*effect of its own/);
+  expect(debits).toEqual([2]);
+  await retry("changed-sends");
+  expect(debits).toEqual([2, 3]);
+});
+
+test("a call without an answer is made again only if an operator says so", async () => {
+  const { debits, task, retry } = await shop(async (mesh, n) => {
+    const debit = mesh.get(Bank).debit(900, { timeout: n === 1 ? 400 : 10_000 });
+    await debit.catch(() => failIf(true));
+  });
+  await expect(task.result()).rejects.toThrow("nothing tells whether it has taken effect");
+  expect(debits).toEqual([900]);
+  await retry("changed-sends");
+  expect(debits).toEqual([900, 900]);
+});
+
+test("an effect that is retried in its execution calls once", async () => {
+  const { debits, task } = await shop((mesh, _, context) => {
+    const pay = (fails: boolean) =>
+      context.effect(["pay"], async () => failIf(Boolean(await mesh.get(Bank).debit(1)) && fails));
+    return pay(true).catch(() => pay(false));
+  });
+  await task.result();
+  expect(debits).toEqual([1]);
+});
+
+test.each([false, true])("updates match by what they do (forgettable: %s)", async (forgettable) => {
+  const Sums = state("sums", { schema: z.number(), forgettable });
+  const { mesh, task } = await shop(async (own, n) => {
+    for (const more of n === 1 ? [1, 10] : [10, 1, 100])
+      await own.state(Sums).update("ada", (sum = 0) => sum + more);
+    failIf(n === 1);
+  });
+  await task.result();
+  expect((await mesh.state(Sums).get("ada"))?.value).toBe(111);
+});
+
+test("a run without a thread and an id is found again", async () => {
+  let runs = 0;
+  const graph = new StateGraph({ count: z.number() }, { name: "refund" })
+    .addNode("pay", () => ({ count: ++runs }))
+    .addEdge(START, "pay")
+    .addEdge("pay", END)
+    .compile();
+  await hostGraph(await meshes.join(), graph);
+  const { task } = await shop(async (mesh, n) => {
+    const refund = () => remoteGraph(mesh, graph).invoke({ count: 0 });
+    const outputs = [(await refund()).output, (await refund()).output];
+    failIf(n === 1);
+    return outputs;
+  });
+  expect([await task.result(), runs]).toEqual([[{ count: 1 }, { count: 2 }], 2]);
+});
