@@ -216,43 +216,33 @@ test("a retry looks for many unconfirmed appends without reading their key once 
   expect(stored.map(({ data }) => sequences[data])).toEqual(stored.map((one) => one.sequence));
 });
 
-test("a listener is warned once, in its first execution, of each send that needs an id, and a task is not", async () => {
-  const log = warningLog();
-  const mesh = await meshes.join({ log });
-  const { sends } = await targets(mesh);
-  const warnings = () => log.warnings.splice(0).filter((text) => text.includes("has no id"));
-  const ask = () => mesh.questions.post("Ship it?");
-  for (const [name, send] of Object.entries({ ...sends, ask })) {
-    const Desk = agent(`desk-${name}`, { capabilities: { work: { on: Days } } });
-    await mesh.host(Desk, { work: async () => void [await send(), await send()] });
-    await (await mesh.submit(Desk, "work", null)).result();
-    const needsId = ["append", "appendAll", "run", "message"].includes(name);
-    const warning = expect.stringMatching(`desk-${name}.work: .*{ id: `) as unknown;
-    expect(warnings()).toEqual(needsId ? [warning] : []);
-  }
-  const all = () => Promise.all(Object.values(sends).map((send) => send()));
-  await (await start(mesh, "task", () => all().then(() => null))).result();
-  expect(warnings()).toEqual([]);
-});
-
-test.for([{}, { id: "own" }])(
-  "a read with %j is asked again, and draws no warning",
-  async (options) => {
-    const log = warningLog();
-    const [mesh, other] = await Promise.all([meshes.join({ log }), meshes.join()]);
-    await targets(other);
-    const [read, added] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
-    const task = await start(mesh, "listener", async () => {
-      const count = await mesh.get(Stock, "nails").count(null, options);
-      read.resolve();
-      await added.promise;
-      failIf(count === 0);
+test.for(["listener", "task"] as const)(
+  "a %s's retry gets the same run, turn and append without an id",
+  async (kind) => {
+    const mesh = await meshes.join();
+    const { sends, effects } = await targets(mesh);
+    const task = await start(mesh, kind, async ({ attempt }) => {
+      for (const send of Object.values(sends)) await send();
+      failIf(attempt === 1);
     });
-    await read.promise.then(() => other.get(Stock, "nails").add(5)).then(added.resolve);
     await task.result();
-    expect(log.warnings.filter((text) => text.includes("has no id"))).toEqual([]);
+    await expect.poll(async () => new Set(Object.values(await effects()))).toEqual(new Set([1]));
   },
 );
+
+test.for([{}, { id: "own" }])("a read with %j is asked again", async (options) => {
+  const [mesh, other] = await Promise.all([meshes.join(), meshes.join()]);
+  await targets(other);
+  const [read, added] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  const task = await start(mesh, "listener", async () => {
+    const count = await mesh.get(Stock, "nails").count(null, options);
+    read.resolve();
+    await added.promise;
+    failIf(count === 0);
+  });
+  await read.promise.then(() => other.get(Stock, "nails").add(5)).then(added.resolve);
+  await task.result();
+});
 
 test.for([
   ["tenant", { tenant: "acme" }, { tenant: "globex" }],

@@ -149,7 +149,7 @@ test.each(Object.keys(KINDS))("%s does not repeat a call that it aborts", async 
 });
 
 test.each(["an event", "a subscription"])(
-  "%s whose call a drain aborts continues elsewhere",
+  "%s whose call a drain aborts is given up, and calls again when an operator says so",
   async (kind) => {
     const first = await meshes.join();
     const second = await meshes.join();
@@ -168,8 +168,13 @@ test.each(["an event", "a subscription"])(
     await expect.poll(() => debits, { timeout: 30_000 }).toBe(1);
     await host(second);
     await draining[Symbol.asyncDispose]();
+    const letters = () => second.tasks.deadLetters.list();
+    await expect.poll(letters, { timeout: 30_000 }).toHaveLength(1);
+    const { id, message } = (await letters())[0]!;
+    expect([message, debits]).toEqual([expect.stringContaining("was not sent again"), 1]);
+    if (kind === "an event") await second.tasks.retry(id, { run: ["changed-sends"] });
+    else await second.tasks.deadLetters.retry(id);
     await expect.poll(() => debits, { timeout: 30_000 }).toBe(2);
-    expect(await second.tasks.deadLetters.list()).toEqual([]);
   },
 );
 
