@@ -8,7 +8,7 @@ export interface AssistantShow {
   readonly cost?: boolean;
   /** The name of the model that has written a reply. Default false. */
   readonly model?: boolean;
-  /** Who has answered an approval, and the reason that staff have given. Default false. */
+  /** The name of the person who has answered an approval, and their reason. Default false. */
   readonly staff?: boolean;
   /** The model's reasoning, as `parts` of replies. No reader gets these otherwise. Default false. */
   readonly reasoning?: boolean;

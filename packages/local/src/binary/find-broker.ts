@@ -80,8 +80,7 @@ export async function findBroker(options: FindBrokerOptions = {}): Promise<Broke
   const own = wanted("path") && (await attempt("path", () => findOnPath("nats-server", env)));
   if (own) return own;
 
-  const usesCache = wanted("cache");
-  const cached = usesCache && (await attempt("cache", () => bestCached(cache)));
+  const cached = wanted("cache") && (await attempt("cache", () => bestCached(cache)));
   if (cached) return cached;
 
   let best: BrokerBinary | undefined;

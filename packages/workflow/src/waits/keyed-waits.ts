@@ -15,7 +15,7 @@ export interface Calls {
   isOpen: boolean;
 }
 
-/** What a call of a wait has found. It has `calls` if it counts among those without a key. */
+/** The record that a wait has found. It has `calls` if it counts among those without a key. */
 export interface Found {
   readonly recorded?: RecordedWait | undefined;
   readonly calls?: Calls;
