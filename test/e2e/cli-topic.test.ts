@@ -81,6 +81,7 @@ it("plexus topic shows a stuck key, and pauses, rewinds, resumes and removes its
   await publish(0, 2);
   const member = await mesh.subscribe(Ticks, () => Promise.reject(new Error("no books")), {
     name: "ledger",
+    from: "new",
     maxDeliveries: 99,
   });
   await publish(2, 1);

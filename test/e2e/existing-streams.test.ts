@@ -44,7 +44,7 @@ async function existing(config: Partial<StreamConfig> = {}) {
     read: async () => {
       const both = [
         await mesh.host(Reader, { take: ({ n }) => void got.listener.push(n) }),
-        await mesh.subscribe(Orders, ({ n }) => got.named.push(n), { name: "ledger" }),
+        await mesh.subscribe(Orders, ({ n }) => got.named.push(n), { name: "ledger", from: "new" }),
       ];
       return () => Promise.all(both.map(async (one) => one[Symbol.asyncDispose]()));
     },
@@ -140,7 +140,10 @@ test("the messages of other subjects do not count as expired", async () => {
 test("an event that is deleted while its handler fails is counted", async () => {
   const { mesh, streams, Orders, send, expired } = await existing();
   await send(1);
-  await mesh.subscribe(Orders, () => Promise.reject(new Error("no")), { name: "ledger" });
+  await mesh.subscribe(Orders, () => Promise.reject(new Error("no")), {
+    name: "ledger",
+    from: "new",
+  });
   await send(2);
   await expect.poll(() => mesh.topics.lag(Orders), POLL).toMatchObject([{ redelivered: 1 }]);
   await streams.deleteMessage(shop(), 2);

@@ -26,7 +26,7 @@ export async function unstatedFrom(services: TopicServices, newcomer: Newcomer):
   const { total, state } = await services.js.info(stream, { subjects_filter: subject });
   if (!total) return { sequence: state.last_seq + 1 };
   const { names, isWhole } = await subscribersOf(services, topic);
-  if (names.includes(name)) return "all"; // another replica was faster, and its start counts
+  if (names.includes(name)) return "new"; // the start of a faster replica or of a rewind counts
   const others = names.filter((one) => !siblings.includes(one));
   if (others.length === 0 && isWhole && topic.stream === undefined) return "all";
   const [former = "<former name>"] = others;

@@ -132,7 +132,7 @@ describe("a rewind", () => {
     await mesh.subscribe(
       Fills,
       (_, context) => context.effect("note", () => got.push(context.sequence)),
-      { name },
+      { name, from: "new" },
     );
     await publish(mesh, 1);
     await caughtUp(mesh);
