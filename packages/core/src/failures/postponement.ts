@@ -1,5 +1,6 @@
+import { failedTasks } from "../base/caller-stack.ts";
 import { MeshError, toMeshError } from "../base/errors.ts";
-import { isUnclear, outageOf } from "../outages/outage.ts";
+import { chainOf, isUnclear, outageOf } from "../outages/outage.ts";
 import { decisiveError, detailsOf, pushbackOf, type StatedWait } from "../resilience/pushback.ts";
 import { outageReason, waitReasonOf } from "./classify.ts";
 import { unsafeCallOf } from "./unsafe-call.ts";
@@ -22,6 +23,8 @@ export function postponement(
   const reason = waitReasonOf(error) ?? (outage && outageReason(outage));
   const isStray = isWaiting && isUnclear(error) && unsafeCallOf(error) === undefined;
   if (reason === undefined && !isStray) return undefined;
+  // A task or turn that has failed for good would give the repeated step the same error.
+  if ([...chainOf(thrown)].some((one) => failedTasks.has(one))) return undefined;
   const decisive = decisiveError(error);
   const step = { subject, ...(waitMs !== undefined && { ms: waitMs }) };
   const wait: StatedWait = reason

@@ -1,4 +1,3 @@
-import { failedTasks } from "../base/caller-stack.ts";
 import { toMs, type Duration } from "../base/duration.ts";
 import { MeshError, isMeshError } from "../base/errors.ts";
 import { runningHandler } from "../base/ambient/running-handler.ts";
@@ -6,7 +5,6 @@ import { jsonDigest } from "../json/canonical-json.ts";
 import { waitingCalls } from "../failures/current-wait.ts";
 import { postponement } from "../failures/postponement.ts";
 import { inheritUnsafeCall } from "../failures/unsafe-call.ts";
-import { chainOf } from "../outages/outage.ts";
 import { MAX_PUSHBACK_MS, detailsOf, pushbackOf, statedWaitOf } from "../resilience/pushback.ts";
 import { errorText } from "./tool-errors.ts";
 
@@ -48,9 +46,7 @@ export function toolPostponement(
   const isWaiting = waitingCalls().includes(call);
   const waitMs = wait === undefined ? undefined : toMs(wait);
   const error = postponement(thrown, waitMs, `tool ${name} ${call}`, isWaiting);
-  // A task or turn that has failed for good would give the repeated call the same error.
-  if (error === undefined || [...chainOf(thrown)].some((one) => failedTasks.has(one)))
-    return undefined;
+  if (error === undefined) return undefined;
   const text = `Tool ${name}: ${errorText(thrown)}`;
   if (postponable === "unrecorded") {
     const cure = `The loop cannot wait for the tool, because it would repeat its steps. Give llm.run the options { effects: context, key: ["ask"] }.`;
