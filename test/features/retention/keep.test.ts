@@ -81,7 +81,7 @@ test("a process also deletes the handled events of topics that it does not use",
   await sleep(1_100);
   const { setTimeout: real } = globalThis;
   const hasty = (act: () => void, ms = 0) => real(act, ms >= 300_000 && ms <= 600_000 ? 200 : ms);
-  const spy = vi.spyOn(globalThis, "setTimeout").mockImplementation(hasty as typeof real);
+  const spy = vi.spyOn(globalThis, "setTimeout").mockImplementation(hasty);
   onTestFinished(() => spy.mockRestore());
   const mesh = await meshes.join();
   await expect.poll(() => stored(mesh), PATIENT).toEqual([0]);
@@ -149,25 +149,28 @@ test("the size limit of a connection deletes no event before keep", async () => 
   expect(await stored(mesh)).toEqual([count]);
 });
 
-async function expectRoomForBurst(mesh: Mesh): Promise<void> {
+/** Publishes 150 events to a topic that holds about 40, and reads what it has kept. */
+async function keptOfBurst(mesh: Mesh): Promise<number[]> {
   const Small = scans({ maxBytes: 50_000 });
   await Promise.all(upTo(150).map((n) => mesh.publish(Small, scan(n))));
   const { seen, read } = handler();
   const replay = await mesh.subscribe(Small, read, { from: "all" });
   await replay.caughtUp;
   expect(seen.length).toBeGreaterThan(20);
-  expect(seen).toEqual(upTo(150).slice(-seen.length));
   expect(await mesh.topics.list()).toMatchObject([{ lastSequence: 150 }]);
+  return seen;
 }
 
 test("handled events make room for a burst, which keeps its order", async () => {
-  await expectRoomForBurst(await meshes.join());
+  const kept = await keptOfBurst(await meshes.join());
+  expect(kept).toEqual(upTo(150).slice(-kept.length));
 });
 
 test("they do so in a cluster too", async () => {
   await using cluster = await startCluster();
   await using mesh = await connect({ servers: cluster.urls, http: false, log: silent });
-  await expectRoomForBurst(mesh);
+  const kept = await keptOfBurst(mesh);
+  expect(kept).toEqual(upTo(150).slice(-kept.length));
 }, 60_000);
 
 test("in a secured mesh, the process that provisions deletes handled events for the roles", async () => {

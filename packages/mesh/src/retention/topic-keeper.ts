@@ -103,8 +103,11 @@ export class TopicKeeper implements Keeper {
     const repeat = async () => {
       if (this.#session.closing) return;
       if (!this.#session.requireOpen().link.connected) return this.#later(pauseMs, look);
-      const nextMs = await look().catch((error: unknown) => this.#failed(error));
-      this.#later(nextMs ?? pauseMs, look);
+      const nextMs = await look().catch((error: unknown) => {
+        this.#failed(error);
+        return pauseMs;
+      });
+      this.#later(nextMs, look);
     };
     const timer = setTimeout(
       () => {
@@ -116,14 +119,13 @@ export class TopicKeeper implements Keeper {
     this.#timers.add(timer.unref());
   }
 
-  #failed(err: unknown): undefined {
-    if (this.#session.closing) return undefined;
+  #failed(err: unknown): void {
+    if (this.#session.closing) return;
     const { log } = this.#session.requireOpen();
     if (!isMeshError(err, "UNAUTHORIZED"))
-      return void log.debug({ err }, "handled events are deleted later");
+      return log.debug({ err }, "handled events are deleted later");
     this.#trim = undefined;
-    const text = "This user may not delete handled events. Keep a process of an admin running.";
-    return void log.warn({ err }, text);
+    log.warn({ err }, "This user may not delete handled events. Keep an admin's process running.");
   }
 }
 
