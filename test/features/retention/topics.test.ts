@@ -170,27 +170,70 @@ test("in a secured mesh an admin prunes, and a subscription's dead letter keeps 
   expect(detail).toContain("Largest streams");
 });
 
-test("the prune that doctor suggests frees a full broker, and work goes on", async () => {
-  await using broker = await startBroker({ config: { jetstream: { max_file_store: 2e6 } } });
-  await using mesh = await connect({ servers: broker.url, http: false, log: silent });
-  const Scans = topic("scans", { schema: z.string(), durable: { dedupe: "1s" } });
-  let [sent, handled] = [0, 0];
-  await mesh.host(agent("ocr", { capabilities: { read: { on: Scans } } }), {
-    read: () => void handled++,
-  });
-  const scan = () => mesh.publish(Scans, "x".repeat(50_000)).then(() => sent++);
-  await inTurn(upTo(15), scan);
-  await expect.poll(() => handled, PATIENT).toBe(15);
-  await sleep(1_000); // doctor suggests no age below dedupe
-  await expect(inTurn(upTo(40), scan)).rejects.toThrow("plexus doctor");
-  await expect.poll(storageReader(mesh), PATIENT).toMatchObject({ state: "full" }); // no limit is known
+test.for([
+  ["events", 50_000, 10, /^prune --topics 'scans=\w+'$/],
+  ["results", 10, 50_000, /^prune --results \w+ --once$/],
+  ["events and results", 25_000, 25_000, /^prune --topics 'scans=\w+' --results \w+ --once$/],
+] as const)(
+  "after a burst of %s has filled the broker, the prune that doctor suggests frees room at once",
+  async ([, eventBytes, resultBytes, expected]) => {
+    const room = 3e6;
+    await using broker = await startBroker({ config: { jetstream: { max_file_store: room } } });
+    await using mesh = await connect({ servers: broker.url, http: false, log: silent });
+    const Scan = z.object({ n: z.number(), image: z.string() });
+    const Scans = topic("scans", { schema: Scan, durable: { dedupe: "4d" } });
+    const read = { on: Scans, output: z.string(), durable: { retry: { attempts: 1 } } };
+    const handled = new Set<number>();
+    await mesh.host(agent("ocr", { capabilities: { read } }), {
+      read({ n }) {
+        if (n === 0) throw new Error("Smudged.");
+        handled.add(n);
+        return "x".repeat(resultBytes);
+      },
+    });
+    let sent = 0;
+    const scan = () =>
+      mesh.publish(Scans, { n: sent, image: "x".repeat(eventBytes) }).then(() => sent++);
+    const stored = async () =>
+      ((await (await fetch(`${broker.monitorUrl}/jsz`)).json()) as { storage: number }).storage;
+    while ((await stored()) < 0.8 * room) {
+      await scan();
+      await expect.poll(() => handled.size, { ...PATIENT, interval: 2 }).toBe(sent - 1);
+    }
+    await sleep(1_000); // the shortest age of a prune
+    const overflow = () => scan().then(() => sleep(10));
+    await expect(inTurn(upTo(500), overflow)).rejects.toThrow("plexus doctor");
+    await expect.poll(storageReader(mesh), PATIENT).toMatchObject({ state: "full" }); // no limit is known
 
-  const where = ["--server", broker.url];
-  const { stdout } = await plexus(["doctor", "--monitor", broker.monitorUrl, ...where]);
-  const [, command] = /^warning +store .*plexus-evt-scans.*\n.*: plexus (.*)/m.exec(stdout)!;
-  await plexus([...command!.replaceAll("'", "").split(" "), "--yes", ...where]);
-  await expect.poll(() => scan().then(() => true), PATIENT).toBe(true);
-  await expect.poll(() => handled, PATIENT).toBe(sent);
+    const where = ["--server", broker.url];
+    const { stdout } = await plexus(["doctor", "--monitor", broker.monitorUrl, ...where]);
+    const [, command] = /^warning +store .*\n.*within its dedupe.*: plexus (.*)/m.exec(stdout)!;
+    expect(command).toMatch(expected);
+    await plexus([...command!.replaceAll("'", "").split(" "), "--yes", ...where]);
+    expect(await stored()).toBeLessThan(0.75 * room);
+    await expect.poll(() => scan().then(() => true), PATIENT).toBe(true);
+    await expect.poll(() => handled.size, PATIENT).toBe(sent - 1);
+    expect(await mesh.tasks.deadLetters.list()).toHaveLength(1);
+  },
+);
+
+test("a prune with once deletes old results, and later ones stay as long as before", async () => {
+  const mesh = await meshes.join();
+  const echo = { input: z.number(), output: z.number(), durable: true } as const;
+  const Echo = agent("echo", { capabilities: { echo } });
+  await mesh.host(Echo, { echo: (n) => n });
+  const finish = async (n: number) => {
+    const task = await mesh.submit(Echo, "echo", n);
+    await task.result();
+    await sleep(1_100);
+  };
+  const completed = async () => (await mesh.tasks.search()).counts.completed;
+  await finish(1);
+  await mesh.prune({ results: "1s" }, { once: true });
+  expect(await completed()).toBe(0);
+  await finish(2);
+  await sleep(400); // the broker applies an age up to 250 ms late
+  expect(await completed()).toBe(1);
 });
 
 test("the suggested prune spares the gateway's records of tasks", async () => {
@@ -202,16 +245,6 @@ test("the suggested prune spares the gateway's records of tasks", async () => {
   await mesh.publish(topic("scans", { schema: z.string(), durable: true }), text);
   const { command } = await storageReader(mesh, 100_000)();
   expect(command).toMatch(/^plexus prune --topics 'scans=\w+'$/);
-});
-
-test("after a burst of fresh events, the advice says that no prune helps yet, and what does", async () => {
-  await using broker = await startBroker();
-  await using mesh = await connect({ servers: broker.url, http: false, log: silent });
-  const Clicks = topic("clicks", { schema: z.string(), durable: { dedupe: "30m" } });
-  await inTurn(upTo(16), () => mesh.publish(Clicks, "x".repeat(50_000)));
-  const { advice, command } = await storageReader(mesh, 1_000_000)();
-  expect(command).toBe("plexus prune --topics 'clicks=30m'");
-  expect(advice).toMatch(/^Raise max_file_store. No safe prune frees room now.* Wait 30m/);
 });
 
 test("the suggested prune keeps dead letters and waiting events, and frees what it says", async () => {

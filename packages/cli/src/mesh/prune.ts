@@ -12,6 +12,7 @@ import { printTable } from "../terminal/table.ts";
 
 interface Options extends MeshOptions, Retention {
   readonly every?: Duration;
+  readonly once?: true;
   readonly dryRun?: true;
   readonly yes?: true;
 }
@@ -35,6 +36,7 @@ export function pruneCommand(): Command {
     .option("--audit <age>", "entries of the audit trail")
     .option("--results <age>", "results and effects of tasks; it holds from now on")
     .option("--dead-letters <age>", "dead letters; it holds from now on")
+    .option("--once", "the age of --results holds only for this prune")
     .option("--every <duration>", "keep running, and prune again after this time", everyArgument)
     .option("--dry-run", "show what would be deleted, and change nothing")
     .option("--yes", "do not ask")
@@ -44,16 +46,16 @@ export function pruneCommand(): Command {
     )
     .action(async (file: string | undefined, options: Options) => {
       const { policy, mesh: name } = await policyOf(file, options);
-      const { every, dryRun = false, yes, json } = options;
+      const { every, once, dryRun = false, yes, json } = options;
       await inspectMesh({ ...(name && { mesh: name }), ...options }, async (mesh, signal) => {
         if (!dryRun && !yes && !(await isConfirmed(mesh, policy, options, signal))) return;
         if (every === undefined) {
-          const report = await mesh.prune(policy, { dryRun, signal });
+          const report = await mesh.prune(policy, { dryRun, once, signal });
           if (report.places.some(({ problem }) => problem)) process.exitCode = EXIT.failed;
           return show(report, json);
         }
         while (!signal.aborted) {
-          await mesh.prune(policy, { dryRun, signal }).then(
+          await mesh.prune(policy, { dryRun, once, signal }).then(
             (report) => show(report, json),
             (error: unknown) => {
               if (mesh.closed || (error as { code?: string }).code === "UNAUTHORIZED") throw error;
@@ -118,7 +120,7 @@ async function isConfirmed(
       "This deletes for good. Preview it with --dry-run, or confirm with --yes.",
     );
   }
-  table(await mesh.prune(policy, { dryRun: true, signal }));
+  table(await mesh.prune(policy, { dryRun: true, once: options.once, signal }));
   return confirmAction(`Prune mesh ${mesh.mesh}?`, signal);
 }
 

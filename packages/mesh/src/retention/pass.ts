@@ -37,10 +37,12 @@ export class Pass implements Disposable {
   readonly js: JetStream;
   readonly streams: Streams;
   readonly dryRun: boolean;
+  readonly once: boolean;
   readonly signal: AbortSignal;
 
   /** Throws `UNAUTHORIZED` if this process has a role other than admin. */
-  constructor(session: Session, action: string, { dryRun = false, signal }: PruneOptions) {
+  constructor(session: Session, action: string, options: PruneOptions) {
+    const { dryRun = false, once = false, signal } = options;
     this.session = session;
     this.runtime = session.requireNotClosing();
     const { link, subjects, client, audit, domains } = this.runtime;
@@ -54,6 +56,7 @@ export class Pass implements Disposable {
     this.js = new JetStream(link, `${subjects.inbox(client)}.${newId()}`, undefined, TIMEOUT_MS);
     this.streams = new Streams(link);
     this.dryRun = dryRun;
+    this.once = once;
     this.signal = signal ? AbortSignal.any([session.ended, signal]) : session.ended;
   }
 

@@ -32,6 +32,8 @@ export interface Retention {
 export interface PruneOptions {
   /** Reports what would be deleted, without changing anything. Default false. */
   readonly dryRun?: boolean | undefined;
+  /** Deletes the results that have the given age now, without keeping that age in force. Default false. */
+  readonly once?: boolean | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 

@@ -37,11 +37,11 @@ export async function prune(
   options: PruneOptions,
 ): Promise<PruneReport> {
   checkRetention(policy);
-  const { dryRun = false, signal: _, ...others } = options;
-  if (typeof dryRun !== "boolean" || Object.keys(others).length > 0) {
+  const { dryRun = false, once = false, signal: _, ...others } = options;
+  if (typeof dryRun !== "boolean" || typeof once !== "boolean" || Object.keys(others).length > 0) {
     throw new MeshError(
       "INVALID_INPUT",
-      "prune: its options are dryRun, true or false, and signal.",
+      "prune: its options are dryRun and once, true or false, and signal.",
     );
   }
   using pass = new Pass(session, "prune", options);

@@ -35,8 +35,12 @@ export async function limitAge(
     return;
   }
   if (ageMsOf(info) === ageMs && whoseAge(info) === "prune") return;
-  const old = (await pass.lastOld(stream, aged)) - aged.first + 1;
-  if (!pass.dryRun) await giveAge(pass.streams, info, ageMs, "prune");
-  tally.deleted = Math.max(0, Math.min(old, info.state.messages));
-  tally.bytes = tally.deleted * aged.bytes;
+  const lastOld = await pass.lastOld(stream, aged);
+  const old = Math.max(0, Math.min(lastOld - aged.first + 1, info.state.messages));
+  if (!pass.dryRun) {
+    if (!pass.once) await giveAge(pass.streams, info, ageMs, "prune");
+    else if (old > 0) await pass.purge(stream, ">", lastOld);
+  }
+  tally.deleted = old;
+  tally.bytes = old * aged.bytes;
 }

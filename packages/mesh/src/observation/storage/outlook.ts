@@ -27,7 +27,7 @@ export interface StorageOutlook {
   readonly advice?: string;
   /** A prune that frees half of the largest streams or more, and keeps unfinished work. */
   readonly command?: string;
-  /** The room that the command frees, and the ages that stay shortened. `advice` includes it. */
+  /** The room that the command frees, and its price. `advice` includes it. */
   readonly effect?: string;
 }
 
@@ -84,7 +84,7 @@ export function withAdvice(
   const offer = prune && { command: prune.command, effect: prune.effect };
   if (outlook.state === "fine") return { ...outlook, ...offer };
   const lasting = `${losesLeaders ? OF_CLUSTER : ""}To mend it for good, raise ${setting}, or shorten the retention, such as the keep of topics.`;
-  const lead = !prune || prune.isEarly ? `Raise ${setting}.` : lasting;
+  const lead = prune ? lasting : `Raise ${setting}.`;
   const sentences = prune ? [lead, ...kept, prune.effect] : [lead, NO_PRUNE, ...kept];
   return { ...outlook, advice: sentences.join(" "), ...offer };
 }

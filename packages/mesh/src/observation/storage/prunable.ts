@@ -7,7 +7,6 @@ import { HistoryEvidence } from "../../transport/jetstream/history-evidence.ts";
 import { GATEWAY_TASKS } from "../../transport/stores/topic-status.ts";
 import { TOPIC } from "../../transport/stores/topic-store.ts";
 import { belongsTo } from "../../transport/streams/mesh-streams.ts";
-import { limitsOf, retainedMs } from "../../transport/stores/topic-limits.ts";
 import { sampleLayers, type Sample } from "./layers.ts";
 import type { Prunable } from "./suggested-prune.ts";
 import { age as formatAge } from "./units.ts";
@@ -17,9 +16,10 @@ const PRUNED_SHARE = 0.9;
 const NS_PER_MS = 1_000_000;
 const OVERHEAD_BYTES = 100; // of a stored message, with its usual headers
 const LETTERS_STAY = "Dead letters are unfinished work: retry or discard them.";
+const VALUES_LINGER = "Hosts delete large values within 20 minutes after their results.";
 
 const threads = (age: string) => `--threads ${age} --conversations ${age}`;
-const results = (age: string) => `--results ${age}`;
+const results = (age: string) => `--results ${age} --once`;
 /** The flags of `plexus prune` for each kind of stream. */
 const FLAGS: Readonly<Record<string, Prunable["flags"]>> = {
   results,
@@ -50,7 +50,9 @@ export async function measurePrunable(
     .toSorted((a, b) => b.state.bytes - a.state.bytes)
     .filter(({ state }) => (left -= state.bytes) + state.bytes > 0)
     .filter((info) => belongsTo(mesh.mesh, info))
-    .slice(0, MOST_PRUNED);
+    .slice(0, MOST_PRUNED)
+    // Events go before results, by which a listener still recognizes an id that is sent again.
+    .toSorted((a, b) => Number(isTopic(b)) - Number(isTopic(a)));
   const kept = new Set<string>();
   const streams = await mapConcurrently(largest, MOST_PRUNED, (one) =>
     measure(mesh, one, all, kept),
@@ -74,13 +76,13 @@ async function measure(
   // The retry of a dead letter may continue a thread, or answer in a conversation.
   if (kind === "dead" || (flags === threads && (await hasDeadLetters(mesh))))
     return void kept.add(LETTERS_STAY);
-  const keepMs = retainedMs(limitsOf(aged.config));
-  const topics = all.filter((one) => belongsTo(mesh.mesh, one) && one.config.metadata?.[TOPIC]);
+  const topics = all.filter((one) => belongsTo(mesh.mesh, one) && isTopic(one));
   // A result makes a repeated event's task run once, so results last as long as any event's id.
   const windows = flags === results ? [aged, ...topics] : [aged];
-  const leastMs = Math.max(...windows.map(({ config }) => config.duplicate_window / NS_PER_MS));
-  if (flags === undefined || leastMs >= keepMs) return undefined;
+  const dedupeMs = Math.max(...windows.map(({ config }) => config.duplicate_window / NS_PER_MS));
+  if (flags === undefined) return undefined;
 
+  if (info.config.name.startsWith("OBJ_")) kept.add(VALUES_LINGER);
   const { first_seq: first, last_seq: last, bytes } = info.state;
   const unneeded = topic === undefined ? undefined : await unneededEvents(mesh, topic);
   if (unneeded?.problem) kept.add(unneeded.problem);
@@ -101,9 +103,12 @@ async function measure(
     flags,
     layers: layers.filter(({ sequence, ageMs }) => sequence <= end && ageMs > neededMs),
     isExact: deletesAll && sampled !== undefined,
-    leastMs,
-    replacesMs: flags === results ? keepMs : undefined,
+    dedupeMs,
   };
+}
+
+function isTopic({ config }: StreamInfo): boolean {
+  return config.metadata?.[TOPIC] !== undefined;
 }
 
 function flagsOf(topic: string | undefined, kind: string, journal: string | undefined) {

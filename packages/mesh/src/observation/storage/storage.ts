@@ -91,8 +91,10 @@ export function storageReader(mesh: Mesh, limit?: number) {
 async function advise(mesh: Mesh, store: Store, all: readonly StreamInfo[]): Promise<PruneAdvice> {
   const own = all.filter(({ config }) => store.streams.some(({ name }) => name === config.name));
   const { streams, kept } = await measurePrunable(mesh, own, all);
-  const wanted = bytesOf(store) * (1 - AFTER_PRUNE / store.share);
-  return { prune: suggestPrune(streams, wanted, bytesOf(store) * WORTHWHILE), kept };
+  const above = (share: number) => bytesOf(store) * (1 - share / store.share);
+  const least = bytesOf(store) * WORTHWHILE;
+  const goal = { wanted: above(AFTER_PRUNE), needed: above(FILLING), least };
+  return { prune: suggestPrune(streams, goal), kept };
 }
 
 function bytesOf({ streams }: Store): number {

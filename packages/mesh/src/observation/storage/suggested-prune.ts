@@ -16,78 +16,84 @@ export interface Prunable {
   /** False if the prune may keep some of the layers, for work that is open. */
   readonly isExact: boolean;
   /** The stream's `dedupe`. A restarted broker forgets the ids of deleted messages. */
-  readonly leastMs: number;
-  /** The present age, if the prune's age takes its place for good. */
-  readonly replacesMs?: number | undefined;
+  readonly dedupeMs: number;
 }
 
 export interface SuggestedPrune {
   readonly command: string;
-  /** Set if the data is too young, so that the command frees room only later. */
-  readonly isEarly?: true;
-  /** The room that the prune frees and the ages that stay, or else when a prune will help. */
+  /** The room that the prune frees, and its price. */
   readonly effect: string;
 }
 
+/** The bytes that a prune should free. */
+export interface Goal {
+  /** A prune frees this much if half of each stream is too little. */
+  readonly wanted: number;
+  /** A prune deletes data within its `dedupe` only if it cannot free this much otherwise. */
+  readonly needed: number;
+  /** A prune that frees no more is not worthwhile. */
+  readonly least: number;
+}
+
+/** The age for the streams that share a flag, and what it frees. */
+interface Cut {
+  readonly flags: string;
+  readonly sure: number;
+  readonly unsure: number;
+  readonly isWithinDedupe: boolean;
+}
+
+const WITHIN_DEDUPE =
+  " Older data is too little, so it deletes data within its dedupe: an id or key that is sent again may then count as new.";
+
 /**
  * Chooses ages that delete at least half of each stream's bytes. It does no I/O.
- * @param wanted the bytes to free, if half is too little
- * @param least the bytes that make a prune worthwhile
+ * @param streams in the order in which they give up their `dedupe`
  */
-export function suggestPrune(
-  largestFirst: readonly Prunable[],
-  wanted: number,
-  least = 0,
-): SuggestedPrune | undefined {
-  const streams = largestFirst.filter(({ layers }) => layers.length > 0);
-  if (streams.length === 0) return undefined;
-  const total = streams.reduce((sum, { layers }) => sum + layers.at(-1)!.bytes, 0);
-  const share = Math.min(1, Math.max(0.5, wanted / total));
-  const freed = { sure: 0, unsure: 0, later: 0, waitMs: 0 };
-  const flags: string[] = [];
-  const laterFlags: string[] = [];
-  let stays = "No age stays shortened afterwards.";
-  for (const group of Map.groupBy(streams, (one) => one.flags("")).values()) {
-    const { layers, leastMs, replacesMs } = group[0]!;
-    const last = layers.find(({ bytes }) => bytes >= share * layers.at(-1)!.bytes)!;
-    const chosen = toMs(age(last.ageMs)) < leastMs ? age(leastMs, Math.ceil) : age(last.ageMs);
-    if (last.ageMs < toMs(chosen)) {
-      freed.later += last.bytes - bytesFrom(group[0]!, toMs(chosen));
-      if (replacesMs === undefined) laterFlags.push(group[0]!.flags(chosen));
-      freed.waitMs = Math.max(freed.waitMs, toMs(chosen) - last.ageMs);
-    }
-    const now = group.reduce((sum, one) => sum + bytesFrom(one, toMs(chosen)), 0);
-    // An age that stays has a price, so it must be worthwhile by itself.
-    if (now <= (replacesMs === undefined ? 0 : least)) continue;
-    flags.push(group[0]!.flags(chosen));
-    for (const one of group) freed[one.isExact ? "sure" : "unsure"] += bytesFrom(one, toMs(chosen));
-    if (replacesMs !== undefined)
-      stays = `The age of results, and so of the keys of tasks, stays ${chosen} afterwards${wayBack(replacesMs)}.`;
+export function suggestPrune(streams: readonly Prunable[], goal: Goal): SuggestedPrune | undefined {
+  const filled = streams.filter(({ layers }) => layers.length > 0);
+  const total = sumOf(filled, ({ layers }) => layers.at(-1)!.bytes);
+  const share = Math.min(1, Math.max(0.5, goal.wanted / total));
+  const groups = [...Map.groupBy(filled, (one) => one.flags("")).values()];
+  const cuts = groups.map((group) => cutOf(group, share, group[0]!.dedupeMs));
+  for (const [at, group] of groups.entries()) {
+    if (sumOf(cuts, freedBy) > Math.max(goal.needed, goal.least)) break;
+    const deeper = cutOf(group, share, 0);
+    if (freedBy(deeper) - freedBy(cuts[at]!) > goal.least) cuts[at] = deeper;
   }
-  const { sure, unsure, later, waitMs } = freed;
-  const wait = age(waitMs, Math.ceil);
-  if (sure + unsure <= least) {
-    const effect = `No safe prune frees room now, because the data is within its dedupe. Wait ${wait}: then this one frees up to ${size(later)}, and keeps unfinished work.`;
-    const command = `plexus prune ${laterFlags.join(" ")}`;
-    return laterFlags.length > 0 && later > least ? { command, effect, isEarly: true } : undefined;
-  }
+  if (sumOf(cuts, freedBy) <= goal.least) return undefined;
+
+  const [sure, unsure] = [sumOf(cuts, (one) => one.sure), sumOf(cuts, (one) => one.unsure)];
   const amounts = [sure > 0 && `about ${size(sure)}`, unsure > 0 && `up to ${size(unsure)}`];
-  const now = amounts.filter(Boolean).join(" plus ");
-  const young =
-    later > 0
-      ? ` Data within its dedupe stays, so ask again in ${wait} for ${size(later)} more.`
-      : "";
-  const effect = `The prune frees ${now} now, and keeps unfinished work.${young} ${stays}`;
-  return { command: `plexus prune ${flags.join(" ")}`, effect };
+  const price = cuts.some((one) => one.isWithinDedupe) ? WITHIN_DEDUPE : "";
+  const flags = cuts.filter((one) => freedBy(one) > 0).map((one) => one.flags);
+  return {
+    command: `plexus prune ${flags.join(" ")}`,
+    effect: `The prune frees ${amounts.filter(Boolean).join(" plus ")}, and keeps unfinished work.${price}`,
+  };
 }
 
-/** The bytes of the messages that have at least this age. */
-function bytesFrom({ layers }: Prunable, leastMs: number): number {
-  return layers.findLast(({ ageMs }) => ageMs >= leastMs)?.bytes ?? 0;
+/** Chooses the age that deletes a share of the group's first stream, but none below `leastMs`. */
+function cutOf(group: readonly Prunable[], share: number, leastMs: number): Cut {
+  const { layers, flags, dedupeMs } = group[0]!;
+  const last = layers.find(({ bytes }) => bytes >= share * layers.at(-1)!.bytes)!;
+  const isCutShort = toMs(age(last.ageMs)) < leastMs;
+  const chosen = isCutShort ? age(leastMs, Math.ceil) : age(last.ageMs);
+  // Data that is younger than the shortest age, a second, has reached it when the command runs.
+  const fromMs = isCutShort ? toMs(chosen) : Math.min(toMs(chosen), last.ageMs);
+  const freed = (one: Prunable) => one.layers.findLast(({ ageMs }) => ageMs >= fromMs)?.bytes ?? 0;
+  return {
+    flags: flags(chosen),
+    sure: sumOf(group, (one) => (one.isExact ? freed(one) : 0)),
+    unsure: sumOf(group, (one) => (one.isExact ? 0 : freed(one))),
+    isWithinDedupe: toMs(chosen) < dedupeMs,
+  };
 }
 
-function wayBack(keepMs: number): string {
-  return keepMs < Infinity
-    ? `, until you set it back with --results ${age(keepMs, Math.ceil)}`
-    : "";
+function freedBy({ sure, unsure }: Cut): number {
+  return sure + unsure;
+}
+
+function sumOf<T>(all: readonly T[], of: (one: T) => number): number {
+  return all.reduce((sum, one) => sum + of(one), 0);
 }
