@@ -15,9 +15,8 @@ export class DroppedMessages {
       inbox.frameDropped(reply);
       return;
     }
-    const isEvent = subject.startsWith(subjects.event(""));
-    const cell = metrics.lost.with({ topic: isEvent ? "*" : "-", reason: "disconnected" });
-    cell.value += envelopes;
+    if (subject.startsWith(subjects.event("")))
+      metrics.lost.with({ topic: "*", reason: "disconnected" }).value += envelopes;
     // Log only the first drop of an outage: thousands of lines a second would hide everything else.
     if (this.#count === 0) log.warn({ subject }, "messages are dropped: the broker is away");
     this.#count += envelopes;

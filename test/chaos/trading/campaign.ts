@@ -86,8 +86,9 @@ export const tradingCampaign: Campaign = {
       .then((text) => appendFileSync(join(folder, "containers.log"), text), failed);
 
     const cost = (signals: number) => `${signals} signals (${(signals / plan.rate).toFixed(2)} s)`;
+    const isWhole = audit?.isExact === true && !alerts?.includes("PlexusEventsLost");
     return {
-      ok: share >= BAR && audit?.isExact === true && errors.length === 0,
+      ok: share >= BAR && isWhole && errors.length === 0,
       lines: [
         `${served} of ${plan.bars} signals served: ${(100 * share).toFixed(3)} %`,
         `${plan.rate} signals a second for ${seconds} s, mean decision ${meanMs.toFixed(1)} ms`,

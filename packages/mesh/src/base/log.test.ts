@@ -57,6 +57,7 @@ test("answers that cannot be sent are told of once, and how many there were when
   await expect.poll(() => warnings.at(-1)?.[0]).toContain("restored");
   expect(warnings.filter(([text]) => text.includes("dropped"))).toHaveLength(1);
   expect(warnings.at(-1)![1]).toMatchObject({ dropped: 50 });
+  expect(await host.metrics.metrics()).not.toMatch(/^plexus_events_lost_total/m); // they are replies
 });
 
 test("the log has no request, password or control character, whichever field holds an error", async () => {

@@ -129,7 +129,6 @@ export class Publisher {
   #sendNow(subject: string, fields: EnvelopeFields): Promise<void> {
     const { link, outbox } = this.#runtime;
     if (!link.connected) {
-      this.#runtime.metrics.lost.with({ topic: this.#topic.name, reason: "not_connected" }).value++;
       const text = `Topic ${this.#topic.name}: not published, there is no broker.`;
       throw link.refusal ?? new MeshError("NOT_CONNECTED", text);
     }

@@ -413,7 +413,7 @@ describe("back-pressure", () => {
     expect(accepted * value.length).toBeLessThan(72 * 1024 * 1024);
   });
 
-  test("publishing without a connection is NOT_CONNECTED and counted", async () => {
+  test("publishing without a connection is NOT_CONNECTED, and no loss", async () => {
     await using proxy = await startProxy({ target: meshes.broker.url });
     const publisher = await meshes.join({ servers: proxy.url });
     await proxy.cut();
@@ -422,8 +422,7 @@ describe("back-pressure", () => {
       code: "NOT_CONNECTED",
       retryable: true,
     });
-    const lost = { topic: "ticks", reason: "not_connected" };
-    expect(await metric(publisher, "plexus_events_lost_total", lost)).toBe(1);
+    expect(await publisher.metrics.metrics()).not.toMatch(/^plexus_events_lost_total/m);
     await proxy.heal();
     await expect.poll(() => publisher.connected).toBe(true);
     await publisher.publish(Ticks, 2);
