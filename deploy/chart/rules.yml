@@ -472,8 +472,18 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Subscription {{ $labels.subscription }} of {{ $labels.topic }} is {{ $value }} events behind, and does not catch up."
-          action: "Run `plexus topic lag`. Start subscribers before the topic drops its oldest events."
+          action: "Run `plexus topic lag`. Start more subscribers, because the topic keeps all that they have not handled."
           runbook: docs/operating/listeners.md#lag-and-stuck-keys
+
+      - alert: PlexusEventsHeldBack
+        expr: |
+          max by (mesh, topic, subscription) (plexus_subscription_holds_events) == 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.subscription }} holds back the events of {{ $labels.topic }}, which grows until it refuses its publishers."
+          action: "Start or resume it, or see what it waits for with `plexus topic stuck`. If it is forgotten, run `plexus topic remove '{{ $labels.topic }}' {{ $labels.subscription }}`, which gives up its open events."
+          runbook: docs/operating/listeners.md#who-holds-events-back
 
       - alert: PlexusEventsNearExpiry
         expr: |

@@ -240,6 +240,31 @@ tests:
           - { labels: '{alertname="PlexusEventsExpired",subscription="first"}', value: 1 }
           - { labels: '{alertname="PlexusEventsNearExpiry",subscription="held"}', value: 1 }
 
+  - name: a subscription that holds events back, and not one that catches up
+    interval: 1m
+    input_series:
+      - series: 'plexus_subscription_holds_events{topic="sales.{shop}",subscription="tax"}'
+        values: 0+0x4 1+0x20
+      - series: 'plexus_subscription_holds_events{topic="sales.{shop}",subscription="books.add"}'
+        values: 0+0x4 1+0x5 0+0x15
+      - { series: "plexus_monitor_up", values: 1+0x30 }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 12m, exp_samples: [] }
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - labels: '{alertname="PlexusEventsHeldBack",topic="sales.{shop}",subscription="tax"}'
+            value: 1
+    alert_rule_test:
+      - alertname: PlexusEventsHeldBack
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, topic: "sales.{shop}", subscription: tax }
+            exp_annotations:
+              summary: "tax holds back the events of sales.{shop}, which grows until it refuses its publishers."
+              action: "Start or resume it, or see what it waits for with `plexus topic stuck`. If it is forgotten, run `plexus topic remove 'sales.{shop}' tax`, which gives up its open events."
+              runbook: docs/operating/listeners.md#who-holds-events-back
+
   - name: a broker that stays away, and not a restart
     interval: 1m
     input_series:

@@ -1,8 +1,9 @@
 import { agent, role, topic } from "@plexus/core";
 import { consoleRole, gatewayRole, startGateway } from "@plexus/gateway";
-import { permissionsOf, type Mesh } from "@plexus/mesh";
+import { monitorMesh, permissionsOf, type Holder, type Mesh } from "@plexus/mesh";
 import { expect, onTestFinished, test } from "vitest";
 import { z } from "zod";
+import { plexus } from "../../support/cli.ts";
 import { jsonOf } from "../../support/http.ts";
 import { silent, useMeshes } from "../../support/mesh.ts";
 import { startSecured } from "../../support/secured.ts";
@@ -166,4 +167,37 @@ test("a role that only reads a topic may not pause or reset its consumers", () =
     true,
     true,
   ]);
+});
+
+test("doctor, the console and the monitor name who holds events back, until its command has run", async () => {
+  const schema = z.object({ depot: z.string() });
+  const Parcels = topic("parcels.{depot}", { schema, durable: { keep: "1s" } });
+  const listener = (name: string) => agent(name, { capabilities: { scan: { on: Parcels } } });
+  const mesh = await meshes.join();
+  await mesh.host(listener("sorter"), { scan() {} });
+  await (await mesh.host(listener("customs"), { scan() {} })).drain();
+  await (await mesh.subscribe(Parcels, () => {}, { name: "survey" })).unsubscribe();
+  await mesh.publish(Parcels, { depot: "north" });
+  const ask = await consoleOf(mesh);
+  const shown = async () =>
+    ((await ask("attention/holders")) as Holder[]).map(({ command }) => command).toSorted();
+  const commands = ["customs.scan", "survey"].map(
+    (name) => `plexus topic remove 'parcels.{depot}' ${name}`,
+  );
+  await expect.poll(shown, { timeout: 10_000 }).toEqual(commands);
+
+  monitorMesh(mesh);
+  const gauge = /(?<=^plexus_subscription_holds_events.*subscription=")[^"]+(?=".* 1$)/gm;
+  expect((await mesh.metrics.metrics()).match(gauge)?.toSorted()).toEqual([
+    "customs.scan",
+    "survey",
+  ]);
+
+  const where = ["--server", meshes.broker.url, "--mesh", meshes.name];
+  const { stdout } = await plexus(["doctor", ...where]);
+  const advised = stdout.matchAll(/^warning +held events .*\n.*: (plexus .*)/gm);
+  expect(Array.from(advised, ([, command]) => command!).toSorted()).toEqual(commands);
+  for (const command of commands)
+    await plexus([...command.replaceAll("'", "").split(" ").slice(1), ...where]);
+  expect(await shown()).toEqual([]);
 });

@@ -4,7 +4,18 @@ import type { Data } from "../frame/use-data.ts";
 import { BreakerTable } from "../models/breakers.tsx";
 import { BudgetTable } from "../models/budgets.tsx";
 import { KEY_COLUMN } from "../tasks/tasks.tsx";
-import { Action, Badge, Table, Time, call, count, href, useData } from "../ui/index.ts";
+import {
+  Action,
+  Badge,
+  Command,
+  Table,
+  Time,
+  call,
+  count,
+  duration,
+  href,
+  useData,
+} from "../ui/index.ts";
 import { pausedName, queueButton } from "../schedules/queues.tsx";
 import { LoopTable } from "../traces/cascades.tsx";
 
@@ -107,6 +118,33 @@ export function useConcerns(
       { title: "Filling stores", advice, command },
       { ...storage, data: storage.data && (advice ? [detail] : []) },
       () => <p>{detail}</p>,
+    ),
+    concern(
+      {
+        title: "Subscriptions that hold events back",
+        advice:
+          "Their topics cannot delete, and a full topic refuses its publishers. Start or resume each one. Removing a forgotten one gives up its open events.",
+      },
+      useData("attention/holders", {}, SLOW_MS),
+      (rows, label) => (
+        <Table
+          label={label}
+          rows={rows}
+          columns={[
+            {
+              title: "Subscription",
+              cell: ({ lag: { subscription, topic }, reason }) => (
+                <>
+                  <a href={href(["topics", topic, subscription])}>{subscription}</a> of {topic}{" "}
+                  {reason === "full" && <Badge>full</Badge>}
+                </>
+              ),
+            },
+            { title: "Oldest event", cell: ({ lag }) => duration(lag.oldestMs) },
+            { title: "To remove it", cell: ({ command }) => <Command text={command} /> },
+          ]}
+        />
+      ),
     ),
     concern(
       {

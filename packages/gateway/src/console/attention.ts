@@ -1,5 +1,5 @@
 import { Workspaces } from "@plexus/core";
-import { pausedLoops, storageReader, storedDataOf, type TopicLag } from "@plexus/mesh";
+import { holdersOf, pausedLoops, storageReader, storedDataOf, type TopicLag } from "@plexus/mesh";
 import { z } from "zod";
 import { read, type Backend } from "./frame/route.ts";
 
@@ -30,6 +30,11 @@ export const attentionRoutes = ({ mesh }: Backend) => ({
       .flat()
       .filter(lags)
       .toSorted((a, b) => b.pending - a.pending);
+  }),
+  "attention/holders": read(nothing, async () => {
+    const topics = await mesh.topics();
+    const all = topics.map(async (info) => holdersOf(info, await mesh.topics.lag(info.topic)));
+    return (await Promise.all(all)).flat();
   }),
   "attention/loops": read(nothing, () => pausedLoops(mesh)),
   "attention/conflicts": read(nothing, async () => {

@@ -1,6 +1,7 @@
 import { singleFlight } from "../../base/single-flight.ts";
 import type { QuestionReader as Reader } from "../../durable/questions/reader.ts";
 import type { Mesh } from "../../mesh.ts";
+import { holdersOf } from "../../messaging/topics/holders.ts";
 import { BrokerStore } from "../../transport/diagnosis/broker-store.ts";
 import { storeUse } from "../../transport/diagnosis/store-use.ts";
 import { belongsTo } from "../../transport/streams/mesh-streams.ts";
@@ -98,6 +99,7 @@ function subscriptionSource(): Source {
         "plexus_subscription_stalled_age_seconds",
         "The age of a listener's oldest event whose key does not wait for a person",
       ],
+      ["plexus_subscription_holds_events", "1 while it keeps its topic from deleting events"],
     ],
     async read(mesh) {
       const { topics, log } = mesh;
@@ -109,8 +111,11 @@ function subscriptionSource(): Source {
           ),
       );
       const listed = await sessionOf(mesh).topics.list({ skipSilent: true });
-      const rows = listed.map(async ({ topic, keepMs }) =>
-        (await topics.lag(topic))
+      const rows = listed.map(async (info) => {
+        const { topic, keepMs } = info;
+        const lags = await topics.lag(topic);
+        const holders = holdersOf(info, lags);
+        return lags
           .filter((lag) => !lag.replacedBy)
           .map((lag) => {
             const {
@@ -141,9 +146,10 @@ function subscriptionSource(): Source {
               Number(paused),
               Number(agent !== undefined && !hosted.has(key)),
               (lag.stalledMs ?? 0) / 1_000,
+              Number(holders.some((holder) => holder.lag === lag)),
             ] as const;
-          }),
-      );
+          });
+      });
       return (await Promise.all(rows)).flat();
     },
   };
