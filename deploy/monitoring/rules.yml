@@ -492,7 +492,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "An event has waited for {{ $labels.subscription }} for over half of the time that {{ $labels.topic }} keeps it."
-          action: "Run `plexus topic lag` and `plexus topic stuck`. Start or resume the subscription, or lengthen the topic's keep."
+          action: "Run `plexus topic lag` and `plexus topic stuck`. Start or resume the subscription, or lengthen the topic's deleteUnhandledAfter."
           runbook: docs/operating/listeners.md#expired-events
 
       - alert: PlexusEventsExpired
@@ -502,7 +502,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Topic {{ $labels.topic }} has deleted events that {{ $labels.subscription }} had not handled, {{ $value }} so far."
-          action: "Run `plexus topic lag`. Raise the topic's keep or maxBytes. If the subscription is retired, run `plexus topic remove`, which gives up its open events."
+          action: "Run `plexus topic lag`. Raise the topic's deleteUnhandledAfter, or the limits of an existing stream. If the subscription is retired, run `plexus topic remove`, which gives up its open events."
           runbook: docs/operating/listeners.md#expired-events
 
       - alert: PlexusEventsLost

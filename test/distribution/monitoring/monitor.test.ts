@@ -55,7 +55,7 @@ test("plexus monitor shows what waits for an agent that no process has ever host
     "task_hosts{agent=jobs}": 0,
     "subscription_lag{topic=news,subscription=reader}": 1,
     "subscription_runnable{topic=news,subscription=reader}": 1,
-    "subscription_keep_seconds{topic=news,subscription=reader}": 604_800,
+    "subscription_keep_seconds{topic=news,subscription=reader}": 0,
     "subscription_expired{topic=news,subscription=reader}": 0,
     "task_runnable{agent=jobs}": 2,
     questions_waiting: 1,

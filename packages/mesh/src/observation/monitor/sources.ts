@@ -90,7 +90,7 @@ function subscriptionSource(): Source {
       ["plexus_subscription_oldest_age_seconds", "The age of the oldest of them"],
       [
         "plexus_subscription_keep_seconds",
-        "The age at which the topic deletes events; 0 without a limit",
+        "The age at which the topic deletes unhandled events; 0 without a limit",
       ],
       ["plexus_subscription_expired", "Events that the topic deleted before they were handled"],
       ["plexus_subscription_paused", "1 while a subscription is paused"],
@@ -112,7 +112,7 @@ function subscriptionSource(): Source {
       );
       const listed = await sessionOf(mesh).topics.list({ skipSilent: true });
       const rows = listed.map(async (info) => {
-        const { topic, keepMs } = info;
+        const { topic, deleteUnhandledAfterMs = 0 } = info;
         const lags = await topics.lag(topic);
         const holders = holdersOf(info, lags);
         return lags
@@ -141,7 +141,7 @@ function subscriptionSource(): Source {
               pending + ackPending,
               paused ? 0 : runnable,
               oldestMs / 1_000,
-              keepMs / 1_000,
+              deleteUnhandledAfterMs / 1_000,
               expired,
               Number(paused),
               Number(agent !== undefined && !hosted.has(key)),
