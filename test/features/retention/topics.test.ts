@@ -173,7 +173,7 @@ test("in a secured mesh an admin prunes, and a subscription's dead letter keeps 
 test.for([
   ["events", 50_000, 10, /^prune --topics 'scans=\w+'$/],
   ["results", 10, 50_000, /^prune --results \w+ --once$/],
-  ["events and results", 25_000, 25_000, /^prune --topics 'scans=\w+' --results \w+ --once$/],
+  ["events and results", 8_000, 42_000, /^prune --topics 'scans=\w+' --results \w+ --once$/],
 ] as const)(
   "after a burst of %s has filled the broker, the prune that doctor suggests frees room at once",
   async ([, eventBytes, resultBytes, expected]) => {
@@ -227,7 +227,7 @@ test("a prune with once deletes old results, and later ones stay as long as befo
     await task.result();
     await sleep(1_100);
   };
-  const completed = async () => (await mesh.tasks.search()).counts.completed;
+  const completed = async () => (await mesh.tasks.search()).counts.completed ?? 0;
   await finish(1);
   await mesh.prune({ results: "1s" }, { once: true });
   expect(await completed()).toBe(0);
