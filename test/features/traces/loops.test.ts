@@ -108,6 +108,7 @@ test("a stated budget of calls replaces the pause", async () => {
   });
   await mesh.publish(Bids, { lane: 0, n: 0 });
   await counts(mesh).toMatchObject({ completed: 8, dead: 1 });
+  expect(await mesh.tasks.deadLetters.list()).toMatchObject([{ reason: "BUDGET_EXCEEDED" }]);
 });
 
 test("a tick with a delay is no loop", async () => {
@@ -121,6 +122,7 @@ test("a tick with a delay is no loop", async () => {
   await mesh.host(Miner, { dig: (n, context) => context.emit(Bids, { lane: 0, n: n + 1 }) });
   await mesh.publish(Bids, { lane: 0, n: 0 });
   await counts(mesh).toMatchObject({ completed: 9 });
+  expect(await pausedLoops(mesh)).toEqual([]);
 });
 
 test("neither results that come back once nor a fan-out after a loop are counted", async () => {
@@ -136,4 +138,5 @@ test("neither results that come back once nor a fan-out after a loop are counted
   });
   await mesh.publish(Bids, { lane: 0, n: 0 });
   await counts(mesh).toMatchObject({ completed: 12 });
+  expect(await pausedLoops(mesh)).toEqual([]);
 });
