@@ -304,7 +304,9 @@ test("consumers over the limit are refused, and what needs none goes on", async 
   const mesh = await few.join();
   await mesh.publish(Fills, 1);
   const outcomes = await Promise.all(
-    upTo(6).map((n) => refusal(mesh.subscribe(Fills, () => 0, { name: `reader-${n}` }))),
+    upTo(6).map((n) =>
+      refusal(mesh.subscribe(Fills, () => 0, { name: `reader-${n}`, from: "new" })),
+    ),
   );
   const refused = outcomes.filter(({ code }) => code !== "none");
   expect(refused.length).toBeGreaterThan(0);
