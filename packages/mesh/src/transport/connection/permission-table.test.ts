@@ -92,7 +92,7 @@ const USES: Record<Exclude<Activity, "join">, (mesh: Mesh, admin: Mesh) => Promi
   async "follow durable events"(mesh, admin) {
     const [replayed, told]: number[][] = [[], []];
     await mesh.subscribe(Fills, (n) => void replayed!.push(n), { from: "all" });
-    await mesh.subscribe(Fills, (n) => void told!.push(n), { name: "reader" });
+    await mesh.subscribe(Fills, (n) => void told!.push(n), { name: "reader", from: "new" });
     await admin.publish(Fills, 7);
     await expect.poll(() => [replayed!.at(-1), told!.at(-1)]).toEqual([7, 7]);
   },
