@@ -86,6 +86,11 @@ export class EventTypes {
     throw this.#incompatible(type, version, issues(result.error), result.error);
   }
 
+  /** @internal The current version, the schema and the upcasters of an event type. */
+  specOf(type: string): VersionedEvent | undefined {
+    return this.#types.get(type);
+  }
+
   #upcast(known: VersionedEvent, type: string, data: unknown, version: number): unknown {
     if (!(version < known.version)) {
       const text = `the contract knows it up to version ${known.version}`;

@@ -7,6 +7,7 @@ import type { Projection } from "./projection.ts";
 import { EventCursor } from "./event-cursor.ts";
 import { RunningProjection, ProgressReport, type OnProgress } from "./running-projection.ts";
 import { lastSequence } from "./record-reader.ts";
+import { MemoryProjection } from "./memory-projection.ts";
 import { milestone } from "./milestone.ts";
 import { FollowerLetter } from "./follower-letter.ts";
 
@@ -21,6 +22,9 @@ interface Folding extends Pick<ProjectionRecord, "token" | "builds"> {
 /**
  * A projection that is stored at the broker. Its state and position are one value, updated by compare-and-set. Each event is therefore
  * applied exactly once despite crashes and retries, and the broker refuses the writes of a deposed leader.
+ *
+ * While other code has folded the stored state, as during a deploy, this process folds its own in
+ * memory. It stores that one when it becomes the leader.
  */
 export class BucketProjection extends RunningProjection implements Projection<unknown> {
   readonly #services = this.spec.journals.services;
@@ -41,21 +45,25 @@ export class BucketProjection extends RunningProjection implements Projection<un
   #unwatch: (() => void) | undefined;
   #election: Election | undefined;
   #folding: Folding | undefined;
+  /** Set while the stored state is that of other code. */
+  #local: MemoryProjection | undefined;
 
   get state(): unknown {
-    return this.#stored.state;
+    return (this.#local ?? this.#stored).state;
   }
 
   get sequence(): number {
-    return this.#stored.sequence;
+    return (this.#local ?? this.#stored).sequence;
   }
 
   async open(onProgress: OnProgress): Promise<void> {
     await assertCanFollow(this.spec.journals, this.#key);
     const target = await lastSequence(this.#services, this.#source);
     const there = await this.#compactions.get<ProjectionRecord>(this.#key);
-    if (there?.value?.version !== this.spec.version) await this.#reset();
+    if (there?.value === undefined) await this.#reset();
     this.#report = new ProgressReport(target, onProgress);
+    if (there?.value && !this.#isOwn(there.value))
+      await this.#foldLocally(await this.#start(), onProgress);
     const unwatch = await this.#compactions.watch(this.#key, (entry) => this.#handleEntry(entry));
     const ignore = this.#compactions.history.watch(() => {
       this.#revision = 0;
@@ -79,6 +87,37 @@ export class BucketProjection extends RunningProjection implements Projection<un
     await this.reached(target);
   }
 
+  #isOwn({ version, folds }: ProjectionRecord): boolean {
+    return version === this.spec.version && folds === this.spec.folds;
+  }
+
+  /**
+   * The state from which a rebuild starts. The snapshot of a compaction is all that is left of the
+   * purged events, so it serves for its `version`, whichever code has folded it.
+   */
+  async #start(): Promise<{ state: unknown; sequence: number }> {
+    const { name, version } = this.spec;
+    const base = await this.#compactions.base(this.#source.id, name);
+    if (base?.version !== version) return { state: this.spec.initial(), sequence: 0 };
+    if (base.folds !== undefined && !this.#isOwn(base)) {
+      const text = `Projection ${name} has changed, but a compaction has purged its events. Those up to sequence ${base.sequence} stay as the former code has folded them.`;
+      this.#services.runtime.log.warn({ projection: name }, text);
+    }
+    return { state: base.state, sequence: base.sequence };
+  }
+
+  async #foldLocally(
+    start: { state: unknown; sequence: number },
+    onProgress?: OnProgress,
+  ): Promise<void> {
+    const local = (this.#local = new MemoryProjection(this.spec));
+    const show = () => void (local === this.#local && this.reach(local.sequence));
+    local.continueFrom(start, show);
+    local.ended.catch((error: MeshError) => this.stopped || this.fail(error));
+    await local.open(onProgress);
+    show();
+  }
+
   #beginAnew(): Promise<void> {
     this.lost();
     return this.#reset();
@@ -89,22 +128,13 @@ export class BucketProjection extends RunningProjection implements Projection<un
    * with `COMPACTED` if the snapshot is of another version.
    */
   async #reset(): Promise<void> {
-    const { name, version } = this.spec;
-    const base = () =>
-      this.#services.retryUntilDecided(() => this.#compactions.base(this.#source.id, name));
+    const { name, version, folds } = this.spec;
     for (;;) {
       // The loop repeats only if another process wrote in the meantime.
-      const found = await base();
-      const kept = found?.version === version ? found : undefined;
+      const start = await this.#start();
       const there = await this.#compactions.get<ProjectionRecord>(this.#key);
       const { token = 0, builds = 0 } = there?.value ?? {};
-      const record: ProjectionRecord = {
-        state: kept?.state ?? this.spec.initial(),
-        sequence: kept?.sequence ?? 0,
-        version,
-        token,
-        builds: builds + 1,
-      };
+      const record = { ...start, version, folds, token, builds: builds + 1 };
       if (!(await this.#compactions.put(this.#key, record, there?.revision))) continue;
       // A concurrent compaction that has missed this reset has already announced which events it will purge, so check for that now.
       const before = await this.#compactions.before(this.#source);
@@ -112,10 +142,8 @@ export class BucketProjection extends RunningProjection implements Projection<un
         this.reach(record.sequence);
         return;
       }
-      const newer = await base();
-      if (newer?.version !== version || newer.sequence <= record.sequence) {
+      if ((await this.#start()).sequence <= record.sequence)
         throw this.#compactions.missing(name, before);
-      }
     }
   }
 
@@ -127,11 +155,18 @@ export class BucketProjection extends RunningProjection implements Projection<un
     // The bucket watch also reports the states that this leader has written, even before they are confirmed. Ignore those.
     if (record.token === folding?.token && record.builds === folding.builds) return;
     folding?.interrupt("overtaken");
-    this.#show(record, revision);
+    if (this.#isOwn(record)) return this.#show(record, revision);
+    this.#revision = revision;
+    if (this.#local || this.stopped) return;
+    this.#foldLocally(structuredClone(this.#stored)).catch(
+      (error: unknown) => this.stopped || this.fail(toMeshError(error)),
+    );
   }
 
   #show(record: ProjectionRecord, revision: number): void {
     const { builds, sequence } = this.#stored;
+    void this.#local?.stop();
+    this.#local = undefined;
     const back = record.builds < builds || (record.builds === builds && record.sequence < sequence);
     if (back) this.lost();
     this.#stored = record;
@@ -168,9 +203,10 @@ export class BucketProjection extends RunningProjection implements Projection<un
     if (found.token > token && !(await outlivesToken(this.#election!, signal, TTL))) {
       throw new MeshError("FENCED", `${this.#key} has a newer owner.`);
     }
+    if (!this.#isOwn(found)) return this.#replace(found, entry.revision, signal);
     const interrupted = Promise.withResolvers<void>();
     const overtaken = new AbortController();
-    const { version } = this.spec;
+    const { version, folds } = this.spec;
     const { builds } = found;
     this.#folding = {
       token,
@@ -192,7 +228,7 @@ export class BucketProjection extends RunningProjection implements Projection<un
       const behind = (): boolean =>
         sequence > this.#stored.sequence || this.#stored.token !== token;
       while (!overtaken.signal.aborted && behind()) {
-        const record = { state, sequence, storedAt, version, token, builds };
+        const record = { state, sequence, storedAt, version, folds, token, builds };
         // Write one record at a time. Each includes all events that were folded during the previous write.
         if (!(await this.#write(record))) return interrupted.resolve();
       }
@@ -237,6 +273,27 @@ export class BucketProjection extends RunningProjection implements Projection<un
     if (failure !== undefined) throw failure;
   }
 
+  /** Replaces the stored state of other code by this process's own, once that has caught up. */
+  async #replace(
+    { token, builds }: ProjectionRecord,
+    revision: number,
+    signal: AbortSignal,
+  ): Promise<void> {
+    if (this.#local) await raceSignal(this.#local.caughtUp, signal).catch(() => undefined);
+    if (signal.aborted || this.stopped) return;
+    const { version, folds } = this.spec;
+    const { state, sequence } = this;
+    const record = {
+      state: structuredClone(state),
+      sequence,
+      version,
+      folds,
+      token,
+      builds: builds + 1,
+    };
+    await this.#compactions.put(this.#key, record, revision);
+  }
+
   /** Writes the record by compare-and-set. Returns false if another process has written first. */
   async #write(record: ProjectionRecord): Promise<boolean> {
     const kept = structuredClone(record); // clone, so that readers see the stored state while the fold continues
@@ -256,6 +313,7 @@ export class BucketProjection extends RunningProjection implements Projection<un
   protected async release(): Promise<void> {
     this.#unwatch?.();
     this.#folding?.interrupt("stopped");
+    await this.#local?.stop();
     await this.#election?.resign();
   }
 }

@@ -24,6 +24,8 @@ export interface ProjectionRecord {
   readonly storedAt?: number | undefined;
   /** The projection's `version` option. */
   readonly version: number;
+  /** Identifies the code that has folded the state. Absent if an earlier release wrote it. */
+  readonly folds?: string | undefined;
   /** Fencing token of the leader that folds events into the state. */
   readonly token: number;
   /** How many times the projection was rebuilt. */
@@ -112,14 +114,14 @@ export class Compactions {
     const stored = await this.assertReadersPassed({ id, title }, before);
     await Promise.all(
       stored.map(async ({ key, value }) => {
-        const { state, sequence, version } = value as ProjectionRecord;
+        const { state, sequence, version, folds } = value as ProjectionRecord;
         const base = `b${key.slice(1)}`;
         for (;;) {
           // The loop repeats only if another process compacted in the meantime.
           const there = await this.get(base);
           const known = there?.value as ProjectionRecord | undefined;
           if (known && known.version === version && known.sequence >= before - 1) return;
-          const kept: ProjectionRecord = { state, sequence, version, token: 0, builds: 0 };
+          const kept: ProjectionRecord = { state, sequence, version, folds, token: 0, builds: 0 };
           if (await this.put(base, kept, there?.revision)) return;
         }
       }),

@@ -1,4 +1,11 @@
-import { MeshError, getOrInsert, type Journal, type Entity, needing } from "@plexus/core";
+import {
+  MeshError,
+  getOrInsert,
+  type Journal,
+  fingerprint,
+  type Entity,
+  needing,
+} from "@plexus/core";
 import type { StoredBucket } from "../state/bucket.ts";
 import {
   assertSource,
@@ -9,6 +16,7 @@ import {
 } from "./event-source.ts";
 import { OpenJournal, validateName } from "./client.ts";
 import { Compactions } from "./compactions.ts";
+import { foldPrint } from "./fold-print.ts";
 import type { JournalSubscription } from "./follower.ts";
 import type { JournalContext } from "./context.ts";
 import type { JournalServices } from "./services.ts";
@@ -85,7 +93,9 @@ export class Journals implements JournalContext {
       contract.kind === "journal"
         ? journalSource(services, contract)
         : this.#entitySource(contract);
-    const spec = { journals: this, source, contract, name, version, on, initial: first };
+    const start = typeof initial === "function" ? String(initial) : fingerprint(initial);
+    const folds = foldPrint(contract.types, on, start);
+    const spec = { journals: this, source, contract, name, version, folds, on, initial: first };
     const projection = store === "memory" ? new MemoryProjection(spec) : new BucketProjection(spec);
     const right =
       store === "memory"

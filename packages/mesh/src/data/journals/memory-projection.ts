@@ -15,6 +15,7 @@ export class MemoryProjection extends RunningProjection implements Projection<un
   #sequence = 0;
   #cursor: EventCursor | undefined;
   #unwatch: (() => void) | undefined;
+  #onFold: (() => void) | undefined;
 
   get state(): unknown {
     return this.#state;
@@ -26,6 +27,15 @@ export class MemoryProjection extends RunningProjection implements Projection<un
 
   get caughtUp(): Promise<void> {
     return this.#caughtUp;
+  }
+
+  /** Starts from a state that is known already, and reports each later sequence. Call it before `open`. */
+  continueFrom(
+    { state, sequence }: { state: unknown; sequence: number },
+    onFold: () => void,
+  ): void {
+    [this.#state, this.#sequence, this.#onFold] = [state, sequence, onFold];
+    this.reach(sequence);
   }
 
   async open(onProgress: OnProgress): Promise<void> {
@@ -63,12 +73,14 @@ export class MemoryProjection extends RunningProjection implements Projection<un
       },
     };
     const report = new ProgressReport(last, onProgress);
-    const cursor: EventCursor = new EventCursor(this.#services, source, "all", {
+    const from = this.#sequence === 0 ? "all" : { sequence: this.#sequence + 1 };
+    const cursor: EventCursor = new EventCursor(this.#services, source, from, {
       take: (events, sequence) => {
         if (cursor === this.#cursor) {
           this.#state = this.fold(this.#state, events, report);
           this.#sequence = sequence;
           this.reach(sequence);
+          this.#onFold?.();
         }
         report.at(sequence);
       },

@@ -1,11 +1,11 @@
 import { journal } from "@plexus/core";
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import { z } from "zod";
 import { Account, hostAccounts } from "../../../../../test/support/account.ts";
 import { inTurn, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
 import { sized } from "../../../../../test/support/size.ts";
 import type { Mesh } from "../../mesh.ts";
-import type { ProjectionProgress, ProjectionSpec } from "./projection.ts";
+import type { Projection, ProjectionProgress, ProjectionSpec } from "./projection.ts";
 
 const Moves = journal("moves", {
   events: { moved: z.object({ cents: z.number() }), noted: z.string() },
@@ -195,21 +195,25 @@ describe("a projection that the broker keeps", () => {
 
   test("shows what is stored, whatever its handlers do with the state they are given", async () => {
     const mesh = await meshes.join();
-    await using first = await mesh.project(Moves, sum("bucket"));
-    await first.waitFor(await fill(mesh, 20));
-    await first.stop();
-    await fill(mesh, 1);
     const shown: Sum[] = [];
-    await using second = await mesh.project(Moves, {
+    let clearing: Projection<Sum> | undefined;
+    const spec: ProjectionSpec<typeof Moves, Sum> = {
       ...sum("bucket"),
       on: {
-        moved: (state) => {
-          shown.push(structuredClone(second.state));
+        moved(state, { key, sequence }) {
+          if (!clearing) return { ...state, keys: state.keys.set(key, sequence) };
+          shown.push(structuredClone(clearing.state));
           state.keys.clear();
           return state;
         },
       },
-    });
+    };
+    await using first = await mesh.project(Moves, spec);
+    await first.waitFor(await fill(mesh, 20));
+    await first.stop();
+    await fill(mesh, 1);
+    await using second = await mesh.project(Moves, spec);
+    clearing = second;
     await second.caughtUp;
     expect(shown[0]!.keys.size).toBe(5);
     expect(second.state.keys.size).toBe(0);
@@ -228,6 +232,43 @@ describe("a projection that the broker keeps", () => {
     });
     await twice.caughtUp;
     expect(twice.state.count).toBe(40);
+  });
+});
+
+describe("a stored projection whose code changes", () => {
+  const twice = (): ProjectionSpec<typeof Moves, Sum> => ({
+    ...sum("bucket"),
+    on: { moved: (state) => ({ ...state, count: state.count + 2 }) },
+  });
+
+  test("shows each release the state of its own code, and stores that of the one that stays", async () => {
+    const [one, other] = [await meshes.join(), await meshes.join()];
+    const older = await one.project(Moves, sum("bucket"));
+    await older.waitFor(await fill(one, 20));
+    const newer = await other.project(Moves, twice());
+    const last = await fill(one, 10);
+    expect((await newer.waitFor(last)).count).toBe(60);
+    expect((await older.waitFor(last)).count).toBe(30);
+    await older.stop();
+    const end = await fill(one, 10);
+    // A compaction succeeds only once the stored state has reached its point.
+    await vi.waitFor(() => one.journal(Moves).compact({ before: { sequence: end } }), 20_000);
+    await newer.stop();
+    await using next = await one.project(Moves, twice());
+    expect((await next.waitFor(end)).count).toBe(80);
+  });
+
+  test("keeps what a compaction has purged, and folds the later events anew", async () => {
+    const mesh = await meshes.join();
+    const older = await mesh.project(Moves, sum("bucket"));
+    const last = await fill(mesh, 20);
+    await older.waitFor(last);
+    await mesh.journal(Moves).compact({ before: { sequence: last } });
+    const end = await fill(mesh, 5);
+    await older.waitFor(end);
+    await older.stop();
+    await using newer = await mesh.project(Moves, twice());
+    expect(await newer.waitFor(end)).toMatchObject({ count: 30, cents: 20 });
   });
 });
 

@@ -32,7 +32,7 @@ export interface ProjectionSpec<S extends SourceContract, State> {
    * the broker: one of the processes that use the name folds events, and the others read the stored state.
    */
   readonly store?: "memory" | "bucket";
-  /** Increase this when `on` changes: a stored state of another version is rebuilt. Default 1. */
+  /** A stored state is rebuilt when `on`, `initial` or this changes. Increase it when you change a function that they call. Default 1. */
   readonly version?: number;
   /** Called periodically while the state is being built. */
   readonly onProgress?: (progress: ProjectionProgress) => void;

@@ -15,6 +15,8 @@ export interface ResolvedProjection {
   readonly contract: SourceContract;
   readonly name: string;
   readonly version: number;
+  /** Identifies the code of `on` and `initial`. */
+  readonly folds: string;
   readonly on: Readonly<Record<string, ((state: unknown, event: never) => unknown) | undefined>>;
   initial(): unknown;
 }

@@ -6,6 +6,8 @@ import {
   escapeKey,
   foldRecorded,
   sleep,
+  fingerprint,
+  getOrInsert,
   type Entity,
 } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
@@ -19,6 +21,7 @@ import type { EntityServices } from "../../data/partitions/services.ts";
 import { MAX_SINCE_FENCE, type PartitionLog } from "../../data/partitions/partition-log.ts";
 import { readTrail } from "../../data/partitions/record-chain.ts";
 import type { HostedPartition } from "../../data/partitions/hosted-partition.ts";
+import { foldPrint, shapeOf } from "../../data/journals/fold-print.ts";
 import { nextMessage } from "../../transport/jetstream/subject-source.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { isEncrypted, type PersonalKey } from "../../base/personal-key.ts";
@@ -36,7 +39,7 @@ export interface KeyContext extends HostedPartition {
 
 /** The state of a key, folded up to one of its records. */
 interface Snapshot {
-  /** The contract's version. A snapshot of another version is ignored, because that version may fold events differently. */
+  /** Identifies the code that has folded the state. Other code ignores the snapshot, and folds anew. */
   readonly contract: string;
   readonly version: number;
   readonly state: unknown;
@@ -56,6 +59,7 @@ const MIN_HANDOVER_RECORDS = 3;
 const REMEMBERED = 1_000 + MAX_SINCE_FENCE;
 const LAG_MS = 20; // pause before asking a lagging replica again
 const MAX_LAGS = 100;
+const prints = new WeakMap<Entity, string>();
 const nothing = (): void => undefined;
 
 /** One entity key in its owner's memory: the key's state, and the ids of its recent commands. */
@@ -207,6 +211,12 @@ export class ActiveKey {
     return subjects.snapshot(this.#contract.name, this.#partition, this.token);
   }
 
+  get #print(): string {
+    const { version, types, fold, state } = this.#contract;
+    const print = getOrInsert(prints, this.#contract, () => foldPrint(types, fold, shapeOf(state)));
+    return `${version} ${print} ${fingerprint(this.#contract.initial(this.key))}`;
+  }
+
   async #load(): Promise<void> {
     const { js, store } = this.#services;
     await this.log.settled(); // wait for pending writes, so that the load misses no record of this key
@@ -234,6 +244,9 @@ export class ActiveKey {
       );
       if (records.length === 0) await sleep(LAG_MS);
     }
+    // Replace an ignored snapshot now, or a key that is only read would be folded at each load.
+    const lacksKey = this.#encrypts && this.#personal === undefined;
+    if (snapshot && !found && !lacksKey) this.#takeSnapshot();
   }
 
   /** Waits for a command that a former owner is still executing, and records its result before any other command runs. */
@@ -279,7 +292,7 @@ export class ActiveKey {
     try {
       const snapshot = decodePayload(this.#personal?.decrypt(data) ?? data) as Snapshot;
       const state = this.#contract.state.safeParse(snapshot.state);
-      if (snapshot.contract !== this.#contract.version || !state.success) return undefined;
+      if (snapshot.contract !== this.#print || !state.success) return undefined;
       return { ...snapshot, state: state.data, remembered: [...new Map(snapshot.remembered)] };
     } catch (error) {
       const { log } = this.#services.runtime;
@@ -313,7 +326,7 @@ export class ActiveKey {
     const remembered = [...this.#remembered];
     try {
       const snapshot: Snapshot = {
-        contract: this.#contract.version,
+        contract: this.#print,
         version,
         state,
         remembered,
