@@ -146,6 +146,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     decisions: ["trust", "contracts", "json", "base"],
     roles: ["trust", "workspace", "conversations", "contracts", "base"],
     workspace: ["contracts", "base"],
+    fields: ["contracts", "json", "base"],
     trust: ["contracts", "wire", "base"],
     contracts: ["json", "wire", "placement", "resilience", "base", "base/ambient"],
     conversations: ["contracts", "media", "json", "base", "base/ambient"],

@@ -85,7 +85,7 @@ export type {
 export { decodeCopy, decodePayload, decodeRecorded, encodePayload, lasting } from "./wire/codec.ts";
 export { asArriving, asRecorded, encodeChecked } from "./wire/recorded.ts";
 export type { LiveContext } from "./loop/live-context.ts";
-export { approvalIn, approvalSchema, approvalDecisionOn } from "./loop/approval.ts";
+export { approvalIn, approvalSchema, approvalDecisionOn, checkCall } from "./loop/approval.ts";
 export type {
   ApprovalAnswer,
   ApprovalRequest,
@@ -129,9 +129,12 @@ export { fingerprint, isSameInput } from "./wire/fingerprint.ts";
 export { fromTaggedJson, toTaggedJson } from "./json/tagged-json.ts";
 export { notSchema } from "./contracts/schema.ts";
 export { fillDefaults, passMillisecond, variationOf } from "./contracts/varying-defaults.ts";
-export { parseKeeping, withUnknownFields } from "./contracts/kept-fields.ts";
+export { parseKeeping, withUnknownFields } from "./fields/kept-fields.ts";
 export { mapParts, unknownFields, type FieldPath } from "./contracts/schema-fields.ts";
 export { JSON_FORM, toJsonSchema } from "./json/json-schema.ts";
+export { undeclaredFields } from "./json/json-schema-fields.ts";
+export { fieldName, knownToSender, typeWithUnknownFields } from "./fields/stray-fields.ts";
+export { longNumberProblem, parseKeepingDigits } from "./json/long-numbers.ts";
 export { LongInteger, fitsNumber, fromEventJson, fromJson } from "./json/from-json.ts";
 export {
   demandExactJson,

@@ -245,3 +245,14 @@ it("shows the progress of a tool two colleagues deep as one flat event, only if 
   );
   expect(types).not.toContain("progress");
 });
+
+it("refuses a context with a field that only the sender's schema knows", async () => {
+  const { mesh } = await chatWith(assistant("shop", { context }));
+  const newer = assistant("shop", { context: context.extend({ frozen: z.boolean().optional() }) });
+  const chat = conversation(mesh, newer, "c", { user: "ada" });
+  const withStray = { ...PRO, session: "7" };
+  await chat.send("Hello", { context: withStray }).result;
+  const options = { context: { ...PRO, frozen: true } };
+  await expect(chat.send("Pay", options).result).rejects.toThrow("the field frozen");
+  await expect(chat.regenerate(options).result).rejects.toThrow("the field frozen");
+});

@@ -6,6 +6,7 @@ import {
   conversationThread,
   quote,
   runningHandler,
+  typeWithUnknownFields,
   type ApprovalAnswer,
   type Attachment,
   type ConversationAddress,
@@ -139,7 +140,7 @@ export function conversation<Output = unknown, Context = unknown>(
   id: string,
   owner: ConversationOwner = {},
 ): Conversation<Output, Context> {
-  return new Conversation(mesh, nameOf(assistant), { id, ...ownerOf(owner) });
+  return new Conversation(mesh, assistant, { id, ...ownerOf(owner) });
 }
 
 /** The name of an assistant that is given as a value or by its name. */
@@ -163,12 +164,19 @@ export class Conversation<Output = unknown, Context = unknown> {
   readonly assistant: string;
   readonly address: ConversationAddress;
   readonly #source: Source;
+  readonly #given: Assistant | string;
 
   /** @internal Use {@link conversation}. */
-  constructor(mesh: Mesh, assistant: string, address: ConversationAddress, view?: ReaderView) {
-    this.assistant = assistant;
+  constructor(
+    mesh: Mesh,
+    assistant: Assistant | string,
+    address: ConversationAddress,
+    view?: ReaderView,
+  ) {
+    this.assistant = nameOf(assistant);
+    this.#given = assistant;
     this.address = address;
-    this.#source = new Source(mesh, assistant, conversationThread(address), view);
+    this.#source = new Source(mesh, this.assistant, conversationThread(address), view);
   }
 
   /** @internal */
@@ -182,7 +190,7 @@ export class Conversation<Output = unknown, Context = unknown> {
    */
   withParts(): Conversation<Output, Context> {
     const { mesh, view } = this.#source;
-    return new Conversation(mesh, this.assistant, this.address, { ...view, parts: true });
+    return new Conversation(mesh, this.#given, this.address, { ...view, parts: true });
   }
 
   /** Sends a message of the user. Await the stream's `result` for the answer, or iterate over it for the pieces. */
@@ -191,7 +199,8 @@ export class Conversation<Output = unknown, Context = unknown> {
     const own = inputId(this.#source, options.id, [text, attachments, replaces, options.context]);
     const { comparedAt } = options;
     const place = replaces === undefined ? { follows: comparedAt } : { replaces, comparedAt };
-    const message = { text, attachments, whileBusy, awaitsJobs, ...place, ...contextIn(options) };
+    const context = this.#contextOf(options);
+    const message = { text, attachments, whileBusy, awaitsJobs, ...place, ...context };
     const submit = (id: string, ticket: number, isRead: boolean) => {
       const { unattended = runningHandler.inTask() && !isRead } = options;
       const commandOptions = { id, signal, ticket };
@@ -204,6 +213,12 @@ export class Conversation<Output = unknown, Context = unknown> {
     return sendInput(this.#source, own, { replaces, signal }, submit);
   }
 
+  #contextOf(options: TurnOptions) {
+    const schema = typeof this.#given === "string" ? undefined : this.#given.context;
+    const contextType = schema && typeWithUnknownFields(schema, options.context);
+    return { ...contextIn(options), ...(contextType && { contextType }) };
+  }
+
   /**
    * Regenerates the last answer, or retries a failed turn. Results of tools that already ran are kept. `context` defaults to the last
    * turn's.
@@ -211,10 +226,11 @@ export class Conversation<Output = unknown, Context = unknown> {
   regenerate(options: RegenerateOptions<Context> = {}): TurnStream<Output> {
     const { signal, replaces, comparedAt } = options;
     const own = inputId(this.#source, options.id, [replaces, options.context]);
-    const input = { comparedAt, ...contextIn(options) };
+    const context = this.#contextOf(options);
+    const input = { comparedAt, ...context };
     const submit = (id: string, ticket: number) =>
       replaces === undefined
-        ? this.#source.sendCommand("regenerate", contextIn(options), { id, signal, ticket })
+        ? this.#source.sendCommand("regenerate", context, { id, signal, ticket })
         : this.#source.sendCommand("redo", { replaces, ...input }, { id, signal, ticket });
     return sendInput(this.#source, own, { replaces, signal }, submit);
   }

@@ -107,7 +107,8 @@ export function decisions(assistant: Assistant): { readonly [K in Change]: Decid
         if (messages.length === 0 && withheld === undefined) {
           throw new MeshError("INVALID_INPUT", "The conversation has no answer to regenerate.");
         }
-        const given = contextIn(parse(INPUTS.regenerate, input) ?? {});
+        const sent = parse(INPUTS.regenerate, input) ?? {};
+        const given = { ...contextIn(sent), contextType: sent.contextType };
         const isAsked = log.state.caller !== undefined;
         const context = admitContext(assistant, { ...lastContextOf(log.state), ...given }, isAsked);
         log.add({ type: "regenerate", id, ...context, ...request() });

@@ -23,7 +23,7 @@ export function customerConversation(
 ): Conversation {
   const address = { id, ...ownerOf(owner) };
   const view = viewOf(mesh, assistant);
-  return new Conversation(mesh, nameOf(assistant), address, withMetadata(view, metadataOf, mesh));
+  return new Conversation(mesh, assistant, address, withMetadata(view, metadataOf, mesh));
 }
 
 /** Lists a customer's conversations, without the application's metadata. Its errors have passed the customers' view. */

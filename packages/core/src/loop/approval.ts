@@ -1,5 +1,6 @@
 import { z } from "zod";
 import { MeshError, quote } from "../base/errors.ts";
+import { longNumberProblem } from "../json/long-numbers.ts";
 import { withTimeout } from "../resilience/with-timeout.ts";
 import { errorText } from "./tool-errors.ts";
 
@@ -41,8 +42,16 @@ export type ApprovalAnswer = z.infer<typeof approvalSchema>;
 /** The fields of a tool that approval needs. */
 export interface GuardedTool {
   readonly name: string;
+  /** The JSON Schema of the input. */
+  readonly schema?: unknown;
   readonly approve?: ApprovalRule | undefined;
   check(input: unknown): { readonly value: unknown } | { readonly problem: string };
+}
+
+/** Checks the input that a model has written for a tool of any kind. */
+export function checkCall(tool: GuardedTool, input: unknown): ReturnType<GuardedTool["check"]> {
+  const problem = longNumberProblem(tool.schema ?? {}, input);
+  return problem === undefined ? tool.check(input) : { problem };
 }
 
 /** The functions that approval needs from the code that calls a tool. */
@@ -96,7 +105,7 @@ export function approvalDecisionOn(
 ): ApprovalDecision | Promise<ApprovalDecision> {
   const { approve = false } = tool;
   if (approve === false && !site.policy) return { is: "run" };
-  const checked = tool.check(input);
+  const checked = checkCall(tool, input);
   if (!("value" in checked)) {
     return { is: "refuse", why: `The input does not match: ${checked.problem}` };
   }

@@ -6,14 +6,14 @@ import { MeshError, quote } from "../base/errors.ts";
 import { awaitedBy, silence } from "../base/ambient/silence.ts";
 import { tracedTool } from "../base/ambient/traced-tool.ts";
 import { WorkTimeout } from "../resilience/work-timeout.ts";
-import type { GuardedTool } from "./approval.ts";
+import { checkCall, type GuardedTool } from "./approval.ts";
 import { toolBan } from "./tool-ban.ts";
 import { errorText, outputJson } from "./tool-errors.ts";
 import type { PromptTool } from "./tool-search.ts";
 import { mayWait, toolPostponement, type Postponable } from "./tool-wait.ts";
 
 /** A tool as the loop executes it. */
-export interface LoopTool extends Omit<PromptTool, "run">, GuardedTool {
+export interface LoopTool extends Omit<PromptTool, "run">, Omit<GuardedTool, "schema"> {
   readonly timeout?: Duration | undefined;
   readonly wait?: Duration | undefined;
   run(
@@ -151,7 +151,7 @@ export async function callTool(
   const ignoreStop = onAbort(signal, () => void limit?.timer?.unref());
   try {
     signal.throwIfAborted();
-    const checked = tool.check(call.input);
+    const checked = checkCall(tool, call.input);
     if (!("value" in checked)) {
       return failedCall(call, `The input does not match: ${checked.problem}`);
     }

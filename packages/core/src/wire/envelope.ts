@@ -51,7 +51,7 @@ export function kindName(kind: number): KindName | undefined {
  *  8 parents     array of str or nil, ids of the messages that caused this one
  *  9 trace       str or nil, W3C traceparent; nil in a request: the id is the trace's root
  * 10 auth        reserved; signatures enclose whole frames (trust/seal.ts)
- * 11 contentType str or nil; nil is this codec's MessagePack. A task's may list unknown fields (mesh/src/durable/tasks/unknown-fields.ts)
+ * 11 contentType str or nil; nil is this codec's MessagePack. An input's may list unknown fields (fields/stray-fields.ts)
  * 12 payload     bin, encoded once and routed without being decoded
  * 13 seq         uint; chunk: its number; response to a stream: number of chunks; request: credit, 0 for no stream;
  *                event: number within its publisher and subject, from 1; part, pull: offset in the payload

@@ -5,6 +5,7 @@ import {
   agent,
   assistantOf,
   fromJson,
+  typeWithUnknownFields,
   type Agent,
   type AgentDescription,
   type CapabilityDescription,
@@ -118,13 +119,18 @@ function agentOffer(mesh: Mesh, description: AgentDescription): Offer {
     if (isNothing(description.capabilities[name]!, input)) return undefined;
     return converted[name] ? fromJson(converted[name], input) : input;
   };
+  const argumentsOf = <Options>(name: string, json: unknown, options: Options) => {
+    const input = read(name, json);
+    const contentType = typeWithUnknownFields(description.capabilities[name]!.input, input);
+    return [input, { ...options, contentType }] as const;
+  };
   return {
     described: { ...description, kind: "agent" },
-    call: (name, input, options) => client[name]!(read(name, input), options),
+    call: (name, input, options) => client[name]!(...argumentsOf(name, input, options)),
     agent: {
       contract,
       read,
-      stream: (name, input, options) => client[name]!.stream(read(name, input), options),
+      stream: (name, input, options) => client[name]!.stream(...argumentsOf(name, input, options)),
     },
   };
 }
@@ -154,9 +160,11 @@ function entityOffer(mesh: Mesh, description: AgentDescription): Offer {
           `${description.name} is an entity: send { "key": "…", "input": … }.`,
         );
       }
-      const value = fromJson(description.capabilities[name]!.input, input);
+      const schema = description.capabilities[name]!.input;
+      const value = fromJson(schema, input);
       return mesh.entities.invoke(description.name, key, name, value, {
         ...options,
+        contentType: typeWithUnknownFields(schema, value),
         ...(id && { id }),
       });
     },

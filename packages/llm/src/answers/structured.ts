@@ -1,4 +1,11 @@
-import { JSON_FORM, MeshError, fromJson, isMeshError, toJsonSchema } from "@plexus/core";
+import {
+  JSON_FORM,
+  MeshError,
+  fromJson,
+  isMeshError,
+  toJsonSchema,
+  longNumberProblem,
+} from "@plexus/core";
 import { z } from "zod";
 import type { JsonSchema, ModelReply, ModelRequest } from "../base/model.ts";
 import { parseAnswer } from "../providers/sent-request.ts";
@@ -37,10 +44,8 @@ export class JsonForm {
 
   /** Validates a JSON value. Returns `given`, the zod schema's input, and `value`, its output. */
   read(json: unknown): { readonly given: unknown; readonly value: unknown } | Problem {
-    if (hasRounded(json))
-      return {
-        problem: "A whole number beyond 2^53 loses digits. Write it as a string, or round it.",
-      };
+    const problem = longNumberProblem(this.#described, json);
+    if (problem !== undefined) return { problem };
     try {
       const given = fromJson(this.#described, json);
       const parsed = this.#zod.safeParse(given);
@@ -96,20 +101,4 @@ function withoutForms(schema: JsonSchema): JsonSchema {
 
 function isEmpty(value: unknown): boolean {
   return typeof value === "object" && value !== null && Object.keys(value).length === 0;
-}
-
-/** Detects an integer that lost digits when the provider's library parsed it. Only a long mantissa shows that: 1e18 is exact. */
-function hasRounded(json: unknown): boolean {
-  for (const open = [json]; open.length > 0;) {
-    const value = open.pop();
-    if (typeof value === "object" && value !== null)
-      for (const one of Object.values(value)) open.push(one);
-    else if (
-      typeof value === "number" &&
-      Math.abs(value) > Number.MAX_SAFE_INTEGER &&
-      /\.\d{14}/.test(value.toExponential())
-    )
-      return true;
-  }
-  return false;
 }

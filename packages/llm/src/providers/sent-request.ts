@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import { changingParts, withCalls, withResults } from "@plexus/core";
+import { changingParts, withCalls, withResults, parseKeepingDigits } from "@plexus/core";
 import type {
   JsonSchema,
   Message,
@@ -80,7 +80,7 @@ export function readAnswer({ schema }: ModelRequest, text: string): string {
 export function parseAnswer(text: string): unknown {
   // A chat template may have written the opening tag.
   const said = text.replace(/^\s*[^\s{["`].*?<\/think>/s, "");
-  return JSON.parse(said.replace(/^\s*```(?:json)?\s*|(?<!\s)\s*```\s*$/g, ""));
+  return parseKeepingDigits(said.replace(/^\s*```(?:json)?\s*|(?<!\s)\s*```\s*$/g, ""));
 }
 
 function toSentTool({ name, input, ...rest }: ToolSpec): ToolSpec {

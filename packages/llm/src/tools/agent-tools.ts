@@ -65,13 +65,10 @@ export async function agentTools(
       approve: guarded.includes(name) || undefined,
       check: (given) => ({ value: wrap ? (given as { input?: unknown } | null)?.input : given }),
       timeout,
-      run: (input, context) =>
-        agents.invoke(
-          agent,
-          name,
-          fromJson(schema, input),
-          callOptions(capability, timeout, context),
-        ),
+      run(given, context) {
+        const input = fromJson(schema, given);
+        return agents.invoke(agent, name, input, callOptions(capability, input, timeout, context));
+      },
     };
   });
 }

@@ -4,6 +4,7 @@ import {
   closest,
   quote,
   toMs,
+  typeWithUnknownFields,
   type Agent,
   type ApprovalRule,
   type ConversationAddress,
@@ -237,7 +238,7 @@ export function agentTool<A extends Agent>(
         contract.name,
         capability,
         input,
-        callOptions(spec, timeout, context),
+        callOptions(spec, input, timeout, context),
       );
       const result = spec.output.safeParse(output);
       if (result.success) return result.data;
@@ -261,15 +262,22 @@ function waitOption(name: string, wait: Duration | undefined): Pick<Tool, "wait"
 
 /** Options for a tool's call to a capability. Without a timeout of its own, the call gets the loop's timeout for the tool. */
 export function callOptions(
-  { idempotent, readOnly }: { readonly idempotent?: boolean; readonly readOnly?: boolean },
+  spec: { readonly input: unknown; readonly idempotent?: boolean; readonly readOnly?: boolean },
+  input: unknown,
   own: Duration | undefined,
   { signal, timeoutMs }: ToolContext,
-): { readonly timeout?: Duration; readonly signal: AbortSignal; readonly isHarmless?: true } {
+): {
+  readonly timeout?: Duration;
+  readonly signal: AbortSignal;
+  readonly isHarmless?: true;
+  readonly contentType: string | undefined;
+} {
   const timeout = own ?? timeoutMs;
   return {
     signal,
+    contentType: typeWithUnknownFields(spec.input, input),
     ...(timeout !== undefined && { timeout }),
-    ...((idempotent || readOnly) && { isHarmless: true }),
+    ...((spec.idempotent || spec.readOnly) && { isHarmless: true }),
   };
 }
 

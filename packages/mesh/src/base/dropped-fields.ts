@@ -1,7 +1,16 @@
-import { unknownFields, type FieldPath } from "@plexus/core";
+import {
+  unknownFields,
+  MeshError,
+  fieldName,
+  isMeshError,
+  knownToSender,
+  validate,
+  type FieldPath,
+} from "@plexus/core";
 import type { z } from "zod";
 import { nowMs } from "./clock.ts";
 import type { Logger } from "./log.ts";
+import { outsideSchema } from "./schema-issues.ts";
 
 /** Each dropped field causes at most one warning in this period. */
 const PERIOD_MS = 600_000;
@@ -10,11 +19,6 @@ const MAX_WARNINGS = 20;
 const MAX_PLACES = 1_000;
 const NAMED = 5;
 const MAX_NAME = 100;
-
-/** Formats a field path for people: `lines.*.note`. */
-export function fieldName(field: FieldPath): string {
-  return field.map((key) => (typeof key === "string" ? key : "*")).join(".");
-}
 
 /** Formats the first few field names for an error or log message. */
 export function fieldNames(fields: readonly FieldPath[]): string {
@@ -42,12 +46,40 @@ interface Parsing {
   readonly once?: boolean;
 }
 
-/** Whether parsing dropped a field, at any depth. Runs on every call, so it reads no schema and builds no field paths. */
+/**
+ * Parses the input of a call or command. Throws `INVALID_INPUT` if it does not match, or has a
+ * field that only the sender's contract knows. Warns of other fields that it drops.
+ */
+export function parseInput(
+  log: Logger,
+  parsing: Parsing,
+  contentType: string | undefined,
+): unknown {
+  const { owner, name, schema, given } = parsing;
+  const unknown = typeof given === "object" ? unknownFields(schema, given) : [];
+  const isMeant = unknown.length === 0 ? undefined : knownToSender(contentType);
+  const lost = isMeant ? unknown.filter(isMeant) : [];
+  if (lost.length > 0) {
+    const text = `${owner}.${name} has not run: the host's contract does not know the field ${fieldNames(lost)}. Start a host that knows it.`;
+    throw new MeshError("INVALID_INPUT", text, { details: { mismatch: "fields" } });
+  }
+  const parsed = validate(schema, given);
+  if (!parsed.success) throw outsideSchema(`${owner}.${name}`, parsed.error);
+  if (unknown.length > 0) warnOfDropped(log, parsing, parsed.data);
+  return parsed.data;
+}
+
+/** True if {@link parseInput} has refused a field, which another host may know. */
+export function isUnknownField(error: unknown): boolean {
+  return isMeshError(error, "INVALID_INPUT") && Object(error.details).mismatch === "fields";
+}
+
+/** Whether parsing dropped a field, at any depth. Runs on every event, so it reads no schema and builds no field paths. */
 export function lacksField(given: unknown, parsed: unknown): boolean {
   return given !== parsed && findMissing(given, parsed, undefined, atOnce);
 }
 
-/** Logs a warning about input fields that the host's contract does not know. Call it only if {@link lacksField} is true. */
+/** Logs a warning about input fields that the host's contract does not know. */
 export function warnOfDropped(log: Logger, parsing: Parsing, parsed: unknown): void {
   const { owner, name, schema, given, once } = parsing;
   const seen = seenOf(log, `${owner}.${name}`, once ? Infinity : PERIOD_MS);

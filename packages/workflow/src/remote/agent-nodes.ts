@@ -2,6 +2,7 @@ import {
   MeshError,
   escapeKey,
   isMeshError,
+  typeWithUnknownFields,
   type Agent,
   type Capability,
   type Command,
@@ -68,6 +69,11 @@ type Answer<A extends Agent, K extends keyof A["capabilities"]> = z.output<
 
 const LONGEST: Duration = "365d";
 
+/** The option with which a host refuses to drop a field that the node's contract knows. */
+function listing(schema: z.ZodType, input: unknown): object {
+  return { contentType: typeWithUnknownFields(schema, input) };
+}
+
 /**
  * Creates a node that calls a capability of an agent. A run that resumes calls it again if no answer was recorded. For work
  * that must not happen twice, use {@link taskNode}.
@@ -105,8 +111,10 @@ export function agentNode<
   const spec = capabilityOf(contract, capability);
   const { timeout } = options;
   return async (state, { signal }) => {
-    const answer = await caller.agents.invoke(contract.name, capability, options.input(state), {
+    const input = options.input(state);
+    const answer = await caller.agents.invoke(contract.name, capability, input, {
       signal,
+      ...listing(spec.input, input),
       ...(timeout === undefined ? {} : { timeout }),
       ...((spec.idempotent || spec.readOnly) && { isHarmless: true }),
     });
@@ -164,16 +172,13 @@ export function taskNode<
   const { deadline } = options;
   return async (state, context) => {
     const { signal } = context;
-    const task = await submitter.tasks.submitByName(
-      contract.name,
-      capability,
-      options.input(state),
-      {
-        key: keyOf(context),
-        anyInput: true, // on a repeat, keep the input of the first submission
-        ...(deadline === undefined ? {} : { deadline }),
-      },
-    );
+    const input = options.input(state);
+    const task = await submitter.tasks.submitByName(contract.name, capability, input, {
+      key: keyOf(context),
+      ...listing(spec.input, input),
+      anyInput: true, // on a repeat, keep the input of the first submission
+      ...(deadline === undefined ? {} : { deadline }),
+    });
     try {
       const answer = await task.result({ signal, timeout: LONGEST });
       const result = parseOrThrow(

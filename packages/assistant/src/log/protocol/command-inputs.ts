@@ -24,6 +24,8 @@ const budgets = z.array(
   shaped<SharedBudget>(z.object({ name: z.string().regex(/^(?:turn|chat|user):/) })),
 );
 const contexts = { context: z.unknown().optional(), pageContext: z.unknown().optional() };
+/** `contextType` lists the fields of `context` that the sender's own schema does not know. */
+const sentContexts = { ...contexts, contextType: z.string().optional() };
 const stage = z.enum(["before", "after"]);
 const part = { turn: z.string(), part: count };
 /** The inputs that the sender of a stop or a deletion has begun to send before it, and that no owner has confirmed yet. */
@@ -41,7 +43,7 @@ const recorded = z.union([
 /** The input schemas of an assistant's commands. */
 export const INPUTS = {
   send: z.object({
-    ...contexts,
+    ...sentContexts,
     text: z.string(),
     attachments: z.array(z.custom<Attachment>()).optional(),
     parts: shaped<MessageEntry["parts"]>(
@@ -70,7 +72,7 @@ export const INPUTS = {
       })
       .optional(),
   }),
-  regenerate: z.object(contexts).nullish(),
+  regenerate: z.object(sentContexts).nullish(),
   retry: z.object({ turn: z.string() }),
   replacing: z.object({ replaces: z.string(), comparedAt: count.optional() }),
   switchBranch: z.object({ to: z.string(), replaces: z.string(), comparedAt: count.optional() }),

@@ -1,4 +1,13 @@
-import { MeshError, isMeshError, isObject, toJson, type MessageContext } from "@plexus/core";
+import {
+  MeshError,
+  isMeshError,
+  isObject,
+  toJson,
+  fieldName,
+  knownToSender,
+  unknownFields,
+  type MessageContext,
+} from "@plexus/core";
 import { z } from "zod";
 import type { Assistant } from "../../assistant.ts";
 import { contextIn, contextOfTurn } from "../../log/message-context.ts";
@@ -15,12 +24,19 @@ type Schemas = Pick<Assistant, "name" | "context" | "pageContext">;
  */
 export function admitContext(
   assistant: Schemas,
-  given: MessageContext,
+  given: MessageContext & { readonly contextType?: string | undefined },
   isAsked: boolean,
 ): MessageContext {
   const { context } = given;
   if (context !== undefined && assistant.context === undefined && !isAsked) {
     const text = `Assistant ${assistant.name} takes no context. Give it a schema as its option context.`;
+    throw new MeshError("INVALID_INPUT", text);
+  }
+  const isMeant = knownToSender(given.contextType);
+  const lost =
+    isMeant && assistant.context && unknownFields(assistant.context, context).find(isMeant);
+  if (lost) {
+    const text = `The host of assistant ${assistant.name} does not know the field ${fieldName(lost)} of the context. Deploy the hosts before their callers send a new field.`;
     throw new MeshError("INVALID_INPUT", text);
   }
   const read = valuesOf(assistant, given);

@@ -4,6 +4,7 @@ import {
   outcomeOfResult,
   approvalDecisionOn,
   toJson,
+  checkCall,
   type ApprovalStatus,
   type CallOutcome,
   type ConversationCall,
@@ -91,7 +92,7 @@ export class StepCalls {
   ): CallEntry {
     const setting = this.#setting;
     const call = { id, name, input };
-    const checked = tool.check(input);
+    const checked = checkCall(tool, input);
     const others = this.#asked.filter(
       (one) => !setting.state.questions.some((open) => open.call.id === one.id),
     );

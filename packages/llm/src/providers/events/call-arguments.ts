@@ -1,9 +1,11 @@
-import { tryParseJson } from "@plexus/core";
+import { tryParseJson, parseKeepingDigits } from "@plexus/core";
 import { fieldsOf, objectsIn, type Fields } from "../../base/fields.ts";
 
 /** Only JSON that matches one of these patterns is parsed. The library already accepts a streamed chat call without `arguments`. */
 const IN_EVENT = /"arguments"\s*:\s*\{|"type"\s*:\s*"(?:response\.)?function_call/;
 const IN_BODY = /"tool_calls"\s*:\s*\[|"type"\s*:\s*"(?:function_call|tool_use)"/;
+const AS_OBJECT = /"(?:input|args|arguments)"\s*:\s*\{/;
+const ARGUMENT_KEYS = new Set(["input", "args", "arguments"]);
 
 /**
  * Rewrites the arguments of an answer's tool calls into the form that the providers' libraries require. Routers omit them for a tool
@@ -15,12 +17,12 @@ export class CallArguments {
 
   /** Repairs a non-streamed response body. */
   whole(json: string): string {
-    return IN_BODY.test(json) ? this.#mended(json) : json;
+    return withExactIds(IN_BODY.test(json) ? this.#mended(json) : json);
   }
 
   /** Repairs the data of a stream's next event. */
   inEvent(json: string): string {
-    return IN_EVENT.test(json) ? this.#mended(json) : json;
+    return withExactIds(IN_EVENT.test(json) ? this.#mended(json) : json);
   }
 
   #mended(json: string): string {
@@ -51,6 +53,16 @@ function oddCalls({ choices, output, item, content }: Fields): Fields[] {
     ...[...ofChat, ...ofResponses].filter((call) => typeof call["arguments"] !== "string"),
     ...objectsIn(content).filter(({ type, input }) => type === "tool_use" && !input),
   ];
+}
+
+/** Anthropic, Bedrock and Google send arguments as an object, which their libraries would round. */
+function withExactIds(json: string): string {
+  if (!AS_OBJECT.test(json) || !/\d{16}/.test(json) || !tryParseJson(json)) return json;
+  return JSON.stringify(JSON.parse(json, keepDigits), quoteLongIds);
+}
+
+function quoteLongIds(key: string, value: unknown): unknown {
+  return ARGUMENT_KEYS.has(key) ? parseKeepingDigits(JSON.stringify(value)) : value;
 }
 
 /** A JSON reviver that keeps each number's source text, so that JavaScript does not round it. */

@@ -7,7 +7,7 @@ import type {
 } from "@ai-sdk/provider";
 import {
   PartList,
-  tryParseJson,
+  parseKeepingDigits,
   type PartPiece,
   type ReplyPart,
   type SourcePart,
@@ -139,7 +139,12 @@ export class PartReader {
 
 /** Parses a tool's input. Invalid JSON stays a string, so that the tool's schema rejects it and the model sees the error. */
 export function parsedInput(input: string): unknown {
-  return /^\s*(?:null\s*)?$/.test(input) ? {} : (tryParseJson(input) ?? input);
+  if (/^\s*(?:null\s*)?$/.test(input)) return {};
+  try {
+    return parseKeepingDigits(input);
+  } catch {
+    return input;
+  }
 }
 
 function dynamicOf({ dynamic }: { readonly dynamic?: boolean }): { dynamic?: true } {

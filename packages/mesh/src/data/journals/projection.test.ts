@@ -235,12 +235,12 @@ describe("a projection that the broker keeps", () => {
   });
 });
 
-describe("a stored projection whose code changes", () => {
-  const twice = (): ProjectionSpec<typeof Moves, Sum> => ({
-    ...sum("bucket"),
-    on: { moved: (state) => ({ ...state, count: state.count + 2 }) },
-  });
+const twice = (): ProjectionSpec<typeof Moves, Sum> => ({
+  ...sum("bucket"),
+  on: { moved: (state) => ({ ...state, count: state.count + 2 }) },
+});
 
+describe("a stored projection whose code changes", () => {
   test("shows each release the state of its own code, and stores that of the one that stays", async () => {
     const [one, other] = [await meshes.join(), await meshes.join()];
     const older = await one.project(Moves, sum("bucket"));

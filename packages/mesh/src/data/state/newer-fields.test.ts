@@ -1,4 +1,4 @@
-import { state } from "@plexus/core";
+import { state, parseKeeping } from "@plexus/core";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { silent, useMeshes } from "../../../../../test/support/mesh.ts";
@@ -45,10 +45,10 @@ async function updated(change: (now: Cart) => Cart, forgettable = false) {
 }
 
 const rebuild = (now: Cart): Cart => ({
-  address: { town: "Linz" },
+  address: { ...now.address, town: "Linz" },
   lines: Array.from(now.lines.toReversed(), (line) => ({ ...line, count: 9 })),
-  lists: { wish: { size: 5 } },
-  pay: { by: "card" },
+  lists: { wish: { ...now.lists["wish"], size: 5 } },
+  pay: now.pay,
 });
 
 test.each([false, true])("an update keeps newer fields (forgettable: %s)", async (forgettable) => {
@@ -75,7 +75,7 @@ const remove = (now: Cart): Cart => ({
 
 test("newer fields go with their object, their item and their option of a union", async () => {
   expect(await updated(remove)).toEqual({
-    warnings: [],
+    warnings: [expect.stringContaining("erases the field pay.last4,")],
     value: { frozen: true, lines: [ink], lists: {}, pay: { by: "cash" } },
   });
 });
@@ -88,4 +88,27 @@ const rebuildItems = (now: Cart) => ({
 test("items that are built anew lose their newer fields, with one warning", async () => {
   const { warnings } = await updated(rebuildItems);
   expect(warnings).toEqual([expect.stringContaining("erases the field lines.*.gift,")]);
+});
+
+test("newer fields move with their objects, and a new object gets none", async () => {
+  const { value, warnings } = await updated((now) => ({
+    ...now,
+    address: { town: "Linz" },
+    lists: { wish: now.lists["later"]!, later: { size: 0 } },
+  }));
+  const lists = { wish: { size: 2, shared: false }, later: { size: 0 } };
+  expect(value).toEqual({ ...newer, address: { town: "Linz" }, lists });
+  expect(warnings).toEqual([expect.stringContaining("erases the field address.floor,")]);
+});
+
+const byCount = (lines: z.infer<typeof Line>[]) => lines.toSorted((a, b) => b.count - a.count);
+
+test.each([
+  ["overwrite", z.array(Line).overwrite(byCount)],
+  ["a transform", z.array(Line).transform(byCount).pipe(z.array(Line))],
+])("items that a schema sorts with %s do not get each other's fields", (_, schema) => {
+  expect(parseKeeping(schema, [pen, ink], ["gift"]).data).toEqual([
+    { item: "ink", count: 2 },
+    { item: "pen", count: 1 },
+  ]);
 });

@@ -3,18 +3,19 @@ import {
   unknownFields,
   warnOnce,
   withUnknownFields,
+  fieldName,
   type FieldPath,
   type State,
 } from "@plexus/core";
-import { fieldName, fieldNames } from "../../base/dropped-fields.ts";
+import { fieldNames } from "../../base/dropped-fields.ts";
 import type { StateParts } from "./parts.ts";
 
-const KEEP_ITEMS = "Copy the items of an array with { ...item } to keep such fields.";
+const HINT = "Copy an inner object with { ...object } to keep such fields.";
 
 /**
  * Applies the function of an `update`, and keeps the fields that this process's schema does not
- * know, or warns that they are lost. The function gets them too, so that they move with the items
- * of an array.
+ * know, or warns that they are lost. The function gets them too, so that they move with their
+ * objects.
  * @param stored the value as it was written, of which `parsed` is the schema's output
  */
 export function applyUpdate(
@@ -28,10 +29,12 @@ export function applyUpdate(
   const names = [...new Set(unknown.map((path) => String(path.at(-1))))];
   const changed = change(parseKeeping(schema, stored, names).data);
   const next = withUnknownFields(schema, stored, changed);
-  const left = new Set(unknownFields(schema, next).map(fieldName));
+  const kept = unknownFields(schema, next);
+  if (kept.length >= unknown.length) return next;
+  const left = new Set(kept.map(fieldName));
   const lost = unknown.filter((path) => !left.has(fieldName(path)) && isErased(path, stored, next));
   if (lost.length > 0) {
-    const text = `State ${name}: an update erases the field ${fieldNames(lost)}, which the schema of this process does not know. ${KEEP_ITEMS}`;
+    const text = `State ${name}: an update erases the field ${fieldNames(lost)}, which the schema of this process does not know. ${HINT}`;
     warnOnce({ owner: parts, warn: (line) => parts.log.warn({ state: name }, line) }, text);
   }
   return next;
@@ -39,16 +42,11 @@ export function applyUpdate(
 
 /** False if the update has removed what held the field, so that the field is rightly gone. */
 function isErased(path: FieldPath, stored: unknown, next: unknown): boolean {
-  let isInArray = false;
   for (const key of path.slice(0, -1)) {
-    if (Array.isArray(stored) && Array.isArray(next)) {
-      if (next.length < stored.length) return false;
-      isInArray = true;
-    }
+    if (Array.isArray(stored) && Array.isArray(next) && next.length < stored.length) return false;
     [stored, next] = [partOf(stored, key), partOf(next, key)];
   }
-  const hasContainer = typeof next === "object" && next !== null;
-  return hasContainer && isInArray;
+  return typeof next === "object" && next !== null;
 }
 
 function partOf(value: unknown, key: unknown): unknown {

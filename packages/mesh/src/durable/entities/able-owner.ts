@@ -1,4 +1,11 @@
-import { decodePayload, describeEntity, isTransient, type AgentDescription } from "@plexus/core";
+import {
+  decodePayload,
+  describeEntity,
+  isTransient,
+  knownToSender,
+  undeclaredFields,
+  type AgentDescription,
+} from "@plexus/core";
 import { ifReadable } from "../../base/expected-errors.ts";
 import type { Arrived } from "../../data/partitions/command.ts";
 import type { PartitionContext } from "../../data/partitions/hosted-partition.ts";
@@ -14,7 +21,7 @@ const descriptions = new WeakMap<Peer, AgentDescription>();
  */
 export async function giveWayToAbleOwner(
   host: PartitionContext,
-  { name, command }: Arrived,
+  { name, command, envelope }: Arrived,
 ): Promise<boolean> {
   const {
     contract,
@@ -25,9 +32,11 @@ export async function giveWayToAbleOwner(
     .filter(({ id }) => id !== host.instance);
   if (peers.length === 0) return false;
   const { problemOf } = await import("../../base/json-schema-problem.ts");
+  const isMeant = knownToSender(envelope.contentType) ?? (() => false);
+  const fits = (schema: unknown, input: unknown): boolean =>
+    !problemOf(schema, input) && !undeclaredFields(schema, input).some(isMeant);
   const accepts = ({ capabilities: { [name]: spec } }: AgentDescription): boolean =>
-    ifReadable(() => spec && !problemOf(spec.input, decodePayload(command.input!) ?? null)) ===
-    true;
+    ifReadable(() => spec && fits(spec.input, decodePayload(command.input!) ?? null)) === true;
   // JSON Schema does not show a refinement, so it cannot tell whether another host has the one that has refused the input here.
   if (accepts(describeEntity(contract))) return false;
   const verdicts = peers.map(async (peer) => {

@@ -14,10 +14,11 @@ import {
   ulidToTraceparent,
   validate,
   watchId,
+  typeWithUnknownFields,
+  type EnvelopeFields,
   type Command,
   type Duration,
   type Entity,
-  type Heritage,
 } from "@plexus/core";
 import { z } from "zod";
 import { nowMs, nowUs } from "../../base/clock.ts";
@@ -78,6 +79,12 @@ interface Called {
   readonly key: string;
   readonly input?: Uint8Array;
   readonly print: string | undefined;
+}
+
+/** A durable command, with the fields of its envelope that its sender chooses. */
+interface Stored extends Pick<EnvelopeFields, "lineage" | "contentType"> {
+  readonly name: string;
+  readonly command: SentCommand;
 }
 
 const UNPARSED = z.unknown();
@@ -228,7 +235,13 @@ export class EntityCaller {
       input: encodeInput(input),
       print: this.#print(name, input, options),
     };
-    return this.#call(called, this.#lastSent(this.#partition(key)), options, route);
+    const contentType = options?.contentType ?? this.#contentType(name, input);
+    const after = this.#lastSent(this.#partition(key));
+    return this.#call(called, after, { ...options, contentType }, route);
+  }
+
+  #contentType(name: string, input: unknown): string | undefined {
+    return typeWithUnknownFields(this.#entity.commands[name]!.input, input);
   }
 
   /** Asks the key whether it remembers a command. It remembers no read and no refused command. */
@@ -315,6 +328,7 @@ export class EntityCaller {
     const untilMs = nowMs() + toMs(timeout);
     const print = this.#print(name, input, options);
     const command = { id: validateCommandId(id), after: 0, input: encodeInput(input), print };
+    const contentType = this.#contentType(name, input);
     const lineage = this.#services.runtime.chains.inherit(currentScope(), this.#entity.name, name);
     if (this.#sending >= MAX_SENDING) {
       throw overloaded(`${MAX_SENDING} commands wait to be stored. Await them.`);
@@ -322,7 +336,7 @@ export class EntityCaller {
     const allowed = this.#services.runtime.chains.charge(lineage);
     if (allowed !== undefined) await allowed;
     this.#account(name);
-    const fields = { name, command, lineage };
+    const fields = { name, command, lineage, contentType };
     const storing = this.#store(fields, key, id, untilMs, this.#storing.get(key));
     this.#storing.set(key, storing);
     this.#sending++;
@@ -336,7 +350,7 @@ export class EntityCaller {
 
   /** Stores a command after the key's previous command has been stored or has failed. */
   async #store(
-    { command, ...sent }: { name: string; command: SentCommand; lineage: Heritage | undefined },
+    { command, ...sent }: Stored,
     key: string,
     id: string,
     untilMs: number,

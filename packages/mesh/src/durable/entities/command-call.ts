@@ -312,6 +312,7 @@ export class EntityCall implements Pending {
         deadline,
         parents: scope ? [scope.id] : undefined,
         trace: this.#trace,
+        contentType: this.#options.contentType,
         payload: this.#payload,
         seq: this.#options.ticket,
         load: leewayField(this.#limitMs, now),

@@ -7,7 +7,6 @@ import {
   quote,
   sleep,
   toMeshError,
-  validate,
   type WorkOutcome,
   type RecordedEvent,
   type RunningAttempt,
@@ -15,6 +14,7 @@ import {
   patienceOf,
 } from "@plexus/core";
 import { isRefusal } from "../../runtime/retry-until-decided.ts";
+import { giveWayToAbleOwner } from "./able-owner.ts";
 import type { ActiveKey, KeyContext } from "./active-key.ts";
 import { SlowCommand, type CommandResult } from "./slow-command.ts";
 import { noteRepeat } from "../../runtime/repeats.ts";
@@ -27,10 +27,9 @@ import {
 } from "../../runtime/attempts/command-scope.ts";
 
 import type { Outcome } from "../../data/partitions/record.ts";
-import { isMoved } from "../../data/partitions/partition-log.ts";
+import { isMoved, moved } from "../../data/partitions/partition-log.ts";
 import type { Execution } from "../../data/partitions/in-flight.ts";
-import { lacksField, warnOfDropped } from "../../base/dropped-fields.ts";
-import { outsideSchema } from "../../base/schema-issues.ts";
+import { isUnknownField, parseInput } from "../../base/dropped-fields.ts";
 import { newId } from "../../runtime/runtime.ts";
 import { orCanceled } from "../../runtime/deadline.ts";
 import { sendersId, type CommandLetters } from "./command-letters.ts";
@@ -173,6 +172,10 @@ class CommandRun {
       this.handover = isMoved(canceled) ? "drain_timeout" : "halted";
       throw canceled;
     }
+    // The caller sends a direct command again, until the partition has moved to the able host.
+    const mayFitOthers = !durable && !this.began && isUnknownField(outcome.error);
+    if (mayFitOthers && (await giveWayToAbleOwner(context.host, this.#arrived)))
+      return { error: moved(context) };
     const now = nowMs();
     const hangs = scope.canceled !== undefined && now - startedMs >= HUNG_MS;
     if (hangs && now >= scope.deadlineMs - DEADLINE_LAG_MS) {
@@ -185,7 +188,7 @@ class CommandRun {
   #call(scope: CommandScope): WorkOutcome | Promise<WorkOutcome> {
     const { host, handlers } = this.context;
     const { contract } = host;
-    const { name, command } = this.#arrived;
+    const { name, command, envelope } = this.#arrived;
     try {
       const refusal = this.#execution.canceled ?? host.services.runtime.halts.stopCascade(scope);
       if (refusal) throw refusal;
@@ -198,19 +201,15 @@ class CommandRun {
         throw new MeshError("DEADLINE_EXCEEDED", `${name}: the deadline passed before its turn.`);
       }
       const given = command.input && decodeCopy(command.input);
-      const parsed = validate(spec.input, given);
-      if (!parsed.success) throw outsideSchema(`${contract.name}.${name}`, parsed.error);
-      if (lacksField(given, parsed.data)) {
-        const parsing = { owner: contract.name, name, schema: spec.input, given };
-        warnOfDropped(host.services.runtime.log, parsing, parsed.data);
-      }
+      const parsing = { owner: contract.name, name, schema: spec.input, given };
+      const input = parseInput(host.services.runtime.log, parsing, envelope.contentType);
       if (scope.durable) {
         const copy = () => command.input && decodeCopy(command.input);
         warnOfVaryingInput(host.services.runtime.log, `${contract.name}.${name}`, spec.input, copy);
       }
       const traced = host.services.runtime.spans?.around(handler, scope, "command", contract, name);
       this.began = true;
-      return runHandler(scope, traced ?? handler, parsed.data, (one) => orCanceled(scope, one));
+      return runHandler(scope, traced ?? handler, input, (one) => orCanceled(scope, one));
     } catch (thrown) {
       return { error: toMeshError(thrown) };
     }

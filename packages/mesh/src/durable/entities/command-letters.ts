@@ -108,7 +108,7 @@ export class CommandLetters {
   async #encode(data: Uint8Array, id: string): Promise<Uint8Array> {
     const { services, contract } = this.#host;
     const envelope = readEnvelope(data);
-    const { name, trace, recipient = "" } = envelope;
+    const { name, trace, contentType, recipient = "" } = envelope;
     const sender = services.runtime.client; // a secured mesh refuses a command that names another sender than its signer
     let command = { ...readSentCommand(envelope), id };
     const encrypted = isEncrypted(command.input);
@@ -125,6 +125,7 @@ export class CommandLetters {
       sender,
       trace,
       recipient,
+      contentType,
       lineage: lastingLineage(envelope),
       payload: commandPayload(command),
     };

@@ -23,6 +23,8 @@ export interface CommandOptions {
   readonly signal?: AbortSignal;
   /** @internal The longest time, in ms, to which the default timeout may be extended. */
   readonly longestMs?: number;
+  /** @internal For a sender by name that has the contract: the result of `typeWithUnknownFields`. */
+  readonly contentType?: string | undefined;
 }
 
 /** The destination of a command, and the schema of its output. */

@@ -4,6 +4,7 @@ import {
   encodePayload,
   fillDefaults,
   ulidToTraceparent,
+  typeWithUnknownFields,
   type Envelope,
   type ResolvedDurability,
 } from "@plexus/core";
@@ -34,7 +35,6 @@ import {
 import { openLane } from "../tasks/open-lane.ts";
 import { OWN_LANE, TaskPlacement } from "../tasks/placement.ts";
 import { tenantOfTask } from "../tasks/tenant.ts";
-import { typeWithUnknownFields } from "../tasks/unknown-fields.ts";
 import { MAX_TEXT, isMalformed, type EventReader, type ReadEvent } from "./event-reader.ts";
 import { durabilityOf, type ListenerSubscription } from "./subscription.ts";
 import { isSampled, isTraceparent } from "../../base/traceparent.ts";

@@ -9,6 +9,7 @@ import {
   quote,
   toJsonSchema,
   token,
+  typeWithUnknownFields,
   type Priority,
 } from "@plexus/core";
 import type { z } from "zod";
@@ -73,6 +74,7 @@ export function define(name: string, spec: Spec): Definition {
     when: timingOf(spec),
     target,
     input: asRecorded(input),
+    contentType: schema && typeWithUnknownFields(schema, input),
     about: about === undefined ? undefined : aboutWhom(about),
     timeField,
     priority: priority && oneOf("priority", priority, Object.keys(PRIORITIES) as Priority[]),

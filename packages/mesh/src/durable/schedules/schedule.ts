@@ -67,6 +67,8 @@ export interface Definition {
     | { readonly agent: string; readonly capability: string }
     | { readonly graph: string };
   readonly input?: unknown;
+  /** @internal Lists the fields of the input that the contract does not know, if there was a contract. */
+  readonly contentType?: string | undefined;
   readonly timeField?: string | undefined;
   readonly priority?: Priority | undefined;
   readonly deadlineMs?: number | undefined;

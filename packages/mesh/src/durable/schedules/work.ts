@@ -52,6 +52,7 @@ export class ScheduledWork implements Work {
       key: `schedule:${key}`,
       tenant,
       unattended: true,
+      contentType: schedule.contentType,
       anyInput: true,
       timeout: "reference" in schedule && schedule.reference ? LARGE_TIMEOUT_MS : TIMEOUT_MS,
       ...(about && { about }),

@@ -24,6 +24,8 @@ export interface SubmitOptions {
    * input is refused with `CONFLICT`.
    */
   readonly anyInput?: boolean;
+  /** @internal For a sender by name that has the contract: the result of `typeWithUnknownFields`. */
+  readonly contentType?: string | undefined;
   /**
    * The behaviour if the task of this `key` was canceled: `keep` returns the canceled task, and `anew` creates a new task under the key.
    * Default: `anew` if both submissions have a `delay` or `at` and these differ, as when a reminder is moved; otherwise `keep`.

@@ -14,6 +14,7 @@ import {
   runningHandler,
   toMs,
   type Agent,
+  typeWithUnknownFields,
   type EnvelopeFields,
   validate,
 } from "@plexus/core";
@@ -55,7 +56,6 @@ import type { TaskServices } from "./services.ts";
 import { StalledHosts } from "./stalled.ts";
 import type { Cancellation } from "./cancellation.ts";
 import { announceQueued, openLane } from "./open-lane.ts";
-import { typeWithUnknownFields } from "./unknown-fields.ts";
 import {
   childLink,
   parentsOf,
@@ -162,7 +162,7 @@ export class TaskSubmitter implements HandleOwner {
         : keyedId(whose, wanted?.capability ?? name, key);
     const firstId = hasOwnId ? tenantsId(plainId, owner) : plainId;
     const id = successor ?? firstId;
-    const contentType = typeWithUnknownFields(capability.input, input);
+    const contentType = options.contentType ?? typeWithUnknownFields(capability.input, input);
     let personal: PersonalKey | undefined;
     if (options.about !== undefined) {
       clear = Uint8Array.from(clear); // copy, because the encoder reuses its buffer on the next call

@@ -5,12 +5,13 @@ import {
   isTransient,
   unknownFields,
   validate,
+  knownToSender,
+  undeclaredFields,
   type Agent,
   type AgentDescription,
 } from "@plexus/core";
 import { z } from "zod";
 import { fieldNames } from "../../base/dropped-fields.ts";
-import { undeclaredFields } from "../../base/json-schema-fields.ts";
 import { explain } from "../../base/schema-issues.ts";
 import type { Served } from "../../messaging/calls/served-call.ts";
 import type { InstanceReport } from "../../runtime/membership/instance-report.ts";
@@ -20,7 +21,6 @@ import type { Runtime } from "../../runtime/runtime.ts";
 import type { Delivery } from "../../transport/pulling/delivery.ts";
 import { isPassedOn } from "../outcomes/later-attempt.ts";
 import { eventOf, type FailedAttempt } from "../tasks/message.ts";
-import { knownToSubmitter } from "../tasks/unknown-fields.ts";
 
 /** The result of parsing a task's input with the host's contract. */
 export type Reading =
@@ -81,7 +81,7 @@ function readInput(schema: z.ZodType, value: unknown, contentType?: string): Rea
   }
   const input = parsed.data;
   const unknown = typeof value === "object" ? unknownFields(schema, value) : [];
-  const isMeant = unknown.length === 0 ? undefined : knownToSubmitter(contentType);
+  const isMeant = unknown.length === 0 ? undefined : knownToSender(contentType);
   const lost = isMeant ? unknown.filter(isMeant) : unknown;
   if (lost.length === 0) return { is: "understood", input };
   const text = `The host's contract does not know the field ${fieldNames(lost)}.`;
@@ -184,6 +184,6 @@ async function doesBetter(
   const { problemOf } = await import("../../base/json-schema-problem.ts");
   if (problemOf(theirs, value ?? null) !== undefined) return false;
   const unknown = undeclaredFields(theirs, value);
-  if (refused) return !unknown.some(knownToSubmitter(contentType) ?? (() => false));
+  if (refused) return !unknown.some(knownToSender(contentType) ?? (() => false));
   return unknown.length < undeclaredFields(own, value).length;
 }

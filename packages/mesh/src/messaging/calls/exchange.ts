@@ -1,6 +1,7 @@
 import { KINDS, MeshError, fromWireError, mayTryElsewhere, onAbort } from "@plexus/core";
 import type { AttemptOutcome, Envelope, Heritage, Kind } from "@plexus/core";
 import { nowMs, nowUs } from "../../base/clock.ts";
+import { isUnknownField } from "../../base/dropped-fields.ts";
 import { sendControl } from "../../runtime/control/control-message.ts";
 import type { Peer } from "../../runtime/directory.ts";
 import type { CallOutcome } from "../../runtime/health.ts";
@@ -104,8 +105,9 @@ export abstract class Exchange implements Pending {
     try {
       if (failed) {
         const error = fromWireError(envelope.value);
-        if (!mayHaveActed(envelope, error)) this.request.deliveries--;
-        return this.#refusedBy(peer, error);
+        if (mayHaveActed(envelope, error)) return this.#refusedBy(peer, error);
+        this.request.deliveries--;
+        return isUnknownField(error) ? this.#passOn(peer, error) : this.#refusedBy(peer, error);
       }
       const slow = this.#complete(envelope, now);
       if (slow || peer.suspicions) this.#note(peer, slow ? "slow" : "ok");
@@ -144,6 +146,13 @@ export abstract class Exchange implements Pending {
     // A handler that passes on another agent's OVERLOADED may have acted before.
     const outcome = full && !this.request.isUnsafeToRepeat ? "rejected" : "unknown";
     this.#elsewhere(outcome, error, full ? "overloaded" : "failed");
+  }
+
+  /** Tries the other instances in turn, because one of another release may know the input's fields. */
+  #passOn(peer: Peer, error: MeshError): void {
+    this.#triedAt(peer);
+    if (!this.route.choice.remains(this.#tried!, this.request.key)) this.#finish(error);
+    else this.#elsewhere("rejected", error, "unknown_field");
   }
 
   #mayDoBetter(peer: Peer, code: MeshError["code"]): boolean {

@@ -8,6 +8,7 @@ import {
   toMs,
   ulidToTraceparent,
   unsafeCalls,
+  typeWithUnknownFields,
   type EnvelopeFields,
   type Heritage,
   type MeshError,
@@ -56,6 +57,7 @@ export class CallRequest {
   /** The key of the effect that makes the call. */
   readonly #effect: string | undefined;
   readonly #payload: Uint8Array;
+  readonly #contentType: string | undefined;
   readonly #parent: string | undefined;
   readonly #signal: AbortSignal | undefined;
   #firstId: string | undefined;
@@ -72,6 +74,7 @@ export class CallRequest {
     this.#route = route;
     this.#startedMs = startedMs;
     this.#payload = lasting(encodePayload(input)); // encode once, so that a retry ignores later mutations of the input
+    this.#contentType = options.contentType ?? typeWithUnknownFields(route.capability.input, input);
     this.key = options.key;
     this.budget = options.budget;
     const scope = currentScope();
@@ -174,6 +177,7 @@ export class CallRequest {
       deadline: sentAt + Math.ceil((answerBy - now) * 1_000),
       parents: this.scope ? [this.scope.id] : undefined,
       trace: this.#trace(id),
+      contentType: this.#contentType,
       payload: this.#payload,
       seq: credit,
       load: leewayField(credit > 0 ? answerBy : Math.min(this.limitMs, now + this.attemptMs), now),

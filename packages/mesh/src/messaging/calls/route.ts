@@ -37,6 +37,8 @@ export interface CallOptions {
   readonly longestMs?: number;
   /** @internal For a call by name: true if the capability is idempotent or read-only. */
   readonly isHarmless?: boolean;
+  /** @internal For a sender by name that has the contract: the result of `typeWithUnknownFields`. */
+  readonly contentType?: string | undefined;
 }
 
 const MAX_FAILED = 3; // the most instances that may fail one call through their own fault

@@ -5,7 +5,6 @@ import {
   isMeshError,
   overloaded,
   toMeshError,
-  validate,
   isThenable,
   type Capability,
   type Envelope,
@@ -15,8 +14,7 @@ import type { WaitingCall } from "./caller-queue.ts";
 import { nowMs, nowUs } from "../../base/clock.ts";
 import { Scope, runInScope, type Context } from "../../runtime/handler-context.ts";
 import { controlFields } from "../../runtime/control/control-message.ts";
-import { lacksField, warnOfDropped } from "../../base/dropped-fields.ts";
-import { explain } from "../../base/schema-issues.ts";
+import { parseInput } from "../../base/dropped-fields.ts";
 import type { Tally } from "../../base/metrics/tally.ts";
 import type { RequestMetrics } from "../../base/metrics/metrics.ts";
 import { roomForRequest } from "../../runtime/parts/room.ts";
@@ -234,32 +232,22 @@ export class ServedCall implements WaitingCall {
     if (this.deadlineMs <= (this.#waited ? nowMs() : this.arrivedMs)) {
       throw new MeshError("DEADLINE_EXCEEDED", `${this.name}: the deadline passed in the queue.`);
     }
-    const given = this.#envelope.value;
-    const parsed = validate(capability.input, given);
-    if (!parsed.success) {
-      throw new MeshError(
-        "INVALID_INPUT",
-        `${this.#host.contract.name}.${this.name}: ${explain(parsed.error)}`,
-        { details: parsed.error.issues },
-      );
-    }
-    if (lacksField(given, parsed.data)) {
-      const { name: owner } = this.#host.contract;
-      const parsing = { owner, name: this.name, schema: capability.input, given };
-      warnOfDropped(runtime.log, parsing, parsed.data);
-    }
+    const { value: given, contentType } = this.#envelope;
+    const { name: owner } = this.#host.contract;
+    const parsing = { owner, name: this.name, schema: capability.input, given };
+    const input = parseInput(runtime.log, parsing, contentType);
     const scope = capability.durable
       ? new EmittingScope(this.#envelope, this.deadlineMs, runtime.log, runtime.emitted)
       : new Scope(this.#envelope, this.deadlineMs, runtime.log);
     this.#scope = scope;
-    scope.agent = this.#host.contract.name;
+    scope.agent = owner;
     scope.hosted = this.#served;
     scope.renewable(renewalOf(runtime, this, this.#envelope, this.arrivedMs, this.#askedMs));
     if (capability.stream) {
-      this.#stream(scope, handler, parsed.data);
+      this.#stream(scope, handler, input);
       return;
     }
-    const result = runInScope(scope, this.#traced(scope, handler), parsed.data, scope);
+    const result = runInScope(scope, this.#traced(scope, handler), input, scope);
     if (!isThenable(result)) return this.#returned(scope, result);
     this.#track();
     result.then(

@@ -1,6 +1,8 @@
-import type { FieldPath } from "@plexus/core";
+type FieldPath = readonly (string | number)[];
 
 interface Schema {
+  readonly type?: string | readonly string[];
+  readonly const?: unknown;
   readonly $ref?: string;
   readonly $defs?: Readonly<Record<string, Schema>>;
   readonly anyOf?: readonly Schema[];
@@ -12,12 +14,12 @@ interface Schema {
   readonly items?: Schema | boolean;
 }
 
-/** The fields of a value that a contract's JSON Schema does not declare. A field of any option of a union counts as declared. */
+/** The fields of a value that a contract's JSON Schema does not declare. A field of any option of a union counts as declared, unless that option has another tag. */
 export function undeclaredFields(schema: unknown, value: unknown): FieldPath[] {
   const root = schema as Schema;
   const walk = (schemas: readonly Schema[], part: unknown, path: FieldPath): FieldPath[] => {
     if (typeof part !== "object" || part === null || ArrayBuffer.isView(part)) return [];
-    const forms = [...formsOf(schemas, root)];
+    const forms = [...formsOf(schemas, root)].filter((form) => hasTagsOf(form, part));
     const isList = Array.isArray(part);
     const isClosed = !isList && forms.some(({ properties }) => properties);
     return Object.entries(part).flatMap(([name, inner]) => {
@@ -28,6 +30,27 @@ export function undeclaredFields(schema: unknown, value: unknown): FieldPath[] {
     });
   };
   return walk([root], value, []);
+}
+
+/** The schemas of a field or item, in a value that `schemas` describe. They are parts of `root`. */
+export function partsOf(
+  root: unknown,
+  schemas: readonly unknown[],
+  key: string | number,
+): unknown[] {
+  return [...formsOf(schemas as Schema[], root as Schema)].flatMap((form) => partOf(form, key));
+}
+
+/** The types that any option of these parts of `root` names. */
+export function typesOf(root: unknown, schemas: readonly unknown[]): string[] {
+  return [...formsOf(schemas as Schema[], root as Schema)].flatMap(({ type }) => type ?? []);
+}
+
+function hasTagsOf({ properties = {} }: Schema, part: object): boolean {
+  return Object.entries(properties).every(([name, { const: tag }]) => {
+    const given: unknown = Reflect.get(part, name);
+    return tag === undefined || given === undefined || given === tag;
+  });
 }
 
 function formsOf(schemas: readonly Schema[], root: Schema): Set<Schema> {

@@ -1,7 +1,7 @@
 // Keeps the fields of a stored value that a newer version of its schema has written.
 import type { z } from "zod";
 import { isObject } from "../base/objects.ts";
-import { mapParts, unknownFields, type FieldPath } from "./schema-fields.ts";
+import { mapParts, unknownFields, type FieldPath } from "../contracts/schema-fields.ts";
 
 type Fields = Record<string, unknown>;
 
@@ -24,6 +24,14 @@ export function parseKeeping(
   });
   const parsed = schema.safeParse(known);
   if (!parsed.success) return parsed;
+  // A transform may have moved the objects inside its value, so their places no longer name them.
+  mapParts(schema, parsed.data, "output", (part, forms, path) => {
+    if (!forms.some(rewrites)) return part;
+    const outer = placeOf(path);
+    for (const place of taken.keys())
+      if (place !== outer && place.startsWith(outer)) taken.delete(place);
+    return part;
+  });
   const data = mapParts(schema, parsed.data, "output", (part, forms, path) => {
     const fields = taken.get(placeOf(path));
     const hasObjectForm = forms.some(({ _zod }) => _zod.def.type === "object");
@@ -32,31 +40,33 @@ export function parseKeeping(
   return { success: true, data };
 }
 
+function rewrites({ _zod: { def } }: z.core.$ZodType): boolean {
+  return (
+    def.type === "pipe" || (def.checks ?? []).some(({ _zod }) => _zod.def.check === "overwrite")
+  );
+}
+
 function placeOf(path: FieldPath): string {
   return path.map((key) => `${String(key)}\0`).join("");
 }
 
 /**
- * Adds to `next` the fields of `stored` that the schema does not know, in each object that is still
- * there and is the same option of its union. Items of arrays are left alone, as they may have moved.
+ * Adds to `next` the top-level fields of `stored` that the schema does not know, if both are the
+ * same option of a union. An inner object gets none: its place does not say which object it is.
  */
 export function withUnknownFields(schema: z.ZodType, stored: unknown, next: unknown): unknown {
-  const unknown = unknownFields(schema, stored).filter((path) => path.every(isName));
-  const byPlace = Map.groupBy(unknown, (path) => placeOf(path.slice(0, -1)));
-  const found = new Map<string, { readonly form: unknown; readonly fields: Fields }>();
-  mapParts(schema, stored, "input", (part, [form], path) => {
-    const keys = byPlace.get(placeOf(path))?.map((one) => one.at(-1) as string);
-    const entries = keys?.map((key) => [key, (part as Fields)[key]] as const);
-    if (entries) found.set(placeOf(path), { form, fields: Object.fromEntries(entries) });
-    return part;
-  });
-  return mapParts(schema, next, "input", (part, [form], path) => {
-    const before = found.get(placeOf(path));
-    if (before?.form !== form || !isObject(part)) return part;
-    return { ...before!.fields, ...part };
-  });
+  if (!isObject(next) || formOf(schema, stored) !== formOf(schema, next)) return next;
+  const names = unknownFields(schema, stored).flatMap((path) => (path.length === 1 ? path : []));
+  if (names.length === 0) return next;
+  const kept = Object.entries(stored as Fields).filter(([name]) => names.includes(name));
+  return { ...Object.fromEntries(kept), ...next };
 }
 
-function isName(key: unknown): boolean {
-  return typeof key === "string";
+function formOf(schema: z.ZodType, value: unknown): unknown {
+  let found: unknown;
+  mapParts(schema, value, "input", (part, [form], path) => {
+    if (path.length === 0) found = form;
+    return part;
+  });
+  return found;
 }
