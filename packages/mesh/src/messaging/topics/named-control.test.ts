@@ -180,18 +180,18 @@ describe("a rewind", () => {
   );
 });
 
+/** Makes the broker drop the oldest events, as it does until a stream is migrated. */
+async function dropOldest(): Promise<void> {
+  const { streams } = await jetstreamManager(await meshes.nats());
+  await streams.update(`${meshes.name}-evt-fills+{account}`, {
+    max_bytes: 2_000,
+    discard: "old",
+  });
+}
+
 describe("events that expire unhandled", () => {
   const durable = { partitions: 4, deleteUnhandledAfter: "1s" } as const;
   const Brief = topic("fills.{account}", { schema, durable });
-
-  /** Makes the broker drop the oldest events, as it does until a stream is migrated. */
-  async function dropOldest(): Promise<void> {
-    const { streams } = await jetstreamManager(await meshes.nats());
-    await streams.update(`${meshes.name}-evt-fills+{account}`, {
-      max_bytes: 2_000,
-      discard: "old",
-    });
-  }
 
   test("are counted while no process looks, logged by the next member, and remembered after a rewind", async () => {
     const warnings: unknown[] = [];
