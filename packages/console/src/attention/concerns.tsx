@@ -141,7 +141,7 @@ export function useConcerns(
               ),
             },
             { title: "Oldest event", cell: ({ lag }) => duration(lag.oldestMs) },
-            { title: "To remove it", cell: ({ command }) => <Command text={command} /> },
+            { title: "To remove it", cell: (holder) => <Command text={holder.command} /> },
           ]}
         />
       ),
