@@ -139,11 +139,10 @@ export function isForeign(
 export async function hasOwnTask(services: TaskServices, plainId: string, tenant: string) {
   const { store } = services;
   const id = tenantsId(plainId, tenant);
-  const queued = store.queued(id);
-  // A task leaves the queue once it has its result, so the queue is asked first. Work without a
-  // tenant seldom has such a task, and saves a round trip by not waiting for that answer.
-  if (tenant !== DEFAULT_TENANT && (await queued)) return true;
-  const found = await Promise.all([queued, store.result(id), keptResult(services, id)]);
+  // A task leaves the queue once it has its result. The queue answers first, because a task that
+  // ends between two concurrent reads could be missed by both.
+  if (await store.queued(id)) return true;
+  const found = await Promise.all([store.result(id), keptResult(services, id)]);
   return found.some((one) => one !== undefined);
 }
 
