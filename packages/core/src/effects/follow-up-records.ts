@@ -15,4 +15,6 @@ export interface Intent {
   readonly tenant?: string;
   /** The `delay` or `at` of such a task. */
   readonly start?: string;
+  /** The tenant's suffix of an event's stated id, or "" for no tenant. Releases up to 0.9.0 add none. */
+  readonly suffix?: string;
 }

@@ -5,11 +5,22 @@ import { BoundedMap, escapeKey, getOrInsert, hexToUlid } from "@plexus/core";
 const MARK = "EVENT0";
 const MARK_AT = 10;
 const dispatchers = /* @__PURE__ */ new BoundedMap<string, string>(1_024);
+const TENANT_SUFFIX = / tenant:[\w-]{22}$/;
 export const HEADER_ID = /^[!-~]{1,255}$/;
 
 /** An event's id in the form in which a header of the broker can store it. */
 export function storedEventId(id: string): string {
   return HEADER_ID.test(id) ? id : escapeKey(id);
+}
+
+/** What follows a stated id in the header `Nats-Msg-Id`, so that each tenant has its own ids. */
+export function tenantSuffix(tenant: string | undefined): string {
+  return tenant === undefined ? "" : ` tenant:${hash("sha256", tenant, "base64url").slice(0, 22)}`;
+}
+
+/** The id in a header `Nats-Msg-Id`, without the suffix of its tenant. */
+export function givenEventId(header: string | undefined): string | undefined {
+  return header?.replace(TENANT_SUFFIX, "");
 }
 
 /** Derives the id of an event's task from a text that identifies the subscription and the event. */

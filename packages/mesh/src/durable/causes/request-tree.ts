@@ -1,5 +1,5 @@
-import { getOrInsert, mapConcurrently, cascadeOf } from "@plexus/core";
-import { editedTaskId } from "../../base/event-task-id.ts";
+import { DEFAULT_TENANT, getOrInsert, mapConcurrently, cascadeOf } from "@plexus/core";
+import { editedTaskId, givenEventId } from "../../base/event-task-id.ts";
 import { ifReadable } from "../../base/expected-errors.ts";
 import { EXTERNAL_ID, SOURCE, causeOf } from "../../messaging/topics/event-labels.ts";
 import { eventSubject, generatedId } from "../../messaging/topics/read-stored.ts";
@@ -7,6 +7,7 @@ import { readEnvelope } from "../../runtime/stored-envelope.ts";
 import { isBeyondStops } from "../listeners/task-lineage.ts";
 import { TaskLedger } from "../../runtime/sends/task-ledger.ts";
 import { effectsOf } from "../search/task-causes.ts";
+import { tenantOfTask } from "../tasks/tenant.ts";
 import { LEFT_OUT } from "./find-events.ts";
 import type { RequestRecords, StoredEvent } from "./request-records.ts";
 import type { RequestStart, RequestStep } from "./request-step.ts";
@@ -291,10 +292,15 @@ export class RequestTree {
     return events.map(({ envelope }) => envelope?.value);
   }
 
-  #members({ topic, sequence }: StoredEvent, group: readonly string[]): Promise<StoredEvent[]> {
-    return this.#records.nearby(topic.name, sequence, (head) =>
-      group.includes(head.header("Nats-Msg-Id") ?? generatedId(topic, head)),
+  async #members(first: StoredEvent, group: readonly string[]): Promise<StoredEvent[]> {
+    const { topic, sequence } = first;
+    const tenantOf = ({ envelope }: StoredEvent) =>
+      envelope && tenantOfTask(envelope, DEFAULT_TENANT);
+    const events = await this.#records.nearby(topic.name, sequence, (head) =>
+      group.includes(givenEventId(head.header("Nats-Msg-Id")) ?? generatedId(topic, head)),
     );
+    // An event of another tenant may have the id of a member.
+    return events.filter((one) => tenantOf(one) === tenantOf(first));
   }
 }
 

@@ -7,7 +7,7 @@ import {
   toMeshError,
   type Topic,
 } from "@plexus/core";
-import { storedEventId } from "../../base/event-task-id.ts";
+import { givenEventId, storedEventId } from "../../base/event-task-id.ts";
 import { ifReadable } from "../../base/expected-errors.ts";
 import { EXTERNAL_HASH, KEY_HASH, causeOf, hashKey } from "../../messaging/topics/event-labels.ts";
 import { readHeads, widened, type EventHead } from "../../messaging/topics/header-scan.ts";
@@ -173,7 +173,7 @@ function addMatches(
   const idHash = String(hashKey(id));
   for (const head of heads) {
     const { sequence, subject, storedAt } = head;
-    const eventId = head.header("Nats-Msg-Id") ?? generatedId(topic, head);
+    const eventId = givenEventId(head.header("Nats-Msg-Id")) ?? generatedId(topic, head);
     const keyHash = Number(head.header(KEY_HASH)) || undefined;
     const add = (by: EventMatch["by"]) =>
       search.events.push({ sequence, subject, storedAt, eventId, keyHash, by });

@@ -8,6 +8,7 @@ import {
   type Envelope,
 } from "@plexus/core";
 import { lacksField, warnOfDropped } from "../../base/dropped-fields.ts";
+import { givenEventId } from "../../base/event-task-id.ts";
 import { ifReadable } from "../../base/expected-errors.ts";
 import type { HandledEvent } from "../../messaging/calls/listener-context.ts";
 import { ifAllowed } from "../../messaging/topics/if-allowed.ts";
@@ -53,7 +54,7 @@ export function isMalformed(key: number): boolean {
 
 /** The id that an event was published with, if it is known. */
 export function idOf(message: Kept, envelope: Envelope | undefined): string {
-  return (message.header("Nats-Msg-Id") || (envelope?.id ?? "")).slice(0, MAX_TEXT);
+  return (givenEventId(message.header("Nats-Msg-Id")) || (envelope?.id ?? "")).slice(0, MAX_TEXT);
 }
 
 /** A class, because V8 makes an object literal with a getter slow to create and to collect. */

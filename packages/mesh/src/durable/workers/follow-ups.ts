@@ -149,26 +149,42 @@ export class FollowUps {
     };
   }
 
-  async #byId(call: Call, id: string): Promise<unknown> {
-    const group = call.groupOf(id);
+  /** @param recordedAs the id in the names of the records. The first tenant to use an id keeps it. */
+  async #byId(call: Call, id: string, recordedAs = id): Promise<unknown> {
+    const group = call.groupOf(recordedAs);
+    const { owner } = call.followUp;
+    const isForeign = (intent?: Intent) =>
+      intent?.suffix !== undefined && intent.suffix !== owner?.suffix;
     // A target that remembers ids is asked at each use, because it may refuse another input, or restart a canceled task.
     const use = call.followUp.find ? 1 : (this.#uses.get(group) ?? 0) + 1;
     this.#uses.set(group, use);
     const name = `${FOLLOW_UP}${group} ${use}`;
     const known = await (this.#known ??= this.#load());
     const sent = known.get(name + SENT) ?? (await decrypted(call, known.get(name + ENCRYPTED)));
-    if (sent) return replay(call, id, sent);
+    const earlier =
+      sent && ((known.get(name)?.value() as Intent) ?? (await this.#intents.get(name)));
+    if (sent && !isForeign(earlier)) return replay(call, id, sent);
     if (
       this.#scope.once !== undefined &&
+      !sent &&
       this.#isRepeated &&
       !known.has(`${FOLLOW_UP}${group} 1`)
     ) {
       const entry = await this.#sendRecordsOf(known).adopt(group, contentOf(call));
-      if (entry) return this.#resume(call, entry, known);
+      if (entry)
+        return this.#resume({ ...call, followUp: owner?.plain() ?? call.followUp }, entry, known);
     }
-    const own: Intent = { id: newId(), at: Date.now(), value: call.print };
+    const own: Intent = {
+      id: newId(),
+      at: Date.now(),
+      value: call.print,
+      ...(owner && { suffix: owner.suffix }),
+    };
     const store = async () => (await this.#records().keepFirst(name, own)) as Intent;
     const intent = await getOrInsert(this.#intents, name, store);
+    if (isForeign(intent)) return this.#byId(call, id, `${id} of${owner?.suffix}`);
+    // An earlier release may have stored the event, under an id without a suffix.
+    if (owner && intent.suffix === undefined) call = { ...call, followUp: owner.plain() };
     const answer = await this.#send(call, id, { name, intent, isNew: intent.id === own.id });
     const result = await this.#keep(call, name, answer);
     known.set(name + SENT, { value: () => result });

@@ -7,6 +7,7 @@ import {
   fillDefaults,
   isMeshError,
   partitionSubject,
+  readLineage,
   toMeshError,
   toMs,
   topicKey,
@@ -22,7 +23,7 @@ import {
 import { afterStallCheck, senderOf } from "../../runtime/send-once.ts";
 import { refusal, unheard } from "../../runtime/chains/chain-rules.ts";
 import { nowMs, nowUs } from "../../base/clock.ts";
-import { HEADER_ID } from "../../base/event-task-id.ts";
+import { HEADER_ID, tenantSuffix } from "../../base/event-task-id.ts";
 import { eventFields, eventPayload, type PublishOptions } from "./publisher.ts";
 import { currentScope } from "../../runtime/handler-context.ts";
 import type { Cell } from "../../base/metrics/histogram.ts";
@@ -92,15 +93,17 @@ export class DurablePublisher {
         orderKey:
           options.key ?? ifReadable(() => this.#topic.key?.(decodeCopy(fields.payload) as never)),
       };
+      const suffix = this.#suffix(fields, options);
+      const storedId = id && id + suffix;
       const once = senderOf(id);
       const sending = once
-        ? once(this.#followUp(value, subject, fields, id, labeled))
-        : afterStallCheck(() => this.#publish(subject, fields, id, labeled));
+        ? once(this.#followUp(value, subject, fields, id, labeled, suffix))
+        : afterStallCheck(() => this.#publish(subject, fields, storedId, labeled));
       // `ReusedIds` warns of an id that is used on two subjects.
       const use = {
         name: `publish ${this.#topic.name}`,
         target: subject,
-        id,
+        id: storedId,
         value: [value, options.key],
       };
       const published = watchId(this.#runtime.log, use, sending);
@@ -175,6 +178,7 @@ export class DurablePublisher {
     fields: EnvelopeFields,
     id: string | undefined,
     options: PublishOptions,
+    suffix: string,
   ): FollowUp<void> {
     const topic = this.#topic;
     return {
@@ -182,14 +186,21 @@ export class DurablePublisher {
       target: `${topicSubject(topic, value)} ${options.key ?? topicKey(topic, value) ?? ""}`,
       value,
       id,
+      owner: { suffix, plain: () => this.#followUp(value, subject, fields, id, options, "") },
       secret: isSecret(topic),
       cure: "Write context.emit(Topic, value), or give the publish an id: { id: `${context.id}:name:${item.id}` }.",
-      send: (own) => this.#publish(subject, fields, own, options),
+      send: (own) => this.#publish(subject, fields, own + suffix, options),
       find: async (own, since) => {
-        const found = await this.forgottenIds(subject, new Set([own]), since);
-        return found?.has(own) ? { result: undefined } : undefined;
+        const found = await this.forgottenIds(subject, new Set([own + suffix]), since);
+        return found?.has(own + suffix) ? { result: undefined } : undefined;
       },
     };
+  }
+
+  /** A plain JSON event has no tenant, and the id of an outside sender is a hash with its tenant. */
+  #suffix({ lineage }: EnvelopeFields, { id, external }: PublishOptions): string {
+    if (id === undefined || external || this.#topic.subject !== undefined) return "";
+    return typeof lineage === "object" ? tenantSuffix(readLineage(lineage).tenant) : "";
   }
 
   /** Returns an id as the broker's header holds it. Throws `INVALID_INPUT`. */

@@ -32,8 +32,9 @@ import { warnOfChangedParameter } from "./value-warnings.ts";
 /** Options for publishing an event. `id` and `key` apply only to durable topics. */
 export interface PublishOptions {
   /**
-   * Idempotency key, for the whole topic: events with the same id are stored once within a day or the topic's `dedupe`, and once in all
-   * executions of a task. Subscribers see it escaped or hashed unless it is 1 to 255 printable ASCII characters without spaces.
+   * Idempotency key, for the whole topic: events with the same id and tenant are stored once within
+   * a day or the topic's `dedupe`, and once in all executions of a task. Subscribers see it escaped
+   * or hashed unless it is 1 to 255 printable ASCII characters without spaces.
    * Default: a new id for each event, so that retried writes are stored once.
    */
   readonly id?: string;

@@ -1,5 +1,6 @@
 import { BoundedMap, isMeshError, quote, type Topic } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
+import { givenEventId } from "../../base/event-task-id.ts";
 import type { TopicServices } from "./services.ts";
 
 const REMEMBERED = 2_000; // several of the writer's batches
@@ -48,7 +49,7 @@ export class ReusedIds {
     if (!this.#watching) return;
     this.#watching = false;
     const topic = this.#topic.name;
-    const text = `Topic ${topic} has dropped an event, because an event on another subject had the id ${quote(id)}. An id counts for the whole topic, so put the event's key or parameters into it.`;
+    const text = `Topic ${topic} has dropped an event, because an event on another subject had the id ${quote(givenEventId(id))}. An id counts for the whole topic, so put the event's key or parameters into it.`;
     this.#services.runtime.log.warn({ topic, subject, first }, text);
   }
 }

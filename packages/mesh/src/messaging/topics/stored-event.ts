@@ -1,5 +1,6 @@
 import { type Duration, type Envelope, type Topic } from "@plexus/core";
 import type { z } from "zod";
+import { givenEventId } from "../../base/event-task-id.ts";
 import { Scope, type TaskContext } from "../../runtime/handler-context.ts";
 import type { EventContext, SubscribeOptions } from "./subscriber.ts";
 import type { Logger } from "../../base/log.ts";
@@ -124,7 +125,7 @@ export class StoredEvent<Message extends EventMessage = Delivery>
   }
 
   get eventId(): string {
-    return this.delivery.header("Nats-Msg-Id") ?? this.id;
+    return givenEventId(this.delivery.header("Nats-Msg-Id")) ?? this.id;
   }
 
   get sequence(): number {

@@ -7,6 +7,7 @@ import {
   type Restore,
   type Topic,
 } from "@plexus/core";
+import { givenEventId } from "../../base/event-task-id.ts";
 import { restoresOf } from "../../transport/stores/stream-restores.ts";
 import { z } from "zod";
 import { eventValue, type Subscription } from "./subscriber.ts";
@@ -152,7 +153,7 @@ export class Topics {
     const envelope = readStored(contract, found);
     return {
       value: eventValue(contract, envelope.value),
-      eventId: found.header("Nats-Msg-Id") ?? envelope.id,
+      eventId: givenEventId(found.header("Nats-Msg-Id")) ?? envelope.id,
       sequence: found.sequence,
       storedAt: found.storedAt,
     };

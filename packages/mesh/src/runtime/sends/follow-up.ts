@@ -9,6 +9,8 @@ export interface FollowUp<T> {
   readonly content?: unknown;
   /** The idempotency key that the handler has given. */
   readonly id: string | undefined;
+  /** For an event: the tenant's suffix, which `send` and `find` add to an id, and the send without. */
+  readonly owner?: { readonly suffix: string; plain(): FollowUp<T> };
   /** Shows where the id belongs, in the error for a follow-up without one. */
   readonly cure: string;
   /** For whom a task is submitted, and its `delay` or `at`. Both belong to its content. */
