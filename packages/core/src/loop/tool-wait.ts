@@ -84,9 +84,10 @@ export async function allCalls<T>(calls: readonly Promise<T>[]): Promise<T[]> {
   return results as T[];
 }
 
+const msOf = (error: MeshError): number => statedWaitOf(error)!.ms ?? MAX_PUSHBACK_MS;
+
 /** Postponed calls run again together, so they share a subject, the longest `wait` and `Retry-After`. */
 function together(errors: readonly MeshError[]): MeshError {
-  const msOf = (one: MeshError) => statedWaitOf(one)!.ms ?? MAX_PUSHBACK_MS;
   const longest = errors.reduce((a, b) => (msOf(b) > msOf(a) ? b : a));
   if (errors.length === 1) return longest;
   const retryAfterMs = Math.max(...errors.map((one) => pushbackOf(one)?.afterMs ?? 0));
