@@ -52,9 +52,9 @@ async function subscribersOf(services: TopicServices, topic: Topic) {
   for (const queue of await list("STREAM.NAMES", streams)) {
     const [kind, owner] = queue.split("~");
     if (kind !== subjects.stream("tasks")) continue;
-    const { position } = owner === undefined ? subjects : subjects.of(owner);
-    const positions = () => js.subjects(queue, position("*", "*", topic.name.replaceAll(".", "+")));
-    for (const one of await list(`STREAM.INFO.${queue}`, positions)) {
+    const own = owner === undefined ? subjects : subjects.of(owner);
+    const filter = own.position("*", "*", topic.name.replaceAll(".", "+"));
+    for (const one of await list(`STREAM.INFO.${queue}`, () => js.subjects(queue, filter))) {
       const { agent, capability } = addressOf(one);
       names.push(`${agent}.${capability}`);
     }

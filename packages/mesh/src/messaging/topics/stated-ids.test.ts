@@ -33,8 +33,8 @@ test("only stated ids are recorded, and their events keep their place among the 
   const mesh = await meshes.join();
   await mesh.publish(Loans, 0);
   expect(await stored(mesh, "ids")).toBeUndefined();
-  const options = (n: number) => (n % 2 ? { id: `loan ${n}` } : {});
-  await Promise.all([1, 2, 3, 3, 4].map((n) => mesh.publish(Loans, n, options(n))));
+  const publish = (n: number) => mesh.publish(Loans, n, n % 2 ? { id: `loan ${n}` } : {});
+  await Promise.all([1, 2, 3, 3, 4].map(publish));
   const seen: number[] = [];
   await (
     await mesh.subscribe(Loans, (n) => void seen.push(n), { from: "all" })
