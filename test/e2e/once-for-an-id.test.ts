@@ -241,7 +241,7 @@ test.for([{}, { id: "own" }])("a read with %j is asked again", async (options) =
     failIf(count === 0);
   });
   await read.promise.then(() => other.get(Stock, "nails").add(5)).then(added.resolve);
-  await task.result();
+  await expect(task.result()).resolves.toBeUndefined();
 });
 
 test.for([

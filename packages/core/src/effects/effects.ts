@@ -70,7 +70,7 @@ export class Effects {
     } catch (error) {
       // An enclosing effect that catches the error must not record its fallback for good.
       if (this.broken && error === this.broken)
-        for (let outer = parent; outer; outer = outer.parent) outer.suspension = this.broken;
+        for (let one = parent; one; one = one.parent) one.suspension = this.broken;
       if (!this.hasFailed && !this.broken) throw error;
       return paced(error, ++this.#refusals);
     }

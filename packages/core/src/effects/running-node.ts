@@ -10,7 +10,7 @@ export interface SendingNode {
   /** Set by the mesh at the node's first send. */
   sends: { interrupted(thrown?: unknown): Promise<void> } | undefined;
   /** Makes the attempt fail with an error, even if the node catches it. */
-  stop(error: MeshError): MeshError;
+  readonly stop: (error: MeshError) => MeshError;
 }
 
 /** Gives the mesh what the current node has awaited and sent. The graph runner implements this. */

@@ -16,8 +16,8 @@ interface Update {
   readonly parts: StateParts;
   readonly personal: PersonalKey | undefined;
   readonly key: string;
-  change(value: unknown): unknown;
-  entry(found: StoredState): { readonly value: unknown };
+  readonly change: (value: unknown) => unknown;
+  readonly entry: (found: StoredState) => { readonly value: unknown };
   /** Resolves with undefined if nothing was to be written. */
   write(): Promise<Updated | undefined>;
 }

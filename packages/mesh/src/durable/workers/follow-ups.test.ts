@@ -370,20 +370,21 @@ test.each([
   },
 );
 
+const mailing = (on: Mesh) => async () => void (await on.submit(Mailer, "mail", "a"));
+
 test("a task that a lost host may have submitted is not submitted again once results have expired", async () => {
   const tasks = { results: "1s" } as const;
   const mesh = await meshes.join({ tasks });
   const mails = await hostMailer(mesh);
   await using way = await startLossyWay(meshes.broker.url);
   const lost = await meshes.join({ servers: way.url, tasks });
-  const sort = (on: Mesh) => async () => void (await on.submit(Mailer, "mail", "a"));
-  await lost.host(Triage, { sort: sort(lost) }, { drainTimeout: 1 });
+  await lost.host(Triage, { sort: mailing(lost) }, { drainTimeout: 1 });
   way.loseAnswerTo(`${mesh.mesh}.task.mailer`);
   const task = await mesh.submit(Triage, "sort", null);
   await expect.poll(() => mails).toEqual(["a"]);
   await way[Symbol.asyncDispose]();
   await sleep(1_500);
-  await mesh.host(Triage, { sort: sort(mesh) });
+  await mesh.host(Triage, { sort: mailing(mesh) });
   await expect(task.result()).rejects.toThrow("nothing tells whether");
   expect(mails).toEqual(["a"]);
 });

@@ -28,7 +28,7 @@ export interface Place {
 /** A send without an id that looks for its record. */
 export interface Search<E> {
   readonly place: Place | undefined;
-  matches(entry: E): boolean;
+  readonly matches: (entry: E) => boolean;
   /** Asks the target whether a send under this id has taken effect, if it can tell. */
   readonly hasActed: ((id: string) => Promise<boolean>) | undefined;
   /** Called if the send has to wait for other branches. Returns how long it may wait, in ms. */
