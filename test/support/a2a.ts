@@ -72,7 +72,7 @@ export function deskClient(
   url: string,
   binding: string,
   grpc: ConstructorParameters<typeof GrpcTransportFactory>[0] = {},
-  agent = "desk",
+  name = "desk",
 ): Promise<Client> {
   const all = [
     new JsonRpcTransportFactory(),
@@ -80,7 +80,7 @@ export function deskClient(
     new GrpcTransportFactory(grpc),
   ];
   const transports = all.filter(({ protocolName }) => protocolName === binding);
-  return new ClientFactory({ transports }).createFromUrl(`${url}/a2a/${agent}/`);
+  return new ClientFactory({ transports }).createFromUrl(`${url}/a2a/${name}/`);
 }
 
 export function ask(

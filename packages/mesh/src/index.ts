@@ -26,7 +26,7 @@ export type { MeshEntities, RecordedEntityEvent } from "./api/entities.ts";
 export type { MeshTasks } from "./api/tasks.ts";
 export type { MeshTopics } from "./api/topics.ts";
 export type { IssuedToken, IssueTokenOptions, MeshTokens, TokenSession } from "./api/tokens.ts";
-export { holdersOf, type Holder } from "./messaging/topics/holders.ts";
+export { holdersOf, type Holder } from "./observation/monitor/holders.ts";
 export { storageReader } from "./observation/storage/storage.ts";
 export type { StorageOutlook } from "./observation/storage/outlook.ts";
 export { storedDataOf, type StoredEntry } from "./stored-data.ts";

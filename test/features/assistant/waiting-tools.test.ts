@@ -132,10 +132,8 @@ it("the model reads a tool's outage if a person waits for the turn", async () =>
 });
 
 it("the model of an unattended turn reads that a colleague's turn has failed at a limit", async () => {
-  const instructions = () => {
-    throw new MeshError("RATE_LIMITED", "No more today.");
-  };
-  await rig.host(assistant("expert", { instructions }));
+  const limited = new MeshError("RATE_LIMITED", "No more today.");
+  await rig.host(assistant("expert", { instructions: () => Promise.reject(limited) }));
   const { mesh } = await rig.host(assistant("clerk", { tools: [{ assistant: "expert" }] }));
   rig.provider.next({
     kind: "reply",

@@ -294,14 +294,16 @@ export class RequestTree {
 
   async #members(first: StoredEvent, group: readonly string[]): Promise<StoredEvent[]> {
     const { topic, sequence } = first;
-    const tenantOf = ({ envelope }: StoredEvent) =>
-      envelope && tenantOfTask(envelope, DEFAULT_TENANT);
     const events = await this.#records.nearby(topic.name, sequence, (head) =>
       group.includes(givenEventId(head.header("Nats-Msg-Id")) ?? generatedId(topic, head)),
     );
     // An event of another tenant may have the id of a member.
     return events.filter((one) => tenantOf(one) === tenantOf(first));
   }
+}
+
+function tenantOf({ envelope }: StoredEvent): string | undefined {
+  return envelope && tenantOfTask(envelope, DEFAULT_TENANT);
 }
 
 function followsEvent({ parent }: RequestStep): boolean {

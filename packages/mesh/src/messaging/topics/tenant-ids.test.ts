@@ -12,7 +12,7 @@ const Depot = agent("depot", {
   capabilities: { ship: { input: z.null(), output: z.null(), durable: true } },
 });
 
-async function stored(mesh: Mesh, from: typeof Parcels | typeof Kept): Promise<string[]> {
+async function stored(mesh: Mesh, from: typeof Parcels): Promise<string[]> {
   const seen: string[] = [];
   const note = (value: string, { eventId }: { eventId: string }) =>
     void seen.push(`${value} ${eventId}`);
@@ -35,7 +35,7 @@ test("a listener sees the id as it was given", async () => {
   const mesh = await meshes.join();
   const ids: string[] = [];
   const Scale = agent("scale", { capabilities: { weigh: { on: { topic: Parcels } } } });
-  await mesh.host(Scale, { weigh: (_, { event }) => void ids.push(event.id) });
+  await mesh.host(Scale, { weigh: (_, { event }) => void ids.push(event!.id) });
   for (const tenant of ["north", "south"]) await mesh.publish(Parcels, "", { id: "p-1", tenant });
   await expect.poll(() => ids).toEqual(["p-1", "p-1"]);
 });

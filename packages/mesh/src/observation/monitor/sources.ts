@@ -1,7 +1,7 @@
 import { singleFlight } from "../../base/single-flight.ts";
 import type { QuestionReader as Reader } from "../../durable/questions/reader.ts";
 import type { Mesh } from "../../mesh.ts";
-import { holdersOf } from "../../messaging/topics/holders.ts";
+import { holdersOf } from "./holders.ts";
 import { BrokerStore } from "../../transport/diagnosis/broker-store.ts";
 import { storeUse } from "../../transport/diagnosis/store-use.ts";
 import { belongsTo } from "../../transport/streams/mesh-streams.ts";
