@@ -124,7 +124,9 @@ describe("the tools of an assistant", () => {
   });
 
   it("are those of a live agent from the moment it runs", async () => {
-    const tools = [{ agent: "depot", only: ["find", "scrap"], approve: ["scrap"] }];
+    const tools = [
+      { agent: "depot", only: ["find", "scrap"], approve: ["scrap"], background: false },
+    ];
     const desk = assistant("desk", { instructions: "desk", tools, userApproves: ["depot_scrap"] });
     const { mesh } = await rig.host(desk);
     obey();

@@ -40,7 +40,8 @@ export class LiveAgent {
     try {
       await mesh.agents.waitFor(agent, { signal, ...(!isNeeded && { timeout: FIRST_WAIT_MS }) });
       const instance = this.#newest();
-      const tools = await agentTools(mesh, agent, { ...this.#options, signal });
+      const { background: _, ...options } = this.#options; // only `false` is allowed here
+      const tools = await agentTools(mesh, agent, { ...options, signal });
       this.#known = { instance, tools };
       return tools;
     } catch (error) {
