@@ -1,6 +1,7 @@
 import { decodeText } from "@plexus/core";
 
 const FORM = /^(application\/x-www-form-urlencoded|multipart\/form-data)/i;
+const MULTIPART = /^multipart\//i;
 
 /** Parses JSON or a form, and rejects for anything else. The content type is not signed, so JSON is tried first whatever the type. */
 export async function parseBody(
@@ -9,8 +10,10 @@ export async function parseBody(
   parse: (json: string) => unknown = JSON.parse,
 ): Promise<unknown> {
   const type = headers.get("content-type") ?? "";
+  // Only a multipart form may hold bytes that are not text.
+  const text = MULTIPART.test(type) ? undefined : decodeText(raw, "The body");
   try {
-    return parse(decodeText(raw, "The body"));
+    return parse(text ?? decodeText(raw, "The body"));
   } catch (error) {
     if (!FORM.test(type)) throw error;
   }
