@@ -1,6 +1,6 @@
 import { setMaxListeners } from "node:events";
-import { MeshError } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
+import { Disclosed } from "./base/errors.ts";
 import { Callers, proofOf } from "./callers/callers.ts";
 import { Proofs } from "./callers/proofs.ts";
 import { checkTenantRights } from "./tenant-rights.ts";
@@ -46,7 +46,7 @@ export async function startGateway(mesh: Mesh, options: GatewayOptions = {}): Pr
   setMaxListeners(0, closing.signal);
   const closers: (() => unknown)[] = [];
   const end = async (): Promise<void> => {
-    closing.abort(new MeshError("CANCELED", "The gateway is closing.", { retryable: true }));
+    closing.abort(new Disclosed("CANCELED", "The gateway is closing.", { retryable: true }));
     await listener.close();
     for (const closer of closers.toReversed()) {
       try {

@@ -3,7 +3,7 @@ import { PassThrough } from "node:stream";
 import { Client } from "@modelcontextprotocol/client";
 import { StdioServerTransport } from "@modelcontextprotocol/server/stdio";
 import { createInbox } from "@nats-io/transport-node";
-import { agent, sleep } from "@plexus/core";
+import { MeshError, agent, sleep } from "@plexus/core";
 import { serveMcp } from "@plexus/gateway";
 import type { Mesh } from "@plexus/mesh";
 import { afterEach, expect, it, onTestFinished, vi } from "vitest";
@@ -89,4 +89,21 @@ it("a caller does not learn who has canceled its task", async () => {
   const text = await read.text();
   expect(text).toContain('"code":"CANCELED"');
   expect(text).not.toContain("Canceled by");
+});
+
+it("a caller does not learn why work was canceled, whatever the words", async () => {
+  const mesh = await t.join();
+  const Oven = agent("oven", { capabilities: { bake: { input: z.string(), output: z.void() } } });
+  await mesh.host(Oven, {
+    bake() {
+      throw new MeshError("CANCELED", "grace has stopped request:7.");
+    },
+  });
+  const { post } = await t.gateway({ agents: ["oven"] });
+
+  const response = await post("/agents/oven/bake", "bread");
+
+  expect(await response.json()).toMatchObject({
+    error: { code: "CANCELED", message: "The work was canceled." },
+  });
 });

@@ -66,9 +66,9 @@ export function disclosed(error: unknown): unknown {
 function textForCaller(error: MeshError): string | undefined {
   if (error.code === "NOT_CONNECTED") return UNREACHABLE; // its message names the broker
   const wire = error.toJSON();
-  // Stored results name the process or the person in this text, and in no field.
-  if (error.code === "CANCELED" && wire.message.includes("Canceled by ")) return CANCELED;
   if (error instanceof Refusal || error instanceof Disclosed) return wire.message;
+  // A cancellation's message names who has ordered it, or quotes the reason that staff have typed.
+  if (error.code === "CANCELED") return CANCELED;
   const isRefusal = statusOf(error) < 500 && !isOfInside(wire);
   return userTextOf(wire) ?? (isRefusal ? wire.message : undefined);
 }

@@ -17,6 +17,7 @@ import {
   type QuestionEntry,
 } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
+import { Disclosed } from "../base/errors.ts";
 import type { AssistantRequest } from "./assistants.ts";
 import { AssistantTaskFold, hasEnded, type AssistantTaskView } from "./assistant-task-view.ts";
 import { revocation } from "./authorizer.ts";
@@ -79,7 +80,7 @@ export class AssistantTasks {
     const page = await chat.storedAfter(await turn.accepted);
     const message = page.events.filter(isMessage).find((one) => one.id === id);
     if (message) return new AssistantTask(chat, this.#admitted, message, page);
-    throw new MeshError("CANCELED", "The conversation was deleted.");
+    throw new Disclosed("CANCELED", "The conversation was deleted.");
   }
 
   /** Reads a task, which needs no running host. Rejects with `NO_TASK`. */

@@ -217,7 +217,7 @@ export class ToolCall {
     );
     if (!declined) return;
     const text = `Task ${task.id} has asked ${quote(declined.text)}, and is canceled because this client has declined or dismissed the form. A client that runs without a person does that with every form, so calling again will not help there.`;
-    throw new MeshError("CANCELED", text, { retryable: false });
+    throw new Disclosed("CANCELED", text, { retryable: false });
   }
 }
 
