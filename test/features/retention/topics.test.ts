@@ -11,6 +11,7 @@ import { startBroker } from "@plexus/testing";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { TaskRecords } from "../../../packages/gateway/src/facade/task-records.ts";
+import { sessionOf } from "../../../packages/mesh/src/session-of.ts";
 import { plexus } from "../../support/cli.ts";
 import { inTurn, silent, upTo, useMeshes } from "../../support/mesh.ts";
 import { startSecured } from "../../support/secured.ts";
@@ -168,6 +169,29 @@ test("in a secured mesh an admin prunes, and a subscription's dead letter keeps 
   await prunes(admin).toEqual([4, keptFor("books.add")]);
   const { detail } = await storageReader(await secured.join("viewer", "viewer"))();
   expect(detail).toContain("Largest streams");
+});
+
+test("a secured mesh keeps the event of a dead letter that a full topic has not noted", async () => {
+  const shop = role("shop", { publishes: [Sales], subscribes: [Sales] });
+  await using secured = await startSecured([shop], { log: silent });
+  const { admin } = secured;
+  const mesh = await secured.join("shop", "shop");
+  const { deadLetters } = admin.tasks;
+  const { js, store } = sessionOf(admin).topics.services;
+  const subscribe = (n: number) =>
+    mesh.subscribe(Sales, refusing(n).add, { name: "tax", maxDeliveries: 1 });
+  const first = await subscribe(2);
+  await sell(mesh, 1, 2);
+  await lag(admin).toMatchObject({ ...DONE, givenUp: 1 });
+  await first.unsubscribe();
+  const [unnoted] = await deadLetters.list();
+  await js.purge(store.stream(Sales.name), store.skipped(Sales.name, "tax"));
+  await subscribe(4);
+  await sell(mesh, 4);
+  await lag(admin).toMatchObject({ ...DONE, givenUp: 1 });
+  const later = (await deadLetters.list()).find(({ id }) => id !== unnoted!.id);
+  await deadLetters.discard(later!.id);
+  expect(await pruned(admin)).toEqual([2, keptFor("a dead letter of tax")]);
 });
 
 test.for([

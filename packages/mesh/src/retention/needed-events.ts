@@ -1,8 +1,9 @@
-import { MeshError, topicAgent } from "@plexus/core";
+import { MeshError, decodePayload, topicAgent } from "@plexus/core";
+import { ifReadable } from "../base/expected-errors.ts";
+import type { EventLetter } from "../durable/dead-letters/dead-letter.ts";
 import { PositionLog } from "../durable/listeners/position-log.ts";
 import { spanOf, type Position } from "../durable/listeners/position.ts";
 import { listenerAt, positionSubject } from "../durable/listeners/subscription.ts";
-import { deadTasks, queuedSubjects } from "../durable/listeners/task-lists.ts";
 import type { TaskServices } from "../durable/tasks/services.ts";
 import { taskServices } from "../durable/workers/tasks.ts";
 import {
@@ -12,6 +13,7 @@ import {
   type Named,
 } from "../messaging/topics/consumers.ts";
 import type { Runtime } from "../runtime/runtime.ts";
+import { readEnvelope } from "../runtime/stored-envelope.ts";
 import { listAll, type ConsumerInfo } from "../transport/jetstream/broker-api.ts";
 import { HistoryEvidence } from "../transport/jetstream/history-evidence.ts";
 import { CURSOR } from "../transport/stores/cursor-store.ts";
@@ -70,7 +72,7 @@ export async function neededEvents(pass: Pass, topic: string, stream: string): P
 }
 
 /** The shared task streams and those of isolated agents, whatever this process's settings say. */
-async function allQueues({ js, runtime }: Pass): Promise<TaskServices[]> {
+export async function allQueues({ js, runtime }: Pass): Promise<TaskServices[]> {
   const names = await listAll(js, "STREAM.NAMES", { subject: `${runtime.subjects.mesh}.>` });
   return names.flatMap((name) => {
     const [kind, owner] = name.split("~");
@@ -113,28 +115,28 @@ function unacknowledgedFrom(consumer: ConsumerInfo): number {
  * topic's own, whose signature proves the publisher, and a confidential event may have no copy.
  */
 async function oldestGivenUp(pass: Pass, queues: readonly TaskServices[], named: Named) {
-  const letters = pass.runtime.trust ? await countDeadLetters(queues, named) : 0;
-  if (letters === 0) return Infinity;
-  const { config, state } = named.stream;
-  const notes = pass.session.topics.services.store.skipped(named.topic, named.subscription);
-  let [oldest, noted] = [Infinity, 0];
-  for await (const note of pass.messages(config.name, notes)) {
-    const sequence = Number(note.header("Nats-Msg-Id")?.split(" ").at(-1));
-    if (sequence >= state.first_seq) oldest = Math.min(oldest, sequence);
-    noted++;
+  if (!pass.runtime.trust) return Infinity;
+  const first = named.stream.state.first_seq;
+  let oldest = Infinity;
+  for await (const { data } of lettersOf(pass, queues, named)) {
+    const read = () => (decodePayload(readEnvelope(data).payload) as EventLetter).event.sequence;
+    const sequence = ifReadable(read) ?? first; // a large or encrypted letter may be about any
+    if (sequence >= first) oldest = Math.min(oldest, sequence);
+    if (oldest === first) break;
   }
-  // A full topic takes no note, so the event of such a dead letter may be any.
-  return noted < letters ? state.first_seq : oldest;
+  return oldest;
 }
 
-/** Also counts the dead letters that are queued for their retry. */
-async function countDeadLetters(queues: readonly TaskServices[], { topic, subscription }: Named) {
-  const agent = topicAgent(topic);
-  let count = 0;
-  for (const tasks of queues) {
-    count += (await deadTasks(tasks, agent, subscription)).size;
-    const queued = await queuedSubjects(tasks, agent, subscription);
-    count += queued.filter((subject) => addressOf(subject).priority !== PINNED).length;
+/** Yields a named subscription's dead letters, also those that are queued for their retry. */
+async function* lettersOf(pass: Pass, queues: readonly TaskServices[], named: Named) {
+  const agent = topicAgent(named.topic);
+  for (const { store, runtime } of queues) {
+    const dead = runtime.subjects.dead(agent, named.subscription, ">");
+    const queued = runtime.subjects.task(agent, named.subscription, "*", "*", "*");
+    // Look twice, because a retry moves a letter. It is stored anew before it is removed.
+    yield* pass.messages(store.dead, dead);
+    for await (const one of pass.messages(store.tasks, queued))
+      if (addressOf(one.subject).priority !== PINNED) yield one;
+    yield* pass.messages(store.dead, dead);
   }
-  return count;
 }
