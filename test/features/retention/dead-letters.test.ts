@@ -1,5 +1,5 @@
 import { jetstreamManager } from "@nats-io/jetstream";
-import { MeshError, agent, entity } from "@plexus/core";
+import { MeshError, agent, entity, topic } from "@plexus/core";
 import { budgetBucket, listBudgets, setBudget } from "@plexus/llm";
 import { END, START, StateGraph, graphTask, hostGraph, remoteGraph } from "@plexus/workflow";
 import { expect, test } from "vitest";
@@ -95,4 +95,42 @@ test("a prune spares the threads and budgets of dead letters, until these are di
   expect(await listBudgets(budgetBucket(mesh))).toHaveLength(1);
   for (const { id } of await deadLetters.list()) await deadLetters.discard(id);
   expect(await prune()).toEqual([2, 1]);
+});
+
+test("a prune spares the runs that dead work has started, so that its retry repeats none", async () => {
+  const mesh = await meshes.join();
+  const glued: string[] = [];
+  const graph = new StateGraph({ title: z.string() }, { name: "bind" })
+    .addNode("glue", ({ title }) => {
+      glued.push(title);
+      return {};
+    })
+    .addEdge(START, "glue")
+    .addEdge("glue", END)
+    .compile();
+  await hostGraph(mesh, graph);
+  const remote = remoteGraph(mesh, graph);
+  const Titles = topic("titles", { schema: z.string(), durable: true });
+  const Shop = agent("shop", {
+    capabilities: {
+      order: { input: z.string(), output: z.void(), durable: true },
+      stock: { on: Titles },
+    },
+  });
+  let isBroken = true;
+  const bind = async (title: string) => {
+    await remote.invoke({ title });
+    if (isBroken) throw bug();
+  };
+  await mesh.host(Shop, { order: bind, stock: bind });
+  await bind("novel").catch(() => undefined);
+  await mesh.submit(Shop, "order", "atlas");
+  await mesh.publish(Titles, "bible");
+  const { deadLetters } = mesh.tasks;
+  await expect.poll(() => deadLetters.list(), SOON).toHaveLength(2);
+
+  expect((await mesh.prune({ threads: "0s" })).places).toMatchObject([{ deleted: 1 }]);
+  isBroken = false;
+  for (const { id } of await deadLetters.list()) await (await deadLetters.retry(id)).result();
+  expect(glued.toSorted()).toEqual(["atlas", "bible", "novel"]);
 });

@@ -1,17 +1,22 @@
-import { decodePayload, demandUnsealed, isSealed, readLineage } from "@plexus/core";
+import { decodePayload, demandUnsealed, ignoring, isSealed, readLineage } from "@plexus/core";
 import { ifReadable } from "../base/expected-errors.ts";
+import { deadTasks } from "../durable/listeners/task-lists.ts";
 import { recordsSuffix } from "../durable/threads/record.ts";
+import { EffectRecords } from "../durable/workers/effect-records.ts";
+import { entriesIn } from "../runtime/sends/kept-entries.ts";
 import { readEnvelope } from "../runtime/stored-envelope.ts";
 import { listAll } from "../transport/jetstream/broker-api.ts";
+import { noneWithoutStream } from "../transport/jetstream/error.ts";
 import type { StoredMessage } from "../transport/jetstream/stored-message.ts";
 import { addressOf } from "../transport/tasks/task-lane.ts";
+import { allQueues } from "./needed-events.ts";
 import type { Pass } from "./pass.ts";
 
 const LEAST_MARGIN_MS = 600_000; // a process records its spending some time after the call
 
 /** The threads that dead letters and queued tasks may continue, as the suffixes of their records. */
 export async function neededThreads(pass: Pass, agent: string): Promise<Set<string>> {
-  const threads = new Set<string>();
+  const threads = new Set(await Array.fromAsync(idsOfSends(pass)));
   // Look twice, because a retry moves a task. It is stored anew before it is removed.
   for (const kind of ["dead", "tasks", "dead"] as const) {
     for (const { stream, root } of await streamsOf(pass, kind)) {
@@ -31,6 +36,20 @@ export async function neededThreads(pass: Pass, agent: string): Promise<Set<stri
     }
   }
   return new Set([...threads].map(recordsSuffix));
+}
+
+/** The ids of the dead letters' sends. A run that was started without a thread has its id as one. */
+async function* idsOfSends(pass: Pass): AsyncGenerator<string> {
+  for (const tasks of await pass.ask(() => allQueues(pass))) {
+    const letters = () => noneWithoutStream(deadTasks(tasks, "*", "*"));
+    for (const id of (await pass.ask(letters)) ?? []) {
+      pass.throwIfCanceled();
+      const read = () => EffectRecords.ofTask(tasks, id);
+      const records = await pass.ask(read).catch(ignoring("UNTRUSTED", "BAD_MESSAGE"));
+      const sends = records && ifReadable(() => entriesIn(records)); // a person's are encrypted
+      for (const group of sends?.values() ?? []) yield* group.map(({ intent }) => intent.id);
+    }
+  }
 }
 
 /**

@@ -13,10 +13,11 @@ export async function queuedTasks(tasks: TaskServices, agent: string, capability
   return new Map(subjects.map((one) => [addressOf(one).id, one]));
 }
 
-/** Lists the ids of a capability's dead letters. */
+/** Lists the ids of a capability's dead letters. Both names may be `*`. */
 export async function deadTasks(tasks: TaskServices, agent: string, capability: string) {
   const { js, store, runtime } = tasks;
-  const prefix = runtime.subjects.dead(agent, capability, "");
-  const subjects = await js.subjects(store.dead, `${prefix}>`);
-  return new Set(subjects.map((one) => one.slice(prefix.length).split(".")[0]!));
+  const filter = runtime.subjects.dead(agent, capability, ">");
+  const idAt = filter.split(".").length - 1;
+  const subjects = await js.subjects(store.dead, filter);
+  return new Set(subjects.map((one) => one.split(".")[idAt]!));
 }
