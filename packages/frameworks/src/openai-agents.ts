@@ -38,8 +38,9 @@ export interface OpenAiRunOptions {
 const agents = new WeakMap<OpenAiAgent, OpenAiAgent>();
 
 /**
- * Wraps an agent so that its function tools, model object and hand-offs are recorded inside a hosted agent or `recordedRun`. Use it for an
- * agent that is another agent's tool: `recorded(agent).asTool()`. Elsewhere the result behaves like the original.
+ * Wraps an agent so that its function, shell and patch tools, its model object and its hand-offs are
+ * recorded inside a hosted agent or `recordedRun`. Use it for an agent that is another agent's tool:
+ * `recorded(agent).asTool()`. Elsewhere the result behaves like the original.
  */
 export function recorded<A extends OpenAiAgent>(agent: A): A {
   const known = agents.get(agent);
@@ -49,11 +50,7 @@ export function recorded<A extends OpenAiAgent>(agent: A): A {
   agents.set(agent, own).set(own, own);
   if (typeof agent.model === "object") own.model = modelOf(agent.model, agent.name, agent.name);
   own.getAllTools = async (...given) =>
-    Promise.all(
-      (await agent.getAllTools(...given)).map(async (one) =>
-        one.type === "function" ? toolOf(one) : one,
-      ),
-    );
+    Promise.all((await agent.getAllTools(...given)).map(toolOf));
   own.getEnabledHandoffs = async (context) =>
     (await agent.getEnabledHandoffs(context)).map((handoff) =>
       handoff.clone({

@@ -3,15 +3,46 @@ import {
   Runner,
   Usage,
   invokeFunctionTool,
+  type Editor,
   type FunctionTool,
   type RunContext,
+  type Shell,
+  type Tool,
 } from "@openai/agents";
+import { jsonDigest } from "@plexus/core";
 import { effectScopes } from "./effect-scope.ts";
 import { inThisTrace } from "./openai-model.ts";
 import { tracked } from "./run-context.ts";
 
-/** A function tool of OpenAI's SDK whose executions and decisions about approval are recorded within a scope. */
-export async function toolOf(tool: FunctionTool): Promise<FunctionTool> {
+/** Wraps a function, shell or patch tool of OpenAI's SDK, so that a scope records its executions. */
+export async function toolOf(tool: Tool): Promise<Tool> {
+  if (tool.type === "function") return functionToolOf(tool);
+  if (tool.type === "apply_patch") return { ...tool, editor: editorOf(tool.name, tool.editor) };
+  if (tool.type !== "shell" || tool.shell === undefined) return tool;
+  return { ...tool, shell: shellOf(tool.name, tool.shell) };
+}
+
+function shellOf(name: string, shell: Shell): Shell {
+  return { run: (action) => recordedAction(name, action, () => shell.run(action)) };
+}
+
+function editorOf(name: string, editor: Editor): Editor {
+  return {
+    createFile: (patch, run) => recordedAction(name, patch, () => editor.createFile(patch, run)),
+    updateFile: (patch, run) => recordedAction(name, patch, () => editor.updateFile(patch, run)),
+    deleteFile: (patch, run) => recordedAction(name, patch, () => editor.deleteFile(patch, run)),
+  };
+}
+
+/** The SDK gives a shell or an editor no call id, so the action's content names its record. */
+function recordedAction<T>(name: string, action: unknown, run: () => Promise<T>): Promise<T> {
+  const scope = effectScopes.getStore();
+  if (scope === undefined) return run();
+  return scope.tool({ id: jsonDigest(action), name }, run) as Promise<T>;
+}
+
+/** A function tool whose executions and decisions about approval are recorded within a scope. */
+async function functionToolOf(tool: FunctionTool): Promise<FunctionTool> {
   const { name } = tool;
   const needsApproval: FunctionTool["needsApproval"] = (context, input, id = "") => {
     const decide = async () => tool.needsApproval(context, await parsed(tool, input), id);

@@ -3,10 +3,13 @@ import {
   OutputGuardrailTripwireTriggered,
   RunContext,
   Usage,
+  applyPatchTool,
   setTraceProcessors,
   setTracingDisabled,
+  shellTool,
   tool,
   type Model,
+  type Shell,
 } from "@openai/agents";
 import { hostRecorded } from "@plexus/frameworks";
 import { hostAgent, recordedRun } from "@plexus/frameworks/openai-agents";
@@ -107,6 +110,67 @@ test("a provider's outage is retried also where Plexus does not limit the model"
     limits: false,
   });
   expect(await hosted.run("Go.")).toBe("Done.");
+});
+
+test("a retry after a provider's outage repeats no shell command and no patch", async () => {
+  const done: string[] = [];
+  const shell = {
+    run: async ({ commands }: { commands: string[] }) => {
+      const stdout = `step ${done.push(commands.join())}`;
+      return { output: [{ stdout, stderr: "", outcome: { type: "exit" as const, exitCode: 0 } }] };
+    },
+  };
+  const edit = async ({ type }: { type: string }) => {
+    done.push(type);
+    if (type === "delete_file") throw new Error("It is locked.");
+  };
+  const editor = { createFile: edit, updateFile: edit, deleteFile: edit };
+  const calls = [
+    ...["a", "b"].map((callId) => ({ type: "shell_call", callId, action: { commands: ["bump"] } })),
+    ...["create_file", "update_file", "delete_file"].map((type) => ({
+      type: "apply_patch_call",
+      callId: type,
+      operation: { type, path: "notes.md", diff: "+new" },
+    })),
+  ];
+  const answer = {
+    type: "message",
+    role: "assistant",
+    content: [{ type: "output_text", text: "Done." }],
+  };
+  const seen: string[] = [];
+  const getResponse = async ({ input }: { input: unknown[] }) => {
+    if (input.length > 1 && seen.push(JSON.stringify(input)) === 1)
+      throw Object.assign(new Error("Unavailable."), { status: 503 });
+    const items = input.length === 1 ? calls : [answer];
+    return { usage: new Usage(), output: items.map((one) => ({ ...one, status: "completed" })) };
+  };
+  const tools = [shellTool({ shell }), applyPatchTool({ editor })];
+  const agent = new Agent({ name: "coder", model: { getResponse } as never, tools });
+  await using hosted = await hostAgent(await meshes.join(), "coder", agent, {
+    runner,
+    limits: false,
+  });
+  expect(await hosted.run("Go.")).toBe("Done.");
+  expect(done).toEqual(["bump", "bump", "create_file", "update_file", "delete_file"]);
+  expect(seen[1]).toMatch(/step 1.*step 2.*It is locked/);
+  expect(JSON.parse(seen[1]!)).toEqual(JSON.parse(seen[0]!));
+});
+
+test("a shell command that needs approval runs once it is approved", async () => {
+  const run = vi.fn<Shell["run"]>(async () => ({ output: [] }));
+  const call = { type: "shell_call", callId: "a", action: { commands: ["deploy"] } };
+  const agent = clerk(undefined, { tools: [shellTool({ shell: { run }, needsApproval: true })] });
+  const asking = { usage: new Usage(), output: [{ ...call, status: "completed" }] };
+  vi.spyOn(agent.model as Model, "getResponse").mockResolvedValueOnce(asking as never);
+  const mesh = await meshes.join();
+  await using hosted = await hostAgent(mesh, "clerk", agent, { runner });
+  const running = hosted.run("Go.");
+  await expect.poll(async () => (await mesh.questions.list()).questions).toHaveLength(1);
+  const { questions } = await mesh.questions.list();
+  expect(run).not.toHaveBeenCalled();
+  await mesh.questions.answer(questions[0]!.id, true);
+  expect([await running, run.mock.calls.length]).toEqual(["Done.", 1]);
 });
 
 const ignore = async () => undefined;
