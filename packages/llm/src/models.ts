@@ -4,6 +4,7 @@ import type { Models, ModelsOptions, ObjectOptions } from "./models-api.ts";
 import { interception, namesMcpServers } from "./call-interceptor.ts";
 import { ofFinalAnswers } from "./answers/check.ts";
 import { CheckedRoute } from "./routing/checked-route.ts";
+import { hasLinkedFile } from "./base/attachments.ts";
 import { outageWarner } from "./base/call-time.ts";
 import { quoteOf, type Quote } from "./routing/quote.ts";
 import { AnswerStream } from "./routing/answer-stream.ts";
@@ -319,7 +320,8 @@ class OpenModels implements Models {
     try {
       const opening = this.#groups.ready(group);
       if (opening) await opening;
-      const cacheable = !interception.current && (options.cache ?? request.temperature === 0);
+      const isRepeatable = request.temperature === 0 && !request.messages.some(hasLinkedFile);
+      const cacheable = !interception.current && (options.cache ?? isRepeatable);
       let found: { reply: ModelReply; model: string };
       let cache: Answer["cache"];
       if (cacheable) {

@@ -61,8 +61,9 @@ export interface CallOptions extends BudgetScope {
    */
   readonly wait?: Duration;
   /**
-   * Whether to read and write the fleet's answer cache. Default: only at temperature 0. Streams are
-   * never cached. Each tenant has its own answers, except in calls with `shared`.
+   * Whether to read and write the fleet's answer cache. Default: only at temperature 0, and without
+   * a file that is given by `url`. Streams are never cached. Each tenant has its own answers, except
+   * in calls with `shared`.
    */
   readonly cache?: boolean | "shared";
   /** Only calls with the same scope share cached answers. */

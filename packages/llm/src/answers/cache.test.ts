@@ -63,6 +63,17 @@ describe("an answer at temperature 0", () => {
     expect(server.calls[0]).toMatchObject({ temperature: 1, seed: 7 });
   });
 
+  test("about a file that is given by its address is kept only if asked for", async () => {
+    const llm = await open(localFleet());
+    const attachments = [{ mediaType: "image/png", url: "https://camera.invalid/latest.png" }];
+    const ask = { ...cold, attachments };
+    await llm.generate("desk", ask);
+    await llm.generate("desk", ask);
+    expect(server.count).toBe(2);
+    await llm.generate("desk", ask, { cache: true });
+    expect((await llm.generate("desk", ask, { cache: true })).cache).toBe("hit");
+  });
+
   test("that failed is not kept", async () => {
     const llm = await open(localFleet());
     server.next({ kind: "status", status: 400 });

@@ -76,6 +76,11 @@ function hasAttachments(message: Message): boolean {
     : message.role === "user" && Boolean(message.attachments?.length);
 }
 
+/** Whether a message has a file that is given by its address, whose content can change. */
+export function hasLinkedFile(message: Message): boolean {
+  return attachmentsOf(message).some(({ url }) => url !== undefined);
+}
+
 /** How many messages have attachments. */
 export const countAttached = summingMessages((message: Message) => Number(hasAttachments(message)));
 
