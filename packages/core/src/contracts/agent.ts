@@ -76,6 +76,9 @@ export interface Agent<Capabilities extends Record<string, Capability> = Record<
   readonly capabilities: Capabilities;
 }
 
+/** The types cannot refuse these beside `durable`, where they would have no effect. */
+const OF_DURABLE = ["retry", "ackWait", "tenantConcurrency", "flow", "deliveries"];
+
 /**
  * Declares the contract of an agent: its name, and the input and output of each capability. `mesh.host` serves the contract,
  * and `mesh.get` calls it.
@@ -139,6 +142,11 @@ export function agent(name: string, spec: AgentSpec<Record<string, Capability | 
         "INVALID_CONTRACT",
         `${name}.${key}: price must be 0 or more, not ${price}.`,
       );
+    }
+    const misplaced = OF_DURABLE.find((option) => Reflect.get(capability, option) !== undefined);
+    if (misplaced) {
+      const text = `${misplaced} belongs inside durable, as in durable: { ${misplaced}: … }`;
+      throw new MeshError("INVALID_CONTRACT", `${name}.${key}: ${text}.`);
     }
     if (capability.durable === undefined) continue;
     if (capability.stream !== undefined) {

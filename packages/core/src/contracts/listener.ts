@@ -46,7 +46,7 @@ export interface Listening<T extends Topic = Topic> {
   readonly budget?: Budget;
 }
 
-const OPTIONS = ["topic", "from", "where", "afterDeadLetter", "replaces", "gather"];
+const OPTIONS = ["topic", "from", "where", "afterDeadLetter", "replaces", "gather", "budget"];
 const GATHER_OPTIONS = ["quiet", "atMost", "events"];
 const MAX_GATHERED = 1_000;
 
@@ -103,7 +103,7 @@ export function resolveListener(
   ) as Listening;
   assert(on?.topic?.kind === "topic", "on takes a topic, or { topic } with options");
   const { topic, from, where, afterDeadLetter = "continue", replaces, gather = false } = on;
-  assertKnown(`${name}: on`, on, [...OPTIONS, "budget"]);
+  assertKnown(`${name}: on`, on, OPTIONS);
   for (const option of OPTIONS)
     assert(!(option in spec), `${option} belongs inside on, as in on: { topic, from }`);
   const eventSchema = gather ? (spec.input as z.ZodArray | undefined)?.element : spec.input;
