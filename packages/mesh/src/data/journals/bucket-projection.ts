@@ -87,8 +87,12 @@ export class BucketProjection extends RunningProjection implements Projection<un
     await this.reached(target);
   }
 
+  /** An upgrade alone must not drop the share of forgotten keys, which a rebuild cannot read. */
   #isOwn({ version, folds }: ProjectionRecord): boolean {
-    return version === this.spec.version && folds === this.spec.folds;
+    if (version !== this.spec.version) return false;
+    return folds === undefined
+      ? this.spec.contract.forgettable === true
+      : folds === this.spec.folds;
   }
 
   /**
@@ -131,7 +135,10 @@ export class BucketProjection extends RunningProjection implements Projection<un
     const { name, version, folds } = this.spec;
     for (;;) {
       // The loop repeats only if another process wrote in the meantime.
+      const gone = await this.#compactions.gone(this.#source);
       const start = await this.#start();
+      // Store nothing then, or the next start would go on from it without the purged events.
+      if (start.sequence < gone - 1) throw this.#compactions.missing(name, gone);
       const there = await this.#compactions.get<ProjectionRecord>(this.#key);
       const { token = 0, builds = 0 } = there?.value ?? {};
       const record = { ...start, version, folds, token, builds: builds + 1 };

@@ -1,4 +1,10 @@
-import { fingerprint, toJsonSchema, passMillisecond, type EventTypes } from "@plexus/core";
+import {
+  fingerprint,
+  toJsonSchema,
+  passMillisecond,
+  type Entity,
+  type EventTypes,
+} from "@plexus/core";
 import type { z } from "zod";
 
 /**
@@ -13,8 +19,20 @@ export function foldPrint(types: EventTypes, folds: object, rest: unknown): stri
   return fingerprint([Object.fromEntries(parts), rest]);
 }
 
+/**
+ * Returns the function that identifies the code behind the snapshot of an entity's key. The initial
+ * state is left out if that of the `sample` key varies, or no snapshot would ever match.
+ */
+export function snapshotPrints(entity: Entity, sample: string): (key: string) => string {
+  const code = `${entity.version} ${foldPrint(entity.types, entity.fold, shapeOf(entity.state))}`;
+  const withInitial = (key: string) => `${code} ${fingerprint(entity.initial(key))}`;
+  const first = withInitial(sample);
+  passMillisecond();
+  return withInitial(sample) === first ? withInitial : () => code;
+}
+
 /** A schema as JSON Schema. Its defaults are left out if one of them varies, as the time does. */
-export function shapeOf(schema: z.ZodType | undefined): string | undefined {
+function shapeOf(schema: z.ZodType | undefined): string | undefined {
   if (schema === undefined) return undefined;
   try {
     const first = JSON.stringify(toJsonSchema(schema, "input"));

@@ -5,6 +5,8 @@ import { Account, hostAccounts } from "../../../../../test/support/account.ts";
 import { inTurn, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
 import { sized } from "../../../../../test/support/size.ts";
 import type { Mesh } from "../../mesh.ts";
+import { sessionOf } from "../../session-of.ts";
+import type { ProjectionRecord } from "./compactions.ts";
 import type { Projection, ProjectionProgress, ProjectionSpec } from "./projection.ts";
 
 const Moves = journal("moves", {
@@ -270,6 +272,23 @@ describe("a stored projection whose code changes", () => {
     await using newer = await mesh.project(Moves, twice());
     expect(await newer.waitFor(end)).toMatchObject({ count: 30, cents: 20 });
   });
+
+  test("keeps what an earlier release has counted for a key that is forgotten", async () => {
+    const mesh = await meshes.join();
+    const Personal: typeof Moves = { ...Moves, forgettable: true };
+    const moves = mesh.journal(Personal);
+    const older = await mesh.project(Personal, sum("bucket"));
+    await older.waitFor((await moves.append("eva", moved(70))).sequence);
+    await older.stop();
+    const { compactions } = sessionOf(mesh).journals;
+    const key = "p.j.moves.sum";
+    const { value, revision } = (await compactions.get<ProjectionRecord>(key))!;
+    await compactions.put(key, { ...value, folds: undefined }, revision);
+    await mesh.forget("eva");
+    const { sequence } = await moves.append("max", moved(5));
+    await using newer = await (await meshes.join()).project(Personal, sum("bucket"));
+    expect((await newer.waitFor(sequence)).cents).toBe(75);
+  });
 });
 
 describe("compaction", () => {
@@ -351,9 +370,9 @@ describe("compaction", () => {
     await expect(mesh.project(Moves, { ...sum("memory"), name: "late" })).rejects.toMatchObject(
       gone,
     );
-    await expect(mesh.project(Moves, { ...sum("bucket"), name: "late" })).rejects.toMatchObject(
-      gone,
-    );
+    const late = () => mesh.project(Moves, { ...sum("bucket"), name: "late" });
+    await expect(late()).rejects.toMatchObject(gone);
+    await expect(late()).rejects.toMatchObject(gone); // as after a restart
     await expect(mesh.project(Moves, { ...sum("bucket"), version: 2 })).rejects.toMatchObject(gone);
     expect((await live.waitFor(await fill(mesh, 10))).count).toBe(110);
     await expect(live.rebuild()).rejects.toMatchObject(gone);

@@ -6,7 +6,6 @@ import {
   escapeKey,
   foldRecorded,
   sleep,
-  fingerprint,
   getOrInsert,
   type Entity,
 } from "@plexus/core";
@@ -21,7 +20,7 @@ import type { EntityServices } from "../../data/partitions/services.ts";
 import { MAX_SINCE_FENCE, type PartitionLog } from "../../data/partitions/partition-log.ts";
 import { readTrail } from "../../data/partitions/record-chain.ts";
 import type { HostedPartition } from "../../data/partitions/hosted-partition.ts";
-import { foldPrint, shapeOf } from "../../data/journals/fold-print.ts";
+import { snapshotPrints } from "../../data/journals/fold-print.ts";
 import { nextMessage } from "../../transport/jetstream/subject-source.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { isEncrypted, type PersonalKey } from "../../base/personal-key.ts";
@@ -59,7 +58,7 @@ const MIN_HANDOVER_RECORDS = 3;
 const REMEMBERED = 1_000 + MAX_SINCE_FENCE;
 const LAG_MS = 20; // pause before asking a lagging replica again
 const MAX_LAGS = 100;
-const prints = new WeakMap<Entity, string>();
+const prints = new WeakMap<Entity, (key: string) => string>();
 const nothing = (): void => undefined;
 
 /** One entity key in its owner's memory: the key's state, and the ids of its recent commands. */
@@ -212,9 +211,8 @@ export class ActiveKey {
   }
 
   get #print(): string {
-    const { version, types, fold, state } = this.#contract;
-    const print = getOrInsert(prints, this.#contract, () => foldPrint(types, fold, shapeOf(state)));
-    return `${version} ${print} ${fingerprint(this.#contract.initial(this.key))}`;
+    const [contract, key] = [this.#contract, this.key];
+    return getOrInsert(prints, contract, () => snapshotPrints(contract, key))(key);
   }
 
   async #load(): Promise<void> {

@@ -46,8 +46,10 @@ test.each([
   expect(await release(change)).toEqual({ state, folded: 0 });
 });
 
-test("a default that varies does not make a snapshot that of other code", async () => {
-  const change = { events: { scanned: Scan.extend({ at: z.number().default(Date.now) }) } };
+test.each([
+  ["a default", { events: { scanned: Scan.extend({ at: z.number().default(Date.now) }) } }],
+  ["an initial state", { initial: () => Date.now() }],
+])("%s that varies does not make a snapshot that of other code", async (_, change) => {
   await release(change, SCANS);
   expect((await release(change)).folded).toBeLessThan(SCANS);
 });
