@@ -301,3 +301,21 @@ test("the audit trail has tasks and refusals without a person's name, and calls 
     { action: "gateway.call", actor: "key:ada", target: "desk.echo" },
   ]);
 });
+
+const courier = (input: z.ZodType) =>
+  agent("courier", { capabilities: { carry: { input, output: z.unknown(), durable: true } } });
+
+test("a task does not run without a field of the schema that the gateway has shown", async () => {
+  const Parcel = z.object({ to: z.string() });
+  const mesh = await meshes.join();
+  const newer = await mesh.host(courier(Parcel.extend({ cold: z.boolean() })), { carry() {} });
+  const { tasks } = (await replica()).ada;
+  await mesh.queues.pause("courier");
+  const { id } = await tasks.submit("courier", "carry", { to: "Graz", cold: true });
+  await newer.drain();
+  await mesh.host(courier(Parcel), { carry() {} });
+  await mesh.queues.resume("courier");
+  await expect
+    .poll(() => mesh.tasks.deadLetters.list(), { timeout: 20_000 })
+    .toMatchObject([{ id, message: expect.stringContaining("the field cold") }]);
+});

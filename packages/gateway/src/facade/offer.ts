@@ -17,6 +17,8 @@ import {
   type InstanceReport,
   type Mesh,
   type MeshStream,
+  type SubmitOptions,
+  type TaskHandle,
 } from "@plexus/mesh";
 import { graphOf, remoteGraph } from "@plexus/workflow";
 import { z } from "zod";
@@ -35,8 +37,7 @@ export interface Offer {
   call(capability: string, input: unknown, options: CallOptions, id?: string): Promise<unknown>;
   /** Only agents have tasks and streams. */
   readonly agent?: {
-    readonly contract: Agent;
-    read(capability: string, input: unknown): unknown;
+    submit(capability: string, input: unknown, options: SubmitOptions): Promise<TaskHandle>;
     stream(capability: string, input: unknown, options: CallOptions): MeshStream<unknown, unknown>;
   };
 }
@@ -128,8 +129,8 @@ function agentOffer(mesh: Mesh, description: AgentDescription): Offer {
     described: { ...description, kind: "agent" },
     call: (name, input, options) => client[name]!(...argumentsOf(name, input, options)),
     agent: {
-      contract,
-      read,
+      submit: (name, input, options) =>
+        mesh.submit(contract, name, ...argumentsOf(name, input, options)),
       stream: (name, input, options) => client[name]!.stream(...argumentsOf(name, input, options)),
     },
   };

@@ -51,8 +51,8 @@ export class CallerTasks {
         `${agent}.${capability} is not durable, so it takes no tasks. Call it.`,
       );
     }
-    const { id } = await mesh
-      .submit(target.contract, capability, target.read(capability, input), {
+    const { id } = await target
+      .submit(capability, input, {
         detached: true,
         ...(key !== undefined && { key: authorizer.ownKey(key) }),
         ...(tenant !== undefined && { tenant }),

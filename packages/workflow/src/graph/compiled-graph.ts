@@ -31,7 +31,7 @@ import {
 import { RunStream, type StreamItem, type StreamMode } from "../runner/stream.ts";
 import { isOver } from "../model/task.ts";
 import { checkWrites, publicValues } from "../runner/state-view.ts";
-import { droppedOfUpdate, checkDroppedFields } from "../runner/unknown-fields.ts";
+import { droppedOfInput, droppedOfUpdate, checkDroppedFields } from "../runner/unknown-fields.ts";
 
 /** How often `updateState` retries while another call is using the thread. */
 const MAX_UPDATE_TRIES = 100;
@@ -201,6 +201,11 @@ export class CompiledGraph<Input = unknown, Output = unknown> {
   /** Like {@link getStateHistory}, but reads the checkpoints lazily, for threads with a long history. */
   checkpoints(thread: string, options: HistoryOptions = {}): AsyncGenerator<StateSnapshot, void> {
     return this.#history.checkpoints(thread, options);
+  }
+
+  /** @internal The fields of an input that this version does not know. A host may drop only these. */
+  straysOf(input: unknown): string[] {
+    return droppedOfInput(this.plan, input);
   }
 
   /** Applies an update, like a node's, to a thread that is not executing. Rejects with `INVALID_INPUT` or `CONFLICT`. */

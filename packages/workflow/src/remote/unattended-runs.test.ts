@@ -84,3 +84,24 @@ test("a task keeps no request open while its run is postponed, and still learns 
   await expect.poll(() => task.status(), patient).toMatchObject({ state: "canceled" });
   expect(waits.getReceived()).toBeLessThan(15); // an open request is sent more than 20 times
 }, 90_000);
+
+const printer = (job: z.ZodObject) =>
+  new StateGraph({ job }, { name: "printer" })
+    .addNode("print", async () => ({}))
+    .addEdge(START, "print")
+    .addEdge("print", END)
+    .compile();
+
+test("a schedule starts no run without a field that its graph knows", async () => {
+  const Job = z.object({ pages: z.number() });
+  const mesh = await meshes.join();
+  await hostGraph(mesh, printer(Job));
+  const spec = { every: "365d", input: { job: { pages: 2, proof: true } } } as const;
+  await mesh.schedules.set("stray", { ...spec, graph: printer(Job) });
+  await mesh.schedules.set("meant", {
+    ...spec,
+    graph: printer(Job.extend({ proof: z.boolean() })),
+  });
+  expect(await mesh.schedules.trigger("stray")).toContain("stray");
+  await expect(mesh.schedules.trigger("meant")).rejects.toThrow("the field job.proof");
+});

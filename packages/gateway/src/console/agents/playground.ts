@@ -101,11 +101,7 @@ async function* perform(
     for await (const chunk of stream) yield { chunk: textCapability.ofChunk!(chunk) };
     yield { result: textCapability.ofOutput?.(await stream.result) ?? "" };
   } else if (agent && asTask) {
-    const task = await mesh.submit(
-      agent.contract,
-      capability as never,
-      agent.read(capability, input) as never,
-    );
+    const task = await agent.submit(capability, input, {});
     yield { task: task.id };
     for await (const event of task.events({ signal, timeout: FOLLOW })) yield { event };
     yield { result: (await task.result({ signal })) ?? null };

@@ -75,6 +75,7 @@ export function define(name: string, spec: Spec): Definition {
     target,
     input: asRecorded(input),
     contentType: schema && typeWithUnknownFields(schema, input),
+    strays: typeof spec.graph === "object" ? spec.graph?.straysOf?.(input) : undefined,
     about: about === undefined ? undefined : aboutWhom(about),
     timeField,
     priority: priority && oneOf("priority", priority, Object.keys(PRIORITIES) as Priority[]),

@@ -49,7 +49,11 @@ type Unfinished<T> = T | Partial<T>;
 export interface GraphSchedule extends ScheduleOptions {
   /** A compiled graph, or its name. */
   readonly graph:
-    | { readonly plan: { readonly name: string; readonly input?: z.ZodType | undefined } }
+    | {
+        readonly plan: { readonly name: string; readonly input?: z.ZodType | undefined };
+        /** @internal */
+        straysOf?(input: unknown): readonly string[];
+      }
     | string;
   readonly input?: unknown;
 }
@@ -69,6 +73,8 @@ export interface Definition {
   readonly input?: unknown;
   /** @internal Lists the fields of the input that the contract does not know, if there was a contract. */
   readonly contentType?: string | undefined;
+  /** @internal The same list for a graph, in the form that its hosts take. */
+  readonly strays?: readonly string[] | undefined;
   readonly timeField?: string | undefined;
   readonly priority?: Priority | undefined;
   readonly deadlineMs?: number | undefined;

@@ -25,7 +25,7 @@ export function scheduleStatus(
   around: Circumstances,
   count: number,
 ): Schedule {
-  const { reference, contentType: _, ...rest } = record;
+  const { reference, contentType: _, strays: _strays, ...rest } = record;
   const { due, owed, previous: _previous, waiting: _waiting, error: _error, ...shown } = rest;
   const { when, paused } = record;
   const { now } = around;

@@ -80,8 +80,9 @@ export class ScheduledWork implements Work {
 
   /** Starts a run, and waits until it is recorded. The owner's answer is not enough, as an unrecorded run dies with the owner. */
   async #run(schedule: Definition, thread: string, input: unknown): Promise<string> {
+    const message = { input, caller: "none", ...(schedule.strays && { strays: schedule.strays }) };
     for (let waitMs = FIRST_WAIT_MS; waitMs < TIMEOUT_MS; waitMs *= 2) {
-      await this.#command(schedule, thread, "invoke", { input, waitMs, caller: "none" });
+      await this.#command(schedule, thread, "invoke", { ...message, waitMs });
       if (await this.#threads(schedule).summary(thread)) return thread;
     }
     throw new MeshError("TIMEOUT", `The run on thread ${thread} is not recorded yet.`);
