@@ -1,6 +1,5 @@
 import { MeshError, decodePayload, topicAgent } from "@plexus/core";
 import { ifReadable } from "../base/expected-errors.ts";
-import type { EventLetter } from "../durable/dead-letters/dead-letter.ts";
 import { PositionLog } from "../durable/listeners/position-log.ts";
 import { spanOf, type Position } from "../durable/listeners/position.ts";
 import { listenerAt, positionSubject } from "../durable/listeners/subscription.ts";
@@ -119,8 +118,8 @@ async function oldestGivenUp(pass: Pass, queues: readonly TaskServices[], named:
   const first = named.stream.state.first_seq;
   let oldest = Infinity;
   for await (const { data } of lettersOf(pass, queues, named)) {
-    const read = () => (decodePayload(readEnvelope(data).payload) as EventLetter).event.sequence;
-    const sequence = ifReadable(read) ?? first; // a large or encrypted letter may be about any
+    const { event } = Object(ifReadable(() => decodePayload(readEnvelope(data).payload)));
+    const sequence: number = event?.sequence ?? first; // a large or encrypted letter may be about any
     if (sequence >= first) oldest = Math.min(oldest, sequence);
     if (oldest === first) break;
   }
