@@ -23,7 +23,7 @@ import {
 import { z } from "zod";
 import { nowMs, nowUs } from "../../base/clock.ts";
 import { isSecret, type Cipher, type Once } from "../../runtime/sends/follow-up.ts";
-import { afterStallCheck, sendOnce } from "../../runtime/send-once.ts";
+import { afterStallCheck, cipherOf, sendOnce } from "../../runtime/send-once.ts";
 import { outsideSchema } from "../../base/schema-issues.ts";
 import { currentScope, outgoingTrace } from "../../runtime/handler-context.ts";
 import { EntityCall } from "./command-call.ts";
@@ -150,6 +150,7 @@ export class EntityCaller {
         const once = this.#once(name, options?.id);
         if (once === undefined) return this.#direct(() => this.#execute(name, key, input, options));
         const route = this.#routes.get(name)!;
+        const { runtime } = this.#services;
         let wasRead = false;
         const onRead = () => void (wasRead = true);
         // Record the output as it has arrived, because its schema may transform it.
@@ -161,7 +162,9 @@ export class EntityCaller {
           cure: CURE,
           secret: isSecret(this.#entity),
           personal: this.#entity.forgettable,
-          cipher: this.#entity.forgettable ? () => this.#cipher(key) : undefined,
+          cipher: this.#entity.forgettable
+            ? () => this.#cipher(key)
+            : cipherOf(runtime.trust, () => runtime.subjects.rpcPartition(route.entity, name, 0)),
           entity: route.entity,
           wasRead: () => wasRead,
           markAsRead: onRead,
