@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { MeshError, agent, state } from "@plexus/core";
+import { MeshError, agent, journal, state } from "@plexus/core";
 import type { Mesh, TaskContext } from "@plexus/mesh";
 import { END, START, StateGraph, hostGraph, remoteGraph } from "@plexus/workflow";
 import { expect, test } from "vitest";
@@ -11,6 +11,7 @@ const durable = { retry: { attempts: 3, first: 1, max: 1 } };
 const Shop = agent("shop", {
   capabilities: { pay: { input: z.null(), output: z.unknown(), durable } },
 });
+const agree = () => sleep(100, "yes");
 const Bank = agent("bank", {
   capabilities: { debit: { input: z.number(), output: z.number().transform((n) => `#${n}`) } },
 });
@@ -119,4 +120,97 @@ test("a run without a thread and an id is found again", async () => {
     return outputs;
   });
   expect([await task.result(), runs]).toEqual([[{ count: 1 }, { count: 2 }], 2]);
+});
+
+test("a refused call that precedes a made one is asked again, and stops nothing", async () => {
+  const { debits, task } = await shop(async (mesh, n) => {
+    const answers = [];
+    for (const cents of [-1, 2])
+      answers.push(
+        await mesh
+          .get(Bank)
+          .debit(cents)
+          .catch(() => "no"),
+      );
+    failIf(n < 3);
+    return answers;
+  });
+  expect([await task.result(), debits]).toEqual([["no", "#1"], [2]]);
+});
+
+test("a voter that a settled decision has not waited for stops no retry", async () => {
+  const Juror = agent("juror", {
+    capabilities: { vote: { input: z.unknown(), output: z.unknown() } },
+  });
+  await (await meshes.join()).host(Juror, { vote: (_, { signal }) => sleep(9_000, 1, { signal }) });
+  const { task } = await shop(async (mesh, n) => {
+    await mesh.agents.waitFor(Juror);
+    const voters = { one: agree, two: agree, slow: { agent: Juror, capability: "vote" } };
+    await mesh.decide("Refund?", { choices: ["yes", "no"], voters });
+    failIf(n === 1);
+    return n;
+  });
+  expect(await task.result()).toBe(2);
+});
+
+test("an effect whose sends have outgrown the memory is retried in a new execution", async () => {
+  const Scans = agent("scans", {
+    capabilities: { scan: { input: z.number(), output: z.string() } },
+  });
+  const scanned: number[] = [];
+  await (await meshes.join()).host(Scans, { scan: (page) => `${scanned.push(page)}`.padEnd(5e5) });
+  let tries = 0;
+  const { task } = await shop(async (mesh, n, context) => {
+    await mesh.agents.waitFor(Scans);
+    const scanAll = () =>
+      context.effect(["scan"], async () => {
+        let sum = 0;
+        for (let page = 1; page <= 12; page++) sum += Number(await mesh.get(Scans).scan(page));
+        failIf(++tries === 1);
+        return sum;
+      });
+    return [await scanAll().catch(scanAll), n];
+  });
+  expect([await task.result(), scanned.length]).toEqual([[78, 2], 12]);
+});
+
+test("a node sends changed content at the retry of its run, and not at its own", async () => {
+  const { mesh, debits, task } = await shop(() => null);
+  await task.result();
+  let executions = 0;
+  const pay = async () => {
+    await mesh.get(Bank).debit(Math.min(++executions, 2));
+    failIf(executions === 1);
+    return {};
+  };
+  const graph = new StateGraph({ count: z.number() }, { name: "till" })
+    .addNode("pay", pay, { retry: { ...durable.retry, when: () => true } })
+    .addEdge(START, "pay")
+    .addEdge("pay", END)
+    .compile();
+  await hostGraph(mesh, graph);
+  const till = remoteGraph(mesh, graph);
+  await expect(till.invoke({ count: 0 }, { thread: "t" })).rejects.toThrow("content differs");
+  expect(debits).toEqual([1]);
+  await till.invoke(null, { thread: "t" });
+  expect(debits).toEqual([1, 2]);
+});
+
+test("a follower repeats a call without an answer at the retry of its dead letter", async () => {
+  const { mesh, debits, task } = await shop(() => null);
+  await task.result();
+  const sales = mesh.journal(journal("sales", { events: { sold: z.number() } }));
+  let [executions, isDone] = [0, false];
+  const pay = async ({ data }: { data: number }) => {
+    await mesh.get(Bank).debit(data, { timeout: ++executions === 1 ? 400 : 10_000 });
+    isDone = true;
+  };
+  await sales.follow(pay, { name: "till" });
+  await sales.append("ada", { type: "sold", data: 900 });
+  const { deadLetters } = mesh.tasks;
+  await expect.poll(() => deadLetters.list(), { timeout: 20_000 }).toHaveLength(1);
+  expect(debits).toEqual([900]);
+  await deadLetters.retry((await deadLetters.list())[0]!.id);
+  await expect.poll(() => isDone, { timeout: 20_000 }).toBe(true);
+  expect(debits).toEqual([900, 900]);
 });

@@ -7,6 +7,8 @@ export interface SendingNode {
   readonly records: ResultRecords;
   /** The effect in which the node's graph was invoked. */
   readonly around: EnclosingEffect | undefined;
+  /** True if the node's own policy has begun this attempt, and not a retry of its run. */
+  readonly isAutomatic: boolean;
   /** Set by the mesh at the node's first send. */
   sends: { interrupted(thrown?: unknown): Promise<void> } | undefined;
   /** Makes the attempt fail with an error, even if the node catches it. */

@@ -56,7 +56,8 @@ export function senderOf(id: string | undefined): Once | undefined {
 }
 
 function sendsOfNode(node: SendingNode): KeptSends {
-  node.sends ??= new KeptSends({ ...node.records, stop: node.stop, waiver: "retry" });
+  const { records, stop, isAutomatic } = node;
+  node.sends ??= new KeptSends({ ...records, stop, waiver: "retry", isAutomatic });
   return node.sends as KeptSends;
 }
 

@@ -18,11 +18,12 @@ export class NodeRecords implements SendingNode {
   readonly results: AwaitedResults;
   readonly records: ResultRecords;
   readonly around: EnclosingEffect | undefined;
+  readonly isAutomatic: boolean;
   readonly stop: (error: MeshError) => MeshError;
   sends: SendingNode["sends"];
 
   constructor(node: RecordingNode) {
-    const { effects } = node.task;
+    const { effects, attempt, before = 0 } = node.task;
     const earlier = () =>
       Object.keys(effects).map((name) => ({ name, value: () => effects[name] }));
     this.results = new AwaitedResults({ ...node, earlier });
@@ -30,6 +31,7 @@ export class NodeRecords implements SendingNode {
       node.hasLeft() || node.keepFirst(name, value);
     this.records = { ...node, earlier, keepFirst };
     this.around = node.around;
+    this.isAutomatic = attempt - before > 1;
     this.stop = node.stop;
   }
 

@@ -76,6 +76,8 @@ export class EventAttempts implements AttemptedWork<boolean> {
   #history: WorkFacts["history"] = [];
   /** Aborts when an operator retries the dead letter. */
   #retried: AbortController | undefined;
+  /** False from an operator's retry until the attempt that follows it. */
+  #isAutomatic = true;
 
   constructor(
     follower: EventFollower,
@@ -120,6 +122,7 @@ export class EventAttempts implements AttemptedWork<boolean> {
 
   /** Ends the pause, and leaves the event's chain, which would refuse the handler again. */
   retryNow(): void {
+    this.#isAutomatic = false;
     this.#handled = { ...this.#handled, lineage: undefined };
     (this.#retried ??= new AbortController()).abort();
   }
@@ -143,9 +146,10 @@ export class EventAttempts implements AttemptedWork<boolean> {
     scope.durable = true; // its model calls wait for a slot and for a slow answer
     scope.recorded = this.effects.begin(scope, {
       attempt: this.#attempt,
-      isEndless: true,
+      isAutomatic: this.#isAutomatic,
       personalKey: () => personalKeyOf(runtime.personalKeys, this.#record),
     });
+    this.#isAutomatic = true;
     const ended = metrics.work.running("follower", owner);
     const unwatch = halts.watch(() => {
       const halted = letter && halts.stopProcess();

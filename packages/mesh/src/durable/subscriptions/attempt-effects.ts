@@ -86,7 +86,8 @@ export class AttemptEffects implements ScopeEffects {
       keepFirst: (name, value) => this.keepFirst(name, value),
       warn: (text) => this.warn(text),
       stop: (error) => this.#keyed().stop(error),
-      waiver: this.#attempt.isEndless ? "none" : "retry",
+      waiver: "retry",
+      isAutomatic: this.#attempt.isAutomatic,
     };
   }
 

@@ -25,6 +25,8 @@ export interface KeptEntry extends SendEntry {
   /** The encoded value, or its fingerprint. */
   value: Uint8Array | string;
   state: StoredSend["state"];
+  /** True if a stored record says that the send has taken effect, or may have. */
+  isStoredAsSent?: boolean;
   isWaived?: boolean;
   /** The encoded result. */
   result?: Uint8Array | undefined;
@@ -37,10 +39,21 @@ export function printOf(one: Pick<KeptEntry, "value">): string {
   return one.value;
 }
 
+/**
+ * Selects the entries that a later execution needs. It needs a send without effect only to replace
+ * a stored one, or so that another send to its target does not block it.
+ */
+export function worthStoring(entries: readonly KeptEntry[]): KeptEntry[] {
+  const changed = entries.filter((one) => one.state !== "unsent" || one.isStoredAsSent);
+  const keys = new Set(changed.map(({ key }) => key));
+  return entries.filter(({ key }) => keys.has(key));
+}
+
 /** Returns the name and the value of a record with these entries. */
 export async function recordOf(entries: readonly KeptEntry[]): Promise<[string, StoredSend[]]> {
   const stored = entries.map(async (entry): Promise<StoredSend> => {
     const { key, state, isWaived = false, result, cipher } = entry;
+    entry.isStoredAsSent = state !== "unsent";
     const send = { group: fingerprint(key), intent: { ...entry.intent, value: printOf(entry) } };
     if (cipher === undefined) return { ...send, state, isWaived, result };
     const encrypted = result && (await cipher())?.encrypt(result);
@@ -49,8 +62,14 @@ export async function recordOf(entries: readonly KeptEntry[]): Promise<[string, 
   return [RECORD + randomUUID(), await Promise.all(stored)];
 }
 
-/** Reads the sends of earlier executions, by the hash of their group. */
-export function entriesIn(records: readonly EffectRecord[]): Map<string, KeptEntry[]> {
+/**
+ * Reads the sends of earlier executions, by the hash of their group.
+ * @param isAutomatic true if the waivers do not count, because no operator has asked for the retry
+ */
+export function entriesIn(
+  records: readonly EffectRecord[],
+  isAutomatic = false,
+): Map<string, KeptEntry[]> {
   const sends = new Map<string, StoredSend>();
   for (const record of records) {
     if (record.name.startsWith(RECORD))
@@ -58,12 +77,17 @@ export function entriesIn(records: readonly EffectRecord[]): Map<string, KeptEnt
     else if (record.name === WAIVED)
       for (const [id, one] of sends) sends.set(id, { ...one, isWaived: true });
   }
-  const groups = Map.groupBy(sends.values(), ({ group }) => group);
-  return new Map(Array.from(groups, ([group, all]) => [group, all.map(entryOf)]));
+  // A send finds an equal one that has taken effect before one that was refused or has only read.
+  const entries = Array.from(sends.values(), (one) => entryOf(one, isAutomatic)).toSorted(
+    (a, b) => Number(b.isStoredAsSent) - Number(a.isStoredAsSent),
+  );
+  return Map.groupBy(entries, ({ group }) => group);
 }
 
-function entryOf(stored: StoredSend): KeptEntry {
+function entryOf(stored: StoredSend, isAutomatic: boolean) {
   const { intent, state, isWaived } = stored;
-  const blocks = state !== "unsent" && !isWaived;
-  return { ...stored, key: "", value: intent.value, blocks, isInDoubt: state === "open" };
+  const isStoredAsSent = state !== "unsent";
+  const blocks = isStoredAsSent && (isAutomatic || !isWaived);
+  const isInDoubt = state === "open";
+  return { ...stored, key: "", value: intent.value, blocks, isInDoubt, isStoredAsSent };
 }

@@ -1,23 +1,26 @@
 import { setImmediate as turn } from "node:timers/promises";
 import {
+  MeshError,
   decodeCopy,
   encodePayload,
   fingerprint,
   getOrInsert,
   lasting,
   settledWithin,
-  type MeshError,
+  type EffectRecord,
   type ResultRecords,
 } from "@plexus/core";
 import { ifReadable } from "../../base/expected-errors.ts";
 import type { KeptSend } from "./follow-up.ts";
-import { entriesIn, printOf, recordOf, type KeptEntry } from "./kept-entries.ts";
+import { entriesIn, printOf, recordOf, worthStoring, type KeptEntry } from "./kept-entries.ts";
 import { CHANGED, changedSend, doubtfulSend, isUndecided, type Waiver } from "./refused-send.ts";
 import { SendGroup, type Search } from "./send-group.ts";
 
 /** The execution of a handler or a node. */
 export interface Sender extends ResultRecords {
   readonly waiver: Waiver;
+  /** True if the execution may follow a refused send although no operator has retried the work. */
+  readonly isAutomatic?: boolean | undefined;
   /** Makes the execution fail with an error, even if its code catches it. */
   stop(error: MeshError): MeshError;
 }
@@ -35,11 +38,13 @@ interface Request extends Search<KeptEntry> {
   readonly own: KeptEntry;
 }
 
-/** An execution whose unstored sends take more memory than this stores them and goes on. */
+/** An execution whose unstored sends take more memory than this stores them and frees it. */
 const MAX_UNSTORED_BYTES = 4 * 1024 * 1024;
 const ENTRY_BYTES = 400;
 /** How long a failed execution waits for the outcome of the sends that are under way. */
 const UNDER_WAY_MS = 4_000;
+const OUTGROWN =
+  "An effect or a node is tried again, and its earlier sends were too many to keep in memory. The next execution of the work finds them in the store.";
 
 /**
  * Keeps one execution from repeating the sends without an id that earlier ones have made. It holds
@@ -76,7 +81,10 @@ export class KeptSends {
     if (this.#refusal) return Promise.reject(this.#sender.stop(this.#refusal));
     const value = ifReadable(() => lasting(encodePayload(send.content ?? send.value)));
     if (value === undefined) return send.send(id, send.value, false); // which reports the value
-    if (this.#unstoredBytes > MAX_UNSTORED_BYTES) void this.store();
+    if (this.#unstoredBytes > MAX_UNSTORED_BYTES) {
+      void this.store();
+      for (const group of this.#groups.values()) group.forgetHeld();
+    }
     const key = `${send.name}\0${send.target}\0${origin.within}`;
     const intent = { ...send.terms, id, at: Date.now() };
     const own: KeptEntry = { key, intent, value, state: "open", blocks: true, isInDoubt: true };
@@ -105,7 +113,7 @@ export class KeptSends {
   store(): Promise<void> {
     this.#unstoredBytes = 0;
     const write = async (): Promise<void> => {
-      const entries = [...this.#unstored];
+      const entries = worthStoring([...this.#unstored]);
       this.#unstored.clear();
       if (entries.length > 0) await this.#sender.keepFirst(...(await recordOf(entries)));
     };
@@ -124,8 +132,9 @@ export class KeptSends {
     if (this.#earlier) return undefined;
     if (this.#loading) return this.#loading;
     const records = this.#sender.earlier();
-    if (!(records instanceof Promise)) return void (this.#earlier = entriesIn(records));
-    return (this.#loading = records.then((all) => (this.#earlier = entriesIn(all))));
+    const read = (all: readonly EffectRecord[]) =>
+      void (this.#earlier = entriesIn(all, this.#sender.isAutomatic));
+    return records instanceof Promise ? (this.#loading = records.then(read)) : read(records);
   }
 
   #request(send: KeptSend<unknown>, origin: Origin, own: KeptEntry): Request {
@@ -135,7 +144,6 @@ export class KeptSends {
       for (const one of earlier || []) made.unused.push(Object.assign(one, { key: own.key }));
       return made;
     });
-    group.enter(origin.place);
     const matches = (one: KeptEntry): boolean => {
       if (send.explains) return one.result !== undefined && send.explains(decodeCopy(one.result));
       const { tenant, start } = one.intent;
@@ -149,6 +157,10 @@ export class KeptSends {
   /** @param waited true if the handler may have changed the value since its call */
   async #start(request: Request, waited: boolean): Promise<unknown> {
     const { send, group, own } = request;
+    if (!group.enter(request.place)) {
+      this.#refusal = this.#sender.stop(new MeshError("CONFLICT", OUTGROWN, { retryable: true }));
+      throw this.#refusal;
+    }
     const isRepeated = waited || group.unused.length > 0;
     const isCopied = isRepeated && send.content === undefined;
     const value = isCopied ? decodeCopy(own.value as Uint8Array) : send.value;
@@ -200,9 +212,6 @@ export class KeptSends {
   #note(entry: KeptEntry, state: KeptEntry["state"]): void {
     entry.state = state;
     entry.isInDoubt = state === "open";
-    // A send without effect needs a record only to replace a stored one.
-    if (state === "unsent" && typeof entry.value !== "string")
-      return void this.#unstored.delete(entry);
     this.#unstored.add(entry);
     this.#unstoredBytes += (entry.result ?? entry.value).length + ENTRY_BYTES;
     if (this.#ending) void this.store();
@@ -216,7 +225,8 @@ export class KeptSends {
     if (this.#refusal) throw sender.stop(this.#refusal);
     this.#refusal = sender.stop(error);
     if (sender.waiver === "retry")
-      for (const one of blocking) this.#unstored.add(Object.assign(one, { isWaived: true }));
+      for (const one of blocking.filter(({ isWaived }) => !isWaived))
+        this.#unstored.add(Object.assign(one, { isWaived: true }));
     await this.store();
     if (sender.waiver === "option") await sender.keepFirst(CHANGED, true);
     throw error;

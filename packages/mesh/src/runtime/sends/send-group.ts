@@ -50,16 +50,25 @@ export class SendGroup<E extends SendEntry> {
   /** The entries that no send holds, oldest first. */
   readonly unused: E[] = [];
   /** The entries that the latest try of each effect or node holds. */
-  readonly #held = new Map<string, { place: Place; entries: E[] }>();
+  readonly #held = new Map<string, { place: Place; entries: E[]; isPartial?: true }>();
   /** Resolves when a send next takes an entry. Absent while no send waits. */
   #taken: PromiseWithResolvers<void> | undefined;
 
-  /** Frees the entries of an earlier try, so that the sends of this one find them. */
-  enter(place: Place | undefined): void {
+  /** Frees the entries of an earlier try for the sends of this one. False if some are forgotten. */
+  enter(place: Place | undefined): boolean {
     const held = place && this.#held.get(place.name);
-    if (!held || (held.place.effect === place.effect && held.place.node === place.node)) return;
+    if (!held) return true;
+    if (held.place.effect === place.effect && held.place.node === place.node) return true;
+    if (held.isPartial) return false;
     this.#held.delete(place.name);
     this.unused.unshift(...held.entries);
+    return true;
+  }
+
+  /** Frees the memory of the sends so far. */
+  forgetHeld(): void {
+    for (const held of this.#held.values())
+      if (held.entries.splice(0).length > 0) held.isPartial = true;
   }
 
   hold(entry: E, place: Place | undefined): E {

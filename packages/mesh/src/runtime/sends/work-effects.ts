@@ -26,8 +26,8 @@ export interface EffectAttempt {
   readonly attempt: number;
   /** True if no retry follows, so that the branches of a failed handler may go on. */
   readonly isLast?: boolean;
-  /** True if the work is tried again without an operator even after it was given up. */
-  readonly isEndless?: boolean;
+  /** True if the attempt may follow a dead letter although no operator has retried that. */
+  readonly isAutomatic?: boolean;
   /** Fetches the encryption key of the person whom the work is about, if it is about one. */
   personalKey?(): Promise<PersonalKey> | undefined;
 }

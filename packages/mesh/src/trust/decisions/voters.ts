@@ -12,7 +12,10 @@ import {
 import type { Tabled } from "./keys.ts";
 import type { VoterReply } from "./poll.ts";
 
-type Call = (input: unknown, options: { signal: AbortSignal }) => Promise<unknown>;
+type Call = (
+  input: unknown,
+  options: { signal: AbortSignal; isHarmless: boolean },
+) => Promise<unknown>;
 
 /** The part of a mesh through which a decision reaches agents and people. */
 export interface Reach {
@@ -73,8 +76,9 @@ export async function askVoter(
       typeof agent === "string"
         ? (input, options) => reach!.agents.invoke(agent, capability, input, options)
         : (reach!.get(agent) as Record<string, Call>)[capability]!;
-    if (signer === undefined) return readReply(form, await call(question, { signal }));
-    await call({ motion: poll.motion, voter: context.voter }, { signal });
+    const options = { signal, isHarmless: true }; // a voter that is asked again has one ballot
+    if (signer === undefined) return readReply(form, await call(question, options));
+    await call({ motion: poll.motion, voter: context.voter }, options);
     return undefined;
   }
   const [schema, rest] = blankOf(form);
