@@ -151,6 +151,7 @@ export class EntityCaller {
         if (once === undefined) return this.#direct(() => this.#execute(name, key, input, options));
         const route = this.#routes.get(name)!;
         const { runtime } = this.#services;
+        const isIdUnstored = currentScope()?.once === undefined;
         let wasRead = false;
         const onRead = () => void (wasRead = true);
         // Record the output as it has arrived, because its schema may transform it.
@@ -173,6 +174,7 @@ export class EntityCaller {
             this.#execute(name, key, value, withId(options, id, changed), {
               ...route,
               output: UNPARSED,
+              isIdUnstored,
               onRead,
             }),
         });

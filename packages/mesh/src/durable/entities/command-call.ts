@@ -271,7 +271,8 @@ export class EntityCall implements Pending {
 
   /** True if stored work has sent the command, and its next execution will use the same id. */
   get #isRepeatable(): boolean {
-    if (this.#options.id === undefined || this.#route.makesOwnIds) return false;
+    const { makesOwnIds, isIdUnstored } = this.#route;
+    if (this.#options.id === undefined || makesOwnIds || isIdUnstored) return false;
     return this.#inUnattendedStep || (this.#scope?.durable === true && !this.#scope.ended);
   }
 

@@ -38,6 +38,8 @@ export interface EntityRoute {
   readonly timeoutMs: number | undefined;
   /** True if a client of Plexus chooses the ids, which may then differ in each execution. */
   readonly makesOwnIds: boolean;
+  /** True if the command's id is stored only when the sender's execution ends, which may fail. */
+  readonly isIdUnstored?: boolean;
   /** Called if the owner answers that the command has emitted nothing. */
   readonly onRead?: () => void;
 }
