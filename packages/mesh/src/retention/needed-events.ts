@@ -119,7 +119,7 @@ async function oldestGivenUp(pass: Pass, queues: readonly TaskServices[], named:
   let oldest = Infinity;
   for await (const { data } of lettersOf(pass, queues, named)) {
     const { event } = Object(ifReadable(() => decodePayload(readEnvelope(data).payload)));
-    const sequence: number = event?.sequence ?? first; // a large or encrypted letter may be about any
+    const sequence: number = event?.sequence ?? first; // an unreadable letter may be about any
     if (sequence >= first) oldest = Math.min(oldest, sequence);
     if (oldest === first) break;
   }
