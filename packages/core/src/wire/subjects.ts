@@ -38,6 +38,8 @@ export interface Subjects {
   event(topic: string): string;
   /** Records of the durable topic's events that a named subscription has given up on; `topic` is one token. */
   skipped(topic: string, subscription: string): string;
+  /** The record of an event id that a publisher has stated; `topic` is one token. */
+  statedId(topic: string, hash: string): string;
   /** Control messages to one instance: cancel, credit, describe, ping. */
   control(instance: string): string;
   /** Asks an instance to drain. */
@@ -151,6 +153,7 @@ function subjectsOf(mesh: string, inboxPrefix: string, owner: string | undefined
     blob: (hash, part) => `${mesh}.blob.${hash}.${part}`,
     event: (topic) => `${mesh}.evt.${topic}`,
     skipped: (topic, subscription) => `${mesh}.skip.${topic}.${subscription}`,
+    statedId: (topic, hash) => `${mesh}.id.${topic}.${hash}`,
     control: (instance) => `${mesh}.ctl.${instance}`,
     drain: (agent, instance) => `${mesh}.drain.${agent}.${instance}`,
     entityState: (entity, instance) => `${mesh}${OF}${entity}.ctl.state.${instance}`,

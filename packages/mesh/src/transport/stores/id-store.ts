@@ -1,4 +1,5 @@
 import { hash } from "node:crypto";
+import { createSubjects, type Subjects } from "@plexus/core";
 import type { Link } from "../connection/link.ts";
 import { LazyStore } from "./lazy-store.ts";
 
@@ -9,23 +10,23 @@ const NS_PER_MS = 1_000_000;
 /** The stream with one record for each event id that a publisher has stated, in any topic. */
 export class IdStore extends LazyStore {
   readonly stream: string;
-  readonly #mesh: string;
+  readonly #subjects: Subjects;
 
   constructor(link: Link, mesh: string) {
     super(link);
     this.stream = `${mesh}-ids`;
-    this.#mesh = mesh;
+    this.#subjects = createSubjects(mesh);
   }
 
   /** The subject of an id's record. It has a hash, because all publishers may read the stream. */
   subject(topic: string, id: string): string {
-    return `${this.#mesh}.id.${topic.replaceAll(".", "+")}.${digest(id)}`;
+    return this.#subjects.statedId(topic.replaceAll(".", "+"), digest(id));
   }
 
   protected async make(): Promise<void> {
     await this.streams.make({
       name: this.stream,
-      subjects: [`${this.#mesh}.id.>`],
+      subjects: [`${this.#subjects.mesh}.id.>`],
       max_age: ID_MEMORY_MS * NS_PER_MS,
       max_msgs_per_subject: 1,
       allow_atomic: true,
