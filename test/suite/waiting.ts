@@ -5,8 +5,6 @@ import { globSync } from "node:fs";
  * They run many at a time, and beside nothing that keeps the processors busy. A file with a load, or with many processes, does not belong here.
  */
 export const WAITING = [
-  "assistant/delayed-commands",
-  "assistant/secured-stops",
   "assistant/job-endings",
   "threads/threads",
   "backup/lost-broker",

@@ -16,6 +16,7 @@ import { eraseMesh } from "../../../packages/mesh/src/transport/streams/erase-me
 import { useAssistants } from "../../support/assistants.ts";
 import { gate, metric, silent, upTo } from "../../support/mesh.ts";
 import { photo } from "../../support/photos.ts";
+import { sized } from "../../support/size.ts";
 
 const assistants = useAssistants();
 const { meshes } = assistants;
@@ -24,8 +25,13 @@ const LIMIT = 4e6;
 beforeEach(() => void vi.spyOn(memoryBudget, "limit", "get").mockReturnValue(LIMIT));
 afterEach(() => void vi.restoreAllMocks());
 
-const CASES = (["request", "thread"] as const).flatMap((use) =>
+const ALL_CASES = (["request", "thread"] as const).flatMap((use) =>
   ["drain", "loss"].flatMap((change) => ["before", "after"].map((when) => ({ use, change, when }))),
+);
+/** The short run has each pair of values once. */
+const CASES = sized(
+  ALL_CASES.filter((_, at) => [0, 3, 5, 6].includes(at)),
+  ALL_CASES,
 );
 type Case = (typeof CASES)[number];
 
