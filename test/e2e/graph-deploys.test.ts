@@ -62,7 +62,10 @@ test("a new host and the doctor name the runs that cannot continue, until they a
   await runs.invoke({ urgent: false }, { thread: "flood", busy: "interrupt" });
   const { questions } = await caller.questions.list();
   expect(questions.map(({ thread }) => thread!).toSorted()).toEqual(["flood", "typo"]);
-  expect(await doctor()).toMatchObject([{ status: "ok", detail: expect.stringContaining("(2)") }]);
+  // The run whose question was withdrawn ends in the background.
+  await expect
+    .poll(doctor, PATIENT)
+    .toMatchObject([{ status: "ok", detail: expect.stringContaining("(2)") }]);
 });
 
 test("a check counts all such runs, names twenty, and says when its time was too short", async () => {
