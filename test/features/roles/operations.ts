@@ -164,7 +164,7 @@ function ofTopic(topic: Topic): void {
     "subscribe by name to",
     name,
     ["subscribes"],
-    hear((mesh) => ({ name: mesh.client })),
+    hear((mesh) => ({ name: mesh.client, from: "new" })),
   );
   add("read the last of", name, ["subscribes"], (mesh) => mesh.topics.last(topic));
 }
