@@ -43,7 +43,9 @@ async function seenBy(steps: Steps, log = warningLog()): Promise<unknown[]> {
   const [owner, mesh] = await Promise.all([hostShelves(), meshes.join({ log })]);
   // Commands that arrive before the partition has its owner are sent again, in any order.
   await mesh.get(Shelf, "a").count(null);
-  const Porter = agent("porter", { capabilities: { add: { input: z.null(), output: z.void() } } });
+  // Each attempt makes an idempotent call again.
+  const add = { input: z.null(), output: z.void(), idempotent: true };
+  const Porter = agent("porter", { capabilities: { add } });
   await owner.host(Porter, { add: () => owner.get(Shelf, "a").add(10) });
   const seen: unknown[] = [];
   await mesh.host(Clerk, {
