@@ -36,7 +36,8 @@ test("five agents, each in its role, refactor one workspace, and some are killed
     "--chaos",
     "--secure",
   ]);
-  expect({ code, stderr: code === 0 ? "" : stderr }).toEqual({ code: 0, stderr: "" });
+  const failure = code === 0 ? "" : `${JSON.stringify(result)}\n${stderr}`;
+  expect(failure).toBe("");
   expect(result).toMatchObject({ kept: true, lostEdits: 0, lost: [], missing: [] });
   expect(result).toMatchObject({ protection: "signed", audit: { intact: true, refused: [] } });
   expect(result.tests.failed).toBe(0);
