@@ -122,10 +122,11 @@ async function host(code: Code, trace: Trace) {
       const run = () => (trace.effects[id]!.push(name), { [code.result]: id });
       await context.effect([name], run, { schema });
     }
-    await counts.update(id, () => ({
-      steps: 1,
-      ...("blocked" in code.state.shape && { blocked: true }),
-    }));
+    // An update with other content needs an effect of its own, or it may be a repeat.
+    const value = { steps: 1, ...("blocked" in code.state.shape && { blocked: true }) };
+    await context.effect(["count", Object.keys(value).join()], async () => {
+      await counts.update(id, () => value);
+    });
     await mesh.questions.ask(code.question, { key: context.id, from: id, schema: code.answer });
     trace.endings.set(id, code.ending);
   }
