@@ -105,10 +105,9 @@ it.for([
   expect(() => chatHandler({}, "shop", { owner, ...options } as never)).toThrow(refusal);
 });
 
-it("warns of a field that is no option", async () => {
-  const warning = new Promise((resolve) => process.once("warning", resolve));
-  chatHandler({}, "shop", { owner, name: "storefront" } as never);
-  expect(String(await warning)).toContain('no option "name"');
+it("refuses a field that is no option", () => {
+  const options = { owner, name: "storefront" };
+  expect(() => chatHandler({}, "shop", options)).toThrow('no option "name"');
 });
 
 it("refuses a promise in place of a mesh", () => {

@@ -143,7 +143,8 @@ test("a retry after a provider's outage repeats no shell command and no patch", 
     if (input.length > 1 && seen.push(JSON.stringify(input)) === 1)
       throw Object.assign(new Error("Unavailable."), { status: 503 });
     const items = input.length === 1 ? calls : [answer];
-    return { usage: new Usage(), output: items.map((one) => ({ ...one, status: "completed" })) };
+    const output = items.map((one) => Object.assign({ status: "completed" }, one));
+    return { usage: new Usage(), output };
   };
   const tools = [shellTool({ shell }), applyPatchTool({ editor })];
   const agent = new Agent({ name: "coder", model: { getResponse } as never, tools });
