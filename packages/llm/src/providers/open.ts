@@ -13,11 +13,14 @@ import { openSdkModel } from "./wires/sdk-model.ts";
 import { openVertex } from "./wires/vertex.ts";
 import { invalid } from "../base/invalid.ts";
 
+/** The rules for the body of a chat completion, which the SDK fixes when it opens the model. */
+type BodyRules = Pick<RequestRules, "maxTokens" | "streamUsage">;
+
 /** Loads the AI SDK's module for a format that a deployment speaks. */
 export async function openModel(
   spec: DeploymentSpec,
   wire: Wire,
-  rules: () => RequestRules,
+  rules: BodyRules,
   secrets: Secrets,
 ): Promise<OpenModel> {
   const { provider, model, apiKey, headers, sdkModel } = spec;
@@ -60,7 +63,7 @@ export async function openModel(
     supportsStructuredOutputs: true,
     ...settings,
     transformRequestBody: (body) => {
-      const changed = toBody(body, rules());
+      const changed = toBody(body, rules);
       return family.body?.(changed) ?? changed;
     },
   });
@@ -91,7 +94,7 @@ function azureKey({ apiKey = "", headers }: DeploymentSpec): {
   return { apiKey: "", headers: { ...(apiKey === "" ? {} : { "api-key": apiKey }), ...headers } };
 }
 
-function toBody(body: Record<string, unknown>, rules: RequestRules): Record<string, unknown> {
+function toBody(body: Record<string, unknown>, rules: BodyRules): Record<string, unknown> {
   const { max_tokens: maxTokens, stream_options: streamOptions, ...rest } = body;
   return {
     ...rest,

@@ -1,5 +1,4 @@
-import { AsyncLocalStorage } from "node:async_hooks";
-import { tryParseJson } from "@plexus/core";
+import { getOrInsert, tryParseJson } from "@plexus/core";
 import {
   APICallError,
   type LanguageModelV4CallOptions,
@@ -75,15 +74,13 @@ export function providerModel(spec: DeploymentSpec): Model {
   let rules = rulesOf(family, spec.model, spec.promptCache);
   const apis = new ApiChoice(spec, rules);
   const thinking = new SignedThinking(spec.model);
-  const loaded: Partial<Record<Wire, Promise<OpenModel>>> = {};
+  const loaded = new Map<string, Promise<OpenModel>>();
   let bill: Billing | undefined;
-  /** Carries one request's adjusted rules to the callback that writes the body inside the SDK. */
-  const changed = new AsyncLocalStorage<RequestRules>();
-  const open = async (wire: Wire): Promise<OpenModel> => {
-    bill ??= await billing(spec);
-    return openModel(spec, wire, () => changed.getStore() ?? rules, secrets);
-  };
-  const load = (wire = apis.usual): Promise<OpenModel> => (loaded[wire] ??= open(wire));
+  const load = (wire = apis.usual, { maxTokens, streamUsage } = rules): Promise<OpenModel> =>
+    getOrInsert(loaded, `${wire} ${maxTokens} ${streamUsage}`, async () => {
+      bill ??= await billing(spec);
+      return openModel(spec, wire, { maxTokens, streamUsage }, secrets);
+    });
 
   /** Sends the request, and resends it without each setting that the model rejects. Rejected requests cost nothing. */
   const ask = async <T>(
@@ -101,7 +98,7 @@ export function providerModel(spec: DeploymentSpec): Model {
     let learned: MediaRules | undefined;
     for (let changes = 0; ; changes++) {
       const wire = tried.at(-1)!;
-      const model = await load(wire);
+      const model = await load(wire, mine);
       const { relay } = request;
       if (relay?.model) return { ...(await ownCall(request, options, call, context)), wire };
       const media =
@@ -115,12 +112,8 @@ export function providerModel(spec: DeploymentSpec): Model {
             mine.history.signatures === "foreign",
           );
         const own = selected?.options ?? relayedCall(request, options, to);
-        const send = () =>
-          call(
-            model,
-            wellFormed(withProviderOptions(own, request.providerOptions, spec, wire), wire),
-          );
-        const result = await (mine === rules ? send() : changed.run(mine, send));
+        const sent = withProviderOptions(own, request.providerOptions, spec, wire);
+        const result = await call(model, wellFormed(sent, wire));
         if (!echoed) apis.answered(tried);
         rules = forAll ?? rules;
         if (selected === undefined) return { ...result, wire };
