@@ -14,7 +14,7 @@ import {
 } from "ai";
 import { hostDriven, promptOf, wrongAgent, type Driver } from "./host.ts";
 import type { HostAgentOptions, HostedAgent } from "./host.ts";
-import { effectScopes, type EffectScope } from "./effect-scope.ts";
+import { recordingPlace, type EffectScope } from "./effect-scope.ts";
 import { modelIn } from "./language-model.ts";
 import { either } from "./model-call.ts";
 import type { RunKey } from "./recording.ts";
@@ -51,7 +51,7 @@ interface Settings {
  * Give each run its own `key` if several run in parallel.
  */
 export function recorded<T extends object>(agentOrOptions: T, { key }: RunKey = {}): T {
-  const open = (name = "agent") => effectScopes.getStore()?.open(name, key);
+  const open = (name = "agent") => recordingPlace().scope?.open(name, key);
   if (!(agentOrOptions instanceof ToolLoopAgent)) return settingsIn(agentOrOptions, open()) as T;
   const settings = agentOrOptions.settings as unknown as Settings;
   const prepareCall = async (call: Settings): Promise<Settings> => {
@@ -142,7 +142,7 @@ function driverOf(original: ToolLoopAgent): Driver {
       for (const part of (await result.finalStep).content) {
         if (part.type !== "tool-approval-request" || part.isAutomatic) continue;
         const { toolCallId: id, toolName: name, input: given } = part.toolCall;
-        const verdict = await effectScopes.getStore()!.approval({ id, name }, given);
+        const verdict = await recordingPlace().scope!.approval({ id, name }, given);
         const { approvalId } = part;
         content.push({
           type: "tool-approval-response",

@@ -69,8 +69,24 @@ interface Namesakes {
 
 const agentRuns = new EffectLocal<Namesakes>();
 
-/** Holds the `EffectScope` of the running agent or tool in the async context. */
-export const effectScopes = new AsyncLocalStorage<EffectScope>();
+/** Where the running code is within a recording. */
+interface RecordingPlace {
+  /** The scope of the running agent or tool. */
+  readonly scope?: EffectScope;
+  /** Set while a model's answer is being recorded, which a nested wrapper must not record again. */
+  readonly isAnswering?: true;
+}
+
+/** A framework passes no argument on to its models and tools, so they find their place here. */
+const places = new AsyncLocalStorage<RecordingPlace>();
+
+export function recordingPlace(): RecordingPlace {
+  return places.getStore() ?? {};
+}
+
+export function atPlace<T>(change: RecordingPlace, run: () => T): T {
+  return places.run({ ...recordingPlace(), ...change }, run);
+}
 
 /**
  * A scope for effect names: one invocation of an agent, or one execution of a tool, within a recording. Its effect names are unique. They
@@ -251,7 +267,7 @@ export class EffectScope {
   }
 
   async #whole<T>(run: (scope: EffectScope) => Promise<T>): Promise<T> {
-    const result = await effectScopes.run(this, run, this);
+    const result = await atPlace({ scope: this }, () => run(this));
     if (this.#spoiled) throw this.recording.failure!.error;
     return result;
   }

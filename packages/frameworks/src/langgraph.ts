@@ -13,7 +13,7 @@ import {
 import { z } from "zod";
 import { isAgentsOwn, markFinal } from "./final-errors.ts";
 import { hostDriven, type Driver, type HostAgentOptions, type HostedAgent } from "./host.ts";
-import { effectScopes, type EffectScope } from "./effect-scope.ts";
+import { recordingPlace, type EffectScope } from "./effect-scope.ts";
 import { ModelMeter, textOf, type Message } from "./langchain-meter.ts";
 
 type Ask =
@@ -47,7 +47,7 @@ export function hostAgent<Input = string, Output = string>(
   const asText = (options.output?.def.type ?? "string") === "string";
 
   const drive: Driver = async (given, _, onText) => {
-    const scope = effectScopes.getStore()!;
+    const scope = recordingPlace().scope!;
     const thread = await scope.effect("thread", () => randomUUID());
     const input = typeof given === "string" ? { messages: [["user", given]] } : given;
     for (let ask: Ask = { input }, step = 1; ; step++) {

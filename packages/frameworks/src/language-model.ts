@@ -6,10 +6,9 @@ import type {
 } from "@ai-sdk/provider";
 import { jsonDigest, toJson } from "@plexus/core";
 import type { CallOptions, Effects, Models } from "@plexus/llm";
-import { effectScopes, type EffectScope } from "./effect-scope.ts";
+import { recordingPlace, type EffectScope } from "./effect-scope.ts";
 import {
   GROUPS,
-  answering,
   afterFirstChunk,
   either,
   inScope,
@@ -117,7 +116,7 @@ export function languageModel(
   return modelOf(
     about,
     <P>(options: LanguageModelV4CallOptions, streams: boolean, form: Form<P>) => {
-      const scope = effectScopes.getStore();
+      const { scope, isAnswering } = recordingPlace();
       const { abortSignal, headers: _, ...asked } = options;
       const signal = scope ? either(scope.recording.signal, abortSignal) : abortSignal;
       const own = {
@@ -126,7 +125,7 @@ export function languageModel(
       };
       const ask = relay<P>(llm, route, { options, streams, live: streams }, { ...own, ...charged });
       const store = scope ? { effect: scope.inPlace.bind(scope) } : effects && numbering(effects);
-      if (!store || answering.getStore()) return ask;
+      if (!store || isAnswering) return ask;
       // Name the effect by its request: the surrounding tools may not be recorded, so a replay may send a different request.
       const name = `model ${route} ${jsonDigest(toJson([asked, streams])).slice(0, 16)}`;
       return recorded(store, name, ask, form, scope?.end.bind(scope));

@@ -1,6 +1,6 @@
 import type { AgentExecutionOptionsBase } from "@mastra/core/agent";
 import { MeshError, isPlainObject, quote } from "@plexus/core";
-import { effectScopes, type EffectScope, type ToolUse } from "./effect-scope.ts";
+import { recordingPlace, type EffectScope, type ToolUse } from "./effect-scope.ts";
 import { changesBetween, copyOf, isShared, tracked, type Tracked } from "./run-context.ts";
 
 export type Options = AgentExecutionOptionsBase<unknown>;
@@ -85,7 +85,7 @@ function toolIn(scope: EffectScope, name: string, tool: StepTool, step: StepCall
   if (typeof tool.execute !== "function") return tool;
   const suspend = () => {
     const text = `Tool ${quote(name)} has called suspend(), which a hosted agent cannot resume. Use requireApproval.`;
-    return effectScopes.getStore()!.end(new MeshError("INVALID_CONTRACT", text));
+    return recordingPlace().scope!.end(new MeshError("INVALID_CONTRACT", text));
   };
   /** The refusal messages by call id. Mastra treats them as results, so the hooks below hide them from the tool. */
   const refusals = new Map<string, unknown>();

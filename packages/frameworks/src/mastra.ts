@@ -4,7 +4,7 @@ import { MeshError, type EffectKey } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import { hostDriven, promptOf, wrongAgent, type Driver } from "./host.ts";
 import type { HostAgentOptions, HostedAgent } from "./host.ts";
-import { effectScopes, type EffectScope } from "./effect-scope.ts";
+import { recordingPlace, type EffectScope } from "./effect-scope.ts";
 import { STREAM } from "./language-model.ts";
 import { toolsIn, type Options, type Step } from "./mastra-tools.ts";
 import { afterFirstChunk, either, foreignCall } from "./model-call.ts";
@@ -62,7 +62,7 @@ function patch(given: MastraAgent): void {
   for (const method of ["generate", "stream"] as const) {
     const original = agent[method].bind(agent) as Run;
     const own: Run = async (messages, options) => {
-      const scope = effectScopes.getStore()?.open(agent.id, options?.[KEY]);
+      const scope = recordingPlace().scope?.open(agent.id, options?.[KEY]);
       return original(messages, scope ? await optionsIn(scope, agent, options ?? {}) : options);
     };
     Object.assign(agent, { [method]: own });

@@ -1,4 +1,3 @@
-import { AsyncLocalStorage } from "node:async_hooks";
 import { randomUUID } from "node:crypto";
 import type {
   LanguageModelV4,
@@ -8,15 +7,12 @@ import type {
 import { MeshError } from "@plexus/core";
 import type { CallOptions, Effects, Models } from "@plexus/llm";
 import { markFinal, noteModelFailure } from "./final-errors.ts";
-import { meshErrorIn, type EffectScope } from "./effect-scope.ts";
+import { atPlace, meshErrorIn, type EffectScope } from "./effect-scope.ts";
 import { outline } from "./outline.ts";
 import { fromStored, storedError, toStored } from "./stored.ts";
 
 /** The `provider` name that identifies a model group. It survives wrapping in middleware. */
 export const GROUPS = "plexus";
-
-/** Set while a model's answer is being recorded, so that a nested model wrapper does not record the answer again. */
-export const answering = new AsyncLocalStorage<true>();
 
 /** Makes a model call, and passes each piece of the answer to `tell`. A non-streamed answer is one piece. */
 export type Asking<P> = (tell: (piece: P) => void, idempotencyKey?: string) => Promise<unknown>;
@@ -190,7 +186,7 @@ export function recorded<P>(
       };
       const record = await effects.effect(name, async (key) => {
         try {
-          await answering.run(true, ask, hear, key);
+          await atPlace({ isAnswering: true }, () => ask(hear, key));
           return { by, form: form.name, pieces: toStored(form.kept(pieces)) };
         } catch (error) {
           const spent = meshErrorIn(error, "BUDGET_EXCEEDED");

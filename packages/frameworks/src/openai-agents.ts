@@ -14,7 +14,7 @@ import { MeshError, tryParseJson } from "@plexus/core";
 import { isAgentsOwn, markFinal } from "./final-errors.ts";
 import { hostDriven, promptOf, wrongAgent, type Driver } from "./host.ts";
 import type { HostAgentOptions, HostedAgent } from "./host.ts";
-import { effectScopes } from "./effect-scope.ts";
+import { recordingPlace } from "./effect-scope.ts";
 import { either } from "./model-call.ts";
 import { modelOf } from "./openai-model.ts";
 import { toolOf } from "./openai-tool.ts";
@@ -87,7 +87,7 @@ export async function recordedRun(
   options: OpenAiRunOptions &
     RunKey & { readonly onText?: ((text: string) => void) | undefined } = {},
 ): Promise<unknown> {
-  const scope = effectScopes.getStore()?.open(original.name, options.key);
+  const scope = recordingPlace().scope?.open(original.name, options.key);
   if (scope === undefined)
     throw new MeshError(
       "INVALID_CONTRACT",

@@ -11,7 +11,7 @@ import {
   type ModelResponse,
   type StreamEvent,
 } from "@openai/agents";
-import { effectScopes } from "./effect-scope.ts";
+import { recordingPlace } from "./effect-scope.ts";
 import { foreignCall, streamOf, type Form, type ModelCall } from "./model-call.ts";
 import { searchFields } from "./outline.ts";
 
@@ -66,7 +66,7 @@ export function modelOf(model: Model, modelId: string, asker = "model"): Model {
   return Object.assign(own, {
     supportsPromptModelSelection: model.supportsPromptModelSelection,
     async getResponse(request: ModelRequest) {
-      const scope = effectScopes.getStore();
+      const { scope } = recordingPlace();
       if (scope === undefined) return model.getResponse(request);
       const { limited, traced, ...about } = callOf(request);
       const call: ModelCall<ModelResponse> = {
@@ -87,7 +87,7 @@ export function modelOf(model: Model, modelId: string, asker = "model"): Model {
       return { ...response!, usage: new Usage(response!.usage as never) };
     },
     getStreamedResponse(request: ModelRequest) {
-      const scope = effectScopes.getStore();
+      const { scope } = recordingPlace();
       if (scope === undefined) return model.getStreamedResponse(request);
       const { limited, traced, ...about } = callOf(request);
       const ask = (options: LanguageModelV4CallOptions) =>

@@ -10,7 +10,7 @@ import {
   type Tool,
 } from "@openai/agents";
 import { jsonDigest } from "@plexus/core";
-import { effectScopes } from "./effect-scope.ts";
+import { recordingPlace } from "./effect-scope.ts";
 import { inThisTrace } from "./openai-model.ts";
 import { tracked } from "./run-context.ts";
 
@@ -36,7 +36,7 @@ function editorOf(name: string, editor: Editor): Editor {
 
 /** The SDK gives a shell or an editor no call id, so the action's content names its record. */
 function recordedAction<T>(name: string, action: unknown, run: () => Promise<T>): Promise<T> {
-  const scope = effectScopes.getStore();
+  const { scope } = recordingPlace();
   if (scope === undefined) return run();
   return scope.tool({ id: jsonDigest(action), name }, run) as Promise<T>;
 }
@@ -46,7 +46,7 @@ async function functionToolOf(tool: FunctionTool): Promise<FunctionTool> {
   const { name } = tool;
   const needsApproval: FunctionTool["needsApproval"] = (context, input, id = "") => {
     const decide = async () => tool.needsApproval(context, await parsed(tool, input), id);
-    return effectScopes.getStore()?.rule({ id, name }, decide) ?? decide();
+    return recordingPlace().scope?.rule({ id, name }, decide) ?? decide();
   };
   // Apply the timeout inside the effect, so that the result that the model sees is recorded even if the tool never returns.
   const { timeoutMs: _, ...untimed } = tool;
@@ -56,7 +56,7 @@ async function functionToolOf(tool: FunctionTool): Promise<FunctionTool> {
     async invoke(runContext: RunContext, input, details) {
       const invoke = () =>
         invokeFunctionTool({ tool, runContext, input, ...(details && { details }) });
-      const scope = effectScopes.getStore();
+      const { scope } = recordingPlace();
       if (scope === undefined) return invoke();
       const traced = inThisTrace();
       return scope.tool({ id: details?.toolCall?.callId ?? "", name }, () => traced(invoke), {

@@ -1,5 +1,5 @@
 import { onAbort } from "@plexus/core";
-import { EffectScope, effectScopes, meshErrorIn } from "./effect-scope.ts";
+import { EffectScope, atPlace, meshErrorIn } from "./effect-scope.ts";
 import { Recording, type RecordingContext, type RecordingOptions } from "./recording.ts";
 
 /**
@@ -17,12 +17,10 @@ export function withRecording<T>(
   return new Promise<T>((resolve, reject) => {
     // Avoid Promise.race here, because a node may not wait inside a race.
     void recording.stopped.then(() => reject(recording.failure!.error));
-    effectScopes
-      .run(new EffectScope(recording, options.agent), async () => {
-        const result = await work(recording.signal);
-        await recording.idle();
-        if (!recording.failure) resolve(result);
-      })
-      .catch((error: unknown) => recording.fail(meshErrorIn(error) ?? error));
+    atPlace({ scope: new EffectScope(recording, options.agent) }, async () => {
+      const result = await work(recording.signal);
+      await recording.idle();
+      if (!recording.failure) resolve(result);
+    }).catch((error: unknown) => recording.fail(meshErrorIn(error) ?? error));
   }).finally(unwatch);
 }
