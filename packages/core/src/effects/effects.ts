@@ -5,7 +5,7 @@ import type { EffectOptions } from "./effect-input.ts";
 import { readCall, readKey, repeatedKey } from "./effect-key.ts";
 import type { EffectCall, EffectKey, ReadKey } from "./effect-key.ts";
 import { readRecord } from "./effect-schema.ts";
-import { enclosingEffect, enclosingEffects, type EnclosingEffect } from "./enclosing-effect.ts";
+import { enclosingEffects, type EnclosingEffect } from "./enclosing-effect.ts";
 import { KeyedEffects, type EffectValues } from "./keyed-effects.ts";
 import { KeyedRecords, type OtherRecords, type Slot } from "./keyed-records.ts";
 import type { EffectRecord, NewEffect } from "./record.ts";
@@ -41,7 +41,16 @@ export class Effects {
   }
 
   enclosing(): EnclosingEffect | undefined {
-    return enclosingEffect(this);
+    const effect = enclosingEffects.getStore();
+    return effect?.owner === this ? effect : undefined;
+  }
+
+  /** The idempotency keys of this execution's effects around the running code, innermost first. */
+  get runningKeys(): string[] {
+    const keys = [];
+    for (let one = enclosingEffects.getStore(); one; one = one.outer)
+      if (one.owner === this && one.key !== undefined) keys.push(one.key);
+    return keys;
   }
 
   /**
@@ -127,6 +136,7 @@ export class Effects {
   #inside(running: EnclosingEffect, effect: NewEffect, carryOut: CarryOut): Promise<unknown> {
     const run = async (key: string): Promise<unknown> => {
       this.#assertSound();
+      running.key = key;
       const result = await effect.run(key);
       if (running.suspension) throw running.suspension;
       return result;

@@ -11,6 +11,8 @@ export interface EnclosingEffect {
   readonly outer: EnclosingEffect | undefined;
   /** The effects of the same execution. A graph that runs inside an effect has its own. */
   readonly owner: object;
+  /** The idempotency key. Absent until the function begins. */
+  key?: string;
   /** The keys that this run has used. A retry of the effect may use them again. */
   keys?: UsedKeys;
   /** The error of a wait inside the function that has suspended the node, or that has broken the execution. The effect then has no result. */
@@ -18,9 +20,3 @@ export interface EnclosingEffect {
 }
 
 export const enclosingEffects = new AsyncLocalStorage<EnclosingEffect>();
-
-/** The innermost effect of `owner` whose function is running. */
-export function enclosingEffect(owner: object): EnclosingEffect | undefined {
-  const effect = enclosingEffects.getStore();
-  return effect?.owner === owner ? effect : undefined;
-}

@@ -51,7 +51,7 @@ export class OpenScope extends EmittingScope {
   /** The names of the records that the handler has read, and of the effects that it would run. */
   readonly #reached = new Set<string>();
   readonly #store;
-  readonly #effects;
+  protected override readonly keyed;
   readonly #followUps: FollowUps;
   /** The agents of the awaited children that have streams of their own. */
   readonly #owners = new Map<string, string | undefined>();
@@ -85,12 +85,12 @@ export class OpenScope extends EmittingScope {
       keepFirst: nothing,
       warn() {},
     };
-    this.#effects = recordedEffects(this.#store);
+    this.keyed = recordedEffects(this.#store);
     const byName = new Map(watched.map((record) => [record.name, record]));
     const keepFirst = async (name: string) =>
       byName.has(name) ? byName.get(name)!.value() : this.#stopSend();
     const sends: Partial<EffectRecords> = { earlier, keepFirst, write: nothing };
-    const stop = (error: MeshError) => this.#effects.stop(error);
+    const stop = (error: MeshError) => this.keyed.stop(error);
     this.#followUps = new FollowUps(this, () => sends as EffectRecords, stop);
   }
 
@@ -130,10 +130,6 @@ export class OpenScope extends EmittingScope {
 
   override get executesTask(): boolean {
     return true;
-  }
-
-  override get broken(): MeshError | undefined {
-    return this.#effects.broken;
   }
 
   override get loadedRecords(): readonly EffectRecord[] {
@@ -179,7 +175,7 @@ export class OpenScope extends EmittingScope {
       const isApproval = /\.tool\.\d+(\.\w+)?\.approval$/.test(name);
       return this.stop(isApproval ? { at: "approval" } : { at: "effect", name });
     };
-    return this.#effects.effect(key, run, carryOut, options);
+    return this.keyed.effect(key, run, carryOut, options);
   }
 
   override followUps(id: string | undefined): Once | undefined {

@@ -1,7 +1,6 @@
 import {
   DEFAULT_TENANT,
   Effects,
-  type MeshError,
   type NewEffect,
   asRecorded,
   decodePayload,
@@ -57,7 +56,7 @@ export class ReplayScope extends EmittingScope {
   readonly event: HandledEvent;
   readonly #task: PastTask;
   readonly #rerun: Rerun;
-  readonly #effects: Effects;
+  protected override readonly keyed: Effects;
   readonly #loops = new Map<string, LoopRecords>();
   /** The logged sends that the handler has not repeated yet. */
   readonly #unsent: LoggedSend[];
@@ -76,7 +75,7 @@ export class ReplayScope extends EmittingScope {
     this.#task = task;
     this.#rerun = rerun;
     this.#unsent = sendsOf(task);
-    this.#effects = new Effects({
+    this.keyed = new Effects({
       earlier: () => effectsOf(task).filter((one) => !this.#runsAgain(effectName(one))),
       copy: asRecorded,
     });
@@ -89,10 +88,6 @@ export class ReplayScope extends EmittingScope {
 
   override get attemptNumber(): number {
     return this.#task.attempt;
-  }
-
-  override get broken(): MeshError | undefined {
-    return this.#effects.broken;
   }
 
   override followUps(): Once | undefined {
@@ -112,7 +107,7 @@ export class ReplayScope extends EmittingScope {
   ): Promise<T> {
     const { name, input } = readCall(key, options, undefined);
     const runsAgain = this.#runsAgain(name);
-    const origin = { input, within: this.#effects.enclosing()?.id };
+    const origin = { input, within: this.keyed.enclosing()?.id };
     if (!runsAgain && this.effectKey === undefined) this.actions.push(effectAction(name, input));
     const carryOut = async (effect: NewEffect) => {
       if (!runsAgain || this.ended)
@@ -121,7 +116,7 @@ export class ReplayScope extends EmittingScope {
       effect.finished?.();
       return result;
     };
-    return this.#effects.effect(key, this.asEffect(run), carryOut, options);
+    return this.keyed.effect(key, run, carryOut, options);
   }
 
   /** Answers a send as it was answered then: by the same target if there is one, or else in order. */

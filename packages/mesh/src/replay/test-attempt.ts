@@ -50,13 +50,13 @@ export class TestAttempt {
   readonly log = createLogger({ client: SENDER });
   readonly work: TestWork;
   readonly past: Past;
+  readonly effects: Effects;
   readonly #added: EffectRecord[] = [];
-  readonly #effects: Effects;
 
   constructor(work: TestWork, past: Past) {
     this.work = work;
     this.past = past;
-    this.#effects = new Effects({
+    this.effects = new Effects({
       earlier: () => past.records,
       copy: asRecorded,
       write: async (name, value) => this.#added.push(recordOf(name, value)),
@@ -73,7 +73,7 @@ export class TestAttempt {
 
   /** Throws an error that would fail the work even if its handler has caught it. */
   assertSound(): void {
-    if (this.#effects.broken) throw this.#effects.broken;
+    if (this.effects.broken) throw this.effects.broken;
   }
 
   effect<T>(
@@ -81,7 +81,7 @@ export class TestAttempt {
     run: (key: string) => T | Promise<T>,
     options?: EffectOptions,
   ): Promise<T> {
-    return this.#effects.effect(key, run, (one) => this.#carryOut(one), options);
+    return this.effects.effect(key, run, (one) => this.#carryOut(one), options);
   }
 
   /** Returns the execution that follows. Throws the handler's error if the work is given up. */

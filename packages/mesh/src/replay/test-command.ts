@@ -26,6 +26,7 @@ export class TestCommandScope extends CommandScope implements TestEntityContext 
     this.#entity = entity;
     this.#start = start;
     this.#attempt = attempt;
+    this.keyed = attempt.effects;
     attempt.cancels(this);
   }
 
@@ -45,6 +46,6 @@ export class TestCommandScope extends CommandScope implements TestEntityContext 
     run: (key: string) => T | Promise<T>,
     options?: EffectOptions,
   ): Promise<T> {
-    return this.#attempt.effect(key, this.asEffect(run), options);
+    return this.#attempt.effect(key, run, options);
   }
 }

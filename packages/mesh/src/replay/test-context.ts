@@ -209,6 +209,7 @@ class TestScope extends EmittingScope implements TestContext {
     this.event = event;
     this.#attempt = attempt;
     this.#events = events;
+    this.keyed = attempt.effects;
     attempt.cancels(this);
   }
 
@@ -235,6 +236,6 @@ class TestScope extends EmittingScope implements TestContext {
     run: (key: string) => T | Promise<T>,
     options?: EffectOptions,
   ): Promise<T> {
-    return this.#attempt.effect(key, this.asEffect(run), options);
+    return this.#attempt.effect(key, run, options);
   }
 }

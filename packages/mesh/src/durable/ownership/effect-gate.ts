@@ -1,8 +1,4 @@
-import { AsyncLocalStorage } from "node:async_hooks";
 import { allowUnhandled, canceledError, type MeshError } from "@plexus/core";
-
-/** Inside a running task effect, holds the `EffectGate` that admitted it, so that nested effects are recognized. */
-const within = new AsyncLocalStorage<EffectGate>();
 
 const FAILED = "The attempt has failed, so it starts no more effects.";
 
@@ -19,8 +15,12 @@ export class EffectGate {
    * Runs an effect unless the gate is closed. A nested effect is part of its outer effect, and always runs.
    * @param check runs first and may close the gate. It returns undefined if there is nothing to wait for.
    */
-  async pass<T>(check: () => Promise<void> | undefined, effect: () => Promise<T>): Promise<T> {
-    if (this.underway === 0 || within.getStore() !== this) {
+  async pass<T>(
+    check: () => Promise<void> | undefined,
+    effect: () => Promise<T>,
+    isNested: boolean,
+  ): Promise<T> {
+    if (this.underway === 0 || !isNested) {
       this.held++;
       try {
         const checking = this.#closed ? undefined : check();
@@ -38,7 +38,7 @@ export class EffectGate {
     }
     this.underway++;
     try {
-      return await within.run(this, effect);
+      return await effect();
     } finally {
       this.underway--;
       this.#changed?.();

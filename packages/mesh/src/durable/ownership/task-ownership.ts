@@ -242,8 +242,8 @@ export class TaskOwnership {
   }
 
   /** Runs an effect, after confirming that no other execution has taken over the task. */
-  async effect<T>(work: () => Promise<T>): Promise<T> {
-    return (this.#gate ??= new EffectGate()).pass(() => this.#confirm(), work);
+  async effect<T>(work: () => Promise<T>, isNested = false): Promise<T> {
+    return (this.#gate ??= new EffectGate()).pass(() => this.#confirm(), work, isNested);
   }
 
   get stalls(): number {

@@ -51,6 +51,10 @@ export class AttemptEffects implements ScopeEffects {
     return this.#effects?.broken;
   }
 
+  get runningKeys(): string[] {
+    return this.#effects?.runningKeys ?? [];
+  }
+
   get loaded(): readonly EffectRecord[] | undefined {
     return this.#loaded;
   }
@@ -76,7 +80,9 @@ export class AttemptEffects implements ScopeEffects {
     run: (key: string) => T | Promise<T>,
     options?: EffectOptions,
   ): Promise<T> {
-    const carryOut = (one: NewEffect) => this.gate.pass(nothing, () => this.#carryOut(one));
+    const isNested = this.runningKeys.length > 0;
+    const carryOut = (one: NewEffect) =>
+      this.gate.pass(nothing, () => this.#carryOut(one), isNested);
     return this.#keyed().effect(key, run, carryOut, options);
   }
 

@@ -1,5 +1,4 @@
 import {
-  type Effects,
   type EffectKey,
   allowUnhandled,
   runningHandler,
@@ -72,7 +71,6 @@ export class TaskScope extends EmittingScope {
   readonly #execution: Execution;
   readonly #part: GroupPart | undefined;
   readonly #tenant: string | undefined;
-  #effects: Effects | undefined;
   #followUps: FollowUps | undefined;
   #sendLog: SendLog | undefined;
   /** False once the handler has succeeded. Work that outlives the task is independent of it. */
@@ -239,11 +237,6 @@ export class TaskScope extends EmittingScope {
     return this.#execution.slot.waiting(outcome, task);
   }
 
-  /** The error that makes a replay impossible. The execution fails with this error even if the handler catches it. */
-  override get broken(): MeshError | undefined {
-    return this.#effects?.broken;
-  }
-
   override returned(): Promise<unknown> | undefined {
     this.statedAttempts?.returned();
     const sending = this.#endFollowUps();
@@ -251,7 +244,7 @@ export class TaskScope extends EmittingScope {
   }
 
   override threw(): void {
-    if (this.#effects) this.#effects.hasFailed = true;
+    if (this.keyed) this.keyed.hasFailed = true;
   }
 
   /** Runs a listener's handler, so that what it publishes, submits or commands takes effect once. */
@@ -314,7 +307,7 @@ export class TaskScope extends EmittingScope {
   }
 
   get #stop(): (error: MeshError) => MeshError {
-    return (error) => (this.#effects ??= recordedEffects(this.records)).stop(error);
+    return (error) => (this.keyed ??= recordedEffects(this.records)).stop(error);
   }
 
   get #sender(): FollowUps {
@@ -344,10 +337,10 @@ export class TaskScope extends EmittingScope {
     const unfinished = (this.#unfinished ??= new Map());
     const deeds = { hasUnrecordedWork: false, hasUnsafeWork: false };
     let own = "";
-    const work = this.asEffect((key) => {
+    const work = (key: string) => {
       unfinished.set((own = key), deeds);
       return run(key);
-    });
+    };
     const outer = this.effectKey;
     // Another execution runs a failed effect again, unless an effect around it is recorded.
     const failed = (): void => {
@@ -363,12 +356,7 @@ export class TaskScope extends EmittingScope {
       return recording;
     };
     const { ownership } = this.#execution;
-    this.#effects ??= recordedEffects(records);
-    return this.#effects.effect(
-      name,
-      work,
-      (one) => ownership.effect(() => carryOut(one)),
-      options,
-    );
+    const admit = (one: NewEffect) => ownership.effect(() => carryOut(one), outer !== undefined);
+    return (this.keyed ??= recordedEffects(records)).effect(name, work, admit, options);
   }
 }

@@ -1,24 +1,8 @@
-import { AsyncLocalStorage } from "node:async_hooks";
-import {
-  MeshError,
-  runningHandler,
-  type EffectKey,
-  type EffectOptions,
-  type Topic,
-} from "@plexus/core";
+import { MeshError, runningHandler, type Topic } from "@plexus/core";
 import { Scope, type Handled, type TaskContext } from "../../runtime/handler-context.ts";
 import type { Logger } from "../../base/log.ts";
 import type { EmitOptions } from "../../base/context.ts";
 import type { EmittedEvent, EmittedEvents } from "../../runtime/sends/emitted-event.ts";
-
-/** An effect whose function is running, with its idempotency key. */
-interface RunningEffect {
-  readonly scope: Scope;
-  readonly key: string;
-  readonly outer: RunningEffect | undefined;
-}
-
-const effects = new AsyncLocalStorage<RunningEffect>();
 
 /** The scope of a durable capability's handler, in a task or in a direct call. It collects what the handler emits. */
 export class EmittingScope extends Scope implements TaskContext {
@@ -60,26 +44,6 @@ export class EmittingScope extends Scope implements TaskContext {
 
   /** The idempotency key of this handler's effect whose function is running, if one is. */
   override get effectKey(): string | undefined {
-    const running = effects.getStore();
-    return running?.scope === this ? running.key : undefined;
-  }
-
-  override get effectKeys(): string[] {
-    const keys = [];
-    for (let one = effects.getStore(); one?.scope === this; one = one.outer) keys.push(one.key);
-    return keys;
-  }
-
-  /** Wraps an effect's function, so that what it sends or emits is known to be inside the effect. */
-  asEffect<T>(run: (key: string) => T | Promise<T>): (key: string) => T | Promise<T> {
-    return (key) => effects.run({ scope: this, key, outer: effects.getStore() }, run, key);
-  }
-
-  override effect<T>(
-    key: EffectKey | string,
-    run: (key: string) => T | Promise<T>,
-    options?: EffectOptions,
-  ): Promise<T> {
-    return super.effect(key, this.asEffect(run), options);
+    return this.effectKeys[0];
   }
 }

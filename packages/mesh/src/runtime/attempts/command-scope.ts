@@ -1,4 +1,3 @@
-import { AsyncLocalStorage } from "node:async_hooks";
 import { hash } from "node:crypto";
 import {
   MeshError,
@@ -9,8 +8,6 @@ import {
   isUnclear,
   outageOf,
   type AttemptFailure,
-  type EffectKey,
-  type EffectOptions,
   type Entity,
   type RecordedEvent,
 } from "@plexus/core";
@@ -40,8 +37,6 @@ export function commandFailure({ error, accident }: AttemptFailure) {
   const isOfService = outageOf(error) !== undefined || isUnclear(error);
   return { error, accident: (accident === true && isOfService) || isInterruption(error) };
 }
-
-const inEffectOf = new AsyncLocalStorage<CommandScope>();
 
 /** The scope of one execution of a command. */
 export class CommandScope extends Scope implements EntityContext {
@@ -73,22 +68,9 @@ export class CommandScope extends Scope implements EntityContext {
     return hash("sha256", JSON.stringify([this.agent, this.key, this.id]), "hex").slice(0, 32);
   }
 
-  override effect<T>(
-    key: EffectKey | string,
-    run: (key: string) => T | Promise<T>,
-    options?: EffectOptions,
-  ): Promise<T> {
-    return super.effect(key, this.asEffect(run), options);
-  }
-
-  /** Wraps an effect's function, so that `emit` knows that it is called inside the effect. */
-  protected asEffect<T>(run: (key: string) => T): (key: string) => T {
-    return (key) => inEffectOf.run(this, run, key);
-  }
-
   emit(name: string, data: unknown): void {
     if (this.canceled) throw this.canceled;
-    if (this.durable && inEffectOf.getStore() === this) {
+    if (this.durable && this.effectKeys.length > 0) {
       const text = `emit(${name}) was called inside an effect, which a later execution skips. Return the value from there, and emit it afterwards.`;
       throw new MeshError("INVALID_CONTRACT", text);
     }

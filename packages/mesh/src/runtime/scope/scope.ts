@@ -117,7 +117,8 @@ export class Scope implements Omit<TaskContext, "emit"> {
   #canceled: MeshError | undefined;
   #controller: AbortController | undefined;
   #listeners: Set<(reason: MeshError) => void> | undefined;
-  #effects: Effects | undefined;
+  /** The effects of this execution, unless `recorded` has them. */
+  protected keyed: Effects | undefined;
   #beganMs = 0;
 
   constructor(envelope: Handled, deadlineMs: number, log: Logger) {
@@ -216,9 +217,9 @@ export class Scope implements Omit<TaskContext, "emit"> {
     options?: EffectOptions,
   ): Promise<T> {
     if (this.recorded) return this.recorded.effect(key, run, options);
-    this.#effects ??= directEffects();
+    this.keyed ??= directEffects();
     const carryOut = (one: NewEffect) => one.run(`${this.workId}:${one.id}`).then(asInTask);
-    return this.#effects.effect(key, run, carryOut, options);
+    return this.keyed.effect(key, run, carryOut, options);
   }
 
   /** Keeps the results that the handler awaits, while it runs and if its work has records. */
@@ -254,7 +255,7 @@ export class Scope implements Omit<TaskContext, "emit"> {
 
   /** The keys of the running effect and of the effects around it. */
   get effectKeys(): string[] {
-    return [];
+    return (this.recorded ?? this.keyed)?.runningKeys ?? [];
   }
 
   /** Begins the idempotency keys of effects that are not recorded. */
@@ -264,7 +265,7 @@ export class Scope implements Omit<TaskContext, "emit"> {
 
   /** The error with which the handler has broken the rule of keys. The execution fails with it even if the handler catches it. */
   get broken(): MeshError | undefined {
-    return (this.recorded ?? this.#effects)?.broken;
+    return (this.recorded ?? this.keyed)?.broken;
   }
 
   /** Called when the handler has returned. Returns a promise if its outcome has to wait. */

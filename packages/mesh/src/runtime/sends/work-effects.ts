@@ -40,6 +40,7 @@ export interface EffectScope extends Pick<Context, "log"> {
 /** The effects of one attempt. @internal */
 export interface ScopeEffects extends ResultRecords, Pick<TaskContext, "effect"> {
   readonly broken: MeshError | undefined;
+  readonly runningKeys: string[];
   /** The records that {@link load} has read. */
   readonly loaded: readonly EffectRecord[] | undefined;
   /** Reads the effects of earlier attempts, if there are likely to be some. Never rejects. */
