@@ -88,19 +88,18 @@ export function declare(record: BudgetRecord, period: BudgetPeriod): BudgetRecor
 
 /**
  * Gives a budget on the total the limit that the code states, unless somebody has set another.
- * An earlier release leaves no sign of that, except that the limit is not the stated one.
- * A role that only spends may not raise a limit.
+ * An earlier release leaves no sign of that, except that the limit is not the stated one. If no
+ * stated one is stored either, the lower limit holds, as it does for a role that only spends.
  */
 export function follow(
   record: BudgetRecord,
   { limit: stated, onlySpends }: { limit: Amount; onlySpends?: boolean | undefined },
 ): BudgetRecord {
-  const { limit, period, isSet } = record;
-  if (period || isSet || !isSame(limit, record.stated ?? stated)) return record;
-  if (isSame(limit, stated)) return { ...record, stated };
-  const allowed = onlySpends ? smaller(limit, stated) : stated;
-  if (isSame(limit, allowed)) return record;
-  return { ...record, limit: allowed, stated: allowed, alerted: 0 };
+  const { limit, period, isSet, stated: before } = record;
+  if (period || isSet || !isSame(limit, before ?? limit)) return record;
+  const allowed = onlySpends || !before ? smaller(limit, stated) : stated;
+  const changed = isSame(limit, allowed) ? record : { ...record, limit: allowed, alerted: 0 };
+  return before || isSame(allowed, stated) ? { ...changed, stated: allowed } : changed;
 }
 
 /** The part of a budget's limit that is neither spent nor set aside for a process. */

@@ -76,8 +76,7 @@ test("an operator's limit on the total outlasts a change of the code, with one w
   const { open, warnings, bucket } = await releases();
   await (await open(5_000)).generate("desk", ASK);
   await setBudget(bucket, "agent:desk", { tokens: 5_000 });
-  // An earlier release does not store who has set a limit.
-  await bucket.put("agent:depot", newBudget({ nanoUsd: Infinity, tokens: 5_000 }));
+  await setBudget(bucket, "agent:depot", { tokens: 5_000 });
   const lowered = await open(10);
   for (const agent of ["desk", "depot"]) await lowered.generate(agent, ASK);
   expect(warnings).toEqual([
@@ -91,4 +90,21 @@ test("an operator's limit in dollars refuses a model without a price", async () 
   await setBudget(budgetBucket(fleet), "mesh", { usd: 3 });
   const llm = await models.open({ fleet, model, budgets: { mesh: { tokens: 1e6 } } });
   await expect(llm.generate("desk", ASK)).rejects.toThrow("give it a price");
+});
+
+test("a total that an earlier release has stored follows the code down, but never up", async () => {
+  const { open, bucket } = await releases();
+  const limits = {
+    desk: { nanoUsd: Infinity, tokens: 5_000 },
+    depot: { nanoUsd: Infinity, tokens: 10 },
+    dock: { nanoUsd: 0, tokens: Infinity },
+  };
+  for (const [agent, limit] of Object.entries(limits))
+    await bucket.put(`agent:${agent}`, newBudget(limit));
+  const llm = await open(150);
+  await llm.generate("desk", ASK);
+  for (const agent of ["desk", "depot", "dock", "dock"])
+    await expect(llm.generate(agent, ASK)).rejects.toMatchObject(REFUSED);
+  expect((await readBudget(bucket, "agent:dock"))!.limit).toEqual({ nanoUsd: 0, tokens: 150 });
+  await (await open(2_000)).generate("desk", ASK);
 });
