@@ -37,6 +37,6 @@ export function applyWithReferences<E extends ConversationEntry>(
   if (event.type !== "question") countFiles(state, filesIn(event));
   // Deduplication compares a resent message by its file contents, so use the original message rather than the one with references.
   if (whole.type === "message" && event !== whole)
-    state.receipts.set(whole.id, [before, digestOf(whole)]);
+    state.receipts.set(whole.id, [before, digestOf(whole), recorded.at]);
   return event;
 }

@@ -220,6 +220,14 @@ describe("the state", () => {
     expect([receipts.size, receipts.has("0"), receipts.get("1")]).toEqual([1_000, false, [1]]);
   });
 
+  it("recognizes an older message for a day", () => {
+    const stops = Array.from({ length: 1_500 }, (_, i) => ({ type: "stop", id: `${i}` }) as const);
+    const state = fold([message("order"), ...stops]);
+    expect([state.receipts.size, state.receipts.has("order")]).toEqual([1_001, true]);
+    apply(state, { event: message("next"), position: 1_502, at: 25 * 3_600_000 }, 1_501);
+    expect([state.receipts.size, state.receipts.has("order")]).toEqual([1_000, false]);
+  });
+
   it("has the first 100 characters of the first message as its title", () => {
     const { title } = fold([message(` ${"x".repeat(99)}😀`), message("b")]);
     expect(title).toBe(`${"x".repeat(99)}\uFFFD`);

@@ -1,6 +1,5 @@
 import {
   attachmentsOf,
-  dropOldest,
   fingerprint,
   type Attachment,
   type AskingAssistant,
@@ -36,7 +35,7 @@ import { erase } from "./fates.ts";
 import { applyUnattended, requestAfter, sleepsUntil } from "./unattended.ts";
 
 /** Deduplication record of an accepted command: the position before its entry, and a digest to detect another command with the same id. */
-export type Receipt = readonly [after: number, digest?: unknown];
+export type Receipt = readonly [after: number, digest?: unknown, messageAt?: number];
 
 /** Everything a host needs to continue a conversation, computed from its log entries. Its size does not grow with their number. */
 export interface ConversationState extends Pick<KnowsDefinitions, "definitions"> {
@@ -104,6 +103,8 @@ export const MAX_QUESTIONS = 100;
 export const MAX_SUMMARY_FILES = 100;
 /** The number of recent command ids that a conversation keeps for deduplication. */
 const MAX_RECEIPTS = 1_000;
+/** How long it keeps the id of a message in any case, as a topic keeps that of an event. */
+const MESSAGE_ID_MS = 86_400_000;
 const MAX_TITLE = 100;
 
 /** The id of the entry that stops the turn of an input in advance. */
@@ -176,12 +177,12 @@ export function apply(
   applyDefinition(state, entry);
   applyUnattended(state, entry);
   const command = applyDetails(state, entry, position);
-  if (command !== undefined) receive(state, command, [before]);
+  if (command !== undefined) receive(state, command, [before], at);
   applyJobs(state, { event: entry, position, at }, before);
   if (entry.type === "message" || entry.type === "regenerate") state.promptedAt = position;
   switch (entry.type) {
     case "message":
-      receive(state, entry.id, [before, digestOf(entry)]);
+      receive(state, entry.id, [before, digestOf(entry), at], at);
       state.title ??= firstTitle(entry);
       state.waiting.push(entry);
       if (entry.caller) state.caller = entry.caller;
@@ -192,13 +193,13 @@ export function apply(
       return;
     case "report":
     case "regenerate":
-      receive(state, entry.id, [before]);
+      receive(state, entry.id, [before], at);
       // Resumed work has its own turn's context, even an empty one, and never that of a person who has written since.
       state.waiting.push(entry.request?.resumes ? entry : { ...lastContextOf(state), ...entry });
       return;
     case "answer": {
       const [question] = take(state.questions, [entry.id]);
-      receive(state, entry.id, [before, entry.command]);
+      receive(state, entry.id, [before, entry.command], at);
       // A question relayed from another assistant queues no turn here: that assistant's report starts the turn later.
       if (!question || question.through) return;
       const { request } = question;
@@ -211,7 +212,7 @@ export function apply(
       return;
     }
     case "stop":
-      receive(state, entry.id, [before]);
+      receive(state, entry.id, [before], at);
       if (turn) turn.ending ??= "stopped";
       return;
     case "takeover":
@@ -228,7 +229,7 @@ export function apply(
     case "rewind":
       // Drop the message's deduplication record, because an edit may send the new text under the same id.
       state.receipts.delete(entry.id);
-      return receive(state, rewindReceipt(entry.id), [before]);
+      return receive(state, rewindReceipt(entry.id), [before], at);
     case "note":
       applyCopyMark(state, entry);
       if (entry.mark === "erasures") state.erasures = ERASURES.in(entry)!;
@@ -258,7 +259,7 @@ export function apply(
       erase(state);
       Object.assign(state, emptyState(), { deletedAt: position });
       if (entry.colleagues) state.colleagues = [...entry.colleagues];
-      receive(state, entry.id, [before]);
+      receive(state, entry.id, [before], at);
       return;
     default:
   }
@@ -277,9 +278,12 @@ function addColleagues(state: ConversationState, names: readonly string[]): void
   state.colleagues = [...new Set([...(state.colleagues ?? []), ...names])];
 }
 
-function receive({ receipts }: ConversationState, id: string, receipt: Receipt): void {
-  receipts.set(id, receipt);
-  if (receipts.size > MAX_RECEIPTS) dropOldest(receipts);
+function receive({ receipts }: ConversationState, id: string, receipt: Receipt, at: number): void {
+  let surplus = receipts.set(id, receipt).size - MAX_RECEIPTS;
+  for (const [old, [, , messageAt = -Infinity]] of receipts) {
+    if (surplus-- <= 0) return;
+    if (at - messageAt > MESSAGE_ID_MS) receipts.delete(old);
+  }
 }
 
 function begin(state: ConversationState, entry: TurnStartEntry, startedAt: number): void {
