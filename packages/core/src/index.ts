@@ -98,6 +98,7 @@ export { asInTask, directEffects } from "./effects/direct-effects.ts";
 export { encodeEffectResult } from "./effects/effect-result.ts";
 export {
   AwaitedResults,
+  type AwaitedResult,
   RESULT,
   isAwaitedResult,
   type ResultRecords,

@@ -29,7 +29,7 @@ export const ERROR_CODES = {
     retryable: false,
     meaning: "No such file, or version of it, in this workspace.",
   },
-  NO_VALUE: { retryable: false, meaning: "The large value of a record was deleted." },
+  NO_VALUE: { retryable: false, meaning: "A large value, or the result of a child, was deleted." },
   NO_RUN: {
     retryable: false,
     meaning: "No such run: never begun, or nothing of it is left to do.",

@@ -12,7 +12,7 @@ test.each([
   const results = new AwaitedResults({ earlier: () => [], keepFirst, warn: () => undefined });
   for (const id of ["paid", "packed", "labeled"]) {
     const isFailure = id !== "paid";
-    results.add({ ids: [id], version: 1, isFailure, graceMs: 60_000, copy: async () => id });
+    results.add(id, { ids: [id], version: 1, isFailure, copy: async () => id });
   }
   const error = new MeshError("AGENT_FAILED", "No box.");
   if (passesOn) failedTasks.set(error, "packed");

@@ -1,5 +1,6 @@
 import { failedTasks } from "../base/caller-stack.ts";
 import { getOrInsert } from "../base/objects.ts";
+import { mapConcurrently } from "../resilience/concurrently.ts";
 import { FOLLOW_UP } from "./follow-up-records.ts";
 import type { EffectRecord } from "./record.ts";
 
@@ -12,20 +13,22 @@ export interface ResultRecords {
 }
 
 /** A task's result that the handler has received. */
-interface AwaitedResult {
+export interface AwaitedResult {
   /** The task's id, followed by any other id under which a submission looks for the task. */
   readonly ids: readonly [task: string, ...others: string[]];
   /** Tells the results of one task apart. A task gets another when its dead letter is retried. */
   readonly version: number;
   readonly isFailure: boolean;
-  /** How long a running handler may leave the result uncopied. */
-  readonly graceMs: number;
   /** Builds the value of the record. */
   copy(): Promise<unknown>;
 }
 
+/** Reads what is to be kept of a task whose result the handler has not received. */
+type Lookup = () => Promise<AwaitedResult | undefined>;
+
 export const RESULT = `${FOLLOW_UP}result `;
 const MAX_CAUSES = 16;
+const LOOKUPS_AT_ONCE = 32;
 
 /** True if a record with this name is the copy of a task's result, and so no effect. */
 export function isAwaitedResult(name: string): boolean {
@@ -38,14 +41,15 @@ function idsOf({ name }: EffectRecord): string[] {
 }
 
 /**
- * Copies the results that one execution has awaited into the records of its work, which outlive a
+ * Copies the results of the children of one execution into the records of its work, which outlive a
  * wait and a dead letter. Otherwise a later execution would find a result expired, and submit its
  * task again. A handler that succeeds within the grace period writes nothing.
  */
 export class AwaitedResults {
   readonly #records: ResultRecords;
-  readonly #uncopied = new Map<string, AwaitedResult>();
+  readonly #uncopied = new Map<string, AwaitedResult | Lookup>();
   readonly #writes = new Map<string, Promise<unknown>>();
+  #copying: Promise<unknown> | undefined;
   #state: "running" | "returned" | "interrupted" = "running";
   /** False once the handler has failed because a task has. */
   #keepsFailures = true;
@@ -56,11 +60,12 @@ export class AwaitedResults {
     this.#records = records;
   }
 
-  add(result: AwaitedResult): void {
-    this.#uncopied.set(result.ids[0], result);
+  /** @param graceMs how long a running handler may leave the result uncopied, by default for ever */
+  add(task: string, result: AwaitedResult | Lookup, graceMs?: number): void {
+    if (typeof result === "object" || !this.#uncopied.has(task)) this.#uncopied.set(task, result);
     if (this.#state === "interrupted") this.#copyAll();
-    else if (this.#state === "running")
-      this.#timer ??= setTimeout(() => this.#copyAll(), result.graceMs).unref();
+    else if (this.#state === "running" && graceMs !== undefined)
+      this.#timer ??= setTimeout(() => this.#copyAll(), graceMs).unref();
   }
 
   /** Resolves with the latest copy that an earlier execution has stored under this id. */
@@ -85,25 +90,31 @@ export class AwaitedResults {
       link = link.cause;
     }
     this.#copyAll();
-    await Promise.all(this.#writes.values());
+    await this.#copying;
   }
 
   #copyAll(): void {
     clearTimeout(this.#timer);
     this.#timer = undefined;
-    for (const result of this.#uncopied.values()) {
-      if (result.isFailure && !this.#keepsFailures) continue;
-      const name = RESULT + [result.version, ...result.ids].join(" ");
-      void getOrInsert(this.#writes, name, () => this.#write(name, result));
-    }
+    const all = [...this.#uncopied];
     this.#uncopied.clear();
+    const lookups = all.filter(([, one]) => typeof one === "function");
+    this.#copying = Promise.all([
+      this.#copying,
+      ...all.filter(([, one]) => typeof one === "object").map((one) => this.#copy(...one)),
+      mapConcurrently(lookups, LOOKUPS_AT_ONCE, (one) => this.#copy(...one)),
+    ]);
   }
 
-  async #write(name: string, result: AwaitedResult): Promise<void> {
-    const [task] = result.ids;
+  async #copy(task: string, given: AwaitedResult | Lookup): Promise<void> {
     try {
-      if ((await this.#index()).get(task)?.name === name) return;
-      await this.#records.keepFirst(name, await result.copy());
+      const result = typeof given === "function" ? await given() : given;
+      if (result === undefined || (result.isFailure && !this.#keepsFailures)) return;
+      const name = RESULT + [result.version, ...result.ids].join(" ");
+      await getOrInsert(this.#writes, name, async () => {
+        if ((await this.#index()).get(result.ids[0])?.name === name) return;
+        await this.#records.keepFirst(name, await result.copy());
+      });
     } catch (error) {
       const text = `The result of task ${task} is not kept for this work, which may submit the task again once that result has expired. ${String(error)}`;
       this.#records.warn(text);

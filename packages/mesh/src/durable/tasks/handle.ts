@@ -25,7 +25,14 @@ import { readBlob } from "../../data/blobs/blob.ts";
 import { isReference } from "../../data/blobs/reference.ts";
 import { isLargeLane, addressOf } from "../../transport/tasks/task-lane.ts";
 import { resultOwner, noHostForLarge } from "./large-values.ts";
-import { keepResult, keptResult, runningWaiters, type KeyedSubmission } from "./kept-results.ts";
+import {
+  expectResult,
+  keepResult,
+  keptResult,
+  runningWaiters,
+  type Child,
+  type KeyedSubmission,
+} from "./kept-results.ts";
 import { readResult } from "./message.ts";
 import { childLink, linkToRun } from "./cancel-links.ts";
 import type { StalledHosts } from "./stalled.ts";
@@ -113,6 +120,15 @@ export class Handle implements TaskHandle {
     this.#owner = owner;
     this.id = id;
     this.#fresh = fresh;
+  }
+
+  /** Makes the running work keep the task's result. Returns the task as a child of that work. */
+  asChild(isAwaited: boolean): Child {
+    const { services, watch } = this.#owner;
+    const waiters = runningWaiters();
+    const child = { id: this.id, submission: this.#submission, waiters, services, watch };
+    expectResult(child, isAwaited);
+    return child;
   }
 
   async status(): Promise<TaskStatus> {
@@ -252,9 +268,9 @@ export class Handle implements TaskHandle {
       if (clearing === undefined) ended(result);
       else clearing.then(ended).catch(fail);
     };
-    const waiters = runningWaiters();
+    const child = this.asChild(true);
     const openKept = async (missing: MeshError): Promise<void> => {
-      const kept = await keptResult(services, this.id, waiters);
+      const kept = await keptResult(services, this.id, child.waiters);
       if (kept) open(readResult(kept.result));
       else give(missing);
     };
@@ -265,7 +281,7 @@ export class Handle implements TaskHandle {
       {
         news: (envelope) => listener.news(envelope),
         ended: (result) => {
-          if (waiters.length > 0) keepResult(services, waiters, result, this.#submission);
+          keepResult(child, result);
           open(result);
         },
         unknown: (why) => (why.code === "NO_TASK" ? void openKept(why).catch(fail) : give(why)),

@@ -1,8 +1,10 @@
-// The form in which work keeps the results that its handler has awaited. A copy stays encrypted as
+// The form in which work keeps the results of its handler's children. A copy stays encrypted as
 // the result was, so it tells the readers of that work nothing, and `plexus forget` covers it.
 import {
   KINDS,
+  MeshError,
   runningNode,
+  type AwaitedResult,
   type AwaitedResults,
   type EffectRecord,
   type Envelope,
@@ -16,9 +18,11 @@ import { currentScope } from "../../runtime/handler-context.ts";
 import { envelopeBytes } from "../../runtime/stored-envelope.ts";
 import type { Encrypted } from "../../runtime/trust.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
+import { addressOf } from "../../transport/tasks/task-lane.ts";
 import { resultOwner } from "./large-values.ts";
-import { INPUT, finalState, readResult } from "./message.ts";
+import { INPUT, finalState, readResult, resultFields } from "./message.ts";
 import type { TaskServices } from "./services.ts";
+import type { TaskWatch } from "./watch.ts";
 
 /** The id that a submission's key leads to, and the fingerprint of its input. */
 export interface KeyedSubmission {
@@ -36,25 +40,72 @@ interface Copy {
 
 /** The longest time for which a result is lost with its waiter's process. */
 const GRACE_MS = 10_000;
+/** Precedes the ids of a placeholder, so that hosts of earlier releases take it for no result. */
+const OPEN = "@open-";
 
 /** The awaited results of the running node and of the running handler. */
-export function runningWaiters(): AwaitedResults[] {
+export function runningWaiters(): readonly AwaitedResults[] {
   return [runningNode.results(), currentScope()?.awaited()].filter((one) => !!one);
 }
 
+/** A task, with the work that has submitted it or waits for it. */
+export interface Child {
+  readonly id: string;
+  readonly submission: KeyedSubmission | undefined;
+  readonly waiters: readonly AwaitedResults[];
+  readonly services: TaskServices;
+  readonly watch: TaskWatch;
+}
+
 /** Gives a result, as it has come from the broker, to the work that has awaited it. */
-export function keepResult(
-  services: TaskServices,
-  waiters: readonly AwaitedResults[],
-  result: Envelope,
-  submission: KeyedSubmission | undefined,
-): void {
-  const { id, sentAt: version } = result;
-  const graceMs = Math.min(GRACE_MS, (services.store.resultsMs || Infinity) / 4);
-  const ids = submission && submission.id !== id ? ([id, submission.id] as const) : ([id] as const);
-  const copy = () => copyOf(services, result, submission?.input);
-  const isFailure = result.kind !== KINDS.response;
-  for (const waiter of waiters) waiter.add({ ids, version, isFailure, graceMs, copy });
+export function keepResult(child: Child, result: Envelope): void {
+  for (const waiter of child.waiters) waiter.add(child.id, toKeep(child, result), graceOf(child));
+}
+
+/**
+ * Has the work look for a child's result if it is interrupted before it has received that.
+ * @param isAwaited true if it also looks after the grace period, for the case that its host dies
+ */
+export function expectResult(child: Child, isAwaited: boolean): void {
+  const graceMs = isAwaited ? graceOf(child) : undefined;
+  const scope = currentScope();
+  for (const waiter of child.waiters) {
+    // A node's thread takes no record while its run is at rest, so only a handler gets late results.
+    const parent = waiter === scope?.awaitedResults ? scope.id : undefined;
+    waiter.add(child.id, () => lookUp({ ...child, waiters: [waiter] }, parent), graceMs);
+  }
+}
+
+/**
+ * For a task that has not ended, the work keeps a placeholder, and this process copies the result
+ * when it comes. If the process is gone by then, the placeholder keeps the task from running again.
+ */
+async function lookUp(child: Child, parent?: string): Promise<AwaitedResult | undefined> {
+  const { id, services, watch } = child;
+  const found = await services.retryUntilDecided(() => services.store.find(id));
+  if (found === undefined) return undefined;
+  if ("result" in found) return toKeep(child, readResult(found.result));
+  if (parent) watch.followFor(parent, id, (result) => keepResult(child, result));
+  const { agent, capability } = addressOf(found.queued.subject);
+  const name = `${agent}.${capability}`;
+  const text = `Task ${id} of ${name} has ended, and its result was deleted before this work could read it. To run that task again, give it another key, or retry this work's dead letter with --drop-failures.`;
+  const error = new MeshError("NO_VALUE", text);
+  const fields = resultFields({ id, client: "", name }, "", { error }, 1);
+  return { ...toKeep(child, fields as Envelope, OPEN), version: 0, isFailure: false };
+}
+
+function toKeep({ id, services, submission }: Child, result: Envelope, prefix = ""): AwaitedResult {
+  const others = submission && submission.id !== id ? [prefix + submission.id] : [];
+  return {
+    ids: [prefix + id, ...others],
+    version: result.sentAt,
+    isFailure: result.kind !== KINDS.response,
+    copy: () => copyOf(services, result, submission?.input),
+  };
+}
+
+function graceOf({ services }: Child): number {
+  return Math.min(GRACE_MS, (services.store.resultsMs || Infinity) / 4);
 }
 
 async function copyOf(services: TaskServices, result: Envelope, input?: string): Promise<Copy> {
@@ -85,14 +136,18 @@ export async function findCopy(id: string, waiters = runningWaiters()): Promise<
   return undefined;
 }
 
-/** Returns such a copy in the form of a stored result, with the id of its task. */
+/** Returns such a copy, or the placeholder of a task that is gone, in the form of a stored result. */
 export async function keptResult(
   services: TaskServices,
   id: string,
-  waiters?: AwaitedResults[],
+  waiters?: readonly AwaitedResults[],
 ): Promise<{ readonly id: string; readonly result: StoredMessage } | undefined> {
   const copy = await findCopy(id, waiters);
-  return copy && asStored(services, copy);
+  if (copy) return asStored(services, copy);
+  const placeholder = await findCopy(OPEN + id, waiters);
+  if (placeholder === undefined) return undefined;
+  const found = await services.retryUntilDecided(() => services.store.find(placeholder.id));
+  return found ? undefined : asStored(services, placeholder);
 }
 
 /** The task whose failure the record of a copy holds. Undefined for any other result. */

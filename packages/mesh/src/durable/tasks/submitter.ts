@@ -167,9 +167,8 @@ export class TaskSubmitter implements HandleOwner {
     if (options.about !== undefined) {
       clear = Uint8Array.from(clear); // copy, because the encoder reuses its buffer on the next call
       const token = aboutToken(contract, options.about);
-      personal = await runtime.personalKeys.ensure(keyBucket("agent", contract.name), token, {
-        untilMs,
-      });
+      const bucket = keyBucket("agent", contract.name);
+      personal = await runtime.personalKeys.ensure(bucket, token, { untilMs });
     }
     const task = { id, name: `${contract.name}.${name}`, key: personal };
     if (key !== undefined && typeof lineage === "object") clear = Uint8Array.from(clear); // as above
@@ -190,6 +189,7 @@ export class TaskSubmitter implements HandleOwner {
         key === undefined ? undefined : { id: firstId, input: inputHeader(print, owner) };
       const handle = new Handle(this, found?.id ?? id, !found, capability, !keyed, keyed);
       if (found) handle.found = found.result ? finalState(readResult(found.result)) : "open";
+      handle.asChild(false);
       return handle;
     };
     const given = wanted ? ([wanted.input, wanted.input] as const) : ([input, made] as const);
