@@ -272,7 +272,7 @@ test("a submission whose start is computed from the clock is not repeated, but a
   expect(ids.size).toBe(1);
 });
 
-test("a dead letter submits again only those expired tasks that its handler newly asks about", async () => {
+test("a dead letter submits no expired task again, even if its handler newly asks about it", async () => {
   const mesh = await meshes.join({ tasks: { results: "3s" } });
   const mails: string[] = [];
   await mesh.host(Mailer, { mail: (text) => (mails.push(text), text) });
@@ -291,7 +291,23 @@ test("a dead letter submits again only those expired tasks that its handler newl
   await sleep(5_000);
   mended = true;
   await (await mesh.tasks.deadLetters.retry(task.id)).result();
-  expect(mails.slice(4)).toEqual(["keyed", "keyless", "heard"]);
+  expect(mails).toHaveLength(4);
+});
+
+test("a task's late retry repeats no command whose id the key has forgotten", async () => {
+  const mesh = await meshes.join();
+  await targets(mesh);
+  const nails = mesh.get(Stock, "nails");
+  let mended = false;
+  const task = await start(mesh, "task", async ({ id }) => {
+    await nails.add(5_000, { id: `${id}:box` });
+    if (!mended) throw new MeshError("INVALID_INPUT", "a bug");
+  });
+  await expect(task.result()).rejects.toThrow("a bug");
+  for (const _ of upTo(14)) await Promise.all(upTo(100).map(() => nails.add(1)));
+  mended = true;
+  await (await mesh.tasks.deadLetters.retry(task.id)).result();
+  expect(await nails.count(null)).toBe(6_400);
 });
 
 const dropped = (warnings: string[]) => warnings.filter((text) => text.includes("has dropped"));

@@ -134,3 +134,47 @@ test("a prune spares the runs that dead work has started, so that its retry repe
   for (const { id } of await deadLetters.list()) await (await deadLetters.retry(id)).result();
   expect(glued.toSorted()).toEqual(["atlas", "bible", "novel"]);
 });
+
+test("a prune spares the threads that dead and waiting work has named, until that work ends", async () => {
+  const mesh = await meshes.join();
+  const glued: string[] = [];
+  const graph = new StateGraph({ title: z.string() }, { name: "bind" })
+    .addNode("glue", ({ title }) => (glued.push(title), {}))
+    .addEdge(START, "glue")
+    .addEdge("glue", END)
+    .compile();
+  await hostGraph(mesh, graph);
+  const remote = remoteGraph(mesh, graph);
+  const durable = { retry: { first: "1h", max: "1h" } } as const;
+  const Shop = agent("shop", {
+    capabilities: { order: { input: z.string(), output: z.void(), durable } },
+  });
+  let isBroken = true;
+  await mesh.host(Shop, {
+    async order(title, { id }) {
+      await remote.invoke({ title }, { thread: `shelf of ${title}` });
+      await remote.invoke({ title: `${title} II` }, { id });
+      if (isBroken) throw title === "atlas" ? bug() : new Error("The glue is wet.");
+    },
+  });
+  const dead = await mesh.submit(Shop, "order", "atlas");
+  const waiting = await mesh.submit(Shop, "order", "bible");
+  await expect(dead.result()).rejects.toThrow("budget");
+  await expect.poll(async () => (await waiting.status()).attempt, SOON).toBe(2);
+  const prune = async () => (await mesh.prune({ threads: "0s" })).places;
+
+  expect(await prune()).toMatchObject([{ deleted: 0 }]);
+  isBroken = false;
+  await (await mesh.tasks.deadLetters.retry(dead.id)).result();
+  await waiting.cancel();
+  expect(glued).toHaveLength(4);
+  await expect
+    .poll(
+      () =>
+        prune()
+          .then(() => remote.getState("shelf of bible"))
+          .catch(({ code }) => code),
+      SOON,
+    )
+    .toBe("NO_RUN");
+});

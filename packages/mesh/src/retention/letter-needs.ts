@@ -1,9 +1,18 @@
-import { decodePayload, demandUnsealed, ignoring, isSealed, readLineage } from "@plexus/core";
+import {
+  decodePayload,
+  demandUnsealed,
+  escapeKey,
+  fingerprint,
+  ignoring,
+  isSealed,
+  readLineage,
+} from "@plexus/core";
 import { ifReadable } from "../base/expected-errors.ts";
 import { deadTasks } from "../durable/listeners/task-lists.ts";
 import { recordsSuffix } from "../durable/threads/record.ts";
 import { EffectRecords } from "../durable/workers/effect-records.ts";
 import { entriesIn } from "../runtime/sends/kept-entries.ts";
+import { notedThreads, usesRecord } from "../runtime/sends/used-threads.ts";
 import { readEnvelope } from "../runtime/stored-envelope.ts";
 import { listAll } from "../transport/jetstream/broker-api.ts";
 import { noneWithoutStream } from "../transport/jetstream/error.ts";
@@ -14,9 +23,9 @@ import type { Pass } from "./pass.ts";
 
 const LEAST_MARGIN_MS = 600_000; // a process records its spending some time after the call
 
-/** The threads that dead letters and queued tasks may continue, as the suffixes of their records. */
-export async function neededThreads(pass: Pass, agent: string): Promise<Set<string>> {
-  const threads = new Set(await Array.fromAsync(idsOfSends(pass)));
+/** Returns a test for the threads that dead letters and queued tasks need, by their suffixes. */
+export async function neededThreads(pass: Pass, agent: string) {
+  const threads = new Set<string>();
   // Look twice, because a retry moves a task. It is stored anew before it is removed.
   for (const kind of ["dead", "tasks", "dead"] as const) {
     for (const { stream, root } of await streamsOf(pass, kind)) {
@@ -35,19 +44,28 @@ export async function neededThreads(pass: Pass, agent: string): Promise<Set<stri
       }
     }
   }
-  return new Set([...threads].map(recordsSuffix));
+  const prints = new Set<string>();
+  for await (const records of recordsOfSenders(pass, agent, (id) => threads.has(`task@${id}`))) {
+    for (const print of notedThreads(records)) prints.add(print);
+    // A run that was started without a thread has the id of its send as one, also after a crash.
+    const sends = ifReadable(() => entriesIn(records)); // a person's are encrypted
+    for (const { intent } of [...(sends?.values() ?? [])].flat()) threads.add(intent.id);
+  }
+  for (const thread of threads) prints.add(fingerprint(recordsSuffix(thread)));
+  return (suffix: string): boolean => prints.has(fingerprint(suffix));
 }
 
-/** The ids of the dead letters' sends. A run that was started without a thread has its id as one. */
-async function* idsOfSends(pass: Pass): AsyncGenerator<string> {
+/** The records of each dead letter, and of each open task that has noted one of the agent's threads. */
+async function* recordsOfSenders(pass: Pass, agent: string, isOpen: (id: string) => boolean) {
   for (const tasks of await pass.ask(() => allQueues(pass))) {
-    const letters = () => noneWithoutStream(deadTasks(tasks, "*", "*"));
-    for (const id of (await pass.ask(letters)) ?? []) {
+    const letters = await pass.ask(() => noneWithoutStream(deadTasks(tasks, "*", "*")));
+    const filter = tasks.runtime.subjects.effect("*", escapeKey(usesRecord(agent)));
+    const users = [...(await pass.subjects(tasks.store.effects, filter)).keys()];
+    const open = users.map((subject) => subject.split(".").at(-2)!).filter(isOpen);
+    for (const id of new Set([...(letters ?? []), ...open])) {
       pass.throwIfCanceled();
       const read = () => EffectRecords.ofTask(tasks, id);
-      const records = await pass.ask(read).catch(ignoring("UNTRUSTED", "BAD_MESSAGE"));
-      const sends = records && ifReadable(() => entriesIn(records)); // a person's are encrypted
-      for (const group of sends?.values() ?? []) yield* group.map(({ intent }) => intent.id);
+      yield (await pass.ask(read).catch(ignoring("UNTRUSTED", "BAD_MESSAGE"))) ?? [];
     }
   }
 }

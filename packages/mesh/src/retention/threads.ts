@@ -70,8 +70,8 @@ export class ThreadEraser {
   readonly #stream: string;
   readonly #keys: KeyStore;
   #hasCapacity = false;
-  /** The threads that stay for the retry of a dead letter, or for a queued task. */
-  #needed: ReadonlySet<string> = new Set();
+  /** True for a thread that stays for the retry of a dead letter, or for a queued task. */
+  #isNeeded: (token: string) => boolean = () => false;
   /** The lowest sequence of a last record among the threads that stay, except for the old unfinished ones. */
   #oldestKept = Infinity;
 
@@ -87,7 +87,7 @@ export class ThreadEraser {
   async prune(ageMs: number): Promise<void> {
     const aged = await this.#pass.aged(this.#stream, ageMs);
     if (aged === undefined) return;
-    this.#needed = await neededThreads(this.#pass, this.#contract.name);
+    this.#isNeeded = await neededThreads(this.#pass, this.#contract.name);
     const index = this.#subject(INDEX_PARTITION, INDEXED);
     const indexed = await this.#pass.ask(() => this.#pass.js.last(this.#stream, index));
     for (let partition = 0; partition < this.#contract.partitions; partition++) {
@@ -152,7 +152,7 @@ export class ThreadEraser {
       const messages = subjects.flatMap((subject) => last.get(subject) ?? []);
       const record = last.get(this.#subject(partition, token));
       const isYoung = messages.some(({ storedAt }) => storedAt > cutoff);
-      if (messages.length === 0 || isYoung || this.#needed.has(token)) {
+      if (messages.length === 0 || isYoung || this.#isNeeded(token)) {
         this.#keep(record?.sequence);
         continue;
       }

@@ -21,10 +21,13 @@ export interface SendOnce {
   store(): Promise<void>;
 }
 
-/** Undefined if the running code is executed only once. */
-export function sendOnce(): SendOnce | undefined {
+/**
+ * Undefined if the running code is executed only once.
+ * @param statedId the id that the code has given to a send whose target may forget that id
+ */
+export function sendOnce(statedId?: string): SendOnce | undefined {
   const scope = currentScope();
-  scope?.noteUnsafeSend?.();
+  if (statedId === undefined) scope?.noteUnsafeSend?.();
   const node = runningNode.sender(scope?.recordsSends === true);
   if (node === "polls" || (node === undefined && !scope?.recordsSends)) return undefined;
   const sends = node ? sendsOfNode(node) : sendsOfHandler(scope!);
@@ -33,6 +36,7 @@ export function sendOnce(): SendOnce | undefined {
   const outer = node ? "" : scope!.effectKey;
   const origin: Origin = {
     within: `${outer} ${step?.graph} ${step?.step} ${effectsInside(node?.around)}`,
+    statedId,
     place: currentPlace(),
     onWait: () => branchesMs(scope?.deadlineMs),
   };

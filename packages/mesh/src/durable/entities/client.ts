@@ -24,6 +24,7 @@ import { z } from "zod";
 import { nowMs, nowUs } from "../../base/clock.ts";
 import { isSecret, type Cipher, type Once } from "../../runtime/sends/follow-up.ts";
 import { afterStallCheck, cipherOf, sendOnce } from "../../runtime/send-once.ts";
+import { noteThread } from "../../runtime/sends/used-threads.ts";
 import { outsideSchema } from "../../base/schema-issues.ts";
 import { currentScope, outgoingTrace } from "../../runtime/handler-context.ts";
 import { EntityCall } from "./command-call.ts";
@@ -151,7 +152,7 @@ export class EntityCaller {
         if (once === undefined) return this.#direct(() => this.#execute(name, key, input, options));
         const route = this.#routes.get(name)!;
         const { runtime } = this.#services;
-        const isIdUnstored = currentScope()?.once === undefined;
+        const isIdUnstored = options?.id === undefined && currentScope()?.once === undefined;
         let wasRead = false;
         const onRead = () => void (wasRead = true);
         // Record the output as it has arrived, because its schema may transform it.
@@ -201,11 +202,15 @@ export class EntityCaller {
   #once(name: string, id: string | undefined): Once | undefined {
     if (makesOwnIds(this.#entity)) return undefined;
     const ofListener = currentScope()?.once;
-    if (ofListener || id !== undefined || this.#entity.commands[name]!.readOnly) return ofListener;
-    const once = sendOnce();
+    if (ofListener || this.#entity.commands[name]!.readOnly) return ofListener;
+    const once = sendOnce(id);
     return (
       once &&
-      ((one) => once({ ...one, send: (...given) => afterStallCheck(() => one.send(...given)) }))
+      ((one) =>
+        once({
+          ...one,
+          send: (own, ...rest) => afterStallCheck(() => one.send(id ?? own, ...rest)),
+        }))
     );
   }
 
@@ -234,6 +239,8 @@ export class EntityCaller {
     route?: EntityRoute,
   ): Promise<unknown> {
     this.#account(name);
+    if (this.#entity !== Workspaces && makesOwnIds(this.#entity))
+      noteThread(this.#entity.name, key);
     const called = {
       name,
       key,

@@ -29,9 +29,11 @@ export interface Sender extends ResultRecords {
 export interface Origin extends Pick<Search<KeptEntry>, "place" | "onWait"> {
   /** Names the effects and the node around the send. */
   readonly within: string;
+  /** A send with an id of its own is never refused, because its target judges other content. */
+  readonly statedId?: string | undefined;
 }
 
-interface Request extends Search<KeptEntry> {
+interface Request extends Search<KeptEntry>, Pick<Origin, "statedId"> {
   readonly send: KeptSend<unknown>;
   readonly group: SendGroup<KeptEntry>;
   /** The entry of the send, if it turns out to be new. */
@@ -85,7 +87,7 @@ export class KeptSends {
       void this.store();
       for (const group of this.#groups.values()) group.forgetHeld();
     }
-    const key = `${send.name}\0${send.target}\0${origin.within}`;
+    const key = `${send.name}\0${send.target}\0${origin.within}${origin.statedId ?? ""}`;
     const intent = { ...send.terms, id, at: Date.now() };
     const own: KeptEntry = { key, intent, value, state: "open", blocks: true, isInDoubt: true };
     const loading = this.#load();
@@ -167,7 +169,7 @@ export class KeptSends {
     const encrypted = group.unused.filter((one) => one.encrypted && !one.result);
     const cipher = encrypted.length > 0 ? await send.cipher?.() : undefined;
     for (const one of encrypted) one.result = cipher?.decrypt(one.encrypted);
-    while (!group.mayGoOn(request))
+    while (request.statedId === undefined && !group.mayGoOn(request))
       if (!(await group.unblock(request, (one) => this.#note(one, "unsent")))) {
         const isUnknown = send.explains && group.unused.some((one) => one.blocks && one.isInDoubt);
         return this.#refuse(request, isUnknown ? doubtfulSend : changedSend, group.unused);
