@@ -15,9 +15,10 @@ export {
 export {
   ADMIN, agent, BallotPaper, decodePayload, describeAgent, describeEntity, encodePayload, entity,
   Envelope, ERROR_CODES, escapeKey, FrameWriter, fromWireError, isMeshError, journal, MeshError,
-  onAbort, only, partitionOf, raceSignal, readFrame, role, sleep, state, toMeshError, toMs, topic,
+  onAbort, only, partitionOf, raceSignal, readFrame, role, state, toMeshError, toMs, topic,
   deadLetterTopic,
 } from "@plexus/core";
+export { sleep } from "./sleep.ts";
 // oxfmt-ignore
 export type {
   AccessOptions, Activity, AgentFigures, AnswerOptions, Appended, AppendOf, AppendOptions,

@@ -180,6 +180,7 @@ export {
   bothLimits,
   afterPause,
   arrivedAt,
+  isTick,
   belowKey,
   cascadeOf,
   extendTrail,

@@ -1,8 +1,10 @@
 import { agent, role, topic, type Listening } from "@plexus/core";
 import { consoleRole } from "@plexus/gateway";
 import { continueLoop, pausedLoops, type Mesh } from "@plexus/mesh";
+import { END, START, StateGraph, hostGraph, remoteGraph } from "@plexus/workflow";
 import { expect, test } from "vitest";
 import { z } from "zod";
+import { sleep } from "../../../packages/bundle/src/sleep.ts";
 import { plexus } from "../../support/cli.ts";
 import { pauseAfter } from "../../support/loops.ts";
 import { metric, silent, upTo, useMeshes } from "../../support/mesh.ts";
@@ -123,6 +125,60 @@ test("a tick with a delay is no loop", async () => {
   await mesh.publish(Bids, { lane: 0, n: 0 });
   await counts(mesh).toMatchObject({ completed: 9 });
   expect(await pausedLoops(mesh)).toEqual([]);
+});
+
+test("a listener and a task that sleep and then send to themselves are no loops", async () => {
+  const mesh = await meshes.join({ maxHops: 3 });
+  const tick = async (n: number, next: () => unknown) => {
+    if (n === 1) await pauseAfter(mesh, 0);
+    await sleep(100);
+    if (n < 6) await next();
+  };
+  await mesh.host(seller(), {
+    answer: ({ n }, context) => tick(n, () => context.emit(Bids, { lane: 0, n: n + 1 })),
+  });
+  await mesh.host(Miner, { dig: (n) => tick(n, () => mesh.submit(Miner, "dig", n + 1)) });
+  await mesh.publish(Bids, { lane: 0, n: 0 });
+  await mesh.submit(Miner, "dig", 0);
+  await expect
+    .poll(async () => (await mesh.tasks.search()).counts)
+    .toMatchObject({ completed: 14 });
+});
+
+test("a listener whose graph sleeps before it sends the next tick is no loop", async () => {
+  const mesh = await meshes.join();
+  const graph = new StateGraph({ n: z.number() }, { name: "clock" })
+    .addNode("wait", (_, ctx) => (ctx.sleep(100), {}))
+    .addNode("tick", ({ n }) => mesh.publish(Bids, { lane: 0, n: n + 1 }).then(() => ({})))
+    .addEdge(START, "wait")
+    .addEdge("wait", "tick")
+    .addEdge("tick", END)
+    .compile();
+  await hostGraph(mesh, graph);
+  await mesh.host(seller(), {
+    async answer({ n }) {
+      if (n === 1) await pauseAfter(mesh, 0);
+      if (n < 4) await remoteGraph(mesh, graph).invoke({ n });
+    },
+  });
+  await mesh.publish(Bids, { lane: 0, n: 0 });
+  await expect.poll(async () => (await mesh.tasks.search()).counts).toMatchObject({ completed: 5 });
+});
+
+test("agents that answer each other pause, although they sleep and tick in between", async () => {
+  const mesh = await meshes.join();
+  await mesh.host(Buyer, {
+    answer: ({ n }, context) => sleep(100).then(() => context.emit(Bids, { lane: 0, n: n + 1 })),
+  });
+  await mesh.host(seller(), {
+    async answer({ lane, n }, context) {
+      if (n === 1) await pauseAfter(mesh, 2);
+      await sleep(100);
+      context.emit(lane === 0 ? Bids : Asks, { lane: 1, n: n + 1 });
+    },
+  });
+  await mesh.publish(Bids, { lane: 0, n: 0 });
+  await paused(mesh).toMatchObject([{ returns: 2 }]);
 });
 
 test("neither results that come back once nor a fan-out after a loop are counted", async () => {

@@ -40,19 +40,7 @@ export function settledWithin(work: Promise<unknown>, ms: number): Promise<boole
   });
 }
 
-/**
- * Waits for a number of milliseconds. If the signal fires first, it rejects with the signal's reason, so a handler that is
- * canceled ends with the error that says why.
- *
- * @example
- * ```ts
- * import { sleep, type Context } from "plexus";
- *
- * async function poll(ready: () => boolean, { signal }: Context): Promise<void> {
- *   while (!ready()) await sleep(500, signal);
- * }
- * ```
- */
+/** Waits for a number of milliseconds. If the signal fires first, it rejects with its reason. */
 export function sleep(ms: number, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve, reject) => {
     const timer = setTimeout(

@@ -122,7 +122,7 @@ export function packLineage(lineage: Lineage): Uint8Array {
   const fields = [hops, trail, left, until, accounts];
   const place = cascade ? cascadeFields(cascade) : null;
   const all = [...fields, tenant ?? null, rounds ?? 0, place];
-  if (loop) return pack([...all, [loop.id, loop.way, loop.returns, loop.counts]]);
+  if (loop) return pack([...all, [loop.id, loop.way, loop.returns, loop.counts, loop.slept]]);
   if (cascade) return pack(all);
   if (rounds) return pack([...fields, tenant ?? null, rounds]);
   return pack(tenant === undefined ? fields : [...fields, tenant]);
@@ -192,10 +192,15 @@ export function afterPause(cascade: Cascade): Cascade {
   return { ...cascade, way: cascade.way.at(-1)?.split(".", 1) ?? [] };
 }
 
+/** True if a listener or a task has slept, and then sent this message to itself. */
+export function isTick(receiver: string, loop: Partial<Loop> | undefined): boolean {
+  return loop?.slept === true && loop.way?.at(-1) === receiver;
+}
+
 /** The loop of a message that arrives at a listener, a task or an assistant. */
-export function arrivedAt(name: string, id: string, before?: Pick<Loop, "way" | "returns">): Loop {
+export function arrivedAt(name: string, id: string, before?: Partial<Loop>): Loop {
   const { way = [], returns: earlier = 0 } = before ?? {};
-  const isBack = way.includes(name);
+  const isBack = way.includes(name) && !isTick(name, before);
   return {
     id,
     way: [...way.filter((one) => one !== name), name].slice(-MAX_WAY),
@@ -241,10 +246,11 @@ function readCascade(fields: unknown[]): Cascade | undefined {
   return cascade;
 }
 
-function readLoop([id, way, returns, counts]: unknown[]): Loop | undefined {
+function readLoop([id, way, returns, counts, slept]: unknown[]): Loop | undefined {
   if (!(isRequestLoop(id) || isCascadeId(id)) || !Array.isArray(way)) return undefined;
   const names = way.slice(-MAX_WAY).filter(isSubject);
-  return { id, way: names, returns: count(returns) ?? 0, counts: counts === true };
+  const loop = { id, way: names, returns: count(returns) ?? 0, counts: counts === true };
+  return slept === true ? { ...loop, slept } : loop;
 }
 
 function readLimits(left: unknown, until: unknown, list: unknown): Limits | undefined {

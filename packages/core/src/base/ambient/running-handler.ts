@@ -43,6 +43,8 @@ export interface Loop {
   readonly returns: number;
   /** True if this very message counts toward the loop's pause. */
   readonly counts: boolean;
+  /** True if the sender of this very message has slept, so that it may be a tick. */
+  readonly slept?: boolean | undefined;
 }
 
 /** @internal The place of stored work in the chain of messages that has caused it. */
@@ -127,7 +129,7 @@ export const runningHandler = {
    */
   node: (): { renew(): void } | undefined => undefined,
   /** An object that identifies the running handler and renews its default deadline. Undefined if no handler is running. */
-  identity: (): { renew(): void } | undefined => undefined,
+  identity: (): { renew(): void; slept(ms: number): void } | undefined => undefined,
   /** @internal Undefined if no handler is running. */
   scope: (): RunningScope | undefined => undefined,
   /** True if the handler's request limits the money or the tokens that models may use. */

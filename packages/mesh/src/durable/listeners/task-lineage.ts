@@ -2,6 +2,7 @@ import {
   arrivedAt,
   bothLimits,
   cascadeOf,
+  isTick,
   packLineage,
   readLineage,
   type Cascade,
@@ -53,7 +54,8 @@ export function taskLineage(
   const { on } = subscription;
   const before = lineageOf(events[0]!);
   const cascade = taskCascade(subscription, events);
-  const lineage = { ...before, cascade, loop: taskLoop(subscription.name, before) };
+  const hops = isTick(subscription.name, before.loop) ? Math.max(1, before.hops - 1) : before.hops;
+  const lineage = { ...before, hops, cascade, loop: taskLoop(subscription.name, before) };
   const payers = hasListenerBudget(on, events[0]!) ? events : events.slice(0, 1);
   const limits = pooled(
     payers.map((event, at) => limitsFor(on, event, at ? `${task}-${at}` : task)),
@@ -72,9 +74,9 @@ export function taskLineage(
 /** A cascade lists its listeners itself, so it needs a loop only when it has come back to one. */
 function taskLoop(listener: string, { cascade, loop }: Lineage): Loop | undefined {
   if (!cascade || (!loop && !cascade.way.includes(listener))) return undefined;
-  const { way = [], returns = 0 } = loop ?? {};
+  const way = loop?.way ?? [];
   const earlier = cascade.way.filter((one) => !way.includes(one));
-  return arrivedAt(listener, cascade.id, { way: [...earlier, ...way], returns });
+  return arrivedAt(listener, cascade.id, { ...loop, way: [...earlier, ...way] });
 }
 
 function taskCascade(

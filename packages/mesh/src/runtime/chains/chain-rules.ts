@@ -6,6 +6,7 @@ import {
   hasCountedCalls,
   isCascadeId,
   isMeshError,
+  isTick,
   loopOf,
   ofOperation,
   packLineage,
@@ -37,7 +38,7 @@ import { LoopPauses } from "./loop-pauses.ts";
 
 /** The default hop limit. A conversation of hundreds of turns stays far below it, and a runaway chain reaches it within a second. */
 const DEFAULT_MAX_HOPS = 1_000;
-/** A delay this long begins a new chain. Under the default limit, so much work earns back a hop. */
+/** A delay this long begins a new chain, and a sleep makes a tick. So much work earns back a hop. */
 const MS_PER_HOP = 100;
 /** The limit on nested calls. Each waiting call holds a slot, so a chain must end before an agent runs out of slots. */
 const MAX_DEPTH = 100;
@@ -101,7 +102,8 @@ export class MessageChains implements Chains {
     if (scope === undefined) return packLineage({ hops: 0, trail: [target], limits: own, tenant });
     const before = this.#passedOn(scope, delayMs);
     const rounds = this.#countRounds(before, target, scope.waitedForModel ? 1 : 0, 0);
-    const next = this.#follow({ ...before, rounds }, target, depth, scope);
+    const hops = isTask && isTick(target, before.loop) ? before.hops - 1 : before.hops;
+    const next = this.#follow({ ...before, hops, rounds }, target, depth, scope);
     const loop = isTask ? loopAt(target, scope, before) : before.loop;
     const cascade = this.#continued(before, scope, delayMs);
     if (!admitted && (next.limits?.until ?? Infinity) <= nowUs())
@@ -176,13 +178,15 @@ export class MessageChains implements Chains {
   #passedOn(scope: Scope, delayMs: number): Lineage {
     const own = lineageOf(scope);
     if (delayMs >= MS_PER_HOP) return { ...own, hops: 0, rounds: 0, loop: undefined };
-    if (!own.loop?.counts) return own;
-    const passed = { ...own, loop: { ...own.loop, counts: false } };
-    // This loop pauses by itself, so the default limit must not end it.
-    return this.#stated === undefined ? { ...passed, hops: 0, rounds: 0 } : passed;
+    if (own.loop === undefined) return own;
+    const slept = (scope.sleptMs ?? 0) >= MS_PER_HOP;
+    const passed = { ...own, loop: { ...own.loop, counts: false, slept } };
+    // A counted loop pauses by itself, so the default limit must not end it.
+    const isPausable = own.loop.counts && this.#stated === undefined;
+    return isPausable ? { ...passed, hops: 0, rounds: 0 } : passed;
   }
 
-  /** Plexus cannot tell a tick's sleep from a model call, so work earns nothing against `maxHops`. */
+  /** Plexus cannot tell a user's own timer from a model call, so work earns nothing against `maxHops`. */
   #earnedHops(scope: Scope): number {
     return this.#stated === undefined ? Math.floor(scope.workedMs / MS_PER_HOP) : 0;
   }

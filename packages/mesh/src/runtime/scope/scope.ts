@@ -79,6 +79,7 @@ export class Scope implements Omit<TaskContext, "emit"> {
   /** Set in a capability's handler: the capability, and the `Mesh` that hosts it. */
   declare hosted?: { readonly capability: Capability; readonly mesh: object };
   declare waitedForModel?: true; // also set by a wait for another handler that waits for a model
+  declare sleptMs?: number; // time spent in Plexus's `sleep`, or in that of a node
   declare loopId?: string; // shared by the loops that this handler's tasks may begin
   declare absence?: MeshError; // set by a command that had found no host when time ran out
   /** Set in a repeated execution: the id under which its calls are counted. */
@@ -150,6 +151,10 @@ export class Scope implements Omit<TaskContext, "emit"> {
     if (this.ended || this.#canceled) return;
     const now = (this.#renewedMs = nowMs());
     if (this.#renewal) this.deadlineMs = this.#renewal.move(this.deadlineMs, this.limitMs, now);
+  }
+
+  slept(ms: number): void {
+    this.sleptMs = (this.sleptMs ?? 0) + ms;
   }
 
   get sender(): string {

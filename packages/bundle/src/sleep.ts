@@ -1,0 +1,21 @@
+import { runningHandler, sleep as wait } from "@plexus/core";
+
+/**
+ * Waits for a number of milliseconds. If the signal fires first, it rejects with the signal's reason, so a handler that is
+ * canceled ends with the error that says why. A listener or a task that sleeps for 100 ms or more,
+ * and then sends itself its next tick, does not count as a loop.
+ *
+ * @example
+ * ```ts
+ * import { sleep, type Context } from "plexus";
+ *
+ * async function poll(ready: () => boolean, { signal }: Context): Promise<void> {
+ *   while (!ready()) await sleep(500, signal);
+ * }
+ * ```
+ */
+export async function sleep(ms: number, signal?: AbortSignal): Promise<void> {
+  await wait(ms, signal);
+  // Plexus's own backoffs use the plain timer, because a retry must not make a loop a tick.
+  runningHandler.identity()?.slept(ms);
+}
