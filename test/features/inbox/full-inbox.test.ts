@@ -25,6 +25,7 @@ async function review({ questions }: Mesh, keys: Iterator<string>, answer: unkno
     const key = keys.next().value as string;
     const { id } = await questions.post(letter(key), { key });
     await questions.answer(id, answer);
+    await questions.wait(id);
     ids.push(id);
   }
   return ids;
@@ -46,6 +47,30 @@ test("open questions still fill the inbox", async () => {
   const keys = take(neighbors(), 9);
   for (const key of keys.slice(1)) await questions.post(letter(key), { key });
   await expect(questions.post(letter("last"), { key: keys[0] })).rejects.toThrow("inbox is full");
+});
+
+test("an answer that nobody has read outlasts those that have been read", async () => {
+  const mesh = await meshes.join();
+  const keys = neighbors();
+  const { id } = await mesh.questions.post("Edit it.", { key: keys.next().value });
+  await mesh.questions.answer(id, letter("edited"));
+  await review(mesh, keys, letter("other"));
+  expect(await mesh.questions.wait(id)).toMatchObject({ answer: letter("edited") });
+});
+
+test("a task whose question finds no room waits for it", async () => {
+  const mesh = await meshes.join();
+  const [key, ...others] = take(neighbors(), 9);
+  for (const one of others) await mesh.questions.post(letter(one), { key: one });
+  const send = { input: z.void(), output: z.string(), durable: true } as const;
+  const Clerk = agent("clerk", { capabilities: { send } });
+  await mesh.host(Clerk, {
+    send: async () => (await mesh.questions.post(letter("last"), { key })).state,
+  });
+  const task = await mesh.submit(Clerk, "send", undefined);
+  await expect.poll(() => task.status()).toMatchObject({ waitsFor: { code: "LIMIT_EXCEEDED" } });
+  await mesh.questions.withdraw(digest(others[0]));
+  expect(await task.result()).toBe("open");
 });
 
 test("a large answer is kept until its handler has ended, and then gives way", async () => {

@@ -30,6 +30,7 @@ import type { Expiry } from "./expiry.ts";
 import type { Dependent, Note } from "./notes.ts";
 import type { AskOptions, Question, QuestionAnswer } from "./question.ts";
 import type { QuestionReader } from "./reader.ts";
+import { isUnread } from "./retention.ts";
 import { digest } from "./known-threads.ts";
 import { REPLACED, post, type Posting, type Request } from "./versions.ts";
 import { closedOf, expiryOf, tenantOf, viewOf, type Sources } from "./view.ts";
@@ -189,7 +190,12 @@ export class Asking {
     let isTried = false;
     return async () => {
       const sources = await this.#settled(id);
-      if (!work || !sources.note?.asked || isTried) return sources;
+      if (!sources.note?.asked || isTried) return sources;
+      if (!work) {
+        const markRead = (note: Note) => (isUnread(note) ? { readers: [] } : undefined);
+        if (markRead(sources.note)) await notes.update(id, markRead).catch(failed);
+        return sources;
+      }
       const add = (note: Note) => note.asked && withReader(note, work.id);
       try {
         if (add(sources.note)) await notes.update(id, add);

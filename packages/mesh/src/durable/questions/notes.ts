@@ -1,5 +1,6 @@
 import {
   MeshError,
+  STREAM_FULL,
   backoffMs,
   decodePayload,
   encodePayload,
@@ -219,5 +220,6 @@ function withNotes(all: readonly Note[], changed: readonly Note[]): readonly Not
   throw new MeshError(
     "LIMIT_EXCEEDED",
     "The inbox is full. Answer or withdraw old questions, or let a rule expire them.",
+    { details: STREAM_FULL }, // stored work waits for room, as in a full store
   );
 }

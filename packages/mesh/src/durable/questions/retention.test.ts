@@ -15,7 +15,7 @@ function open(id: string, value = long(id)): Note {
 }
 
 function answered(note: Note, agoMs: number, answer: unknown = true, more?: Partial<Note>): Note {
-  return { ...note, closed: { state: "answered", at: NOW - agoMs, answer }, ...more };
+  return { ...note, closed: { state: "answered", at: NOW - agoMs, answer }, readers: [], ...more };
 }
 
 /** Returns `count` records, of which each is older than the one before. */
@@ -49,7 +49,7 @@ test("large answers give way, but not small ones or those that work awaits", () 
   const notes = [
     ...series(8, large),
     large("unread", 100, { readers: ["task"] }),
-    large("of 0.7.0", 101, { dependents: [{ work: "task", nonce: "n" }] }),
+    large("of 0.7.0", 101, { dependents: [{ work: "task", nonce: "n" }], readers: undefined }),
     answered(open("small", "?"), 102),
     large("read", 103, { dependents: [{ work: "task", nonce: "n" }], readers: [] }),
   ];

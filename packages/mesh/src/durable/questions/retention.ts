@@ -28,8 +28,8 @@ export function pruned(notes: readonly Note[], now: number): Note[] {
 
 /**
  * Makes room in a shard that is too large. Closed questions first lose their bodies, the oldest
- * first. If they still take half of the shard, those that no work awaits are dropped, the large
- * ones first. The newest record stays whole, because it is being written.
+ * first. If they still take half of the shard, those whose answer nobody needs are dropped, the
+ * large ones first. The newest record stays whole, because it is being written.
  */
 export function withRoom(notes: readonly Note[], now: number): readonly Note[] {
   let excess = sizeOf(notes) - MAX_BYTES;
@@ -53,7 +53,8 @@ export function withRoom(notes: readonly Note[], now: number): readonly Note[] {
   }
   const closedBytes = closed.reduce((sum, note) => sum + keptSize(note), 0);
   excess = Math.min(excess, closedBytes - MAX_BYTES / 2);
-  const { large = [], small = [] } = Object.groupBy(spare, (note) =>
+  const read = spare.filter((note) => !isUnread(note));
+  const { large = [], small = [] } = Object.groupBy(read, (note) =>
     keptSize(note) > SMALL_BYTES ? "large" : "small",
   );
   for (const note of [...large, ...small]) {
@@ -84,6 +85,11 @@ function withoutBody(note: Note): Note {
 
 function closedAt({ closed, expiry }: Note): number {
   return closed?.at ?? expiry?.at ?? Infinity;
+}
+
+/** True for the answer to a posted question, until a program has waited for it. */
+export function isUnread({ closed, readers, dependents }: Note): boolean {
+  return closed?.state === "answered" && (readers ?? dependents) === undefined;
 }
 
 /** True if stored work may still need the answer. Releases up to 0.7.0 name no readers. */
