@@ -177,3 +177,20 @@ test("a late answer is refused although the canceler has no right to the inbox",
   await staff.questions.answer(id, "yes");
   expect(await wanted.result()).toBe("yes");
 });
+
+test("a key's next task asks again, although its predecessor's answer is still kept", async () => {
+  const mesh = await meshes.join({ tasks: { results: "1s" } });
+  const pay = { input: z.void(), output: z.unknown(), durable: true } as const;
+  const Payroll = agent("payroll", { capabilities: { pay } });
+  await mesh.host(Payroll, {
+    pay: async (_, { id }) => (await mesh.questions.ask("Pay?", { key: `${id}:pay` })).answer,
+  });
+  const open = async () => (await mesh.questions.list()).questions;
+  for (const answer of [true, false]) {
+    const task = await mesh.submit(Payroll, "pay", undefined, { key: "wages" });
+    await expect.poll(open).toHaveLength(1);
+    await mesh.questions.answer((await open())[0]!.id, answer);
+    expect(await task.result()).toBe(answer);
+    if (answer) await expect.poll(() => task.status().catch(() => "gone")).toBe("gone");
+  }
+});

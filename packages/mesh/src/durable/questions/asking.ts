@@ -103,7 +103,7 @@ export class Asking {
       const posting = await this.#reader.notes.updateVersions(first, (versions): Posting => {
         const foreign = versions.find((one) => areStrangers(one.tenant, tenant));
         if (foreign) return { note: foreign, changed: [] };
-        return post(versions, { key, first, fresh, dependent, changer });
+        return post(versions.map(unlessLeftOver), { key, first, fresh, dependent, changer });
       });
       if ("failure" in posting) throw posting.failure;
       const { note, replaces } = posting;
@@ -283,6 +283,14 @@ export class Asking {
       .catch(unlessOutage);
     return undefined;
   }
+}
+
+/** A task whose key is used again has its predecessor's id, but must not get that one's answers. */
+function unlessLeftOver(note: Note): Note {
+  const { task, askedAt } = note.asked!;
+  const scope = runningWork()?.scope;
+  const isLeftOver = scope && scope.id === task && scope.isOfEarlierTask?.(askedAt);
+  return isLeftOver ? { ...note, abandoned: "The task that asked it has expired." } : note;
 }
 
 function isClosed({ run, note }: Sources): boolean {

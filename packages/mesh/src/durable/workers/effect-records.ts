@@ -302,11 +302,12 @@ export class EffectRecords {
     return current.filter((one) => !(dropped.has(one) && failureIn(this.#services, one)));
   }
 
-  /**
-   * Detects an effect of an earlier task with this id. A key whose result has expired reuses the id, maybe before the effects are swept.
-   */
   #isLeftOver(record: StoredMessage): boolean {
-    const { storedAt } = asFirstWritten(record);
+    return this.isOfEarlierTask(asFirstWritten(record).storedAt);
+  }
+
+  /** Detects a record of an earlier task with this id. A key whose result has expired reuses the id. */
+  isOfEarlierTask(storedAt: number): boolean {
     const { resultsMs } = this.#services.store;
     return resultsMs > 0 && this.#execution.submittedAt - storedAt > resultsMs * EXPIRED_SHARE;
   }

@@ -162,6 +162,10 @@ export class TaskScope extends EmittingScope {
     return !this.#execution.slot.over;
   }
 
+  override isOfEarlierTask(at: number): boolean {
+    return this.event === undefined && this.records.isOfEarlierTask(at);
+  }
+
   override addCancelLink(link: CancelLink): Promise<void> {
     return this.#execution.addCancelLink(link);
   }

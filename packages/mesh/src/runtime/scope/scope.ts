@@ -111,6 +111,8 @@ export class Scope implements Omit<TaskContext, "emit"> {
   declare sends?: KeptSends;
   /** Set in a task. Counts a call or a command as under way, until the returned function is called. */
   beginSend?(): () => void;
+  /** Set in a task. True for a time in the life of an expired task that had the same key. */
+  isOfEarlierTask?(at: number): boolean;
   /** Set in a task. */
   declare ledger?: TaskLedger;
   /** Set in the task of a group: the traceparents of its events whose traces are recorded. */
