@@ -214,3 +214,21 @@ test("a follower repeats a call without an answer at the retry of its dead lette
   await expect.poll(() => isDone, { timeout: 20_000 }).toBe(true);
   expect(debits).toEqual([900, 900]);
 });
+
+test("a follower without a name ends at a refused send, and can be started there again", async () => {
+  const { mesh, debits, task } = await shop(() => null);
+  await task.result();
+  const sales = mesh.journal(journal("refunds", { events: { sold: z.number() } }));
+  let executions = 0;
+  const pay = async () => {
+    await mesh.get(Bank).debit(++executions);
+    failIf(executions === 1);
+  };
+  const following = await sales.follow(pay);
+  await sales.append("ada", { type: "sold", data: 1 });
+  await expect(following.ended).rejects.toThrow("may be a repeat");
+  await (
+    await sales.follow(pay)
+  ).caughtUp;
+  expect(debits).toEqual([1, 3]);
+}, 15_000);

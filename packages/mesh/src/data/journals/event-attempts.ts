@@ -78,6 +78,7 @@ export class EventAttempts implements AttemptedWork<boolean> {
   #retried: AbortController | undefined;
   /** False from an operator's retry until the attempt that follows it. */
   #isAutomatic = true;
+  #isBroken = false;
 
   constructor(
     follower: EventFollower,
@@ -171,7 +172,8 @@ export class EventAttempts implements AttemptedWork<boolean> {
     if (stopping.aborted || (letter && halts.ofProcess)) return "left";
     if (count?.deaths) void count.countDeath(false); // the event only waits until its next attempt
     metrics.handlerErrors.with({ topic: journal }).value++;
-    return { error: outcome.error, accident: outcome.error !== scope.broken };
+    this.#isBroken = outcome.error === scope.broken;
+    return { error: outcome.error, accident: !this.#isBroken };
   }
 
   lastFailure(): PastFailure | undefined {
@@ -208,6 +210,8 @@ export class EventAttempts implements AttemptedWork<boolean> {
   /** Stores the dead letter. The event gets another try after a pause, or from an operator. */
   async giveUp(error: MeshError): Promise<boolean> {
     const { runtime, owner, stopping, letter, count } = this.follower;
+    // No attempt can pass a refused send or a repeated key, and no operator reaches this follower.
+    if (!letter && this.#isBroken) throw error;
     const isDeadly = count !== undefined && count.deaths >= MAX_DEATHS;
     const attempts = isDeadly ? count.deaths : this.#attempt++;
     if (letter) await raceSignal(letter.store(this.#event.sequence, error, attempts), stopping);

@@ -43,7 +43,7 @@ export interface JournalSubscription extends AsyncDisposable {
   readonly position: Position;
   /** Resolves when all events that were stored at the subscription's start are handled, except any that the broker has lost. */
   readonly caughtUp: Promise<void>;
-  /** Resolves when the subscription has stopped. Rejects with `INCOMPATIBLE_EVENT` or `BAD_MESSAGE` if it cannot continue. */
+  /** Resolves when the subscription has stopped. Rejects with the reason if it cannot continue, such as `INCOMPATIBLE_EVENT`. */
   readonly ended: Promise<void>;
   stop(): Promise<void>;
 }
