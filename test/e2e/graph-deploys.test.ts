@@ -146,25 +146,6 @@ test("a run keeps its new fields through a rollback of its hosts", async () => {
   expect(outputs).toEqual([whole, { urgent: true }, whole]);
 });
 
-const parcels = (address: z.ZodType<object, object>) =>
-  new StateGraph(
-    { address: address.transform((one) => ({ ...one, checked: true })) },
-    { name: "parcels" },
-  )
-    .addNode("confirm", (_, ctx) => void ctx.interrupt("Send it?"))
-    .addEdge(START, "confirm")
-    .addEdge("confirm", END)
-    .compile();
-
-test("a new host warns of a default that waiting runs do not get", async () => {
-  const Address = z.object({ city: z.string() });
-  const { mesh, about } = await watchedMesh();
-  await hostGraph(await meshes.join(), parcels(Address));
-  await remoteGraph(mesh, "parcels").invoke({ address: { city: "Oslo" } }, { thread: "t" });
-  await hostGraph(mesh, parcels(Address.extend({ floor: z.number().default(0) })));
-  await vi.waitFor(() => expect(about("new defaults of channel address")).toHaveLength(1), PATIENT);
-});
-
 test("a rollback that removes a reducer continues a working run, but not one that the reducer has failed", async () => {
   const [working, drains] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   const shipped: string[] = [];

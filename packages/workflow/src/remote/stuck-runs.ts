@@ -1,9 +1,8 @@
 import { isMeshError, type Checkpointer } from "@plexus/core";
 import type { Plan } from "../model/plan.ts";
 import { isOver } from "../model/task.ts";
-import { lackingDefaults } from "../storage/changed-channels.ts";
 import { continuationOf } from "../storage/continuation.ts";
-import { migrationFor, type Migration } from "../storage/migration.ts";
+import type { Migration } from "../storage/migration.ts";
 
 /** An unfinished run that a version of its graph cannot continue. */
 export interface StuckRun {
@@ -25,8 +24,6 @@ export interface RunsCheck {
   readonly stuck: number;
   /** The first 20 stuck runs. */
   readonly runs: readonly StuckRun[];
-  /** The channels in which some runs continue without a new default, because that stands before a `transform`. */
-  readonly lackingDefaults?: readonly string[];
 }
 
 const NAMED = 20;
@@ -43,27 +40,18 @@ export async function checkRuns(
   const time = AbortSignal.timeout(forMs);
   const threads = (store.underWay?.(time) ?? store.list())[Symbol.asyncIterator]();
   const runs: StuckRun[] = [];
-  const lacking = new Set<string>();
   let [checked, stuck, complete] = [0, 0, true];
   const work = async (): Promise<void> => {
     for (let next = await threads.next(); !time.aborted; next = await threads.next()) {
       if (next.done) return;
-      const found = await tryRun(plan, migrations, store, next.value, lacking);
+      const found = await tryRun(plan, migrations, store, next.value);
       checked++;
       if (found !== undefined && stuck++ < NAMED) runs.push(found);
     }
     complete = false;
   };
   await Promise.all(Array.from({ length: atOnce }, work));
-  return {
-    graph: plan.name,
-    version: plan.version,
-    checked,
-    complete,
-    stuck,
-    runs,
-    ...(lacking.size > 0 && { lackingDefaults: [...lacking] }),
-  };
+  return { graph: plan.name, version: plan.version, checked, complete, stuck, runs };
 }
 
 /** Returns why this version of the graph cannot continue a thread's run, or undefined if it can. */
@@ -72,7 +60,6 @@ export async function tryRun(
   migrations: readonly Migration[],
   store: Checkpointer,
   thread: string,
-  lacking = new Set<string>(),
 ): Promise<StuckRun | undefined> {
   const stored = await store.read(thread).catch((error: unknown) => {
     if (isMeshError(error, "FORGOTTEN")) return undefined;
@@ -80,8 +67,6 @@ export async function tryRun(
   });
   try {
     const found = stored && continuationOf(stored, plan, migrations, true);
-    if (found?.is === "adapted" && !migrationFor(found.recorded, migrations)?.values)
-      for (const key of lackingDefaults(found.run, found.recorded, plan)) lacking.add(key);
     if (found?.is !== "stuck" || isOver(found.run)) return undefined;
     return { thread, version: found.recorded.version, problems: brief(found.problems) };
   } catch (error) {
@@ -95,13 +80,10 @@ function brief(problems: readonly string[]): string[] {
     .map((one) => one.replaceAll(/\s+/g, " ").slice(0, MAX_PROBLEM_LENGTH).toWellFormed());
 }
 
-/** Summarizes a check in a sentence or two. Undefined if all runs can continue with all their defaults. */
+/** Summarizes a check in a sentence or two. Undefined if all runs can continue. */
 export function describeStuck(check: RunsCheck): string | undefined {
   const { graph, version, checked, complete, stuck, runs } = check;
-  const lacking =
-    check.lackingDefaults &&
-    `Under version ${version} of graph ${graph}, waiting runs do not get the new defaults of channel ${check.lackingDefaults.join(", ")}, because these stand before a transform.`;
-  if (stuck === 0) return lacking;
+  if (stuck === 0) return undefined;
   const alike = Map.groupBy(runs, (run) => {
     const of = run.version === undefined ? "" : `version ${run.version}: `;
     return of + run.problems.join("; ");
@@ -111,5 +93,5 @@ export function describeStuck(check: RunsCheck): string | undefined {
   );
   const more = stuck > runs.length ? `, and ${stuck - runs.length} more` : "";
   const rest = complete ? "" : " Further runs were not checked in time.";
-  return `Version ${version} of graph ${graph} cannot continue ${stuck} of ${checked} waiting runs: ${named.join(", ")}${more}.${rest}${lacking ? ` ${lacking}` : ""}`;
+  return `Version ${version} of graph ${graph} cannot continue ${stuck} of ${checked} waiting runs: ${named.join(", ")}${more}.${rest}`;
 }

@@ -103,6 +103,19 @@ describe("the default of a new field", () => {
     expect(output).toEqual({ fare: { cents: 300, day: new Date("2030-01-02"), tax: 19 } });
   });
 
+  test("cannot pass a transform, so the run waits for a migration", async () => {
+    const version = versions();
+    const priced = (one: z.ZodObject) => ({ seat: one.transform((it) => ({ ...it, cents: 900 })) });
+    await version(priced(Seat)).invoke({ seat }, { thread });
+    await expect(version(priced(ClassedSeat)).invoke(yes, { thread })).rejects.toThrow(
+      /channel seat has come out of a transform.*Register a migration/,
+    );
+    const optional = version(priced(Seat.extend({ class: z.string().optional() })));
+    expect((await optional.invoke(yes, { thread })).output).toEqual({
+      seat: { row: 7, cents: 900 },
+    });
+  });
+
   test.each([
     ["is required", Seat.extend({ class: z.string() })],
     ["has become a transform", z.object({ row: z.string().transform((text) => text.trim()) })],

@@ -120,28 +120,22 @@ export function hasOtherFields({ values, tasks, foreign }: RunState, plan: Plan)
   });
 }
 
-/** The channels whose stored value has come out of a transform, where the schema before that transform has changed and has defaults. */
-export function lackingDefaults(run: RunState, recorded: RecordedGraph, plan: Plan): string[] {
-  const own = recorded.channels.filter(({ key, transforms }) => {
-    const schema = plan.channels.get(key)?.schema;
-    if (!schema || !transforms || run.values[key] === undefined) return false;
-    const used = new Set<z.core.$ZodType>();
-    mapParts(schema, run.values[key], "output", (part, forms) => {
-      for (const form of forms) if (form["_zod"].def.type === "pipe") used.add(form);
-      return part;
-    });
-    return [...used].some(
-      (pipe) => !transforms.some((shape) => isSameShape(pipe, shape)) && hasDefault(pipe),
-    );
+/** Whether a value has come out of a transform whose input has changed since, and has defaults. */
+function lacksDefaults(
+  schema: z.ZodType,
+  { transforms }: RecordedChannel,
+  value: unknown,
+): boolean {
+  if (transforms === undefined) return false;
+  const used = new Set<z.core.$ZodPipe>();
+  mapParts(schema, value, "output", (part, forms) => {
+    for (const form of forms) if (form instanceof z.core.$ZodPipe) used.add(form);
+    return part;
   });
-  const inside = run.tasks.flatMap((task) => {
-    const [child, now] = [childOf(task), plan.nodes.get(task.node)?.nested?.plan];
-    const was = recorded.nodes.find(({ name }) => name === task.node)?.nested;
-    return child && was && now
-      ? lackingDefaults(child, was, now).map((key) => `${task.node}/${key}`)
-      : [];
-  });
-  return [...own.map(({ key }) => key), ...inside];
+  return [...used].some(
+    (pipe) =>
+      !transforms.some((shape) => isSameShape(pipe, shape)) && hasDefault(pipe["_zod"].def.in),
+  );
 }
 
 function hasDefault(schema: z.core.$ZodType): boolean {
@@ -168,6 +162,8 @@ function problemOf(
   // Skip validation if the schema is unchanged: its transforms may have produced a value that it would reject as input.
   if ((kind !== "overwrite" && kind !== "append") || isSameShape(schema, was.shape))
     return undefined;
+  if (lacksDefaults(schema, was, value))
+    return "has come out of a transform, so it cannot get the defaults of that one's changed input";
   const misfit = schemaMismatchOf(
     schema,
     value,
