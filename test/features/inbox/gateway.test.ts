@@ -99,3 +99,31 @@ test("webhooks tell of a question until it expires, through a failure and a chan
     .poll(() => got["/own"]!.slice(2), patient)
     .toMatchObject([{ type: "question.expired", data: { answer: false } }]);
 });
+
+test("a webhook tells once of the questions that have opened and closed while no gateway ran", async () => {
+  const got: string[] = [];
+  await using receiver = createServer((request, response) => {
+    void json(request).then((body) => {
+      const { type, data } = body as { type: string; data: { text: string } };
+      got.push(`${type} ${data.text}`);
+      return response.writeHead(200, { connection: "close" }).end();
+    });
+  }).listen(0, "127.0.0.1");
+  await once(receiver, "listening");
+  const url = `http://127.0.0.1:${(receiver.address() as AddressInfo).port}`;
+  const options = { questions: true, outgoing: { trust: [url] }, webhooks: { takeover: 2_000 } };
+  const { questions } = await meshes.join();
+  const ask = async (text: string) => (await questions.post(text, { from: "shop" })).id;
+  await questions.answer(await ask("Earlier?"), true);
+  const first = await meshes.gateway(options);
+  await first.post("/webhooks", { url, questions: { from: "shop" } });
+  await first.close();
+  await questions.answer(await ask("Ship?"), true);
+  await questions.withdraw(await ask("Wrap?"));
+  await meshes.gateway(options);
+  await expect.poll(() => got, patient).toHaveLength(2);
+  await ask("More?");
+  await expect
+    .poll(() => got.toSorted(), patient)
+    .toEqual(["question.answered Ship?", "question.asked More?", "question.withdrawn Wrap?"]);
+});

@@ -15,7 +15,7 @@ import type { Facade } from "../facade/facade.ts";
 import { revocation } from "../facade/authorizer.ts";
 import { shownTask, type TaskView } from "../facade/task-view.ts";
 import type { WebhookOptions } from "./options.ts";
-import { questionChanges } from "./question-changes.ts";
+import { LATE_MS, questionChanges } from "./question-changes.ts";
 import { CreatorToken } from "./creator-token.ts";
 import { ownerRightsOf } from "./owner-rights.ts";
 import type { WebhookStore } from "./store.ts";
@@ -101,6 +101,8 @@ export class DeliveryWorker {
   }
 
   async #deliverInboxChanges(): Promise<void> {
+    const [began, { after, since = began }] = [Date.now(), this.#webhook];
+    if (this.#webhook.since === undefined) this.#note({ since });
     for await (const { id, told, message } of questionChanges(
       this.#caller().inbox,
       this.#webhook,
@@ -112,6 +114,8 @@ export class DeliveryWorker {
         after: this.#webhook.after + 1,
       });
     }
+    // The time moves only with a change, so that a quiet inbox costs no write.
+    if (this.#webhook.after > after) this.#note({ since: Math.max(since, began - LATE_MS) });
     if (this.#webhook.failure) this.#note({ failure: undefined });
     await sleep(INBOX_MS, this.#delivering);
   }

@@ -1,6 +1,6 @@
 import { hash } from "node:crypto";
 import { ignoring } from "@plexus/core";
-import type { Question } from "@plexus/mesh";
+import type { Question, QuestionList } from "@plexus/mesh";
 import type { CallerInbox } from "../facade/inbox.ts";
 import type { DeliveredState, Webhook } from "./webhook.ts";
 
@@ -14,6 +14,8 @@ interface QuestionChange {
 
 /** Maximum open questions that a webhook follows. Older questions beyond that are delivered once newer ones have closed. */
 const MAX_FOLLOWED = 500;
+/** A closing may be stored this long after its time, which another machine's clock has given. */
+export const LATE_MS = 10_000;
 const MAX_CHAT_TEXT = 1_900;
 /** Discord's flag for a message without previews of links. */
 const SUPPRESS_EMBEDS = 4;
@@ -21,7 +23,7 @@ const SUPPRESS_EMBEDS = 4;
 /** Yields the differences between the inbox and the state that a webhook has already received. */
 export async function* questionChanges(
   inbox: CallerInbox,
-  { questions: filter, told: known = {}, format }: Webhook,
+  { questions: filter, told: known = {}, since = Date.now(), format }: Webhook,
 ): AsyncGenerator<QuestionChange> {
   const { questions } = await inbox.list({ ...filter, limit: MAX_FOLLOWED, brief: true });
   const message = (event: string, question: Question, count: number) => ({
@@ -29,12 +31,20 @@ export async function* questionChanges(
     body: bodyOf(event, question, format),
   });
   const open = new Set(questions.map(({ id }) => id));
-  for (const [id, [count]] of Object.entries(known)) {
-    if (open.has(id)) continue;
-    const question = await inbox.get(id, { brief: true }).catch(ignoring("NO_QUESTION"));
-    yield question && question.state !== "open"
-      ? { id, message: message(question.state, question, count + 1) }
-      : { id };
+  const closed = await closedSince(inbox, filter, since);
+  for (const [id, before] of Object.entries(known)) {
+    if (open.has(id) || closed.has(id)) continue;
+    const isOpen = before[4] === undefined;
+    const question =
+      isOpen && (await inbox.get(id, { brief: true }).catch(ignoring("NO_QUESTION")));
+    if (question && question.state !== "open") closed.set(id, question);
+    else if (isOpen || before[4]! < since) yield { id };
+  }
+  for (const question of [...closed.values()].toReversed()) {
+    const { id, state, closedAt = 0 } = question;
+    if (open.has(id) || known[id]?.[4] !== undefined) continue;
+    const count = (known[id]?.[0] ?? 0) + 1;
+    yield { id, told: [count, 0, "", "", closedAt], message: message(state, question, count) };
   }
   for (const question of questions.toReversed()) {
     const { id, reminders, to, claim } = question;
@@ -45,9 +55,26 @@ export async function* questionChanges(
       mark(to.join("\n")),
       mark(claim?.by),
     ];
-    const event = before ? changeOf(before, told) : "asked";
+    const event = before && before[4] === undefined ? changeOf(before, told) : "asked";
     if (event) yield { id, told, message: message(event, question, told[0]) };
   }
+}
+
+/** Also finds the questions that have opened and closed between two reads. The newest come first. */
+async function closedSince(inbox: CallerInbox, filter: Webhook["questions"], since: number) {
+  const closed = new Map<string, Question>();
+  for (let cursor: string | undefined = "~"; cursor !== undefined;) {
+    const page: QuestionList = await inbox.list({
+      ...filter,
+      state: "closed",
+      cursor,
+      brief: true,
+    });
+    const recent = page.questions.filter(({ closedAt = 0 }) => closedAt >= since);
+    for (const question of recent) closed.set(question.id, question);
+    cursor = recent.length === page.questions.length ? page.next : undefined;
+  }
+  return closed;
 }
 
 const mark = (text = ""): string => text && hash("sha256", text).slice(0, 6);

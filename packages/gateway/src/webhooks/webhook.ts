@@ -36,8 +36,10 @@ export interface Webhook extends WebhookRequest {
   readonly endedAt?: number;
   /** A digest of the task's open questions, once they have been delivered. */
   readonly asked?: string | undefined;
-  /** For an inbox webhook, the delivered state of each open question, by question id. */
+  /** For an inbox webhook, the delivered state of each open or lately closed question, by id. */
   readonly told?: Readonly<Record<string, DeliveredState>> | undefined;
+  /** For an inbox webhook: the closings before this time are delivered. 0.9.0 did not store it. */
+  readonly since?: number | undefined;
   /** The time that the receiver's last `Retry-After` named. It is stored, so that a gateway that takes over also respects it. */
   readonly notBefore?: number;
   readonly failure?: { readonly attempts: number; readonly message: string } | undefined;
@@ -46,10 +48,11 @@ export interface Webhook extends WebhookRequest {
 /** Builds the JSON body of a notification about a task. */
 export type Format = (task: TaskView, webhook: Webhook) => unknown;
 
-/** The state of an open question as a webhook last delivered it: the counts of notifications and reminders, and digests of the assignees and the claim. */
+/** The state of a question as a webhook last delivered it: the counts of notifications and reminders, and digests of the assignees and the claim. */
 export type DeliveredState = readonly [
   messages: number,
   reminders: number,
   to: string,
   claim: string,
+  closedAt?: number,
 ];

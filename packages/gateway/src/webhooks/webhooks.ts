@@ -76,6 +76,7 @@ export class Webhooks {
         secret: request.secret ?? earlier?.secret ?? `whsec_${randomBytes(32).toString("base64")}`,
         after: request.after ?? (earlier && earlier.topic === topic ? earlier.after : newest),
         told: request.questions && earlier?.told,
+        since: request.questions && (earlier?.since ?? Date.now()),
         serial: randomUUID(),
         identity: caller.identity,
         state: "active",
