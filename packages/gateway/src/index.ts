@@ -5,6 +5,7 @@ export { forward } from "./forward/forward.ts";
 export type { ForwardOptions } from "./forward/options.ts";
 export { startGateway, type Gateway } from "./gateway.ts";
 export { importedAgent } from "./imports/options.ts";
+export { loginLink } from "./mcp-import/grant.ts";
 export { checkGatewayOptions, type GatewayOptions } from "./options.ts";
 export { gatewayRole } from "./role.ts";
 export type { McpChange, McpContext, McpPipes, McpRegistry } from "./mcp/options.ts";

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { discoverOAuthServerInfo } from "@modelcontextprotocol/client";
 import { isMeshError, sleep } from "@plexus/core";
-import { startGateway } from "@plexus/gateway";
+import { loginLink, startGateway } from "@plexus/gateway";
 import type { Mesh } from "@plexus/mesh";
 import { describe, expect, test } from "vitest";
 import { useMeshes } from "../../support/mesh.ts";
@@ -53,11 +53,11 @@ async function oauthOf(scenario: string, url: string, given: Given) {
   };
 }
 
-/** Opens the link in the log, as a person does. False: there is none. */
-async function logIn(warnings: Warning[]): Promise<boolean> {
-  const at = warnings.findIndex(({ link }) => link);
+/** Opens the link that the log asks for, as a person does. False: there is none. */
+async function logIn(mesh: Mesh, warnings: Warning[]): Promise<boolean> {
+  const at = warnings.findIndex(({ login }) => login);
   if (at < 0) return false;
-  const page = await fetch(warnings.splice(at, 1)[0]!.link!);
+  const page = await fetch((await loginLink(mesh, warnings.splice(at, 1)[0]!.login!))!);
   const text = await page.text();
   if (!page.ok) throw new Error(text);
   return true;
@@ -97,12 +97,13 @@ async function play(scenario: string, url: string, given: Given): Promise<void> 
     const failure = warnings.find(({ reason }) => reason && !reason.includes("open the link"));
     if (failure?.reason?.includes("has no capability")) return;
     if (failure) throw new Error(failure.reason);
-    if (!(await logIn(warnings))) await sleep(20);
+    if (!(await logIn(mesh, warnings))) await sleep(20);
   }
   if (scenario === "json-schema-ref-no-deref") return; // its server only lists
   const call = (name: string, input: object): Promise<unknown> =>
     mesh.agents.invoke(agent, name, input).catch(async (error: unknown) => {
-      if (isMeshError(error, "UNAUTHORIZED") && (await logIn(warnings))) return call(name, input);
+      if (isMeshError(error, "UNAUTHORIZED") && (await logIn(mesh, warnings)))
+        return call(name, input);
       throw error;
     });
   if (skills) {

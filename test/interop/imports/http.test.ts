@@ -5,7 +5,7 @@ import type { AddressInfo } from "node:net";
 import { text } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { agent, role } from "@plexus/core";
-import { gatewayRole, importedAgent, startGateway } from "@plexus/gateway";
+import { gatewayRole, importedAgent, loginLink, startGateway } from "@plexus/gateway";
 import { expect, onTestFinished, test } from "vitest";
 import { z } from "zod";
 import { limitFetch } from "../../support/fetch-limits.ts";
@@ -194,10 +194,10 @@ test("one login serves all gateways of a role, and only one of them refreshes it
   const first = await secured.join("one", "gateway", { log });
   await using _ = await startGateway(first, options);
   await using second = await startGateway(await secured.join("two", "gateway", { log }), options);
-  const links = () => warnings.flatMap(({ link }) => link ?? []);
-  await expect.poll(links).toHaveLength(2);
-  expect(links()[1]).toBe(links()[0]);
-  const back = (await fetch(links()[0]!, { redirect: "manual" })).headers
+  await expect.poll(() => warnings.filter(({ login }) => login)).toHaveLength(2);
+  const link = (await loginLink(first, "far"))!;
+  expect(JSON.stringify(warnings)).not.toContain(new URL(link).searchParams.get("state"));
+  const back = (await fetch(link, { redirect: "manual" })).headers
     .get("location")!
     .replace(options.url, second.address);
   const statuses = [];

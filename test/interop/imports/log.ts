@@ -2,7 +2,7 @@ import type { Logger } from "@plexus/mesh";
 
 export interface Warning {
   readonly text: string;
-  readonly link?: string;
+  readonly login?: string;
   readonly reason?: string;
 }
 

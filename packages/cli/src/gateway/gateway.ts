@@ -1,8 +1,10 @@
+import { MeshError } from "@plexus/core";
 import { frontOf } from "@plexus/mesh";
 import type { Command } from "commander";
 import {
   joinAsService,
   meshCommand,
+  nameArgument,
   portArgument,
   type MeshOptions,
 } from "../arguments/mesh-options.ts";
@@ -19,7 +21,7 @@ interface ServeOptions extends MeshOptions {
   readonly models?: true;
 }
 
-/** `plexus gateway`, `plexus gateway key` */
+/** `plexus gateway`, `plexus gateway key`, `plexus gateway login` */
 export function gatewayCommand(): Command {
   return meshCommand("gateway", "offer the agents by HTTP, MCP and A2A, until Ctrl-C")
     .argument(
@@ -35,7 +37,18 @@ export function gatewayCommand(): Command {
     .option("--models", "serve the model of PLEXUS_LLM_… at /v1, if the mesh file names none")
     .enablePositionalOptions()
     .addCommand(keyCommand())
+    .addCommand(loginCommand())
     .action(serve);
+}
+
+function loginCommand(): Command {
+  return meshCommand("login", "print the link that logs the gateways in to an MCP server")
+    .argument("<import>", "the name of the import", nameArgument)
+    .inspectAction(async (mesh, name: string, { json }: MeshOptions) => {
+      const link = await (await import("@plexus/gateway")).loginLink(mesh, name);
+      if (!link) throw new MeshError("INVALID_INPUT", `No gateway has asked to log in to ${name}.`);
+      return json ? printJson({ link }) : print(link);
+    });
 }
 
 async function serve(file: string | undefined, flags: ServeOptions): Promise<void> {

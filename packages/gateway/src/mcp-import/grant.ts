@@ -37,6 +37,13 @@ export interface GrantStore {
   change(work: (grant: Grant) => Promise<void>): Promise<void>;
 }
 
+export const linkKey = (name: string): string => `mcp-link-${name}`;
+
+/** The newest link with which a person logs the gateways in to an import. */
+export async function loginLink(mesh: Facade["mesh"], name: string): Promise<string | undefined> {
+  return (await mesh.bucket(SECRET_BUCKET).get(linkKey(name)))?.value as string | undefined;
+}
+
 /** An in-memory store, for tokens that each gateway can obtain by itself. */
 export function ownGrant(): GrantStore {
   const grant: Grant = {};

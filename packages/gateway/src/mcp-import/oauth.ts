@@ -13,10 +13,18 @@ import {
 import { MeshError, isMeshError, quote } from "@plexus/core";
 import { isLoopback } from "../base/addresses.ts";
 import { Outgoing } from "../base/outgoing.ts";
+import { SECRET_BUCKET } from "../base/secrets.ts";
 import { reasonOf } from "../imports/guard.ts";
 import type { Edge } from "../server/edge.ts";
 import { newProofKey, proofsBy } from "./dpop.ts";
-import { ownGrant, sharedGrant, type Grant, type GrantStore, type Login } from "./grant.ts";
+import {
+  linkKey,
+  ownGrant,
+  sharedGrant,
+  type Grant,
+  type GrantStore,
+  type Login,
+} from "./grant.ts";
 import type { OAuthOptions } from "./options.ts";
 import { tokenRequest } from "./token-request.ts";
 
@@ -32,6 +40,7 @@ export class OAuth {
   token: string | undefined;
   readonly #edge: Edge;
   readonly #name: string;
+  readonly #command: string;
   readonly #url: URL;
   readonly #options: OAuthOptions;
   readonly #store: GrantStore;
@@ -46,6 +55,7 @@ export class OAuth {
     this.path = `/oauth/callback/${name}`;
     this.#edge = edge;
     this.#name = name;
+    this.#command = `plexus gateway login ${name}`;
     this.#url = new URL(url);
     this.#options = options;
     this.#store = login ? sharedGrant(edge, name, [url, issuer, clientId, scope]) : ownGrant();
@@ -78,7 +88,7 @@ export class OAuth {
         hash("sha256", login.state) === hash("sha256", state)
       )
         return login;
-      const text = "This login is over or unknown. Take the newest link from the gateway's log.";
+      const text = `This login is over or unknown. Take the newest link from ${this.#command}.`;
       throw new MeshError("INVALID_INPUT", text);
     };
     awaited(await this.#store.read()); // check first, so that an unauthenticated request takes no lease
@@ -106,9 +116,12 @@ export class OAuth {
         this.#bound = grant.tokens?.token_type.toLowerCase() === "dpop";
       });
     } catch (error) {
-      // Log the link only now, because it works only once the login is stored.
-      if (link !== undefined && link !== this.#announced)
-        this.#edge.mesh.log.warn({ link }, `to log the gateway in to ${this.#name}, open ${link}`);
+      // The link works only once the login is stored. Whoever has it can log in, so no log gets it.
+      if (link !== undefined && link !== this.#announced) {
+        const { mesh } = this.#edge;
+        await mesh.bucket(SECRET_BUCKET).put(linkKey(this.#name), link);
+        mesh.log.warn({ login: this.#name }, `a person must log the gateway in: ${this.#command}`);
+      }
       this.#announced = link;
       if (isMeshError(error)) throw error;
       const text = `The gateway is not logged in to ${this.#name}: ${reasonOf(error)}`;
@@ -144,7 +157,7 @@ export class OAuth {
       if (outcome === "AUTHORIZED") return;
       if (!waiting) grant.login = login;
     }
-    throw new Error("a person has to open the link in the gateway's log.");
+    throw new Error(`a person has to open the link that ${this.#command} prints.`);
   }
 
   #provider(grant: Grant, login: Login): OAuthClientProvider {
