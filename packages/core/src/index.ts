@@ -340,6 +340,7 @@ export type {
 export { ByteCache, bytesInMemory } from "./resilience/byte-cache.ts";
 export { memoryBudget, type Room } from "./resilience/memory-budget.ts";
 export { MAX_DEATHS, type Permit, type StoredWork } from "./resilience/deaths.ts";
+export type { AgentCaller } from "./contracts/agent-caller.ts";
 export type { EffectGrace, ThreadHandover } from "./contracts/thread-handover.ts";
 export type {
   ThreadCall,

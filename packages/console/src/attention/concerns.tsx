@@ -133,12 +133,7 @@ export function useConcerns(
           columns={[
             {
               title: "Subscription",
-              cell: ({ lag: { subscription, topic }, reason }) => (
-                <>
-                  <a href={href(["topics", topic, subscription])}>{subscription}</a> of {topic}{" "}
-                  {reason === "full" && <Badge>full</Badge>}
-                </>
-              ),
+              cell: ({ lag, reason }) => subscriptionLink(lag, reason === "full" && "full"),
             },
             { title: "Oldest event", cell: ({ lag }) => duration(lag.oldestMs) },
             { title: "To remove it", cell: (holder) => <Command text={holder.command} /> },
@@ -256,22 +251,9 @@ export function useConcerns(
           label={label}
           rows={rows}
           columns={[
-            {
-              title: "Subscription",
-              cell: ({ subscription, topic, paused }) => (
-                <>
-                  <strong>{subscription}</strong> of {topic} {paused && <Badge>paused</Badge>}
-                </>
-              ),
-            },
+            { title: "Subscription", cell: (lag) => subscriptionLink(lag, lag.paused && "paused") },
             { title: "Events behind", cell: ({ pending }) => count(pending) },
             { title: "Active", cell: ({ lastActive }) => <Time at={lastActive} /> },
-            {
-              title: "Next",
-              number: true,
-              cell: ({ topic, subscription }) =>
-                button("Open the subscription", "topics", topic, subscription),
-            },
           ]}
         />
       ),
@@ -391,4 +373,16 @@ export function useConcerns(
       ),
     ),
   ];
+}
+
+function subscriptionLink(
+  { topic, subscription }: { readonly topic: string; readonly subscription: string },
+  badge: ComponentChildren,
+) {
+  return (
+    <>
+      <a href={href(["topics", topic, subscription])}>{subscription}</a> of {topic}{" "}
+      {badge && <Badge>{badge}</Badge>}
+    </>
+  );
 }

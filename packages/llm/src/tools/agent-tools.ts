@@ -4,15 +4,16 @@ import {
   fromJson,
   hash32,
   quote,
+  type AgentCaller,
   type AgentDescription,
   type Duration,
 } from "@plexus/core";
 import type { JsonSchema } from "../base/model.ts";
-import { callOptions, checkOptions, type Caller, type Tool } from "./tool.ts";
+import { callOptions, checkOptions, type Tool } from "./tool.ts";
 
 /** The part of a mesh that finds and calls agents. */
 export interface ToolSource {
-  readonly agents: Caller["agents"] & {
+  readonly agents: AgentCaller["agents"] & {
     waitFor(agent: string, options?: { readonly signal?: AbortSignal }): Promise<void>;
     list(agent: string): readonly { readonly instance: string; readonly startedAt: number }[];
     inspect(instance: string): Promise<{ readonly description: AgentDescription }>;

@@ -6,6 +6,7 @@ import {
   toMs,
   typeWithUnknownFields,
   type Agent,
+  type AgentCaller,
   type ApprovalRule,
   type ConversationAddress,
   type Duration,
@@ -67,20 +68,6 @@ export interface Tool {
   readonly byUser?: UserOutput;
   check(input: unknown): Checked;
   run(input: unknown, context: ToolContext): unknown;
-}
-
-/** The part of a mesh that calls agents. */
-export interface Caller {
-  readonly agents: {
-    invoke(
-      agent: string,
-      capability: string,
-      input: unknown,
-      options?: { readonly timeout?: Duration; readonly signal?: AbortSignal },
-    ): Promise<unknown>;
-    /** @internal Warns if the role may not call a capability. */
-    checkToolRight?(agent: string, capability: string): void;
-  };
 }
 
 /**
@@ -193,7 +180,7 @@ export function tool<
  * ```
  */
 export function agentTool<A extends Agent>(
-  caller: Caller,
+  caller: AgentCaller,
   contract: A,
   capability: keyof A["capabilities"] & string,
   options: {

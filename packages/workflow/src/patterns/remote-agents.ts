@@ -1,6 +1,6 @@
-import type { Agent, Duration } from "@plexus/core";
+import type { Agent, AgentCaller, Duration } from "@plexus/core";
 import type { z } from "zod";
-import { agentNode, taskNode, type Caller, type Submitter } from "../remote/agent-nodes.ts";
+import { agentNode, taskNode, type Submitter } from "../remote/agent-nodes.ts";
 import type { AgentFunction, AgentInput, AgentReply } from "./agent.ts";
 
 /** Maps a turn to the input of a capability, and the capability's answer to a reply. */
@@ -36,7 +36,7 @@ type Capability<A extends Agent, K extends keyof A["capabilities"]> = TurnMappin
  * ```
  */
 export function capabilityAgent<A extends Agent, K extends keyof A["capabilities"] & string>(
-  caller: Caller,
+  caller: AgentCaller,
   contract: A,
   capability: K,
   options: Capability<A, K> & { readonly timeout?: Duration },

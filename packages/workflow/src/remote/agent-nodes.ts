@@ -4,6 +4,7 @@ import {
   isMeshError,
   typeWithUnknownFields,
   type Agent,
+  type AgentCaller,
   type Capability,
   type Command,
   type Duration,
@@ -15,18 +16,6 @@ import type { NodeFunction } from "../graph/node.ts";
 import { parseOrThrow } from "../model/parse.ts";
 import type { EntityCommands } from "./graph-port.ts";
 import { taskOf } from "./task-thread.ts";
-
-/** The part of a mesh that calls agents. */
-export interface Caller {
-  readonly agents: {
-    invoke(
-      agent: string,
-      capability: string,
-      input: unknown,
-      options?: { readonly timeout?: Duration; readonly signal?: AbortSignal },
-    ): Promise<unknown>;
-  };
-}
 
 /** The part of a mesh that submits durable tasks. Submissions with the same key are one task. */
 export interface Submitter {
@@ -101,7 +90,7 @@ export function agentNode<
   State,
   Update,
 >(
-  caller: Caller,
+  caller: AgentCaller,
   contract: A,
   capability: K,
   options: Mapping<A["capabilities"][K]["input"], A["capabilities"][K]["output"], State, Update> & {
