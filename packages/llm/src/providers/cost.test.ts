@@ -121,6 +121,15 @@ test("a server of one's own costs nothing", async () => {
 });
 
 test.each([
+  { model: "qwen3-coder:480b-cloud" },
+  { model: "gemma4:cloud" },
+  { model: "gemma4:31b", baseUrl: "https://ollama.com/v1" },
+])("Ollama's paid model $model is not free", async (spec) => {
+  const price = await pricing({ provider: "ollama", ...spec });
+  expect(price({ inputTokens: 1_000, outputTokens: 100, cachedTokens: 0 })).not.toBe(0);
+});
+
+test.each([
   [{ prompt_tokens: 1_000, completion_tokens: 100 }, { costUsd: 0.003_5 }],
   [undefined, { usage: { estimated: true } }],
 ])(

@@ -345,6 +345,12 @@ export function familyOf({ provider, baseUrl }: DeploymentSpec): ProviderFamily 
   return found ?? PROVIDERS.at(-1)!;
 }
 
+/** True for a server of one's own. Ollama also has paid models (https://docs.ollama.com/cloud). */
+export function isFree(spec: DeploymentSpec): boolean {
+  const isCloud = URL.parse(spec.baseUrl ?? "")?.hostname === "ollama.com";
+  return familyOf(spec).free === true && !isCloud && !/:(?:[^:]*-)?cloud$/.test(spec.model);
+}
+
 /** Whether a deployment names its provider and uses that provider's own URL. */
 export function usesProviderUrl(spec: DeploymentSpec): boolean {
   const { name, hosts } = familyOf(spec);

@@ -2,7 +2,7 @@ import type { ModelReply, Usage } from "../../base/model.ts";
 import type { DeploymentSpec, Price } from "../families/deployment-spec.ts";
 import type { ProviderFamily } from "../families/family.ts";
 import { costOf, listing, type Listing } from "./price-list.ts";
-import { familyOf } from "../families/table.ts";
+import { familyOf, isFree } from "../families/table.ts";
 import { WRITE_PRICE } from "../history/cache-rules.ts";
 import type { BillingDetails } from "./billing-details.ts";
 
@@ -20,7 +20,7 @@ export async function billing(spec: DeploymentSpec): Promise<Billing> {
   const { price } = spec;
   if (price) return (_, terms, usage) => byOwnPrice(price, terms, usage);
   const family = familyOf(spec);
-  if (family.free) return () => ({});
+  if (isFree(spec)) return () => ({});
   const catalogue = await import("@pydantic/genai-prices");
   const asked = listing(catalogue, spec);
   let last: { model: string; listed: Listing | undefined } = { model: spec.model, listed: asked };

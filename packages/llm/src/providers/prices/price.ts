@@ -3,7 +3,7 @@ import { nanoUsd } from "../../base/amount.ts";
 import { withoutAttachments } from "../../base/attachments.ts";
 import type { DeploymentSpec } from "../families/deployment-spec.ts";
 import type { Message, ModelRequest, Usage } from "../../base/model.ts";
-import { familyOf } from "../families/table.ts";
+import { familyOf, isFree } from "../families/table.ts";
 import { WRITE_PRICE, cacheRuleOf, readPrice } from "../history/cache-rules.ts";
 import { costOf, listing } from "./price-list.ts";
 
@@ -14,7 +14,7 @@ export type Pricing = (usage: Usage, searches?: number) => number | undefined;
 export async function pricing(spec: DeploymentSpec): Promise<Pricing> {
   const { price } = spec;
   if (price) return (usage) => nanoUsd(costOf(price, usage));
-  if (familyOf(spec).free) return () => 0;
+  if (isFree(spec)) return () => 0;
   const listed = listing(await import("@pydantic/genai-prices"), spec);
   return (usage, searches = 0) => {
     const cost = listed?.(usage, { searches, hourWrites: 0, audioTokens: 0, cachedAudioTokens: 0 });
