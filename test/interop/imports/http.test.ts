@@ -5,9 +5,10 @@ import type { AddressInfo } from "node:net";
 import { text } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { agent, role } from "@plexus/core";
-import { gatewayRole, importedAgent, loginLink, startGateway } from "@plexus/gateway";
+import { gatewayRole, importedAgent, startGateway } from "@plexus/gateway";
 import { expect, onTestFinished, test } from "vitest";
 import { z } from "zod";
+import { plexus } from "../../support/cli.ts";
 import { limitFetch } from "../../support/fetch-limits.ts";
 import { testKey, useGateways } from "../../support/gateway.ts";
 import { meshName, silent, upTo } from "../../support/mesh.ts";
@@ -195,7 +196,9 @@ test("one login serves all gateways of a role, and only one of them refreshes it
   await using _ = await startGateway(first, options);
   await using second = await startGateway(await secured.join("two", "gateway", { log }), options);
   await expect.poll(() => warnings.filter(({ login }) => login)).toHaveLength(2);
-  const link = (await loginLink(first, "far"))!;
+  const admin = ["--server", secured.url, "--creds", secured.authority.fileOf("admin")];
+  const printed = await plexus(["gateway", "login", "far", "--mesh", first.mesh, ...admin]);
+  const link = printed.stdout.trim();
   expect(JSON.stringify(warnings)).not.toContain(new URL(link).searchParams.get("state"));
   const back = (await fetch(link, { redirect: "manual" })).headers
     .get("location")!
