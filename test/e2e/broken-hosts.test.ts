@@ -1,4 +1,4 @@
-import { MeshError, agent, ofHost, topic } from "@plexus/core";
+import { MeshError, agent, withFacts, topic } from "@plexus/core";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { upTo, useMeshes } from "../support/mesh.ts";
@@ -62,7 +62,7 @@ test("a tenant's task outlasts the probes of a broken host while the healthy one
   let passes = 0;
   const refused = () => {
     if (++passes > 5) gate.resolve(0);
-    throw ofHost(new MeshError("UNAUTHORIZED", "The key is refused."), 0);
+    throw withFacts(new MeshError("UNAUTHORIZED", "The key is refused."), { hostFaultMs: 0 });
   };
   await broken.host(Reader, { read() {}, check: refused });
   await expect.poll(() => broken.agents("reader")).toHaveLength(2);

@@ -49,7 +49,6 @@ export {
   isMeshError,
   isOfOperation,
   ofOperation,
-  unsafeCalls,
   overloaded,
   quote,
   toMeshError,
@@ -108,7 +107,6 @@ export { enclosingEffects } from "./effects/enclosing-effect.ts";
 export { FOLLOW_UP, SENT } from "./effects/follow-up-records.ts";
 export type { Intent } from "./effects/follow-up-records.ts";
 export { warnOnce, type WarningLog } from "./effects/warn-once.ts";
-export { isMisfitRecord } from "./effects/effect-schema.ts";
 export { inputDigest, type EffectOptions } from "./effects/effect-input.ts";
 export type { EnclosingEffect } from "./effects/enclosing-effect.ts";
 export { ambiguousName, isParked, parked } from "./effects/counted-records.ts";
@@ -248,7 +246,8 @@ export type {
   WorkFacts,
   WorkStorage,
 } from "./failures/attempt-outcome.ts";
-export { declareOutage, isBadRequest, isUnclear, outageOf } from "./outages/outage.ts";
+export { failureFacts, withFacts } from "./outages/failure-facts.ts";
+export { isBadRequest, isUnclear, outageOf } from "./outages/outage.ts";
 export type { ResolvedRetry } from "./resilience/retry.ts";
 export { WAIT_DETAILS, waitReasonOf } from "./failures/classify.ts";
 export type { WaitReason } from "./failures/failure.ts";
@@ -273,7 +272,7 @@ export { resetMs, retryAfterMs } from "./outages/retry-after.ts";
 export type { ResponseHeaders } from "./outages/retry-after.ts";
 export { CIRCUIT, Circuit } from "./resilience/circuit.ts";
 export type { CircuitRules } from "./resilience/circuit.ts";
-export { conductOf, hostFaultMs, ofHost } from "./resilience/fault.ts";
+export { conductOf, hostFaultMs } from "./resilience/fault.ts";
 export { Leeway } from "./resilience/leeway.ts";
 export { ChunkSequence, CreditWindow } from "./wire/credit.ts";
 export type { VotingRule } from "./decisions/count.ts";
@@ -361,12 +360,7 @@ export {
   silence,
 } from "./base/ambient/silence.ts";
 export { WorkEnd, currentStep, type WorkExecution } from "./resilience/work-end.ts";
-export {
-  WorkTimeout,
-  enclosingTimeouts,
-  expiredAfter,
-  expiredTimeoutMs,
-} from "./resilience/work-timeout.ts";
+export { WorkTimeout, enclosingTimeouts } from "./resilience/work-timeout.ts";
 export {
   runningHandler,
   type ModelBudgets,
@@ -382,7 +376,7 @@ export {
   type SpanAttributes,
   type SpanStart,
 } from "./base/ambient/tracing.ts";
-export { failedTasks, rejectAtCaller } from "./base/caller-stack.ts";
+export { rejectAtCaller } from "./base/caller-stack.ts";
 export { checkAuditEvent, timedEvent } from "./contracts/audit-event.ts";
 export type { AuditEvent, TimedEvent } from "./contracts/audit-event.ts";
 export {

@@ -5,11 +5,9 @@ import {
   outageOf,
   runningHandler,
   waitReasonOf,
+  failureFacts,
+  withFacts,
 } from "@plexus/core";
-
-const final = new WeakSet<object>();
-const transient = new WeakSet<object>();
-const refused = new WeakSet<object>();
 
 /** The base classes of the errors of the AI SDK, OpenAI's SDK, Mastra and LangGraph. A bundler may put underscores before a name. */
 const FRAMEWORK_ERROR = /^_*(?:AISDKError|AgentsError|MastraBaseError|BaseLangGraphError)\d*$/;
@@ -22,9 +20,8 @@ const MAX_DEPTH = 10;
 export function noteModelFailure(error: unknown): void {
   if (!(error instanceof Object)) return;
   const { statusCode, status = statusCode } = error as { statusCode?: unknown; status?: unknown };
-  if (typeof status !== "number" || status >= 500 || RETRIED_STATUSES.has(status))
-    transient.add(error);
-  else refused.add(error);
+  const isTransient = typeof status !== "number" || status >= 500 || RETRIED_STATUSES.has(status);
+  withFacts(error, { modelCall: isTransient ? "transient" : "refused" });
 }
 
 /**
@@ -34,8 +31,9 @@ export function noteModelFailure(error: unknown): void {
 export function isAgentsOwn(error: unknown): boolean {
   let isOwn = false;
   for (let [at, depth] = [error, 0]; at instanceof Object && depth < MAX_DEPTH; depth++) {
-    if (isMeshError(at) || transient.has(at)) return false;
-    isOwn ||= refused.has(at) || isOfFramework(at);
+    const { modelCall } = failureFacts(at);
+    if (isMeshError(at) || modelCall === "transient") return false;
+    isOwn ||= modelCall === "refused" || isOfFramework(at);
     const { cause, error: inner, lastError } = at as Record<string, unknown>;
     at = cause ?? inner ?? lastError;
   }
@@ -51,14 +49,13 @@ function isOfFramework(error: object): boolean {
 
 /** Marks a framework's error as not retryable by default. Without Plexus, nothing would retry that run either. */
 export function markFinal<T>(error: T): T {
-  if (error instanceof Object) final.add(error);
-  return error;
+  return withFacts(error, { isFinal: true });
 }
 
 /** The default retry condition of a hosted agent: the same as for any node, except that errors marked as final are not retried. */
 export function mayRetryAgent(error: unknown): boolean {
   if (isMeshError(error) && waitReasonOf(error) === "store") return true;
-  if (final.has(error as object)) return false;
+  if (failureFacts(error).isFinal) return false;
   // A called agent's failure is not retried, but its outage is this run's outage too.
   if (outageOf(error)?.received && runningHandler.isPatient()) return true;
   return mayRetry(asOwnFailure(error));

@@ -1,10 +1,10 @@
 import {
-  declareOutage,
   didYouMean,
   isBadRequest,
   isMeshError,
   isUnclear,
   toTimerMs,
+  withFacts,
   type Duration,
 } from "@plexus/core";
 import { checkNumber } from "./base/check-number.ts";
@@ -160,7 +160,7 @@ export function breaker<A extends unknown[], R>(
       if (streak.failed(startedMs, performance.now()) && own.state === "closed") own.open();
       const kind = isLone ? "lone-failure" : "down";
       const text = `${name} is failing`;
-      declareOutage(error, { text, kind: isTrial ? "trial" : kind, service: service?.id });
+      withFacts(error, { outage: { text, kind: isTrial ? "trial" : kind, service: service?.id } });
       throw error;
     } finally {
       clearTimeout(overdue);

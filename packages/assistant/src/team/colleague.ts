@@ -5,7 +5,7 @@ import {
   canceledError,
   conversationAt,
   conversationThread,
-  failedTasks,
+  withFacts,
   type Job,
 } from "@plexus/core";
 import { tool, type ToolContext } from "@plexus/llm";
@@ -100,8 +100,8 @@ export class Colleague {
         remarks.set(key, { cost: plus(FREE, event), asked });
       }
       return stream.result.catch((error: MeshError) => {
-        failedTasks.set(error, key); // the turn has ended, so the call must not wait for it
-        throw error;
+        // The turn has ended, so the call must not wait for it.
+        throw withFacts(error, { failedTask: key });
       });
     };
     try {

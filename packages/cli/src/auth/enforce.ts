@@ -1,6 +1,5 @@
-import { isMeshError } from "@plexus/core";
+import { isMeshError, withFacts } from "@plexus/core";
 import { FILES, type Authority, type Pushed } from "@plexus/ops";
-import { withFacts, withHints, withRemedy } from "../terminal/failure.ts";
 import { oneLine, plural, print, printJson } from "../terminal/output.ts";
 import { knownServers, stewardOf, type AuthOptions } from "./options.ts";
 
@@ -27,10 +26,10 @@ export async function enforce(
   if (knownServers(authority, options) !== undefined) {
     await using steward = stewardOf(authority, options);
     pushed = await steward.push().catch((error: unknown) => {
-      throw withHints(
-        withFacts(explained(authority, error), { ...outcome.facts, inForce: false }),
-        [NOT_IN_FORCE],
-      );
+      throw withFacts(explained(authority, error), {
+        jsonFields: { ...outcome.facts, inForce: false },
+        hints: [NOT_IN_FORCE],
+      });
     });
   }
   report(authority, options, outcome, pushed);
@@ -64,12 +63,13 @@ export function explained({ folder }: Authority, error: unknown): unknown {
   if (!isMeshError(error)) return error;
   const { except } = (error.details ?? {}) as { except?: string[] };
   if (except)
-    return withRemedy(error, `Run \`plexus auth policy --isolated except:${except.join(",")}\`.`);
+    return withFacts(error, {
+      remedy: `Run \`plexus auth policy --isolated except:${except.join(",")}\`.`,
+    });
   const isStranger =
     error.code === "UNAUTHORIZED" || error.message.includes("does not answer $SYS");
   if (!isStranger || !folder.load().operator) return error;
-  return withRemedy(
-    error,
-    `Does the broker's configuration include ${folder.pathOf(FILES.config)}?`,
-  );
+  return withFacts(error, {
+    remedy: `Does the broker's configuration include ${folder.pathOf(FILES.config)}?`,
+  });
 }

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
-import { defined, toMs, type Duration } from "@plexus/core";
+import { defined, toMs, withFacts, type Duration } from "@plexus/core";
 import { parseSize } from "@plexus/mesh/accounts";
 import type { AuthorityPolicy, State } from "@plexus/ops";
 import { InvalidArgumentError, Option, type Command } from "commander";
@@ -7,7 +7,6 @@ import { durationArgument, nameArgument } from "../arguments/mesh-options.ts";
 import { timeArgument } from "../arguments/time-argument.ts";
 import { formatBytes } from "../terminal/bytes.ts";
 import { UsageError } from "../terminal/exit-codes.ts";
-import { withHints } from "../terminal/failure.ts";
 import { print, printJson } from "../terminal/output.ts";
 import { enforce, explained } from "./enforce.ts";
 import { folderCommand, openAuthority, stewardOf, type AuthOptions } from "./options.ts";
@@ -46,7 +45,7 @@ export function policyCommand(): Command {
       if (before.servers && Object.keys(policy).some((key) => key !== "maxFile")) {
         await using steward = stewardOf(authority, options);
         await steward.prepare(policy).catch((error: unknown) => {
-          throw withHints(explained(authority, error), ["The policy is as it was."]);
+          throw withFacts(explained(authority, error), { hints: ["The policy is as it was."] });
         });
       }
       await authority.setPolicy(policy);

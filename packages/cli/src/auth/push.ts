@@ -1,9 +1,8 @@
-import { sleep } from "@plexus/core";
+import { sleep, withFacts } from "@plexus/core";
 import { checkRetention, provision } from "@plexus/mesh";
 import type { Authority, Steward } from "@plexus/ops";
 import { Option, type Command } from "commander";
 import { meshCommand, withMesh, type MeshOptions } from "../arguments/mesh-options.ts";
-import { withFacts, withHints } from "../terminal/failure.ts";
 import { fired, interruptible } from "../terminal/interrupt.ts";
 import { note, oneLine, print, printJson } from "../terminal/output.ts";
 import { NOT_IN_FORCE, explained, report } from "./enforce.ts";
@@ -36,10 +35,10 @@ export function pushCommand(): Command {
       const { trust, inForce } = authority.folder.load();
       const { mesh, version } = trust.directory;
       const pushed = await steward.push(options).catch((error: unknown) => {
-        throw withHints(
-          withFacts(explained(authority, error), { inForce }),
-          inForce ? [] : [NOT_IN_FORCE],
-        );
+        throw withFacts(explained(authority, error), {
+          jsonFields: { inForce },
+          hints: inForce ? [] : [NOT_IN_FORCE],
+        });
       });
       report(
         authority,

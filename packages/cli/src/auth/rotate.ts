@@ -1,9 +1,8 @@
-import { toMs } from "@plexus/core";
+import { toMs, withFacts } from "@plexus/core";
 import { FILES, nameOf, type Authority, type Key } from "@plexus/ops";
 import { Argument, type Command } from "commander";
 import { nameArgument } from "../arguments/mesh-options.ts";
 import { UsageError } from "../terminal/exit-codes.ts";
-import { withHints } from "../terminal/failure.ts";
 import { oneLine } from "../terminal/output.ts";
 import { enforce, explained } from "./enforce.ts";
 import { folderCommand, openAuthority, stewardOf, type AuthOptions } from "./options.ts";
@@ -55,7 +54,7 @@ async function rotate(
     await steward.push();
     if (retire && !force) await steward.untilUnused(key, toMs(timeout));
   } catch (error) {
-    throw withHints(explained(authority, error), ["No key has changed."]);
+    throw withFacts(explained(authority, error), { hints: ["No key has changed."] });
   }
   await (retire ? authority.retire(key) : authority.rotate(key));
   await enforce(authority, options, {

@@ -1,6 +1,6 @@
 import { randomBytes } from "node:crypto";
 import { conversation } from "@plexus/assistant";
-import { MeshError, assistantOf, conversationThread, didYouMean } from "@plexus/core";
+import { MeshError, assistantOf, conversationThread, didYouMean, withFacts } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import type { Command } from "commander";
 import {
@@ -10,7 +10,6 @@ import {
   type MeshOptions,
 } from "../arguments/mesh-options.ts";
 import { EXIT, UsageError, asUsage } from "../terminal/exit-codes.ts";
-import { withFacts, withHints, withRemedy } from "../terminal/failure.ts";
 import { oneLine, paint, printJson } from "../terminal/output.ts";
 import { answererIn } from "../workflow/answers.ts";
 import { COMMANDS, Dialogue } from "./dialogue.ts";
@@ -76,7 +75,7 @@ function chosen(mesh: Mesh, named: string | undefined): string {
   if (named === undefined && live.length > 1) {
     const error = new UsageError("Several assistants are live. Name one:");
     const commands = live.map((name) => `  plexus chat ${oneLine(name)}`);
-    throw withFacts(withHints(error, commands), { assistants: live });
+    throw withFacts(error, { hints: commands, jsonFields: { assistants: live } });
   }
   const text =
     named === undefined
@@ -84,5 +83,5 @@ function chosen(mesh: Mesh, named: string | undefined): string {
       : `No assistant ${named} is live in mesh ${mesh.mesh}.${didYouMean(named, live)}`;
   const remedy =
     live.length > 0 ? `Live: ${live.join(", ")}.` : "Start a process that calls serve() for it.";
-  throw withRemedy(new MeshError("NO_AGENT", text), remedy);
+  throw withFacts(new MeshError("NO_AGENT", text), { remedy });
 }

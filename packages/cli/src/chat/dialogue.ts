@@ -6,11 +6,11 @@ import {
   onAbort,
   parseAnswer,
   toMs,
+  withFacts,
   type WireError,
 } from "@plexus/core";
 import type { MeshOptions } from "../arguments/mesh-options.ts";
 import { Interrupted, UsageError } from "../terminal/exit-codes.ts";
-import { withRemedy } from "../terminal/failure.ts";
 import { SAME_PRESS_MS } from "../terminal/interrupt.ts";
 import { oneLine, paint } from "../terminal/output.ts";
 import type { Screen } from "./screen.ts";
@@ -335,5 +335,5 @@ export class Dialogue implements Disposable {
 
 /** Gives a turn's error its own remedy, because the usual remedies concern this command's login and timeout, not the assistant's. */
 function failureOf(error: WireError): Error {
-  return withRemedy(fromWireError(error), "The assistant's turn has failed with that.");
+  return withFacts(fromWireError(error), { remedy: "The assistant's turn has failed with that." });
 }

@@ -5,6 +5,7 @@ import {
   didYouMean,
   fromJson,
   isToken,
+  withFacts,
   type CapabilityDescription,
   type Duration,
   type Priority,
@@ -15,7 +16,6 @@ import { question } from "./list.ts";
 import { haltLine, haltOf, pauseLine, targetOf } from "../agents/halted.ts";
 import { describedBy } from "../arguments/contract-input.ts";
 import { UsageError } from "../terminal/exit-codes.ts";
-import { withFacts } from "../terminal/failure.ts";
 import {
   durationArgument,
   meshCommand,
@@ -108,7 +108,7 @@ export function taskSubmitCommand(): Command {
           const ending = task.result({ signal, timeout });
           if (!options.json) noteQuestions(task, signal).catch(() => undefined); // `ending` reports any failure
           const result = await ending.catch((error: unknown) => {
-            throw withFacts(error, { task: task.id });
+            throw withFacts(error, { jsonFields: { task: task.id } });
           });
           if (options.json) printJson({ task: task.id, result });
           else print(toText(result));

@@ -1,4 +1,4 @@
-import { isMeshError, type ErrorCode, type MeshError } from "@plexus/core";
+import { isMeshError, failureFacts, type ErrorCode, type MeshError } from "@plexus/core";
 import { note, oneLine, printJson } from "./output.ts";
 
 /** The remedy for each error code whose message does not give one itself. */
@@ -30,39 +30,12 @@ const OF_GRAPHS: Partial<Record<ErrorCode, string>> = {
   INCOMPATIBLE_BROKER: REMEDIES.INCOMPATIBLE_BROKER!,
 };
 
-const ownRemedies = new WeakMap<Error, string>();
-const hints = new WeakMap<Error, readonly string[]>();
-const facts = new WeakMap<Error, Readonly<Record<string, unknown>>>();
-
-/** Attaches a remedy to an error, in place of the default remedy for its code. */
-export function withRemedy(error: Error, remedy: string): Error {
-  ownRemedies.set(error, remedy);
-  return error;
-}
-
-/** Attaches hints to an error: lines with next steps, which are printed after it. */
-export function withHints(error: unknown, lines: readonly string[]): unknown {
-  if (error instanceof Error) hints.set(error, lines);
-  return error;
-}
-
-/** The hints that {@link withHints} has attached to an error. */
-export function hintsOf(error: unknown): readonly string[] {
-  return (error instanceof Error && hints.get(error)) || [];
-}
-
-/** Attaches extra fields to an error, which `--json` prints before the `error` field. */
-export function withFacts(error: unknown, known: Readonly<Record<string, unknown>>): unknown {
-  if (error instanceof Error) facts.set(error, known);
-  return error;
-}
-
 /** Reports why a command failed: one readable line on stderr, and its hints, or one JSON document on stdout. */
 export function reportFailure(command: string, error: unknown, json: boolean): void {
   const { code, message, retryable } = describe(error);
+  const facts = failureFacts(error);
   if (json) {
-    const known = error instanceof Error ? facts.get(error) : undefined;
-    printJson({ ...known, error: { code, message, retryable } });
+    printJson({ ...facts.jsonFields, error: { code, message, retryable } });
     return;
   }
   // The remedy for `INVALID_INPUT` points to an agent's contract, so it fits only `call` and `task submit`.
@@ -71,11 +44,11 @@ export function reportFailure(command: string, error: unknown, json: boolean): v
   const complete = said || isAboutToken(error) || isAboutCertificate(message);
   const usual =
     isMeshError(error) && !complete && !isOfRun(error) ? remedies[error.code] : undefined;
-  const remedy = (error instanceof Error && ownRemedies.get(error)) || usual;
+  const remedy = facts.remedy || usual;
   const sentence = /[.!?]$/.test(message) ? message : `${message}.`;
   const text = remedy === undefined ? message : `${sentence} ${remedy}`;
   note(`${command}: ${code}: ${oneLine(text)}`);
-  for (const line of hintsOf(error)) note(line);
+  for (const line of facts.hints ?? []) note(line);
 }
 
 /** Whether the broker refuses or demands a client certificate. The message then has the remedy, and a password would not help. */

@@ -1,7 +1,7 @@
-import { MeshError, closest, isMeshError } from "@plexus/core";
+import { MeshError, closest, isMeshError, withFacts, failureFacts } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import { graphContract, hostedGraphs, knownGraphs } from "@plexus/workflow";
-import { hintsOf, isOfRun, withHints } from "../terminal/failure.ts";
+import { isOfRun } from "../terminal/failure.ts";
 
 /** Says that no process hosts a graph, or ever has, and which graphs there are. */
 export async function unhostedGraph(mesh: Mesh, graph: string): Promise<MeshError> {
@@ -41,5 +41,5 @@ function inTermsOfGraphs(error: unknown, graph: string): unknown {
       : error.message.replaceAll(name, graph);
   const { code, retryable, details } = error;
   const same = new MeshError(code, text, { cause: error, retryable, details });
-  return withHints(same, hintsOf(error));
+  return withFacts(same, { hints: failureFacts(error).hints });
 }

@@ -1,7 +1,7 @@
-import { isMeshError } from "@plexus/core";
+import { isMeshError, withFacts } from "@plexus/core";
 import type { RunResult, StateSnapshot } from "@plexus/workflow";
 import { EXIT } from "../terminal/exit-codes.ts";
-import { isOfRun, withHints } from "../terminal/failure.ts";
+import { isOfRun } from "../terminal/failure.ts";
 import { fired } from "../terminal/interrupt.ts";
 import { note, oneLine, paint, print, printJson, toLine, toText } from "../terminal/output.ts";
 import { finalState } from "./final-state.ts";
@@ -39,9 +39,9 @@ export async function follow(
       throw error;
     }
     await told?.catch(() => undefined);
-    if (isOfWaiting(error)) throw withHints(error, [await finalState(options)]);
+    if (isOfWaiting(error)) throw withFacts(error, { hints: [await finalState(options)] });
     if (!hasFailed(error)) throw error;
-    throw withHints(error, [`Try it again from there: \`${next("resume")}\`.`]);
+    throw withFacts(error, { hints: [`Try it again from there: \`${next("resume")}\`.`] });
   }
 }
 

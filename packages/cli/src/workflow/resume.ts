@@ -1,8 +1,8 @@
-import { MeshError, isMeshError, parseAnswer } from "@plexus/core";
+import { MeshError, isMeshError, parseAnswer, withFacts } from "@plexus/core";
 import { Command as GraphCommand } from "@plexus/workflow";
 import type { Command } from "commander";
 import { UsageError } from "../terminal/exit-codes.ts";
-import { isOfRun, withHints } from "../terminal/failure.ts";
+import { isOfRun } from "../terminal/failure.ts";
 import { meshCommand, withMesh, type MeshOptions } from "../arguments/mesh-options.ts";
 import { note, oneLine } from "../terminal/output.ts";
 import { settle } from "./ask.ts";
@@ -128,7 +128,7 @@ async function whichQuestion(
   const which = new MeshError("INVALID_INPUT", text, { cause: error });
   return json
     ? which
-    : withHints(which, openWaits({ ...state, waits: [], paused: [] }, next, false));
+    : withFacts(which, { hints: openWaits({ ...state, waits: [], paused: [] }, next, false) });
 }
 
 function eventOf(text: string): { name: string; value: unknown } {

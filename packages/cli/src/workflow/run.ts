@@ -1,8 +1,7 @@
-import { MeshError, createUlid, defined, fromJson, isMeshError } from "@plexus/core";
+import { MeshError, createUlid, defined, fromJson, isMeshError, withFacts } from "@plexus/core";
 import type { BusyPolicy, DurabilityMode, StateSnapshot } from "@plexus/workflow";
 import { Option, type Command } from "commander";
 import { UsageError } from "../terminal/exit-codes.ts";
-import { withHints } from "../terminal/failure.ts";
 import { meshCommand, repeatable, withMesh, type MeshOptions } from "../arguments/mesh-options.ts";
 import { note, printJson } from "../terminal/output.ts";
 import { readInput } from "../arguments/read-input.ts";
@@ -127,7 +126,7 @@ async function whyBusy(
     ...(what === undefined ? [`Watch it: \`${next("watch")}\`.`] : openWaits(state, next, false)),
     `End it: \`${next("cancel")}\`, or run this one with --busy ${policies}.`,
   ];
-  return json ? conflict : withHints(conflict, hints);
+  return json ? conflict : withFacts(conflict, { hints });
 }
 
 function whatFor({ interrupts, waits, paused = [] }: StateSnapshot): string | undefined {

@@ -1,7 +1,6 @@
-import { MeshError, Workspaces, isMeshError, toMs } from "@plexus/core";
+import { MeshError, Workspaces, isMeshError, toMs, withFacts } from "@plexus/core";
 import type { Mesh, Workspace } from "@plexus/mesh";
 import { InvalidArgumentError, type Command } from "commander";
-import { withRemedy } from "../terminal/failure.ts";
 import {
   meshCommand,
   nameArgument,
@@ -57,7 +56,9 @@ export async function listedBy<T>(
     return await work;
   } catch (error) {
     if (!isMeshError(error, "NO_FILE")) throw error;
-    throw withRemedy(error, `\`plexus workspace ${command} ${workspace}\` shows what there is.`);
+    throw withFacts(error, {
+      remedy: `\`plexus workspace ${command} ${workspace}\` shows what there is.`,
+    });
   }
 }
 

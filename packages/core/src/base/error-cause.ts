@@ -1,5 +1,6 @@
 import { types } from "node:util";
-import { isUnclear, outageOf, type Outage } from "../outages/outage.ts";
+import type { Outage } from "../outages/failure-facts.ts";
+import { isUnclear, outageOf } from "../outages/outage.ts";
 import { describeResponse } from "../outages/read-signs.ts";
 import { truncate } from "./truncate.ts";
 import { withoutSecrets } from "./secrets.ts";

@@ -2,6 +2,7 @@ import { inspect } from "node:util";
 import { truncate } from "./truncate.ts";
 import { describeCause, isError, reviveCause, type WireCause } from "./error-cause.ts";
 import { withoutSecrets } from "./secrets.ts";
+import { failureFacts, withFacts } from "../outages/failure-facts.ts";
 
 const MAX_MESSAGE = 8_192;
 const MAX_QUOTED = 100;
@@ -170,32 +171,18 @@ export class MeshError extends Error {
   }
 }
 
-const operationErrors = /* @__PURE__ */ new WeakSet<MeshError>();
-
 /**
  * Marks an error as the failure of one operation, such as a call. A handler that lets it escape has
  * not decided anything by it, whereas an error that the handler creates can cancel or refuse work.
  */
 export function ofOperation(error: MeshError): MeshError {
-  operationErrors.add(error);
-  return error;
+  return withFacts(error, { isOfOperation: true });
 }
 
 /** True for an error that {@link ofOperation} has marked, as it does all that cross the broker. */
 export function isOfOperation(error: unknown): error is MeshError {
-  return isMeshError(error) && operationErrors.has(error);
+  return isMeshError(error) && failureFacts(error).isOfOperation === true;
 }
-
-/** A call that may have run, and whose capability is not idempotent. */
-export interface UnsafeCall {
-  /** For example `billing.debit`. */
-  readonly capability: string;
-  /** True if the caller's own signal has ended the call, and not a drain or a cancellation. */
-  readonly wasAborted: boolean;
-}
-
-/** The errors with which such calls have ended. */
-export const unsafeCalls = new WeakMap<MeshError, UnsafeCall>();
 
 /** Creates the `CANCELED` error of an operation. See {@link ofOperation}. */
 export function canceledError(message: string, options?: MeshErrorOptions): MeshError {

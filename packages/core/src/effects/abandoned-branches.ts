@@ -1,11 +1,11 @@
-const stops = new WeakSet<object>();
+import { failureFacts, withFacts } from "../outages/failure-facts.ts";
 
 /**
  * Marks an error that stops the branches of an execution that has ended, so that it cannot crash the process. A handler can end before it
  * has awaited a branch, as in `Promise.all([ask(ctx), ctx.sleep("1h")])`, and nobody handles that branch's rejection.
  */
 export function allowUnhandled(error: Error): void {
-  stops.add(error);
+  withFacts(error, { stopsBranches: true });
   if (!process.listeners("unhandledRejection").includes(ignoreStop))
     process.on("unhandledRejection", ignoreStop);
 }
@@ -30,5 +30,7 @@ function ignoreStop(reason: unknown): void {
 
 function isStop(reason: unknown): boolean {
   if (reason instanceof AggregateError) return reason.errors.some(isStop); // from Promise.any
-  return reason instanceof Error && [reason, reason.cause].some((one) => stops.has(one as object));
+  return (
+    reason instanceof Error && [reason, reason.cause].some((one) => failureFacts(one).stopsBranches)
+  );
 }

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
-import { failedTasks } from "../base/caller-stack.ts";
 import { MeshError } from "../base/errors.ts";
 import { AwaitedResults } from "./awaited-results.ts";
+import { withFacts } from "../outages/failure-facts.ts";
 
 test.each([
   ["a task's failure", true, ["paid"]],
@@ -15,7 +15,7 @@ test.each([
     results.add(id, { ids: [id], version: 1, isFailure, copy: async () => id });
   }
   const error = new MeshError("AGENT_FAILED", "No box.");
-  if (passesOn) failedTasks.set(error, "packed");
+  if (passesOn) withFacts(error, { failedTask: "packed" });
   await results.interrupted(error);
   expect(kept).toEqual(expected);
 });

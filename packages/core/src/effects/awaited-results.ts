@@ -1,8 +1,8 @@
-import { failedTasks } from "../base/caller-stack.ts";
 import { getOrInsert } from "../base/objects.ts";
 import { mapConcurrently } from "../resilience/concurrently.ts";
 import { FOLLOW_UP } from "./follow-up-records.ts";
 import type { EffectRecord } from "./record.ts";
+import { failureFacts } from "../outages/failure-facts.ts";
 
 /** The records of the work whose handler awaits tasks. */
 export interface ResultRecords {
@@ -86,7 +86,7 @@ export class AwaitedResults {
   async interrupted(thrown?: unknown): Promise<void> {
     this.#state = "interrupted";
     for (let link = thrown, depth = 0; link instanceof Error && depth < MAX_CAUSES; depth++) {
-      if (failedTasks.has(link)) this.#keepsFailures = false;
+      if (failureFacts(link).failedTask) this.#keepsFailures = false;
       link = link.cause;
     }
     this.#copyAll();

@@ -1,9 +1,9 @@
 import type { z } from "zod";
 import { MeshError, quote } from "../base/errors.ts";
 import { validate } from "../contracts/validate.ts";
+import { withFacts } from "../outages/failure-facts.ts";
 
 const MAX_ISSUES = 5;
-const misfits = new WeakSet<Error>();
 
 /** Parses a recorded result with its effect's schema. If it does not fit, the error is `INVALID_OUTPUT` and names the effect. */
 export function readRecord(
@@ -24,11 +24,5 @@ export function readRecord(
   }
   const text = `The effect ${quote(name)} has run, but its result does not fit its schema (${problem}). Deploy a schema that accepts the result. To run the effect again, retry a task's or listener's dead letter with --run.`;
   const misfit = new MeshError("INVALID_OUTPUT", text, { details: { effect: name } });
-  misfits.add(misfit);
-  return { misfit };
-}
-
-/** True for an error of {@link readRecord} in this process. False for a copy that a child task has reported. */
-export function isMisfitRecord(error: Error | undefined): boolean {
-  return error !== undefined && misfits.has(error);
+  return { misfit: withFacts(misfit, { isMisfitRecord: true }) };
 }

@@ -1,6 +1,7 @@
 import type { ErrorCode, MeshError } from "../base/errors.ts";
 import { isParked } from "../effects/counted-records.ts";
-import { evidenceOf, outageOf, type Outage } from "../outages/outage.ts";
+import type { Outage } from "../outages/failure-facts.ts";
+import { evidenceOf, outageOf } from "../outages/outage.ts";
 import {
   decisiveError,
   detailsOf,

@@ -1,5 +1,4 @@
-import type { UnsafeCall } from "../base/errors.ts";
-import type { Outage } from "../outages/outage.ts";
+import type { Outage, UnsafeCall } from "../outages/failure-facts.ts";
 import type { StatedWait } from "../resilience/pushback.ts";
 
 /**

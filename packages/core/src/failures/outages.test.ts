@@ -1,12 +1,12 @@
 import { expect, test, vi } from "vitest";
 import { MeshError, toMeshError } from "../base/errors.ts";
 import { resolveRetry, type RetryPolicy } from "../contracts/task.ts";
-import { declareOutage } from "../outages/outage.ts";
 import { countPause } from "./attempt-outcome.ts";
 import { keptOf, nextAttempt, type FailedExecution, type NextAttempt } from "./next-attempt.ts";
 import { patienceOf, type Caller } from "./patience.ts";
 import { postponement } from "./postponement.ts";
 import { RetryPace } from "./retry-pace.ts";
+import { withFacts } from "../outages/failure-facts.ts";
 
 const HOUR = 3_600_000;
 const PATIENT = patienceOf("nobody", resolveRetry());
@@ -93,7 +93,7 @@ test("each step has its own wait, whatever the policy says", () => {
 
 test("a breaker's lone failure gets one wait, or the whole wait of its step", () => {
   const error = refusal(500);
-  declareOutage(error.cause, { text: "pay is failing", kind: "lone-failure" });
+  withFacts(error.cause, { outage: { text: "pay is failing", kind: "lone-failure" } });
   expect(untilGivenUp(() => error).steps).toHaveLength(5);
   expect(untilGivenUp(() => postponement(error, 2 * HOUR, "pay")!).hours).toBe(2);
   // A node counts its earlier attempts in `postponed`.
@@ -142,7 +142,7 @@ test("behind a breaker, a lone 500 belongs to a stated outage", () => {
   const next = inTurn(...times(6, 503), 500);
   const errorAt = () => {
     const error = next();
-    declareOutage(error.cause, { text: "pay is failing", kind: "lone-failure" });
+    withFacts(error.cause, { outage: { text: "pay is failing", kind: "lone-failure" } });
     return error;
   };
   expect(untilGivenUp(errorAt).steps).toHaveLength(15);

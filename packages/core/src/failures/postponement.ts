@@ -1,9 +1,9 @@
-import { failedTasks } from "../base/caller-stack.ts";
 import { MeshError, toMeshError } from "../base/errors.ts";
 import { chainOf, isUnclear, outageOf } from "../outages/outage.ts";
 import { decisiveError, detailsOf, pushbackOf, type StatedWait } from "../resilience/pushback.ts";
 import { outageReason, waitReasonOf } from "./classify.ts";
 import { unsafeCallOf } from "./unsafe-call.ts";
+import { failureFacts } from "../outages/failure-facts.ts";
 
 /**
  * Wraps the error of a step, such as a tool, so that it postpones the work. Undefined if waiting
@@ -24,7 +24,7 @@ export function postponement(
   const isStray = isWaiting && isUnclear(error) && unsafeCallOf(error) === undefined;
   if (reason === undefined && !isStray) return undefined;
   // A task or turn that has failed for good would give the repeated step the same error.
-  if ([...chainOf(thrown)].some((one) => failedTasks.has(one))) return undefined;
+  if ([...chainOf(thrown)].some((one) => failureFacts(one).failedTask)) return undefined;
   const decisive = decisiveError(error);
   const step = { subject, ...(waitMs !== undefined && { ms: waitMs }) };
   const wait: StatedWait = reason

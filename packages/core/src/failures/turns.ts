@@ -1,5 +1,6 @@
 import type { MeshError } from "../base/errors.ts";
 import type { StatedWait } from "../resilience/pushback.ts";
+import { failureFacts, withFacts } from "../outages/failure-facts.ts";
 
 /** The stored state of postponed work that waits for a shared service. */
 export interface ServiceTurn {
@@ -39,18 +40,17 @@ const MAX_CAUSES = 8;
 
 /** The shared services of this process. */
 export const turnKeepers = new Set<TurnKeeper>();
-/** Turns are not in an error's details, because they must not reach the callers of the work. */
-const given = new WeakMap<object, GivenTurn>();
 
 /** Gives a turn to the work that fails with this error. */
 export function giveTurn(error: unknown, turn: GivenTurn): void {
-  if (error instanceof Object) given.set(error, turn);
+  withFacts(error, { turn });
 }
 
 /** The turn that came with an error or one of its causes. */
 export function givenTurn(error: unknown): GivenTurn | undefined {
   for (let depth = 0; depth < MAX_CAUSES && error instanceof Object; depth++) {
-    if (given.has(error)) return given.get(error);
+    const { turn } = failureFacts(error);
+    if (turn) return turn as GivenTurn;
     error = (error as Error).cause;
   }
   return undefined;

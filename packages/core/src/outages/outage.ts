@@ -1,30 +1,10 @@
 import { at, isObject, readSigns, statusOf, type Fields } from "./read-signs.ts";
 import { WRAPPED } from "./signs.ts";
-
-/** An error's statement that a service takes no requests for now. */
-export interface Outage {
-  /** The evidence, for people: `HTTP 503 from api.example`, or `ECONNREFUSED`. */
-  readonly text: string;
-  /** `trial` and `lone-failure` come from a breaker. A lone failure has followed a success. */
-  readonly kind: "down" | "rate-limit" | "trial" | "lone-failure";
-  /** The pause that the service has asked for, in ms. */
-  readonly afterMs?: number;
-  /** True if another process has met the outage, and has sent it with its error. */
-  readonly received?: true;
-  /** The name of the shared `breaker()` that has declared the outage. */
-  readonly service?: string | undefined;
-}
+import { failureFacts, type Outage } from "./failure-facts.ts";
 
 const KINDS = ["down", "rate-limit", "trial", "lone-failure"] as const;
 const MAX_ERRORS = 24;
 const MAX_TEXT = 100;
-
-const declared = new WeakMap<object, Outage>();
-
-/** Makes an error count as an outage without changing it, so that its catchers see it as it was. */
-export function declareOutage(error: unknown, outage: Outage): void {
-  if (isObject(error)) declared.set(error, outage);
-}
 
 /** Reads an outage from the fields of an error and its causes, and never from a message. */
 export function outageOf(error: unknown, nowMs = Date.now()): Outage | undefined {
@@ -34,7 +14,7 @@ export function outageOf(error: unknown, nowMs = Date.now()): Outage | undefined
       const ofRun = received(detailsOfRun(one)?.["outage"]);
       if (ofRun) return ofRun;
       if (isJudged(one)) continue;
-      byBreaker ??= declared.get(one);
+      byBreaker ??= failureFacts(one).outage;
       const found = received(one["outage"]) ?? stated(one, nowMs);
       if (found) return behind(byBreaker, found);
     }

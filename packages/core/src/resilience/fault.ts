@@ -1,5 +1,6 @@
 import type { ErrorCode, MeshError } from "../base/errors.ts";
 import { decisiveError } from "./pushback.ts";
+import { failureFacts } from "../outages/failure-facts.ts";
 
 /** The health of an instance as shown by one answer: it works (`sound`), it is failing (`fault`), or unknown (`neutral`). */
 export type Conduct = "sound" | "fault" | "neutral";
@@ -35,19 +36,7 @@ export function conductOf(code: ErrorCode): Conduct {
   return NEUTRAL.has(code) ? "neutral" : "sound";
 }
 
-const hostFaults = new WeakMap<MeshError, number>();
-
-/**
- * Marks an error that this process's own settings cause, as a refused API key does. The mark does
- * not cross the broker, so a caller never takes a called agent's fault for its own.
- * @param lastsMs how long the same call is certain to fail here
- */
-export function ofHost(error: MeshError, lastsMs: number): MeshError {
-  hostFaults.set(error, lastsMs);
-  return error;
-}
-
-/** How long the fault of {@link ofHost} behind an error lasts. Undefined for any other error. */
+/** How long the fault of this host behind an error lasts. Undefined for any other error. */
 export function hostFaultMs(error: MeshError): number | undefined {
-  return hostFaults.get(decisiveError(error));
+  return failureFacts(decisiveError(error)).hostFaultMs;
 }

@@ -4,18 +4,6 @@ import type { MeshError } from "../base/errors.ts";
 import { runningHandler } from "../base/ambient/running-handler.ts";
 
 const enclosing = new AsyncLocalStorage<{ handler: unknown; timeouts: WorkTimeout[] }>();
-const lengthsMs = new WeakMap<object, number>();
-
-/** Marks the error with which a `timeout` of `ms` aborts an attempt. */
-export function expiredAfter(ms: number, error: MeshError): MeshError {
-  lengthsMs.set(error, ms);
-  return error;
-}
-
-/** The length of the attempt's `timeout`, if that is a signal's reason. */
-export function expiredTimeoutMs(reason: unknown): number | undefined {
-  return lengthsMs.get(reason as object);
-}
 
 /** The timeouts of the nodes and tools around the running code, within its handler. */
 export function enclosingTimeouts(): WorkTimeout[] {

@@ -1,4 +1,4 @@
-import { MeshError, hasWaitedForModel, ofHost, type Random } from "@plexus/core";
+import { MeshError, hasWaitedForModel, withFacts, type Random } from "@plexus/core";
 import type { CallTime } from "../base/call-time.ts";
 import type { Deployment, Unavailable } from "./deployment.ts";
 import type { Failure, OtherFailure } from "../base/failure.ts";
@@ -152,7 +152,7 @@ export class Candidates {
       const { deployment, failure } = told;
       const waitMs = failure.busy ? this.#waitMs(deployment, failure) : outageMs;
       const error = failure.toMeshError(deployment.id, this.#others(deployment), waitMs);
-      return failure.rule.locks ? ofHost(error, deployment.coolingMs) : error;
+      return failure.rule.locks ? withFacts(error, { hostFaultMs: deployment.coolingMs }) : error;
     }
     const reasons = [...this.#skipped];
     // Prefer a deployment that recovers by itself: it says more about when to retry than one that an operator has to fix.
@@ -172,7 +172,7 @@ export class Candidates {
       details: { group, retryAfterMs: Math.min(...waits), ...(isDown && { isDown }) },
       ...(mend === undefined ? {} : { retryable: mend.retryable }),
     });
-    return mend ? ofHost(error, Math.min(...waits)) : error;
+    return mend ? withFacts(error, { hostFaultMs: Math.min(...waits) }) : error;
   }
 
   /** The failure to report: the last one, unless an earlier deployment's failure is retryable and the last is not. */

@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import { Semaphore, expiredTimeoutMs, overloaded, toTimerMs, turnKeepers } from "@plexus/core";
+import { Semaphore, overloaded, toTimerMs, turnKeepers, failureFacts } from "@plexus/core";
 import { abortFailure, attempt, unanswered } from "../resilience/attempt.ts";
 import { Breaker } from "../resilience/breaker.ts";
 import type { DeploymentSpec } from "../providers/families/deployment-spec.ts";
@@ -310,7 +310,7 @@ export class Deployment implements Candidate {
    * it took most of that timeout and longer than a usual answer, and no other call was answered.
    */
   #hasHung({ cause, silentSinceMs }: Failure): boolean {
-    const timeoutMs = expiredTimeoutMs(cause);
+    const timeoutMs = failureFacts(cause).expiredTimeoutMs;
     if (timeoutMs === undefined || this.gate.answeredMs >= silentSinceMs) return false;
     return awakeMs() - silentSinceMs > Math.max(timeoutMs / 2, this.latencyMs ?? 0);
   }

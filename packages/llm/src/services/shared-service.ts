@@ -1,12 +1,12 @@
 import {
   MeshError,
   canceledError,
-  declareOutage,
   giveTurn,
   lastProgress,
   outageOf,
   sleep,
   turnKeepers,
+  withFacts,
   type ServiceTurn,
   type TurnKeeper,
 } from "@plexus/core";
@@ -127,7 +127,7 @@ export class SharedService implements Service, TurnKeeper {
     const outage = outageOf(outcome);
     // Another agent has met this outage, at a service of its own.
     if (outage === undefined || outage.received) return false;
-    declareOutage(outcome, { ...outage, service: this.id });
+    withFacts(outcome, { outage: { ...outage, service: this.id } });
     const isLimit = outage.kind === "rate-limit";
     if (isLimit || outage.afterMs) {
       if (this.gate.pausedMs === 0)

@@ -3,12 +3,12 @@ import {
   asOwnFailure,
   stackOf,
   isThenable,
-  type Caller,
-  type NextAttempt,
   WorkTimeout,
-  expiredAfter,
   runningHandler,
   patienceOf,
+  withFacts,
+  type Caller,
+  type NextAttempt,
 } from "@plexus/core";
 import { parseOrThrow } from "../model/parse.ts";
 import { checkInput, outputOf, route, startView } from "./input-output.ts";
@@ -245,7 +245,8 @@ export class Execution {
     const timeout = new WorkTimeout(timeoutMs, () => {
       const text = `it has not ended within ${timeoutMs} ms`;
       const error =
-        timeout.failHostless() ?? expiredAfter(timeoutMs, new MeshError("TIMEOUT", text));
+        timeout.failHostless() ??
+        withFacts(new MeshError("TIMEOUT", text), { expiredTimeoutMs: timeoutMs });
       this.context.abort(error);
       late.reject(error);
     });

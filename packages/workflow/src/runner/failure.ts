@@ -1,13 +1,11 @@
-import { MeshError, fromWireError, isMeshError, ofOperation, canceledError } from "@plexus/core";
+import { MeshError, fromWireError, canceledError, failureFacts, withFacts } from "@plexus/core";
 import { originalError } from "./node-error.ts";
 import type { RunState } from "../model/run.ts";
 import type { OutageNotice } from "./run-outage.ts";
 
-const failures = new WeakSet<MeshError>();
-
 /** True for the error that a run failed with, as opposed to an error that only prevented the run from continuing. */
 export function isFailure(error: unknown): error is MeshError {
-  return isMeshError(error) && failures.has(error);
+  return failureFacts(error).isOfFailedRun === true;
 }
 
 /** The error that a failed or canceled run rejects with. Adds the thread, run and step, and keeps the original cause if it is local. */
@@ -37,8 +35,7 @@ export function failure(
       ...notice,
     },
   });
-  failures.add(reported);
-  return ofOperation(reported);
+  return withFacts(reported, { isOfOperation: true, isOfFailedRun: true });
 }
 
 /** The error with which a run aborts the nodes that it no longer needs. */

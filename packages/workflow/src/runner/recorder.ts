@@ -1,4 +1,11 @@
-import { asRecorded, toMeshError, type ThreadHandover, type ThreadState } from "@plexus/core";
+import {
+  asRecorded,
+  toMeshError,
+  failureFacts,
+  withFacts,
+  type ThreadHandover,
+  type ThreadState,
+} from "@plexus/core";
 import { Machine } from "../engine/machine.ts";
 import type { Effect, RunEvent } from "../model/event.ts";
 import type { Plan } from "../model/plan.ts";
@@ -12,7 +19,6 @@ import { encodeSnapshot } from "../storage/record.ts";
 import type { RunLog } from "../threads/run-log.ts";
 import { graphEvent } from "../storage/thread.ts";
 import type { Host } from "./execute.ts";
-import { keepOriginal } from "./node-error.ts";
 
 /** Receives the events, custom values and tokens of a run. */
 export interface Listener {
@@ -149,7 +155,7 @@ export class Recorder {
     const recorded = this.#setting.log?.encode(event);
     if (recorded === undefined) return { event };
     if (event.type === "failed" && recorded.event.type === "failed") {
-      keepOriginal(event.error, recorded.event.error);
+      withFacts(recorded.event.error, failureFacts(event.error)); // encoding has made a copy
     }
     return recorded;
   }

@@ -2,12 +2,12 @@ import {
   MeshError,
   WAIT_DETAILS,
   conversationAt,
-  declareOutage,
   isUnclear,
   outageOf,
   runningHandler,
   toMeshError,
   withTimeout,
+  withFacts,
 } from "@plexus/core";
 import { z } from "zod";
 import type { CheckRequest, Judgement } from "../../log/protocol/commands.ts";
@@ -137,6 +137,6 @@ function failureOf(thrown: MeshError, text: string): MeshError {
     details: typeof details === "number" ? details : Object.fromEntries(kept),
   });
   const outage = outageOf(thrown);
-  if (outage) declareOutage(failure, outage);
+  if (outage) withFacts(failure, { outage });
   return isUnclear(thrown) ? Object.assign(failure, { unclear: true }) : failure;
 }

@@ -5,16 +5,16 @@ import {
   asResultOf,
   canceledError,
   decodePayload,
-  failedTasks,
   fromWireError,
   rejectAtCaller,
   toMeshError,
   toTimerMs,
+  validate,
+  withFacts,
   type Envelope,
   type Duration,
   type Capability,
   type TaskState,
-  validate,
 } from "@plexus/core";
 import { absentAgentOf } from "./retry.ts";
 import { TaskEvents, type TaskEvent, type TaskListener } from "./events.ts";
@@ -172,8 +172,7 @@ export class Handle implements TaskHandle {
           try {
             if (result.kind === KINDS.error) {
               const error = resultError(this.id, fromWireError(result.value));
-              failedTasks.set(error, this.id);
-              resolve(rejectAtCaller(error));
+              resolve(rejectAtCaller(withFacts(error, { failedTask: this.id })));
             } else if (isReference(result.payload)) resolve(this.#fetch(result, options));
             else resolve(this.#parse(result.value));
           } catch (error) {

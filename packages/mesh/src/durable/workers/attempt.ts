@@ -1,9 +1,9 @@
 import {
   MeshError,
   WorkTimeout,
-  expiredAfter,
   runningHandler,
   toMeshError,
+  withFacts,
   type WorkOutcome,
   type Envelope,
 } from "@plexus/core";
@@ -154,6 +154,6 @@ export class Attempt {
     const putOff = retryable && onlyFollows(this.#served) && { details: { retryAfterMs: 0 } };
     const text = `${this.#served.name} did not end in time.`;
     const error = new MeshError("TIMEOUT", text, { retryable, ...putOff });
-    return retryable ? expiredAfter(this.#served.timeoutMs, error) : error;
+    return retryable ? withFacts(error, { expiredTimeoutMs: this.#served.timeoutMs }) : error;
   }
 }

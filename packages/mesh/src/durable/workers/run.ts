@@ -1,6 +1,9 @@
 import {
   KINDS,
   MeshError,
+  isParked,
+  runAttempt,
+  failureFacts,
   type WorkOutcome,
   type Envelope,
   type Kind,
@@ -11,9 +14,6 @@ import {
   type WorkFacts,
   type PastFailure,
   type RunningAttempt,
-  isMisfitRecord,
-  isParked,
-  runAttempt,
   type AttemptedWork,
 } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
@@ -268,7 +268,8 @@ export class TaskRun implements AskingRun, AttemptedWork, Execution, GatedRun, H
       );
     }
     const { hasUnsafeWork = false, hasUnrecordedWork = false } = this.scope ?? {};
-    if (!isMisfitRecord(error)) return this.owner.pullBreaker.passOn(this, error, hasUnsafeWork);
+    if (!failureFacts(error).isMisfitRecord)
+      return this.owner.pullBreaker.passOn(this, error, hasUnsafeWork);
     const wouldRepeat = hasUnsafeWork || hasUnrecordedWork;
     return wouldRepeat ? false : passOnMisfit(this, error);
   }

@@ -7,8 +7,8 @@ import {
   lasting,
   toMs,
   ulidToTraceparent,
-  unsafeCalls,
   typeWithUnknownFields,
+  withFacts,
   type EnvelopeFields,
   type Heritage,
   type MeshError,
@@ -220,11 +220,11 @@ export class CallRequest {
     if (this.isUnsafeToRepeat && repeatable !== capability) {
       // Plexus aborts its own signals, such as `context.signal`, with a `MeshError`.
       const wasAborted = this.#signal?.aborted === true && !isMeshError(this.#signal.reason);
-      const call = { capability, wasAborted };
-      unsafeCalls.set(error, call);
+      const unsafeCall = { capability, wasAborted };
+      withFacts(error, { unsafeCall });
       // The timeout of an attempt ends the call too, and the attempt then fails with its own error.
       const expired = this.bound?.canceled;
-      if (expired?.code === "TIMEOUT") unsafeCalls.set(expired, call);
+      if (expired?.code === "TIMEOUT") withFacts(expired, { unsafeCall });
     }
     metrics.failed(error.code).value++;
     this.#span?.fail(error);
