@@ -98,14 +98,10 @@ export { encodeEffectResult } from "./effects/effect-result.ts";
 export {
   AwaitedResults,
   type AwaitedResult,
-  RESULT,
-  isAwaitedResult,
   type ResultRecords,
 } from "./effects/awaited-results.ts";
 export { runningNode, type SendingNode } from "./effects/running-node.ts";
 export { enclosingEffects } from "./effects/enclosing-effect.ts";
-export { FOLLOW_UP, SENT } from "./effects/follow-up-records.ts";
-export type { Intent } from "./effects/follow-up-records.ts";
 export { warnOnce, type WarningLog } from "./effects/warn-once.ts";
 export { inputDigest, type EffectOptions } from "./effects/effect-input.ts";
 export type { EnclosingEffect } from "./effects/enclosing-effect.ts";
@@ -120,8 +116,25 @@ export {
   type EffectKey,
   type ReadKey,
 } from "./effects/effect-key.ts";
-export { RESERVATION, isReservation } from "./effects/record.ts";
-export type { EffectRecord, NewEffect, RecordOrigin } from "./effects/record.ts";
+export {
+  RECORDS,
+  enclosingIds,
+  isAwaitedResult,
+  isEffectName,
+  isReservation,
+  loopEffectOf,
+  loopNames,
+  loopRecordOf,
+  numberedId,
+  partSuffix,
+  readName,
+  readPart,
+  repeatedName,
+  withoutHashes,
+  writeName,
+  type LoopEffect,
+} from "./effects/record-name.ts";
+export type { EffectRecord, Intent, NewEffect, RecordOrigin } from "./effects/record.ts";
 export { allowUnhandled, paced } from "./effects/abandoned-branches.ts";
 export { afterMicrotasks } from "./effects/microtasks.ts";
 export { fingerprint, isSameInput } from "./wire/fingerprint.ts";

@@ -1,16 +1,16 @@
 import type { Execution, PastTask } from "@plexus/mesh";
 import { expect, test } from "vitest";
+import { RECORDS } from "@plexus/core";
 import { eventAspects } from "../../../packages/cli/src/replay/comparing/event-difference.ts";
 import { EventFindings } from "../../../packages/cli/src/replay/event-findings.ts";
 import { verdictOf } from "../../../packages/cli/src/replay/report.ts";
 import { recordedExecution } from "../../../packages/mesh/src/replay/actions.ts";
-import { SEND_LOG } from "../../../packages/mesh/src/runtime/sends/send-log.ts";
 
 const task = { event: {}, outcome: { value: null }, startedAt: 0, endedAt: 0 } as PastTask;
 
 function hashed(value: string): Execution {
   const log = {
-    name: SEND_LOG,
+    name: RECORDS.sendLog,
     origin: undefined,
     value: () => [{ name: "command a.b", target: "", value }],
   };

@@ -1,4 +1,4 @@
-import { didYouMean, mapConcurrently, quote } from "@plexus/core";
+import { didYouMean, mapConcurrently, quote, loopEffectOf, loopNames } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import { UsageError } from "../terminal/exit-codes.ts";
 import { note, oneLine, plural } from "../terminal/output.ts";
@@ -25,7 +25,7 @@ export async function confirmRerun(
     if (known.includes(name)) {
       note(
         oneLine(
-          `Each answer of ${quote(name)} has led to a tool that has run, so all are kept. To ask again from a step, name it: --run ${name}.1.model`,
+          `Each answer of ${quote(name)} has led to a tool that has run, so all are kept. To ask again from a step, name it: --run ${loopNames(name).model(1)}`,
         ),
       );
       continue;
@@ -38,7 +38,7 @@ export async function confirmRerun(
   }
   for (const [line, { length }] of Map.groupBy(records, lineOf))
     note(line + (length > 1 ? ` (${length} records)` : ""));
-  if (records.some(({ name, runs }) => runs && /\.\d+\.model$/.test(name)))
+  if (records.some(({ name, runs }) => runs && loopEffectOf(name)?.phase === "model"))
     note("A tool that the model calls again with another input runs as a new call.");
   const plain = plans.filter((plan) => !plan.some(({ runs }) => runs)).length;
   if (plain > 0)

@@ -1,8 +1,8 @@
 import { getOrInsert } from "../base/objects.ts";
 import { mapConcurrently } from "../resilience/concurrently.ts";
-import { FOLLOW_UP } from "./follow-up-records.ts";
 import type { EffectRecord } from "./record.ts";
 import { failureFacts } from "../outages/failure-facts.ts";
+import { readName, writeName } from "./record-name.ts";
 
 /** The records of the work whose handler awaits tasks. */
 export interface ResultRecords {
@@ -26,19 +26,8 @@ export interface AwaitedResult {
 /** Reads what is to be kept of a task whose result the handler has not received. */
 type Lookup = () => Promise<AwaitedResult | undefined>;
 
-export const RESULT = `${FOLLOW_UP}result `;
 const MAX_CAUSES = 16;
 const LOOKUPS_AT_ONCE = 32;
-
-/** True if a record with this name is the copy of a task's result, and so no effect. */
-export function isAwaitedResult(name: string): boolean {
-  return name.startsWith(RESULT);
-}
-
-function idsOf({ name }: EffectRecord): string[] {
-  const [_version, ...ids] = name.slice(RESULT.length).split(" ");
-  return ids;
-}
 
 /**
  * Copies the results of the children of one execution into the records of its work, which outlive a
@@ -110,7 +99,7 @@ export class AwaitedResults {
     try {
       const result = typeof given === "function" ? await given() : given;
       if (result === undefined || (result.isFailure && !this.#keepsFailures)) return;
-      const name = RESULT + [result.version, ...result.ids].join(" ");
+      const name = writeName({ kind: "result", version: result.version, ids: result.ids });
       await getOrInsert(this.#writes, name, async () => {
         if ((await this.#index()).get(result.ids[0])?.name === name) return;
         await this.#records.keepFirst(name, await result.copy());
@@ -123,8 +112,12 @@ export class AwaitedResults {
 
   #index(): Promise<Map<string, EffectRecord>> {
     const read = async () => {
-      const copies = (await this.#records.earlier()).filter(({ name }) => isAwaitedResult(name));
-      return new Map(copies.flatMap((record) => idsOf(record).map((id) => [id, record] as const)));
+      const copies = new Map<string, EffectRecord>();
+      for (const record of await this.#records.earlier()) {
+        const name = readName(record.name);
+        if (name.kind === "result") for (const id of name.ids) copies.set(id, record);
+      }
+      return copies;
     };
     return (this.#earlier ??= read());
   }

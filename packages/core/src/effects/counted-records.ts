@@ -5,7 +5,8 @@ import { MeshError, quote } from "../base/errors.ts";
 import { getOrInsert } from "../base/objects.ts";
 import { isNumberedName, ranInARow } from "./counted-adapters.ts";
 import { keyOf, placeOf, storedEffects } from "./record.ts";
-import type { EffectRecord, KeyParts, RecordOrigin, StoredEffect } from "./record.ts";
+import type { EffectRecord, RecordOrigin, StoredEffect } from "./record.ts";
+import { readNumbered, type KeyParts } from "./record-name.ts";
 
 /** The counted records of one key. */
 export interface Series {
@@ -35,7 +36,7 @@ export class CountedRecords {
       const { id, origin } = effect;
       if (origin?.order !== undefined) continue;
       this.exist = true;
-      if (origin === undefined) this.#unplaced.add(id.replace(/#\d+$/, ""));
+      if (origin === undefined) this.#unplaced.add(readNumbered(id).id);
       else this.#add(effect, origin);
       // An effect without a result is known only through the effects inside it.
       if (origin?.within !== undefined && !ids.has(origin.within))

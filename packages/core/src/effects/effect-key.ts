@@ -1,5 +1,6 @@
 import { MeshError, quote } from "../base/errors.ts";
 import { inputDigest, type EffectOptions } from "./effect-input.ts";
+import { effectId, isEffectName } from "./record-name.ts";
 
 /**
  * Identifies an effect or a wait within one task, event or execution of a node: a name, and the ids of whatever it works on, such as
@@ -25,8 +26,7 @@ export interface ReadKey {
  */
 export function readKey(key: EffectKey, within?: string): ReadKey {
   const [name, ...ids] = Array.isArray(key) ? key : [];
-  // The names of Plexus's own records begin with these two characters.
-  if (typeof name !== "string" || !/^[^#@]/.test(name)) {
+  if (typeof name !== "string" || !isEffectName(name)) {
     const text = `A key is a list that begins with a name, such as ["charge", order.id], and not ${quote(key)}. The name is not empty, and begins with neither # nor @.`;
     throw new MeshError("INVALID_INPUT", text);
   }
@@ -35,8 +35,7 @@ export function readKey(key: EffectKey, within?: string): ReadKey {
     throw new MeshError("INVALID_INPUT", text);
   }
   const input = inputDigest(name, ids.length === 0 ? {} : { input: ids.length > 1 ? ids : ids[0] });
-  const own = input === undefined ? name : `${name}@${input}`;
-  return { name, input, id: within === undefined ? own : `${within}/${own}` };
+  return { name, input, id: effectId({ within, name, input }) };
 }
 
 /** The arguments of one call of `effect`. */

@@ -1,7 +1,8 @@
 import { getOrInsert } from "../base/objects.ts";
 import type { EffectCall } from "./effect-key.ts";
 import type { KeyedRecords, Slot } from "./keyed-records.ts";
-import { RESERVATION, type NewEffect, type RecordOrigin } from "./record.ts";
+import { writeName } from "./record-name.ts";
+import type { NewEffect, RecordOrigin } from "./record.ts";
 import { ResultOrder, type Turn } from "./result-order.ts";
 import type { KeyUse } from "./used-keys.ts";
 
@@ -89,7 +90,8 @@ export class KeyedEffects {
 
   /** Stores whose id this is, so that the effect keeps its idempotency key in any order of calls. */
   async #reserve(found: FoundCall): Promise<void> {
-    await this.#values.write?.(RESERVATION + found.slot.id, this.#originOf(found, 0));
+    const name = writeName({ kind: "reservation", id: found.slot.id });
+    await this.#values.write?.(name, this.#originOf(found, 0));
     found.slot.needsReservation = false;
   }
 

@@ -2,6 +2,7 @@ import { CountedRecords, parked } from "./counted-records.ts";
 import { repeatedKey, type EffectCall } from "./effect-key.ts";
 import { keyOf, placeOf, storedEffects, type EffectRecord, type StoredEffect } from "./record.ts";
 import type { KeyUse } from "./used-keys.ts";
+import { numberedId } from "./record-name.ts";
 
 /** Where a call's result is stored, or will be. */
 export interface Slot {
@@ -110,7 +111,7 @@ export class KeyedRecords {
     while (this.#taken.has(id)) {
       const number = (this.#numbers.get(wanted) ?? 1) + 1;
       this.#numbers.set(wanted, number);
-      id = `${wanted}#${number}`;
+      id = numberedId(wanted, number);
     }
     this.#taken.add(id);
     return id;

@@ -1,3 +1,5 @@
+import { isEffectName, readName, readNumbered, type KeyParts } from "./record-name.ts";
+
 /** These fields are stored beside an effect's result, and identify its call. */
 export interface RecordOrigin extends CountedOrigin {
   /** The id of the enclosing effect, whose function made the call. */
@@ -59,12 +61,19 @@ export interface NewEffect {
   owns?(origin: RecordOrigin | undefined): boolean;
 }
 
-/** The name prefix of a record that reserves an effect's id. Its value is the call's origin. */
-export const RESERVATION = "#reserved ";
-
-/** True if a record only reserves an effect's id. It holds no result, and is not shown. */
-export function isReservation(name: string): boolean {
-  return name.startsWith(RESERVATION);
+/** The record that is stored before a follow-up is sent, so that every execution sends it under the same id. */
+export interface Intent {
+  readonly id: string;
+  /** Milliseconds since the epoch. */
+  readonly at: number;
+  /** The fingerprint of the value. */
+  readonly value: string;
+  /** For whom a task without a key is submitted. */
+  readonly tenant?: string;
+  /** The `delay` or `at` of such a task. */
+  readonly start?: string;
+  /** The tenant's suffix of an event's stated id, or "" for no tenant. Releases up to 0.9.0 add none. */
+  readonly suffix?: string;
 }
 
 /** One effect of an earlier execution. It has no result if only its id is reserved. */
@@ -78,20 +87,14 @@ export interface StoredEffect {
 export function storedEffects(records: Iterable<EffectRecord>): StoredEffect[] {
   const effects = new Map<string, StoredEffect>();
   for (const record of records) {
-    const reserves = isReservation(record.name);
-    const id = reserves ? record.name.slice(RESERVATION.length) : record.name;
-    if (/^[#@]/.test(id) || effects.get(id)?.result) continue;
+    const name = readName(record.name);
+    if (name.kind !== "effect" && name.kind !== "reservation") continue;
+    const [id, reserves] = [name.id, name.kind === "reservation"];
+    if (!isEffectName(id) || effects.get(id)?.result) continue;
     const origin = reserves ? (record.value() as RecordOrigin) : record.origin;
     effects.set(id, { id, origin, result: reserves ? undefined : record });
   }
   return [...effects.values()];
-}
-
-/** The parts of a key, as records store them. */
-export interface KeyParts {
-  readonly within: string | undefined;
-  readonly name: string;
-  readonly input: string | undefined;
 }
 
 /** Reads the key of a stored effect, and how many calls with that key came before it. */
@@ -101,8 +104,8 @@ export function keyOf({ id, origin = {} }: StoredEffect): KeyParts & { readonly 
     return { within, name, input: origin.input, repeat: origin.repeat ?? 0 };
   if (origin.input === undefined || origin.timeless !== undefined)
     return { within, name, input: undefined, repeat: use };
-  const [input, count = 1] = origin.input.split("#");
-  return { within, name, input, repeat: Number(count) - 1 };
+  const { id: input, number } = readNumbered(origin.input);
+  return { within, name, input, repeat: number - 1 };
 }
 
 /** A map key for one call. */

@@ -1,6 +1,14 @@
 import type { ServerResponse } from "node:http";
 import { unescape } from "node:querystring";
-import { MeshError, fingerprint, getOrInsert, quote, readKey, type EffectKey } from "@plexus/core";
+import {
+  MeshError,
+  fingerprint,
+  getOrInsert,
+  quote,
+  readKey,
+  withoutHashes,
+  type EffectKey,
+} from "@plexus/core";
 import { SendGroup, branchesMs, changedSend, type SendEntry } from "@plexus/mesh";
 import type { Round } from "./round.ts";
 
@@ -148,7 +156,7 @@ export class RecordedCalls {
     const { context, host, results } = this.#round.execution;
     const ids = new Set([...(await host.earlier()).map(({ name }) => name), ...results.keys()]);
     for (const used of [...this.#contents.keys(), ...this.#skipped]) ids.delete(used);
-    const unused = [...ids].filter((id) => id.startsWith(`${MODEL}@`)).length;
+    const unused = [...ids].filter((id) => id !== MODEL && withoutHashes(id) === MODEL).length;
     if (unused > 0) context.log.warn({ unused }, UNUSED);
   }
 }

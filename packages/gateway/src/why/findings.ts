@@ -1,12 +1,10 @@
-import { approvalIn, dropOldest, isMeshError, toJson, truncate } from "@plexus/core";
+import { approvalIn, dropOldest, isMeshError, toJson, truncate, withoutHashes } from "@plexus/core";
 import { TITLES, type Explanation, type Fact, type Part } from "./explanation.ts";
 import type { TaskReport } from "@plexus/mesh";
 
 const MAX_FACTS = 100;
 const MAX_VALUE = 16_000;
 const MAX_WORDS = 400;
-/** The name of a record has this after each part whose key has ids. */
-const HASH_OF_IDS = /@[\w-]{16}(?=[/#]|$)/g;
 
 /** Collects the facts of an explanation, without duplicates and within size limits. */
 export class Findings {
@@ -39,7 +37,7 @@ export class Findings {
 
   /** Classifies an effect that a handler or a node has recorded, and adds it as a fact. */
   effect(id: string, value: unknown, at: number): void {
-    const name = id.replaceAll(HASH_OF_IDS, "");
+    const name = withoutHashes(id);
     if (/(?:^|\/)why(?:\W\d+)?$/.test(name)) this.reasons(value);
     else if (typeof field(value, "model") === "string" && field(value, "finishReason")) {
       this.answer(field(value, "model") as string, value, { at, value });

@@ -5,6 +5,7 @@ import {
   runToolLoop,
   runningHandler,
   keyOption,
+  loopNames,
   type Duration,
   type EffectKey,
   type LiveContext,
@@ -136,9 +137,7 @@ function postponableOn(effects: Effects | undefined): Postponable {
 /** The effect names under which the loop called `name` records its steps. */
 function recordsOf(name: string): LoopRecords<ToolResult> {
   return {
-    news: (step) => `${name}.${step}.news`,
-    model: (step) => `${name}.${step}.model`,
-    tool: (step, index) => `${name}.${step}.tool.${index}`,
+    ...loopNames(name),
     write: ({ result }) => result,
     read: (result, call) =>
       result.id === call.id && result.name === call.name ? result : undefined,

@@ -1,10 +1,18 @@
-import { decodePayload, toJson, type EffectRecord, type WorkOutcome } from "@plexus/core";
+import {
+  decodePayload,
+  toJson,
+  loopEffectOf,
+  RECORDS,
+  isEffectName,
+  type EffectRecord,
+  type WorkOutcome,
+} from "@plexus/core";
 import { emittedIn } from "../durable/workers/task-outbox.ts";
 import type { EmittedEvent } from "../runtime/sends/emitted-event.ts";
-import { SEND_LOG, type LoggedSend } from "../runtime/sends/send-log.ts";
+import type { LoggedSend } from "../runtime/sends/send-log.ts";
 import type { PastTask } from "./past-tasks.ts";
 import { Results, type EffectResult } from "./results.ts";
-import { choosing, loopEffectOf } from "../durable/dead-letters/loop-records.ts";
+import { choosing } from "../durable/dead-letters/loop-records.ts";
 import { effectName } from "../durable/dead-letters/reruns.ts";
 
 /** One thing that a handler does, such as `emit sorted`, `run mail` or `return`. */
@@ -31,12 +39,12 @@ export interface Execution {
 }
 
 export function sendsOf({ records }: PastTask): LoggedSend[] {
-  return (records.find(({ name }) => name === SEND_LOG)?.value() ?? []) as LoggedSend[];
+  return (records.find(({ name }) => name === RECORDS.sendLog)?.value() ?? []) as LoggedSend[];
 }
 
-/** The records of a handler's own effects. The names of Plexus's records begin with # or @. */
+/** The records of a handler's own effects. */
 export function effectsOf({ records }: PastTask): EffectRecord[] {
-  return records.filter(({ name }) => /^[^#@]/.test(name));
+  return records.filter(({ name }) => isEffectName(name));
 }
 
 export function effectAction(name: string, input = ""): Action {

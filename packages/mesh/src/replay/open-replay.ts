@@ -9,6 +9,7 @@ import {
   settledWithin,
   toMeshError,
   toMs,
+  RECORDS,
   type Duration,
   type WorkOutcome,
 } from "@plexus/core";
@@ -25,7 +26,6 @@ import {
 import { cancelLinksOf, type CancelLink } from "../durable/tasks/cancel-links.ts";
 import { HISTORY, parseHistory } from "../durable/tasks/message.ts";
 import { EffectRecords } from "../durable/workers/effect-records.ts";
-import { IN_PARTS, STOPPED } from "../durable/workers/group-parts.ts";
 import { emittedIn } from "../durable/workers/task-outbox.ts";
 import { invalidOutput } from "../messaging/calls/handler-success.ts";
 import type { AnyHandler, Served } from "../messaging/calls/served-call.ts";
@@ -189,7 +189,7 @@ class Trials {
     // Work that has left no trace may not have begun, and a replay must not be the first to run it.
     if (records.length + waits.questions.length + waits.children.length === 0) return CONTINUES;
     if (emittedIn(records)) return CONTINUES; // its handler has ended
-    if (records.some((one) => one.name === IN_PARTS || one.name === STOPPED))
+    if (records.some((one) => one.name === RECORDS.inParts || one.name === RECORDS.stopped))
       return { verdict: "unjudged", why: "Its group of events is handled in parts." };
     const scope = new OpenScope(this.#session, task, records);
     scope.agent = contract.name;

@@ -1,7 +1,9 @@
 import {
-  FOLLOW_UP,
-  SENT,
   WorkEnd,
+  enclosingIds,
+  isEffectName,
+  loopEffectOf,
+  readName,
   type EffectKey,
   type EffectOptions,
   type EffectRecord,
@@ -34,7 +36,7 @@ export type Stop =
   | { readonly at: "effect"; readonly name: string }
   | { readonly at: "send"; readonly why: string };
 
-const isSend = (name: string): boolean => name.startsWith(FOLLOW_UP) && name.endsWith(SENT);
+const isSend = (name: string): boolean => readName(name).kind === "sent";
 const nothing = async (): Promise<void> => {};
 
 /** The context of a handler that is tried on an open task. It answers from the records, and stops where they end. */
@@ -97,13 +99,10 @@ export class OpenScope extends EmittingScope {
   /** The recorded effects that the handler has not come to. An effect stands for those inside it. */
   get unreached(): string[] {
     const isReached = ({ name, origin }: EffectRecord): boolean => {
-      const outer = origin?.within?.split("/") ?? [];
-      const ids = outer.map((_, at) => outer.slice(0, at + 1).join("/"));
+      const ids = origin?.within ? [...enclosingIds(origin.within), origin.within] : [];
       return [name, ...ids].some((id) => this.#reached.has(id));
     };
-    return this.#records
-      .filter((one) => /^[^#@]/.test(one.name) && !isReached(one))
-      .map(effectName);
+    return this.#records.filter((one) => isEffectName(one.name) && !isReached(one)).map(effectName);
   }
 
   /** True if the task has sent something that the handler has not come to. */
@@ -172,7 +171,7 @@ export class OpenScope extends EmittingScope {
     const name = typeof key === "string" ? key : key?.[0];
     const carryOut = ({ id }: NewEffect) => {
       this.#reach(id);
-      const isApproval = /\.tool\.\d+(\.\w+)?\.approval$/.test(name);
+      const isApproval = loopEffectOf(name)?.suffix.endsWith(".approval");
       return this.stop(isApproval ? { at: "approval" } : { at: "effect", name });
     };
     return this.keyed.effect(key, run, carryOut, options);

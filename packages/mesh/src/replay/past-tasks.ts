@@ -5,6 +5,7 @@ import {
   decodePayload,
   fromWireError,
   toMeshError,
+  RECORDS,
   type EffectRecord,
   type WorkOutcome,
 } from "@plexus/core";
@@ -17,7 +18,6 @@ import type { ListenerSubscription } from "../durable/listeners/subscription.ts"
 import { contentOf, resultOwner } from "../durable/tasks/large-values.ts";
 import { QUEUED, eventOf, readResult } from "../durable/tasks/message.ts";
 import { EffectRecords } from "../durable/workers/effect-records.ts";
-import { IN_PARTS } from "../durable/workers/group-parts.ts";
 import { unpacked } from "../durable/workers/task-outbox.ts";
 import type { HandledEvent } from "../messaging/calls/listener-context.ts";
 import { isExpiryMarker } from "../messaging/topics/read-stored.ts";
@@ -166,7 +166,7 @@ export class PastTasks {
       const text = `A replay needs ${contract.name} in this role's reads and its topic in subscribes. Then run plexus auth push.`;
       throw new MeshError("UNAUTHORIZED", text, { cause });
     });
-    if (stored.some(({ name }) => name === IN_PARTS))
+    if (stored.some(({ name }) => name === RECORDS.inParts))
       return skipped("the group was retried in smaller parts");
     // Effects expire before their result. The retry of a dead letter uses those of the first task.
     const startedAt = ended.parents?.some(isEventTask) ? storedAt : queuedAt;

@@ -1,7 +1,6 @@
 import {
   DEFAULT_TENANT,
   Effects,
-  type NewEffect,
   asRecorded,
   decodePayload,
   encodeEffectResult,
@@ -11,6 +10,9 @@ import {
   getOrInsert,
   quote,
   readCall,
+  loopEffectOf,
+  type MeshError,
+  type NewEffect,
   type EffectKey,
   type EffectOptions,
   type RecordOrigin,
@@ -22,12 +24,7 @@ import { newId, type Runtime } from "../runtime/runtime.ts";
 import type { Once, Send } from "../runtime/sends/follow-up.ts";
 import { loggedTarget, type LoggedSend } from "../runtime/sends/send-log.ts";
 import { effectAction, effectsOf, jsonIn, sendsOf, type Action } from "./actions.ts";
-import {
-  LoopRecords,
-  choosing,
-  loopEffectOf,
-  type LoopTurn,
-} from "../durable/dead-letters/loop-records.ts";
+import { LoopRecords, choosing, type LoopTurn } from "../durable/dead-letters/loop-records.ts";
 import { effectName } from "../durable/dead-letters/reruns.ts";
 import type { PastTask } from "./past-tasks.ts";
 import { Results, resultId } from "./results.ts";

@@ -1,5 +1,5 @@
-import { getOrInsert, toJson, type RecordOrigin } from "@plexus/core";
-import { loopEffectOf, type LoopTurn } from "../durable/dead-letters/loop-records.ts";
+import { getOrInsert, toJson, loopEffectOf, type RecordOrigin } from "@plexus/core";
+import { type LoopTurn } from "../durable/dead-letters/loop-records.ts";
 
 /** The result of an effect or a durable loop that `--run` names, as plain JSON. */
 export interface EffectResult {

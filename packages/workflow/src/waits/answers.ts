@@ -6,6 +6,7 @@ import {
   inputDigest,
   keyOption,
   quote,
+  numberedId,
   type EffectKey,
   type Effects,
   type ReadKey,
@@ -136,7 +137,7 @@ export class Answers {
   #answerByPosition(name: string, question: unknown): Offer | undefined {
     const use = this.#uses.get(name) ?? 0;
     this.#uses.set(name, use + 1);
-    const id = numbered(name, use);
+    const id = numberedId(name, use + 1);
     return [this.task.effects[id], this.task.offer].find(
       (one): one is Offer =>
         isKept(id, one) &&
@@ -149,7 +150,7 @@ export class Answers {
   freeName(name: string): string {
     const taken = new Set(offersOf(this.task).map(({ asked }) => asked?.name));
     for (let use = 0; ; use++) {
-      const id = numbered(name, use);
+      const id = numberedId(name, use + 1);
       if (!taken.has(id) && !taken.has(id + ANSWER)) return id;
     }
   }
@@ -270,10 +271,6 @@ export class Answers {
   #describe({ what, origin }: Waiting, id: string, op = this.#next): Asked {
     return { id, op, what, answers: this.#next, attempt: this.task.attempt, ...origin };
   }
-}
-
-function numbered(name: string, use: number): string {
-  return use === 0 ? name : `${name}#${use + 1}`;
 }
 
 /** Whether the node asks a new question in place of an earlier one, whose answer it has not used. */

@@ -2,10 +2,10 @@
 // matched exactly. This release leaves such a run as it is.
 import {
   MeshError,
-  RESERVATION,
   ambiguousName,
   isMeshError,
   quote,
+  writeName,
   type EffectRecord,
 } from "@plexus/core";
 import type { RunState, Task } from "../model/run.ts";
@@ -22,7 +22,7 @@ export interface ParkedName {
  * The name of the record that keeps a run parked if the doubt has shown only while its node ran.
  * It is a reservation, because every release ignores one that no call asks for.
  */
-const PARKED = `${RESERVATION}#parked`;
+const PARKED = writeName({ kind: "reservation", id: "#parked" });
 
 export function parkingRecord(name: string): { readonly name: string; readonly value: unknown } {
   return { name: PARKED, value: { parked: name } };

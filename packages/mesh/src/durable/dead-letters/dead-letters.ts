@@ -1,4 +1,11 @@
-import { MeshError, isMeshError, isTopicAgent, resolveDurability, sleep } from "@plexus/core";
+import {
+  MeshError,
+  isMeshError,
+  isTopicAgent,
+  resolveDurability,
+  sleep,
+  writeName,
+} from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { runsPlexus } from "../../runtime/directory.ts";
 import { hasExpired } from "../../transport/streams/stream-age.ts";
@@ -14,7 +21,7 @@ import {
   type DeadLetter,
   type DeadLetterReport,
 } from "./dead-letter.ts";
-import { DROP_FAILURES, markerOf } from "./reruns.ts";
+import { DROP_FAILURES } from "./reruns.ts";
 import { checkListOptions, type ListOptions } from "../tasks/list-options.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { newest } from "../../transport/jetstream/newest-messages.ts";
@@ -189,7 +196,7 @@ export class StoredLetters {
     } else {
       const kept = headersOf(letter, ...KEPT_HEADERS, ABOUT);
       const entries = dropFailures ? [...run, DROP_FAILURES] : run;
-      if (entries.length > 0) kept[RERUN] = markerOf(newId(), entries);
+      if (entries.length > 0) kept[RERUN] = writeName({ kind: "rerun", retry: newId(), entries });
       const ledger = new TaskLedger(kept[LEDGER]);
       ledger.retried(reason);
       await this.#queue(id, origin, again, { ...kept, [LEDGER]: ledger.format(Infinity) });

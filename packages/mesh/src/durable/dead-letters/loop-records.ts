@@ -1,15 +1,12 @@
-import { canonicalJson, toJson, type EffectRecord, type LoopCall } from "@plexus/core";
-
-/** One effect of a durable `llm.run`. Its name, such as `ask.2.tool.0`, is the same in all releases. */
-export interface LoopEffect {
-  readonly loop: string;
-  readonly phase: "summary" | "news" | "model" | "tool";
-  readonly step: number;
-  /** The position of a tool's call in its step. */
-  readonly index: number;
-  /** Empty for a tool's result, and `.rule` or `.approval` for the effects before it. */
-  readonly suffix: string;
-}
+import {
+  canonicalJson,
+  toJson,
+  loopEffectOf,
+  loopNames,
+  type EffectRecord,
+  type LoopCall,
+  type LoopEffect,
+} from "@plexus/core";
 
 /** The recorded fields of a model's answer that a replay reads. */
 export interface LoopTurn {
@@ -26,16 +23,6 @@ interface RecordedCall {
 }
 
 type Records = Pick<ReadonlyMap<string, EffectRecord>, "get">;
-
-const NAME = /^(.+?)\.(?:summary\.\d+-[\d.]+|(\d+)\.(?:(news|model)|(tool)\.(\d+)(\..+)?))$/;
-
-/** Returns undefined for the name of any other effect. */
-export function loopEffectOf(name: string): LoopEffect | undefined {
-  const [, loop, step, other, tool, index, suffix = ""] = NAME.exec(name) ?? [];
-  if (loop === undefined) return undefined;
-  const phase = (other ?? tool ?? "summary") as LoopEffect["phase"];
-  return { loop, phase, step: Number(step), index: Number(index), suffix };
-}
 
 /** The entries of `--run` that choose an effect. A loop's name chooses all its effects. */
 export function choosing(run: readonly string[], name: string): string[] {
@@ -67,15 +54,12 @@ export class LoopRecords {
   /** @param records those with the ids of the loop's key, by name */
   constructor(loop: string, records: Records) {
     this.#records = records;
+    const names = loopNames(loop);
     for (let step = 1; ; step++) {
-      const turn = records.get(`${loop}.${step}.model`)?.value() as LoopTurn | undefined;
+      const turn = records.get(names.model(step))?.value() as LoopTurn | undefined;
       if (turn === undefined) break;
       for (const [index, call] of turn.toolCalls.entries())
-        this.#unused.push({
-          id: call.id,
-          key: callKey(call),
-          record: `${loop}.${step}.tool.${index}`,
-        });
+        this.#unused.push({ id: call.id, key: callKey(call), record: names.tool(step, index) });
     }
   }
 

@@ -1,15 +1,23 @@
 // `plexus dlq retry --run` deletes no record. The task's host stores a marker among the effects,
 // and the named records that precede it count as replaced. So every later execution, `why` and a
 // replay can tell them from the records alone.
-import { FOLLOW_UP, isAwaitedResult, type EffectRecord } from "@plexus/core";
-import { CHANGED, CHANGED_SENDS, WAIVED } from "../../runtime/sends/refused-send.ts";
-import { LoopRecords, choosing, loopEffectOf, type LoopTurn } from "./loop-records.ts";
+import {
+  isAwaitedResult,
+  loopEffectOf,
+  RECORDS,
+  enclosingIds,
+  isEffectName,
+  loopNames,
+  loopRecordOf,
+  readName,
+  readPart,
+  type EffectRecord,
+} from "@plexus/core";
+import { CHANGED_SENDS } from "../../runtime/sends/refused-send.ts";
+import { LoopRecords, choosing, type LoopTurn } from "./loop-records.ts";
 
 type Named = Pick<EffectRecord, "name" | "origin">;
 
-const MARKER = `${FOLLOW_UP}rerun `;
-/** Ends a record's name: the hash of its key's ids, and the part of a group. */
-const TAIL = /(@[\w-]{16})?(#events-\d+-\d+)?$/;
 /**
  * Precedes a loop's name in a marker, if the retry keeps the loop's first steps. A plain name
  * replaces the whole loop. No effect's name begins so.
@@ -18,14 +26,9 @@ export const RESUME = "@";
 /** The entry of a marker that drops the failures which the work has kept. */
 export const DROP_FAILURES = "#failures";
 
-/** The name of a retry's marker. It is also the value of a header, so it is ASCII. */
-export function markerOf(retry: string, names: readonly string[]): string {
-  return MARKER + [retry, ...names].map((one) => encodeURIComponent(one.toWellFormed())).join(" ");
-}
-
 /** True for the record of an execution that has refused a send whose content had changed. */
 export function isRefusedSend({ name }: Named): boolean {
-  return name.replace(TAIL, "") === CHANGED;
+  return readPart(name).name === RECORDS.changed;
 }
 
 export function effectName({ name, origin }: Named): string {
@@ -39,12 +42,14 @@ export function chosenBy<T extends Named>(entries: readonly string[], records: r
   const kept = new Set(keptSteps(resumed, records));
   const isNamed = (one: T) => {
     if (isRefusedSend(one)) return names.includes(CHANGED_SENDS);
-    return /^[^#@]/.test(one.name) && !kept.has(one) && choosing(names, effectName(one)).length > 0;
+    return isEffectName(one.name) && !kept.has(one) && choosing(names, effectName(one)).length > 0;
   };
   const tools = records
     .filter((one) => isNamed(one) && loopEffectOf(effectName(one))?.phase === "tool")
-    .map(({ name }) => `${name.replace(/#events-.*/, "")}/`);
-  return records.filter((one) => isNamed(one) || tools.some((tool) => one.name.startsWith(tool)));
+    .map(({ name }) => readPart(name).name);
+  const isInTool = ({ name }: T) =>
+    enclosingIds(readPart(name).name).some((id) => tools.includes(id));
+  return records.filter((one) => isNamed(one) || isInTool(one));
 }
 
 /**
@@ -53,9 +58,10 @@ export function chosenBy<T extends Named>(entries: readonly string[], records: r
  */
 function keptSteps<T extends Named>(names: readonly string[], records: readonly T[]): T[] {
   const lastRun = new Map<string, number>();
-  for (const part of records.flatMap(({ name }) => enclosingParts(name)))
-    if (isToolResult(part)) lastRun.set(part.id, Math.max(part.step, lastRun.get(part.id) ?? 0));
-  const loops = Map.groupBy(records, ({ name }) => partOf(name)?.id);
+  for (const part of records.flatMap(({ name }) => [...enclosingIds(name), name]).map(loopRecordOf))
+    if (part && isToolResult(part))
+      lastRun.set(part.id, Math.max(part.step, lastRun.get(part.id) ?? 0));
+  const loops = Map.groupBy(records, ({ name }) => loopRecordOf(name)?.id);
   return [...loops].flatMap(([id, own]) => {
     if (id === undefined) return [];
     const steps = choosing(names, effectName(own[0]!)).map(
@@ -64,7 +70,7 @@ function keptSteps<T extends Named>(names: readonly string[], records: readonly 
     const from = Math.min(...steps);
     if (steps.length === 0 || from === 1) return [];
     // Cut by the written order, because a summary has no step.
-    const cut = own.findIndex(({ name }) => partOf(name)!.step >= from);
+    const cut = own.findIndex(({ name }) => loopRecordOf(name)!.step >= from);
     return cut < 0 ? own : own.slice(0, cut);
   });
 }
@@ -84,16 +90,16 @@ export function splitRecords<T extends Named>(records: readonly T[]) {
   let dropped = new Set<T>();
   const retries: Retry<T>[] = [];
   for (const record of records) {
-    if (record.name.startsWith(MARKER)) {
-      const [, ...names] = record.name.slice(MARKER.length).split(" ").map(decodeURIComponent);
-      const chosen = new Set(chosenBy(names, current));
+    const marker = readName(record.name);
+    if (marker.kind === "rerun") {
+      const chosen = new Set(chosenBy(marker.entries, current));
       retries.push({ found: current, replaced: [...chosen] });
       current = current.filter((one) => !chosen.has(one));
       for (const one of [...chosen].filter(isRefusedSend)) {
-        const name = one.name.replace(CHANGED, WAIVED);
+        const name = RECORDS.waived + readPart(one.name).suffix;
         current = [...current.filter((other) => other.name !== name), { ...one, name }];
       }
-      if (names.includes(DROP_FAILURES))
+      if (marker.entries.includes(DROP_FAILURES))
         dropped = new Set(current.filter(({ name }) => isAwaitedResult(name)));
     } else current.push(record);
   }
@@ -116,7 +122,7 @@ export class Reruns {
 
   /** Ends the subject and the idempotency key, or a service would repeat its old answer. */
   suffixOf(name: string, retries = this.#retries): string {
-    const part = partOf(name);
+    const part = loopRecordOf(name);
     const { length } = retries.filter(
       ({ replaced }) => replaced.has(name) || (part && firstReplaced(part, replaced) !== undefined),
     );
@@ -124,7 +130,7 @@ export class Reruns {
   }
 
   recorded(name: string, value: unknown): void {
-    if (partOf(name)?.phase !== "model") return;
+    if (loopRecordOf(name)?.phase !== "model") return;
     const copy = structuredClone(value);
     this.#results.set(name, { value: () => copy });
   }
@@ -134,7 +140,7 @@ export class Reruns {
    * one, it has the end of the earlier idempotency key, because the call may have had its effect.
    */
   repeated(name: string): { value: unknown } | { key: string } | undefined {
-    const part = partOf(name);
+    const part = loopRecordOf(name);
     if (part?.phase !== "tool") return undefined;
     let key: string | undefined;
     for (const [at, { found, replaced }] of this.#retries.entries()) {
@@ -143,7 +149,7 @@ export class Reruns {
       // The calls of the kept steps count too, because the model may make one of them once more.
       const loop = new LoopRecords(part.loop, { get: (step) => found.get(step + part.tail) });
       for (let step = from; step <= part.step; step++) {
-        const turn = this.#results.get(`${part.loop}.${step}.model${part.tail}`)?.value();
+        const turn = this.#results.get(loopNames(part.loop, part.tail).model(step))?.value();
         if (turn) loop.match(step, turn as LoopTurn);
       }
       const [value, record] = [loop.answer(part), loop.recordOf(part)];
@@ -159,30 +165,16 @@ function byName(records: readonly EffectRecord[]): Map<string, EffectRecord> {
   return new Map(records.map((one) => [one.name, one]));
 }
 
-type Part = NonNullable<ReturnType<typeof partOf>>;
+type Part = NonNullable<ReturnType<typeof loopRecordOf>>;
 
 /** The step from which a retry has replaced a loop. Undefined if it has kept the step of `part`. */
 function firstReplaced({ loop, step, tail }: Part, replaced: ReadonlyMap<string, unknown>) {
   const last = Number.isNaN(step) ? 1 : step; // a summary
-  for (let one = 1; one <= last; one++) if (replaced.has(`${loop}.${one}.model${tail}`)) return one;
+  for (let one = 1; one <= last; one++)
+    if (replaced.has(loopNames(loop, tail).model(one))) return one;
   return undefined;
 }
 
 function isToolResult({ phase, suffix }: Part): boolean {
   return phase === "tool" && !/\.(rule|approval)$/.test(suffix);
-}
-
-/** The effects of loops that a record is the result of, or was made within. */
-function enclosingParts(name: string): Part[] {
-  const group = /#events-\d+-\d+$/.exec(name)?.[0] ?? "";
-  const outer = Array.from(name.matchAll(/\//g), ({ index }) => name.slice(0, index) + group);
-  return [...outer, name].flatMap((one) => partOf(one) ?? []);
-}
-
-/** Reads the name of a loop's record. `id` tells the loop from others of the same name. */
-export function partOf(name: string) {
-  const [tail] = TAIL.exec(name)!;
-  const own = name.slice(0, name.length - tail.length);
-  const part = loopEffectOf(own);
-  return part && !part.suffix.includes("/") ? { ...part, tail, id: part.loop + tail } : undefined;
 }

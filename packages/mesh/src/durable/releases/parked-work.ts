@@ -5,6 +5,7 @@ import {
   mapConcurrently,
   sharedForm,
   unescapeKey,
+  repeatedName,
   type EffectRecord,
 } from "@plexus/core";
 import { markedEffect, parkedEffect } from "../../runtime/attempts/parking.ts";
@@ -35,8 +36,6 @@ export type ParkedWork = StoredWork & Verdict;
 const AT_ONCE = 16;
 /** The broker lists about this many subjects in the time of one request for a task's records. */
 const SUBJECTS_PER_READ = 50;
-/** The name of a repeated effect's record or reservation, such as `charge#2`. */
-const REPEAT = /^(?:#reserved )?([^#@]+)#\d+$/;
 
 /** Finds the parked work in one set of task streams. It needs no host, and only reads. */
 export async function parkedIn(services: TaskServices, signal: AbortSignal): Promise<ParkedWork[]> {
@@ -104,7 +103,7 @@ async function judgeNames(services: TaskServices, id: string): Promise<Verdict |
   const records = openParts(names.map((name) => ({ name }))).flat();
   const marked = markedEffect(records);
   if (marked !== undefined) return { effect: marked, isCertain: true };
-  const repeated = records.map(({ name }) => REPEAT.exec(name)?.[1]).find(Boolean);
+  const repeated = records.map(({ name }) => repeatedName(name)).find(Boolean);
   if (repeated !== undefined) return { effect: repeated, isCertain: false };
   if (records.length === 0) return undefined;
   const text = "This user may not read effects, as an admin and their hosts may.";

@@ -1,14 +1,24 @@
-import { FOLLOW_UP, MeshError, SENT, decodeRecorded, isTopicAgent, quote } from "@plexus/core";
+import {
+  MeshError,
+  decodeRecorded,
+  isTopicAgent,
+  quote,
+  loopEffectOf,
+  RECORDS,
+  isEffectName,
+  loopNames,
+  loopRecordOf,
+  readName,
+} from "@plexus/core";
 import { ignoring } from "../../base/expected-errors.ts";
 import { CHANGED_SENDS } from "../../runtime/sends/refused-send.ts";
 import type { DeadLetter } from "../dead-letters/dead-letter.ts";
-import { choosing, loopEffectOf, type LoopTurn } from "../dead-letters/loop-records.ts";
+import { choosing, type LoopTurn } from "../dead-letters/loop-records.ts";
 import {
   RESUME,
   chosenBy,
   effectName,
   isRefusedSend,
-  partOf,
   splitRecords,
 } from "../dead-letters/reruns.ts";
 import { contentOf, effectOwner } from "../tasks/large-values.ts";
@@ -53,7 +63,7 @@ export async function planRerun(
   const refuse = (why: string): never => {
     throw new MeshError("INVALID_INPUT", `Dead letter ${id}: ${why}`);
   };
-  if (chosen.size > 0 && current.some(({ name }) => name === `${FOLLOW_UP}emitted`))
+  if (chosen.size > 0 && current.some(({ name }) => name === RECORDS.outbox))
     refuse("its handler has succeeded, and a retry only publishes its events. Leave --run out.");
   for (const record of chosen) {
     const name = quote(effectName(record));
@@ -73,8 +83,8 @@ export async function planRerun(
       effects.push(runs ? { ...refused, mayRunAgain: NEW_CONTENT } : refused);
       continue;
     }
-    const isSend = record.name.startsWith(FOLLOW_UP) && record.name.endsWith(SENT);
-    if (!isSend && /^[#@]/.test(record.name)) continue;
+    const isSend = readName(record.name).kind === "sent";
+    if (!isSend && !isEffectName(record.name)) continue;
     const name = isSend ? "a message that the handler has sent" : effectName(record);
     const part = loopEffectOf(name);
     const choice = isSend ? "" : (part?.loop ?? name);
@@ -101,16 +111,16 @@ async function unfinishedCalls(
   record: Stored,
   recorded: ReadonlySet<string>,
 ): Promise<string[]> {
-  const part = partOf(record.name);
+  const part = loopRecordOf(record.name);
   if (part?.phase !== "model") return [];
-  const tool = effectName(record).replace(/model$/, "tool");
+  const shown = loopNames((loopEffectOf(effectName(record)) ?? part).loop);
   const reading = contentOf(services, agent, effectOwner(id, record.name), record.payload);
   const content = await reading.catch(ignoring("UNAUTHORIZED", "FORGOTTEN"));
-  if (content === undefined) return [`${tool}.*, which this role cannot read`];
+  if (content === undefined) return [`${shown.tool(part.step, "*")}, which this role cannot read`];
   const turn = decodeRecorded(content) as Partial<LoopTurn> | undefined;
   return (turn?.toolCalls ?? []).flatMap(({ name }, index) =>
-    recorded.has(`${part.loop}.${part.step}.tool.${index}${part.tail}`)
+    recorded.has(loopNames(part.loop, part.tail).tool(part.step, index))
       ? []
-      : `${tool}.${index} (${name}), which has no result`,
+      : `${shown.tool(part.step, index)} (${name}), which has no result`,
   );
 }

@@ -1,9 +1,8 @@
 import {
-  FOLLOW_UP,
   decodeRecorded,
-  isReservation,
   readFrame,
   ulidToHex,
+  isEffectName,
   type Envelope,
   type RecordOrigin,
 } from "@plexus/core";
@@ -61,7 +60,7 @@ export async function effectsOf(
   const replaced = new Set(splitRecords(records).retries.flatMap((one) => one.replaced));
   return Promise.all(
     records
-      .filter(({ name }) => !isReservation(name) && !name.startsWith(FOLLOW_UP))
+      .filter(({ name }) => isEffectName(name))
       .map(async (record): Promise<RecordedEffect> => {
         const { name, payload, at } = record;
         const clear = await contentOf(services, agent, effectOwner(id, name), payload);

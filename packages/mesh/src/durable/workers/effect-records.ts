@@ -9,6 +9,7 @@ import {
   quote,
   readFrame,
   toMeshError,
+  readPart,
   type EffectRecord,
   type Envelope,
   type NewEffect,
@@ -127,12 +128,10 @@ export class EffectRecords {
   }
 
   #own(records: readonly EffectRecord[]): EffectRecord[] {
-    const suffix = this.#suffix;
-    const unsuffixed = (one: EffectRecord) => ({
-      ...one,
-      name: one.name.slice(0, one.name.length - suffix.length),
-    });
-    return records.filter(({ name }) => name.endsWith(suffix)).map(unsuffixed);
+    if (this.#suffix === "") return [...records];
+    return records
+      .filter(({ name }) => readPart(name).suffix === this.#suffix)
+      .map((one) => ({ ...one, name: readPart(one.name).name }));
   }
 
   /** Returns the records of one of several calls of the handler in a task. */

@@ -1,7 +1,5 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 import {
-  FOLLOW_UP,
-  SENT,
   asRecorded,
   decodeRecorded,
   decodePayload,
@@ -10,6 +8,8 @@ import {
   getOrInsert,
   isMeshError,
   tracing,
+  RECORDS,
+  writeName,
   type Intent,
   type MeshError,
 } from "@plexus/core";
@@ -18,20 +18,13 @@ import { newId } from "../../runtime/runtime.ts";
 import { EntityReads } from "../../runtime/sends/entity-reads.ts";
 import type { FollowUp } from "../../runtime/sends/follow-up.ts";
 import {
-  CHANGED,
-  WAIVED,
   branchesMs,
   changedSend,
   doubtfulSend,
   isUndecided,
 } from "../../runtime/sends/refused-send.ts";
 import { currentPlace, type Place } from "../../runtime/sends/send-group.ts";
-import {
-  ENCRYPTED,
-  SendRecords,
-  type Entry,
-  type Wanted,
-} from "../../runtime/sends/send-records.ts";
+import { SendRecords, type Entry, type Wanted } from "../../runtime/sends/send-records.ts";
 import type { TaskOwnership } from "../ownership/task-ownership.ts";
 import type { EffectRecords } from "./effect-records.ts";
 
@@ -158,9 +151,9 @@ export class FollowUps {
     // A target that remembers ids is asked at each use, because it may refuse another input, or restart a canceled task.
     const use = call.followUp.find ? 1 : (this.#uses.get(group) ?? 0) + 1;
     this.#uses.set(group, use);
-    const name = `${FOLLOW_UP}${group} ${use}`;
+    const name = writeName({ kind: "intent", group, number: use });
     const known = await (this.#known ??= this.#load());
-    const sent = known.get(name + SENT) ?? (await decrypted(call, known.get(name + ENCRYPTED)));
+    const sent = known.get(sentName(name)) ?? (await decrypted(call, known, name));
     const earlier =
       sent && ((known.get(name)?.value() as Intent) ?? (await this.#intents.get(name)));
     if (sent && !isForeign(earlier)) return replay(call, id, sent);
@@ -168,7 +161,7 @@ export class FollowUps {
       this.#scope.once !== undefined &&
       !sent &&
       this.#isRepeated &&
-      !known.has(`${FOLLOW_UP}${group} 1`)
+      !known.has(writeName({ kind: "intent", group, number: 1 }))
     ) {
       const entry = await this.#sendRecordsOf(known).adopt(group, contentOf(call));
       if (entry)
@@ -187,7 +180,7 @@ export class FollowUps {
     if (owner && intent.suffix === undefined) call = { ...call, followUp: owner.plain() };
     const answer = await this.#send(call, id, { name, intent, isNew: intent.id === own.id });
     const result = await this.#keep(call, name, answer);
-    known.set(name + SENT, { value: () => result });
+    known.set(sentName(name), { value: () => result });
     return result;
   }
 
@@ -217,7 +210,7 @@ export class FollowUps {
     onFailure?: (error: unknown) => Promise<void>,
   ): Promise<unknown> {
     const { name, intent, isNew } = entry;
-    const sent = known.get(name + SENT) ?? (await decrypted(call, known.get(name + ENCRYPTED)));
+    const sent = known.get(sentName(name)) ?? (await decrypted(call, known, name));
     if (sent) return replay(call, intent.id, sent);
     const answer = await this.#send(call, intent.id, { name, intent, isNew }).catch(
       async (error: unknown) => {
@@ -230,7 +223,7 @@ export class FollowUps {
     entry.isNew = false;
     if (call.place && !call.followUp.wasRead?.()) {
       const copy = asRecorded(result);
-      known.set(name + SENT, { value: () => asRecorded(copy) });
+      known.set(sentName(name), { value: () => asRecorded(copy) });
     }
     return result;
   }
@@ -242,7 +235,7 @@ export class FollowUps {
     if (this.#refusal) throw this.#stop(this.#refusal);
     this.#refusal = error;
     this.#stop(error);
-    await this.#records().write(CHANGED, true);
+    await this.#records().write(RECORDS.changed, true);
     throw error;
   }
 
@@ -275,16 +268,17 @@ export class FollowUps {
   async #isBeyondRecall(followUp: FollowUp<unknown>, name: string, { at }: Intent) {
     if (!followUp.mayHaveForgotten?.(at) || !this.#scope.ledger?.state.interrupted) return false;
     const names = [...(await this.#known!).keys()];
-    return names.indexOf(name) > names.indexOf(WAIVED);
+    return names.indexOf(name) > names.indexOf(RECORDS.waived);
   }
 
   /** Records the result of an intent. Resolves with the first that any execution has recorded. */
   async #keep({ followUp }: Call, intent: string, result: unknown): Promise<unknown> {
     if (followUp.wasRead?.()) return result;
     if (!followUp.personal || result === undefined)
-      return this.#records().keepFirst(intent + SENT, result);
+      return this.#records().keepFirst(sentName(intent), result);
     const encrypted = (await followUp.cipher?.())?.encrypt(encodePayload(result));
-    if (encrypted) await this.#records().keepFirst(intent + ENCRYPTED, encrypted);
+    if (encrypted)
+      await this.#records().keepFirst(writeName({ kind: "encrypted", intent }), encrypted);
     return result;
   }
 
@@ -298,7 +292,7 @@ export class FollowUps {
       const records = new Map((await this.#records().reread()).map((one) => [one.name, one]));
       const results = new Map<string, () => unknown>();
       for (const [name, intent] of records) {
-        const sent = records.get(name + SENT);
+        const sent = records.get(sentName(name));
         if (sent) results.set((intent.value() as Intent).id, () => sent.value());
       }
       return results;
@@ -309,7 +303,8 @@ export class FollowUps {
 
   async #loadReads(): Promise<EntityReads> {
     const records = this.#records();
-    const store = (prefix: string, entry: unknown) => records.keepFirst(prefix + newId(), entry);
+    const store = (entry: unknown) =>
+      records.keepFirst(writeName({ kind: "reads", id: newId() }), entry);
     return new EntityReads(await records.earlier(), store);
   }
 
@@ -324,7 +319,10 @@ function contentOf({ followUp, groupOf, print }: Call): Pick<Wanted, "group" | "
   return { group: groupOf(undefined), content: { value: print, ...followUp.terms } };
 }
 
-async function decrypted({ followUp }: Call, record: { value(): unknown } | undefined) {
+const sentName = (intent: string) => writeName({ kind: "sent", intent });
+
+async function decrypted({ followUp }: Call, known: Known, intent: string) {
+  const record = known.get(writeName({ kind: "encrypted", intent }));
   const cipher = record && (await followUp.cipher?.());
   return cipher && { value: () => decodeRecorded(cipher.decrypt(record.value())) };
 }

@@ -1,19 +1,20 @@
 import {
-  FOLLOW_UP,
   MeshError,
   isOfOperation,
-  RESULT,
   resolveGather,
   toMeshError,
-  type WorkOutcome,
   cascadeOf,
+  RECORDS,
+  partSuffix,
+  readName,
+  readPart,
+  type WorkOutcome,
 } from "@plexus/core";
 import { eventTaskId } from "../../base/event-task-id.ts";
 import type { HandledEvent } from "../../messaging/calls/listener-context.ts";
 import { RECHECK, eventOf } from "../tasks/message.ts";
 import { EffectRecords } from "./effect-records.ts";
 import type { GatedRun } from "./gates.ts";
-import { hasOutbox } from "./task-outbox.ts";
 import { isPassedOn } from "../outcomes/later-attempt.ts";
 
 /*
@@ -32,22 +33,16 @@ export interface GroupPart {
 
 type Handle = (input: unknown, part?: GroupPart) => Promise<WorkOutcome>;
 
-/** The name of the record that says that a task's group is handled in parts. */
-export const IN_PARTS = `${FOLLOW_UP}parts`;
-/** Releases up to 0.9.0 have counted sends under this prefix, and no execution depends on that. */
-const SEND_COUNTS = `${RESULT}0 @sends-`;
-const HANDLED = `${FOLLOW_UP}handled`;
-export const STOPPED = `${FOLLOW_UP}stopped`;
-const SUFFIX = /#events-(\d+)-(\d+)$/;
-
 /** Splits a task's records by the calls of its handler, and leaves out those that succeeded. */
 export function openParts<Named extends { readonly name: string }>(
   records: readonly Named[],
 ): Named[][] {
-  const parts = Map.groupBy(records, ({ name }) => SUFFIX.exec(name)?.[0]);
+  const parts = Map.groupBy(records, ({ name }) => readPart(name).suffix);
   return [...parts.values()]
-    .map((part) => part.map((one) => ({ ...one, name: one.name.replace(SUFFIX, "") })))
-    .filter((part) => !hasOutbox(part) && !part.some(({ name }) => name === HANDLED));
+    .map((part) => part.map((one) => ({ ...one, name: readPart(one.name).name })))
+    .filter(
+      (part) => !part.some(({ name }) => name === RECORDS.outbox || name === RECORDS.handled),
+    );
 }
 
 /** Calls the handler for a group, in parts if it is retried and too large. */
@@ -56,13 +51,15 @@ export async function handleGroup(run: GatedRun, handle: Handle): Promise<WorkOu
   const { records } = run;
   try {
     const earlier = (await records?.earlier()) ?? [];
-    const names = earlier.map(({ name }) => name).filter((name) => !name.startsWith(SEND_COUNTS));
-    if (records && (names.includes(IN_PARTS) || (names.length === 0 && maySplit(run)))) {
-      await records.keepFirst(IN_PARTS, true);
+    const names = earlier
+      .map(({ name }) => name)
+      .filter((name) => readName(name).kind !== "sendCounts");
+    if (records && (names.includes(RECORDS.inParts) || (names.length === 0 && maySplit(run)))) {
+      await records.keepFirst(RECORDS.inParts, true);
       return await handleParts(run, records, names, handle);
     }
     const stopped = names.length === 0 ? stoppedEvents(run) : [];
-    if (stopped.length > 0 || names.includes(STOPPED))
+    if (stopped.length > 0 || names.includes(RECORDS.stopped))
       return await handleOthers(run, stopped, handle);
     return await handle(inputOf(run, events));
   } catch (error) {
@@ -86,7 +83,7 @@ async function handleOthers(
 ): Promise<WorkOutcome> {
   const { id, owner, envelope, delivered } = run;
   const records = (run.records ??= new EffectRecords(owner.services, run, envelope));
-  run.stoppedEvents = (await records.keepFirst(STOPPED, stopped)) as number[];
+  run.stoppedEvents = (await records.keepFirst(RECORDS.stopped, stopped)) as number[];
   const left = new Set(run.stoppedEvents);
   const isKept = (_: unknown, at: number) => !left.has(at);
   const { ids: all = [], ...group } = eventOf(delivered)!;
@@ -112,20 +109,18 @@ async function handleParts(
   handle: Handle,
 ): Promise<WorkOutcome> {
   const events = run.input as unknown[];
-  const ends = new Map<number, number>();
-  for (const found of names.map((name) => SUFFIX.exec(name)))
-    if (found) ends.set(Number(found[1]) - 1, Number(found[2]));
+  const ends = new Map(names.map(readPart).map(({ from, to }) => [from, to]));
   let outcome: WorkOutcome = { value: undefined };
   for (let from = 0, to; from < events.length; from = to) {
     to = ends.get(from) ?? Math.min(from + limitOf(run), events.length);
-    const suffix = `#events-${from + 1}-${to}`;
+    const suffix = partSuffix(from, to);
     const records = await all.part(suffix);
-    if (records.loaded.some(({ name }) => name === HANDLED)) continue;
+    if (records.loaded.some(({ name }) => name === RECORDS.handled)) continue;
     const event = partOf(eventOf(run.delivered)!, events.length, from, to);
     const id = eventTaskId(run.id + suffix);
     outcome = await handle(inputOf(run, events.slice(from, to)), { id, event, records });
     if ("error" in outcome && !cancelsPart(outcome.error)) break;
-    if (to < events.length) await records.keepFirst(HANDLED, true); // the result ends the last part
+    if (to < events.length) await records.keepFirst(RECORDS.handled, true); // the result ends the last part
   }
   return outcome;
 }

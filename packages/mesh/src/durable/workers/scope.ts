@@ -1,9 +1,11 @@
 import {
-  type EffectKey,
   allowUnhandled,
   runningHandler,
   patienceOf,
   hasCountedCalls,
+  RECORDS,
+  type Effects,
+  type EffectKey,
   type Envelope,
   type ResolvedDurability,
   type MeshError,
@@ -18,7 +20,7 @@ import { newId } from "../../runtime/runtime.ts";
 import type { Once, Send } from "../../runtime/sends/follow-up.ts";
 import type { Sender } from "../../runtime/sends/kept-sends.ts";
 import { StatedAttempts } from "../../runtime/sends/stated-attempts.ts";
-import { SEND_LOG, SendLog } from "../../runtime/sends/send-log.ts";
+import { SendLog } from "../../runtime/sends/send-log.ts";
 import type { Logger } from "../../base/log.ts";
 import type { CancelLink } from "../tasks/cancel-links.ts";
 import { recordedEffects } from "./recorded-effects.ts";
@@ -278,7 +280,7 @@ export class TaskScope extends EmittingScope {
 
   /** Stores what a listener has sent, if anything. Call it when the handler has succeeded. */
   storeSendLog(): Promise<unknown> | undefined {
-    return this.#sendLog && this.records.keepFirst(SEND_LOG, this.#sendLog.entries);
+    return this.#sendLog && this.records.keepFirst(RECORDS.sendLog, this.#sendLog.entries);
   }
 
   override followUps(id: string | undefined): Once | undefined {

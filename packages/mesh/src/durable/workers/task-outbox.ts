@@ -1,9 +1,11 @@
 import {
-  FOLLOW_UP,
   decodePayload,
   encodePayload,
   isMeshError,
   readLineage,
+  RECORDS,
+  readName,
+  writeName,
   type EffectRecord,
 } from "@plexus/core";
 import { resumeInScope, type Scope } from "../../runtime/handler-context.ts";
@@ -18,23 +20,15 @@ interface Success extends Emitted {
   readonly packed?: Uint8Array;
 }
 
-/** Releases since 0.5.0 hide records with the prefix of follow-ups from the lists of effects. */
-const SUCCESS = `${FOLLOW_UP}emitted`;
-const PUBLISHED = `${SUCCESS} `;
-
 /** The events that a task has emitted. */
 export function emittedIn(records: readonly EffectRecord[]): readonly EmittedEvent[] | undefined {
-  return (records.find(({ name }) => name === SUCCESS)?.value() as Success | undefined)?.events;
-}
-
-/** True if an execution's handler has succeeded, so that no other execution calls it. */
-export function hasOutbox(records: readonly Pick<EffectRecord, "name">[]): boolean {
-  return records.some(({ name }) => name === SUCCESS);
+  const outbox = records.find(({ name }) => name === RECORDS.outbox);
+  return (outbox?.value() as Success | undefined)?.events;
 }
 
 /** Restores a packed outbox. Returns any other record as it is. @param input the task's event */
 export function unpacked(record: EffectRecord, input: Uint8Array | undefined): EffectRecord {
-  if (record.name !== SUCCESS) return record;
+  if (record.name !== RECORDS.outbox) return record;
   const { packed, ...success } = record.value() as Success;
   if (packed === undefined) return record;
   const events = unpackEvents(packed, input);
@@ -56,7 +50,7 @@ export class TaskOutbox {
 
   /** Returns the outbox that an earlier execution has stored, if there is one. */
   static find(records: EffectRecords | undefined): TaskOutbox | undefined {
-    const found = records?.loaded.find(({ name }) => name === SUCCESS);
+    const found = records?.loaded.find(({ name }) => name === RECORDS.outbox);
     return records && found && new TaskOutbox(records, found.value());
   }
 
@@ -69,7 +63,7 @@ export class TaskOutbox {
   ): Promise<TaskOutbox> {
     const output = new Uint8Array(encodePayload(value));
     const own: Success = { prefix, at: Date.now(), events, output };
-    return new TaskOutbox(records, await records.keepFirst(SUCCESS, own));
+    return new TaskOutbox(records, await records.keepFirst(RECORDS.outbox, own));
   }
 
   /** Publishes the events, and resolves with the handler's output. A timeout or cancel comes too late to stop that. */
@@ -80,7 +74,7 @@ export class TaskOutbox {
     const lineages = await resumeInScope(scope, () => publisher.admit(events, wasAdmitted));
     const hasBudget = typeof scope.lineage === "object" && readLineage(scope.lineage).limits;
     // Record the admission, or a budget could refuse the rest of the events after a crash.
-    if (!wasAdmitted && hasBudget) await this.#records.keepFirst(`${PUBLISHED}0`, 0);
+    if (!wasAdmitted && hasBudget) await this.#notePublished(0);
     const from = Math.max(0, ...counts);
     let published = from;
     try {
@@ -90,7 +84,7 @@ export class TaskOutbox {
       });
     } catch (error) {
       // A dead letter may be retried when the topics have forgotten the ids or the events, so record how far this execution came.
-      if (published > from) await this.#records.keepFirst(PUBLISHED + published, published);
+      if (published > from) await this.#notePublished(published);
       throw error;
     }
     return decodePayload(this.#success.output);
@@ -100,11 +94,15 @@ export class TaskOutbox {
   pack(input: Uint8Array): void {
     const { events, output } = this.#success;
     const packed = packEvents(events, input, output.length);
-    if (packed) this.#records.replace(SUCCESS, { events: [], output, packed });
+    if (packed) this.#records.replace(RECORDS.outbox, { events: [], output, packed });
+  }
+
+  #notePublished(count: number): Promise<unknown> {
+    return this.#records.keepFirst(writeName({ kind: "published", id: String(count) }), count);
   }
 
   #publishedBefore(): number[] {
-    const counts = this.#records.loaded.filter(({ name }) => name.startsWith(PUBLISHED));
+    const counts = this.#records.loaded.filter(({ name }) => readName(name).kind === "published");
     return counts.map((record) => record.value() as number);
   }
 }

@@ -1,11 +1,14 @@
 // Work is parked if only a host of 0.9.0 can match its records to the handler's calls. It then
 // waits under the row `parked` of `decide.ts`.
-import { FOLLOW_UP, ambiguousName, type EffectRecord, type ResultRecords } from "@plexus/core";
+import {
+  ambiguousName,
+  readName,
+  writeName,
+  type EffectRecord,
+  type ResultRecords,
+} from "@plexus/core";
 import type { Peer } from "../directory.ts";
 import type { Runtime } from "../runtime.ts";
-
-/** Precedes the effect's name in a marker's name, because an operator may not read values. */
-const MARKER = `${FOLLOW_UP}parked `;
 
 /** The name of the effect because of which work with these records is parked, if it is. */
 export function parkedEffect(records: readonly EffectRecord[]): string | undefined {
@@ -14,7 +17,8 @@ export function parkedEffect(records: readonly EffectRecord[]): string | undefin
 
 /** The name of the effect because of which a host has parked the work before. */
 export function markedEffect(records: readonly Pick<EffectRecord, "name">[]): string | undefined {
-  return records.find(({ name }) => name.startsWith(MARKER))?.name.slice(MARKER.length);
+  const names = records.map(({ name }) => readName(name));
+  return names.flatMap((name) => (name.kind === "parked" ? name.id : []))[0];
 }
 
 /**
@@ -23,7 +27,7 @@ export function markedEffect(records: readonly Pick<EffectRecord, "name">[]): st
  */
 export async function markParked(records: ResultRecords, effect: string): Promise<void> {
   if (markedEffect(await records.earlier()) === undefined)
-    await records.keepFirst(MARKER + effect, true);
+    await records.keepFirst(writeName({ kind: "parked", id: effect }), true);
 }
 
 /** The hosts of a capability or command that can continue parked work. */

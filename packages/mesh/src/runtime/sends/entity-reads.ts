@@ -1,16 +1,13 @@
 import { setImmediate as turn } from "node:timers/promises";
 import {
-  FOLLOW_UP,
   asRecorded,
   getOrInsert,
   isMeshError,
+  readName,
   type EffectRecord,
   type ErrorCode,
 } from "@plexus/core";
 import type { FollowUp } from "./follow-up.ts";
-
-/** The name prefix of the log's entries among a task's effects. */
-const ENTRY = `${FOLLOW_UP}reads `;
 
 /** These errors leave open whether a command has taken effect, now or in an earlier execution. */
 const UNDECIDED = new Set<ErrorCode>([
@@ -52,7 +49,7 @@ type Entry =
  * a second entry frees them if that command has changed nothing.
  */
 export class EntityReads {
-  readonly #store: (prefix: string, entry: Entry) => Promise<unknown>;
+  readonly #store: (entry: Entry) => Promise<unknown>;
   /** The reads of earlier executions that a change has followed, by intent, latest first. */
   readonly #kept = new Map<string, Read[]>();
   /** The keys that were read since their last change, with the reads that are not logged yet. */
@@ -60,16 +57,15 @@ export class EntityReads {
 
   /**
    * @param earlier the task's records, oldest first
-   * @param store records an entry under a new name that begins with `prefix`
+   * @param store records an entry under a new name
    */
-  constructor(
-    earlier: readonly EffectRecord[],
-    store: (prefix: string, entry: unknown) => Promise<unknown>,
-  ) {
+  constructor(earlier: readonly EffectRecord[], store: (entry: unknown) => Promise<unknown>) {
     this.#store = store;
     const unchanged = new Set<string>();
     const changedKeys = new Set<string>();
-    for (const record of earlier.filter(({ name }) => name.startsWith(ENTRY)).toReversed()) {
+    for (const record of earlier
+      .filter(({ name }) => readName(name).kind === "reads")
+      .toReversed()) {
       const entry = record.value() as Entry;
       const { command } = entry;
       if (entry.type === "unchanged") {
@@ -99,7 +95,7 @@ export class EntityReads {
     // A confidential answer is not stored for a command that may turn out to be another read.
     const isLogged = this.#readKeys.has(key) && !followUp.secret;
     if (isLogged) await this.#log(command);
-    const free = async () => isLogged && this.#store(ENTRY, { type: "unchanged", command });
+    const free = async () => isLogged && this.#store({ type: "unchanged", command });
     let answer: unknown;
     try {
       answer = await send();
@@ -126,6 +122,6 @@ export class EntityReads {
 
   #log(command: Command): Promise<unknown> {
     const reads = this.#readKeys.get(command.key)?.splice(0) ?? [];
-    return this.#store(ENTRY, { type: "command", command, reads });
+    return this.#store({ type: "command", command, reads });
   }
 }

@@ -1,11 +1,15 @@
 import { randomUUID } from "node:crypto";
-import { RESULT, decodeCopy, fingerprint, type EffectRecord, type Intent } from "@plexus/core";
+import {
+  decodeCopy,
+  fingerprint,
+  RECORDS,
+  readName,
+  writeName,
+  type EffectRecord,
+  type Intent,
+} from "@plexus/core";
 import type { FollowUp } from "./follow-up.ts";
-import { WAIVED } from "./refused-send.ts";
 import type { SendEntry } from "./send-group.ts";
-
-/** Named like the copy of a result, which every release knows to be no effect. */
-const RECORD = `${RESULT}0 @sent-`;
 
 /** The stored form of a send. A later one with the same id replaces it. */
 interface StoredSend {
@@ -59,7 +63,7 @@ export async function recordOf(entries: readonly KeptEntry[]): Promise<[string, 
     const encrypted = result && (await cipher())?.encrypt(result);
     return { ...send, state, isWaived, encrypted: encrypted ?? entry.encrypted };
   });
-  return [RECORD + randomUUID(), await Promise.all(stored)];
+  return [writeName({ kind: "keptSends", id: randomUUID() }), await Promise.all(stored)];
 }
 
 /**
@@ -72,9 +76,9 @@ export function entriesIn(
 ): Map<string, KeptEntry[]> {
   const sends = new Map<string, StoredSend>();
   for (const record of records) {
-    if (record.name.startsWith(RECORD))
+    if (readName(record.name).kind === "keptSends")
       for (const one of record.value() as StoredSend[]) sends.set(one.intent.id, one);
-    else if (record.name === WAIVED)
+    else if (record.name === RECORDS.waived)
       for (const [id, one] of sends) sends.set(id, { ...one, isWaived: true });
   }
   // A send finds an equal one that has taken effect before one that was refused or has only read.

@@ -7,13 +7,14 @@ import {
   getOrInsert,
   lasting,
   settledWithin,
+  RECORDS,
   type EffectRecord,
   type ResultRecords,
 } from "@plexus/core";
 import { ifReadable } from "../../base/expected-errors.ts";
 import type { KeptSend } from "./follow-up.ts";
 import { entriesIn, printOf, recordOf, worthStoring, type KeptEntry } from "./kept-entries.ts";
-import { CHANGED, changedSend, doubtfulSend, isUndecided, type Waiver } from "./refused-send.ts";
+import { changedSend, doubtfulSend, isUndecided, type Waiver } from "./refused-send.ts";
 import { SendGroup, type Search } from "./send-group.ts";
 
 /** The execution of a handler or a node. */
@@ -230,7 +231,7 @@ export class KeptSends {
       for (const one of blocking.filter(({ isWaived }) => !isWaived))
         this.#unstored.add(Object.assign(one, { isWaived: true }));
     await this.store();
-    if (sender.waiver === "option") await sender.keepFirst(CHANGED, true);
+    if (sender.waiver === "option") await sender.keepFirst(RECORDS.changed, true);
     throw error;
   }
 }

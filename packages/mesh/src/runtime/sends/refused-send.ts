@@ -1,13 +1,9 @@
-import { FOLLOW_UP, MeshError, allowUnhandled, isMeshError, type ErrorCode } from "@plexus/core";
+import { MeshError, allowUnhandled, isMeshError, type ErrorCode } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import type { FollowUp } from "./follow-up.ts";
 
 /** The name by which `plexus dlq retry --run` lets a refused send go on. */
 export const CHANGED_SENDS = "changed-sends";
-/** The record of an execution that has refused a send. That retry renames it to `WAIVED`. */
-export const CHANGED = `${FOLLOW_UP}changed`;
-/** The sends that precede this record still match equal sends, but stop no others. */
-export const WAIVED = `${FOLLOW_UP}waived`;
 
 /** How long a new send waits for a parallel branch to come to the next unused record. */
 const BRANCHES_MS = 2_000;

@@ -1,9 +1,9 @@
 import { jetstreamManager } from "@nats-io/jetstream";
-import { agent, decodePayload, entity, topic } from "@plexus/core";
+import { agent, decodePayload, entity, topic, RECORDS } from "@plexus/core";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { upTo, useMeshes } from "../../../../../test/support/mesh.ts";
-import { SEND_LOG, SendLog } from "./send-log.ts";
+import { SendLog } from "./send-log.ts";
 
 const meshes = useMeshes();
 
@@ -43,6 +43,6 @@ test("no record of a listener has a forgettable or a large value", async () => {
   const stream = `${meshes.name}-effects`;
   const read = async (at: number) => (await streams.getMessage(stream, { seq: at + 1 }))!.string();
   const records = await Promise.all(upTo((await streams.info(stream)).state.last_seq).map(read));
-  expect(records.at(-1)).toContain(SEND_LOG);
+  expect(records.at(-1)).toContain(RECORDS.sendLog);
   expect(records.join()).not.toMatch(/secret|large/);
 });

@@ -1,9 +1,7 @@
-import { FOLLOW_UP, encodePayload, fingerprint, toMeshError } from "@plexus/core";
+import { encodePayload, fingerprint, toMeshError } from "@plexus/core";
 import { ifReadable } from "../../base/expected-errors.ts";
 import type { Send } from "./follow-up.ts";
 
-/** The name of the record. Its prefix hides it from the lists of effects. */
-export const SEND_LOG = `${FOLLOW_UP}log`;
 /** Further values are logged only as hashes, and further answers not at all. */
 const MAX_BYTES = 64 * 1024;
 

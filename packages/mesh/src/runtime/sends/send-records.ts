@@ -1,17 +1,12 @@
-import { FOLLOW_UP, SENT, getOrInsert, type EffectRecord, type Intent } from "@plexus/core";
-import { WAIVED } from "./refused-send.ts";
+import {
+  getOrInsert,
+  RECORDS,
+  readName,
+  writeName,
+  type EffectRecord,
+  type Intent,
+} from "@plexus/core";
 import { SendGroup, type Search, type SendEntry } from "./send-group.ts";
-
-/** Follows the name of an intent in the name of a result that is encrypted with a person's key. */
-export const ENCRYPTED = " encrypted";
-/** Followed by an intent's id. The target has refused the send, or has only answered a read. */
-const UNSENT = `${FOLLOW_UP}unsent `;
-/** Followed by an intent's id. It voids `UNSENT`, because the send was tried again. */
-const RETRIED = `${FOLLOW_UP}retried `;
-/** Followed by an intent's id. The value is the group of the call with an id that has taken it. */
-const ADOPTED = `${FOLLOW_UP}adopted `;
-/** The name of an intent, with its group and its number. */
-const INTENT = new RegExp(`^${FOLLOW_UP}(\\S+) (\\d+)$`);
 
 /** Two sends to one target are equal if these fields are. */
 export type Content = Pick<Intent, "value" | "tenant" | "start">;
@@ -69,11 +64,10 @@ export class SendRecords {
     this.#newId = newId;
     this.#earlier = earlier;
     const names = [...earlier.keys()];
-    this.#waived = new Set(names.slice(0, names.lastIndexOf(WAIVED) + 1));
-    for (const name of names) {
-      const [, group, number] = INTENT.exec(name) ?? [];
-      if (group !== undefined) getOrInsert(this.#numbers, group, () => []).push(Number(number));
-    }
+    this.#waived = new Set(names.slice(0, names.lastIndexOf(RECORDS.waived) + 1));
+    for (const name of names.map(readName))
+      if (name.kind === "intent")
+        getOrInsert(this.#numbers, name.group, () => []).push(name.number);
   }
 
   /** Resolves with the record of a send, or with undefined if the send must not be made. */
@@ -85,7 +79,7 @@ export class SendRecords {
       const entry = group.sends.take(search) ?? (await this.#add(group, search));
       if (entry) {
         if (this.#unsent.delete(entry.intent.id))
-          await this.#store.write(RETRIED + entry.intent.id, true);
+          await this.#store.write(writeName({ kind: "retried", id: entry.intent.id }), true);
         return entry;
       }
       if (!(await group.sends.unblock(search, (one) => this.#markUnsent(one)))) return undefined;
@@ -110,7 +104,7 @@ export class SendRecords {
     const entry = candidates.sends.take({ matches: equalTo(content), place: undefined });
     if (entry === undefined || this.#unsent.has(entry.intent.id)) return undefined;
     this.#adopted.set(own, entry);
-    await this.#store.write(ADOPTED + entry.intent.id, own);
+    await this.#store.write(writeName({ kind: "adopted", id: entry.intent.id }), own);
     return entry;
   }
 
@@ -124,7 +118,7 @@ export class SendRecords {
       while (group.sends.mayGoOn(search)) {
         const equal = group.sends.take(search);
         if (equal) return equal;
-        const name = `${FOLLOW_UP}${key} ${++group.count}`;
+        const name = writeName({ kind: "intent", group: key, number: ++group.count });
         const own: Intent = { ...content, id: this.#newId(), at: Date.now() };
         const intent = (await this.#store.keepFirst(name, own)) as Intent;
         const isNew = intent.id === own.id;
@@ -141,7 +135,7 @@ export class SendRecords {
 
   async #markUnsent({ intent }: Entry): Promise<void> {
     this.#unsent.add(intent.id);
-    await this.#store.write(UNSENT + intent.id, true);
+    await this.#store.write(writeName({ kind: "unsent", id: intent.id }), true);
   }
 
   #group(key: string): Group {
@@ -152,16 +146,18 @@ export class SendRecords {
     const earlier = this.#earlier;
     const group: Group = { count: 0, sends: new SendGroup(), storing: Promise.resolve() };
     for (const number of this.#numbers.get(key)?.toSorted((a, b) => a - b) ?? []) {
-      const name = `${FOLLOW_UP}${key} ${number}`;
+      const name = writeName({ kind: "intent", group: key, number });
       group.count = number;
       const intent = earlier.get(name)!.value() as Intent;
-      const isInDoubt = !earlier.has(name + SENT) && !earlier.has(name + ENCRYPTED);
-      const isUnsent =
-        isInDoubt && earlier.has(UNSENT + intent.id) && !earlier.has(RETRIED + intent.id);
+      const { id } = intent;
+      const answer = (kind: "sent" | "encrypted") => earlier.get(writeName({ kind, intent: name }));
+      const note = (kind: "unsent" | "retried" | "adopted") => earlier.get(writeName({ kind, id }));
+      const isInDoubt = !answer("sent") && !answer("encrypted");
+      const isUnsent = isInDoubt && note("unsent") && !note("retried");
       if (isUnsent) this.#unsent.add(intent.id);
       const blocks = !isUnsent && !this.#waived.has(name);
       const entry = { name, intent, isNew: false, blocks, isInDoubt };
-      const adopter = earlier.get(ADOPTED + intent.id)?.value() as string | undefined;
+      const adopter = note("adopted")?.value() as string | undefined;
       if (adopter === undefined) group.sends.unused.push(entry);
       else this.#adopted.set(adopter, entry);
     }
