@@ -1,4 +1,4 @@
-import { MeshError, agent, withFacts, topic } from "@plexus/core";
+import { MeshError, agent, topic, withFacts } from "@plexus/core";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { upTo, useMeshes } from "../support/mesh.ts";

@@ -1,11 +1,11 @@
 import {
   asOwnFailure,
+  failureFacts,
   isMeshError,
   mayRetry,
   outageOf,
   runningHandler,
   waitReasonOf,
-  failureFacts,
   withFacts,
 } from "@plexus/core";
 

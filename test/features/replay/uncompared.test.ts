@@ -1,6 +1,6 @@
+import { RECORDS } from "@plexus/core";
 import type { Execution, PastTask } from "@plexus/mesh";
 import { expect, test } from "vitest";
-import { RECORDS } from "@plexus/core";
 import { eventAspects } from "../../../packages/cli/src/replay/comparing/event-difference.ts";
 import { EventFindings } from "../../../packages/cli/src/replay/event-findings.ts";
 import { verdictOf } from "../../../packages/cli/src/replay/report.ts";

@@ -1,4 +1,4 @@
-import { didYouMean, mapConcurrently, quote, loopEffectOf, loopNames } from "@plexus/core";
+import { didYouMean, loopEffectOf, loopNames, mapConcurrently, quote } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import { UsageError } from "../terminal/exit-codes.ts";
 import { note, oneLine, plural } from "../terminal/output.ts";

@@ -1,4 +1,4 @@
-import { isMeshError, failureFacts, type ErrorCode, type MeshError } from "@plexus/core";
+import { failureFacts, isMeshError, type ErrorCode, type MeshError } from "@plexus/core";
 import { note, oneLine, printJson } from "./output.ts";
 
 /** The remedy for each error code whose message does not give one itself. */

@@ -1,4 +1,4 @@
-import { MeshError, closest, isMeshError, withFacts, failureFacts } from "@plexus/core";
+import { MeshError, closest, failureFacts, isMeshError, withFacts } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import { graphContract, hostedGraphs, knownGraphs } from "@plexus/workflow";
 import { isOfRun } from "../terminal/failure.ts";

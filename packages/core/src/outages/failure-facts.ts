@@ -76,27 +76,22 @@ class Existing {
 class Known extends Existing {
   #facts: FailureFacts = {};
 
-  static read(error: unknown): FailureFacts {
+  /** The facts of any thrown value itself, without those of its causes. */
+  static failureFacts(this: void, error: unknown): FailureFacts {
     return isObject(error) && #facts in error ? error.#facts : {};
   }
 
-  static add(error: object, facts: FailureFacts): void {
-    const known = #facts in error ? error : new Known(error);
-    known.#facts = { ...known.#facts, ...facts };
+  /** Adds facts to a thrown value, and returns it. A value that is no object keeps none. */
+  static withFacts<Thrown>(this: void, error: Thrown, facts: FailureFacts): Thrown {
+    if (!isObject(error)) return error;
+    try {
+      const known = #facts in error ? error : new Known(error);
+      known.#facts = { ...known.#facts, ...facts };
+    } catch {
+      // TC39 plans to refuse new private fields on frozen objects. The error must still get through.
+    }
+    return error;
   }
 }
 
-/** The facts of any thrown value itself, without those of its causes. */
-export function failureFacts(error: unknown): FailureFacts {
-  return Known.read(error);
-}
-
-/** Adds facts to a thrown value, and returns it. A value that is no object keeps none. */
-export function withFacts<Thrown>(error: Thrown, facts: FailureFacts): Thrown {
-  try {
-    if (isObject(error)) Known.add(error, facts);
-  } catch {
-    // TC39 plans to refuse new private fields on frozen objects. The error must still get through.
-  }
-  return error;
-}
+export const { failureFacts, withFacts } = Known;

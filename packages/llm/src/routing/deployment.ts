@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import { Semaphore, overloaded, toTimerMs, turnKeepers, failureFacts } from "@plexus/core";
+import { Semaphore, failureFacts, overloaded, toTimerMs, turnKeepers } from "@plexus/core";
 import { abortFailure, attempt, unanswered } from "../resilience/attempt.ts";
 import { Breaker } from "../resilience/breaker.ts";
 import type { DeploymentSpec } from "../providers/families/deployment-spec.ts";

@@ -1,9 +1,9 @@
 import {
-  decodePayload,
-  toJson,
-  loopEffectOf,
   RECORDS,
+  decodePayload,
   isEffectName,
+  loopEffectOf,
+  toJson,
   type EffectRecord,
   type WorkOutcome,
 } from "@plexus/core";

@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import {
   MeshError,
+  RECORDS,
   allowedUntil,
   didYouMean,
   getOrInsert,
@@ -9,7 +10,6 @@ import {
   settledWithin,
   toMeshError,
   toMs,
-  RECORDS,
   type Duration,
   type WorkOutcome,
 } from "@plexus/core";

@@ -1,11 +1,11 @@
 import {
   KINDS,
   MeshError,
+  RECORDS,
   isMeshError,
   decodePayload,
   fromWireError,
   toMeshError,
-  RECORDS,
   type EffectRecord,
   type WorkOutcome,
 } from "@plexus/core";

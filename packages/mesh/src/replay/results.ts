@@ -1,4 +1,4 @@
-import { getOrInsert, toJson, loopEffectOf, type RecordOrigin } from "@plexus/core";
+import { getOrInsert, loopEffectOf, toJson, type RecordOrigin } from "@plexus/core";
 import { type LoopTurn } from "../durable/dead-letters/loop-records.ts";
 
 /** The result of an effect or a durable loop that `--run` names, as plain JSON. */

@@ -1,4 +1,4 @@
-import { MeshError, fromWireError, canceledError, failureFacts, withFacts } from "@plexus/core";
+import { MeshError, failureFacts, fromWireError, canceledError, withFacts } from "@plexus/core";
 import { originalError } from "./node-error.ts";
 import type { RunState } from "../model/run.ts";
 import type { OutageNotice } from "./run-outage.ts";

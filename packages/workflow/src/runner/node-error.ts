@@ -1,10 +1,10 @@
 import {
   MeshError,
+  failureFacts,
   fromWireError,
   inheritUnsafeCall,
   isMeshError,
   toMeshError,
-  failureFacts,
   withFacts,
   type WireError,
 } from "@plexus/core";

@@ -1,7 +1,7 @@
 import {
   asRecorded,
-  toMeshError,
   failureFacts,
+  toMeshError,
   withFacts,
   type ThreadHandover,
   type ThreadState,

@@ -6,8 +6,8 @@ import {
   outageOf,
   runningHandler,
   toMeshError,
-  withTimeout,
   withFacts,
+  withTimeout,
 } from "@plexus/core";
 import { z } from "zod";
 import type { CheckRequest, Judgement } from "../../log/protocol/commands.ts";

@@ -1,4 +1,4 @@
-import { decodePayload, decodeRecorded, escapeKey, RECORDS } from "@plexus/core";
+import { RECORDS, decodePayload, decodeRecorded, escapeKey } from "@plexus/core";
 import { inWords } from "../../runtime/encrypted-task.ts";
 import type { LoggedSend } from "../../runtime/sends/send-log.ts";
 import { LEDGER, TaskLedger, type LedgerState } from "../../runtime/sends/task-ledger.ts";
@@ -74,15 +74,11 @@ export async function contentsOf({ services, message, status, isResult }: Stored
 /** A listener's sends, with the values that its log may keep. */
 export async function sendsOf({ services, status: { id, agent } }: StoredTask) {
   const { js, store, runtime } = services;
-  const record = await js.last(
-    store.effects,
-    runtime.subjects.effect(id, escapeKey(RECORDS.sendLog)),
-  );
+  const { sendLog } = RECORDS;
+  const record = await js.last(store.effects, runtime.subjects.effect(id, escapeKey(sendLog)));
   if (record === undefined) return [];
   const { payload } = readEnvelope(record.data);
-  const log = decodeRecorded(
-    await contentOf(services, agent, effectOwner(id, RECORDS.sendLog), payload),
-  );
+  const log = decodeRecorded(await contentOf(services, agent, effectOwner(id, sendLog), payload));
   return (log as LoggedSend[]).map(({ name, target, value, answer }) => ({
     name: name.slice(name.indexOf(" ") + 1),
     key: target,

@@ -1,8 +1,8 @@
 import {
   canonicalJson,
-  toJson,
   loopEffectOf,
   loopNames,
+  toJson,
   type EffectRecord,
   type LoopCall,
   type LoopEffect,

@@ -2,11 +2,11 @@
 // and the named records that precede it count as replaced. So every later execution, `why` and a
 // replay can tell them from the records alone.
 import {
-  isAwaitedResult,
-  loopEffectOf,
   RECORDS,
   enclosingIds,
+  isAwaitedResult,
   isEffectName,
+  loopEffectOf,
   loopNames,
   loopRecordOf,
   readName,

@@ -3,9 +3,9 @@ import {
   isMeshError,
   isReservation,
   mapConcurrently,
+  repeatedName,
   sharedForm,
   unescapeKey,
-  repeatedName,
   type EffectRecord,
 } from "@plexus/core";
 import { markedEffect, parkedEffect } from "../../runtime/attempts/parking.ts";

@@ -1,13 +1,13 @@
 import {
   MeshError,
-  decodeRecorded,
-  isTopicAgent,
-  quote,
-  loopEffectOf,
   RECORDS,
+  decodeRecorded,
   isEffectName,
+  isTopicAgent,
+  loopEffectOf,
   loopNames,
   loopRecordOf,
+  quote,
   readName,
 } from "@plexus/core";
 import { ignoring } from "../../base/expected-errors.ts";

@@ -1,8 +1,8 @@
 import {
   decodeRecorded,
+  isEffectName,
   readFrame,
   ulidToHex,
-  isEffectName,
   type Envelope,
   type RecordOrigin,
 } from "@plexus/core";

@@ -1,5 +1,6 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 import {
+  RECORDS,
   asRecorded,
   decodeRecorded,
   decodePayload,
@@ -8,7 +9,6 @@ import {
   getOrInsert,
   isMeshError,
   tracing,
-  RECORDS,
   writeName,
   type Intent,
   type MeshError,

@@ -1,13 +1,13 @@
 import {
   MeshError,
-  isOfOperation,
-  resolveGather,
-  toMeshError,
-  cascadeOf,
   RECORDS,
+  isOfOperation,
   partSuffix,
   readName,
   readPart,
+  resolveGather,
+  toMeshError,
+  cascadeOf,
   type WorkOutcome,
 } from "@plexus/core";
 import { eventTaskId } from "../../base/event-task-id.ts";

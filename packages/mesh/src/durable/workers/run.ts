@@ -1,9 +1,9 @@
 import {
   KINDS,
   MeshError,
+  failureFacts,
   isParked,
   runAttempt,
-  failureFacts,
   type WorkOutcome,
   type Envelope,
   type Kind,

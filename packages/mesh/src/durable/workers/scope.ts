@@ -1,9 +1,9 @@
 import {
+  RECORDS,
   allowUnhandled,
   runningHandler,
   patienceOf,
   hasCountedCalls,
-  RECORDS,
   type Effects,
   type EffectKey,
   type Envelope,

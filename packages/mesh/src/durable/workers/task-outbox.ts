@@ -1,9 +1,9 @@
 import {
+  RECORDS,
   decodePayload,
   encodePayload,
   isMeshError,
   readLineage,
-  RECORDS,
   readName,
   writeName,
   type EffectRecord,

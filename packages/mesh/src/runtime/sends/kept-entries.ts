@@ -1,8 +1,8 @@
 import { randomUUID } from "node:crypto";
 import {
+  RECORDS,
   decodeCopy,
   fingerprint,
-  RECORDS,
   readName,
   writeName,
   type EffectRecord,

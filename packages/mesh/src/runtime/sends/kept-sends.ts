@@ -1,13 +1,13 @@
 import { setImmediate as turn } from "node:timers/promises";
 import {
   MeshError,
+  RECORDS,
   decodeCopy,
   encodePayload,
   fingerprint,
   getOrInsert,
   lasting,
   settledWithin,
-  RECORDS,
   type EffectRecord,
   type ResultRecords,
 } from "@plexus/core";

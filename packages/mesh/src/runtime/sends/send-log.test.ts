@@ -1,5 +1,5 @@
 import { jetstreamManager } from "@nats-io/jetstream";
-import { agent, decodePayload, entity, topic, RECORDS } from "@plexus/core";
+import { RECORDS, agent, decodePayload, entity, topic } from "@plexus/core";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { upTo, useMeshes } from "../../../../../test/support/mesh.ts";

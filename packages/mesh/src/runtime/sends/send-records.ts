@@ -1,6 +1,6 @@
 import {
-  getOrInsert,
   RECORDS,
+  getOrInsert,
   readName,
   writeName,
   type EffectRecord,
