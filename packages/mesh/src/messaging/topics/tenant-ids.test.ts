@@ -1,4 +1,4 @@
-import { FOLLOW_UP, agent, runningHandler, topic, type Intent } from "@plexus/core";
+import { agent, runningHandler, topic, type Intent } from "@plexus/core";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
 import { useMeshes } from "../../../../../test/support/mesh.ts";
@@ -64,7 +64,7 @@ test("a publish that an earlier release has begun keeps its plain id", async () 
   onTestFinished(() => spy.mockRestore());
   // An earlier release has stored the intent and the event, and has died before the result.
   spy.mockImplementationOnce(function (this: EffectRecords, name, own) {
-    expect(name).toContain(FOLLOW_UP);
+    expect(name).toContain("#follow-up ");
     const { at, value } = own as Intent;
     return this.keepFirst(name, { id: "earlier", at, value });
   });
