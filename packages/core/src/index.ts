@@ -125,6 +125,8 @@ export {
   loopEffectOf,
   loopNames,
   loopRecordOf,
+  noteId,
+  notedThread,
   numberedId,
   partSuffix,
   readName,

@@ -114,6 +114,15 @@ export function isAwaitedResult(stored: string): boolean {
   return stored.startsWith(RESULT);
 }
 
+/** The id of a `result` of version 0 which notes that the work uses an entity, or a thread of one. */
+export function noteId(of: "uses" | "thread", id: string): string {
+  return `@${of}-${id}`;
+}
+
+export function notedThread(stored: string): string | undefined {
+  return /@thread-([\w-]+)/.exec(stored)?.[1];
+}
+
 /** The parts of an effect's key. A user's name may hold any separator, so its record has them too. */
 export interface KeyParts {
   /** The id of the enclosing effect. */

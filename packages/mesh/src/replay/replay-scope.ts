@@ -11,7 +11,6 @@ import {
   loopEffectOf,
   quote,
   readCall,
-  type MeshError,
   type NewEffect,
   type EffectKey,
   type EffectOptions,

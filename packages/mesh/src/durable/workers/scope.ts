@@ -4,7 +4,6 @@ import {
   runningHandler,
   patienceOf,
   hasCountedCalls,
-  type Effects,
   type EffectKey,
   type Envelope,
   type ResolvedDurability,

@@ -1,26 +1,32 @@
 // Work that is interrupted, or runs for long, notes the threads of graphs and assistants to which it
 // has sent. A prune spares these, because only they can recognize the work's repeated sends.
-import { RESULT, escapeKey, fingerprint, type EffectRecord } from "@plexus/core";
+import {
+  escapeKey,
+  fingerprint,
+  noteId,
+  notedThread,
+  writeName,
+  type EffectRecord,
+} from "@plexus/core";
 import { currentScope } from "../handler-context.ts";
 
 const GRACE_MS = 10_000;
-const THREAD = /@thread-([\w-]+)/;
 
 export function noteThread(entity: string, thread: string): void {
   const records = currentScope()?.awaited();
   const note = async (name: string) =>
     ({ ids: [name], version: 0, isFailure: false, copy: async () => true }) as const;
-  records?.add(entity, () => note(`@uses-${entity}`), GRACE_MS);
+  records?.add(entity, () => note(noteId("uses", entity)), GRACE_MS);
   // A hash stands for the thread, whose name may be that of a person.
-  records?.add(`${entity} ${thread}`, () => note(`@thread-${fingerprint(escapeKey(thread))}`));
+  records?.add(`${entity} ${thread}`, () => note(noteId("thread", fingerprint(escapeKey(thread)))));
 }
 
 /** The name of the record that all work has which has noted a thread of this entity. */
 export function usesRecord(entity: string): string {
-  return `${RESULT}0 @uses-${entity}`;
+  return writeName({ kind: "result", version: 0, ids: [noteId("uses", entity)] });
 }
 
 /** The fingerprints of the escaped names of the threads that work has noted. */
 export function notedThreads(records: readonly EffectRecord[]): string[] {
-  return records.flatMap(({ name }) => THREAD.exec(name)?.[1] ?? []);
+  return records.flatMap(({ name }) => notedThread(name) ?? []);
 }
