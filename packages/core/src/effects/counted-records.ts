@@ -22,8 +22,6 @@ const DOUBTS = ["parallel", "detached", "begins", "retry", "caught", "afterFailu
 
 /** The counted records of one piece of work, by key. */
 export class CountedRecords {
-  /** Whether the work has such a record, and so began under the rules of an earlier release. */
-  exist = false;
   readonly #series = new Map<string, Series>();
   /** The places of the names that have a counted record with an input. */
   readonly #withInput = new Set<string>();
@@ -35,7 +33,6 @@ export class CountedRecords {
     for (const effect of effects) {
       const { id, origin } = effect;
       if (origin?.order !== undefined) continue;
-      this.exist = true;
       if (origin === undefined) this.#unplaced.add(readNumbered(id).id);
       else this.#add(effect, origin);
       // An effect without a result is known only through the effects inside it.

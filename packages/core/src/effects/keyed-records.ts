@@ -28,7 +28,8 @@ export class KeyedRecords {
   readonly nextRank: number = 0;
   /** The position of each recorded result in the order in which the handler has received them. */
   readonly positions = new Map<string, number>();
-  readonly #counted: CountedRecords;
+  /** Set if the work has begun under the rules of an earlier release. */
+  readonly #counted: CountedRecords | undefined;
   readonly #byPlace = new Map<string, Slot>();
   /** The records without an origin, which only their ids identify. */
   readonly #unplaced = new Map<string, EffectRecord | undefined>();
@@ -39,8 +40,8 @@ export class KeyedRecords {
 
   constructor(records: Iterable<EffectRecord>, { occupied, isCounted }: OtherRecords) {
     const effects = storedEffects(records).toSorted(byArrival);
-    this.#counted = new CountedRecords(effects);
-    if (isCounted) this.#counted.exist = true;
+    if (isCounted || effects.some(({ origin }) => origin?.order === undefined))
+      this.#counted = new CountedRecords(effects);
     this.#taken = new Set(occupied);
     for (const effect of effects) {
       const { id, origin, result } = effect;
@@ -61,13 +62,12 @@ export class KeyedRecords {
   /** Throws `INVALID_CONTRACT` for a repeated key, and the error of `parked` for a doubt. */
   find(call: EffectCall, use: KeyUse): Slot {
     if (use.numbered === "all") return this.#slot(call, call.use!);
-    if (this.#counted.exist) return this.#byCount(call, use);
+    if (this.#counted) return this.#byCount(this.#counted, call, use);
     if (use.repeat > 0 || use.numbered === "some") throw repeatedKey("effect", call.key, call.cure);
     return this.#slot(call, 0);
   }
 
-  #byCount(call: EffectCall, use: KeyUse): Slot {
-    const counted = this.#counted;
+  #byCount(counted: CountedRecords, call: EffectCall, use: KeyUse): Slot {
     const hadNoInput = counted.hadNoInput(call);
     if (call.input === undefined) {
       if (!hadNoInput && counted.hadInput(call)) throw parked(call.name);
@@ -86,7 +86,7 @@ export class KeyedRecords {
 
   /** Returns the slot of a call in counted work, where a key may be repeated in sequence. */
   #repeated(call: EffectCall, use: KeyUse, repeat: number): Slot {
-    const series = this.#counted.of(call);
+    const series = this.#counted?.of(call);
     const mayRepeat = call.isString || series?.isRepeated;
     if (use.repeat > 0 && !mayRepeat) throw repeatedKey("effect", call.key, call.cure);
     const isCounting = repeat > 0 || series?.isRepeated;
