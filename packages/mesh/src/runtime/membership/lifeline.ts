@@ -44,6 +44,7 @@ const IV_BYTES = 12;
 const TAG_BYTES = 16;
 const HEX = /^[\da-f]{16,64}$/;
 
+let encrypted = 0;
 let identity: { process: string; machine: string; hasSockets: boolean } | undefined;
 
 /** This process and its machine. `hasSockets` is true if all processes with the same `machine` share their abstract sockets. */
@@ -91,7 +92,9 @@ export function endpoint(address: string | undefined, port: number | undefined):
 
 /** Encrypts a message, because ack subjects name tenants and the connection has no TLS. */
 export function encodeMessage(message: LifelineMessage, key: KeyObject): string {
-  const iv = randomBytes(IV_BYTES);
+  // Only the process that has drawn a key encrypts with it, so its count never repeats a nonce.
+  const iv = Buffer.alloc(IV_BYTES);
+  iv.writeUIntBE(++encrypted, 0, 6);
   const cipher = createCipheriv("aes-256-gcm", key, iv);
   const body = [cipher.update(JSON.stringify(message), "utf8"), cipher.final()];
   return `${Buffer.concat([iv, cipher.getAuthTag(), ...body]).toString("base64")}\n`;
