@@ -28,6 +28,11 @@ interface Checked {
 export class EmittedEventPublisher implements EmittedEvents {
   readonly #publisher: (topic: Topic) => DurablePublisher;
   readonly #chains: () => Chains;
+  /** For each contract: its publisher, and the form in which an outbox stores it. */
+  readonly #prepared = new WeakMap<
+    Topic,
+    { readonly publisher: DurablePublisher; readonly stored: EmittedEvent["topic"] }
+  >();
 
   constructor(chains: () => Chains, publisher: (topic: Topic) => DurablePublisher) {
     this.#chains = chains;
@@ -40,10 +45,13 @@ export class EmittedEventPublisher implements EmittedEvents {
 
   prepare(topic: Topic, value: unknown, options: EmitOptions = {}): EmittedEvent {
     assertEmittable(topic, options);
-    const { schema: _schema, key: _key, ...plain } = topic;
-    const message = this.#publisher(topic).prepare(value, options.key);
+    const { publisher, stored } = getOrInsert(this.#prepared, topic, () => {
+      const { schema: _schema, key: _key, ...plain } = topic;
+      return { publisher: this.#publisher(topic), stored: { ...plain, description: "" } };
+    });
+    const { subject, payload, filled } = publisher.prepare(value, options.key);
     const orderKey = options.key ?? topicKey(topic, value);
-    return { ...options, ...message, orderKey, topic: { ...plain, description: "" } };
+    return { ...options, subject, payload, filled, orderKey, topic: stored };
   }
 
   async admit(events: readonly EmittedEvent[], admitted: boolean): Promise<Lineages> {

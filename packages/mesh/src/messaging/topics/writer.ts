@@ -124,19 +124,19 @@ export class TopicWriter {
     if (this.#numbers.size > MAX_NUMBERED) this.#numbers.clear();
     this.#numbers.set(subject, this.nextNumber(subject));
     return new Promise((resolve, reject) => {
-      const headers = { ...given, "Nats-Msg-Id": id };
-      const state = { settled: false, failure: undefined, writing: false, doubtful: false };
-      const stated = isStated ? "due" : "no";
       const entry: Entry = {
         id,
-        stated,
+        stated: isStated ? "due" : "no",
         subject,
         data,
-        headers,
+        headers: { ...given, "Nats-Msg-Id": id },
         deadlineMs,
         resolve,
         reject,
-        ...state,
+        settled: false,
+        failure: undefined,
+        writing: false,
+        doubtful: false,
       };
       this.#queue.add(entry);
       this.#unsettled.add(entry);
