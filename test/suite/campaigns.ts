@@ -35,6 +35,11 @@ export const CAMPAIGNS: Readonly<Record<string, readonly string[]>> = {
     "test/chaos/linearizability.test.ts",
     "packages/mesh/src/transport/connection/lame-duck.test.ts",
   ],
+  "test/distribution/containers/project.test.ts": [
+    "test/distribution/containers/production.test.ts",
+    "test/distribution/containers/compose.test.ts",
+    "test/distribution/containers/monitoring.test.ts",
+  ],
   "test/distribution/install/ai-versions.test.ts": ["test/features/assistant/clicks.test.ts"],
   "test/distribution/install/next.test.ts": [
     "test/features/assistant/browser.test.ts",
