@@ -49,7 +49,7 @@ export class AwaitedResults {
     this.#records = records;
   }
 
-  /** @param graceMs how long a running handler may leave the result uncopied, by default for ever */
+  /** @param graceMs how long a running handler may leave the result uncopied. Default: no limit. */
   add(task: string, result: AwaitedResult | Lookup, graceMs?: number): void {
     if (typeof result === "object" || !this.#uncopied.has(task)) this.#uncopied.set(task, result);
     if (this.#state === "interrupted") this.#copyAll();

@@ -55,7 +55,7 @@ export async function neededThreads(pass: Pass, agent: string) {
   return (suffix: string): boolean => prints.has(fingerprint(suffix));
 }
 
-/** The records of each dead letter, and of each open task that has noted one of the agent's threads. */
+/** The records of each dead letter, and of each open task that has noted a thread of the agent. */
 async function* recordsOfSenders(pass: Pass, agent: string, isOpen: (id: string) => boolean) {
   for (const tasks of await pass.ask(() => allQueues(pass))) {
     const letters = await pass.ask(() => noneWithoutStream(deadTasks(tasks, "*", "*")));

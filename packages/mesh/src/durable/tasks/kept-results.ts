@@ -70,7 +70,7 @@ export function expectResult(child: Child, isAwaited: boolean): void {
   const graceMs = isAwaited ? graceOf(child) : undefined;
   const scope = currentScope();
   for (const waiter of child.waiters) {
-    // A node's thread takes no record while its run is at rest, so only a handler gets late results.
+    // A thread takes no record while its run is at rest, so a node gets no late result.
     const parent = waiter === scope?.awaitedResults ? scope.id : undefined;
     waiter.add(child.id, () => lookUp({ ...child, waiters: [waiter] }, parent), graceMs);
   }
@@ -136,7 +136,7 @@ export async function findCopy(id: string, waiters = runningWaiters()): Promise<
   return undefined;
 }
 
-/** Returns such a copy, or the placeholder of a task that is gone, in the form of a stored result. */
+/** Returns such a copy, or the placeholder of a task that is gone, as a stored result. */
 export async function keptResult(
   services: TaskServices,
   id: string,

@@ -1,4 +1,4 @@
-// Work that is interrupted, or runs for long, notes the threads of graphs and assistants to which it
+// An execution that ends without a result notes the threads of graphs and assistants to which it
 // has sent. A prune spares these, because only they can recognize the work's repeated sends.
 import {
   escapeKey,
@@ -10,13 +10,11 @@ import {
 } from "@plexus/core";
 import { currentScope } from "../handler-context.ts";
 
-const GRACE_MS = 10_000;
-
 export function noteThread(entity: string, thread: string): void {
   const records = currentScope()?.awaited();
   const note = async (name: string) =>
     ({ ids: [name], version: 0, isFailure: false, copy: async () => true }) as const;
-  records?.add(entity, () => note(noteId("uses", entity)), GRACE_MS);
+  records?.add(entity, () => note(noteId("uses", entity)));
   // A hash stands for the thread, whose name may be that of a person.
   records?.add(`${entity} ${thread}`, () => note(noteId("thread", fingerprint(escapeKey(thread)))));
 }
