@@ -240,7 +240,7 @@ export class EntityCaller {
   ): Promise<unknown> {
     this.#account(name);
     if (this.#entity !== Workspaces && makesOwnIds(this.#entity))
-      noteThread(this.#entity.name, key);
+      noteThread(this.#entity.name, key, currentScope()?.awaited());
     const called = {
       name,
       key,

@@ -6,14 +6,16 @@ import {
   noteId,
   notedThread,
   writeName,
+  type AwaitedResult,
+  type AwaitedResults,
   type EffectRecord,
 } from "@plexus/core";
-import { currentScope } from "../handler-context.ts";
 
-export function noteThread(entity: string, thread: string): void {
-  const records = currentScope()?.awaited();
-  const note = async (name: string) =>
-    ({ ids: [name], version: 0, isFailure: false, copy: async () => true }) as const;
+async function note(id: string): Promise<AwaitedResult> {
+  return { ids: [id], version: 0, isFailure: false, copy: async () => true };
+}
+
+export function noteThread(entity: string, thread: string, records?: AwaitedResults): void {
   records?.add(entity, () => note(noteId("uses", entity)));
   // A hash stands for the thread, whose name may be that of a person.
   records?.add(`${entity} ${thread}`, () => note(noteId("thread", fingerprint(escapeKey(thread)))));
