@@ -191,6 +191,6 @@ test("a key's next task asks again, although its predecessor's answer is still k
     await expect.poll(open).toHaveLength(1);
     await mesh.questions.answer((await open())[0]!.id, answer);
     expect(await task.result()).toBe(answer);
-    if (answer) await expect.poll(() => task.status().catch(() => "gone")).toBe("gone");
+    await expect.poll(() => task.status().catch(() => "gone")).toBe("gone");
   }
 });

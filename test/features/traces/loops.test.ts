@@ -178,7 +178,7 @@ test("agents that answer each other pause, although they sleep and tick in betwe
     },
   });
   await mesh.publish(Bids, { lane: 0, n: 0 });
-  await paused(mesh).toMatchObject([{ returns: 2 }]);
+  await expect.poll(() => pausedLoops(mesh)).toMatchObject([{ returns: 2 }]);
 });
 
 test("neither results that come back once nor a fan-out after a loop are counted", async () => {

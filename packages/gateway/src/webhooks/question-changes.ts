@@ -38,7 +38,7 @@ export async function* questionChanges(
     const question =
       isOpen && (await inbox.get(id, { brief: true }).catch(ignoring("NO_QUESTION")));
     if (question && question.state !== "open") closed.set(id, question);
-    else if (isOpen || before[4]! < since) yield { id };
+    else if (isOpen || before[4] < since) yield { id };
   }
   for (const question of [...closed.values()].toReversed()) {
     const { id, state, closedAt = 0 } = question;

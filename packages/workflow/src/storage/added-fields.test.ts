@@ -38,6 +38,8 @@ const Seat = z.object({ row: z.number() });
 const ClassedSeat = Seat.extend({ class: z.string().default("economy") });
 const [seat, classed] = [{ row: 7 }, { row: 7, class: "economy" }];
 
+const priced = (one: z.ZodObject) => ({ seat: one.transform((it) => ({ ...it, cents: 900 })) });
+
 const merging = (one: z.ZodObject): Channels => ({
   seats: append(one),
   classes: reduced(one, {
@@ -105,7 +107,6 @@ describe("the default of a new field", () => {
 
   test("cannot pass a transform, so the run waits for a migration", async () => {
     const version = versions();
-    const priced = (one: z.ZodObject) => ({ seat: one.transform((it) => ({ ...it, cents: 900 })) });
     await version(priced(Seat)).invoke({ seat }, { thread });
     await expect(version(priced(ClassedSeat)).invoke(yes, { thread })).rejects.toThrow(
       /channel seat has come out of a transform.*Register a migration/,

@@ -192,7 +192,6 @@ export class Asking {
       const sources = await this.#settled(id);
       if (!sources.note?.asked || isTried) return sources;
       if (!work) {
-        const markRead = (note: Note) => (isUnread(note) ? { readers: [] } : undefined);
         if (markRead(sources.note)) await notes.update(id, markRead).catch(failed);
         return sources;
       }
@@ -291,6 +290,11 @@ function unlessLeftOver(note: Note): Note {
   const scope = runningWork()?.scope;
   const isLeftOver = scope && scope.id === task && scope.isOfEarlierTask?.(askedAt);
   return isLeftOver ? { ...note, abandoned: "The task that asked it has expired." } : note;
+}
+
+/** The change that lets a full shard drop an answer. */
+function markRead(note: Note): Partial<Note> | undefined {
+  return isUnread(note) ? { readers: [] } : undefined;
 }
 
 function isClosed({ run, note }: Sources): boolean {
