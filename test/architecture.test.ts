@@ -408,7 +408,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     "messaging/calls": ["runtime/chains", "runtime/membership", "runtime/parts", ...MESH_BASE],
     "data/leases": ["data/state", ...MESH_BASE],
     replication: [".", "transport/connection", "base"],
-    "trust/tokens": ["base", "data/state", "transport/streams"],
+    "trust/tokens": ["base", "data/state", "transport/jetstream"],
     "durable/questions": [
       "durable/tasks",
       ".",
@@ -461,6 +461,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
       "transport/tasks",
     ],
     "transport/diagnosis": [
+      "transport/stores",
       "transport/streams",
       "transport/jetstream",
       "transport/connection",

@@ -2,7 +2,7 @@ import { StorageType, type StreamInfo } from "@nats-io/jetstream";
 import { MeshError, mapConcurrently } from "@plexus/core";
 import { ignoring } from "../../base/expected-errors.ts";
 import { assertKnownVersion } from "../streams/mesh-version.ts";
-import { assertRestored } from "../streams/restore-mark.ts";
+import { assertRestored } from "../jetstream/restore-mark.ts";
 import { Cut } from "./cut.ts";
 import { NewFolder, type Manifest, type SavedStream, type Write } from "./folder.ts";
 import { LiveFeeds } from "./live-feeds.ts";

@@ -3,12 +3,14 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { jetstreamManager } from "@nats-io/jetstream";
 import { connect } from "@nats-io/transport-node";
-import { sleep, topic } from "@plexus/core";
+import { agent, sleep, topic } from "@plexus/core";
 import { startBroker } from "@plexus/testing";
 import { beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
 import { plexus } from "../../../../../test/support/cli.ts";
 import { gate, inTurn, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
+import type { Mesh } from "../../mesh.ts";
+import type { TopicLag } from "../stores/topic-status.ts";
 import { eraseMesh } from "../streams/erase-mesh.ts";
 import { backUpMesh } from "./back-up.ts";
 import { BackupConnection } from "./backup-connection.ts";
@@ -76,6 +78,28 @@ test("a subscription and its topic go back to the instant, and keep their effect
   )("ended", "open", "late", "new");
   await expect.poll(() => heard, PATIENT).toEqual(["open", "late", "new"]);
   expect(paid).toEqual(["late", "new"]);
+});
+
+test("a restored listener counts no event as lost when the last one that it has read is deleted", async () => {
+  const Rates = topic("rates", { schema: z.number(), durable: true });
+  const Board = agent("board", { capabilities: { show: { on: Rates } } });
+  const lag = (mesh: Mesh) => expect.poll(async () => (await mesh.topics.lag(Rates))[0], PATIENT);
+  const shown: number[] = [];
+  const show = async (mesh: Mesh, rate: number) => {
+    await mesh.host(Board, { show: (one) => void shown.push(one) });
+    await mesh.publish(Rates, rate);
+    await expect.poll(() => shown, PATIENT).toContain(rate);
+    await lag(mesh).toMatchObject({ pending: 0, ackPending: 0 });
+    const [{ expired }] = (await mesh.topics.lag(Rates)) as [TopicLag];
+    await mesh.close();
+    return expired;
+  };
+  await show(await t.join(), 1);
+  await backUp();
+  await restore();
+  await (await streams()).purge(`${t.name}-evt-rates`);
+  expect(await show(await t.join(), 2)).toBe(0);
+  expect(shown).toEqual([1, 2]);
 });
 
 test("a full topic gets its ids back without losing an event", async () => {

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import type { StreamInfo } from "@nats-io/jetstream";
 import { MeshError, isMeshError, mapConcurrently, sleep, type Identity } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
-import { SESSIONS_ENDED, restoreMark, restoreOf } from "../streams/restore-mark.ts";
+import { SESSIONS_ENDED, restoreMark, restoreOf } from "../jetstream/restore-mark.ts";
 import { isLasting } from "./back-up.ts";
 import { readManifest, type Manifest, type Restored } from "./folder.ts";
 import {

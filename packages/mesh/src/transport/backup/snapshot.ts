@@ -6,7 +6,7 @@ import { UNCUT, isBeingPruned } from "../streams/audit-prune.ts";
 import { withinAccountLimit } from "../streams/consumer-limit.ts";
 import { REPLICAS, replicated } from "../streams/replicas.ts";
 import { migrationOf } from "../stores/topic-limits.ts";
-import { RESTORES, restoresIn } from "../streams/restore-mark.ts";
+import { RESTORES, restoresIn } from "../jetstream/restore-mark.ts";
 import { TOO_FEW_NODES } from "../streams/streams.ts";
 import { hasFormerAge } from "../tasks/task-retention.ts";
 import type { SavedStream, Write } from "./folder.ts";

@@ -2,6 +2,7 @@ import type { StreamInfo } from "@nats-io/jetstream";
 import { MeshError } from "@plexus/core";
 import { getMessage, type BrokerApi } from "./broker-api.ts";
 import { brokerTime } from "./broker-time.ts";
+import { restoresIn } from "./restore-mark.ts";
 import { stored, type StoredMessage } from "./stored-message.ts";
 
 /** Identifies a message that a stream has held. The sequence alone is not enough, because a stream that lost its end reuses sequences. */
@@ -35,10 +36,12 @@ export class HistoryEvidence {
     const there =
       (subject ?? storedAt) === undefined ? undefined : await this.#get({ seq: sequence });
     if (there) return there.subject !== (subject ?? there.subject) || isAnother(there, storedAt);
-    const { created, state } = await this.#info();
+    const { config, created, state } = await this.#info();
     if (state.last_seq < sequence) return true;
     if (storedAt === undefined) return false;
-    if (Date.parse(created) > storedAt + ROUNDING_MS) return true;
+    // A restore creates the stream anew, so it is younger than the messages of its backup.
+    const isRestored = sequence <= (restoresIn(config).at(-1)?.sequence ?? 0);
+    if (!isRestored && Date.parse(created) > storedAt + ROUNDING_MS) return true;
     return ((await this.#after(storedAt, ">"))?.sequence ?? Infinity) <= sequence;
   }
 

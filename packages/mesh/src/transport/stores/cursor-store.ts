@@ -5,7 +5,7 @@ import type { Link } from "../connection/link.ts";
 import { brokerTime } from "../jetstream/broker-time.ts";
 import type { Mark, Place } from "../jetstream/history-evidence.ts";
 import type { ConsumerAddress } from "../pulling/pull-requests.ts";
-import { restoresIn } from "../streams/restore-mark.ts";
+import { restoresIn } from "../jetstream/restore-mark.ts";
 import { Streams } from "../streams/streams.ts";
 
 export type { From };

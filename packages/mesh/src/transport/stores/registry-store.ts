@@ -23,7 +23,7 @@ import {
   checkStoredVersion,
   statesVersion,
 } from "../streams/mesh-version.ts";
-import { assertRestored } from "../streams/restore-mark.ts";
+import { assertRestored } from "../jetstream/restore-mark.ts";
 import { allowManyConsumers } from "../streams/streams.ts";
 import { assertJetStream } from "../jetstream/require-jetstream.ts";
 import { KeyValueStream } from "./key-value-stream.ts";

@@ -1,6 +1,6 @@
 import type { Restore } from "@plexus/core";
 import type { JetStream } from "../jetstream/jetstream.ts";
-import { restoresIn } from "../streams/restore-mark.ts";
+import { restoresIn } from "../jetstream/restore-mark.ts";
 
 interface Services {
   readonly runtime: { whenConnected(resume: () => void): unknown };

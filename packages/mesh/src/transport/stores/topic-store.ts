@@ -23,7 +23,7 @@ import {
 import type { Link } from "../connection/link.ts";
 import type { ConsumerAddress } from "../pulling/pull-requests.ts";
 import { streamProblems, takesAll, type Concern } from "../streams/existing-stream.ts";
-import { restoresIn } from "../streams/restore-mark.ts";
+import { restoresIn } from "../jetstream/restore-mark.ts";
 import { tryUpdate } from "../streams/streams.ts";
 import { CursorStore, NS_PER_MS, type From } from "./cursor-store.ts";
 import {

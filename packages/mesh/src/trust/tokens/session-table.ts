@@ -3,7 +3,7 @@ import { MeshError } from "@plexus/core";
 import { z } from "zod";
 import { unlessConflict } from "../../base/expected-errors.ts";
 import type { Buckets, StoredBucket } from "../../data/state/bucket.ts";
-import { SESSIONS_ENDED } from "../../transport/streams/restore-mark.ts";
+import { SESSIONS_ENDED } from "../../transport/jetstream/restore-mark.ts";
 import { Revocations } from "./revocations.ts";
 import { valueIn } from "./stored-value.ts";
 
