@@ -241,6 +241,21 @@ test.for([
   },
 );
 
+test("a topic that handled events keep near its maxBytes is no filling store", async () => {
+  const mesh = await meshes.join();
+  const Frames = topic("frames", { schema: z.string(), durable: { maxBytes: 400_000 } });
+  const publish = (count: number) =>
+    inTurn(upTo(count), () => mesh.publish(Frames, "x".repeat(20_000)));
+  await publish(16);
+  const where = ["--server", meshes.broker.url, "--mesh", meshes.name];
+  expect((await plexus(["doctor", ...where])).stdout).not.toMatch(/^(warning|problem) .*frames/m);
+
+  const viewer = agent("viewer", { capabilities: { see: { on: { topic: Frames, from: "new" } } } });
+  await (await mesh.host(viewer, { see() {} })).drain();
+  await expect(publish(20)).rejects.toMatchObject({ code: "LIMIT_EXCEEDED" });
+  expect(await storageReader(mesh)()).toMatchObject({ state: "full" });
+});
+
 test("a prune with once deletes old results, and later ones stay as long as before", async () => {
   const mesh = await meshes.join();
   const echo = { input: z.number(), output: z.number(), durable: true } as const;

@@ -63,7 +63,7 @@ export function useConcerns(
   questions: Data<Rows<unknown>>,
   storage: Data<Output<"attention/storage">>,
 ) {
-  const { state, detail, advice, command } = storage.data ?? {};
+  const { detail, advice, command } = storage.data ?? {};
   return [
     concern({ title: "Open questions" }, questions),
     concern(
@@ -240,9 +240,7 @@ export function useConcerns(
       {
         title: "Lagging subscriptions",
         advice:
-          state === "full"
-            ? "They wait for room in the store, and then continue by themselves."
-            : "Start the subscriber if it is idle, or add replicas if it is too slow.",
+          "Start the subscriber if it is idle, or add replicas if it is too slow. One that waits for room in a full store continues by itself.",
         command: "plexus topic lag",
       },
       useData("attention/subscriptions", {}, SLOW_MS),

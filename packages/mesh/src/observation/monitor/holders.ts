@@ -1,7 +1,5 @@
+import { FULL_SHARE } from "../../transport/stores/topic-limits.ts";
 import type { TopicInfo, TopicLag } from "../../transport/stores/topic-status.ts";
-
-/** Handled events make room well before a topic has reached this share of its size limit. */
-const FULL_SHARE = 0.9;
 
 /** A listener or named subscription whose unhandled events keep a topic from deleting. */
 export interface Holder {

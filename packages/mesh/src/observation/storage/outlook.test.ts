@@ -28,7 +28,7 @@ test.each([
   [20, { keepMs: Infinity }, "fine", "full in about 18d"],
   [3, { keepMs: 2 * DAY }, "fine", "levels off at about 2048 MiB"],
   [2.5, { bytesPerMs: 0 }, "filling", "80 % of its room"],
-  [2, {}, "full", "stops all work"],
+  [2, {}, "full", "full or nearly so"],
   [Infinity, { keepMs: Infinity }, "fine", "to about 367 GiB in a year"],
   [Infinity, {}, "fine", "its limit is unknown"],
 ])("%d GiB for a stream with %o is %s: %s", (limit, more, state, words) => {

@@ -67,7 +67,7 @@ export function outlookOf(store: Store, ageMs: number): StorageOutlook {
       ? `${title} holds ${size(total)}, ${Math.min(100, Math.round(100 * share))} % of its room.`
       : `${title} holds ${size(total)}, and its limit is unknown: set PLEXUS_MAX_FILE_STORE.`,
     share >= FULL
-      ? "It is full or nearly so, and a full store stops all work."
+      ? "It is full or nearly so, and the work that writes to it then waits."
       : `At ${rate} retention, it ${inWords(next)}.`,
     `Largest streams: ${largest.join(", ")}.`,
   ].join(" ");

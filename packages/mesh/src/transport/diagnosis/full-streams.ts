@@ -1,5 +1,6 @@
 import { DiscardPolicy, type StreamInfo } from "@nats-io/jetstream";
 import type { Link } from "../connection/link.ts";
+import { limitsOf } from "../stores/topic-limits.ts";
 import { look, unusedStorage } from "../streams/account.ts";
 import { watermarksOf } from "../streams/queue-capacity.ts";
 import { storeUse, type StoreUse } from "./store-use.ts";
@@ -37,9 +38,10 @@ export async function capacityReport(
 
 function capacityOf({ config, state }: StreamInfo, unused: number, largest: number): FullStream {
   const maxBytes = config.max_bytes > 0 ? config.max_bytes : Infinity;
-  let free = Infinity; // stays unlimited for a stream that discards its oldest messages when full
+  let free = Infinity; // stays unlimited for a stream whose oldest messages make room
   if (maxBytes === Infinity) free = config.storage === "file" ? unused : Infinity;
-  else if (config.discard === DiscardPolicy.New) free = maxBytes - state.bytes;
+  else if (config.discard === DiscardPolicy.New)
+    free = limitsOf(config).makesRoom ? Infinity : maxBytes - state.bytes;
   else if (config.allow_msg_schedules) free = watermarksOf(maxBytes, largest).task - state.bytes;
   const usual = state.bytes / Math.max(state.messages, 1);
   return {

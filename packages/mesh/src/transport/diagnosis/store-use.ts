@@ -1,5 +1,11 @@
-import { DiscardPolicy, type JetStreamAccountStats, type StreamInfo } from "@nats-io/jetstream";
+import {
+  DiscardPolicy,
+  type JetStreamAccountStats,
+  type StreamConfig,
+  type StreamInfo,
+} from "@nats-io/jetstream";
 import type { Link } from "../connection/link.ts";
+import { FULL_SHARE, limitsOf } from "../stores/topic-limits.ts";
 import { look } from "../streams/account.ts";
 
 /** How much a stream, or the account as a whole, has stored. */
@@ -7,7 +13,7 @@ export interface StoreUse {
   /** A stream's name, or `account`. */
   readonly store: string;
   readonly bytes: number;
-  /** The used fraction of the size limit. 0 if there is no known limit, or if the stream discards old messages by itself. */
+  /** The used fraction of the size limit. 0 without a known limit, or while deletions make room. */
   readonly share: number;
   /** The number of subjects in the stream. Each one takes broker memory. */
   readonly subjects: number;
@@ -28,7 +34,7 @@ export async function storeUse(link: Link, streams: readonly StreamInfo[]): Prom
   const own = streams.map(({ config, state }) => ({
     store: config.name,
     bytes: state.bytes,
-    share: config.discard === DiscardPolicy.New ? shareOf(state.bytes, config.max_bytes) : 0,
+    share: shareOfStream(config, state.bytes),
     subjects: state.num_subjects ?? 0,
     consumers: {
       count: state.consumer_count,
@@ -36,6 +42,11 @@ export async function storeUse(link: Link, streams: readonly StreamInfo[]): Prom
     },
   }));
   return account ? [...own, account] : own;
+}
+
+function shareOfStream(config: StreamConfig, bytes: number): number {
+  const share = config.discard === DiscardPolicy.New ? shareOf(bytes, config.max_bytes) : 0;
+  return share < FULL_SHARE && limitsOf(config).makesRoom ? 0 : share;
 }
 
 function shareOf(bytes: number, limit: number): number {

@@ -16,6 +16,9 @@ export interface TopicLimits {
   readonly dedupeMs: number;
 }
 
+/** Handled events make room well before a topic has reached this share of its size limit. */
+export const FULL_SHARE = 0.9;
+
 const KEEP = "plexus-keep";
 const DEADLINE = "plexus-deadline";
 const MAKES_ROOM = "plexus-makes-room";
