@@ -338,7 +338,7 @@ export class Dispatcher {
     if (!this.#changes.some(([kind, part]) => kind === "progress" && "expired" in part)) {
       const limits = on.topic.stream
         ? `the limits of stream ${on.topic.stream}`
-        : "keep or maxBytes";
+        : "deleteUnhandledAfter";
       const text = `topic ${on.topic.name} has deleted events before ${subscription} handled them: add hosts, or raise ${limits}`;
       topics.runtime.log.warn({ topic: on.topic.name, subscription }, text);
     }
