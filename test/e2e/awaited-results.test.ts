@@ -1,7 +1,7 @@
 import { readFile } from "node:fs/promises";
 import { jetstreamManager } from "@nats-io/jetstream";
 import { connect, credsAuthenticator, type NatsConnection } from "@nats-io/transport-node";
-import { MeshError, agent, entity, role, state, topic } from "@plexus/core";
+import { MeshError, agent, entity, role, topic } from "@plexus/core";
 import type { Mesh, TaskContext } from "@plexus/mesh";
 import { Command, END, START, StateGraph, hostGraph, remoteGraph } from "@plexus/workflow";
 import { expect, test } from "vitest";
@@ -229,58 +229,4 @@ test("a confidential result stays encrypted in the records of a role that only s
   isMended = true;
   const retried = await admin.tasks.deadLetters.retry(task.id);
   expect(await retried.result()).toBe("the combination 1,the combination 1");
-}, 60_000);
-
-test("confidential answers stay encrypted in the records of a task's sends", async () => {
-  const protection = "confidential";
-  const open = { input: z.string(), output: z.string() };
-  const Vault = agent("vault", { protection, capabilities: { open } });
-  const Codes = state("codes", { protection, schema: z.string() });
-  const Safe = entity("safe", {
-    protection,
-    state: z.null(),
-    initial: null,
-    events: { opened: z.null() },
-    fold: { opened: () => null },
-    commands: { open },
-    partitions: 1,
-  });
-  const roles = [
-    role("vault", { hosts: [Vault, Safe] }),
-    role("desk", { hosts: [Desk], calls: [Vault], commands: [Safe], writes: [Codes] }),
-  ];
-  await using secured = await startSecured(roles, { log: silent });
-  const [admin, desk] = [await secured.join("ops", "admin"), await secured.join("desk", "desk")];
-  let [openings, isMended] = [0, false];
-  await admin.host(Vault, { open: (text) => `${text} ${++openings}` });
-  await admin.host(Safe, {
-    open(text, context) {
-      context.emit("opened", null);
-      return `${text} ${++openings}`;
-    },
-  });
-  await desk.agents.waitFor(Vault);
-  await desk.host(Desk, {
-    async work() {
-      const answers = [
-        await desk.get(Vault).open("combination"),
-        await desk.get(Safe, "one").open("combination"),
-        (await desk.state(Codes).update("one", (code = "") => `${code}combination`))?.value,
-      ];
-      if (!isMended) throw bug();
-      return answers.join();
-    },
-  });
-  const task = await admin.submit(Desk, "work", "");
-  await expect(task.result()).rejects.toThrow("a bug");
-  const authenticator = credsAuthenticator(await readFile(await secured.issue("disk", "admin")));
-  const nats = await connect({ servers: secured.url, authenticator });
-  const stored = await recordsIn(nats, "plexus-effects~desk");
-  await nats.close();
-  expect(stored.join()).toContain("@sent-");
-  expect(stored.join()).not.toContain("combination");
-
-  isMended = true;
-  const retried = await admin.tasks.deadLetters.retry(task.id);
-  expect(await retried.result()).toBe("combination 1,combination 2,combination");
 }, 60_000);

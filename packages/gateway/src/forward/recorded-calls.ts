@@ -2,6 +2,8 @@ import type { ServerResponse } from "node:http";
 import { unescape } from "node:querystring";
 import {
   MeshError,
+  decodeRecorded,
+  encodePayload,
   fingerprint,
   getOrInsert,
   quote,
@@ -9,7 +11,7 @@ import {
   withoutHashes,
   type EffectKey,
 } from "@plexus/core";
-import { SendGroup, branchesMs, changedSend, type SendEntry } from "@plexus/mesh";
+import { SendGroup, branchesMs, changedSend, type Cipher, type SendEntry } from "@plexus/mesh";
 import type { Round } from "./round.ts";
 
 /** The name of a model call's effect. With a key of the service, it is `model:<key>`. */
@@ -29,6 +31,8 @@ export interface Wanted {
   readonly response: ServerResponse;
   /** True for the call of a capability that is neither idempotent nor read-only. */
   readonly isUnsafe?: boolean;
+  /** Set if the answer is confidential. */
+  readonly cipher?: Cipher | undefined;
 }
 
 /** An effect that the service is running, with the keys of what is recorded inside it. */
@@ -62,7 +66,7 @@ export class RecordedCalls {
   readonly #skipped = new Set<string>();
   /** The recorded unsafe calls without a key, by their capability. */
   readonly #groups = new Map<string, SendGroup<SendEntry>>();
-  #earlier: Promise<string[]> | undefined;
+  #earlier: Promise<Set<string>> | undefined;
   #hasPaid = false;
 
   constructor(round: Round) {
@@ -77,7 +81,7 @@ export class RecordedCalls {
 
   /** Like {@link Round.record}, for a call that need not have a key. */
   async record<T>(
-    { name, content, key: given, response, isUnsafe }: Wanted,
+    { name, content, key: given, response, isUnsafe, cipher }: Wanted,
     run: (idempotencyKey: string) => Promise<T>,
     isFatal: (error: unknown) => boolean,
   ): Promise<T> {
@@ -101,15 +105,19 @@ export class RecordedCalls {
     };
     if (isTaken) taken.add(count);
     ifUnanswered(response, release);
-    const paying = (idempotencyKey: string): Promise<T> => {
-      this.#hasPaid ||= key[0] === MODEL;
-      return run(idempotencyKey);
-    };
     try {
-      if (isUnsafe && given === undefined) await this.#assertNoRepeat(name, id);
-      const result = await this.#round.record(key, paying, isFatal);
-      (outer ?? this.running.at(-1))?.calls.push(key);
-      return result;
+      // An encrypted answer has a key of its own, so that 0.9.0 never takes it for the answer.
+      const isEncrypted = cipher !== undefined && !(await this.#earlierIds()).has(id);
+      const stored: EffectKey = isEncrypted ? [...key, "encrypted"] : key;
+      const paying = async (idempotencyKey: string) => {
+        this.#hasPaid ||= key[0] === MODEL;
+        const answer = await run(idempotencyKey);
+        return isEncrypted ? cipher.encrypt(encodePayload(answer)) : answer;
+      };
+      if (isUnsafe && given === undefined) await this.#assertNoRepeat(name, readKey(stored).id);
+      const result = await this.#round.record(stored, paying, isFatal);
+      (outer ?? this.running.at(-1))?.calls.push(stored);
+      return (isEncrypted ? decodeRecorded(cipher.decrypt(result)) : result) as T;
     } catch (error) {
       release();
       this.#contents.delete(id);
@@ -117,14 +125,21 @@ export class RecordedCalls {
     }
   }
 
+  /** The ids of the records of earlier rounds and executions. */
+  #earlierIds(): Promise<Set<string>> {
+    const { host, results } = this.#round.execution;
+    const read = async () =>
+      new Set([...results.keys(), ...(await host.earlier()).map((one) => one.name)]);
+    return (this.#earlier ??= read());
+  }
+
   /** Fails the execution if a new call may be a recorded one whose input has changed. */
   async #assertNoRepeat(name: string, id: string): Promise<void> {
-    const { host, results } = this.#round.execution;
-    const read = async () => [...results.keys(), ...(await host.earlier()).map((one) => one.name)];
-    const earlier = await (this.#earlier ??= read());
+    const { results } = this.#round.execution;
+    const earlier = await this.#earlierIds();
     const group = getOrInsert(this.#groups, name, () => {
       const made = new SendGroup();
-      for (const one of new Set(earlier))
+      for (const one of earlier)
         if (one.startsWith(`${name}@`) && !this.#skipped.has(one))
           made.unused.push({ intent: { id: one }, blocks: true, isInDoubt: false });
       return made;
@@ -153,8 +168,8 @@ export class RecordedCalls {
   /** Warns if a prompt seems to differ between executions. Call it when the round has ended well. */
   async warnOfUnused(): Promise<void> {
     if (!this.#hasPaid) return;
-    const { context, host, results } = this.#round.execution;
-    const ids = new Set([...(await host.earlier()).map(({ name }) => name), ...results.keys()]);
+    const { context } = this.#round.execution;
+    const ids = new Set(await this.#earlierIds());
     for (const used of [...this.#contents.keys(), ...this.#skipped]) ids.delete(used);
     const unused = [...ids].filter((id) => id !== MODEL && withoutHashes(id) === MODEL).length;
     if (unused > 0) context.log.warn({ unused }, UNUSED);

@@ -115,7 +115,8 @@ export class Requests {
     const { idempotent, readOnly } = target.agent.capabilities[call.capability]!;
     const isUnsafe = !idempotent && !readOnly;
     const wanted = { name, content: toJson(input) ?? null, key: call.key, response, isUnsafe };
-    return this.calls.record(wanted, run, concernsHost);
+    const cipher = meshOf(round).agents.cipherOf?.(target.agent, call.capability);
+    return this.calls.record({ ...wanted, cipher }, run, concernsHost);
   }
 }
 

@@ -11,7 +11,9 @@ import type { Access } from "../access.ts";
 import { openStream } from "../messaging/calls/client.ts";
 import type { CallOptions } from "../messaging/calls/route.ts";
 import type { MeshStream, StreamOptions } from "../messaging/calls/stream-call.ts";
-import { callOnce } from "../messaging/calls/unary-call.ts";
+import { callOnce, cipherOfCalls } from "../messaging/calls/unary-call.ts";
+import type { Cipher } from "../runtime/sends/follow-up.ts";
+import { isConfidential } from "../runtime/trust.ts";
 import type { FigurePeriod } from "../base/metrics/tally.ts";
 import type { MeshFigures } from "../observation/figures/figures.ts";
 import { takeReadings } from "../observation/figures/readings.ts";
@@ -76,6 +78,8 @@ export interface MeshAgents {
   ): MeshStream<unknown, unknown>;
   /** @internal Warns if the role may not call a capability that has been declared as a tool. */
   checkToolRight?(agent: string, capability: string): void;
+  /** @internal Encrypts the recorded answers of a capability, if its agent is confidential. */
+  cipherOf?(contract: Agent, capability: string): Cipher | undefined;
 }
 
 const nameOf = (contract: Named): string =>
@@ -152,5 +156,10 @@ export function createAgents(session: Session, access: Access): MeshAgents {
 
     checkToolRight: (agent: string, capability: string) =>
       checkToolRight(session, agent, capability),
+
+    cipherOf: (contract: Agent, capability: string) =>
+      isConfidential(session.trust, contract)
+        ? cipherOfCalls(access.route(contract.name, capability))?.()
+        : undefined,
   });
 }

@@ -13,7 +13,7 @@ export function storedEventId(id: string): string {
   return HEADER_ID.test(id) ? id : escapeKey(id);
 }
 
-/** What follows a stated id in the header `Nats-Msg-Id`, so that each tenant has its own ids. */
+/** A publisher appends this to a stated id in `Nats-Msg-Id`, so that tenants share no ids. */
 export function tenantSuffix(tenant: string | undefined): string {
   return tenant === undefined ? "" : ` tenant:${hash("sha256", tenant, "base64url").slice(0, 22)}`;
 }

@@ -16,6 +16,7 @@ import {
   type EffectOptions,
   type RecordOrigin,
 } from "@plexus/core";
+import { ifReadable } from "../base/expected-errors.ts";
 import { tenantOfTask } from "../durable/tasks/tenant.ts";
 import { EmittingScope } from "../messaging/calls/emitting-scope.ts";
 import type { HandledEvent } from "../messaging/calls/listener-context.ts";
@@ -136,7 +137,9 @@ export class ReplayScope extends EmittingScope {
       value: isHashed ? { "#hash": fingerprint(send.value) } : jsonIn(encoded),
     });
     if (logged?.error) throw fromWireError(decodePayload(logged.error));
-    if (logged?.answer) return (decodePayload(logged.answer) as { answer: T }).answer;
+    const cipher = logged?.encrypted ? await send.cipher?.() : undefined;
+    const answer = logged?.answer ?? ifReadable(() => cipher?.decrypt(logged!.encrypted));
+    if (answer) return (decodePayload(answer) as { answer: T }).answer;
     if (name.startsWith("publish ")) return undefined as T;
     return this.stop(`no answer to ${quote(name)} is recorded`);
   }

@@ -9,7 +9,7 @@ import {
 import { currentScope, type Scope } from "./handler-context.ts";
 import { newId } from "./runtime.ts";
 import type { Trust } from "./trust.ts";
-import type { FollowUp, KeptSend, Once } from "./sends/follow-up.ts";
+import type { Cipher, KeptSend, Once } from "./sends/follow-up.ts";
 import { KeptSends, type Origin } from "./sends/kept-sends.ts";
 import { branchesMs } from "./sends/refused-send.ts";
 import { currentPlace } from "./sends/send-group.ts";
@@ -91,12 +91,9 @@ runningHandler.idOfSend = (send) => {
 };
 
 /** Encrypts a recorded result as the messages on a subject are, if those are confidential. */
-export function cipherOf(
-  trust: Trust | undefined,
-  subject: () => string,
-): FollowUp<unknown>["cipher"] {
+export function cipherOf(trust: Trust | undefined, subject: () => string) {
   if (trust === undefined) return undefined;
-  return async () => ({
+  return (): Cipher => ({
     encrypt: (clear) => trust.encryptLike(subject(), clear) ?? clear,
     decrypt: (kept) => (kept instanceof Uint8Array ? kept : trust.decrypt(kept as never)),
   });

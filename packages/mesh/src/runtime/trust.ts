@@ -45,6 +45,16 @@ export function onlySpends(trust: Trust | undefined): boolean {
   return trust?.directory.roles[trust.principal.role]?.[ONLY_SPENDS] !== undefined;
 }
 
+/** True if an agent or entity is confidential by its own contract, or by a partner's in a role. */
+export function isConfidential(
+  trust: Trust | undefined,
+  { name, protection }: Protected & { readonly name: string },
+): boolean {
+  const hides = (scope: string) =>
+    trust !== undefined && ruleOf(trust.directory, scope).protection === "confidential";
+  return protection === "confidential" || (hides(`agent:${name}`) && !hides("*"));
+}
+
 /** Throws `UNAUTHORIZED` unless a contract's messages get the protection that it declares. Also sets `usesForgettable`. */
 export function assertProtection(
   session: { readonly trust: Trust | undefined; usesForgettable?: boolean },

@@ -22,7 +22,7 @@ import {
 } from "@plexus/core";
 import { z } from "zod";
 import { nowMs, nowUs } from "../../base/clock.ts";
-import { isSecret, type Cipher, type Once } from "../../runtime/sends/follow-up.ts";
+import { isSecret, type Cipher, type FollowUp, type Once } from "../../runtime/sends/follow-up.ts";
 import { afterStallCheck, cipherOf, sendOnce } from "../../runtime/send-once.ts";
 import { noteThread } from "../../runtime/sends/used-threads.ts";
 import { outsideSchema } from "../../base/schema-issues.ts";
@@ -41,6 +41,7 @@ import { pastOf, type EntityHistory } from "./history.ts";
 import type { EntityServices } from "../../data/partitions/services.ts";
 import { newId } from "../../runtime/runtime.ts";
 import { envelopeBytes } from "../../runtime/stored-envelope.ts";
+import { isConfidential } from "../../runtime/trust.ts";
 import { assertSameIsolation } from "../../runtime/isolation.ts";
 
 /** Options of one durable command. */
@@ -151,7 +152,7 @@ export class EntityCaller {
         const once = this.#once(name, options?.id);
         if (once === undefined) return this.#direct(() => this.#execute(name, key, input, options));
         const route = this.#routes.get(name)!;
-        const { runtime } = this.#services;
+        const cipher = this.#cipherOf(name, key);
         const isIdUnstored = options?.id === undefined && currentScope()?.once === undefined;
         let wasRead = false;
         const onRead = () => void (wasRead = true);
@@ -162,11 +163,9 @@ export class EntityCaller {
           value: input,
           id: options?.id,
           cure: CURE,
-          secret: isSecret(this.#entity),
+          secret: cipher !== undefined,
           personal: this.#entity.forgettable,
-          cipher: this.#entity.forgettable
-            ? () => this.#cipher(key)
-            : cipherOf(runtime.trust, () => runtime.subjects.rpcPartition(route.entity, name, 0)),
+          cipher,
           entity: route.entity,
           wasRead: () => wasRead,
           markAsRead: onRead,
@@ -218,8 +217,16 @@ export class EntityCaller {
     return makesOwnIds(this.#entity) ? send() : afterStallCheck(send);
   }
 
+  /** Undefined unless the entity is forgettable or confidential. */
+  #cipherOf(name: string, key: string): FollowUp<unknown>["cipher"] {
+    const { trust, subjects } = this.#services.runtime;
+    if (this.#entity.forgettable) return () => this.#personalCipher(key);
+    if (!isConfidential(trust, this.#entity)) return undefined;
+    return cipherOf(trust, () => subjects.rpcPartition(this.#entity.name, name, 0));
+  }
+
   /** Undefined if the person is forgotten, or if this role may not read the entity's keys. */
-  async #cipher(key: string): Promise<Cipher | undefined> {
+  async #personalCipher(key: string): Promise<Cipher | undefined> {
     if (!this.#mayReadKeys) return undefined;
     const bucket = keyBucket("agent", this.#entity.name);
     try {

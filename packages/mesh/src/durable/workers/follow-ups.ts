@@ -274,7 +274,7 @@ export class FollowUps {
   /** Records the result of an intent. Resolves with the first that any execution has recorded. */
   async #keep({ followUp }: Call, intent: string, result: unknown): Promise<unknown> {
     if (followUp.wasRead?.()) return result;
-    if (!followUp.personal || result === undefined)
+    if (!(followUp.personal || followUp.cipher) || result === undefined)
       return this.#records().keepFirst(sentName(intent), result);
     const encrypted = (await followUp.cipher?.())?.encrypt(encodePayload(result));
     if (encrypted)

@@ -57,16 +57,18 @@ export function callOnce(
   });
 }
 
+export function cipherOfCalls({ runtime, agent, name }: Route) {
+  return cipherOf(runtime.trust, () => runtime.subjects.rpcInstance(agent, name, runtime.client));
+}
+
 async function recordedCall(once: SendOnce, route: Route, input: unknown, options: CallOptions) {
-  const { runtime, agent, name } = route;
+  const { agent, name } = route;
   let answer: { arrived: unknown; output: unknown } | undefined;
   const arrived = await once({
     name: `call ${agent}.${name}`,
     value: input,
     cure: CURE,
-    cipher: cipherOf(runtime.trust, () =>
-      runtime.subjects.rpcInstance(agent, name, runtime.client),
-    ),
+    cipher: cipherOfCalls(route),
     mayHaveActed: (error) => isUndecided(error) && unsafeCallOf(error) !== undefined,
     async send(_, value) {
       answer = (await new Promise<unknown>((resolve) => {

@@ -1,6 +1,8 @@
 import { setImmediate as turn } from "node:timers/promises";
 import {
   asRecorded,
+  decodeRecorded,
+  encodePayload,
   getOrInsert,
   isMeshError,
   readName,
@@ -31,6 +33,9 @@ interface Command {
   /** The fingerprint of the input. */
   readonly input: string;
 }
+
+/** Ends the `input` of a read whose answer is encrypted, so that 0.9.0 never returns that. */
+const ENCRYPTED = " encrypted";
 
 interface Read extends Command {
   readonly answer: unknown;
@@ -81,19 +86,21 @@ export class EntityReads {
   /** Resolves with the kept answer of a read, or else sends the command. */
   async answer(
     command: Command,
-    followUp: Pick<FollowUp<unknown>, "secret" | "wasRead" | "markAsRead">,
+    followUp: Pick<FollowUp<unknown>, "cipher" | "wasRead" | "markAsRead">,
     send: () => unknown,
   ): Promise<unknown> {
     const { key } = command;
-    const kept = this.#kept.get(command.intent)?.find(({ input }) => input === command.input);
+    const cipher = followUp.cipher && (await followUp.cipher());
+    const inputs = new Set([command.input, command.input + ENCRYPTED]);
+    const kept = this.#kept.get(command.intent)?.find(({ input }) => inputs.has(input));
     if (kept) {
       getOrInsert(this.#readKeys, key, () => []);
       followUp.markAsRead?.();
       await turn(); // the replay of effects expects I/O wherever the first execution had it
-      return kept.answer;
+      if (kept.input === command.input) return kept.answer;
+      return decodeRecorded(cipher!.decrypt(kept.answer));
     }
-    // A confidential answer is not stored for a command that may turn out to be another read.
-    const isLogged = this.#readKeys.has(key) && !followUp.secret;
+    const isLogged = this.#readKeys.has(key);
     if (isLogged) await this.#log(command);
     const free = async () => isLogged && this.#store({ type: "unchanged", command });
     let answer: unknown;
@@ -105,7 +112,10 @@ export class EntityReads {
       throw error;
     }
     if (followUp.wasRead?.()) {
-      getOrInsert(this.#readKeys, key, () => []).push({ ...command, answer: asRecorded(answer) });
+      const read = cipher
+        ? { input: command.input + ENCRYPTED, answer: cipher.encrypt(encodePayload(answer)) }
+        : { answer: asRecorded(answer) };
+      getOrInsert(this.#readKeys, key, () => []).push({ ...command, ...read });
       await free();
     } else {
       const logging = this.#logLateReads(command);
@@ -115,7 +125,7 @@ export class EntityReads {
     return answer;
   }
 
-  /** Logs confidential reads, and those that were answered while the command was on its way. */
+  /** Logs the reads that were answered while the command was on its way. */
   async #logLateReads(command: Command): Promise<void> {
     if (this.#readKeys.get(command.key)?.length) await this.#log(command);
   }

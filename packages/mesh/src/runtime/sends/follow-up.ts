@@ -5,7 +5,7 @@ export interface FollowUp<T> {
   /** The subject or key that it goes to. */
   readonly target?: string;
   readonly value: unknown;
-  /** What tells two sends without an id apart, if that is not `value`. */
+  /** A later execution compares this in place of `value` to find a send without an id. */
   readonly content?: unknown;
   /** The idempotency key that the handler has given. */
   readonly id: string | undefined;
@@ -38,7 +38,7 @@ export interface FollowUp<T> {
   /** True if the result may hold personal data, which is recorded only if `cipher` encrypts it. Otherwise a later execution sends the same id again. */
   readonly personal?: boolean | undefined;
   /** Encrypts the recorded result. Resolves with undefined if this process has no key. */
-  readonly cipher?: (() => Promise<Cipher | undefined>) | undefined;
+  readonly cipher?: (() => Cipher | Promise<Cipher | undefined>) | undefined;
   /** True if the target is forgettable or confidential, so that the sender may keep only hashes. */
   readonly secret?: boolean | undefined;
 }
@@ -62,7 +62,7 @@ export type Once = <T>(followUp: FollowUp<T>) => Promise<T>;
 /** The part of a follow-up that a replay compares. */
 export type Send = Pick<
   FollowUp<unknown>,
-  "name" | "target" | "value" | "personal" | "secret" | "wasRead"
+  "name" | "target" | "value" | "personal" | "secret" | "cipher"
 >;
 
 /** True for a contract whose messages must not be copied into the records of their sender. */

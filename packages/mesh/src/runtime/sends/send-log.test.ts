@@ -1,21 +1,10 @@
 import { jetstreamManager } from "@nats-io/jetstream";
-import { RECORDS, agent, decodePayload, entity, topic } from "@plexus/core";
+import { RECORDS, agent, entity, topic } from "@plexus/core";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { upTo, useMeshes } from "../../../../../test/support/mesh.ts";
-import { SendLog } from "./send-log.ts";
 
 const meshes = useMeshes();
-
-test.for([
-  [false, { answer: 5_000 }],
-  [true, undefined],
-] as const)("the answer to a read is logged unless it is secret: %s", async ([secret, logged]) => {
-  const log = new SendLog();
-  const read = { name: "command payroll.salary", value: null, secret, wasRead: () => true };
-  expect(await log.add(read, Promise.resolve(5_000))).toBe(5_000);
-  expect(log.entries.map(({ answer }) => answer && decodePayload(answer))).toEqual([logged]);
-});
 
 test("no record of a listener has a forgettable or a large value", async () => {
   const mesh = await meshes.join();

@@ -12,6 +12,8 @@ export interface LoggedSend {
   /** The encoded value, or else its hash. */
   readonly value: Uint8Array | string;
   answer?: Uint8Array | undefined;
+  /** Replaces `answer` if the target is confidential. */
+  encrypted?: unknown;
   error?: Uint8Array | undefined;
 }
 
@@ -37,10 +39,11 @@ export class SendLog {
     };
     this.entries.push(entry);
     return sending.then(
-      (answer) => {
-        // The record of a follow-up has the answer to a write anyway, but never that to a read.
-        const isPrivate = send.personal || (send.secret && send.wasRead?.());
-        if (!isPrivate || answer === undefined) entry.answer = this.#encode({ answer });
+      async (answer) => {
+        if (send.personal && answer !== undefined) return answer;
+        const encoded = this.#encode({ answer });
+        if (!send.cipher || answer === undefined) entry.answer = encoded;
+        else entry.encrypted = encoded && (await send.cipher())?.encrypt(encoded);
         return answer;
       },
       (error: unknown) => {
