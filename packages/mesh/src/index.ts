@@ -249,5 +249,5 @@ export { callKey } from "./durable/dead-letters/loop-records.ts";
 export type { EffectResult } from "./replay/results.ts";
 export type { PastTask } from "./replay/past-tasks.ts";
 export type { Cipher } from "./runtime/sends/follow-up.ts";
-export { branchesMs, changedSend } from "./runtime/sends/refused-send.ts";
+export { changedSend } from "./runtime/sends/refused-send.ts";
 export { SendGroup, type SendEntry } from "./runtime/sends/send-group.ts";

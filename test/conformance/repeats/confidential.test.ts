@@ -45,8 +45,9 @@ async function streamsWith(text: string, servers: string, creds: string): Promis
   const { streams } = await jetstreamManager(nats);
   const found = [];
   for await (const { config, state: held } of streams.list()) {
-    const reads = Array.from({ length: held.last_seq }, (_, at) =>
-      streams.getMessage(config.name, { seq: at + 1 }).catch(() => null),
+    if (held.messages === 0) continue;
+    const reads = Array.from({ length: held.last_seq - held.first_seq + 1 }, (_, at) =>
+      streams.getMessage(config.name, { seq: held.first_seq + at }).catch(() => null),
     );
     const messages = await Promise.all(reads);
     if (messages.some((one) => one?.string().includes(text))) found.push(config.name);
@@ -84,6 +85,13 @@ test("no kind of work stores a confidential answer in the clear, and each retry 
     if (!isMended) throw kind === "command" ? new Error("bug") : new MeshError("CONFLICT", "bug");
     seen[kind].push("done");
   }
+  // Its dead letter stores the record of the first call again, with a waiver.
+  let attempts = 0;
+  async function changing(): Promise<void> {
+    await admin.get(Vault).open(`${SECRET} ${++attempts === 2 ? "changed" : "first"}`);
+    if (!isMended) throw new Error("bug");
+    seen["changing"] = [];
+  }
   const { url } = await startService(async ({ host }) => {
     const call = { agent: "vault", capability: "open", input: `${SECRET} forwarded` };
     const { output } = await host("/calls", call);
@@ -104,6 +112,7 @@ test("no kind of work stores a confidential answer in the clear, and each retry 
     }),
     desk.host(Till, { order: () => work("command") }),
     admin.subscribe(Alarms, () => work("subscription", admin), { name: "guard", maxDeliveries: 1 }),
+    admin.subscribe(Alarms, changing, { name: "changing", maxDeliveries: 2 }),
     hostGraph(admin, graph),
   ]);
   await admin.submit(Desk, "task", null);
@@ -112,7 +121,7 @@ test("no kind of work stores a confidential answer in the clear, and each retry 
   await admin.get(Till, "one").order.send(null);
   await expect(remoteGraph(admin, graph).invoke({}, { thread: "t" })).rejects.toThrow("bug");
   const { deadLetters } = admin.tasks;
-  await expect.poll(() => deadLetters.list(), { timeout: 30_000 }).toHaveLength(5);
+  await expect.poll(() => deadLetters.list(), { timeout: 30_000 }).toHaveLength(6);
   const creds = await secured.issue("disk", "admin");
   expect(await streamsWith("#follow-up", secured.url, creds)).toContain("plexus-effects~desk");
   expect(await streamsWith(SECRET, secured.url, creds)).toEqual([]);
@@ -123,8 +132,8 @@ test("no kind of work stores a confidential answer in the clear, and each retry 
   // Only a listener keeps what it has read before its write.
   const answers = (kind: string, peeked = 1) => [
     `${SECRET} ${peeked}`,
-    `${SECRET} 0`,
-    `${SECRET} 0`,
+    `${SECRET} 1`,
+    `${SECRET} 1`,
     `${SECRET} ${kind} opened`,
     SECRET,
     "done",
@@ -136,10 +145,11 @@ test("no kind of work stores a confidential answer in the clear, and each retry 
       listener: answers("listener", 0),
       command: answers("command"),
       subscription: answers("subscription"),
+      changing: [],
       node: answers("node"),
       forwarded: [`${SECRET} forwarded opened`],
     });
-  expect(opened).toHaveLength(6);
+  expect(opened).toHaveLength(7);
   await expect.poll(() => streamsWith("#follow-up log", secured.url, creds)).not.toEqual([]);
   expect(await streamsWith(SECRET, secured.url, creds)).toEqual([]);
 }, 90_000);

@@ -138,6 +138,17 @@ test("a refused call that precedes a made one is asked again, and stops nothing"
   expect([await task.result(), debits]).toEqual([["no", "#1"], [2]]);
 });
 
+test("a failing call costs the same after thousands of others have failed", async () => {
+  const { task } = await shop(async (mesh) => {
+    const { debit } = mesh.get(Bank);
+    const signal = AbortSignal.abort();
+    const began = process.cpuUsage();
+    for (let cents = 1; cents <= 20_000; cents++) await debit(cents, { signal }).catch(() => 0);
+    return process.cpuUsage(began).user / 1e6;
+  });
+  expect(await task.result()).toBeLessThan(6);
+});
+
 test("a voter that a settled decision has not waited for stops no retry", async () => {
   const Juror = agent("juror", {
     capabilities: { vote: { input: z.unknown(), output: z.unknown() } },

@@ -11,7 +11,7 @@ import {
   withoutHashes,
   type EffectKey,
 } from "@plexus/core";
-import { SendGroup, branchesMs, changedSend, type Cipher, type SendEntry } from "@plexus/mesh";
+import { SendGroup, changedSend, type Cipher, type SendEntry } from "@plexus/mesh";
 import type { Round } from "./round.ts";
 
 /** The name of a model call's effect. With a key of the service, it is `model:<key>`. */
@@ -141,15 +141,14 @@ export class RecordedCalls {
       const made = new SendGroup();
       for (const one of earlier)
         if (one.startsWith(`${name}@`) && !this.#skipped.has(one))
-          made.unused.push({ intent: { id: one }, blocks: true, isInDoubt: false });
+          made.add({ intent: { id: one, value: one }, blocks: true, state: "sent" });
       return made;
     });
-    const matches = (one: SendEntry) => one.intent.id === id;
-    const search = { matches, place: undefined, hasActed: undefined, onWait: branchesMs };
+    const search = { content: { value: id } };
     if (group.take(search) || results.has(id)) return;
     const cure = `Give the call a key, or send it as it is with plexus dlq retry <id> --run ${name}.`;
     while (!group.mayGoOn(search))
-      if (!(await group.unblock(search, () => undefined)))
+      if (!(await group.unblock(search)))
         throw this.#round.fail(changedSend({ name: `call ${name}`, cure }, "none"));
   }
 
@@ -158,7 +157,7 @@ export class RecordedCalls {
     for (const key of keys) {
       const { id } = readKey(key);
       this.#skipped.add(id);
-      this.#groups.get(key[0])?.take({ matches: (one) => one.intent.id === id, place: undefined });
+      this.#groups.get(key[0])?.take({ content: { value: id } });
     }
     await Promise.allSettled(
       keys.map(async (key) => this.#round.record(key, missing, () => false)),

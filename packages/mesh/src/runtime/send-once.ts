@@ -44,19 +44,20 @@ export function sendOnce(statedId?: string): SendOnce | undefined {
   return Object.assign(once, { store: () => sends.store() });
 }
 
-/** Returns the function that sends an event or an append, if the running work has to record it. */
-export function senderOf(id: string | undefined): Once | undefined {
-  const scope = currentScope();
-  const inOrder = scope?.followUps(id);
-  const once = id === undefined && !scope?.once ? sendOnce() : undefined;
-  if (once === undefined) return inOrder;
-  return (followUp) => {
-    const send = (own: string, value: unknown) =>
-      inOrder
-        ? inOrder({ ...followUp, id: own })
-        : afterStallCheck(() => followUp.send(own, value, false));
-    return once({ ...followUp, send });
-  };
+/**
+ * Returns the function that makes a send, if the running work has to record it.
+ * @param inOrder for an event or an append: the scope's `followUps`, which keep their order
+ */
+export function senderOf(id: string | undefined, inOrder?: Once): Once | undefined {
+  const ofListener = currentScope()?.once;
+  const once = id === undefined && !ofListener ? sendOnce() : undefined;
+  if (once === undefined) return ofListener ?? inOrder;
+  return (followUp) =>
+    once({
+      ...followUp,
+      send: (own, ...rest) =>
+        inOrder?.({ ...followUp, id: own }) ?? afterStallCheck(() => followUp.send(own, ...rest)),
+    });
 }
 
 function sendsOfNode(node: SendingNode): KeptSends {

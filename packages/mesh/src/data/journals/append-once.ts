@@ -1,4 +1,5 @@
 import { LANGGRAPH_PREFIX } from "@plexus/core";
+import { currentScope } from "../../runtime/handler-context.ts";
 import { afterStallCheck, senderOf } from "../../runtime/send-once.ts";
 import { storedIds } from "../../transport/jetstream/stored-ids.ts";
 import type { Append, Appended } from "./append.ts";
@@ -19,7 +20,7 @@ export function appendOnce(
   // A checkpointer's appends follow from what it has read, so it repeats none.
   if (journal.startsWith(LANGGRAPH_PREFIX)) return write(appends);
   const id = given.includes(undefined) ? undefined : appends.map((one) => one.id).join(" ");
-  const once = senderOf(id);
+  const once = senderOf(id, currentScope()?.followUps(id));
   if (once === undefined) return afterStallCheck(() => write(appends));
   let sent: readonly Append[] = appends;
   const withId = (own: string) =>

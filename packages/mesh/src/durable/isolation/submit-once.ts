@@ -1,6 +1,6 @@
 import { DEFAULT_TENANT, isMeshError } from "@plexus/core";
 import { currentScope, currentTenant } from "../../runtime/handler-context.ts";
-import { afterStallCheck, sendOnce } from "../../runtime/send-once.ts";
+import { afterStallCheck, senderOf } from "../../runtime/send-once.ts";
 import type { TaskHandle } from "../tasks/handle.ts";
 import { startOf, type SubmitOptions } from "../tasks/submit-options.ts";
 
@@ -22,7 +22,7 @@ export async function submitOnce<H extends TaskHandle>(
 ): Promise<H> {
   const scope = currentScope();
   const isListener = scope?.once !== undefined;
-  const once = scope?.once ?? (options.key === undefined ? sendOnce() : undefined);
+  const once = senderOf(options.key);
   if (once === undefined) return afterStallCheck(() => route.submit(input, options));
   let submitAgain: (() => Promise<H>) | undefined;
   let own: H | undefined;
@@ -40,8 +40,7 @@ export async function submitOnce<H extends TaskHandle>(
     mayHaveForgotten: (since) => Date.now() - since > (route.resultsMs() || Infinity),
     async send(key, value, changed, isResent = false) {
       if (!isListener) {
-        const ownId = { id: key, isResent };
-        own = await afterStallCheck(() => route.submit(value, { ...options, ownId }));
+        own = await route.submit(value, { ...options, ownId: { id: key, isResent } });
         return { id: own.id, found: undefined };
       }
       const isOwnKey = options.key === undefined;

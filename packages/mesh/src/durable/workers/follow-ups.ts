@@ -32,6 +32,8 @@ type Stalls = Pick<TaskOwnership, "checkStall" | "stalls">;
 
 type Known = Map<string, { value(): unknown }>;
 
+type Recorded = Pick<Entry, "name" | "intent" | "isNew">;
+
 /** A follow-up sends after `before` and then calls `begin`, so that follow-ups leave in order. */
 interface Turn {
   readonly before: Promise<unknown> | undefined;
@@ -73,7 +75,8 @@ export class FollowUps {
   readonly #uses = new Map<string, number>();
   readonly #intents = new Map<string, Promise<Intent>>();
   /** The records of earlier executions, and the results of this one, by name. */
-  #known: Promise<Known> | undefined;
+  readonly #known: Known = new Map();
+  #loading: Promise<void> | undefined;
   /** True if earlier executions have left records. */
   #isRepeated = false;
   #reads: Promise<EntityReads> | undefined;
@@ -122,16 +125,11 @@ export class FollowUps {
 
   async #start(followUp: FollowUp<unknown>, turn: Turn): Promise<unknown> {
     if (this.#refusal) throw this.#stop(this.#refusal);
-    const call = this.#callOf(followUp, turn);
-    return followUp.id === undefined ? this.#byContent(call) : this.#byId(call, followUp.id);
-  }
-
-  #callOf(followUp: FollowUp<unknown>, turn: Turn): Call {
-    const { name, target, value } = followUp;
+    const { name, target, value, id: given } = followUp;
     const { effectKey } = this.#scope;
     const step = tracing.step(); // a graph that runs inside the handler skips its recorded steps too
-    const print = fingerprint(followUp.id === undefined ? (followUp.content ?? value) : value);
-    return {
+    const print = fingerprint(given === undefined ? (followUp.content ?? value) : value);
+    const call: Call = {
       followUp,
       turn,
       place: currentPlace(),
@@ -140,32 +138,25 @@ export class FollowUps {
       // `send` reports a value that cannot be encoded.
       value: print ? decodePayload(Uint8Array.from(encodePayload(value))) : value,
     };
+    await (this.#loading ??= this.#load());
+    return given === undefined ? this.#byContent(call) : this.#byId(call, given);
   }
 
   /** @param recordedAs the id in the names of the records. The first tenant to use an id keeps it. */
   async #byId(call: Call, id: string, recordedAs = id): Promise<unknown> {
     const group = call.groupOf(recordedAs);
     const { owner } = call.followUp;
-    const isForeign = (intent?: Intent) =>
-      intent?.suffix !== undefined && intent.suffix !== owner?.suffix;
     // A target that remembers ids is asked at each use, because it may refuse another input, or restart a canceled task.
     const use = call.followUp.find ? 1 : (this.#uses.get(group) ?? 0) + 1;
     this.#uses.set(group, use);
     const name = writeName({ kind: "intent", group, number: use });
-    const known = await (this.#known ??= this.#load());
-    const sent = known.get(sentName(name)) ?? (await decrypted(call, known, name));
-    const earlier =
-      sent && ((known.get(name)?.value() as Intent) ?? (await this.#intents.get(name)));
-    if (sent && !isForeign(earlier)) return replay(call, id, sent);
-    if (
-      this.#scope.once !== undefined &&
-      !sent &&
-      this.#isRepeated &&
-      !known.has(writeName({ kind: "intent", group, number: 1 }))
-    ) {
-      const entry = await this.#sendRecordsOf(known).adopt(group, contentOf(call));
-      if (entry)
-        return this.#resume({ ...call, followUp: owner?.plain() ?? call.followUp }, entry, known);
+    // An earlier release may have stored the event, under an id without a suffix.
+    const plain = (): Call => ({ ...call, followUp: owner?.plain() ?? call.followUp });
+    const first = writeName({ kind: "intent", group, number: 1 });
+    const isFirstUse = !this.#known.has(first) && !this.#intents.has(name);
+    if (this.#scope.once !== undefined && this.#isRepeated && isFirstUse) {
+      const entry = await this.#unnamed.adopt(group, contentOf(call));
+      if (entry) return this.#resume(plain(), entry.intent.id, entry);
     }
     const own: Intent = {
       id: newId(),
@@ -173,55 +164,56 @@ export class FollowUps {
       value: call.print,
       ...(owner && { suffix: owner.suffix }),
     };
-    const store = async () => (await this.#records().keepFirst(name, own)) as Intent;
+    const store = async () =>
+      (this.#known.get(name)?.value() ?? (await this.#records().keepFirst(name, own))) as Intent;
     const intent = await getOrInsert(this.#intents, name, store);
-    if (isForeign(intent)) return this.#byId(call, id, `${id} of${owner?.suffix}`);
-    // An earlier release may have stored the event, under an id without a suffix.
-    if (owner && intent.suffix === undefined) call = { ...call, followUp: owner.plain() };
-    const answer = await this.#send(call, id, { name, intent, isNew: intent.id === own.id });
-    const result = await this.#keep(call, name, answer);
-    known.set(sentName(name), { value: () => result });
-    return result;
+    const entry = { name, intent, isNew: intent.id === own.id };
+    if (intent.suffix === owner?.suffix) return this.#resume(call, id, entry);
+    if (intent.suffix === undefined) return this.#resume(plain(), id, entry);
+    return this.#byId(call, id, `${id} of${owner?.suffix}`);
   }
 
   async #byContent(call: Call): Promise<unknown> {
     const { followUp, turn } = call;
-    const known = await (this.#known ??= this.#load());
-    const records = this.#sendRecordsOf(known);
     const onWait = (): number => {
       turn.begin(); // the branch that it waits for may have to send something else first
       return branchesMs(this.#scope.deadlineMs);
     };
     const wanted = { ...contentOf(call), place: call.place, hasActed: followUp.hasActed, onWait };
-    const entry = await records.claim(wanted);
+    const entry = await this.#unnamed.claim(wanted);
     if (entry === undefined) return this.#refuse(changedSend(followUp, "option"));
-    return this.#resume(call, entry, known, (error) => {
+    return this.#resume(call, entry.intent.id, entry, (error) => {
       // A target that can be asked about an id needs no record of its refusal.
       const isInDoubt = followUp.hasActed || this.#scope.canceled || isUndecided(error);
-      return records.release(wanted, entry, isMeshError(error) && !isInDoubt);
+      return this.#unnamed.release(wanted, entry, isMeshError(error) && !isInDoubt);
     });
   }
 
-  /** Returns the recorded result of a send without an id, or sends it under its intent's id. */
+  /** Returns the recorded result of an intent, or sends it under an id and records the result. */
   async #resume(
     call: Call,
-    entry: Entry,
-    known: Known,
+    id: string,
+    entry: Recorded,
     onFailure?: (error: unknown) => Promise<void>,
   ): Promise<unknown> {
-    const { name, intent, isNew } = entry;
+    const { followUp } = call;
+    const { name } = entry;
+    const known = this.#known;
     const sent = known.get(sentName(name)) ?? (await decrypted(call, known, name));
-    if (sent) return replay(call, intent.id, sent);
-    const answer = await this.#send(call, intent.id, { name, intent, isNew }).catch(
-      async (error: unknown) => {
-        await onFailure?.(error);
-        throw error;
-      },
-    );
-    const result = await this.#keep(call, name, answer);
-    // A retry of the enclosing effect or node takes the entry again.
+    if (sent) {
+      await nextTurn(); // the replay of effects expects I/O wherever the first execution had it
+      followUp.replayed?.(id, call.value);
+      return sent.value();
+    }
+    const answer = await this.#send(call, id, entry).catch(async (error: unknown) => {
+      await onFailure?.(error);
+      throw error;
+    });
     entry.isNew = false;
-    if (call.place && !call.followUp.wasRead?.()) {
+    if (followUp.wasRead?.()) return answer;
+    const result = await this.#keep(followUp, name, answer);
+    // A retry of the enclosing effect or node, or another use of the id, comes to the intent again.
+    if (call.place || followUp.find) {
       const copy = asRecorded(result);
       known.set(sentName(name), { value: () => asRecorded(copy) });
     }
@@ -239,13 +231,9 @@ export class FollowUps {
     throw error;
   }
 
-  async #send(
-    call: Call,
-    id: string,
-    { name, intent, isNew }: Pick<Entry, "name" | "intent" | "isNew">,
-  ) {
+  async #send(call: Call, id: string, { name, intent, isNew }: Recorded) {
     const { followUp, turn, print, value } = call;
-    if (!isNew && (await this.#isBeyondRecall(followUp, name, intent)))
+    if (!isNew && this.#isBeyondRecall(followUp, name, intent))
       return this.#refuse(doubtfulSend(followUp, "option"));
     let found = isNew ? undefined : await followUp.find?.(id, intent.at);
     await turn.before;
@@ -265,15 +253,14 @@ export class FollowUps {
   }
 
   /** True if a lost host may have sent an intent so long ago that the target has no trace of it. */
-  async #isBeyondRecall(followUp: FollowUp<unknown>, name: string, { at }: Intent) {
+  #isBeyondRecall(followUp: FollowUp<unknown>, name: string, { at }: Intent) {
     if (!followUp.mayHaveForgotten?.(at) || !this.#scope.ledger?.state.interrupted) return false;
-    const names = [...(await this.#known!).keys()];
+    const names = [...this.#known.keys()];
     return names.indexOf(name) > names.indexOf(RECORDS.waived);
   }
 
   /** Records the result of an intent. Resolves with the first that any execution has recorded. */
-  async #keep({ followUp }: Call, intent: string, result: unknown): Promise<unknown> {
-    if (followUp.wasRead?.()) return result;
+  async #keep(followUp: FollowUp<unknown>, intent: string, result: unknown): Promise<unknown> {
     if (!(followUp.personal || followUp.cipher) || result === undefined)
       return this.#records().keepFirst(sentName(intent), result);
     const encrypted = (await followUp.cipher?.())?.encrypt(encodePayload(result));
@@ -282,8 +269,9 @@ export class FollowUps {
     return result;
   }
 
-  #sendRecordsOf(known: Known): SendRecords {
-    return (this.#sendRecords ??= new SendRecords(this.#records(), known, newId));
+  /** The records of the sends without an id. */
+  get #unnamed(): SendRecords {
+    return (this.#sendRecords ??= new SendRecords(this.#records(), this.#known, newId));
   }
 
   /** An execution that has since yielded may have sent it, and the target may have forgotten the id. */
@@ -308,14 +296,14 @@ export class FollowUps {
     return new EntityReads(await records.earlier(), store);
   }
 
-  async #load(): Promise<Known> {
+  async #load(): Promise<void> {
     const earlier = await this.#records().earlier();
     this.#isRepeated = earlier.length > 0;
-    return new Map(earlier.map((record) => [record.name, record]));
+    for (const record of earlier) this.#known.set(record.name, record);
   }
 }
 
-function contentOf({ followUp, groupOf, print }: Call): Pick<Wanted, "group" | "content"> {
+function contentOf({ followUp, groupOf, print }: Call): Wanted {
   return { group: groupOf(undefined), content: { value: print, ...followUp.terms } };
 }
 
@@ -325,10 +313,4 @@ async function decrypted({ followUp }: Call, known: Known, intent: string) {
   const record = known.get(writeName({ kind: "encrypted", intent }));
   const cipher = record && (await followUp.cipher?.());
   return cipher && { value: () => decodeRecorded(cipher.decrypt(record.value())) };
-}
-
-async function replay(call: Call, id: string, sent: { value(): unknown }): Promise<unknown> {
-  await nextTurn(); // the replay of effects expects I/O wherever the first execution had it
-  call.followUp.replayed?.(id, call.value);
-  return sent.value();
 }

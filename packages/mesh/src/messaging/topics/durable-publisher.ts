@@ -95,7 +95,7 @@ export class DurablePublisher {
       };
       const suffix = this.#suffix(fields, options);
       const storedId = id && id + suffix;
-      const once = senderOf(id);
+      const once = senderOf(id, currentScope()?.followUps(id));
       const sending = once
         ? once(this.#followUp(value, subject, fields, id, labeled, suffix))
         : afterStallCheck(() => this.#publish(subject, fields, storedId, labeled));

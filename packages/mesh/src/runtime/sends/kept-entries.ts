@@ -1,46 +1,25 @@
 import { randomUUID } from "node:crypto";
-import {
-  RECORDS,
-  decodeCopy,
-  fingerprint,
-  readName,
-  writeName,
-  type EffectRecord,
-  type Intent,
-} from "@plexus/core";
+import { RECORDS, fingerprint, readName, writeName, type EffectRecord } from "@plexus/core";
 import type { FollowUp } from "./follow-up.ts";
-import type { SendEntry } from "./send-group.ts";
+import { printOf, type SendEntry } from "./send-group.ts";
 
 /** The stored form of a send. A later one with the same id replaces it. */
-interface StoredSend {
+interface StoredSend extends SendEntry {
   readonly group: string;
-  readonly intent: Intent;
-  readonly state: "open" | "sent" | "unsent";
-  readonly isWaived?: boolean;
-  readonly result?: Uint8Array | undefined;
+  readonly intent: SendEntry["intent"] & { readonly at: number };
+  isWaived?: boolean;
+  /** The encoded result. */
+  result?: Uint8Array | undefined;
   readonly encrypted?: unknown;
 }
 
 /** A send in the memory of an execution. Its hashes are computed only if they are needed. */
-export interface KeptEntry extends SendEntry {
+export interface KeptEntry extends Omit<StoredSend, "group"> {
   /** The operation, the target and the effect, before they are hashed. */
   key: string;
-  readonly intent: Omit<Intent, "value">;
-  /** The encoded value, or its fingerprint. */
-  value: Uint8Array | string;
-  state: StoredSend["state"];
   /** True if a stored record says that the send has taken effect, or may have. */
   isStoredAsSent?: boolean;
-  isWaived?: boolean;
-  /** The encoded result. */
-  result?: Uint8Array | undefined;
-  encrypted?: unknown;
   cipher?: FollowUp<unknown>["cipher"];
-}
-
-export function printOf(one: Pick<KeptEntry, "value">): string {
-  if (typeof one.value !== "string") one.value = fingerprint(decodeCopy(one.value));
-  return one.value;
 }
 
 /**
@@ -56,24 +35,17 @@ export function worthStoring(entries: readonly KeptEntry[]): KeptEntry[] {
 /** Returns the name and the value of a record with these entries. */
 export async function recordOf(entries: readonly KeptEntry[]): Promise<[string, StoredSend[]]> {
   const stored = entries.map(async (entry): Promise<StoredSend> => {
-    const { key, state, isWaived = false, result, cipher } = entry;
+    const { key, intent, state, isWaived = false, result, cipher } = entry;
     entry.isStoredAsSent = state !== "unsent";
-    const send = { group: fingerprint(key), intent: { ...entry.intent, value: printOf(entry) } };
-    if (cipher === undefined) return { ...send, state, isWaived, result };
-    const encrypted = result && (await cipher())?.encrypt(result);
-    return { ...send, state, isWaived, encrypted: encrypted ?? entry.encrypted };
+    const send = { group: fingerprint(key), intent: { ...intent, value: printOf(intent) } };
+    const encrypted = entry.encrypted ?? (result && (await cipher?.())?.encrypt(result));
+    return { ...send, state, isWaived, ...(cipher || encrypted ? { encrypted } : { result }) };
   });
   return [writeName({ kind: "keptSends", id: randomUUID() }), await Promise.all(stored)];
 }
 
-/**
- * Reads the sends of earlier executions, by the hash of their group.
- * @param isAutomatic true if the waivers do not count, because no operator has asked for the retry
- */
-export function entriesIn(
-  records: readonly EffectRecord[],
-  isAutomatic = false,
-): Map<string, KeptEntry[]> {
+/** Reads the sends of earlier executions, by the hash of their group. */
+export function entriesIn(records: readonly EffectRecord[]): Map<string, StoredSend[]> {
   const sends = new Map<string, StoredSend>();
   for (const record of records) {
     if (readName(record.name).kind === "keptSends")
@@ -82,16 +54,7 @@ export function entriesIn(
       for (const [id, one] of sends) sends.set(id, { ...one, isWaived: true });
   }
   // A send finds an equal one that has taken effect before one that was refused or has only read.
-  const entries = Array.from(sends.values(), (one) => entryOf(one, isAutomatic)).toSorted(
-    (a, b) => Number(b.isStoredAsSent) - Number(a.isStoredAsSent),
-  );
+  const rank = ({ state }: StoredSend) => Number(state === "unsent");
+  const entries = [...sends.values()].toSorted((a, b) => rank(a) - rank(b));
   return Map.groupBy(entries, ({ group }) => group);
-}
-
-function entryOf(stored: StoredSend, isAutomatic: boolean) {
-  const { intent, state, isWaived } = stored;
-  const isStoredAsSent = state !== "unsent";
-  const blocks = isStoredAsSent && (isAutomatic || !isWaived);
-  const isInDoubt = state === "open";
-  return { ...stored, key: "", value: intent.value, blocks, isInDoubt, isStoredAsSent };
 }

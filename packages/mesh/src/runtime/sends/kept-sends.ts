@@ -12,8 +12,8 @@ import {
   type ResultRecords,
 } from "@plexus/core";
 import { ifReadable } from "../../base/expected-errors.ts";
-import type { KeptSend } from "./follow-up.ts";
-import { entriesIn, printOf, recordOf, worthStoring, type KeptEntry } from "./kept-entries.ts";
+import type { Cipher, KeptSend } from "./follow-up.ts";
+import { entriesIn, recordOf, worthStoring, type KeptEntry } from "./kept-entries.ts";
 import { changedSend, doubtfulSend, isUndecided, type Waiver } from "./refused-send.ts";
 import { SendGroup, type Search } from "./send-group.ts";
 
@@ -34,13 +34,6 @@ export interface Origin extends Pick<Search<KeptEntry>, "place" | "onWait"> {
   readonly statedId?: string | undefined;
 }
 
-interface Request extends Search<KeptEntry>, Pick<Origin, "statedId"> {
-  readonly send: KeptSend<unknown>;
-  readonly group: SendGroup<KeptEntry>;
-  /** The entry of the send, if it turns out to be new. */
-  readonly own: KeptEntry;
-}
-
 /** An execution whose unstored sends take more memory than this stores them and frees it. */
 const MAX_UNSTORED_BYTES = 4 * 1024 * 1024;
 const ENTRY_BYTES = 400;
@@ -59,7 +52,7 @@ export class KeptSends {
   readonly #unstored = new Set<KeptEntry>();
   #unstoredBytes = 0;
   readonly #underWay = new Set<Promise<unknown>>();
-  #earlier: Map<string, KeptEntry[]> | undefined;
+  #earlier: ReturnType<typeof entriesIn> | undefined;
   #loading: Promise<unknown> | undefined;
   #writing: Promise<void> = Promise.resolve();
   /** Set once the execution has ended without a result. */
@@ -89,10 +82,10 @@ export class KeptSends {
       for (const group of this.#groups.values()) group.forgetHeld();
     }
     const key = `${send.name}\0${send.target}\0${origin.within}${origin.statedId ?? ""}`;
-    const intent = { ...send.terms, id, at: Date.now() };
-    const own: KeptEntry = { key, intent, value, state: "open", blocks: true, isInDoubt: true };
+    const intent = { ...send.terms, id, at: Date.now(), value };
     const loading = this.#load();
-    const start = (waited: boolean) => this.#start(this.#request(send, origin, own), waited);
+    const start = (waited: boolean) =>
+      this.#start(send, origin, { key, intent, state: "open" }, waited);
     const sending = loading ? loading.then(() => start(true)) : start(false);
     const ended = () => void this.#underWay.delete(sending);
     this.#underWay.add(sending);
@@ -135,58 +128,60 @@ export class KeptSends {
     if (this.#earlier) return undefined;
     if (this.#loading) return this.#loading;
     const records = this.#sender.earlier();
-    const read = (all: readonly EffectRecord[]) =>
-      void (this.#earlier = entriesIn(all, this.#sender.isAutomatic));
+    const read = (all: readonly EffectRecord[]) => void (this.#earlier = entriesIn(all));
     return records instanceof Promise ? (this.#loading = records.then(read)) : read(records);
   }
 
-  #request(send: KeptSend<unknown>, origin: Origin, own: KeptEntry): Request {
-    const group = getOrInsert(this.#groups, own.key, () => {
-      const made = new SendGroup<KeptEntry>();
-      const earlier = this.#earlier!.size > 0 && this.#earlier!.get(fingerprint(own.key));
-      for (const one of earlier || []) made.unused.push(Object.assign(one, { key: own.key }));
-      return made;
-    });
-    const matches = (one: KeptEntry): boolean => {
-      if (send.explains) return one.result !== undefined && send.explains(decodeCopy(one.result));
-      const { tenant, start } = one.intent;
-      return (
-        printOf(one) === printOf(own) && tenant === own.intent.tenant && start === own.intent.start
-      );
-    };
-    return { ...origin, send, group, own, matches, hasActed: send.hasActed };
+  #group(key: string): SendGroup<KeptEntry> {
+    const group = new SendGroup<KeptEntry>();
+    const earlier = this.#earlier!.size > 0 && this.#earlier!.get(fingerprint(key));
+    for (const one of earlier || []) {
+      const isStoredAsSent = one.state !== "unsent";
+      const isWaived = one.isWaived && !this.#sender.isAutomatic;
+      group.add({ ...one, key, isStoredAsSent, blocks: isStoredAsSent && !isWaived });
+    }
+    return group;
   }
 
-  /** @param waited true if the handler may have changed the value since its call */
-  async #start(request: Request, waited: boolean): Promise<unknown> {
-    const { send, group, own } = request;
-    if (!group.enter(request.place)) {
+  /**
+   * @param own the entry of the send, if it turns out to be new
+   * @param waited true if the handler may have changed the value since its call
+   */
+  async #start(send: KeptSend<unknown>, origin: Origin, own: KeptEntry, waited: boolean) {
+    const { place } = origin;
+    const group = getOrInsert(this.#groups, own.key, () => this.#group(own.key));
+    if (!group.enter(place)) {
       this.#refusal = this.#sender.stop(new MeshError("CONFLICT", OUTGROWN, { retryable: true }));
       throw this.#refusal;
     }
-    const isRepeated = waited || group.unused.length > 0;
-    const isCopied = isRepeated && send.content === undefined;
-    const value = isCopied ? decodeCopy(own.value as Uint8Array) : send.value;
-    const encrypted = group.unused.filter((one) => one.encrypted && !one.result);
-    const cipher = encrypted.length > 0 ? await send.cipher?.() : undefined;
-    for (const one of encrypted) one.result = cipher?.decrypt(one.encrypted);
-    while (request.statedId === undefined && !group.mayGoOn(request))
-      if (!(await group.unblock(request, (one) => this.#note(one, "unsent")))) {
-        const isUnknown = send.explains && group.unused.some((one) => one.blocks && one.isInDoubt);
-        return this.#refuse(request, isUnknown ? doubtfulSend : changedSend, group.unused);
+    const isCopied = (waited || group.hasUnused) && send.content === undefined;
+    const value = isCopied ? decodeCopy(own.intent.value as Uint8Array) : send.value;
+    const cipher = group.hasUnused && send.cipher ? await send.cipher() : undefined;
+    const explains = (one: KeptEntry) => {
+      const result = resultOf(one, cipher);
+      return result !== undefined && send.explains!(decodeCopy(result));
+    };
+    const search: Search<KeptEntry> = {
+      ...origin,
+      content: own.intent,
+      explains: send.explains && explains,
+      hasActed: send.hasActed,
+      onUnsent: (one) => this.#note(one, "unsent"),
+    };
+    while (origin.statedId === undefined && !group.mayGoOn(search))
+      if (!(await group.unblock(search))) {
+        const blocking = [...group.blocking];
+        const isUnknown = send.explains && blocking.some(({ state }) => state === "open");
+        return this.#refuse(send, isUnknown ? doubtfulSend : changedSend, blocking);
       }
-    const entry = group.take(request) ?? group.hold(own, request.place);
-    if (entry.result) {
+    const entry = group.take(search) ?? group.hold(own, place);
+    const recorded = resultOf(entry, cipher);
+    if (recorded) {
       send.replayed?.(entry.intent.id, value);
       await turn(); // the replay of effects expects I/O wherever the first execution had it
-      return decodeCopy(entry.result);
+      return decodeCopy(recorded);
     }
-    if (send.mayHaveActed && entry !== own && entry.blocks)
-      return this.#refuse(request, doubtfulSend, [entry]);
-    return this.#send(request, entry, value);
-  }
-
-  async #send({ send, group, own, place }: Request, entry: KeptEntry, value: unknown) {
+    if (send.mayHaveActed && entry.blocks) return this.#refuse(send, doubtfulSend, [entry]);
     const { id, at } = entry.intent;
     const isResent = entry !== own && entry.state !== "unsent";
     Object.assign(entry, { cipher: send.cipher, blocks: true, isWaived: false });
@@ -202,25 +197,20 @@ export class KeptSends {
       group.release(entry, place);
       throw error;
     }
-    if (send.wasRead?.()) {
-      this.#note(entry, "unsent");
-      group.drop(entry, place);
-    } else {
-      entry.result = lasting(encodePayload(result));
-      this.#note(entry, "sent");
-    }
+    if (send.wasRead?.()) group.drop(entry, place);
+    else entry.result = lasting(encodePayload(result));
+    this.#note(entry, entry.result ? "sent" : "unsent");
     return result;
   }
 
   #note(entry: KeptEntry, state: KeptEntry["state"]): void {
     entry.state = state;
-    entry.isInDoubt = state === "open";
     this.#unstored.add(entry);
-    this.#unstoredBytes += (entry.result ?? entry.value).length + ENTRY_BYTES;
+    this.#unstoredBytes += (entry.result ?? entry.intent.value).length + ENTRY_BYTES;
     if (this.#ending) void this.store();
   }
 
-  async #refuse({ send }: Request, why: typeof changedSend, blocking: KeptEntry[]): Promise<never> {
+  async #refuse(send: KeptSend<unknown>, why: typeof changedSend, blocking: KeptEntry[]) {
     const sender = this.#sender;
     const error = why(send, sender.waiver);
     // The handler's own error then decides, and its next execution may come to all records.
@@ -234,4 +224,8 @@ export class KeptSends {
     if (sender.waiver === "option") await sender.keepFirst(RECORDS.changed, true);
     throw error;
   }
+}
+
+function resultOf({ result, encrypted }: KeptEntry, cipher: Cipher | undefined) {
+  return result ?? (encrypted ? cipher?.decrypt(encrypted) : undefined);
 }

@@ -10,15 +10,7 @@ test("a retry that sends to many targets lists its records once, and not once fo
   );
   const listing = vi.spyOn(earlier, "keys");
   const records = new SendRecords({ write: unused, keepFirst: unused }, earlier, () => "new");
-  for (const group of groups) {
-    const wanted = {
-      group,
-      content: { value: "equal" },
-      place: undefined,
-      hasActed: undefined,
-      onWait: () => 0,
-    };
-    expect((await records.claim(wanted))?.intent.id).toBe(group);
-  }
+  for (const group of groups)
+    expect((await records.claim({ group, content: { value: "equal" } }))?.intent.id).toBe(group);
   expect(listing).toHaveBeenCalledOnce();
 });

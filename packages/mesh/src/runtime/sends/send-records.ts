@@ -8,14 +8,11 @@ import {
 } from "@plexus/core";
 import { SendGroup, type Search, type SendEntry } from "./send-group.ts";
 
-/** Two sends to one target are equal if these fields are. */
-export type Content = Pick<Intent, "value" | "tenant" | "start">;
-
 /** A send without an id that the handler has requested. */
-export interface Wanted extends Omit<Search<Entry>, "matches"> {
+export interface Wanted extends Search<Entry> {
   /** A hash of the operation, the target and the enclosing effect. */
   readonly group: string;
-  readonly content: Content;
+  readonly content: Pick<Intent, "value" | "tenant" | "start">;
 }
 
 /** The record of one send. */
@@ -51,8 +48,6 @@ export class SendRecords {
   readonly #groups = new Map<string, Group>();
   /** The entries that calls with an id have taken, by the groups of those calls. */
   readonly #adopted = new Map<string, Entry>();
-  /** The ids of the intents that are recorded as unsent. */
-  readonly #unsent = new Set<string>();
 
   /** @param earlier the records of earlier executions by name, in written order */
   constructor(
@@ -73,16 +68,15 @@ export class SendRecords {
   /** Resolves with the record of a send, or with undefined if the send must not be made. */
   async claim(wanted: Wanted): Promise<Entry | undefined> {
     const group = this.#group(wanted.group);
-    const search = { ...wanted, matches: equalTo(wanted.content) };
+    const search = { ...wanted, onUnsent: (one: Entry) => this.#markUnsent(one) };
     group.sends.enter(wanted.place);
     for (;;) {
       const entry = group.sends.take(search) ?? (await this.#add(group, search));
-      if (entry) {
-        if (this.#unsent.delete(entry.intent.id))
-          await this.#store.write(writeName({ kind: "retried", id: entry.intent.id }), true);
-        return entry;
+      if (entry?.state === "unsent") {
+        entry.state = "open";
+        await this.#store.write(writeName({ kind: "retried", id: entry.intent.id }), true);
       }
-      if (!(await group.sends.unblock(search, (one) => this.#markUnsent(one)))) return undefined;
+      if (entry || !(await group.sends.unblock(search))) return entry;
     }
   }
 
@@ -98,11 +92,11 @@ export class SendRecords {
    * Gives a call that has gained an id the record of an equal send without one, if there is any.
    * @param own the call's group, which includes its id
    */
-  async adopt(own: string, { group, content }: Pick<Wanted, "group" | "content">) {
+  async adopt(own: string, { group, content }: Wanted) {
     const candidates = this.#group(group);
     if (this.#adopted.has(own)) return this.#adopted.get(own);
-    const entry = candidates.sends.take({ matches: equalTo(content), place: undefined });
-    if (entry === undefined || this.#unsent.has(entry.intent.id)) return undefined;
+    const entry = candidates.sends.take({ content });
+    if (entry === undefined || entry.state === "unsent") return undefined;
     this.#adopted.set(own, entry);
     await this.#store.write(writeName({ kind: "adopted", id: entry.intent.id }), own);
     return entry;
@@ -112,7 +106,7 @@ export class SendRecords {
    * Stores a new intent, unless the group has a record that blocks it. A group stores one at a
    * time, so that an execution on another host cannot store an equal one under another number.
    */
-  #add(group: Group, search: Wanted & Search<Entry>): Promise<Entry | undefined> {
+  #add(group: Group, search: Wanted): Promise<Entry | undefined> {
     const { group: key, content, place } = search;
     const adding = group.storing.then(async () => {
       while (group.sends.mayGoOn(search)) {
@@ -122,10 +116,9 @@ export class SendRecords {
         const own: Intent = { ...content, id: this.#newId(), at: Date.now() };
         const intent = (await this.#store.keepFirst(name, own)) as Intent;
         const isNew = intent.id === own.id;
-        const entry = { name, intent, isNew, blocks: true, isInDoubt: true };
-        if (isNew) return group.sends.hold(entry, place);
-        entry.isInDoubt = false;
-        group.sends.unused.push(entry); // the other execution may be about to send it
+        const entry = { name, intent, isNew, blocks: true };
+        if (isNew) return group.sends.hold({ ...entry, state: "open" }, place);
+        group.sends.add({ ...entry, state: "sent" }); // the other execution may be about to send it
       }
       return undefined;
     });
@@ -133,9 +126,9 @@ export class SendRecords {
     return adding;
   }
 
-  async #markUnsent({ intent }: Entry): Promise<void> {
-    this.#unsent.add(intent.id);
-    await this.#store.write(writeName({ kind: "unsent", id: intent.id }), true);
+  async #markUnsent(entry: Entry): Promise<void> {
+    entry.state = "unsent";
+    await this.#store.write(writeName({ kind: "unsent", id: entry.intent.id }), true);
   }
 
   #group(key: string): Group {
@@ -152,23 +145,14 @@ export class SendRecords {
       const { id } = intent;
       const answer = (kind: "sent" | "encrypted") => earlier.get(writeName({ kind, intent: name }));
       const note = (kind: "unsent" | "retried" | "adopted") => earlier.get(writeName({ kind, id }));
-      const isInDoubt = !answer("sent") && !answer("encrypted");
-      const isUnsent = isInDoubt && note("unsent") && !note("retried");
-      if (isUnsent) this.#unsent.add(intent.id);
-      const blocks = !isUnsent && !this.#waived.has(name);
-      const entry = { name, intent, isNew: false, blocks, isInDoubt };
+      const unanswered = note("unsent") && !note("retried") ? "unsent" : "open";
+      const state = answer("sent") || answer("encrypted") ? "sent" : unanswered;
+      const blocks = state !== "unsent" && !this.#waived.has(name);
+      const entry: Entry = { name, intent, isNew: false, blocks, state };
       const adopter = note("adopted")?.value() as string | undefined;
-      if (adopter === undefined) group.sends.unused.push(entry);
+      if (adopter === undefined) group.sends.add(entry);
       else this.#adopted.set(adopter, entry);
     }
     return group;
   }
-}
-
-/** The open events of 0.5.0 have intents without `tenant` and `start`, which equal any. */
-function equalTo(content: Content): (entry: Entry) => boolean {
-  return ({ intent: { value, tenant, start } }) => {
-    if (value !== content.value) return false;
-    return tenant === undefined || (tenant === content.tenant && start === content.start);
-  };
 }
