@@ -149,6 +149,57 @@ test("a failing call costs the same after thousands of others have failed", asyn
   expect(await task.result()).toBeLessThan(6);
 });
 
+/** Hosts a printer whose jobs are numbered, and which streams `count` pages of `size` bytes. */
+async function printer() {
+  const input = z.object({ count: z.number(), size: z.number().default(0) });
+  const print = { input, stream: z.string().transform((page) => page.trim()), output: z.number() };
+  const Printer = agent("printer", { capabilities: { print } });
+  const printed = { jobs: 0 };
+  const host = await meshes.join();
+  await host.host(Printer, {
+    async *print({ count, size }) {
+      const job = ++printed.jobs;
+      for (let page = 1; page <= count; page++) yield `${job}.${page}`.padEnd(size);
+      return job;
+    },
+  });
+  const open = async (mesh: Mesh, job: z.input<typeof input>) => {
+    await mesh.agents.waitFor(Printer);
+    return mesh.get(Printer).print.stream(job);
+  };
+  return { printed, open };
+}
+
+test("a retry gets the chunks and the result of its earlier stream", async () => {
+  const { printed, open } = await printer();
+  const { task } = await shop(async (mesh, n) => {
+    const pages = await open(mesh, { count: 3, size: 9 });
+    const read = [await Array.fromAsync(pages), await pages.result];
+    failIf(n === 1);
+    return read;
+  });
+  expect([await task.result(), printed.jobs]).toEqual([[["1.1", "1.2", "1.3"], 1], 1]);
+});
+
+test.for([
+  ["was left", { count: 500 }, 2],
+  ["is too long to record", { count: 10, size: 500_000 }, Infinity],
+] as const)(
+  "a stream that %s is opened again only if an operator says so",
+  async ([, job, left]) => {
+    const { printed, open } = await printer();
+    const { task, retry } = await shop(async (mesh, n) => {
+      let read = 0;
+      for await (const _ of await open(mesh, job)) failIf(++read === left && n === 1);
+      failIf(n === 1);
+      return read;
+    });
+    await expect(task.result()).rejects.toThrow("nothing tells whether it has taken effect");
+    expect(printed.jobs).toBe(1);
+    expect([await retry("changed-sends"), printed.jobs]).toEqual([job.count, 2]);
+  },
+);
+
 test("a voter that a settled decision has not waited for stops no retry", async () => {
   const Juror = agent("juror", {
     capabilities: { vote: { input: z.unknown(), output: z.unknown() } },

@@ -11,7 +11,7 @@ import type { Access } from "../access.ts";
 import { openStream } from "../messaging/calls/client.ts";
 import type { CallOptions } from "../messaging/calls/route.ts";
 import type { MeshStream, StreamOptions } from "../messaging/calls/stream-call.ts";
-import { callOnce, cipherOfCalls } from "../messaging/calls/unary-call.ts";
+import { callOnce, sendOfCall } from "../messaging/calls/unary-call.ts";
 import type { Cipher } from "../runtime/sends/follow-up.ts";
 import { isConfidential } from "../runtime/trust.ts";
 import type { FigurePeriod } from "../base/metrics/tally.ts";
@@ -159,7 +159,7 @@ export function createAgents(session: Session, access: Access): MeshAgents {
 
     cipherOf: (contract: Agent, capability: string) =>
       isConfidential(session.trust, contract)
-        ? cipherOfCalls(access.route(contract.name, capability))?.()
+        ? sendOfCall(access.route(contract.name, capability)).cipher?.()
         : undefined,
   });
 }

@@ -1,10 +1,13 @@
 import { MeshError, type Agent, type Capability, type PlacementSpec } from "@plexus/core";
 import type { z } from "zod";
 import { InstanceChoice } from "./instance-choice.ts";
+import { recordedStream } from "./recorded-stream.ts";
+import { isHarmless } from "./request.ts";
 import { routeTimeoutMs, type CallOptions, type Route } from "./route.ts";
 import { StreamCall, type MeshStream, type StreamOptions } from "./stream-call.ts";
 import { callOnce } from "./unary-call.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
+import { sendOnce } from "../../runtime/send-once.ts";
 
 /** A capability as a caller sees it: a function, with `.stream()` when the contract streams. */
 export type Call<C extends Capability> = ((
@@ -75,6 +78,8 @@ export function openStream(
   input: unknown,
   options: StreamOptions = {},
 ): MeshStream<unknown, unknown> {
+  const once = isHarmless(route, options) ? undefined : sendOnce();
+  if (once) return recordedStream(once, route, input, options);
   const call = new StreamCall(route, input, options);
   call.start(options.signal);
   return call;

@@ -72,11 +72,19 @@ export class StreamCall extends Exchange implements MeshStream<unknown, unknown>
   /** When the last chunk arrived, or the reader last took a buffered chunk. */
   #quietSinceMs = this.startedMs;
   #closedByReader = false;
+  readonly #onArrived: ((value: unknown) => void) | undefined;
 
-  constructor(route: Route, input: unknown, options: StreamOptions) {
+  /** @param onArrived gets each chunk and then the result, before a schema transforms it */
+  constructor(
+    route: Route,
+    input: unknown,
+    options: StreamOptions,
+    onArrived?: (value: unknown) => void,
+  ) {
     const bounded = isBounded(route, options);
     // The host needs a deadline even for an unbounded stream, so use the longest that a timer supports.
     super(route, input, options, bounded ? timeoutMs(route, options) : MAX_TIMER_MS);
+    this.#onArrived = onArrived;
     const { idleTimeout } = options;
     if (idleTimeout !== undefined) this.#idleMs = toMs(idleTimeout);
     else this.#idleMs = bounded ? Infinity : silence.ms;
@@ -210,6 +218,7 @@ export class StreamCall extends Exchange implements MeshStream<unknown, unknown>
     if (envelope.seq !== this.#sequence.received) {
       throw this.#gap(`the last ${envelope.seq - this.#sequence.received} chunks are missing`);
     }
+    this.#onArrived?.(envelope.value);
     return super.complete(envelope);
   }
 
@@ -224,17 +233,10 @@ export class StreamCall extends Exchange implements MeshStream<unknown, unknown>
   }
 
   #take(envelope: Envelope): void {
-    const { agent, name, capability } = this.route;
     let value: unknown;
     try {
-      const parsed = validate(capability.stream!, envelope.value);
-      if (!parsed.success) {
-        throw new MeshError(
-          "INVALID_OUTPUT",
-          `${agent}.${name}: chunk ${envelope.seq} is outside the contract: ${explain(parsed.error)}`,
-        );
-      }
-      value = parsed.data;
+      this.#onArrived?.(envelope.value);
+      value = checkChunk(this.route, envelope.value, envelope.seq);
     } catch (error) {
       this.abandon(error as MeshError);
       return;
@@ -284,6 +286,14 @@ export class StreamCall extends Exchange implements MeshStream<unknown, unknown>
   #gap(why: string): MeshError {
     return new MeshError("STREAM_GAP", `${this.route.agent}.${this.route.name}: ${why}.`);
   }
+}
+
+/** Parses a chunk by the contract. Throws `INVALID_OUTPUT`. */
+export function checkChunk({ agent, name, capability }: Route, value: unknown, at: number) {
+  const parsed = validate(capability.stream!, value);
+  if (parsed.success) return parsed.data;
+  const text = `${agent}.${name}: chunk ${at} is outside the contract: ${explain(parsed.error)}`;
+  throw new MeshError("INVALID_OUTPUT", text);
 }
 
 /**

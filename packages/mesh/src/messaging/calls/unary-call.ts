@@ -40,8 +40,6 @@ class RecordedCall extends UnaryCall {
   }
 }
 
-const CURE =
-  "Make the call in an effect of its own, or declare its capability idempotent or readOnly.";
 const NO_OPTIONS: CallOptions = {};
 
 /** Calls a capability and resolves with its validated answer, or rejects with a MeshError. */
@@ -57,19 +55,23 @@ export function callOnce(
   });
 }
 
-export function cipherOfCalls({ runtime, agent, name }: Route) {
-  return cipherOf(runtime.trust, () => runtime.subjects.rpcInstance(agent, name, runtime.client));
+/** Describes a call to the records of the running work. */
+export function sendOfCall({ runtime, agent, name }: Route, input?: unknown) {
+  return {
+    name: `call ${agent}.${name}`,
+    value: input,
+    cure: "Make the call in an effect of its own, or declare its capability idempotent or readOnly.",
+    cipher: cipherOf(runtime.trust, () =>
+      runtime.subjects.rpcInstance(agent, name, runtime.client),
+    ),
+    mayHaveActed: (error: unknown) => isUndecided(error) && unsafeCallOf(error) !== undefined,
+  };
 }
 
 async function recordedCall(once: SendOnce, route: Route, input: unknown, options: CallOptions) {
-  const { agent, name } = route;
   let answer: { arrived: unknown; output: unknown } | undefined;
   const arrived = await once({
-    name: `call ${agent}.${name}`,
-    value: input,
-    cure: CURE,
-    cipher: cipherOfCalls(route),
-    mayHaveActed: (error) => isUndecided(error) && unsafeCallOf(error) !== undefined,
+    ...sendOfCall(route, input),
     async send(_, value) {
       answer = (await new Promise<unknown>((resolve) => {
         new RecordedCall(route, value, options, resolve).start(options.signal);

@@ -23,6 +23,7 @@ const UNDECIDED: ReadonlySet<ErrorCode> = new Set([
   "AGENT_LOST",
   "CANCELED",
   "NOT_CONNECTED",
+  "STREAM_GAP",
 ]);
 
 /** True for an error that leaves open whether its send has taken effect. */
