@@ -200,6 +200,29 @@ test.for([
   },
 );
 
+test("a call by name is made again only if its host declares it harmless", async () => {
+  const plain = { input: z.null(), output: z.number() };
+  const Meter = agent("meter", {
+    capabilities: {
+      read: { ...plain, readOnly: true },
+      reset: { ...plain, idempotent: true },
+      tick: plain,
+    },
+  });
+  let calls = 0;
+  const count = () => ++calls;
+  await (await meshes.join()).host(Meter, { read: count, reset: count, tick: count });
+  const { task } = await shop(async (mesh, n) => {
+    await mesh.agents.waitFor(Meter);
+    const answers = [];
+    for (const name of ["read", "reset", "tick"])
+      answers.push(await mesh.agents.invoke("meter", name, null));
+    failIf(n === 1);
+    return answers;
+  });
+  expect(await task.result()).toEqual([4, 5, 3]);
+});
+
 test("a voter that a settled decision has not waited for stops no retry", async () => {
   const Juror = agent("juror", {
     capabilities: { vote: { input: z.unknown(), output: z.unknown() } },

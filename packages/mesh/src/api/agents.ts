@@ -96,6 +96,13 @@ export function createAgents(session: Session, access: Access): MeshAgents {
   const inspect: MeshAgents["inspect"] = async (instance, { timeout = "2s" } = {}) =>
     (await ask(session.requireOpen(), instance, "describe", toMs(timeout))) as InstanceReport;
 
+  /** A caller without the contract learns from the hosts whether a retry may call again. */
+  const asHosted = <O extends CallOptions>(agent: string, capability: string, options?: O) => {
+    const hosts = session.directory.candidates(agent, capability);
+    const isHarmless = hosts.every(({ info }) => info.repeatable?.includes(capability));
+    return isHarmless && hosts.length > 0 ? { ...options, isHarmless } : options;
+  };
+
   return Object.assign((contract?: Named) => list(contract), {
     list,
     inspect,
@@ -149,10 +156,10 @@ export function createAgents(session: Session, access: Access): MeshAgents {
       session.entities.shards(contract === undefined ? undefined : nameOf(contract)),
 
     invoke: (agent: string, capability: string, input: unknown, options?: CallOptions) =>
-      callOnce(access.route(agent, capability), input, options),
+      callOnce(access.route(agent, capability), input, asHosted(agent, capability, options)),
 
     invokeStream: (agent: string, capability: string, input: unknown, options?: StreamOptions) =>
-      openStream(access.route(agent, capability), input, options),
+      openStream(access.route(agent, capability), input, asHosted(agent, capability, options)),
 
     checkToolRight: (agent: string, capability: string) =>
       checkToolRight(session, agent, capability),

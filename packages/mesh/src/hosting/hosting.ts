@@ -112,6 +112,9 @@ export class Hosting {
     const info = {
       ...instanceInfo(runtime, contract, options, place),
       ...canaryInfo(options),
+      repeatable: Object.entries(contract.capabilities).flatMap(([name, one]) =>
+        one.idempotent || one.readOnly ? name : [],
+      ),
       ...listensInfo(contract, runtime.subjects.mesh),
     };
     await assertCanSubscribe(

@@ -12,6 +12,8 @@ export interface InstanceInfo {
   readonly name: string;
   readonly version: string;
   readonly capabilities: readonly string[];
+  /** The capabilities that are idempotent or read-only. */
+  readonly repeatable?: readonly string[];
   /** For each capability that listens: its topic, a hash of its input's schema, its subject filter, and whether it has `gather`. */
   readonly listens?: Readonly<
     Record<

@@ -50,6 +50,7 @@ export function parseInfo({
       Array.isArray(info.capabilities) &&
       info.capabilities.every((name) => typeof name === "string") &&
       Array.isArray(info.features ?? []) &&
+      Array.isArray(info.repeatable ?? []) &&
       info.weight > 0;
     return valid ? info : undefined;
   } catch {
