@@ -105,6 +105,29 @@ test.each([false, true])("updates match by what they do (forgettable: %s)", asyn
   expect((await mesh.state(Sums).get("ada"))?.value).toBe(111);
 });
 
+const Seats = state("seats", { schema: z.number() });
+
+test("an update that has written nothing, or has thrown, stops no retry", async () => {
+  const { mesh, task } = await shop(async (own, n) => {
+    const seats = own.state(Seats);
+    await seats.update("row", (free) => free);
+    await seats.update("row", (free) => (failIf(free !== 1), 0)).catch(() => {});
+    await seats.update("row", (free = 0) => free + 5);
+    failIf(n === 1);
+  });
+  await task.result();
+  expect((await mesh.state(Seats).get("row"))?.value).toBe(5);
+});
+
+test("an update that has ended before its write is made again", async () => {
+  const { task } = await shop(async (own, n) => {
+    const signal = n === 1 ? AbortSignal.abort() : new AbortController().signal;
+    const update = own.state(Seats).update("row", (free = 0) => free + 1, { signal });
+    return (await update.catch(() => failIf(true)))?.value;
+  });
+  expect(await task.result()).toBe(1);
+});
+
 test("a run without a thread and an id is found again", async () => {
   let runs = 0;
   const graph = new StateGraph({ count: z.number() }, { name: "refund" })

@@ -158,7 +158,8 @@ export class StateAccess implements SharedState<z.ZodType> {
     change: (value: unknown) => unknown,
     options: WriteStateOptions = {},
   ): Promise<StateEntry<unknown> | undefined> {
-    const write = () => this.#update(key, change, options, "once");
+    const write = (onStart?: (deadline: Deadline) => void) =>
+      this.#update(key, change, options, "once", onStart);
     const [contract, parts, personal] = [this.#contract, this.#parts, this.#personal];
     const entry = (found: StoredState) => this.entry(found);
     const updated = await (options.isHarmless
@@ -172,8 +173,10 @@ export class StateAccess implements SharedState<z.ZodType> {
     change: (value: unknown) => unknown,
     options: WriteStateOptions,
     kind: WriteKind,
+    onStart?: (deadline: Deadline) => void,
   ): Promise<Updated | undefined> {
     return this.#writing(key, options, kind, async (deadline, writer) => {
+      onStart?.(deadline);
       let base = this.#parts.replica.get(key) ?? (await writer.read(key, deadline));
       for (let attempt = 1; ; attempt++) {
         // The loop repeats only if another process wrote first.

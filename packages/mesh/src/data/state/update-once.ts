@@ -1,5 +1,7 @@
 import { asRecorded, fingerprint, type State } from "@plexus/core";
 import type { PersonalKey } from "../../base/personal-key.ts";
+import type { Deadline } from "../../runtime/deadline.ts";
+import type { Comparison } from "../../runtime/sends/follow-up.ts";
 import { isUndecided } from "../../runtime/sends/refused-send.ts";
 import { cipherOf, sendOnce } from "../../runtime/send-once.ts";
 import type { StoredState } from "../../transport/stores/state-record.ts";
@@ -19,7 +21,7 @@ interface Update {
   readonly change: (value: unknown) => unknown;
   readonly entry: (found: StoredState) => { readonly value: unknown };
   /** Resolves with undefined if nothing was to be written. */
-  write(): Promise<Updated | undefined>;
+  write(onStart?: (deadline: Deadline) => void): Promise<Updated | undefined>;
 }
 
 /**
@@ -31,7 +33,8 @@ export function updateOnce(update: Update): Promise<Updated | undefined> {
   if (once === undefined) return update.write();
   const { contract, personal, key, parts } = update;
   const { trust, subjects } = parts.runtime;
-  let isWritten = false;
+  let updated: Updated | undefined;
+  let deadline: Deadline | undefined;
   return once<Updated | undefined>({
     name: `update ${contract.name}`,
     target: key,
@@ -40,23 +43,21 @@ export function updateOnce(update: Update): Promise<Updated | undefined> {
     cipher: personal
       ? async () => personal.unlabeled
       : cipherOf(trust, () => subjects.state(contract.name, "any")),
-    mayHaveActed: isUndecided,
-    wasRead: () => !isWritten,
-    explains: (recorded) => explains(update, recorded!),
-    async send() {
-      const updated = await update.write();
-      isWritten = updated !== undefined;
-      return updated;
-    },
+    mayHaveActed: (error) => deadline?.isInDoubt === true && isUndecided(error),
+    wasRead: () => updated === undefined,
+    compare: (recorded) => compare(update, recorded!),
+    send: async () => (updated = await update.write((own) => (deadline = own))),
   });
 }
 
-function explains({ contract, change, entry }: Update, { before, after }: Updated): boolean {
+function compare({ contract, change, entry }: Update, { before, after }: Updated): Comparison {
   try {
-    const made = change(before && entry(before).value);
+    const old = before && entry(before).value;
+    const made = change(old);
+    if (made === undefined && old === undefined) return "other";
     const parsed = made === undefined ? undefined : contract.schema.parse(asRecorded(made, true));
-    return fingerprint(parsed) === fingerprint(entry(after).value);
+    return fingerprint(parsed) === fingerprint(entry(after).value) ? "equal" : "changed";
   } catch {
-    return false; // the recorded update has accepted the old value
+    return "other"; // the recorded update has accepted the old value
   }
 }

@@ -48,10 +48,13 @@ export interface Cipher {
   decrypt(encrypted: unknown): Uint8Array;
 }
 
+/** `other` if the send would have had no effect in the place of the recorded one. */
+export type Comparison = "equal" | "changed" | "other";
+
 /** A send without an id, as `KeptSends` takes it. */
 export interface KeptSend<T> extends Omit<FollowUp<T>, "id"> {
-  /** For a send that has no value to compare: true if it would have led to this recorded result. */
-  explains?(result: T): boolean;
+  /** For a send that has no value to compare: compares it with the one that has this result. */
+  compare?(result: T): Comparison;
   /** Set if the target knows no ids, so that a send in doubt must not be made again. */
   mayHaveActed?(error: unknown): boolean;
 }

@@ -157,21 +157,22 @@ export class KeptSends {
     const isCopied = (waited || group.hasUnused) && send.content === undefined;
     const value = isCopied ? decodeCopy(own.intent.value as Uint8Array) : send.value;
     const cipher = group.hasUnused && send.cipher ? await send.cipher() : undefined;
-    const explains = (one: KeptEntry) => {
-      const result = resultOf(one, cipher);
-      return result !== undefined && send.explains!(decodeCopy(result));
+    const compare = (one: KeptEntry) => {
+      const result = send.compare && resultOf(one, cipher);
+      return result && send.compare!(decodeCopy(result));
     };
     const search: Search<KeptEntry> = {
       ...origin,
       content: own.intent,
-      explains: send.explains && explains,
+      explains: send.compare && ((one) => compare(one) === "equal"),
       hasActed: send.hasActed,
       onUnsent: (one) => this.#note(one, "unsent"),
     };
-    while (origin.statedId === undefined && !group.mayGoOn(search))
+    const isOther = () => [...group.blocking].every((one) => compare(one) === "other");
+    while (origin.statedId === undefined && !group.mayGoOn(search) && !isOther())
       if (!(await group.unblock(search))) {
         const blocking = [...group.blocking];
-        const isUnknown = send.explains && blocking.some(({ state }) => state === "open");
+        const isUnknown = send.compare && blocking.some(({ state }) => state === "open");
         return this.#refuse(send, isUnknown ? doubtfulSend : changedSend, blocking);
       }
     const entry = group.take(search) ?? group.hold(own, place);
