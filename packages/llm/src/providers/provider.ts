@@ -9,7 +9,6 @@ import type { DeploymentSpec } from "./families/deployment-spec.ts";
 import { embedOnce } from "./embedding.ts";
 import { echoes } from "../base/echo.ts";
 import { readErrorBody } from "../base/error-body.ts";
-import { Shortcut } from "./events/shortcut.ts";
 import { exactRequests, warnedOf } from "./exact-settings.ts";
 import { Failure } from "../base/failure.ts";
 import type {
@@ -222,7 +221,6 @@ export function providerModel(spec: DeploymentSpec): Model {
     },
     async *stream(request, options) {
       const isEvents = spec.sdkModel === undefined && apis.usual !== "bedrock";
-      const shortcut = new Shortcut(options.signal);
       const kept: { response?: Response } = {};
       if (options.whole) wholeAnswers.set(options.signal, kept);
       const { stream, response, wire, asked } = await ask(
@@ -249,7 +247,7 @@ export function providerModel(spec: DeploymentSpec): Model {
         return options.whole ? asWhole(request, reply, raw.content) : reply;
       };
       const reader = request.parts && new PartReader(request.parts);
-      yield* readStream(shortcut.around(stream), context, options.signal, end, reader);
+      yield* readStream(stream, context, options.signal, end, reader);
     },
   };
   return detectTruncation(withRelay(whole, { ask, toReply, context }), spec, family);

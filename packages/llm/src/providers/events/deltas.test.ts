@@ -1,10 +1,10 @@
 import { expect, test } from "vitest";
-import { eventsOf, joinDeltas } from "./deltas.ts";
+import { joinDeltas } from "./deltas.ts";
 import { EventParser, eventText } from "./event-parser.ts";
 
 const joined = (text: string, parser = new EventParser()): string =>
-  eventsOf(joinDeltas(parser.read(Buffer.from(text))))
-    .map(eventText)
+  joinDeltas(parser.read(Buffer.from(text)))
+    .events.map(eventText)
     .join("");
 const data = (body: object, name?: string): string =>
   `${name ? `event: ${name}\n` : ""}data: ${JSON.stringify(body)}\n\n`;

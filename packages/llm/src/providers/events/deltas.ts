@@ -3,7 +3,7 @@ import type { EventSourceMessage } from "eventsource-parser";
 import type { Fields } from "../../base/fields.ts";
 
 /** An event that only adds a piece to a model's text or thought. */
-export interface Delta {
+interface Delta {
   readonly event: string | undefined;
   readonly body: Fields;
   /** The object within `body` whose `field` holds the piece of text. */
@@ -17,10 +17,10 @@ export interface Delta {
 }
 
 /** A sequence of events after adjacent deltas have been merged. */
-export interface Joined {
-  readonly before: EventSourceMessage[];
-  /** The last event, if it is a delta. More deltas are then likely to follow. */
-  readonly last: Delta | undefined;
+interface Joined {
+  readonly events: EventSourceMessage[];
+  /** True if the last event is a delta. More deltas are then likely to follow. */
+  readonly endsWithDelta: boolean;
 }
 
 const CHAT_FIELDS = new Set(["content", "reasoning_content", "reasoning"]);
@@ -38,7 +38,7 @@ const RESPONSES_TYPES = new Set<unknown>([
  * Anthropic's. All other events pass unchanged.
  */
 export function joinDeltas(events: readonly EventSourceMessage[]): Joined {
-  const before: EventSourceMessage[] = [];
+  const joined: EventSourceMessage[] = [];
   let run: Delta | undefined;
   for (const event of events) {
     const piece = run && pieceIn(event, run);
@@ -49,17 +49,13 @@ export function joinDeltas(events: readonly EventSourceMessage[]): Joined {
     const delta = deltaOf(event);
     if (delta && delta.rest === run?.rest) run.piece += delta.piece;
     else {
-      if (run) before.push(eventOf(run));
-      if (!delta) before.push(event);
+      if (run) joined.push(eventOf(run));
+      if (!delta) joined.push(event);
       run = delta;
     }
   }
-  return { before, last: run };
-}
-
-/** Returns all the merged events, with the last delta serialized again. */
-export function eventsOf({ before, last }: Joined): EventSourceMessage[] {
-  return last ? [...before, eventOf(last)] : before;
+  if (run) joined.push(eventOf(run));
+  return { events: joined, endsWithDelta: run !== undefined };
 }
 
 function eventOf({ event, body, holder, field, piece }: Delta): EventSourceMessage {

@@ -1,9 +1,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { expect, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import { deployment, useModels } from "../../../../../test/support/models.ts";
 import type { Models } from "../../models-api.ts";
 import { BUSY_FROM, pauseMs } from "./pace.ts";
-import { Shortcut } from "./shortcut.ts";
 
 const models = useModels();
 const WORDS = Array.from({ length: 100 }, (_, at) => `wörd${at}😀`);
@@ -54,7 +53,6 @@ test.each([{}, { provider: "anthropic" }, { provider: "openai", api: "responses"
     server.always({ kind: "reply", text: TEXT, reasoning: "Let me see.", toolCalls, usage });
     const idle = await read(llm, "idle");
     await using _ = await crowd();
-    using take = vi.spyOn(Shortcut.prototype, "take");
 
     const [busy, halting] = await Promise.all([
       read(llm, "busy"),
@@ -64,7 +62,6 @@ test.each([{}, { provider: "anthropic" }, { provider: "openai", api: "responses"
     expect(idle).toMatchObject({ count: WORDS.length, said: { read: TEXT, calls: toolCalls } });
     expect([busy.said, halting.said]).toEqual([idle.said, idle.said]);
     expect(busy.count).toBeLessThan(idle.count);
-    expect(take).toHaveReturnedWith(true);
   },
 );
 

@@ -1,10 +1,9 @@
 import type { EventSourceMessage } from "eventsource-parser";
 import type { Listener } from "../../base/silence-watch.ts";
 import { CallArguments } from "./call-arguments.ts";
-import { eventsOf, joinDeltas } from "./deltas.ts";
+import { joinDeltas } from "./deltas.ts";
 import { EventParser, eventText, isEndMarker } from "./event-parser.ts";
 import { countUntil, pauseMs, restUntil } from "./pace.ts";
-import { shortcutOf } from "./shortcut.ts";
 
 /** A socket read of this size may have left more data waiting, so the next read follows without the usual batching pause. */
 const FULL_BYTES = 16 * 1024;
@@ -31,29 +30,23 @@ export function eventBody(
   const reader = body.getReader();
   const parser = new EventParser();
   const calls = new CallArguments();
-  const shortcut = shortcutOf(signal);
   const longestPauseMs = (listener?.patienceMs ?? Infinity) * OF_PATIENCE;
   let isCounted = false;
   let nextReadMs = 0;
   if (signal) marked.set(signal, false);
 
-  /** Returns the events to pass to the provider's library. Returns none if they were text deltas that have bypassed the library. */
+  /** Returns the events to pass to the provider's library. */
   const gathered = (events: EventSourceMessage[], bytes: number): EventSourceMessage[] => {
     const restMs = Math.min(pauseMs(), longestPauseMs);
-    const joined = isCounted && restMs === 0 ? undefined : joinDeltas(events);
-    if (joined?.last && !isCounted) {
+    if (isCounted && restMs === 0) return events;
+    const joined = joinDeltas(events);
+    if (joined.endsWithDelta && !isCounted) {
       isCounted = true;
       countUntil(reader.closed);
     }
-    if (joined === undefined || restMs === 0) {
-      shortcut?.passing(undefined);
-      return events;
-    }
-    const { before, last } = joined;
-    if (last && bytes < FULL_BYTES) nextReadMs = performance.now() + restMs;
-    if (last && before.length === 0 && shortcut?.take(last)) return [];
-    shortcut?.passing(last);
-    return eventsOf(joined);
+    if (restMs === 0) return events;
+    if (joined.endsWithDelta && bytes < FULL_BYTES) nextReadMs = performance.now() + restMs;
+    return joined.events;
   };
 
   return new ReadableStream(
