@@ -105,7 +105,7 @@ export const disks: Bench<Contender> = {
     toRestate("steady, 4 ms", LATENCY),
   ],
   brokers,
-  sample,
+  sample: (contender, site) => sample(SETUPS[contender], site),
 };
 
 /** Events in order by key, each with one recorded step. Every engine flushes each write. */
@@ -142,7 +142,7 @@ export const events: Bench<Contender> = {
     },
   ],
   brokers,
-  sample,
+  sample: (contender, site) => sample(SETUPS[contender], site),
 };
 
 function brokers(contender: Contender): BrokerSetup {
@@ -167,7 +167,41 @@ export const previous: Bench<Turn> = {
   brokers: () => ({ flushed: true }),
   sample(turn, site) {
     const contender = turn.endsWith("quick") ? "plexus, quick" : "plexus, chain";
-    return sample(contender, site, turn.startsWith("previous") ? latestRelease() : undefined);
+    const release = turn.startsWith("previous") ? latestRelease() : undefined;
+    return sample(SETUPS[contender], site, release);
+  },
+};
+
+const FLOOD: Work = { ...QUICK, events: 8_000 };
+const LOADS = {
+  cheap: { ...FLOOD, cheap: true },
+  "cheap, unflushed": { ...FLOOD, cheap: true },
+  quick: FLOOD,
+  steady: { ...STEADY, events: 500 },
+} satisfies Record<string, Work>;
+type LoadName = keyof typeof LOADS;
+type Way = `${"listener" | "subscription"}: ${LoadName}`;
+const loads = Object.keys(LOADS) as LoadName[];
+
+/** The same handler in a listener and in a named subscription, in turns. */
+export const subscriptions: Bench<Way> = {
+  contenders: loads.flatMap((load): Way[] => [`listener: ${load}`, `subscription: ${load}`]),
+  legend: {
+    "listener: cheap": "a handler without a step",
+    "subscription: cheap": "on a topic with 64 partitions",
+    "listener: cheap, unflushed": "on a broker with nats-server's own flush interval",
+  },
+  rounds: { full: 5, quick: 1 },
+  bars: loads.flatMap((load) =>
+    [load === "steady" ? LATENCY : RATE, CPU].map((name): Figure<Way> => ({
+      name: `${load}: ${name}, subscription ÷ listener`,
+      of: (value) => value(`subscription: ${load}`, name) / value(`listener: ${load}`, name),
+    })),
+  ),
+  brokers: (way) => ({ flushed: !way.endsWith("unflushed") }),
+  sample(way, site) {
+    const [handler, load] = way.split(": ") as [string, LoadName];
+    return sample([handler === "listener" ? "plexus" : "subscription", LOADS[load]], site);
   },
 };
 
@@ -178,8 +212,8 @@ function latestRelease(): string {
 }
 
 /** @param release the folder of a released build, on which the processes then run */
-async function sample(contender: Contender, site: Site, release?: string): Promise<Measurement[]> {
-  const [engine, whole, disk]: Setup = SETUPS[contender];
+async function sample(setup: Setup, site: Site, release?: string): Promise<Measurement[]> {
+  const [engine, whole, disk] = setup;
   if (disk && !canDelayFlushes()) throw new Error("a slow disk needs a working strace");
   const work = site.quick ? (SHORTER.get(whole) ?? whole) : whole;
   await using stack = new AsyncDisposableStack();

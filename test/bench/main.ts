@@ -11,7 +11,7 @@ import { consolePages } from "./console.ts";
 import { conversations } from "./conversations.ts";
 import { decide } from "./decide.ts";
 import { DURABLE_CONTENDERS, durable } from "./durable.ts";
-import { disks, events, previous } from "./events.ts";
+import { disks, events, previous, subscriptions } from "./events.ts";
 import { fairness } from "./fairness.ts";
 import { fanOut } from "./fan-out.ts";
 import { files } from "./files.ts";
@@ -47,6 +47,7 @@ const benches: Record<string, Bench> = {
   events,
   disks,
   previous,
+  subscriptions,
   files,
   fleet,
   quiet,

@@ -11,7 +11,7 @@ import type { Place } from "../contenders/contender.ts";
 import { loadRestate, type Context } from "../durable/restate.ts";
 import { serve } from "../serve.ts";
 
-export type Engine = "plexus" | "restate" | "nats";
+export type Engine = "plexus" | "subscription" | "restate" | "nats";
 
 export interface Work {
   readonly events: number;
@@ -27,6 +27,8 @@ export interface Work {
   /** The handler passes each event on to a second one. */
   readonly chain?: boolean;
   readonly gather?: boolean;
+  /** The handler records no step. */
+  readonly cheap?: boolean;
 }
 
 export interface Handled extends Pick<Ticket, "customer" | "n" | "sentMs"> {
@@ -46,6 +48,8 @@ const Ticket = z.object({
 });
 type Ticket = z.infer<typeof Ticket>;
 const Tickets = topic("tickets.{customer}", { schema: Ticket, durable: true });
+/** A subscription handles one event of each partition at a time. */
+const Partitioned = topic("tickets.{customer}", { schema: Ticket, durable: { partitions: 64 } });
 const Sorted = topic("sorted.{customer}", { schema: Ticket, durable: true });
 const Triage = agent("triage", { capabilities: { sort: { on: Tickets }, reply: { on: Sorted } } });
 const Digest = agent("digest", {
@@ -82,7 +86,7 @@ function post(url: string, ticket: Ticket): Promise<void> {
 let send: (ticket: Ticket) => Promise<unknown>;
 
 const events = {
-  async plexus(place: Place, { slots: taskConcurrency, gather }: Work) {
+  async plexus(place: Place, { slots: taskConcurrency, gather, cheap }: Work) {
     const mesh = await join(place);
     if (gather) {
       await mesh.host(
@@ -101,7 +105,7 @@ const events = {
       Triage,
       {
         async sort(ticket, context) {
-          await context.effect(["model"], () => classify(ticket));
+          if (!cheap) await context.effect(["model"], () => classify(ticket));
           if (ticket.chain) context.emit(Sorted, ticket);
           else finish(ticket);
         },
@@ -111,6 +115,17 @@ const events = {
         },
       },
       { taskConcurrency },
+    );
+  },
+  async subscription(place: Place, { cheap }: Work) {
+    const mesh = await join(place);
+    await mesh.subscribe(
+      Partitioned,
+      async (ticket, context) => {
+        if (!cheap) await context.effect(["model"], () => classify(ticket));
+        finish(ticket);
+      },
+      { name: "triage" },
     );
   },
   /** Serves two virtual objects for each customer, on a port that the hosts share. */
@@ -157,9 +172,9 @@ const events = {
   },
   /** Makes this process the publisher. For Restate, `servers` is the URL of the ingress. */
   async connect(engine: Engine, place: Place) {
-    if (engine === "plexus") {
+    if (engine === "plexus" || engine === "subscription") {
       const mesh = await join(place);
-      send = (ticket) => mesh.publish(Tickets, ticket);
+      send = (ticket) => mesh.publish(engine === "plexus" ? Tickets : Partitioned, ticket);
     } else if (engine === "nats") {
       const client = jetstream(await joinNats(place));
       send = (ticket) => client.publish(`tickets.${ticket.customer}`, JSON.stringify(ticket));
