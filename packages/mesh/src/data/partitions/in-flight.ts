@@ -1,4 +1,4 @@
-import { ChurnMap, ChurnSet, MeshError, overloaded } from "@plexus/core";
+import { ChurnMap, ChurnSet, MeshError, overloaded, type Heritage } from "@plexus/core";
 import type { Outcome } from "./record.ts";
 
 /** A command that is running or queued. All requests for the same command share one execution. */
@@ -14,6 +14,7 @@ export class Execution {
     | {
         readonly deadlineMs?: number;
         readonly receiving?: boolean;
+        readonly lineage?: Heritage;
         cancel(reason: MeshError): void;
       }
     | undefined;
@@ -132,9 +133,9 @@ export class InFlightCommands {
   }
 
   /** Cancels each command for which `reasonOf` returns an error. */
-  cancelFor(reasonOf: (command: string) => MeshError | undefined): void {
+  cancelFor(reasonOf: (execution: Execution) => MeshError | undefined): void {
     for (const execution of this.#executions) {
-      const reason = reasonOf(execution.command);
+      const reason = reasonOf(execution);
       if (reason) execution.cancel(reason);
     }
   }

@@ -1,4 +1,4 @@
-import { MeshError, onAbort, settledWithin } from "@plexus/core";
+import { MeshError, cascadeOf, onAbort, settledWithin } from "@plexus/core";
 import type { DrainLimits } from "../../base/drain-limits.ts";
 import { hasNotes, type SlowCommand } from "./slow-command.ts";
 import { ActiveKeys } from "./active-keys.ts";
@@ -124,9 +124,10 @@ export class EntityPartition extends HostedPartition implements LaneContext {
 
   obeyHalts(): void {
     this.#lane?.haltsChanged();
-    this.underway.cancelFor((command) =>
-      command === "" ? undefined : this.halts.stop(this.entity, command),
-    );
+    this.underway.cancelFor(({ command, scope }) => {
+      if (command === "") return undefined;
+      return this.halts.stop(this.entity, command) ?? this.halts.stopOf(cascadeOf(scope?.lineage));
+    });
   }
 
   /** Called after a reconnect. Polls for durable commands that were missed. */
