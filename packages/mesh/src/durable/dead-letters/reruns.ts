@@ -44,11 +44,9 @@ export function chosenBy<T extends Named>(entries: readonly string[], records: r
     if (isRefusedSend(one)) return names.includes(CHANGED_SENDS);
     return isEffectName(one.name) && !kept.has(one) && choosing(names, effectName(one)).length > 0;
   };
-  const tools = records
-    .filter((one) => isNamed(one) && loopEffectOf(effectName(one))?.phase === "tool")
-    .map(({ name }) => readPart(name).name);
-  const isInTool = ({ name }: T) =>
-    enclosingIds(readPart(name).name).some((id) => tools.includes(id));
+  const isTool = (one: T) => isNamed(one) && loopEffectOf(effectName(one))?.phase === "tool";
+  const tools = new Set(records.filter(isTool).map(({ name }) => readPart(name).name));
+  const isInTool = ({ name }: T) => enclosingIds(readPart(name).name).some((id) => tools.has(id));
   return records.filter((one) => isNamed(one) || isInTool(one));
 }
 

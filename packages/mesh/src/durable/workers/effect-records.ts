@@ -129,9 +129,8 @@ export class EffectRecords {
 
   #own(records: readonly EffectRecord[]): EffectRecord[] {
     if (this.#suffix === "") return [...records];
-    return records
-      .filter(({ name }) => readPart(name).suffix === this.#suffix)
-      .map((one) => ({ ...one, name: readPart(one.name).name }));
+    const unsuffixed = (one: EffectRecord) => ({ ...one, name: readPart(one.name).name });
+    return records.filter(({ name }) => readPart(name).suffix === this.#suffix).map(unsuffixed);
   }
 
   /** Returns the records of one of several calls of the handler in a task. */
