@@ -159,7 +159,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     shards: ["placement", "base"],
     placement: ["base"],
     wire: ["base", "base/ambient"],
-    failures: ["effects", "resilience", "outages", "base"],
+    failures: ["effects", "resilience", "outages", "base", "base/ambient"],
     resilience: ["outages", "base", "base/ambient"],
     json: ["base"],
     audit: ["trust", "contracts", "base"],
@@ -943,7 +943,7 @@ const LOOSE_KEYS = new Set([
   "assistant/turn/definition.ts",
   "assistant/turn/reply-parts.ts",
   "cli/workflow/file.ts",
-  "core/base/ambient/running-handler.ts",
+  "core/base/ambient/work-parts.ts",
   "core/effects/effect-local.ts",
   "core/effects/used-ids.ts",
   "core/effects/warn-once.ts",
@@ -970,6 +970,17 @@ const LOOSE_KEYS = new Set([
   "workflow/waits/races.ts",
   "workspace/client/parts.ts",
 ]);
+
+// What code must know about the running work is a value of its `Work`.
+it("no module changes another when it is imported", () => {
+  const changes = /^(?:Object\.assign\(|\w+(?:\.\w+)+ (?:\?\?)?= )|\brunningHandler\b/m;
+  const wrong = Object.keys(LAYERS).flatMap((name) =>
+    sourcesOf(name).filter((file) =>
+      changes.test(readFileSync(join(sourceFolder(name), file), "utf8")),
+    ),
+  );
+  expect(wrong).toEqual([]);
+});
 
 // What is known of a failure belongs in core/src/outages/failure-facts.ts.
 it("no WeakMap or WeakSet is keyed by an error", () => {

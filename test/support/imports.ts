@@ -48,7 +48,10 @@ export function importsOf(packageName: string): Import[] {
   return sourcesOf(packageName).flatMap((file) => {
     const text = readFileSync(join(sourceFolder(packageName), file), "utf8");
     const code = text.replaceAll(/^ *\* .*/gm, ""); // examples in docstrings import, too
-    const found = code.matchAll(/(?:\bfrom\s+|\bimport(?:\s*\(\s*|\s+))"([^"]+)"/g);
+    // The record of the running work names the types of all that it carries, and loads none of them.
+    const isAmbient = packageName === "core" && file.startsWith("base/ambient/");
+    const loaded = isAmbient ? code.replaceAll(/^import type [^;]*;/gm, "") : code;
+    const found = loaded.matchAll(/(?:\bfrom\s+|\bimport(?:\s*\(\s*|\s+))"([^"]+)"/g);
     return [...found].map((match) => ({ file, specifier: match[1]! }));
   });
 }

@@ -1,5 +1,5 @@
+import { lineageOf } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
-import { lineageOf } from "../../packages/mesh/src/runtime/chains/budget.ts";
 import { currentScope } from "../../packages/mesh/src/runtime/handler-context.ts";
 import { sessionOf } from "../../packages/mesh/src/session-of.ts";
 

@@ -1,4 +1,4 @@
-import { agent, runningHandler } from "@plexus/core";
+import { agent, forTenant } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import { expect, it } from "vitest";
 import { z } from "zod";
@@ -56,7 +56,7 @@ it.runIf(hasRelease)(
     const at = Math.floor(Date.now() / 1_000) * 1_000;
     const time = new Date(at).toISOString().replaceAll(/[-:]|\.000/g, "");
     const fired = await submit(mesh, `schedule:daily-${time}`, "default");
-    await runningHandler.forTenant("north", async () => {
+    await forTenant("north", async () => {
       const again = await mesh.decide("Fire?", { id: "daily", voters: { potter: () => "no" } });
       expect([again.value, (await decisions.get("daily")).value]).toEqual(["yes", "yes"]);
       expect((await schedules.get("daily")).input).toBe("pots");

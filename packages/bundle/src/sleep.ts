@@ -1,4 +1,4 @@
-import { runningHandler, sleep as wait } from "@plexus/core";
+import { currentWork, sleep as wait } from "@plexus/core";
 
 /**
  * Waits for a number of milliseconds. If the signal fires first, it rejects with the signal's reason, so a handler that is
@@ -17,5 +17,5 @@ import { runningHandler, sleep as wait } from "@plexus/core";
 export async function sleep(ms: number, signal?: AbortSignal): Promise<void> {
   await wait(ms, signal);
   // Plexus's own backoffs use the plain timer, because a retry must not make a loop a tick.
-  runningHandler.identity()?.slept(ms);
+  currentWork().request?.slept(ms);
 }

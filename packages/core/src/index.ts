@@ -73,7 +73,7 @@ export { oneAtATime, type InTurn } from "./base/one-at-a-time.ts";
 export type { Random } from "./base/clock.ts";
 export { createUlid, hexToUlid, ulidLowBits, ulidToHex, ulidToTraceparent } from "./base/ulid.ts";
 export { MAX_OPEN_PER_KEY, type Flow, type ResolvedFlow } from "./contracts/flow.ts";
-export { DEFAULT_TENANT, PRIORITIES, resolveDurability, resolveRetry } from "./contracts/task.ts";
+export { PRIORITIES, resolveDurability, resolveRetry } from "./contracts/task.ts";
 export type {
   Durability,
   Priority,
@@ -100,7 +100,7 @@ export {
   type AwaitedResult,
   type ResultRecords,
 } from "./effects/awaited-results.ts";
-export { runningNode, type SendingNode } from "./effects/running-node.ts";
+export type { IdOfSend, SendingNode } from "./effects/running-node.ts";
 export { enclosingEffects } from "./effects/enclosing-effect.ts";
 export { warnOnce, type WarningLog } from "./effects/warn-once.ts";
 export { inputDigest, type EffectOptions } from "./effects/effect-input.ts";
@@ -275,7 +275,6 @@ export {
   isInOutage,
   lastProgress,
   noteProgress,
-  runningTurn,
 } from "./failures/current-wait.ts";
 export { giveTurn, keeperOf, turnKeepers } from "./failures/turns.ts";
 export type { ServiceTurn, TurnKeeper } from "./failures/turns.ts";
@@ -374,19 +373,42 @@ export {
   runningWaiters,
   silence,
 } from "./base/ambient/silence.ts";
-export { WorkEnd, currentStep, type WorkExecution } from "./resilience/work-end.ts";
+export { WorkEnd, type WorkExecution } from "./resilience/work-end.ts";
 export { WorkTimeout, enclosingTimeouts } from "./resilience/work-timeout.ts";
+export type { ChainPlace, ModelBudgets } from "./base/ambient/inheritance.ts";
+export { ON_WAIT, handlerOnWait, type OnWait } from "./base/ambient/on-wait.ts";
 export {
-  runningHandler,
-  type ModelBudgets,
+  DEFAULT_TENANT,
+  NO_WORK,
+  Work,
+  currentWork,
+  forTenant,
+  namedTenant,
+  waitingFor,
+} from "./base/ambient/work.ts";
+export {
+  followers,
+  type Handler,
   type RunChild,
-} from "./base/ambient/running-handler.ts";
+  type RunningRun,
+  type RunningSpan,
+  type RunningStep,
+  type Step,
+  type UnrepeatableJob,
+} from "./base/ambient/work-parts.ts";
+export { cancelChild, cancelChildrenOver } from "./resilience/cancel-children.ts";
+export { StoredRequest, lineageOf, modelBudgetsOf, withinRequest } from "./wire/stored-request.ts";
 export { omissible, type Omissible } from "./base/omissible.ts";
 export { unlimitedFetch } from "./base/unlimited-fetch.ts";
 export {
   inSpan,
-  tracing,
-  type RunningStep,
+  beginSpan,
+  isSampled,
+  outgoingTrace,
+  sampledTrace,
+  traceIdOf,
+  traceOrigin,
+  tracers,
   type OpenSpan,
   type SpanAttributes,
   type SpanStart,

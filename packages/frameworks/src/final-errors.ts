@@ -1,10 +1,10 @@
 import {
   asOwnFailure,
+  currentWork,
   failureFacts,
   isMeshError,
   mayRetry,
   outageOf,
-  runningHandler,
   waitReasonOf,
   withFacts,
 } from "@plexus/core";
@@ -57,6 +57,6 @@ export function mayRetryAgent(error: unknown): boolean {
   if (isMeshError(error) && waitReasonOf(error) === "store") return true;
   if (failureFacts(error).isFinal) return false;
   // A called agent's failure is not retried, but its outage is this run's outage too.
-  if (outageOf(error)?.received && runningHandler.isPatient()) return true;
+  if (outageOf(error)?.received && currentWork().onWait.outlastsOutages) return true;
   return mayRetry(asOwnFailure(error));
 }

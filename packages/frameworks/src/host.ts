@@ -2,7 +2,7 @@ import {
   MAX_TIMER_MS,
   MeshError,
   agent,
-  runningHandler,
+  followers,
   type Agent,
   type Duration,
   type RetryPolicy,
@@ -95,7 +95,7 @@ export async function hostRecorded<Input = string, Output = string>(
   const follow = graphTask(mesh, graph);
   const run = async (asked: unknown, context: TaskContext) =>
     (await follow({ input: asked }, context)).output as never;
-  runningHandler.followers.add(run);
+  followers.add(run);
   const haltsWith = { agent: name, capability: "run" };
   const runs = opened.use(
     await hostGraph(mesh, graph, { haltsWith, ...(lease !== undefined && { lease }) }),

@@ -1,4 +1,4 @@
-import { jsonDigest, isMeshError, runningHandler, tracing } from "@plexus/core";
+import { currentWork, jsonDigest, isMeshError } from "@plexus/core";
 import type { Answer, CallOptions } from "./answers/answer.ts";
 import { CallTime } from "./base/call-time.ts";
 import type { Fleet } from "./base/fleet.ts";
@@ -38,7 +38,8 @@ export function beginCall(
   options: CallOptions,
 ): OpenCall {
   const { timeout, wait, agent = route, run, confirm = false } = options;
-  const { tenant = runningHandler.tenant() } = options;
+  const work = currentWork();
+  const { tenant = work.tenant } = options;
   const { idempotencyKey: key } = options;
   const idempotencyKey = key && tenant ? jsonDigest([tenant, key]) : key;
   const handling = fleet.handling?.();
@@ -49,7 +50,7 @@ export function beginCall(
   });
   const signals = [time.signal, closing];
   if (handling) signals.push(handling.signal);
-  const step = tracing.attempt();
+  const step = work.step?.name;
   const call: Call = {
     signal: AbortSignal.any(options.signal ? [options.signal, ...signals] : signals),
     time,
@@ -68,7 +69,7 @@ export function beginCall(
   };
   const { client } = fleet;
   const endSpan = beginModelSpan(client, agent, group, groups.deployments, request.embed);
-  const [ledger, recordExpense] = [runningHandler.ledger(), fleet.expenses?.()];
+  const [ledger, recordExpense] = [work.handler?.ledger, fleet.expenses?.()];
   const logEnd = calls?.begin(agent, group.name, request, call.cost);
   return {
     call,

@@ -86,5 +86,4 @@ export type { AboutOptions, Facts, Memory, MemoryOptions } from "./memory/open-m
 export type { Fact } from "./memory/fact.ts";
 export type { FactOptions, FoundFact, KeptFact } from "./memory/facts.ts";
 export type { Attachment, Summary, SummaryOptions } from "@plexus/core";
-export { withOutageWaits } from "./resilience/outage-waits.ts";
 export { interception, type CallInterceptor } from "./call-interceptor.ts";

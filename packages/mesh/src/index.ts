@@ -248,6 +248,8 @@ export { recordedExecution, type Action, type Execution } from "./replay/actions
 export { callKey } from "./durable/dead-letters/loop-records.ts";
 export type { EffectResult } from "./replay/results.ts";
 export type { PastTask } from "./replay/past-tasks.ts";
+export { chainPlace } from "./runtime/chains/budget.ts";
+export { idOfSend } from "./runtime/send-once.ts";
 export type { Cipher } from "./runtime/sends/follow-up.ts";
 export { changedSend } from "./runtime/sends/refused-send.ts";
 export { SendGroup, type SendEntry } from "./runtime/sends/send-group.ts";

@@ -12,6 +12,7 @@ import {
   type State,
   type ThreadKeeper,
   type Topic,
+  type IdOfSend,
 } from "@plexus/core";
 import type { Workspace, WorkspaceOptions } from "@plexus/workspace";
 import type { Registry as MetricsRegistry } from "prom-client";
@@ -78,6 +79,7 @@ import type { Moved } from "./durable/isolation/move.ts";
 import { isolate, type IsolateOptions } from "./durable/isolation/isolate.ts";
 import type { PruneOptions, PruneReport, Retention } from "./retention/policy.ts";
 import { forget, type ForgetOptions, type ForgetReport } from "./trust/forgetting/forget.ts";
+import { idOfSend } from "./runtime/send-once.ts";
 
 /**
  * Connects this process to a mesh. Without options, uses the broker in `PLEXUS_SERVERS`, or finds the broker of `plexus dev`.
@@ -239,6 +241,11 @@ export class Mesh implements AsyncDisposable {
   /** @internal The model budgets of the requests that the running handler serves. `@plexus/llm` reads them before each model call. */
   allowances(): Allowance[] {
     return allowancesOf(currentScope());
+  }
+
+  /** @internal */
+  get idOfSend(): IdOfSend {
+    return idOfSend;
   }
 
   /** @internal The remaining time and abort signal of the running handler, which bound model calls. Undefined outside a handler. */

@@ -6,7 +6,7 @@ import {
   type Conversation,
   type EventOf,
 } from "@plexus/assistant";
-import { agent, entity, only, runningHandler, silence, sleep } from "@plexus/core";
+import { agent, currentWork, entity, only, silence, sleep } from "@plexus/core";
 import { tool } from "@plexus/llm";
 import { startProxy, type StubRequest } from "@plexus/testing";
 import { describe, expect, it, onTestFinished } from "vitest";
@@ -59,7 +59,7 @@ async function hostDepot(shipped: Promise<unknown> = Promise.resolve()) {
     },
     scrap: (input) => note(`scrapped ${input.order}`),
     async ship(input, { signal }) {
-      note(`shipping ${input.order} for ${runningHandler.tenant()}`);
+      note(`shipping ${input.order} for ${currentWork().tenant}`);
       await (input.order === "never" ? fired(signal) : shipped);
       return signal.aborted ? note("canceled") : "shipped";
     },

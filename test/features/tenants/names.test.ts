@@ -1,5 +1,5 @@
 import { BaseCheckpointSaver, MemorySaver } from "@langchain/langgraph";
-import { agent, runningHandler } from "@plexus/core";
+import { agent, currentWork, forTenant } from "@plexus/core";
 import { explain } from "@plexus/gateway/why";
 import { memory, openMemory, type CallOptions } from "@plexus/llm";
 import {
@@ -21,7 +21,7 @@ import { asking, drafting, hosted } from "../../support/writer.ts";
 
 const meshes = useMeshes();
 const models = useModels();
-const as = <T>(tenant: string, work: () => T) => runningHandler.forTenant(tenant, work);
+const as = <T>(tenant: string, work: () => T) => forTenant(tenant, work);
 
 test("facts belong to the tenant of the work, unless they are shared", async () => {
   const notes = openMemory(await meshes.join(), memory("notes"));
@@ -93,7 +93,7 @@ test("a schedule belongs to the tenant whose work has set it, and fires for it",
   const job = { input: z.string(), output: z.null(), durable: true } as const;
   const Bell = agent("bell", { forgettable: true, capabilities: { ring: job } });
   const rung: string[] = [];
-  const ring = (how: string) => (rung.push(`${how} for ${runningHandler.tenant()}`), null);
+  const ring = (how: string) => (rung.push(`${how} for ${currentWork().tenant}`), null);
   await mesh.host(Bell, { ring });
   const graph = new StateGraph({ how: z.string() }, { name: "chime" })
     .addNode("ring", ({ how }) => (ring(how), {}))

@@ -4,8 +4,8 @@ import {
   approvalSchema,
   approvalIn,
   conversationThread,
+  currentWork,
   quote,
-  runningHandler,
   typeWithUnknownFields,
   type ApprovalAnswer,
   type Attachment,
@@ -155,7 +155,7 @@ export function ownerOf(owner: ConversationOwner): ConversationOwner {
     const text = `The owner of a conversation is { user, tenant }. It has no ${quote(unknown)}.`;
     throw new MeshError("INVALID_INPUT", text);
   }
-  const { user, tenant = runningHandler.tenant() } = owner;
+  const { user, tenant = currentWork().tenant } = owner;
   return { user, tenant };
 }
 
@@ -202,7 +202,7 @@ export class Conversation<Output = unknown, Context = unknown> {
     const context = this.#contextOf(options);
     const message = { text, attachments, whileBusy, awaitsJobs, ...place, ...context };
     const submit = (id: string, ticket: number, isRead: boolean) => {
-      const { unattended = runningHandler.inTask() && !isRead } = options;
+      const { unattended = currentWork().request?.durable === true && !isRead } = options;
       const commandOptions = { id, signal, ticket };
       return sendMessage(
         this.#source,

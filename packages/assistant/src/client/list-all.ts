@@ -2,9 +2,9 @@ import {
   MeshError,
   assistantContract,
   conversationAt,
+  currentWork,
   isMeshError,
   quote,
-  runningHandler,
   type ConversationOwner,
   type Rating,
 } from "@plexus/core";
@@ -91,7 +91,7 @@ export async function listAllConversations(
   options: ListAllOptions = {},
 ): Promise<ConversationOverviews> {
   const parsed = parse(OPTIONS, options);
-  const { since, until, tenant = runningHandler.tenant(), limit, cursor, signal } = parsed;
+  const { since, until, tenant = currentWork().tenant, limit, cursor, signal } = parsed;
   const [given, before] = cursor === undefined ? [] : placeOf(cursor);
   const store = mesh.threads(assistantContract(nameOf(assistant)));
   signal?.throwIfAborted();

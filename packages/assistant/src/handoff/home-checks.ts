@@ -1,6 +1,6 @@
 // The checks of a conversation's own assistant are functions of its hosts. So after a hand-off, the
 // speaker sends each text to the conversation's owner, which runs them.
-import { runningHandler, toTimerMs, type ThreadCall } from "@plexus/core";
+import { forTenant, toTimerMs, type ThreadCall } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import type { Assistant } from "../assistant.ts";
 import type { CheckRequest, Judgement, SpeakRequest } from "../log/protocol/commands.ts";
@@ -30,5 +30,5 @@ export function judgeForSpeaker(
 ): Promise<Judgement> {
   const values = valuesOfTurn(assistant, turn);
   const site = siteOutsideTurn({ mesh, assistant, thread, values }, signal);
-  return runningHandler.forTenant(site.conversation.tenant, () => judge(site, check, "speaker"));
+  return forTenant(site.conversation.tenant, () => judge(site, check, "speaker"));
 }

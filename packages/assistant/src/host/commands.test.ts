@@ -1,5 +1,5 @@
-import { runningHandler } from "@plexus/core";
-import { describe, expect, it, onTestFinished, vi } from "vitest";
+import { withinRequest } from "@plexus/core";
+import { describe, expect, it } from "vitest";
 import { WatchedShop } from "../../../../test/support/watched-shop.ts";
 
 const coded = (code: string) => expect.objectContaining({ code });
@@ -64,9 +64,7 @@ describe("send", () => {
   it("stores the budgets of its request, so that any owner charges them", async () => {
     await using shop = new WatchedShop();
     const budgets = [{ id: "token-ada", usd: 1 }];
-    const spy = vi.spyOn(runningHandler, "modelBudgets").mockReturnValue(budgets);
-    onTestFinished(() => spy.mockRestore());
-    await shop.chat.sendCommand("send", { text: "Hi" });
+    await withinRequest(budgets, () => shop.chat.sendCommand("send", { text: "Hi" }));
     expect(shop.chat.entries("message")[0]!.request).toEqual({ budgets });
   });
 

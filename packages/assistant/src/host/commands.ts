@@ -1,11 +1,13 @@
+import { chainPlace } from "@plexus/mesh";
 import {
   ASSISTANT_PREFIX,
   MeshError,
   checkAttachments,
+  currentWork,
+  modelBudgetsOf,
   quote,
-  runningHandler,
+  sampledTrace,
   textProblem,
-  tracing,
   type MessageEntry,
 } from "@plexus/core";
 import type { Assistant } from "../assistant.ts";
@@ -229,8 +231,9 @@ function request(
   { awaitsJobs, unattended }: Partial<CommandInput<"send">> = {},
   receiver?: string,
 ): Pick<MessageEntry, "request"> {
-  const [budgets, trace] = [runningHandler.modelBudgets(), tracing.sampled()];
-  const chain = runningHandler.chain(receiver);
+  const work = currentWork();
+  const [budgets, trace] = [modelBudgetsOf(work), sampledTrace(work)];
+  const chain = chainPlace(receiver);
   const more = {
     ...(trace && { trace }),
     ...(chain && { chain }),

@@ -3,7 +3,7 @@ import {
   onAbort,
   noteProgress,
   raceSignal,
-  runningHandler,
+  waitingFor,
   type ConversationEntry,
   type TurnCost,
   type Permit,
@@ -137,7 +137,7 @@ export class Effects implements TurnEffects {
     this.#resumable++;
     this.#endWaits();
     try {
-      return await runningHandler.waiting(wait());
+      return await waitingFor(wait());
     } finally {
       this.#resumable--;
     }

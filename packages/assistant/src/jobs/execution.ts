@@ -2,11 +2,13 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import {
   conversationAt,
   errorText,
+  forTenant,
   isMeshError,
   jobAgent,
   onAbort,
   raceSignal,
-  runningHandler,
+  waitingFor,
+  withinRequest,
   type RemoteWork,
 } from "@plexus/core";
 import type { Mesh, TaskContext } from "@plexus/mesh";
@@ -212,8 +214,7 @@ export class JobExecution {
 
   /** Frees the handler's concurrency slot with a wait that never resolves: ending the wait would require a slot again. */
   readonly #releaseSlot = (): void => {
-    if (this.#holdsSlot)
-      void this.#insideTask(() => runningHandler.waiting(new Promise(() => undefined)));
+    if (this.#holdsSlot) void this.#insideTask(() => waitingFor(new Promise(() => undefined)));
     this.#holdsSlot = false;
   };
 
@@ -222,7 +223,7 @@ export class JobExecution {
     const { tenant } = conversationAt(this.#address.thread);
     const { budgets = [], chain } = this.#link.record?.work!.request ?? {};
     return this.#host.outsideTasks(() =>
-      runningHandler.within(budgets, () => runningHandler.forTenant(tenant, work), chain),
+      withinRequest(budgets, () => forTenant(tenant, work), chain),
     );
   }
 }

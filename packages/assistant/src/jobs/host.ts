@@ -3,9 +3,9 @@ import {
   MeshError,
   conversationAt,
   errorText,
+  forTenant,
   isMeshError,
   jobContracts,
-  runningHandler,
   toMeshError,
   type Duration,
 } from "@plexus/core";
@@ -105,7 +105,7 @@ export class JobHost implements JobServices {
       ...(dueAt !== undefined && { at: dueAt }),
     };
     await this.outsideTasks(() =>
-      runningHandler.forTenant(tenant, () =>
+      forTenant(tenant, () =>
         submitFor(
           this.mesh,
           { ...address, about },

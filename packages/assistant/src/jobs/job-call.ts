@@ -1,6 +1,7 @@
 import {
   ASSISTANT_PREFIX,
   MAX_PUSHBACK_MS,
+  currentWork,
   errorText,
   raceSignal,
   type MeshError,
@@ -9,7 +10,7 @@ import {
   WorkEnd,
   onAbort,
 } from "@plexus/core";
-import { withOutageWaits, type Tool } from "@plexus/llm";
+import type { Tool } from "@plexus/llm";
 import { keyedId } from "@plexus/mesh";
 import { asStep } from "@plexus/workflow";
 import type { Assistant } from "../assistant.ts";
@@ -146,7 +147,8 @@ async function run(
   const step = { graph: ASSISTANT_PREFIX + home, thread, run: turn, step: job.id };
   const workEnd = new WorkEnd();
   onAbort(link.ended, () => workEnd.announce("was canceled"));
-  const running = withOutageWaits({ signal, endsAt: Date.now() + leftMs, onWait }, () =>
+  const asJob = currentWork().with({ job: { signal, endsAt: Date.now() + leftMs, onWait } });
+  const running = asJob.run(() =>
     asStep(step, () => runCall(scope, bound, call, key, limits), true, { signal, workEnd }),
   );
   const result = await raceSignal(running, AbortSignal.any([link.leaving, link.deleted]));

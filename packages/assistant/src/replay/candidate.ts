@@ -1,4 +1,4 @@
-import { MeshError, runningHandler, type MessageContext } from "@plexus/core";
+import { MeshError, forTenant, type MessageContext } from "@plexus/core";
 import { JsonForm, type ModelSpec, type Models } from "@plexus/llm";
 import type { Mesh } from "@plexus/mesh";
 import type { Assistant } from "../assistant.ts";
@@ -62,7 +62,7 @@ export class Candidate {
   async resolve(part: RecordedPart, old: Described | undefined): Promise<Resolved | undefined> {
     const { assistant, model } = this.#options;
     const { tenant } = part.conversation;
-    if (assistant) return runningHandler.forTenant(tenant, () => this.#call(assistant, part, old));
+    if (assistant) return forTenant(tenant, () => this.#call(assistant, part, old));
     if (old === undefined) return undefined;
     await using opened = new AsyncDisposableStack();
     const { models, route } = await model!(opened);

@@ -1,9 +1,9 @@
 import {
   conversationAt,
   conversationThread,
-  runningHandler,
   sleep,
   toMeshError,
+  withinRequest,
   type SettledQuestion,
 } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
@@ -57,7 +57,7 @@ export async function report(
   };
   // The parent's turn, too, spends from the budgets of the request that has led to the question.
   const submit = (signal?: AbortSignal) =>
-    runningHandler.within(requestOf(turn)?.budgets ?? [], () =>
+    withinRequest(requestOf(turn)?.budgets ?? [], () =>
       source.sendCommand("report", input, { id: turn.id, signal }),
     );
   const { signal } = effects;

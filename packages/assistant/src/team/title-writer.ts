@@ -3,8 +3,9 @@ import {
   ASSISTANT_PREFIX,
   MeshError,
   conversationAt,
+  forTenant,
   isMeshError,
-  runningHandler,
+  withinRequest,
   type PromptMessage,
   type ThreadKeeper,
 } from "@plexus/core";
@@ -105,10 +106,8 @@ export class TitleWriter {
     const step = { graph: ASSISTANT_PREFIX + name, thread, run: turn.id, step: "title" };
     const { budgets = [], chain } = requestOf(turn) ?? {};
     const ask = () =>
-      runningHandler.forTenant(conversationAt(thread).tenant, () =>
-        asStep(step, () => this.#ask(job)),
-      );
-    const title = await runningHandler.within(budgets, ask, undefined, chain?.cascade);
+      forTenant(conversationAt(thread).tenant, () => asStep(step, () => this.#ask(job)));
+    const title = await withinRequest(budgets, ask, undefined, chain?.cascade);
     // This process usually still owns the conversation. A command over the broker needs the right `runs`, which a host may lack.
     try {
       await owner["entitle"]!({ title }, { thread, id, signal, owned: signal });

@@ -1,9 +1,10 @@
 import {
   ASSISTANT_PREFIX,
+  beginSpan,
   conversationAt,
-  runningHandler,
+  forTenant,
   toMeshError,
-  tracing,
+  withinRequest,
   type Summary,
 } from "@plexus/core";
 import { haltsOf } from "@plexus/mesh";
@@ -45,15 +46,17 @@ export async function runTurn(served: Served, context: TurnContext): Promise<Tur
       "plexus.threads": ASSISTANT_PREFIX + home,
     },
   });
-  const span = tracing.used
-    ? tracing.begin(describe, { parent, client: parent && mesh.client, discreet: forgettable })
-    : undefined;
+  const span = beginSpan(describe, {
+    parent,
+    client: parent && mesh.client,
+    discreet: forgettable,
+  });
   const step = { graph: ASSISTANT_PREFIX + home, thread, run: turn.id, step: "turn" };
   const work = () =>
-    runningHandler.forTenant(setting.conversation.tenant, () =>
+    forTenant(setting.conversation.tenant, () =>
       asStep(step, () => runPhases(setting), isUnattended(turn), setting.effects),
     );
-  const outcome = await runningHandler.within(
+  const outcome = await withinRequest(
     budgets,
     () => (span ? span.run(work) : work()),
     inherited && { ...inherited, cascade },

@@ -1,4 +1,4 @@
-import { runningHandler } from "@plexus/core";
+import { forTenant } from "@plexus/core";
 import { explain, type Explanation } from "@plexus/gateway/why";
 import type { Command } from "commander";
 import { meshCommand, nameArgument, type MeshOptions } from "../arguments/mesh-options.ts";
@@ -40,7 +40,7 @@ export function whyCommand(): Command {
         options: MeshOptions & { graph?: string; tenant?: string },
         signal: AbortSignal,
       ) => {
-        const explanation = await runningHandler.forTenant(options.tenant, () =>
+        const explanation = await forTenant(options.tenant, () =>
           explain(mesh, id, { graph: options.graph, signal }),
         );
         return options.json ? printJson(explanation) : show(explanation);

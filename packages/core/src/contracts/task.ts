@@ -65,9 +65,6 @@ export interface ResolvedDurability {
   readonly deadLetterTopic?: DeadLetterTopic;
 }
 
-/** The tenant of a task that names no tenant. */
-export const DEFAULT_TENANT = "default";
-
 const MIN_ACK_WAIT_MS = 300;
 const assert = asserterFor("durable:");
 

@@ -1,4 +1,4 @@
-import type { Cascade } from "../base/ambient/running-handler.ts";
+import type { Cascade } from "../base/ambient/inheritance.ts";
 import type { Permit, StoredWork } from "../resilience/deaths.ts";
 import type { Repeat, RepeatCause } from "./repeat.ts";
 

@@ -1,4 +1,4 @@
-import type { ChainPlace, ModelBudgets } from "../base/ambient/running-handler.ts";
+import type { ChainPlace, ModelBudgets } from "../base/ambient/inheritance.ts";
 
 /** @internal The limits and the trace that a turn or a job inherits from the request that caused it. */
 export interface TurnRequest {

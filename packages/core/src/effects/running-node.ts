@@ -1,6 +1,18 @@
 import type { MeshError } from "../base/errors.ts";
-import type { AwaitedResults, ResultRecords } from "./awaited-results.ts";
+import type { ResultRecords } from "./awaited-results.ts";
 import type { EnclosingEffect } from "./enclosing-effect.ts";
+
+/**
+ * @internal Finds the id of a run or a message that has none, which is the same in every execution
+ * of the work. Send once it is `stored`. Undefined in code that runs only once.
+ * `cure` shows where an id belongs.
+ */
+export type IdOfSend = (send: {
+  name: string;
+  target: string;
+  value: unknown;
+  cure: string;
+}) => { id: string; stored: Promise<void> } | undefined;
 
 /** An attempt of a node, as the mesh needs it to record the node's sends. */
 export interface SendingNode {
@@ -14,13 +26,3 @@ export interface SendingNode {
   /** Makes the attempt fail with an error, even if the node catches it. */
   readonly stop: (error: MeshError) => MeshError;
 }
-
-/** Gives the mesh what the current node has awaited and sent. The graph runner implements this. */
-export const runningNode = {
-  results: (): AwaitedResults | undefined => undefined,
-  /**
-   * The node that records the sends of the running code. `polls` in the condition of `until`.
-   * @param inRecordedHandler true if a handler can record them for a graph that stores nothing
-   */
-  sender: (_inRecordedHandler: boolean): SendingNode | "polls" | undefined => undefined,
-};

@@ -1,10 +1,9 @@
 import { BoundedMap } from "../base/bounded.ts";
 import { getOrInsert } from "../base/objects.ts";
-import { runningHandler } from "../base/ambient/running-handler.ts";
-import { currentStep } from "../resilience/work-end.ts";
 import { decodeCopy, encodePayload } from "../wire/codec.ts";
 import { fingerprint } from "../wire/fingerprint.ts";
 import { warnOnce } from "./warn-once.ts";
+import { currentWork } from "../base/ambient/work.ts";
 
 /** A message whose target drops a repeated id without comparing the values. */
 interface IdUse {
@@ -33,7 +32,8 @@ export function watchId<T>(
   sending: Promise<T>,
 ): Promise<T> {
   if (id === undefined || log === undefined) return sending;
-  const execution = currentStep.execution() ?? runningHandler.identity();
+  const { step, request } = currentWork();
+  const execution = step?.execution ?? request;
   if (execution === undefined) return sending;
   // Most executions send once, and a copy costs a fraction of a fingerprint. Later values are
   // hashed at once, which bounds the memory.

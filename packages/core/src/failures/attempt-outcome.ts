@@ -6,6 +6,7 @@ import type { Permit } from "../resilience/deaths.ts";
 import { nextAttempt, type FailedExecution, type NextAttempt } from "./next-attempt.ts";
 import { outageReason } from "./classify.ts";
 import { warnOfRepeat, type RepeatedWork } from "./repeat-warnings.ts";
+import type { PastFailure } from "./history.ts";
 
 /** The error with which an attempt has ended. */
 export interface AttemptFailure {
@@ -22,6 +23,8 @@ export type WorkOutcome = { readonly value: unknown } | AttemptFailure;
 export interface RunningAttempt {
   readonly permit: Permit | undefined;
   readonly workEnd: WorkEnd;
+  /** The failure after which the work runs again. */
+  readonly last?: PastFailure | undefined;
   /** Set if a shared service still has no room. The attempt ends with this, without its handler. */
   readonly refusal?: MeshError | undefined;
 }

@@ -8,11 +8,11 @@ import {
   type WorkStorage,
 } from "./attempt-outcome.ts";
 import { MAX_DEATHS, type Permit, type StoredWork } from "../resilience/deaths.ts";
-import { afterFailure } from "./current-wait.ts";
 import type { PastFailure } from "./history.ts";
 import { postponement } from "./postponement.ts";
 import { keeperOf, type ServiceTurn, type TurnKeeper } from "./turns.ts";
 import { WorkEnd } from "../resilience/work-end.ts";
+import { currentWork } from "../base/ambient/work.ts";
 
 /** A gate lets the work pass (nothing), has disposed of it (`left`), or fails the attempt. */
 export type GateResult = void | "left" | AttemptFailure;
@@ -89,8 +89,13 @@ export function executeAttempt<Work, Outcome extends object, Count extends Death
     const keeper = turn && keeperOf(turn);
     return keeper && ask(keeper, turn);
   };
-  const start = () =>
-    afterFailure(last, workEnd, () => work.run({ permit: work.permit, workEnd, refusal }));
+  const start = () => {
+    const attempt = { permit: work.permit, workEnd, last, refusal };
+    const around = currentWork();
+    // Most work has never failed, and has no attempt around it to replace.
+    if (!last && !around.attempt?.last) return work.run(attempt);
+    return around.with({ attempt }).run(() => work.run(attempt));
+  };
   const run = () => (work.permit ? work.permit.run(start) : start());
   const steps = [...claim, () => admit(quarantine, work), ...prepare, checkTurn, run];
   const proceed = (result: GateResult | Outcome): End | undefined | Promise<End | undefined> => {

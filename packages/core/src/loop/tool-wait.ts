@@ -1,12 +1,12 @@
 import { toMs, type Duration } from "../base/duration.ts";
 import { MeshError, isMeshError } from "../base/errors.ts";
-import { runningHandler } from "../base/ambient/running-handler.ts";
 import { jsonDigest } from "../json/canonical-json.ts";
 import { waitingCalls } from "../failures/current-wait.ts";
 import { postponement } from "../failures/postponement.ts";
 import { inheritUnsafeCall } from "../failures/unsafe-call.ts";
 import { MAX_PUSHBACK_MS, detailsOf, pushbackOf, statedWaitOf } from "../resilience/pushback.ts";
 import { errorText } from "./tool-errors.ts";
+import { currentWork } from "../base/ambient/work.ts";
 
 /**
  * Whether a loop can be postponed. An `unrecorded` loop would repeat its steps. `never` is for a
@@ -26,7 +26,7 @@ interface WaitingTool {
 /** False if the model reads a tool's outage. Any tool waits in work that waits out outages. */
 export function mayWait({ wait }: WaitingTool, postponable: Postponable): boolean {
   if (postponable === "never") return false;
-  return (postponable === "yes" && wait !== undefined) || runningHandler.isPatient();
+  return (postponable === "yes" && wait !== undefined) || currentWork().onWait.outlastsOutages;
 }
 
 /**

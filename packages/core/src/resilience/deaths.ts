@@ -20,6 +20,8 @@ export interface Permit {
   readonly pending: Promise<void> | undefined;
   /** Runs the user's code, so that its waits for other work are noticed. */
   run<T>(code: () => T): T;
+  /** Notes that the work is idle until `outcome` settles, which may itself wait for a permit. */
+  idleUntil(outcome: Promise<unknown>): void;
   /** Keeps the death of this process from counting against the work, until it is disposed. */
   excuseDeaths(): AsyncDisposable;
   /** Call it when the work has ended, or is no longer to be executed here. */

@@ -33,6 +33,3 @@ export interface WorkExecution {
   readonly signal: AbortSignal;
   readonly workEnd: WorkEnd;
 }
-
-/** Lets the mesh find the running node, turn or job. The graph runner implements this. */
-export const currentStep = { execution: (): WorkExecution | undefined => undefined };

@@ -1,14 +1,14 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { MAX_TIMER_MS } from "../base/duration.ts";
 import type { MeshError } from "../base/errors.ts";
-import { runningHandler } from "../base/ambient/running-handler.ts";
+import { currentWork } from "../base/ambient/work.ts";
 
 const enclosing = new AsyncLocalStorage<{ handler: unknown; timeouts: WorkTimeout[] }>();
 
 /** The timeouts of the nodes and tools around the running code, within its handler. */
 export function enclosingTimeouts(): WorkTimeout[] {
   const store = enclosing.getStore();
-  return store && store.handler === runningHandler.identity() ? store.timeouts : [];
+  return store && store.handler === currentWork().request ? store.timeouts : [];
 }
 
 /** The timeout of a handler, node or tool. It is paused while that work waits for a person. */
@@ -30,7 +30,7 @@ export class WorkTimeout {
   /** Runs `work` so that its waits for a person find this timeout. */
   around<T>(work: () => T): T {
     const timeouts = [...enclosingTimeouts(), this];
-    return enclosing.run({ handler: runningHandler.identity(), timeouts }, work);
+    return enclosing.run({ handler: currentWork().request, timeouts }, work);
   }
 
   /** The time until the timeout expires, which is Infinity during a pause. */

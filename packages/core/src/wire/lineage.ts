@@ -1,5 +1,5 @@
 import { decodePayload, encodePayload, lasting } from "./codec.ts";
-import type { Cascade, Loop } from "../base/ambient/running-handler.ts";
+import type { Cascade, Loop } from "../base/ambient/inheritance.ts";
 import { isSubject, isToken } from "../base/token.ts";
 
 export type { Cascade, Loop };

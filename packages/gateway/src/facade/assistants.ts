@@ -1,5 +1,5 @@
 import { randomUUID } from "node:crypto";
-import { quote, runningHandler } from "@plexus/core";
+import { quote, withinRequest } from "@plexus/core";
 import { Refusal } from "../base/errors.ts";
 import { CHAT, type OfferedAgent, type OfferedAssistant } from "./offer.ts";
 import { endingWith, type Authorizer } from "./authorizer.ts";
@@ -65,7 +65,7 @@ export class CallerAssistants {
     return {
       assistant: name,
       owner: { user: principal.length <= MAX_USER ? principal : authorizer.owner, tenant },
-      within: (work) => runningHandler.within(budgets, work),
+      within: (work) => withinRequest(budgets, work),
       isRevoked: () => authorizer.isRevoked(),
       end: authorizer.begin("call", `${name}.${CHAT}`),
     };

@@ -1,7 +1,7 @@
 import {
   MeshError,
+  forTenant,
   quote,
-  runningHandler,
   toJson,
   toMeshError,
   toMs,
@@ -155,7 +155,7 @@ export class Caller {
     try {
       const id = key === undefined ? undefined : authorizer.ownKey(key);
       const call = () => offer.call(capability, input, this.#bounded(options), id);
-      return toJson(await runningHandler.forTenant(this.identity.tenant, call)) ?? null;
+      return toJson(await forTenant(this.identity.tenant, call)) ?? null;
     } catch (error) {
       outcome = toMeshError(error).code;
       throw logged(authorizer.inTermsOf(key, error), authorizer.shared.mesh.log);
@@ -180,7 +180,7 @@ export class Caller {
       throw new MeshError("INVALID_INPUT", `${target} does not stream. Call it.`);
     const ended = authorizer.begin("call", target);
     try {
-      const stream = runningHandler.forTenant(this.identity.tenant, () =>
+      const stream = forTenant(this.identity.tenant, () =>
         offer.agent!.stream(capability, input, { timeout: timeoutMs, ...this.#bounded(options) }),
       );
       let failure: unknown; // the result and the chunks fail with one error, which is logged once

@@ -1,9 +1,9 @@
 import {
   MeshError,
   defined,
+  forTenant,
   onAbort,
   quote,
-  runningHandler,
   toJsonSchema,
   type Topic,
 } from "@plexus/core";
@@ -172,7 +172,7 @@ export class CallerTopics {
     const source = principal.replace(/^sender:/, "");
     const external = { source, id: event.shownId ?? key ?? origin?.[1] };
     await endingWith(authorizer.begin("publish", name), () =>
-      runningHandler.forTenant(tenant, () =>
+      forTenant(tenant, () =>
         mesh.publish(topic, value ?? inputOf(topic, event), defined({ id, budget, external })),
       ),
     );

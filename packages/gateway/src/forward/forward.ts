@@ -1,4 +1,4 @@
-import { runningHandler, MeshError, isMeshError, quote, raceSignal, toJson } from "@plexus/core";
+import { MeshError, currentWork, isMeshError, quote, raceSignal, toJson } from "@plexus/core";
 import { hostOf, type Context, type ListenerContext } from "@plexus/mesh";
 import { Addresses } from "./addresses.ts";
 import { valueFor, withBigints } from "./bodies.ts";
@@ -55,7 +55,7 @@ async function execute(input: unknown, execution: Execution, service: Service): 
     input: toJson(input) ?? null,
     event: event && { id: event.id, key: event.key, sequence: event.sequence },
     principal,
-    tenant: runningHandler.tenant(),
+    tenant: currentWork().tenant,
   };
   const addresses = await Addresses.on(options.listen);
   for (;;) {

@@ -1,9 +1,10 @@
 import {
   ByteCache,
   MeshError,
+  currentWork,
   decodePayload,
   encodePayload,
-  runningHandler,
+  modelBudgetsOf,
   toMs,
   type Duration,
 } from "@plexus/core";
@@ -33,7 +34,7 @@ export function localFleet(): Fleet {
     },
     meter: localMeter(),
     allowances() {
-      if (!runningHandler.hasModelBudget()) return [];
+      if (modelBudgetsOf(currentWork()).length === 0) return [];
       throw invalid(
         "This request has a budget for models, which only models that share the mesh can keep. Open them with `fleet: mesh`.",
       );

@@ -1,5 +1,13 @@
 import { randomBytes } from "node:crypto";
-import { isMeshError, quote, toMeshError, toMs, tracing, type Duration } from "@plexus/core";
+import {
+  currentWork,
+  isMeshError,
+  quote,
+  toMeshError,
+  toMs,
+  traceOrigin,
+  type Duration,
+} from "@plexus/core";
 import type { Answer } from "../answers/answer.ts";
 import { usd } from "../base/amount.ts";
 import type { Bucket, Fleet } from "../base/fleet.ts";
@@ -98,7 +106,6 @@ export class CallLog {
     this.#bucket = callsBucket(fleet);
     this.#keepMs = keepMs;
     this.#redaction = redaction;
-    tracing.used = true;
   }
 
   /** Starts the log entry of a call. Returns the function to call when the call ends. */
@@ -108,7 +115,7 @@ export class CallLog {
     { messages }: ModelRequest,
     cost: Charged,
   ): (answer: Answer | undefined, error: unknown) => void {
-    const begun = { id: newId(), at: Date.now(), agent, group, ...tracing.origin() };
+    const begun = { id: newId(), at: Date.now(), agent, group, ...traceOrigin(currentWork()) };
     const startMs = performance.now();
     return (answer, error) => {
       if (this.#refused) return;

@@ -1,4 +1,4 @@
-import { MeshError, jsonDigest, runningHandler, type MemoryUse, type State } from "@plexus/core";
+import { MeshError, currentWork, jsonDigest, type MemoryUse, type State } from "@plexus/core";
 import { checkNumber } from "../base/check-number.ts";
 import { silentLog, type Log } from "../base/log.ts";
 import type { Tool } from "../tools/tool.ts";
@@ -75,9 +75,9 @@ export function openMemory(
     about(id, options = {}) {
       const key = keyOf(id, options);
       const { tenant, shared = false, readOnly = false } = options;
-      const openedFor = runningHandler.tenant();
+      const openedFor = currentWork().tenant;
       const store = new FactStore(state, () => {
-        const running = runningHandler.tenant() ?? openedFor;
+        const running = currentWork().tenant ?? openedFor;
         return shared || tenant || !running ? key : `${keyPart(running)}/${key}`;
       });
       const facts = new FactList({ store, embedder, log, maxFacts, minSimilarity, tenant });

@@ -1,37 +1,21 @@
-import { AsyncLocalStorage } from "node:async_hooks";
 import {
+  currentWork,
   isMeshError,
   nextAttempt,
   patienceOf,
   pushbackOf,
   resolveRetry,
-  runningHandler,
   sleep,
-  type MeshError,
   type NextAttempt,
+  type UnrepeatableJob,
 } from "@plexus/core";
 import type { CallTime } from "../base/call-time.ts";
 
-/** Unattended work that cannot be postponed as a whole, because it records no effects and would repeat them. */
-interface UnrepeatableWork {
-  readonly signal: AbortSignal;
-  /** The work's deadline, in ms since the epoch. */
-  readonly endsAt: number;
-  /** Called when a wait begins. Returns a function that is called at its end. */
-  onWait(next: NextAttempt, error: MeshError): () => void;
-}
-
-const running = new AsyncLocalStorage<UnrepeatableWork & { readonly handler: unknown }>();
 const patience = patienceOf("nobody", resolveRetry({ attempts: 1, max: "5s" }));
 
-/** @internal Runs a function whose model calls wait out an open breaker, a rate limit or a renewing budget themselves. */
-export function withOutageWaits<T>(work: UnrepeatableWork, run: () => T): T {
-  return running.run({ ...work, handler: runningHandler.identity() }, run);
-}
-
-/** The waits of one model call inside {@link withOutageWaits}. */
+/** The waits of one model call in a job, for an open breaker, a rate limit or a renewing budget. */
 export class OutageWaits {
-  readonly #work: UnrepeatableWork;
+  readonly #work: UnrepeatableJob;
   readonly #signal: AbortSignal;
   #last: NextAttempt | undefined;
 
@@ -44,13 +28,12 @@ export class OutageWaits {
     }: { signal?: AbortSignal | undefined; wait?: unknown; timeout?: unknown },
     closing: AbortSignal,
   ): OutageWaits | undefined {
-    const work = running.getStore();
-    if (!work || work.handler !== runningHandler.identity()) return undefined;
-    if ((wait ?? timeout) !== undefined) return undefined;
+    const work = currentWork().job;
+    if (work === undefined || (wait ?? timeout) !== undefined) return undefined;
     return new OutageWaits(work, AbortSignal.any([work.signal, closing, signal ?? closing]));
   }
 
-  private constructor(work: UnrepeatableWork, signal: AbortSignal) {
+  private constructor(work: UnrepeatableJob, signal: AbortSignal) {
     this.#work = work;
     this.#signal = signal;
   }

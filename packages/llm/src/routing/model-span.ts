@@ -1,5 +1,5 @@
 // OpenTelemetry's semantic conventions 1.45 for generative AI. Prompts and answers are in the log of calls, never in a span.
-import { tracing } from "@plexus/core";
+import { beginSpan } from "@plexus/core";
 import type { Answer } from "../answers/answer.ts";
 import type { DeploymentSpec } from "../providers/families/deployment-spec.ts";
 import { familyOf } from "../providers/families/table.ts";
@@ -23,7 +23,7 @@ export function beginModelSpan(
 ): ((answer: Answer | undefined, error?: unknown) => void) | undefined {
   const first = group.deployments[0]!.spec;
   const operation = embeds ? "embeddings" : "chat";
-  const span = tracing.begin(
+  const span = beginSpan(
     () => ({
       name: `${operation} ${first.model}`,
       kind: "client",

@@ -1,11 +1,17 @@
-import { enclosingTimeouts, giveTurn, runningHandler, runningTurn, tracing } from "@plexus/core";
-import { currentStep, type ServiceTurn } from "@plexus/core";
+import {
+  currentWork,
+  enclosingTimeouts,
+  giveTurn,
+  type ServiceTurn,
+  type Work,
+} from "@plexus/core";
 import type { Fleet } from "../base/fleet.ts";
 import { CHECK_MS, PATIENCE_MS, laneName, type Claim } from "./timetable.ts";
 
 /** The lane of the running work, if that is stored work which can check for its turn. */
 export function checkingLane(): string | undefined {
-  return (runningHandler.inUnattendedStep() ?? isPostponable()) ? runningLane() : undefined;
+  const work = currentWork();
+  return work.onWait.turn === "stays" ? undefined : laneOf(work);
 }
 
 /** The name of a service in turns. Empty unless it is shared in a mesh that is open. */
@@ -20,29 +26,23 @@ export function checkDuringPause(error: unknown, turn: ServiceTurn, soonestMs: n
   giveTurn(error, { turn, checkMs, soonestMs, toldMs: soonestMs });
 }
 
-function runningLane(): string {
-  const agent = tracing.attempt()?.graph ?? runningHandler.scope()?.agent ?? "";
-  return laneName(agent, runningHandler.tenant());
-}
-
-function isPostponable(): boolean {
-  return (
-    runningHandler.inPatientStep() ??
-    (runningHandler.inTask() && runningHandler.statedPatience() !== "no-wait")
-  );
+function laneOf({ step, handler, tenant }: Work): string {
+  const agent = step?.name.graph ?? (handler?.ended ? undefined : handler?.agent);
+  return laneName(agent ?? "", tenant);
 }
 
 /** The work that calls a service. Its timeouts stand still until this is disposed. */
 export class Caller implements Disposable {
-  readonly #scope = runningHandler.scope();
+  readonly #work = currentWork();
+  readonly #scope = this.#work.handler?.ended ? undefined : this.#work.handler;
   /** The signal of the running attempt of a node, a turn or a handler, which also identifies it. */
-  readonly attempt = (currentStep.execution() ?? this.#scope)?.signal;
+  readonly attempt = (this.#work.step?.execution ?? this.#scope)?.signal;
   readonly signal: AbortSignal;
-  readonly #lane = runningLane();
-  readonly #returns = isPostponable();
+  readonly #lane = laneOf(this.#work);
+  readonly #returns = this.#work.onWait.turn === "returns";
+  readonly #awaited = this.#work.attempt?.last?.turn;
   /** True if the work was postponed before, and would be postponed again. */
-  readonly isReturning =
-    this.#returns && (runningHandler.isRepeat() || runningTurn() !== undefined);
+  readonly isReturning = this.#returns && (this.#work.repeat ?? this.#awaited) !== undefined;
   readonly #turn;
   readonly #handlerPause = this.#scope?.pauseTimeout?.();
   readonly #timeouts = enclosingTimeouts();
@@ -50,10 +50,9 @@ export class Caller implements Disposable {
   /** @param service the name by which turns know the service */
   constructor(service: string, closing: AbortSignal) {
     // A turn's signal also fires at its normal end, so only a call that may wait long heeds it.
-    const stop = this.isReturning ? this.attempt : (runningHandler.run() ?? this.#scope)?.signal;
+    const stop = this.isReturning ? this.attempt : (this.#work.step?.run ?? this.#scope)?.signal;
     this.signal = AbortSignal.any(stop ? [stop, closing] : [closing]);
-    const turn = runningTurn();
-    this.#turn = turn?.service === service ? turn : undefined;
+    this.#turn = this.#awaited?.service === service ? this.#awaited : undefined;
     for (const timeout of this.#timeouts) timeout.pause();
   }
 

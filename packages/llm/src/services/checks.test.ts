@@ -1,24 +1,25 @@
 import {
   MeshError,
+  ON_WAIT,
+  Work,
   nextAttempt,
   patienceOf,
   resolveRetry,
-  runningHandler,
   toMeshError,
+  type Handler,
 } from "@plexus/core";
-import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import { localFleet } from "../base/local-fleet.ts";
 import { breaker } from "../guard.ts";
 
-beforeEach(() => void vi.spyOn(runningHandler, "inTask").mockReturnValue(true));
-afterEach(() => void vi.restoreAllMocks());
+const task = new Work({ onWait: ON_WAIT.submitted } as Handler);
 
 /** Uses the service's one place, and returns the refusal of the next call. */
 async function refused(per: "8s" | "1h") {
   const fleet = { ...localFleet(), mesh: "checks" };
   const shop = breaker(() => "sold", { fleet, name: "shop", limit: { requests: 1, per } });
   await shop();
-  const error = await shop().then(() => expect.unreachable(), toMeshError);
+  const error = await task.run(shop).then(() => expect.unreachable(), toMeshError);
   return { error, [Symbol.dispose]: () => shop[Symbol.dispose]() };
 }
 

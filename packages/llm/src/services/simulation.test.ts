@@ -1,18 +1,20 @@
 // The real `breaker()` and the real sequence of an attempt, on a manual clock. The simulation only
 // supplies what a mesh would: a queue that delivers work when it is due, and buckets with latency.
-import { AsyncLocalStorage } from "node:async_hooks";
 import {
+  ON_WAIT,
+  Work,
   canceledError,
   keptOf,
   patienceOf,
   resolveRetry,
   runAttempt,
-  runningHandler,
   sleep,
   toMeshError,
   turnKeepers,
   type AttemptedWork,
   type PastFailure,
+  type Handler,
+  type RunningAttempt,
 } from "@plexus/core";
 import { seededRandom } from "@plexus/testing";
 import { afterEach, expect, test, vi } from "vitest";
@@ -47,10 +49,24 @@ interface Job {
   end?: { readonly how: "done" | "canceled" | "given up"; readonly at: number };
 }
 
-const running = new AsyncLocalStorage<{ job: Job; signal: AbortSignal }>();
-const usual = { ...runningHandler };
+/** The work of a job's attempt, as a mesh builds it for a task. */
+function workOf(job: Job, signal: AbortSignal, work: RunningAttempt): Work {
+  const handler: Partial<Handler> = {
+    onWait: ON_WAIT.submitted,
+    agent: job.agent,
+    tenant: job.tenant,
+    ...(job.last && { repeat: "again" }),
+    signal,
+    work,
+    get timeLeftMs() {
+      return job.deadlineAt - Date.now();
+    },
+    renew() {},
+  };
+  return new Work(handler as Handler);
+}
+
 afterEach(() => {
-  Object.assign(runningHandler, usual);
   vi.useRealTimers();
   vi.restoreAllMocks();
 });
@@ -75,15 +91,6 @@ class World implements Disposable {
     vi.useFakeTimers({ now: 0 });
     this.random = seededRandom(seed);
     vi.spyOn(Math, "random").mockImplementation(seededRandom(seed + 1));
-    Object.assign(runningHandler, {
-      inTask: () => true,
-      tenant: () => running.getStore()?.job.tenant,
-      isRepeat: () => running.getStore()?.job.last !== undefined,
-      scope() {
-        const { job, signal } = running.getStore()!;
-        return { agent: job.agent, signal, timeLeftMs: job.deadlineAt - Date.now() };
-      },
-    });
     this.#perMinute = perMinute;
     this.deploy(perMinute);
   }
@@ -219,12 +226,15 @@ class World implements Disposable {
     const work: AttemptedWork = {
       deathCount: () => undefined,
       lastFailure: () => job.last,
-      run({ refusal }) {
+      run(attempt) {
+        const { refusal } = attempt;
         if (refusal) return (job.checks++, { error: refusal });
-        return running.run({ job, signal }, handler).then(
-          () => ({ value: undefined }),
-          (error: unknown) => ({ error: toMeshError(error), accident: true }),
-        );
+        return workOf(job, signal, attempt)
+          .run(handler)
+          .then(
+            () => ({ value: undefined }),
+            (error: unknown) => ({ error: toMeshError(error), accident: true }),
+          );
       },
       facts: () => ({
         kind: "task",

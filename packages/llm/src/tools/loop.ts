@@ -1,10 +1,10 @@
 import {
   KeyedLoop,
   MeshError,
+  currentWork,
   isMeshError,
   loopNames,
   runToolLoop,
-  runningHandler,
   keyOption,
   type Duration,
   type EffectKey,
@@ -130,7 +130,7 @@ function keyedLoop(options: LoopOptions, prompt: unknown): KeyedLoop | undefined
 /** Only a node and stored work run again later. The context of a direct call records nothing. */
 function postponableOn(effects: Effects | undefined): Postponable {
   if (effects === undefined) return "unrecorded";
-  const isStored = runningHandler.inTask() || runningHandler.inUnattendedHandler();
+  const isStored = currentWork().request?.durable;
   return isStored || effects.interrupt ? "yes" : "never";
 }
 

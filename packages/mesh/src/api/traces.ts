@@ -2,12 +2,13 @@ import {
   MeshError,
   inSpan,
   quote,
+  traceIdOf,
   type OpenSpan,
   type SpanAttributes,
   type SpanStart,
   raceSignal,
 } from "@plexus/core";
-import { fromOutside, isTraceparent, traceIdOf } from "../base/traceparent.ts";
+import { fromOutside, isTraceparent } from "../base/traceparent.ts";
 import { runInSpan } from "../runtime/handler-context.ts";
 import type { Session } from "../session.ts";
 import { findLines, type LogLine, type LogSource } from "../observation/traces/log-lines.ts";

@@ -1,9 +1,10 @@
 import {
+  currentWork,
   errorFields,
   isError,
   isMeshError,
   isPlainObject,
-  tracing,
+  traceOrigin,
   withoutControls,
   withoutSecrets,
 } from "@plexus/core";
@@ -35,7 +36,7 @@ export function createLogger(fields: object): Logger {
       level,
       base: fields,
       mixin: (_line, _level, log) =>
-        "trace" in log.bindings() ? {} : { trace: tracing.origin().trace },
+        "trace" in log.bindings() ? {} : { trace: traceOrigin(currentWork()).trace },
       // pino applies these in this order. Only a serializer also sees the fields of a child logger.
       formatters: { log: ({ err, ...others }) => ({ ...(cleaned(others) as object), err }) },
       serializers: { err: described, msg: cleaned },

@@ -1,3 +1,5 @@
+import { traceIdOf } from "@plexus/core";
+
 // See https://www.w3.org/TR/trace-context/. Earlier releases send the flags 01 on every message, so inside a mesh 01 means undecided.
 
 /** Trace flags: the trace is recorded. */
@@ -16,11 +18,6 @@ export function isTraceparent(text: unknown): text is string {
   return typeof text === "string" && FORM.test(text);
 }
 
-export function isSampled(traceparent: string): boolean {
-  return traceparent.endsWith(SAMPLED) || traceparent.endsWith(DISCREET);
-}
-
-export const traceIdOf = (traceparent: string): string => traceparent.slice(3, 35);
 export const spanIdOf = (traceparent: string): string => traceparent.slice(36, 52);
 
 export function traceparentOf(traceId: string, spanId: string, sampled: boolean): string {

@@ -1,4 +1,5 @@
 import {
+  ON_WAIT,
   WorkEnd,
   enclosingIds,
   isEffectName,
@@ -66,10 +67,10 @@ export class OpenScope extends EmittingScope {
     const { id, sender, principal, trace } = task.envelope;
     // The lineage is left out, because a replay charges no budget.
     super({ id, sender, principal, trace, lineage: undefined, depth: 0 }, Infinity, log, emitted);
-    this.durable = true;
+    this.onWait = ON_WAIT.submitted;
     // The inbox then treats the handler as an execution of the task. Its work never ends.
     this.work = {
-      permit: { excuseDeaths: () => undefined } as unknown as Permit,
+      permit: { work: { deaths: 0 }, excuseDeaths: () => undefined } as unknown as Permit,
       workEnd: new WorkEnd(),
     };
     this.event = eventOf(task.message);

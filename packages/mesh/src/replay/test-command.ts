@@ -1,4 +1,11 @@
-import { MeshError, quote, type EffectKey, type EffectOptions, type Entity } from "@plexus/core";
+import {
+  MeshError,
+  ON_WAIT,
+  quote,
+  type EffectKey,
+  type EffectOptions,
+  type Entity,
+} from "@plexus/core";
 import type { z } from "zod";
 import { CommandScope, type EntityContext } from "../runtime/attempts/command-scope.ts";
 import type { TestAttempt } from "./test-attempt.ts";
@@ -22,7 +29,7 @@ export class TestCommandScope extends CommandScope implements TestEntityContext 
   constructor(entity: Entity, start: Start, attempt: TestAttempt) {
     const { handled } = attempt.work;
     super(entity, start, handled.id, handled, Infinity, attempt.log);
-    this.durable = true;
+    this.onWait = ON_WAIT.submitted;
     this.#entity = entity;
     this.#start = start;
     this.#attempt = attempt;

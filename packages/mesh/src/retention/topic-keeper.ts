@@ -1,8 +1,7 @@
-import { isMeshError, sleep } from "@plexus/core";
+import { NO_WORK, isMeshError, sleep } from "@plexus/core";
 import type { Features } from "../features.ts";
 import { ifAllowed } from "../messaging/topics/if-allowed.ts";
 import type { Keeper, Room } from "../messaging/topics/services.ts";
-import { runInScope } from "../runtime/handler-context.ts";
 import { readList, type StreamInfo } from "../transport/jetstream/broker-api.ts";
 import { limitsOf, migrationOf, type TopicLimits } from "../transport/stores/topic-limits.ts";
 import { placeOf } from "../transport/stores/topic-place.ts";
@@ -112,7 +111,7 @@ export class TopicKeeper implements Keeper {
     const timer = setTimeout(
       () => {
         this.#timers.delete(timer);
-        void runInScope(undefined, repeat);
+        void NO_WORK.run(repeat);
       },
       pauseMs * (0.5 + Math.random() / 2),
     );

@@ -1,4 +1,4 @@
-import { runningHandler } from "@plexus/core";
+import { NO_WORK, ON_WAIT, type Step } from "@plexus/core";
 import { beforeEach, expect, test, vi } from "vitest";
 import type { Quorum } from "../transport/jetstream/quorum.ts";
 import { Deadline, type DeadlineOptions } from "./deadline.ts";
@@ -13,9 +13,11 @@ beforeEach(() => {
 
 /** The deadline of an unconfirmed write that must be made only once, while the brokers lack. */
 function inDoubt(isStored: boolean, options: DeadlineOptions = {}) {
-  vi.spyOn(runningHandler, "inUnattendedStep").mockReturnValue(isStored);
+  const step = { onWait: isStored ? ON_WAIT.patient : ON_WAIT.awaitedStep } as Step;
   const quorum = { isLacking: true, reason: "", watch: () => undefined };
-  const deadline = new Deadline("A write", options, quorum as unknown as Quorum, false);
+  const deadline = NO_WORK.with({ step }).run(
+    () => new Deadline("A write", options, quorum as unknown as Quorum, false),
+  );
   deadline.isInDoubt = true;
   return { deadline, quorum };
 }

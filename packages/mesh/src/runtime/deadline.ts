@@ -2,15 +2,16 @@ import {
   MAX_TIMER_MS,
   MeshError,
   canceledError,
+  currentWork,
   onAbort,
   raceSignal,
-  runningHandler,
   toMs,
   type Duration,
+  type Work,
 } from "@plexus/core";
 import { nowMs } from "../base/clock.ts";
 import type { Quorum } from "../transport/jetstream/quorum.ts";
-import { currentScope, type Scope } from "./handler-context.ts";
+import { scopeOf, type Scope } from "./handler-context.ts";
 
 /** The timeout and abort signal of an operation. */
 export interface DeadlineOptions {
@@ -21,10 +22,10 @@ export interface DeadlineOptions {
 
 const DEFAULT_MS = 30_000; // a cluster that has lost a broker may need 10 s to elect new leaders
 
-/** Returns a test of whether the calling code is stored work that is still being executed. */
-export function storedWork(): () => boolean {
-  const [scope, run] = [currentScope(), runningHandler.run()];
-  if (runningHandler.inUnattendedStep()) return () => !run?.signal.aborted;
+/** Returns a test of whether the work is stored and is still being executed. */
+export function storedWork(work: Work): () => boolean {
+  const [scope, { step }] = [scopeOf(work), work];
+  if (step?.onWait.isUnattended) return () => !step.run?.signal.aborted;
   return () => scope?.durable === true && !scope.ended && !scope.canceled;
 }
 
@@ -62,7 +63,7 @@ export class Deadline implements Disposable {
     this.#isRepeatable = isRepeatable;
     this.#isStated = timeout !== undefined;
     this.untilMs = nowMs() + ms;
-    this.#start(ms, isRepeatable || timeout !== undefined ? undefined : storedWork());
+    this.#start(ms, isRepeatable || timeout !== undefined ? undefined : storedWork(currentWork()));
     this.#ignoreCaller = onAbort(signal, () => {
       const text = `${what}: the caller gave up.`;
       this.#ended.abort(canceledError(text, { cause: signal?.reason }));

@@ -1,4 +1,13 @@
-import { agent, topic } from "@plexus/core";
+import {
+  ON_WAIT,
+  agent,
+  currentWork,
+  forTenant,
+  modelBudgetsOf,
+  topic,
+  withinRequest,
+  type Step,
+} from "@plexus/core";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { fired, gate, useMeshes } from "../../../../test/support/mesh.ts";
@@ -196,4 +205,26 @@ test("a streaming handler's calls are in its scope, too", async () => {
   for await (const left of caller.get(Streaming).run.stream(0, { timeout: "4s" })) {
     expect(left).toBeLessThanOrEqual(4_001);
   }
+});
+
+test("a task's handler inherits nothing from the step that has started its host", async () => {
+  const Clerk = agent("clerk", { capabilities: { file: { ...Any, durable: true } } });
+  const mesh = await meshes.join();
+  const file = () => {
+    const { step, isUndoing, repeat, tenant, onWait } = currentWork();
+    return [step ?? isUndoing ?? repeat ?? tenant ?? "nothing", onWait === ON_WAIT.submitted];
+  };
+  const step = { onWait: ON_WAIT.patient } as Step;
+  const around = currentWork().with({ step, isUndoing: true, repeat: "r", chosenTenant: "north" });
+  await around.run(() => mesh.host(Clerk, { file }));
+  const task = await mesh.submit(Clerk, "file", 0);
+  expect(await task.result()).toEqual(["nothing", true]);
+});
+
+test("work keeps its tenant under the budgets that it has stored", async () => {
+  const mesh = await meshes.join();
+  await mesh.host(Inner, { run: () => [currentWork().tenant, modelBudgetsOf(currentWork())] });
+  const budgets = [{ id: "desk", usd: 2 }];
+  const call = () => withinRequest(budgets, () => mesh.get(Inner).run(0));
+  expect(await forTenant("north", call)).toEqual(["north", budgets]);
 });

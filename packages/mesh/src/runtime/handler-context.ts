@@ -1,75 +1,52 @@
-import { AsyncLocalStorage } from "node:async_hooks";
-import { DEFAULT_TENANT, runningHandler, tracing } from "@plexus/core";
-import { isSampled, traceIdOf } from "../base/traceparent.ts";
-import type { RunningSpan, Scope } from "./scope/scope.ts";
-import { idleUntil } from "./suspects/quarantine.ts";
+import { DEFAULT_TENANT, StoredRequest, Work, currentWork, type RunningSpan } from "@plexus/core";
+import type { Logger } from "../base/log.ts";
+import { Scope } from "./scope/scope.ts";
 
 export type { Context, TaskContext } from "../base/context.ts";
 export { FREE_HOPS, Scope, type Handled, type Renewal } from "./scope/scope.ts";
 
-const scopes = new AsyncLocalStorage<Scope | undefined>();
+const nothing = (): void => undefined;
+/** A no-op logger, for a scope that is never passed to a handler. */
+const NO_LOG: Logger = {
+  debug: nothing,
+  info: nothing,
+  warn: nothing,
+  error: nothing,
+  child: () => NO_LOG,
+};
 
-/** The scope of the handler that is running, if one is. */
+/** The scope of the handler that is running, or of the request that a run or a turn has stored. */
+export function scopeOf({ request }: Pick<Work, "request">): Scope | undefined {
+  const scope =
+    request instanceof StoredRequest ? (request.scope ??= endedScope(request)) : request;
+  return scope as Scope | undefined;
+}
+
 export function currentScope(): Scope | undefined {
-  return scopes.getStore();
+  return scopeOf(currentWork());
 }
 
-/** Holds the current span. Created lazily, by the first span that is not a handler's own. */
-let spans: AsyncLocalStorage<{ span: RunningSpan; scope: Scope | undefined }> | undefined;
-
-export function runInSpan<T>(span: RunningSpan, work: () => T): T {
-  const scope = currentScope();
-  if (scope?.span === span) return work();
-  return (spans ??= new AsyncLocalStorage()).run({ span, scope }, work);
+function endedScope(request: StoredRequest): Scope {
+  const { id, traceparent: trace, lineage } = request;
+  const { sender = "", principal, agent } = scopeOf({ request: request.outer }) ?? {};
+  const scope = new Scope({ id, sender, principal, trace, lineage, depth: 0 }, Infinity, NO_LOG);
+  scope.ended = true;
+  scope.agent = agent;
+  scope.onWait = request.onWait;
+  if (request.beganMs !== undefined) scope.begin(request.beganMs);
+  if (request.waitedForModel) scope.renew();
+  if (request.sleptMs > 0) scope.slept(request.sleptMs);
+  return scope;
 }
 
-/** The innermost open span of the running code. Work that outlives its span, such as a timer, no longer belongs to that span. */
-export function currentSpan(scope: Scope | undefined): RunningSpan | undefined {
-  const inner = spans?.getStore();
-  return inner && inner.scope === scope && !inner.span.ended ? inner.span : scope?.span;
+export function runInSpan<T>(span: RunningSpan, code: () => T): T {
+  const work = currentWork();
+  return work.handler?.span === span ? code() : work.with({ span }).run(code);
 }
-
-/** The traceparent for a message that is sent now, or undefined if the message starts a new trace. */
-export function outgoingTrace(scope: Scope | undefined): string | undefined {
-  return (currentSpan(scope) ?? scope)?.traceparent;
-}
-
-/** {@link Scope.waiting} of the handler that is running, if one is. */
-export function waitingFor<T>(outcome: Promise<T>, task?: string): Promise<T> {
-  return idleUntil(currentScope()?.waiting(outcome, task) ?? outcome);
-}
-
-runningHandler.identity = currentScope;
-runningHandler.scope = () => (currentScope()?.ended ? undefined : currentScope());
-runningHandler.ledger = () => currentScope()?.ledger;
-runningHandler.waiting = waitingFor;
-runningHandler.warnOfAttempts = (text) => currentScope()?.statedAttempts?.warn(text);
-runningHandler.heldLimits = () => currentScope()?.heldLimits() ?? [];
-runningHandler.followsRun = async (graph) => currentScope()?.addCancelLink(`run-${graph}`);
-
-tracing.sampled = () => {
-  const traceparent = currentSpan(currentScope())?.traceparent;
-  return traceparent && isSampled(traceparent) ? traceparent : undefined;
-};
-
-tracing.origin = () => {
-  const scope = currentScope();
-  const traceparent = outgoingTrace(scope);
-  return {
-    ...tracing.step(),
-    ...(traceparent && { trace: traceIdOf(traceparent) }),
-    ...(scope && { handled: scope.id }),
-  };
-};
-
-/** Holds a tenant that overrides the handler's, as in a gateway's call or a resumed run's node. Created lazily. */
-let chosen: AsyncLocalStorage<{ tenant: string | undefined; scope: Scope | undefined }> | undefined;
 
 /** The tenant on whose behalf the running code works, if any. */
 export function currentTenant(): string | undefined {
-  const scope = currentScope();
-  const inner = chosen?.getStore();
-  return namedTenant(inner && inner.scope === scope ? inner.tenant : scope?.tenant);
+  return currentWork().tenant;
 }
 
 /** The owner to store with what the running code makes: its tenant, or else the default tenant. */
@@ -87,28 +64,12 @@ export function mayName(owner: string | undefined): boolean {
   return owner === undefined || mayList(owner);
 }
 
-/** Maps the default tenant to undefined, which means no tenant. */
-export function namedTenant(tenant: string | undefined): string | undefined {
-  return tenant === DEFAULT_TENANT ? undefined : tenant;
-}
-
-runningHandler.tenant = currentTenant;
-runningHandler.forTenant = (tenant, work) =>
-  currentTenant() === tenant
-    ? work()
-    : (chosen ??= new AsyncLocalStorage()).run({ tenant, scope: currentScope() }, work);
-
-/** Runs a handler inside its scope. */
+/** Runs a handler inside its scope, as new work. */
 export function runInScope<A extends unknown[], R>(
-  scope: Scope | undefined,
+  scope: Scope,
   run: (...args: A) => R,
   ...args: A
 ): R {
-  scope?.begin();
-  return scopes.run(scope, run, ...args);
-}
-
-/** Runs work that follows a handler inside the handler's scope, without restarting the handler's time. */
-export function resumeInScope<R>(scope: Scope, run: () => R): R {
-  return scopes.run(scope, run);
+  scope.begin();
+  return new Work(scope).run(run, ...args);
 }

@@ -1,4 +1,11 @@
-import type { Budget, Heritage, Lineage, MeshError, PastFailure } from "@plexus/core";
+import {
+  type Budget,
+  type Heritage,
+  type Lineage,
+  type MeshError,
+  type PastFailure,
+  type Work,
+} from "@plexus/core";
 import type { Scope } from "./handler-context.ts";
 
 export type { Budget };
@@ -40,6 +47,8 @@ export interface Sending {
   readonly budget?: Budget | undefined;
   /** The tenant that the message belongs to. Default: the tenant of the sending code. */
   readonly tenant?: string | undefined;
+  /** True if the message starts a chain of its own, and inherits only the tenant. */
+  readonly detached?: boolean | undefined;
   /** How long the message is delayed before delivery. */
   readonly delayMs?: number;
   /** True if the chain has admitted the message earlier, so that its time no longer counts. */
@@ -84,11 +93,10 @@ export interface Chains {
   /**
    * The lineage of a message that a handler sends. Throws `BUDGET_EXCEEDED` if the chain has reached a limit, and `INVALID_INPUT` if the
    * budget is invalid.
-   * @param scope the sending handler's scope, or undefined for a root message
    * @param depth how many handlers wait for the message's answer
    */
   inherit(
-    scope: Scope | undefined,
+    work: Work,
     agent: string,
     capability?: string,
     depth?: number,
@@ -96,7 +104,7 @@ export interface Chains {
   ): Heritage | undefined;
 
   /** The lineage that is stored with a handler's append to a journal. Throws `BUDGET_EXCEEDED` if a loop has reached `maxHops`. */
-  appended(scope: Scope, journal: string): Uint8Array;
+  appended(work: Work, journal: string): Uint8Array | undefined;
 
   /**
    * Charges a message to its call budgets, and rejects with `BUDGET_EXCEEDED` if one is used up. Returns undefined if the message has no
@@ -108,9 +116,10 @@ export interface Chains {
   /** Sends a request with the hop count and budgets that it inherits, as soon as those budgets allow it. */
   dispatch(
     request: Dispatched,
-    scope: Scope | undefined,
+    work: Work,
     agent: string,
     capability: string,
     budget?: Budget,
+    detached?: boolean,
   ): void;
 }

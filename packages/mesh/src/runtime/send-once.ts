@@ -1,12 +1,11 @@
 import {
+  currentWork,
   enclosingEffects,
-  runningHandler,
-  runningNode,
-  tracing,
   type EnclosingEffect,
   type SendingNode,
+  type IdOfSend,
 } from "@plexus/core";
-import { currentScope, type Scope } from "./handler-context.ts";
+import { currentScope, scopeOf, type Scope } from "./handler-context.ts";
 import { newId } from "./runtime.ts";
 import type { Trust } from "./trust.ts";
 import type { Cipher, KeptSend, Once } from "./sends/follow-up.ts";
@@ -26,16 +25,16 @@ export interface SendOnce {
  * @param statedId the id that the code has given to a send whose target may forget that id
  */
 export function sendOnce(statedId?: string): SendOnce | undefined {
-  const scope = currentScope();
+  const work = currentWork();
+  const [scope, { step }] = [scopeOf(work), work];
   if (statedId === undefined) scope?.noteUnsafeSend?.();
-  const node = runningNode.sender(scope?.recordsSends === true);
+  const node = step?.sender?.(scope?.recordsSends === true);
   if (node === "polls" || (node === undefined && !scope?.recordsSends)) return undefined;
   const sends = node ? sendsOfNode(node) : sendsOfHandler(scope!);
-  const step = tracing.step();
   // The key of a handler's effect changes when an operator has the effect run again.
   const outer = node ? "" : scope!.effectKey;
   const origin: Origin = {
-    within: `${outer} ${step?.graph} ${step?.step} ${effectsInside(node?.around)}`,
+    within: `${outer} ${step?.name.graph} ${step?.name.step} ${effectsInside(node?.around)}`,
     statedId,
     place: currentPlace(),
     onWait: () => branchesMs(scope?.deadlineMs),
@@ -80,7 +79,7 @@ function effectsInside(around: EnclosingEffect | undefined): string {
   return path;
 }
 
-runningHandler.idOfSend = (send) => {
+export const idOfSend: IdOfSend = (send) => {
   const once = sendOnce();
   if (once === undefined) return undefined;
   const found = { id: newId(), stored: Promise.resolve() };

@@ -1,4 +1,4 @@
-import { MeshError, isMeshError, isObject, runningHandler } from "@plexus/core";
+import { MeshError, currentWork, isMeshError, isObject } from "@plexus/core";
 import { newId } from "../model/id.ts";
 import { planStart, fresh, type Ask, type StartPlan } from "./start-plan.ts";
 import type { LangGraphChunk, LangGraphMode, LangGraphResume, LangGraphState } from "./contract.ts";
@@ -112,7 +112,7 @@ export class LangGraphRuns {
   }
 
   #leaseRequest({ id, signal, step }: Call): LeaseRequest {
-    const task = step ?? (this.#durable && runningHandler.inTask() ? id : undefined);
+    const task = step ?? (this.#durable && currentWork().request?.durable ? id : undefined);
     return { agent: this.#name, durable: this.#durable, signal, task };
   }
 

@@ -1,6 +1,6 @@
 // A hosted thread belongs to the first tenant that runs it. The owner is an empty checkpoint in a
 // namespace of its own, so that every checkpointer can keep it, and deletes it with the thread.
-import { runningHandler } from "@plexus/core";
+import { currentWork } from "@plexus/core";
 import { assertOwnThread } from "../model/run.ts";
 import type { LangGraph } from "./thread-state.ts";
 
@@ -21,7 +21,7 @@ export async function checkOwner(
   { checkpointer }: LangGraph,
   configurable: { readonly thread_id: string },
 ): Promise<(() => Promise<unknown>) | undefined> {
-  const tenant = runningHandler.tenant();
+  const tenant = currentWork().tenant;
   if (tenant === undefined || !checkpointer) return undefined;
   const saver = checkpointer as Saver;
   const config = { configurable: { ...configurable, checkpoint_ns: NAMESPACE } };

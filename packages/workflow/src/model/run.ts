@@ -1,6 +1,6 @@
 import {
   MeshError,
-  runningHandler,
+  currentWork,
   type RunChild,
   type ModelBudgets,
   type RecordOrigin,
@@ -309,7 +309,7 @@ export function assertOwnThread(
   { tenant: owner }: { readonly tenant?: { readonly name: string } | undefined },
   thread: string,
 ): void {
-  const tenant = runningHandler.tenant();
+  const tenant = currentWork().tenant;
   if (owner === undefined || tenant === undefined || owner.name === tenant) return;
   const text = `Thread ${thread} belongs to another tenant. Put the tenant into the thread's name.`;
   throw new MeshError("CONFLICT", text, { retryable: false, details: { thread } });

@@ -4,11 +4,11 @@ import {
   approvalIn,
   canceledError,
   encodePayload,
+  forTenant,
   ignoring,
   isMeshError,
   onAbort,
   overloaded,
-  runningHandler,
   stackOf,
   withoutSecrets,
   type Checkpointer,
@@ -227,7 +227,7 @@ export class GraphOwner implements ThreadKeeper {
   async resume(thread: string): Promise<void> {
     try {
       // The owner continues every tenant's runs, whichever work has woken it.
-      await runningHandler.forTenant(undefined, () => this.#graph.resume(thread));
+      await forTenant(undefined, () => this.#graph.resume(thread));
     } catch (error) {
       if (parkedIn(error)) this.#host?.giveWayToEarlier();
       else if (!isFailure(error) && isMeshError(error, "GRAPH_CHANGED"))

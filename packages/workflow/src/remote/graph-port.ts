@@ -2,6 +2,7 @@ import type {
   Checkpointer,
   Duration,
   Entity,
+  IdOfSend,
   MeshError,
   NextAttempt,
   TaskState,
@@ -70,6 +71,8 @@ export interface GraphMesh {
       waiting(kind: string, owner: string, pause: NextAttempt): () => void;
     };
   };
+  /** @internal */
+  readonly idOfSend?: IdOfSend;
   hostThreads(
     contract: Entity,
     keep: (store: Checkpointer) => ThreadKeeper,

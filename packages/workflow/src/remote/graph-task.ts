@@ -1,11 +1,12 @@
 import { inspect } from "node:util";
 import {
   MeshError,
+  currentWork,
+  followers,
   getOrInsert,
   isMeshError,
   parked,
   retrying,
-  runningHandler,
   truncate,
 } from "@plexus/core";
 import type { CompiledGraph } from "../graph/compiled-graph.ts";
@@ -119,10 +120,10 @@ export function graphTask<Input, Output>(
     const { signal } = context;
     const wasReported = reportedBefore(context);
     if (undoes)
-      runningHandler.warnOfAttempts(
+      currentWork().handler?.statedAttempts?.warn(
         `the nodes of graph ${remote.name} do not wait while a service is down, and the run compensates. Add wait: "1d" to let them wait, or wait: 0 if they must not`,
       );
-    await runningHandler.followsRun(remote.name);
+    await currentWork().handler?.addCancelLink(`run-${remote.name}`);
     // The signal fires at the deadline of the task or call.
     return retrying(() => follow(input, context, wasReported), {
       when: isUnreachable,
@@ -130,7 +131,7 @@ export function graphTask<Input, Output>(
       signal,
     });
   };
-  runningHandler.followers.add(handler);
+  followers.add(handler);
   return handler;
 }
 

@@ -1,16 +1,17 @@
 import {
   MeshError,
+  currentWork,
   decodePayload,
   fingerprint,
   fromWireError,
   isMeshError,
+  waitingFor,
   watchId,
   type Checkpointer,
   GRAPH_PREFIX,
   needing,
   toMs,
   type Duration,
-  runningHandler,
 } from "@plexus/core";
 import { breakpointsIn } from "../model/breakpoint.ts";
 import { Command } from "../model/command.ts";
@@ -65,12 +66,13 @@ export function remoteGraph(mesh: GraphMesh, graph: CompiledGraph | string): Rem
 
 /** An id counts only within its thread. So stored work, which may run again, sends the same id and input to the same thread. */
 function defaultThread(input: unknown, { id }: RemoteOptions): string {
-  if (id === undefined || !runningHandler.inTask()) return newId();
-  return fingerprint([runningHandler.tenant(), id, input]) || newId();
+  if (id === undefined || !currentWork().request?.durable) return newId();
+  return fingerprint([currentWork().tenant, id, input]) || newId();
 }
 
 /** Chooses the thread. In work that may run again, a call without an id gets that of an equal earlier one. */
 function addressOf(
+  mesh: GraphMesh,
   send: { name: string; value: unknown } | undefined,
   options: RemoteOptions,
   input?: unknown,
@@ -78,7 +80,7 @@ function addressOf(
   const cure = "Give the call an id: { id: `${context.id}:name:${item.id}` }.";
   const found =
     send && options.id === undefined
-      ? runningHandler.idOfSend({ ...send, target: options.thread ?? "", cure })
+      ? mesh.idOfSend?.({ ...send, target: options.thread ?? "", cure })
       : undefined;
   const thread = options.thread ?? found?.id ?? defaultThread(input, options);
   const withId = <T>(call: (options: RemoteOptions) => Promise<T>): Promise<T> =>
@@ -152,7 +154,11 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
   ): Promise<RunResult<Output>> {
     const message = { name: event, value: value ?? null };
     const use = { name: `signal ${this.name}`, target: thread, id: options.id, value: message };
-    const { withId } = addressOf({ ...use, name: `${use.name} ${event}` }, { ...options, thread });
+    const { withId } = addressOf(
+      this.#mesh,
+      { ...use, name: `${use.name} ${event}` },
+      { ...options, thread },
+    );
     const sending = withId((own) => this.#owners.follow(thread, "signal", message, own));
     return this.#result(thread, watchId(this.#mesh.log, use, sending));
   }
@@ -173,7 +179,7 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
    */
   async delete(thread: string): Promise<boolean> {
     // Reading the thread refuses work for another tenant than the thread's.
-    if (runningHandler.tenant() !== undefined) await this.getState(thread).catch(unlessMissing);
+    if (currentWork().tenant !== undefined) await this.getState(thread).catch(unlessMissing);
     if (this.#mesh.deleteThread) return this.#mesh.deleteThread(graphContract(this.name), thread);
     throw new MeshError("INVALID_CONTRACT", "This mesh cannot delete threads.");
   }
@@ -261,11 +267,13 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
   #address(input: Input | Command | null, options: RemoteOptions) {
     if (input instanceof Command)
       return addressOf(
+        this.#mesh,
         { name: `resume ${this.name}`, value: [input.resume, input.interrupt] },
         options,
       );
     // Without an input the thread only continues, which repeats nothing.
     return addressOf(
+      this.#mesh,
       input === null ? undefined : { name: `run ${this.name}`, value: input },
       options,
       input,
@@ -309,7 +317,7 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
   }
 
   async #result(thread: string, resting: Promise<RunStatusReply>): Promise<RunResult<Output>> {
-    const reply = await runningHandler.waiting(resting);
+    const reply = await waitingFor(resting);
     const { status, run, interrupts, output, paused, large, error } = reply;
     if (error !== undefined) throw fromWireError(error);
     const waiting = status === "waiting";

@@ -1,11 +1,11 @@
 import {
+  currentWork,
   isInOutage,
   MeshError,
   commandId,
   isMeshError,
   isTransient,
   newTicket,
-  runningHandler,
   runningWaiters,
   settledWithin,
   silence,
@@ -90,7 +90,8 @@ export class ThreadClient {
     const run = verb === "invoke" ? id : undefined;
     const sending = run === undefined ? bounds : { ...bounds, ticket: newTicket() };
     const keepsThread =
-      options.thread !== undefined || (options.id !== undefined && runningHandler.inTask());
+      options.thread !== undefined ||
+      (options.id !== undefined && currentWork().request?.durable === true);
     // The nodes of a task's run wait by themselves.
     const repeat =
       run && taskOf(thread) === undefined ? repeatOf(keepsThread, options.id) : undefined;
@@ -124,7 +125,7 @@ export class ThreadClient {
   /** Makes the run a child of the run whose node is calling, if the options ask for that. Throws `INVALID_INPUT`. */
   #tieToParent(thread: string, run: string | undefined, options: RemoteOptions) {
     const { cancelWithParent, signal } = options;
-    const parent = (cancelWithParent ?? signal) ? runningHandler.run() : undefined;
+    const parent = (cancelWithParent ?? signal) ? currentWork().step?.run : undefined;
     const [{ mesh }, graph] = [this.#mesh, graphOf(this.#contract.name)];
     if (parent === undefined || run === undefined || mesh === undefined || graph === undefined) {
       if (!cancelWithParent) return undefined;
@@ -291,13 +292,15 @@ function isOutageError(error: unknown, wasConnected: boolean | undefined): boole
 }
 
 function callerOf(thread: string): { caller?: "none"; patient?: true; noWait?: true } {
-  if (!runningHandler.inTask() || taskOf(thread) === undefined) return {};
-  if (runningHandler.statedPatience() === "no-wait") return { caller: "none", noWait: true };
-  return { caller: "none", ...(runningHandler.isPatient() && { patient: true }) };
+  const { request, onWait } = currentWork();
+  if (!request?.durable || taskOf(thread) === undefined) return {};
+  if (request.onWait.noWait) return { caller: "none", noWait: true };
+  return { caller: "none", ...(onWait.outlastsOutages && { patient: true }) };
 }
 
 function heldLimits(): { heldLimits?: string[] } {
-  const labels = [...runningHandler.heldLimits(), ...(runningHandler.run()?.heldLimits() ?? [])];
+  const { handler, step } = currentWork();
+  const labels = [...(handler?.heldLimits() ?? []), ...(step?.run?.heldLimits() ?? [])];
   return labels.length > 0 ? { heldLimits: labels } : {};
 }
 

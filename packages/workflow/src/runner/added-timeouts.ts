@@ -1,10 +1,11 @@
 import {
   asRecorded,
   fingerprint,
-  runningHandler,
+  forTenant,
   settledWithin,
   MeshError,
   WorkEnd,
+  withinRequest,
 } from "@plexus/core";
 import { countOf } from "../engine/schedule.ts";
 import { questionKey } from "../model/interrupt.ts";
@@ -49,11 +50,11 @@ export async function deadlineOf(
   let reached: Wait | undefined;
   const execute = () =>
     asStep({ graph: plan.name, thread, run: run.run, step: id }, async () => {
-      const outcome = await runningHandler.forTenant(tenantOf(run), () => execution.run());
+      const outcome = await forTenant(tenantOf(run), () => execution.run());
       if (outcome.type === "waits") reached = outcome.wait;
     });
   const budgets = run.spending?.run === run.run ? run.spending.budgets : [];
-  await settledWithin(runningHandler.within(budgets, execute), DRY_RUN_MS);
+  await settledWithin(withinRequest(budgets, execute), DRY_RUN_MS);
   if (reached && subjectOf(reached) === subjectOf(wait)) return reached.until;
   // As at a handover, FENCED tells a node that still executes to leave its child tasks alone.
   execution.context.abort(new MeshError("FENCED", "The dry run has ended."));

@@ -1,14 +1,16 @@
 import {
   MeshError,
+  ON_WAIT,
   asOwnFailure,
+  currentWork,
   stackOf,
   isThenable,
   WorkTimeout,
-  runningHandler,
   patienceOf,
   withFacts,
   type Caller,
   type NextAttempt,
+  type OnWait,
 } from "@plexus/core";
 import { parseOrThrow } from "../model/parse.ts";
 import { checkInput, outputOf, route, startView } from "./input-output.ts";
@@ -97,12 +99,14 @@ export class Execution {
     return this.#awaitedBy !== "caller" && !node?.tolerance && !node?.nested;
   }
 
-  /** True if no caller waits for the node or for its run's task, and its policy lets it wait. */
-  get isPatient(): boolean {
+  /** A node is patient if no caller waits for it or for its run's task, and its policy lets it wait. */
+  get onWait(): OnWait {
+    if (!this.unattended) return ON_WAIT.awaitedStep;
     const caller = this.#caller;
-    if (caller !== "nobody" && caller !== "patient-work") return false;
+    if (caller !== "nobody" && caller !== "patient-work") return ON_WAIT.limitedStep;
     const policy = this.#located.plan.nodes.get(this.#located.task.node)?.retry;
-    return policy === undefined || patienceOf(caller, policy).kind === "patient";
+    const isPatient = policy === undefined || patienceOf(caller, policy).kind === "patient";
+    return isPatient ? ON_WAIT.patient : ON_WAIT.limitedStep;
   }
 
   get #caller(): Caller {
@@ -322,7 +326,9 @@ export class Execution {
         throw new MeshError("GRAPH_CHANGED", `Node ${path.join("/")} cannot be undone any more.`);
       }
       await this.#bounded(node, () =>
-        runningHandler.undoing(() => compensate(stopped ?? update, this.context)),
+        currentWork()
+          .with({ isUndoing: true })
+          .run(() => compensate(stopped ?? update, this.context)),
       );
       if (this.context.waits()) return this.#waits();
       return this.#done({ writes: {}, goto: [] });

@@ -1,4 +1,5 @@
 import {
+  currentWork,
   fromWireError,
   endsAllWork,
   isAwaitedResult,
@@ -7,7 +8,6 @@ import {
   mayRetry,
   outageOf,
   pushbackOf,
-  runningHandler,
 } from "@plexus/core";
 import { originalError } from "./node-error.ts";
 import type { Plan } from "../model/plan.ts";
@@ -34,7 +34,7 @@ const CURE =
 
 /** Returns undefined if the running work does not wait out outages. */
 export function repeatOf(keepsThread: boolean, id: string | undefined): Repeat | undefined {
-  if (!runningHandler.isPatient()) return undefined;
+  if (!currentWork().onWait.outlastsOutages) return undefined;
   if (!keepsThread) return "new-thread";
   return id === undefined ? "next-run" : "same-run";
 }

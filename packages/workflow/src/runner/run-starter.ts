@@ -1,4 +1,12 @@
-import { KeyedLock, fingerprint, raceSignal, runningHandler, tracing } from "@plexus/core";
+import {
+  KeyedLock,
+  cascadeOf,
+  currentWork,
+  fingerprint,
+  modelBudgetsOf,
+  raceSignal,
+  sampledTrace,
+} from "@plexus/core";
 import { breakpointsIn, breakpointsOf } from "../model/breakpoint.ts";
 import { onBusy } from "../model/busy-policy.ts";
 import { newId } from "../model/id.ts";
@@ -124,10 +132,11 @@ export class RunStarter {
     const breakpoints = breakpointsOf(plan, breakpointsIn(options, this.#options), "INVALID_INPUT");
     const { writes, warning } = this.#check(input, options);
     if (warning) this.#options.log?.warn({ graph: plan.name, thread }, warning);
-    const trace = tracing.sampled();
-    const budgets = runningHandler.modelBudgets();
-    const cascade = this.#options.oversight && runningHandler.chain()?.cascade;
-    const tenant = runningHandler.tenant();
+    const work = currentWork();
+    const trace = sampledTrace(work);
+    const budgets = modelBudgetsOf(work);
+    const cascade = this.#options.oversight && cascadeOf(work.lineage);
+    const tenant = work.tenant;
     const context = { thread, run, step: 0, visits: 0, signal };
     const begin = (goto: Awaited<ReturnType<typeof route>>): undefined => {
       signal.throwIfAborted();

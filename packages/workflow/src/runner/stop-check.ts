@@ -1,4 +1,4 @@
-import { canceledError, runningHandler, type ThreadHandover } from "@plexus/core";
+import { canceledError, withinRequest, type ThreadHandover } from "@plexus/core";
 import type { RunEvent } from "../model/event.ts";
 import type { RunState, Task } from "../model/run.ts";
 
@@ -35,11 +35,9 @@ export function cancelingIfStopped(stops: Stops, driver: Cancelable) {
 
 /** Executes a node within its request's budgets and cascade. A stop meanwhile cancels the run. */
 export function forRequest<T>(stops: Stops, driver: Cancelable, task: Task, node: () => T): T {
-  const isRepeat = task.attempt > 1 || task.refusedSince !== undefined;
-  const step = isRepeat ? () => runningHandler.repeating(node) : node;
   const request = requestOf(driver.run);
-  if (request === undefined) return step();
-  const outcome = runningHandler.within(request.budgets, step, undefined, request.cascade);
+  if (request === undefined) return node();
+  const outcome = withinRequest(request.budgets, node, undefined, request.cascade);
   if (stops && request.cascade && !task.undoes && outcome instanceof Promise) {
     const ignore = stops.watch(() => {
       const stop = stops.stopOf(requestOf(driver.run)?.cascade);

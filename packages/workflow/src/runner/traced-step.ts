@@ -1,21 +1,24 @@
-import { AsyncLocalStorage } from "node:async_hooks";
 import {
-  currentStep,
+  DEFAULT_TENANT,
+  ON_WAIT,
+  beginSpan,
+  currentWork,
   fromWireError,
   renewalMs,
-  runningHandler,
-  runningNode,
   silence,
-  tracing,
   type OpenSpan,
   type RunningStep,
   type WorkExecution,
+  type OnWait,
+  type RunningRun,
+  type Step,
 } from "@plexus/core";
 import type { RunEvent } from "../model/event.ts";
 import type { Plan } from "../model/plan.ts";
 import { tenantOf, type RunState, type Task } from "../model/run.ts";
 import type { NodeRecords } from "./node-records.ts";
 import { runName, type RunChildren } from "../stopping/run-children.ts";
+import { newId } from "../model/id.ts";
 
 type Outcome = RunEvent | Promise<RunEvent>;
 
@@ -35,98 +38,79 @@ interface Attempt {
       readonly isStored: boolean;
       readonly polls: number;
     };
-    readonly unattended: boolean;
-    readonly isPatient: boolean;
+    readonly onWait: OnWait;
     run(): Outcome;
   };
 }
 
-/** The running node, as stored in the async context. */
-interface RunningNode {
-  readonly step: RunningStep;
-  /** The node's attempt. Absent in an assistant's turn, which has no graph. */
-  readonly attempt?: Attempt;
-  /** The execution of a turn or job. */
-  readonly execution?: WorkExecution | undefined;
-  readonly handler: object | undefined;
-  /** The step of the outermost node, which differs from `step` if this graph was invoked inside a node of another graph. */
-  readonly outermost: RunningStep;
-  /** The node that has invoked this node's graph. */
-  readonly around?: RunningNode | undefined;
-  /** True if this graph or an enclosing graph holds personal data. */
+/** An attempt at a node, as the step of its work. */
+class NodeStep implements Step {
+  readonly name: RunningStep;
+  readonly attempt: number;
   readonly discreet: boolean;
-  /** True if no caller waits for the step, so that an outage postpones it. */
-  readonly unattended?: boolean;
-}
+  readonly #attempt: Attempt;
+  /** The node that has invoked this node's graph. */
+  readonly #around: NodeStep | undefined;
+  /** Differs from `name` if this graph was invoked inside another node or a turn. */
+  readonly #outermost: RunningStep;
 
-const nodes = new AsyncLocalStorage<RunningNode>();
-tracing.step = () => nodes.getStore()?.step;
-tracing.attempt = () => {
-  const node = nodes.getStore();
-  if (node === undefined || node.handler !== runningHandler.identity()) return undefined;
-  return { ...node.step, attempt: node.attempt?.task.attempt ?? 1, discreet: node.discreet };
-};
-runningHandler.inNode = () => nodes.getStore() !== undefined;
-runningHandler.inPatientStep = () =>
-  runningHandler.inUnattendedStep() && nodes.getStore()?.attempt?.execution.isPatient !== false;
-runningHandler.inUnattendedStep = () => {
-  const node = nodes.getStore();
-  return node && node.handler === runningHandler.identity()
-    ? (node.attempt?.execution ?? node).unattended === true
-    : undefined;
-};
-currentStep.execution = () => {
-  const node = nodes.getStore();
-  if (node === undefined || node.handler !== runningHandler.identity()) return undefined;
-  return node.attempt?.execution.context ?? node.execution;
-};
-runningNode.results = () => runningAttempt()?.execution.context.kept?.results;
-runningNode.sender = (inRecordedHandler) => {
-  if (runningAttempt() === undefined) return undefined;
-  // The records of a graph that stores nothing end with it, so the work around it keeps its sends.
-  for (let node = nodes.getStore(); node?.attempt; node = node.around) {
-    const { context } = node.attempt.execution;
-    if (context.polls > 0) return "polls";
-    if (context.isStored || !(node.around?.attempt ?? inRecordedHandler)) return context.kept;
+  constructor(attempt: Attempt, around: Step | undefined) {
+    const { plan, thread, run, id, task } = attempt;
+    this.name = { graph: plan.name, thread, run: run.run, step: id };
+    this.attempt = task.attempt;
+    this.discreet = Boolean(plan.forgettable) || around?.discreet === true;
+    this.#attempt = attempt;
+    this.#around = around instanceof NodeStep ? around : undefined;
+    this.#outermost = this.#around ? this.#around.#outermost : (around ?? this).name;
   }
-  return undefined;
-};
-runningHandler.run = () => {
-  const node = nodes.getStore();
-  if (node === undefined || node.handler !== runningHandler.identity()) return undefined;
-  const { step, attempt, outermost } = node;
-  if (attempt === undefined) return undefined;
-  if (attempt.task.undoes !== undefined) return undefined; // a compensation runs after the run has ended, so it has no parent run
-  const { children, execution } = attempt;
-  return {
-    name: runName(step.graph, step.thread, step.run),
-    get signal() {
-      return execution.context.signal;
-    },
-    tie: (child) => children.tie(step.run, child),
-    untie: (child) => children.untie(step.run, child),
-    stored: () => children.stored(),
-    heldLimits: () => [...(held.get(`${outermost.graph}\0${outermost.thread}`) ?? [])].flat(),
-  };
-};
 
-runningHandler.node = () => {
-  const node = nodes.getStore();
-  if (node === undefined || node.handler !== runningHandler.identity()) return undefined;
-  // An assistant's turn needs no record that it waits for a model: no code reads it, and it would outlast the turn by minutes.
-  if (node.attempt === undefined) return { renew: () => undefined };
-  return {
-    renew() {
-      [node.step, node.outermost].forEach(noteReceiving);
-      for (let one: RunningNode | undefined = node; one?.attempt; one = one.around)
-        renewedMs.set(one.attempt.execution.context, performance.now());
-    },
-  };
-};
+  get onWait(): OnWait {
+    return this.#attempt.execution.onWait;
+  }
 
-function runningAttempt(): Attempt | undefined {
-  const node = nodes.getStore();
-  return node?.handler === runningHandler.identity() ? node?.attempt : undefined;
+  get execution(): Attempt["execution"]["context"] {
+    return this.#attempt.execution.context;
+  }
+
+  get results(): Step["results"] {
+    return this.execution.kept?.results;
+  }
+
+  get run(): RunningRun | undefined {
+    const { task, children } = this.#attempt;
+    if (task.undoes !== undefined) return undefined;
+    const { name, execution } = this;
+    const { graph, thread } = this.#outermost;
+    return {
+      name: runName(name.graph, name.thread, name.run),
+      get signal() {
+        return execution.signal;
+      },
+      tie: (child) => children.tie(name.run, child),
+      untie: (child) => children.untie(name.run, child),
+      stored: () => children.stored(),
+      heldLimits: () => [...(held.get(`${graph}\0${thread}`) ?? [])].flat(),
+    };
+  }
+
+  renew(): void {
+    noteReceiving(this.name);
+    noteReceiving(this.#outermost);
+    this.#noteRenewed();
+  }
+
+  sender(inRecordedHandler: boolean): NodeRecords | "polls" | undefined {
+    const { polls, isStored, kept } = this.execution;
+    if (polls > 0) return "polls";
+    if (isStored || !(this.#around ?? inRecordedHandler)) return kept;
+    // The records of a graph that stores nothing end with it, so the work around it keeps its sends.
+    return this.#around?.sender(inRecordedHandler);
+  }
+
+  #noteRenewed(): void {
+    renewedMs.set(this.execution, performance.now());
+    if (this.#around) this.#around.#noteRenewed();
+  }
 }
 
 /** For each execution of a node, the last time at which a model call has reported that it is still running. */
@@ -167,35 +151,32 @@ export function isReceiving(graph: string, thread: string): boolean {
 
 /** Runs durable work as a step of a thread that has no graph. Its model calls wait as long as a node's, and are logged with the step. */
 export function asStep<T>(
-  step: RunningStep,
-  work: () => T,
+  name: RunningStep,
+  code: () => T,
   unattended = false,
   execution?: WorkExecution,
 ): T {
-  const handler = runningHandler.identity();
-  return nodes.run({ step, handler, outermost: step, discreet: true, unattended, execution }, work);
+  const onWait = unattended ? ON_WAIT.patient : ON_WAIT.awaitedStep;
+  // No code asks whether a turn waits for a model, so a renewal leaves no record.
+  const step = { name, attempt: 1, discreet: true, onWait, execution, renew: () => undefined };
+  return currentWork().with({ step }).run(code);
 }
 
 /** Executes an attempt under the trace and tenant that its run started with, even after a wait or in another process. */
 export function tracedStep(attempt: Attempt): Outcome {
   const { plan, thread, run, id, task, client, execution } = attempt;
-  const step = { graph: plan.name, thread, run: run.run, step: id };
-  const [handler, around] = [runningHandler.identity(), nodes.getStore()];
-  const outermost = around && around.handler === handler ? around.outermost : step;
-  const discreet = Boolean(plan.forgettable) || (outermost !== step && around!.discreet);
-  const node = {
-    step,
-    attempt,
-    handler,
-    around: outermost === step ? undefined : around,
-    outermost,
-    discreet,
+  const isRepeat = task.attempt > 1 || task.refusedSince !== undefined;
+  const execute = (): Outcome => {
+    const around = currentWork();
+    const work = around.with({
+      step: new NodeStep(attempt, around.step),
+      chosenTenant: tenantOf(run) ?? DEFAULT_TENANT,
+      repeat: isRepeat ? newId() : around.repeat,
+    });
+    return work.run(() => execution.run());
   };
-  const execute = (): Outcome =>
-    runningHandler.forTenant(tenantOf(run), () => nodes.run(node, () => execution.run()));
-  if (!tracing.used) return execute();
   const parent = run.trace?.run === run.run ? run.trace.parent : undefined;
-  const span = tracing.begin(
+  const span = beginSpan(
     () => ({
       name: `step ${task.node}`,
       attributes: {

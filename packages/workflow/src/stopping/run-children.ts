@@ -1,6 +1,6 @@
 import {
+  cancelChild,
   mapConcurrently,
-  runningHandler,
   settledWithin,
   type RunChild,
   type ThreadHandover,
@@ -97,7 +97,7 @@ export class RunChildren {
       Promise.all([
         this.#recorder.handover?.withdrawQuestions?.(parent, "was canceled"),
         mapConcurrently(children, AT_ONCE, async (child) =>
-          runningHandler.cancelChild(child, parent, this.#client),
+          cancelChild(child, parent, this.#client),
         ),
       ]),
     );

@@ -1,4 +1,4 @@
-import { MeshError, quote, runningHandler, toMs, type Duration } from "@plexus/core";
+import { MeshError, currentWork, quote, toMs, type Duration } from "@plexus/core";
 import type { z } from "zod";
 import type { NodeContext, QuestionOptions, WaitOptions } from "../model/context.ts";
 import type { Offer, Wait } from "../model/run.ts";
@@ -73,7 +73,7 @@ export class NodeWaits {
       () => ({ kind: "time", op: 0, until }),
       () => ({ answer: null }),
     );
-    runningHandler.identity()?.slept(toMs(duration));
+    currentWork().request?.slept(toMs(duration));
   }
 
   waitFor<Value>(name: string, options: EventOptions<Value>): Value | undefined {

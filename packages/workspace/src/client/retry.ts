@@ -3,10 +3,10 @@ import {
   MeshError,
   backoffMs,
   canceledError,
+  currentWork,
   isMeshError,
   onAbort,
   raceSignal,
-  runningHandler,
   sleep,
   toMs,
   type Write,
@@ -97,7 +97,7 @@ async function begin(
   const over = new AbortController();
   const late = new MeshError("TIMEOUT", `A transaction: no answer within ${ms} ms.`);
   // In stored work, the command's own default timeout outlasts an outage of the brokers.
-  const isPatient = timeout === undefined && (runningHandler.inTask() || runningHandler.inNode());
+  const isPatient = timeout === undefined && currentWork().onWait.outlastsDelays;
   const timer = isPatient ? undefined : setTimeout(() => over.abort(late), ms);
   const stop = onAbort(signal, () => {
     const text = "A transaction: the caller gave up.";

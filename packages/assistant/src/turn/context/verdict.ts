@@ -2,9 +2,9 @@ import {
   MeshError,
   WAIT_DETAILS,
   conversationAt,
+  currentWork,
   isUnclear,
   outageOf,
-  runningHandler,
   toMeshError,
   withFacts,
   withTimeout,
@@ -129,7 +129,7 @@ async function verdictOf<Subject>(
 
 /** The error of a turn whose check has failed. For an unattended turn it keeps what decides between a wait and another attempt. */
 function failureOf(thrown: MeshError, text: string): MeshError {
-  if (!runningHandler.inUnattendedStep()) return new MeshError("AGENT_FAILED", text);
+  if (!currentWork().step?.onWait.isUnattended) return new MeshError("AGENT_FAILED", text);
   const { code, retryable, details } = thrown;
   const kept = Object.entries(details ?? {}).filter(([field]) => WAIT_DETAILS.has(field));
   const failure = new MeshError(code, text, {

@@ -1,5 +1,5 @@
 import { AsyncLocalStorage } from "node:async_hooks";
-import { runningHandler } from "./running-handler.ts";
+import { currentWork } from "./work.ts";
 
 /**
  * How long a call, a tool or a model may be silent if no timeout is set, in ms. The other defaults for slow answers are multiples of
@@ -23,7 +23,7 @@ let waiters: AsyncLocalStorage<Waiter> | undefined;
 
 /** Returns the waiters of the running code other than its handler: the enclosing tools, and the callers that wait for its run. */
 export function enclosingWaiter(): Waiter | undefined {
-  return waiters?.getStore() ?? runningHandler.node();
+  return waiters?.getStore() ?? currentWork().step;
 }
 
 /** True inside a tool that times out if it stays silent. */
@@ -33,7 +33,7 @@ export function inAwaitedTool(): boolean {
 
 /** Returns a waiter that renews the default timeouts of the running handler and its tools. */
 export function runningWaiters(): Waiter {
-  const [handler, tools] = [runningHandler.identity(), enclosingWaiter()];
+  const [handler, tools] = [currentWork().request, enclosingWaiter()];
   return {
     renew() {
       handler?.renew();
@@ -57,7 +57,7 @@ export function awaitedBy<T>(waiter: Waiter, work: () => T): T {
  * limits of its own, such as a call of a model.
  */
 export function keepWaiting(unless: () => boolean = () => false): () => void {
-  if ((runningHandler.identity() ?? enclosingWaiter()) === undefined) return () => undefined;
+  if ((currentWork().request ?? enclosingWaiter()) === undefined) return () => undefined;
   const waiting = runningWaiters();
   const renew = (): void => {
     if (!unless()) waiting.renew();

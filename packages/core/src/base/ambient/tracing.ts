@@ -1,3 +1,6 @@
+import type { RunningSpan, RunningStep } from "./work-parts.ts";
+import { currentWork, type Work } from "./work.ts";
+
 /** The attributes of a span, named by OpenTelemetry's conventions. */
 export type SpanAttributes = Record<string, string | number | boolean | undefined>;
 
@@ -38,33 +41,56 @@ export interface SpanPlace {
   readonly discreet?: boolean | undefined;
 }
 
-/** The step of a graph that is being executed. */
-export interface RunningStep {
-  readonly graph: string;
-  readonly thread: string;
-  readonly run: string;
-  /** The step's id within the run, such as `3:0`. */
-  readonly step: string;
+interface Tracer {
+  begin(describe: () => SpanStart, parent?: string, discreet?: boolean): OpenSpan | undefined;
 }
 
-/** Lets packages that do not import the mesh take part in traces. The mesh replaces these default implementations. */
-export const tracing = {
-  /** True once this process records spans or model calls. Until then, steps of graphs skip the bookkeeping for traces. */
-  used: false,
-  step: (): RunningStep | undefined => undefined,
-  /** The running attempt of a node, unless the node has since called another handler. For `discreet`, see {@link SpanPlace}. */
-  attempt: ():
-    | (RunningStep & { readonly attempt: number; readonly discreet: boolean })
-    | undefined => undefined,
-  /** Starts a span. Returns undefined if the trace is not recorded. */
-  begin: (_describe: () => SpanStart, _place?: SpanPlace): OpenSpan | undefined => undefined,
-  /** The traceparent of the running work, if its trace is recorded. */
-  sampled: (): string | undefined => undefined,
-  /** The trace of the running work, recorded or not, and the id of the call, task or event that is being handled. */
-  origin: (): Partial<RunningStep> & { readonly trace?: string; readonly handled?: string } => ({
-    ...tracing.step(),
-  }),
-};
+/** The tracers of this process's open connections, by client id. */
+export const tracers = new Map<string, Tracer>();
+
+/** Starts a span. Returns undefined if the trace is not recorded. */
+export function beginSpan(describe: () => SpanStart, place: SpanPlace = {}): OpenSpan | undefined {
+  if (tracers.size === 0) return undefined;
+  const above = openSpanOf(currentWork())?.recorder?.client;
+  const tracer = tracers.get(place.client ?? "") ?? tracers.get(above ?? "");
+  return tracer?.begin(describe, place.parent, place.discreet);
+}
+
+/** The innermost open span. Work that outlives its span, such as a timer, no longer belongs to it. */
+function openSpanOf({ span, handler }: Work): RunningSpan | undefined {
+  return span?.ended === false ? span : handler?.span;
+}
+
+/** The traceparent for a message that the work sends, or undefined if that starts a new trace. */
+export function outgoingTrace(work: Work): string | undefined {
+  return (openSpanOf(work) ?? work.request)?.traceparent;
+}
+
+/** The traceparent of the work, if its trace is recorded. */
+export function sampledTrace(work: Work): string | undefined {
+  const traceparent = openSpanOf(work)?.traceparent;
+  return traceparent && isSampled(traceparent) ? traceparent : undefined;
+}
+
+/** The work's step, its trace, recorded or not, and the id of the call, task or event it handles. */
+export function traceOrigin(
+  work: Work,
+): Partial<RunningStep> & { readonly trace?: string; readonly handled?: string } {
+  const { step, request } = work;
+  const traceparent = outgoingTrace(work);
+  return {
+    ...step?.name,
+    ...(traceparent && { trace: traceIdOf(traceparent) }),
+    ...(request && { handled: request.id }),
+  };
+}
+
+/** True for the trace flags 03 and 83, with which a mesh marks a recorded trace. */
+export function isSampled(traceparent: string): boolean {
+  return traceparent.endsWith("03") || traceparent.endsWith("83");
+}
+
+export const traceIdOf = (traceparent: string): string => traceparent.slice(3, 35);
 
 /** Runs `work` in the span, if there is a span, and ends or fails the span with the work's outcome. */
 export function inSpan<T>(span: OpenSpan | undefined, work: () => T): T {

@@ -1,5 +1,6 @@
 import {
   MeshError,
+  currentWork,
   escapeKey,
   toMeshError,
   token,
@@ -253,8 +254,7 @@ export class OpenJournal implements JournalClient {
   }
 
   #lineage(): Uint8Array | undefined {
-    const scope = currentScope();
-    return scope && this.#context.services.runtime.chains.appended(scope, this.#journal.name);
+    return this.#context.services.runtime.chains.appended(currentWork(), this.#journal.name);
   }
 
   get #maxPayload(): number {

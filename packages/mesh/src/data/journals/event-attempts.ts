@@ -1,5 +1,6 @@
 import {
   MAX_DEATHS,
+  ON_WAIT,
   keptOf,
   patienceOf,
   raceSignal,
@@ -143,8 +144,7 @@ export class EventAttempts implements AttemptedWork<boolean> {
     const { metrics, log, halts } = runtime;
     const scope = (this.scope = new Scope(this.#handled, Infinity, log));
     scope.work = attempt;
-    scope.unattended = true;
-    scope.durable = true; // its model calls wait for a slot and for a slow answer
+    scope.onWait = ON_WAIT.patient;
     scope.recorded = this.effects.begin(scope, {
       attempt: this.#attempt,
       isAutomatic: this.#isAutomatic,

@@ -1,10 +1,12 @@
 import {
   KINDS,
   MeshError,
+  currentWork,
   decodePayload,
   encodePayload,
   escapeKey,
   keyBucket,
+  outgoingTrace,
   unpackEvent,
   type Envelope,
   type EnvelopeFields,
@@ -14,7 +16,6 @@ import {
 } from "@plexus/core";
 import type { z } from "zod";
 import { nowUs } from "../../base/clock.ts";
-import { currentScope, outgoingTrace } from "../../runtime/handler-context.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
 import type { KeyWaitOptions, PersonalKeys } from "../../runtime/personal-keys.ts";
 import { labelOf, type PersonalKey } from "../../base/personal-key.ts";
@@ -90,7 +91,7 @@ export function recordFields(
     name: journal,
     sentAt: nowUs(),
     parents: parents.length > 0 ? parents : undefined,
-    trace: outgoingTrace(currentScope()),
+    trace: outgoingTrace(currentWork()),
     payload,
     seq: append.count,
     lineage: append.lineage,

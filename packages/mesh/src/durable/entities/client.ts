@@ -4,10 +4,12 @@ import {
   KINDS,
   MeshError,
   Workspaces,
+  currentWork,
   escapeKey,
   fingerprint,
   isMeshError,
   keyBucket,
+  outgoingTrace,
   overloaded,
   partitionOf,
   toMs,
@@ -26,7 +28,7 @@ import { isSecret, type Cipher, type FollowUp, type Once } from "../../runtime/s
 import { afterStallCheck, cipherOf, sendOnce } from "../../runtime/send-once.ts";
 import { noteThread } from "../../runtime/sends/used-threads.ts";
 import { outsideSchema } from "../../base/schema-issues.ts";
-import { currentScope, outgoingTrace } from "../../runtime/handler-context.ts";
+import { currentScope, scopeOf } from "../../runtime/handler-context.ts";
 import { EntityCall } from "./command-call.ts";
 import type { CommandOptions, EntityRoute } from "./command-route.ts";
 import {
@@ -348,7 +350,7 @@ export class EntityCaller {
     const print = this.#print(name, input, options);
     const command = { id: validateCommandId(id), after: 0, input: encodeInput(input), print };
     const contentType = this.#contentType(name, input);
-    const lineage = this.#services.runtime.chains.inherit(currentScope(), this.#entity.name, name);
+    const lineage = this.#services.runtime.chains.inherit(currentWork(), this.#entity.name, name);
     if (this.#sending >= MAX_SENDING) {
       throw overloaded(`${MAX_SENDING} commands wait to be stored. Await them.`);
     }
@@ -388,7 +390,8 @@ export class EntityCaller {
       ? await runtime.personalKeys.ensure(keyBucket("agent", entity), escapeKey(key), { untilMs })
       : undefined;
     const envelopeId = newId();
-    const scope = currentScope();
+    const work = currentWork();
+    const scope = scopeOf(work);
     const bytes = Buffer.from(
       envelopeBytes({
         kind: KINDS.task_delegation,
@@ -399,7 +402,7 @@ export class EntityCaller {
         sentAt: nowUs(),
         trace:
           runtime.spans?.sent("command", envelopeId, entity, sent.name) ??
-          outgoingTrace(scope) ??
+          outgoingTrace(work) ??
           ulidToTraceparent(envelopeId),
         payload: commandPayload(personal ? encryptSent(personal, command) : command),
         ...sent,

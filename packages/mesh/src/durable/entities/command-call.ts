@@ -2,12 +2,13 @@ import { partitionTarget } from "../../data/partitions/command.ts";
 import {
   KINDS,
   canceledError,
+  currentWork,
   enclosingWaiter,
+  outgoingTrace,
   silence,
   toMs,
   MeshError,
   enclosingTimeouts,
-  runningHandler,
   fromWireError,
   isMeshError,
   onAbort,
@@ -21,7 +22,6 @@ import {
 } from "@plexus/core";
 import { storedWork } from "../../runtime/deadline.ts";
 import { nowMs, nowUs } from "../../base/clock.ts";
-import { currentScope, type Scope, outgoingTrace } from "../../runtime/handler-context.ts";
 import { depthBelow } from "../../runtime/chains/chain-rules.ts";
 import { sendControl } from "../../runtime/control/control-message.ts";
 import { WAS_READ, commandPayload, type SentCommand } from "../../data/partitions/command.ts";
@@ -35,6 +35,7 @@ import { newId } from "../../runtime/runtime.ts";
 import { CommandDelivery } from "./command-delivery.ts";
 import type { CommandOptions, EntityRoute } from "./command-route.ts";
 import { findObstacle, hostLost, noHost, warnOfNoHost } from "./missing-host.ts";
+import { scopeOf } from "../../runtime/handler-context.ts";
 
 /** The shortest wait before resending a command, which may have reached a hung former owner. The wait is half the time so far. */
 const SILENT_MS = 100;
@@ -61,13 +62,13 @@ export class EntityCall implements Pending {
   #finalDeadlineMs: number;
   /** The latest time to which a handler that is waiting for a model may extend the deadline. */
   readonly #limitMs: number;
+  readonly #work = currentWork();
+  readonly #scope = scopeOf(this.#work);
   /** The key of the effect that sends the command. */
-  readonly #effect = currentScope()?.effectKey;
+  readonly #effect = this.#scope?.effectKey;
   readonly #tools = enclosingWaiter();
-  readonly #inUnattendedStep = runningHandler.inUnattendedStep();
-  readonly #isStored = storedWork();
+  readonly #isStored = storedWork(this.#work);
   #hasOutlasted = false;
-  readonly #scope: Scope | undefined;
   readonly #span: OpenSpan | undefined;
   readonly #trace: string;
   #lineage: Heritage | undefined;
@@ -95,8 +96,7 @@ export class EntityCall implements Pending {
     this.#maxLost = command.input === undefined ? Infinity : MAX_LOST; // a query for an outcome cannot crash its owner
     this.#subject = runtime.subjects.rpcPartition(entity, name, partition);
     this.#partition = partitionTarget(entity, partition);
-    this.#scope = currentScope();
-    const parent = runtime.spans?.running() ?? outgoingTrace(this.#scope);
+    const parent = runtime.spans?.running() ?? outgoingTrace(this.#work);
     this.#span = runtime.spans?.request(parent, "command", this.id, entity, route);
     this.#trace = this.#span?.traceparent ?? parent ?? ulidToTraceparent(this.id);
     const timeoutMs = timeout === undefined ? route.timeoutMs : toMs(timeout);
@@ -115,8 +115,7 @@ export class EntityCall implements Pending {
     }
     if (this.#scope) this.#cleanup.push(this.#scope.onCancel((reason) => this.#cancel(reason)));
     if (this.#scope?.beginSend) this.#cleanup.push(this.#scope.beginSend());
-    const mayWait = this.#inUnattendedStep ?? this.#scope?.durable;
-    for (const { commands } of mayWait ? enclosingTimeouts() : []) {
+    for (const { commands } of this.#work.onWait.outlastsHosts ? enclosingTimeouts() : []) {
       commands.add(this);
       this.#cleanup.push(() => commands.delete(this));
     }
@@ -128,7 +127,7 @@ export class EntityCall implements Pending {
     if (canceled !== undefined) this.#cancel(canceled);
     else {
       const { runtime, entity, name } = this.#route;
-      runtime.chains.dispatch(this, this.#scope, entity, name);
+      runtime.chains.dispatch(this, this.#work, entity, name);
     }
     return this.#settled.promise;
   }
@@ -273,7 +272,8 @@ export class EntityCall implements Pending {
   get #isRepeatable(): boolean {
     const { makesOwnIds, isIdUnstored } = this.#route;
     if (this.#options.id === undefined || makesOwnIds || isIdUnstored) return false;
-    return this.#inUnattendedStep || (this.#scope?.durable === true && !this.#scope.ended);
+    const { step, handler } = this.#work;
+    return step?.onWait.isUnattended || (handler?.durable === true && !handler.ended);
   }
 
   get #what(): string {

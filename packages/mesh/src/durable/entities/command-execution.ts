@@ -2,6 +2,7 @@ import type { Arrived } from "../../data/partitions/command.ts";
 import {
   MeshError,
   decodeCopy,
+  handlerOnWait,
   isMeshError,
   isSameInput,
   quote,
@@ -146,8 +147,8 @@ class CommandRun {
     if (durable) {
       const personalKey = () =>
         active.encrypts ? active.log.personalKey("ensure", active.token) : undefined;
-      scope.durable = scope.unattended = true;
-      scope.patience = patienceOf("nobody", commandRetry(context.host.contract, name));
+      const patience = patienceOf("nobody", commandRetry(context.host.contract, name));
+      scope.onWait = handlerOnWait(patience, true);
       if (durable.postponed || attempt > 1 || this.wasInterrupted) scope.repeat = newId();
       scope.recorded = durable.effects.begin(scope, {
         attempt,

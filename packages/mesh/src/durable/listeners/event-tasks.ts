@@ -3,6 +3,7 @@ import {
   KINDS,
   encodePayload,
   fillDefaults,
+  isSampled,
   ulidToTraceparent,
   typeWithUnknownFields,
   type Envelope,
@@ -37,7 +38,7 @@ import { OWN_LANE, TaskPlacement } from "../tasks/placement.ts";
 import { tenantOfTask } from "../tasks/tenant.ts";
 import { MAX_TEXT, isMalformed, type EventReader, type ReadEvent } from "./event-reader.ts";
 import { durabilityOf, type ListenerSubscription } from "./subscription.ts";
-import { isSampled, isTraceparent } from "../../base/traceparent.ts";
+import { isTraceparent } from "../../base/traceparent.ts";
 import { taskLineage } from "./task-lineage.ts";
 
 /** The events of one task, in order. */

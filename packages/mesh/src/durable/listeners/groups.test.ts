@@ -1,12 +1,4 @@
-import {
-  MeshError,
-  agent,
-  runningHandler,
-  sleep,
-  topic,
-  type Flow,
-  type Gather,
-} from "@plexus/core";
+import { MeshError, agent, currentWork, sleep, topic, type Flow, type Gather } from "@plexus/core";
 import { expect, test, vi } from "vitest";
 import { z } from "zod";
 import { gate, inTurn, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
@@ -148,7 +140,7 @@ test("tenants take turns", async () => {
   const [mesh, order, release] = [await meshes.join(), [] as unknown[], gate()];
   await mesh.host(
     single(),
-    { read: () => (order.push(runningHandler.tenant()), release.opened.then(() => sleep(20))) },
+    { read: () => (order.push(currentWork().tenant), release.opened.then(() => sleep(20))) },
     { taskConcurrency: 1 },
   );
   await Promise.all(

@@ -1,4 +1,12 @@
-import { MeshError, agent, runningHandler, sleep, topic, type Listening } from "@plexus/core";
+import {
+  MeshError,
+  agent,
+  currentWork,
+  forTenant,
+  sleep,
+  topic,
+  type Listening,
+} from "@plexus/core";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { gate, inTurn, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
@@ -319,10 +327,10 @@ test("tenantConcurrency limits the events of each publishing tenant", async () =
     capabilities: { sort: { on: Tickets, durable: { tenantConcurrency: 1 } } },
   });
   const [running, release] = [[] as unknown[], gate()];
-  await mesh.host(Triage, { sort: () => (running.push(runningHandler.tenant()), release.opened) });
-  await runningHandler.forTenant("big", () => publish(mesh, ["a", "b", "c"], 1));
+  await mesh.host(Triage, { sort: () => (running.push(currentWork().tenant), release.opened) });
+  await forTenant("big", () => publish(mesh, ["a", "b", "c"], 1));
   await expect.poll(() => running).toEqual(["big"]);
-  await runningHandler.forTenant("small", () => publish(mesh, ["d"], 1));
+  await forTenant("small", () => publish(mesh, ["d"], 1));
   await expect.poll(() => running).toEqual(["big", "small"]);
   release.open();
   await expect.poll(() => running).toHaveLength(4);

@@ -1,6 +1,13 @@
-import { MeshError, backoffMs, buildRing, isMeshError, needing, sleep } from "@plexus/core";
+import {
+  MeshError,
+  NO_WORK,
+  backoffMs,
+  buildRing,
+  isMeshError,
+  needing,
+  sleep,
+} from "@plexus/core";
 import { unlessConflict } from "../../base/expected-errors.ts";
-import { runInScope } from "../../runtime/handler-context.ts";
 import { isTransientWriteError } from "../../runtime/retry-until-decided.ts";
 import { assertCanFetch } from "../../transport/connection/permission-probe.ts";
 import { Dispatcher } from "./dispatcher.ts";
@@ -126,7 +133,7 @@ export class Listener {
     }
     if (isLeading && this.#term === undefined) {
       const { signal } = (this.#term = new AbortController());
-      const dispatch = () => runInScope(undefined, () => this.#dispatch(signal));
+      const dispatch = () => NO_WORK.run(() => this.#dispatch(signal));
       this.#dispatching = this.#dispatching.then(dispatch);
     }
   }

@@ -3,6 +3,7 @@
 // next host finds the letter and publishes the event under the same id.
 import { hash } from "node:crypto";
 import {
+  NO_WORK,
   eventOfCascade,
   fromWireError,
   packLineage,
@@ -16,7 +17,6 @@ import {
 } from "@plexus/core";
 import { ifReadable } from "../../base/expected-errors.ts";
 import { inWords } from "../../runtime/encrypted-task.ts";
-import { runInScope } from "../../runtime/handler-context.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
 import { summarize } from "../dead-letters/dead-letter.ts";
 import { eventOf } from "../tasks/message.ts";
@@ -41,7 +41,7 @@ export async function publishLetterEvent(run: EndingRun, error: MeshError): Prom
   };
   const lineages = [lineageOf(run, topic)];
   const publish = () => Array.fromAsync(runtime.emitted.publish(emitted, lineages, 0));
-  await run.record(`of topic ${topic.name}`, () => runInScope(undefined, publish));
+  await run.record(`of topic ${topic.name}`, () => NO_WORK.run(publish));
 }
 
 /**

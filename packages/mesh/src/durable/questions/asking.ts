@@ -1,5 +1,6 @@
 import { randomUUID } from "node:crypto";
 import {
+  currentWork,
   noteProgress,
   DEFAULT_TENANT,
   MeshError,
@@ -15,7 +16,7 @@ import {
   toJson,
   toJsonSchema,
   toMs,
-  tracing,
+  traceOrigin,
 } from "@plexus/core";
 import { z } from "zod";
 import { problemOf } from "../../base/json-schema-problem.ts";
@@ -78,7 +79,7 @@ export class Asking {
       options.tenant === undefined
         ? (currentTenant() ?? DEFAULT_TENANT)
         : checkName("tenant", options.tenant);
-    const { trace, handled } = tracing.origin();
+    const { trace, handled } = traceOrigin(currentWork());
     const [value, askedAt] = [toJson(question), Date.now()];
     const fresh = {
       asked: {

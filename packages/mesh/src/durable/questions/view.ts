@@ -1,7 +1,6 @@
-import { conversationAt, toJson, toMs } from "@plexus/core";
+import { conversationAt, namedTenant, toJson, toMs } from "@plexus/core";
 import { taskOf } from "@plexus/workflow/questions";
 import { problemOf } from "../../base/json-schema-problem.ts";
-import { namedTenant } from "../../runtime/handler-context.ts";
 import type { Note } from "./notes.ts";
 import type { Question, QuestionRule } from "./question.ts";
 import { expiryByRule, ruleFor } from "./rules.ts";

@@ -1,6 +1,5 @@
-import { SCHEDULES_OF, type MeshError } from "@plexus/core";
+import { NO_WORK, SCHEDULES_OF, type MeshError } from "@plexus/core";
 import type { Election } from "../../data/leases/election.ts";
-import { runInScope } from "../../runtime/handler-context.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import type { Session } from "../../session.ts";
 
@@ -94,7 +93,7 @@ export class ScheduleElections {
     for (const agent of scheduled.filter((one) => !this.has(one) && wanted(one))) {
       this.#elections.set(
         agent,
-        runInScope(undefined, () => this.#stand(agent)),
+        NO_WORK.run(() => this.#stand(agent)),
       ); // leave the scope of any handler that has set the schedule
     }
     const changes = [...this.#elections].map(async ([agent, election]) => {

@@ -2,8 +2,8 @@ import {
   DEFAULT_TENANT,
   MeshError,
   entity,
+  forTenant,
   getOrInsert,
-  runningHandler,
   type Entity,
 } from "@plexus/core";
 import { z } from "zod";
@@ -38,8 +38,7 @@ export class ScheduledWork implements Work {
     const key = `${name}-${time}${manual ? "-manual" : ""}`;
     const input = inputAt(await withInput(this.#session, schedule), due);
     const tenant = schedule.tenant ?? (manual ? owningTenant() : DEFAULT_TENANT);
-    if ("graph" in target)
-      return runningHandler.forTenant(tenant, () => this.#run(schedule, key, input));
+    if ("graph" in target) return forTenant(tenant, () => this.#run(schedule, key, input));
     // A leader of 0.9.0 fires without the tenant, and may have died before it noted this firing.
     const plainId = keyedId(target.agent, target.capability, `schedule:${key}`);
     const { store } = this.#session.tasks.services(target.agent);
@@ -72,9 +71,7 @@ export class ScheduledWork implements Work {
   async cancel(schedule: Definition, id: string): Promise<void> {
     const reason = `Schedule ${schedule.name} has fired again.`;
     if ("graph" in schedule.target)
-      await runningHandler.forTenant(undefined, () =>
-        this.#command(schedule, id, "cancel", { reason }),
-      );
+      await forTenant(undefined, () => this.#command(schedule, id, "cancel", { reason }));
     else await this.#session.tasks.open(id, agentOf(schedule)).cancel();
   }
 

@@ -2,11 +2,12 @@ import {
   decodeRecorded,
   isEffectName,
   readFrame,
+  traceIdOf,
   ulidToHex,
   type Envelope,
   type RecordOrigin,
 } from "@plexus/core";
-import { isTraceparent, traceIdOf } from "../../base/traceparent.ts";
+import { isTraceparent } from "../../base/traceparent.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
 import { assertTaskWithinLimits, limitsOf } from "./capability-limits.ts";
 import { splitRecords } from "../dead-letters/reruns.ts";

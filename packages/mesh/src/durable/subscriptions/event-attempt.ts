@@ -1,6 +1,7 @@
 import {
   concludeAttempt,
   decodeCopy,
+  handlerOnWait,
   isParked,
   runAttempt,
   toMeshError,
@@ -118,7 +119,7 @@ export class EventAttempt implements AttemptedWork {
     this.member.countReceived();
     if (runtime.halts.skips(this.scope, topic.name)) return { value: undefined };
     this.scope.work = attempt;
-    this.scope.patience = this.member.failures.patience;
+    this.scope.onWait = handlerOnWait(this.member.failures.patience, true);
     if (this.event.attempt > 1 || this.event.history.length > 0) this.scope.repeat = newId();
     const traced = runtime.spans?.around(handler, this.scope, "event", topic);
     const ending = runHandler(this.scope, traced ?? handler, this.value);

@@ -25,7 +25,6 @@ export class EventScope extends StoredEvent<EventMessage> implements NamedEventC
   constructor(event: OpenEvent, read: ReadEvent, isLast: boolean) {
     super(read.envelope, read.message, read, event.records.services.runtime.log);
     const { attempt } = event;
-    this.unattended = true;
     this.recorded = event.effects.begin(this, { attempt, isLast });
     this.#event = event;
   }

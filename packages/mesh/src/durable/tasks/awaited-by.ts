@@ -1,4 +1,4 @@
-import { backoffMs, runningHandler, tracing } from "@plexus/core";
+import { backoffMs, currentWork } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { sendTaskControl } from "../../runtime/control/control-message.ts";
 import { currentScope } from "../../runtime/handler-context.ts";
@@ -16,7 +16,7 @@ export const MAX_REPEAT_MS = 4_000;
  * slot in a concurrency limit. Repeats the notice, since the parent may move to another host. Returns a function that stops this.
  */
 export function notifyAwaitedByRun(runtime: Runtime, child: string): (() => void) | undefined {
-  const parent = /^task@([0-9A-Z]{26})$/.exec(tracing.step()?.thread ?? "")?.[1];
+  const parent = /^task@([0-9A-Z]{26})$/.exec(currentWork().step?.name.thread ?? "")?.[1];
   if (parent === undefined) return undefined;
   let timer: NodeJS.Timeout;
   const notifyLater = (attempt: number): void => {
@@ -35,7 +35,7 @@ export function notifyAwaitedByRun(runtime: Runtime, child: string): (() => void
  * Sends nothing while the waiter occupies no limit. Returns a function that stops the messages.
  */
 export function notifyHeldLimits(runtime: Runtime, child: string): (() => void) | undefined {
-  const [scope, run] = [currentScope(), runningHandler.run()];
+  const [scope, run] = [currentScope(), currentWork().step?.run];
   if (!scope?.executesTask && run === undefined) return undefined;
   let timer: NodeJS.Timeout;
   let sent = { labels: "", pauseMs: 0, againMs: 0 };

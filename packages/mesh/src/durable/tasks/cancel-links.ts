@@ -1,6 +1,6 @@
 // A cancel link names a child task or workflow run that is canceled with the task. It is an empty note among the task's effects, with
 // all its data in the subject, because a submitter may list those subjects but may not read the messages.
-import { cascadeOf, runningHandler, type Heritage } from "@plexus/core";
+import { cascadeOf, currentWork, type Heritage } from "@plexus/core";
 import { ifReadable, unlessConflict } from "../../base/expected-errors.ts";
 import { noneWithoutStream } from "../../transport/jetstream/error.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
@@ -70,7 +70,7 @@ export function otherCascade({ data }: StoredMessage, submission: Heritage | und
 
 /** Returns the parent ids for a task that the running handler or node submits now. */
 export function runningParents(): string[] {
-  const [scope, run] = [currentScope(), runningHandler.run()];
+  const [scope, run] = [currentScope(), currentWork().step?.run];
   return [...(scope ? [scope.id] : []), ...(run ? [parentId(run.name)] : [])];
 }
 
@@ -81,7 +81,7 @@ export function parentId(name: string): string {
 
 /** Inside a workflow node, links a task to the run so that both are canceled together. Returns a function to call when the task ends. */
 export function linkToRun({ runtime }: TaskServices, task: string): (() => void) | undefined {
-  const run = runningHandler.run();
+  const run = currentWork().step?.run;
   if (run === undefined) return undefined;
   const { mesh, owner } = runtime.subjects;
   const child = { mesh, task, ...(owner !== undefined && { agent: owner }) };

@@ -2,6 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import {
   KINDS,
   MeshError,
+  NO_WORK,
   backoffMs,
   canceledError,
   ignoring,
@@ -13,7 +14,6 @@ import {
 import { nowMs } from "../../base/clock.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { sendTaskControl } from "../../runtime/control/control-message.ts";
-import { runInScope } from "../../runtime/handler-context.ts";
 import { envelopeBytes, readEnvelope, submitterOf } from "../../runtime/stored-envelope.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { dropInput } from "./large-values.ts";
@@ -60,7 +60,7 @@ export class Cancellation {
 
   /** Returns false if the task had already ended. If it was canceled earlier, finishes any steps that the earlier cancel left undone. */
   async cancel(services: TaskServices, id: string): Promise<boolean> {
-    const canceled = await runInScope(undefined, () => this.#cancel(services, id, new Set()));
+    const canceled = await NO_WORK.run(() => this.#cancel(services, id, new Set()));
     if (canceled === undefined) throw noTask(id);
     return canceled;
   }
@@ -105,7 +105,7 @@ export class Cancellation {
     const untilMs = nowMs() + INSIST_MS;
     for (let attempt = 1; !link.closed; attempt++) {
       const cancelLinked = () => this.#cancelLinked(services, id, why, new Set([id]), known);
-      const failures = await runInScope(undefined, cancelLinked);
+      const failures = await NO_WORK.run(cancelLinked);
       if (failures.length === 0 || link.closed) return;
       if (nowMs() > untilMs || failures.every((one) => isMeshError(one, "UNAUTHORIZED"))) {
         const fields = { err: failures[0], task: id };

@@ -1,6 +1,5 @@
-import { KINDS, fromWireError, isMeshError, type MeshError } from "@plexus/core";
+import { KINDS, fromWireError, isMeshError, waitingFor, type MeshError } from "@plexus/core";
 import type { Envelope, TaskState, WireError } from "@plexus/core";
-import { waitingFor } from "../../runtime/handler-context.ts";
 import { finalState, type TaskNotification } from "./message.ts";
 
 /** An event in the life of a task. */

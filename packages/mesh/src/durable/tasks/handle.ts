@@ -10,6 +10,7 @@ import {
   toMeshError,
   toTimerMs,
   validate,
+  waitingFor,
   withFacts,
   type Envelope,
   type Duration,
@@ -39,7 +40,7 @@ import type { StalledHosts } from "./stalled.ts";
 import type { TaskServices } from "./services.ts";
 import { noTask, type TaskWatch } from "./watch.ts";
 import { outsideSchema } from "../../base/schema-issues.ts";
-import { currentScope, waitingFor, type Scope } from "../../runtime/handler-context.ts";
+import { currentScope, type Scope } from "../../runtime/handler-context.ts";
 import { renewWhileReceiving, queryHosts, type RunReport } from "./host-query.ts";
 import { clearResult } from "../../runtime/encrypted-task.ts";
 

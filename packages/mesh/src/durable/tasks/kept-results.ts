@@ -3,7 +3,7 @@
 import {
   KINDS,
   MeshError,
-  runningNode,
+  currentWork,
   type AwaitedResult,
   type AwaitedResults,
   type EffectRecord,
@@ -45,7 +45,7 @@ const OPEN = "@open-";
 
 /** The awaited results of the running node and of the running handler. */
 export function runningWaiters(): readonly AwaitedResults[] {
-  return [runningNode.results(), currentScope()?.awaited()].filter((one) => !!one);
+  return [currentWork().step?.results, currentScope()?.awaited()].filter((one) => !!one);
 }
 
 /** A task, with the work that has submitted it or waits for it. */

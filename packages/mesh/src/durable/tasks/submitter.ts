@@ -4,14 +4,15 @@ import {
   KINDS,
   PRIORITIES,
   belowKey,
+  currentWork,
   encodeChecked,
   fingerprint,
   hasCountedCalls,
   keyBucket,
   isMeshError,
+  outgoingTrace,
   resolveDurability,
   resolveRetry,
-  runningHandler,
   toMs,
   type Agent,
   typeWithUnknownFields,
@@ -19,7 +20,7 @@ import {
   validate,
 } from "@plexus/core";
 import { nowMs, nowUs } from "../../base/clock.ts";
-import { currentScope, currentTenant, outgoingTrace } from "../../runtime/handler-context.ts";
+import { currentScope, currentTenant, scopeOf } from "../../runtime/handler-context.ts";
 import type { Peer } from "../../runtime/directory.ts";
 import {
   currentOfKey,
@@ -129,8 +130,8 @@ export class TaskSubmitter implements HandleOwner {
     const untilMs = nowMs() + toMs(options.timeout ?? SUBMIT_TIMEOUT_MS);
     const due = dueAt(options);
     const delayMs = due === undefined ? 0 : Math.max(0, due - Date.now());
-    const scope = options.detached === true ? undefined : currentScope();
-    const lineage = runtime.chains.inherit(scope, contract.name, name, 0, {
+    const lineage = runtime.chains.inherit(currentWork(), contract.name, name, 0, {
+      detached: options.detached,
       budget: options.budget,
       tenant: options.tenant,
       delayMs,
@@ -153,7 +154,7 @@ export class TaskSubmitter implements HandleOwner {
     if (![undefined, "keep", "anew"].includes(options.ifCanceled)) {
       throw new MeshError("INVALID_INPUT", 'ifCanceled is "keep" or "anew".');
     }
-    if (key === undefined) scope?.noteUnrecorded();
+    if (key === undefined && options.detached !== true) currentScope()?.noteUnrecorded();
     const whose = wanted ? ANY : contract.name;
     const owner = options.tenant ?? currentTenant() ?? DEFAULT_TENANT;
     const plainId =
@@ -209,7 +210,8 @@ export class TaskSubmitter implements HandleOwner {
       runtime.directory.candidates(contract.name, name).slice(0, 1),
     );
     // An earlier execution of the handler has paid for a task that it has submitted with this key.
-    const mayBePaid = key !== undefined && runningHandler.isRepeat() && hasCountedCalls(lineage);
+    const isRepeat = currentWork().repeat !== undefined;
+    const mayBePaid = key !== undefined && isRepeat && hasCountedCalls(lineage);
     const find = () => services.retryUntilDecided(() => store.find(id), { untilMs });
     const isRedirected = id !== plainId;
     const isPaid = isRedirected || (mayBePaid && (await find()) !== undefined);
@@ -252,7 +254,7 @@ export class TaskSubmitter implements HandleOwner {
       linkToRun(services, id);
       await Promise.all([
         parent?.addCancelLink(childLink(services, id)),
-        runningHandler.run()?.stored(),
+        currentWork().step?.run?.stored(),
       ]);
     }
     if (blob) await services.retryUntilDecided(() => blob.keep(), { untilMs });
@@ -283,7 +285,7 @@ export class TaskSubmitter implements HandleOwner {
       headers[RETRY] = JSON.stringify(options.retry);
     }
     if (options.unattended) headers[UNATTENDED] = "1";
-    else if (runningHandler.isPatient()) headers[UNATTENDED] = BY_PARENT;
+    else if (currentWork().onWait.outlastsOutages) headers[UNATTENDED] = BY_PARENT;
     else if (parent?.statedAttempts && leavesWaitOpen(options.retry, capability.durable))
       parent.statedAttempts.submitted(id, task.name);
     if (options.onBehalfOf?.length) headers[ON_BEHALF_OF] = options.onBehalfOf.join();
@@ -379,7 +381,7 @@ export class TaskSubmitter implements HandleOwner {
     content: Pick<EnvelopeFields, "payload" | "contentType" | "lineage">,
     { deadline }: SubmitOptions,
   ): Uint8Array {
-    const scope = currentScope();
+    const work = currentWork();
     const parents = runningParents();
     const sentAt = nowUs();
     return envelopeBytes({
@@ -391,10 +393,10 @@ export class TaskSubmitter implements HandleOwner {
       sentAt,
       deadline: deadline === undefined ? undefined : sentAt + toMs(deadline) * 1_000,
       parents: parents.length > 0 ? parents : undefined,
-      trace: this.services.runtime.spans?.sent("task", id, agent, name) ?? outgoingTrace(scope),
+      trace: this.services.runtime.spans?.sent("task", id, agent, name) ?? outgoingTrace(work),
       ...content,
       seq: 1,
-      origin: scope?.agent,
+      origin: scopeOf(work)?.agent,
     });
   }
 }

@@ -1,5 +1,4 @@
-import { readLineage, unescapeKey, type Envelope } from "@plexus/core";
-import { namedTenant } from "../../runtime/handler-context.ts";
+import { namedTenant, readLineage, unescapeKey, type Envelope } from "@plexus/core";
 import { OWN_LANE } from "./placement.ts";
 
 /**

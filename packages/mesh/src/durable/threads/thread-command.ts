@@ -1,5 +1,6 @@
 import {
   MeshError,
+  ON_WAIT,
   decodeCopy,
   isMeshError,
   validate,
@@ -67,7 +68,8 @@ export async function runCommand(
   };
   // A run's messages belong to the request that started the run, but may outlive that request.
   const scope = new Scope(envelope, Infinity, log);
-  scope.ended = scope.durable = true;
+  scope.ended = true;
+  scope.onWait = ON_WAIT.submitted;
   scope.agent = entity;
   const traced = spans?.around(handler, scope, "run", host.contract, name);
   try {

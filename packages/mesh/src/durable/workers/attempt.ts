@@ -1,7 +1,7 @@
 import {
   MeshError,
   WorkTimeout,
-  runningHandler,
+  followers,
   toMeshError,
   withFacts,
   type WorkOutcome,
@@ -21,7 +21,7 @@ import { runHandler } from "../../runtime/attempts/run-handler.ts";
 
 /** True for a handler that only waits for work recorded elsewhere, such as a workflow run. Executing it again repeats nothing. */
 export function onlyFollows({ handler }: Served): boolean {
-  return runningHandler.followers.has(handler);
+  return followers.has(handler);
 }
 
 /** One call of a task's handler. */

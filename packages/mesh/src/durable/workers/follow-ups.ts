@@ -2,13 +2,13 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import {
   RECORDS,
   asRecorded,
+  currentWork,
   decodeRecorded,
   decodePayload,
   encodePayload,
   fingerprint,
   getOrInsert,
   isMeshError,
-  tracing,
   writeName,
   type Intent,
   type MeshError,
@@ -127,7 +127,7 @@ export class FollowUps {
     if (this.#refusal) throw this.#stop(this.#refusal);
     const { name, target, value, id: given } = followUp;
     const { effectKey } = this.#scope;
-    const step = tracing.step(); // a graph that runs inside the handler skips its recorded steps too
+    const step = currentWork().step?.name; // a graph that runs inside the handler skips its recorded steps too
     const print = fingerprint(given === undefined ? (followUp.content ?? value) : value);
     const call: Call = {
       followUp,

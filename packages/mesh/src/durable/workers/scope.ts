@@ -1,7 +1,8 @@
 import {
   RECORDS,
   allowUnhandled,
-  runningHandler,
+  currentWork,
+  handlerOnWait,
   patienceOf,
   hasCountedCalls,
   type EffectKey,
@@ -11,6 +12,7 @@ import {
   type EffectOptions,
   type EffectRecord,
   type NewEffect,
+  type Patience,
 } from "@plexus/core";
 import { EmittingScope } from "../../messaging/calls/emitting-scope.ts";
 import { mobilityOf, type Mobility } from "../../runtime/attempts/leaving.ts";
@@ -85,6 +87,7 @@ export class TaskScope extends EmittingScope {
   /** The effects that have begun and are not recorded yet, by their idempotency keys. */
   #unfinished: Map<string, Deeds> | undefined;
   #sends = 0;
+  readonly #patience: Patience;
 
   constructor(
     services: TaskServices,
@@ -95,14 +98,14 @@ export class TaskScope extends EmittingScope {
     part?: GroupPart,
   ) {
     super(envelope, deadlineMs, log, services.runtime.emitted);
-    this.durable = true;
     this.ledger = execution.ledger;
     const links = execution.delivered.header(LINKS);
     if (links) this.links = links.split(" ");
     const { delivered, durability } = execution;
-    this.unattended = isUnattended(delivered) || waitsOutOutages(delivered, durability.retry);
-    this.patience = patienceOf("nobody", policyOf(delivered, durability.retry));
-    if (this.patience.kind === "counted" && callerOf(delivered) !== "submitter") {
+    const unattended = isUnattended(delivered) || waitsOutOutages(delivered, durability.retry);
+    this.#patience = patienceOf("nobody", policyOf(delivered, durability.retry));
+    this.onWait = handlerOnWait(this.#patience, unattended);
+    if (this.#patience.kind === "counted" && callerOf(delivered) !== "submitter") {
       const work = () => `${this.agent}.${execution.address.capability}`;
       const warn = (text: string) => this.log.warn({}, text);
       this.statedAttempts = new StatedAttempts(work, { owner: execution.owner, warn });
@@ -205,7 +208,7 @@ export class TaskScope extends EmittingScope {
 
   override waitingForPerson<T>(answer: Promise<T>): Promise<T> {
     // A graph that runs inside the handler may have no record of its steps.
-    if (runningHandler.inNode()) this.hasUnsafeWork = true;
+    if (currentWork().step) this.hasUnsafeWork = true;
     return this.#execution.slot.waitingForPerson(answer);
   }
 
@@ -254,7 +257,7 @@ export class TaskScope extends EmittingScope {
 
   /** Runs a listener's handler, so that what it publishes, submits or commands takes effect once. */
   async withFollowUps(handler: () => unknown): Promise<unknown> {
-    this.unattended = true; // also if the task was submitted without an event
+    this.onWait = handlerOnWait(this.#patience, true); // also if the task was submitted without an event
     // V8 allocates a function literal that is assigned to a property in the old generation, from
     // where it would keep the whole task alive until a full GC. A variable avoids that.
     const once: Once = (followUp) => {

@@ -1,5 +1,6 @@
 import {
   RECORDS,
+  Work,
   decodePayload,
   encodePayload,
   isMeshError,
@@ -8,7 +9,7 @@ import {
   writeName,
   type EffectRecord,
 } from "@plexus/core";
-import { resumeInScope, type Scope } from "../../runtime/handler-context.ts";
+import type { Scope } from "../../runtime/handler-context.ts";
 import type { Emitted, EmittedEvent, EmittedEvents } from "../../runtime/sends/emitted-event.ts";
 import { packEvents, unpackEvents } from "../../runtime/sends/packed-events.ts";
 import type { EffectRecords } from "./effect-records.ts";
@@ -71,14 +72,14 @@ export class TaskOutbox {
     const { events } = this.#success;
     const counts = this.#publishedBefore();
     const wasAdmitted = counts.length > 0;
-    const lineages = await resumeInScope(scope, () => publisher.admit(events, wasAdmitted));
+    const lineages = await new Work(scope).run(() => publisher.admit(events, wasAdmitted));
     const hasBudget = typeof scope.lineage === "object" && readLineage(scope.lineage).limits;
     // Record the admission, or a budget could refuse the rest of the events after a crash.
     if (!wasAdmitted && hasBudget) await this.#notePublished(0);
     const from = Math.max(0, ...counts);
     let published = from;
     try {
-      await resumeInScope(scope, async () => {
+      await new Work(scope).run(async () => {
         for await (published of publisher.publish(this.#success, lineages, from))
           if (isMeshError(scope.canceled, "FORGOTTEN")) throw scope.canceled;
       });

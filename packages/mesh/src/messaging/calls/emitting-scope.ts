@@ -1,4 +1,4 @@
-import { MeshError, runningHandler, type Topic } from "@plexus/core";
+import { MeshError, currentWork, type Topic } from "@plexus/core";
 import { Scope, type Handled, type TaskContext } from "../../runtime/handler-context.ts";
 import type { Logger } from "../../base/log.ts";
 import type { EmitOptions } from "../../base/context.ts";
@@ -26,7 +26,7 @@ export class EmittingScope extends Scope implements TaskContext {
       const text = `context.emit() was called after the handler had ended. Await the work that emits, or use mesh.publish().`;
       throw new MeshError("CONFLICT", text, { retryable: false });
     }
-    if (this.effectKey !== undefined || runningHandler.run() !== undefined) {
+    if (this.effectKey !== undefined || currentWork().step?.run !== undefined) {
       const text = `context.emit() was called inside an effect or a node, which a later execution skips, so the event could be lost. Return the value from there, and emit it afterwards.`;
       throw new MeshError("INVALID_INPUT", text);
     }

@@ -1,6 +1,13 @@
-import { MeshError, asArriving, encodePayload, validate, type Capability } from "@plexus/core";
+import {
+  MeshError,
+  Work,
+  asArriving,
+  encodePayload,
+  validate,
+  type Capability,
+} from "@plexus/core";
 import { explain } from "../../base/schema-issues.ts";
-import { resumeInScope, type Scope } from "../../runtime/handler-context.ts";
+import type { Scope } from "../../runtime/handler-context.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { emitPrefix, type EmittedEvent } from "../../runtime/sends/emitted-event.ts";
 
@@ -30,8 +37,8 @@ export async function publishAfterCall(
   const failure = scope.canceled ?? scope.broken ?? invalidOutput(served, value);
   if (failure) throw failure;
   encodePayload(value); // throws if the answer cannot be sent
-  const lineages = await resumeInScope(scope, () => emitted.admit(events, false));
+  const lineages = await new Work(scope).run(() => emitted.admit(events, false));
   const outbox = { prefix: emitPrefix(scope.id), at: Date.now(), events };
   const stored = emitted.publish(outbox, lineages, 0);
-  await resumeInScope(scope, () => Array.fromAsync(stored));
+  await new Work(scope).run(() => Array.fromAsync(stored));
 }

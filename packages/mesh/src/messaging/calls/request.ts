@@ -1,10 +1,12 @@
 import {
   KINDS,
   MAX_TIMER_MS,
+  currentWork,
   enclosingWaiter,
   encodePayload,
   isMeshError,
   lasting,
+  outgoingTrace,
   toMs,
   ulidToTraceparent,
   typeWithUnknownFields,
@@ -16,7 +18,7 @@ import {
 } from "@plexus/core";
 import { nowMs, nowUs } from "../../base/clock.ts";
 import type { Peer } from "../../runtime/directory.ts";
-import { currentScope, outgoingTrace, type Scope } from "../../runtime/handler-context.ts";
+import { scopeOf, type Scope } from "../../runtime/handler-context.ts";
 import { depthBelow } from "../../runtime/chains/chain-rules.ts";
 import type { Budget, Dispatched } from "../../runtime/message-chains.ts";
 import { assertTransferable } from "../../runtime/outbox.ts";
@@ -50,6 +52,7 @@ export class CallRequest {
   large = false;
   /** The attempts that were sent, without those that certainly did not run. */
   deliveries = 0;
+  readonly #work = currentWork();
   readonly #tools = enclosingWaiter();
   readonly #route: Route;
   readonly #isHarmless: boolean;
@@ -77,7 +80,7 @@ export class CallRequest {
     this.#contentType = options.contentType ?? typeWithUnknownFields(route.capability.input, input);
     this.key = options.key;
     this.budget = options.budget;
-    const scope = currentScope();
+    const scope = scopeOf(this.#work);
     this.scope = scope;
     this.#signal = options.signal;
     this.#effect = scope?.effectKey;
@@ -85,7 +88,7 @@ export class CallRequest {
     this.#isHarmless = isHarmless(route, options);
     if (!this.#isHarmless) scope?.noteUnsafeSend?.();
     const { spans } = route.runtime;
-    this.#parent = spans ? spans.running() : outgoingTrace(scope);
+    this.#parent = spans ? spans.running() : outgoingTrace(this.#work);
     const bound = options.detached === true ? undefined : scope;
     this.bound = bound;
     this.deadlineMs = Math.min(startedMs + timeoutMs, bound ? bound.deadlineMs : Infinity);
@@ -123,7 +126,8 @@ export class CallRequest {
   /** Lets the call depart once its budgets allow it, and a host that has stalled still has its task. */
   dispatch(call: Dispatched): void {
     const { runtime, agent, name } = this.#route;
-    const go = () => runtime.chains.dispatch(call, this.bound, agent, name, this.budget);
+    const detached = this.bound !== this.scope;
+    const go = () => runtime.chains.dispatch(call, this.#work, agent, name, this.budget, detached);
     const checking = !this.#isHarmless && this.scope?.checkStall?.();
     if (checking) checking.then(go, (loss: MeshError) => call.refused(loss));
     else go();

@@ -1,4 +1,4 @@
-import { MeshError, getOrInsert, quote, topicKey, type Topic } from "@plexus/core";
+import { MeshError, currentWork, getOrInsert, quote, topicKey, type Topic } from "@plexus/core";
 import { z } from "zod";
 import type { EmitOptions } from "../../base/context.ts";
 import type {
@@ -8,7 +8,6 @@ import type {
   Lineages,
 } from "../../runtime/sends/emitted-event.ts";
 import type { DurablePublisher } from "./durable-publisher.ts";
-import { currentScope } from "../../runtime/handler-context.ts";
 import type { Chains } from "../../runtime/message-chains.ts";
 
 const ANY = z.unknown();
@@ -55,9 +54,9 @@ export class EmittedEventPublisher implements EmittedEvents {
   }
 
   async admit(events: readonly EmittedEvent[], admitted: boolean): Promise<Lineages> {
-    const [chains, scope] = [this.#chains(), currentScope()];
+    const [chains, work] = [this.#chains(), currentWork()];
     const lineages = events.map(({ topic, detached }) =>
-      chains.inherit(detached ? undefined : scope, topic.name, undefined, 0, { admitted }),
+      chains.inherit(work, topic.name, undefined, 0, { admitted, detached }),
     );
     // The events that stay in the chain all have the same budgets.
     const chained = lineages.filter((_, index) => !events[index]?.detached);

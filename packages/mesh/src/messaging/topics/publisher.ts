@@ -4,6 +4,8 @@ import {
   BoundedMap,
   KINDS,
   brokerSubject,
+  currentWork,
+  outgoingTrace,
   settledWithin,
   withRight,
   validate,
@@ -18,7 +20,7 @@ import { type Topic } from "@plexus/core";
 import { refusal } from "../../runtime/chains/chain-rules.ts";
 import { unheard } from "../../runtime/chains/chain-rules.ts";
 import { nowUs } from "../../base/clock.ts";
-import { currentScope, outgoingTrace } from "../../runtime/handler-context.ts";
+import { currentScope } from "../../runtime/handler-context.ts";
 import { type Cell } from "../../base/metrics/histogram.ts";
 import { type Budget } from "../../runtime/message-chains.ts";
 import { newId } from "../../runtime/runtime.ts";
@@ -218,8 +220,7 @@ export function eventFields(
   options?: PublishOptions,
 ): EnvelopeFields {
   if (options?.tenant !== undefined) checkTenant(topic, options.tenant);
-  const scope = currentScope();
-  const cause = options?.detached === true ? undefined : scope;
+  const work = currentWork();
   const id = newId();
   return {
     kind: KINDS.event,
@@ -227,10 +228,10 @@ export function eventFields(
     sender: runtime.client,
     name: topic.name,
     sentAt: nowUs(),
-    parents: scope ? [scope.id] : undefined,
-    lineage: runtime.chains.inherit(cause, topic.name, undefined, 0, options),
+    parents: work.request && [work.request.id],
+    lineage: runtime.chains.inherit(work, topic.name, undefined, 0, options),
     payload: eventPayload(topic, value, runtime.log),
-    trace: runtime.spans?.sent("event", id, topic.name) ?? outgoingTrace(scope),
+    trace: runtime.spans?.sent("event", id, topic.name) ?? outgoingTrace(work),
   };
 }
 

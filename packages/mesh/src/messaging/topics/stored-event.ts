@@ -1,4 +1,4 @@
-import { type Duration, type Envelope, type Topic } from "@plexus/core";
+import { ON_WAIT, type Duration, type Envelope, type Topic } from "@plexus/core";
 import type { z } from "zod";
 import { givenEventId } from "../../base/event-task-id.ts";
 import { Scope, type TaskContext } from "../../runtime/handler-context.ts";
@@ -109,7 +109,7 @@ export class StoredEvent<Message extends EventMessage = Delivery>
     log: Logger,
   ) {
     super(envelope, Infinity, log);
-    this.durable = true;
+    this.onWait = ON_WAIT.submitted;
     this.envelope = envelope;
     this.subject = place.subject;
     this.partition = place.partition;

@@ -1,4 +1,4 @@
-import { agent, runningHandler, topic, type Intent } from "@plexus/core";
+import { agent, forTenant, topic, type Intent } from "@plexus/core";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
 import { useMeshes } from "../../../../../test/support/mesh.ts";
@@ -25,7 +25,7 @@ test.each([Parcels, Kept])("each tenant has its own ids on topic $name", async (
   const mesh = await meshes.join();
   for (const tenant of ["north", "south", "default"]) {
     await mesh.publish(one, tenant, { id: "p-1", tenant });
-    await runningHandler.forTenant(tenant, () => mesh.publish(one, "again", { id: "p-1" }));
+    await forTenant(tenant, () => mesh.publish(one, "again", { id: "p-1" }));
   }
   await mesh.publish(one, "again", { id: "p-1" });
   expect(await stored(mesh, one)).toEqual(["north p-1", "south p-1", "default p-1"]);

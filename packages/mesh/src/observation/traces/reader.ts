@@ -1,8 +1,9 @@
 import { setImmediate as others } from "node:timers/promises";
+import { traceIdOf } from "@plexus/core";
 import type { Batch } from "./batches.ts";
 import { spansIn, type SpanRecord } from "./record.ts";
 import { inTreeOrder, merged, summaryOf, type Trace, type TraceSummary } from "./tree.ts";
-import { isTraceparent, spanIdOf, traceIdOf } from "../../base/traceparent.ts";
+import { isTraceparent, spanIdOf } from "../../base/traceparent.ts";
 
 /** Which traces are listed. */
 export interface TraceFilter {

@@ -1,7 +1,7 @@
 // All copies of @opentelemetry/api register in one global. Plexus reads that global instead of bundling a copy, because its own copy would
 // silently ignore an application whose copy is older.
-import type { SpanAttributes, SpanStart } from "@plexus/core";
-import { isTraceparent, spanIdOf, traceIdOf, traceparentOf } from "../../base/traceparent.ts";
+import { traceIdOf, type SpanAttributes, type SpanStart } from "@plexus/core";
+import { isTraceparent, spanIdOf, traceparentOf } from "../../base/traceparent.ts";
 
 interface SpanContext {
   readonly traceId: string;

@@ -1,19 +1,17 @@
 import {
   GRAPH_STREAMS,
   assistantOf,
+  currentWork,
   inSpan,
-  tracing,
+  outgoingTrace,
+  traceIdOf,
+  tracers,
   ulidToHex,
   type SpanStart,
 } from "@plexus/core";
 import type { HistogramCell } from "../../base/metrics/histogram.ts";
-import { DISCREET, UNDECIDED, traceIdOf, traceparentOf } from "../../base/traceparent.ts";
-import {
-  currentScope,
-  currentSpan,
-  outgoingTrace,
-  type Scope,
-} from "../../runtime/handler-context.ts";
+import { DISCREET, UNDECIDED, traceparentOf } from "../../base/traceparent.ts";
+import { scopeOf, type Scope } from "../../runtime/handler-context.ts";
 import { newId, type Runtime } from "../../runtime/runtime.ts";
 import type { Spans, Traced, Work } from "../../runtime/spans.ts";
 import { handling, sending } from "./conventions.ts";
@@ -34,17 +32,6 @@ function isUntraced(name: string): boolean {
   return name.startsWith(OF_RUNS) || assistantOf(name)?.endsWith(".{thread}") === true;
 }
 
-/** This process's tracers, by client id. */
-const tracers = new Map<string, Tracer>();
-
-tracing.begin = (describe, place) => {
-  if (tracers.size === 0) return undefined;
-  const above = currentSpan(currentScope());
-  const named = place?.client === undefined ? undefined : tracers.get(place.client);
-  const tracer = named ?? (above instanceof Span ? tracers.get(above.recorder.client) : undefined);
-  return tracer?.begin(describe, place?.parent, place?.discreet);
-};
-
 /** Makes the spans of one connection. */
 export class Tracer implements Spans, Recorder {
   readonly client: string;
@@ -62,7 +49,6 @@ export class Tracer implements Spans, Recorder {
     this.#sampler = new Sampler(sample);
     this.#secured = runtime.trust !== undefined;
     this.#logs = store && (logs ?? (content && !this.#secured));
-    tracing.used = true;
     tracers.set(this.client, this);
   }
 
@@ -118,7 +104,7 @@ export class Tracer implements Spans, Recorder {
 
   /** The traceparent of the running code, which may be in one of the application's own spans. */
   running(): string | undefined {
-    const own = outgoingTrace(currentScope());
+    const own = outgoingTrace(currentWork());
     const active = this.sdk?.active;
     if (active === undefined || own?.endsWith(DISCREET)) return own;
     // The SDK's context may be left over from the previous message, so use it only if it is in the same trace.
@@ -128,14 +114,16 @@ export class Tracer implements Spans, Recorder {
   keeping(log: Logger, own?: Scope): Logger {
     if (!this.#logs) return log;
     return keeping(log, (said) => {
-      const scope = own ?? currentScope();
-      const { discreet, ...step } = tracing.attempt() ?? { discreet: false };
+      const work = currentWork();
+      const [scope, { step }] = [own ?? scopeOf(work), work];
+      const trace =
+        own && own !== work.handler ? (own.span ?? own).traceparent : outgoingTrace(work);
       const task = scope?.executesTask && { task: scope.id, attempt: scope.attemptNumber };
-      const place = { ...task, ...step };
+      const place = { ...task, ...(step && { ...step.name, attempt: step.attempt }) };
       // In a secured mesh every span has the no-content flag (`DISCREET`), so there the flag does not indicate personal data.
-      const below = !this.#secured && outgoingTrace(scope)?.endsWith(DISCREET);
+      const below = !this.#secured && trace?.endsWith(DISCREET);
       const { attempt } = place as { attempt?: number };
-      if (attempt === undefined || discreet || below || scope?.about) return;
+      if (attempt === undefined || step?.discreet || below || scope?.about) return;
       this.writer!.add({ ...said(), ...place, attempt, at: nowUs() / 1_000, process: this.client });
     });
   }

@@ -1,14 +1,11 @@
 import {
+  currentWork,
   enclosingTimeouts,
   fingerprint,
   getOrInsert,
-  currentStep,
-  runningHandler,
-  tracing,
   type WorkExecution,
 } from "@plexus/core";
 import { currentScope, type Scope } from "../handler-context.ts";
-import { currentPermit, idleUntil } from "../suspects/quarantine.ts";
 
 /** The stored work that the running code belongs to. */
 interface RunningWork {
@@ -42,10 +39,9 @@ export function runningWork(): RunningWork | undefined {
     const id = scope.executesTask ? scope.id : fingerprint(permit.work.describe());
     return { id, execution: { signal: scope.signal, workEnd }, scope };
   }
-  const execution = currentStep.execution();
+  const { name, execution, run } = currentWork().step ?? {};
   if (execution === undefined || execution.workEnd.hasFinished) return undefined;
-  const run = runningHandler.run();
-  return { id: fingerprint(tracing.step()), run: run && fingerprint(run.name), execution };
+  return { id: fingerprint(name), run: run && fingerprint(run.name), execution };
 }
 
 /**
@@ -53,17 +49,19 @@ export function runningWork(): RunningWork | undefined {
  * death of this process does not count against the work. A task also gives up its slot.
  */
 export async function awaitPerson<T>(wait: PersonWait, answer: () => Promise<T>): Promise<T> {
-  const scope = runningWork()?.scope;
+  const [scope, { permit }] = [runningWork()?.scope, currentWork()];
   await using paused = new AsyncDisposableStack();
   for (const timeout of enclosingTimeouts()) {
     timeout.pause();
     paused.defer(() => timeout.resume());
   }
   paused.use(scope?.pauseTimeout?.());
-  paused.use((scope?.work?.permit ?? currentPermit())?.excuseDeaths());
+  paused.use((scope?.work?.permit ?? permit)?.excuseDeaths());
   const open = scope && getOrInsert(openWaits, scope, () => new Set<PersonWait>()).add(wait);
   const answered = answer().finally(() => open?.delete(wait));
-  return await idleUntil(scope?.waitingForPerson(answered) ?? answered);
+  const waited = scope?.waitingForPerson(answered) ?? answered;
+  permit?.idleUntil(waited);
+  return await waited;
 }
 
 /** The waits of a handler that have no answer yet. */

@@ -1,4 +1,3 @@
-import { AsyncLocalStorage } from "node:async_hooks";
 import {
   MeshError,
   bothLimits,
@@ -7,7 +6,9 @@ import {
   isCascadeId,
   isMeshError,
   isTick,
+  lineageOf,
   loopOf,
+  namedTenant,
   ofOperation,
   packLineage,
   quote,
@@ -18,21 +19,15 @@ import {
   type Limits,
   type Lineage,
   type Cascade,
-  runningHandler,
   afterPause,
+  type Work,
 } from "@plexus/core";
 import { nowMs, nowUs } from "../../base/clock.ts";
-import {
-  currentScope,
-  FREE_HOPS,
-  currentTenant,
-  namedTenant,
-  type Scope,
-} from "../handler-context.ts";
+import { FREE_HOPS, scopeOf, type Scope } from "../handler-context.ts";
 import { fromEnvironment } from "../../base/environment.ts";
 import type { Chains, Dispatched, Sending } from "../message-chains.ts";
-import { allowancesOf, limitsOf, lineageOf, loopAt } from "./budget.ts";
-import { newId, type Runtime } from "../runtime.ts";
+import { allowancesOf, limitsOf, loopAt } from "./budget.ts";
+import type { Runtime } from "../runtime.ts";
 import { MessageCounter, storedCountOf, type StoredCounts } from "./message-counter.ts";
 import { LoopPauses } from "./loop-pauses.ts";
 
@@ -48,13 +43,6 @@ const NOTED_HOPS = 30;
 const WARN_ROUNDS = 100;
 const MAX_LOOPS = 100; // distinct loops that are labelled in metrics and logs
 const LOG_AGAIN_MS = 10_000;
-
-const undoing = new AsyncLocalStorage<true>();
-runningHandler.undoing = (work) => undoing.run(true, work);
-/** Like `Scope.repeat`, for the nodes of a run, which share one scope. */
-const repeating = new AsyncLocalStorage<string>();
-runningHandler.repeating = (work) => repeating.run(newId(), work);
-runningHandler.isRepeat = () => (repeating.getStore() ?? currentScope()?.repeat) !== undefined;
 
 /** Passes lineage and budgets from each handled message to the messages that it causes, and stops runaway chains. */
 export class MessageChains implements Chains {
@@ -84,13 +72,15 @@ export class MessageChains implements Chains {
   }
 
   inherit(
-    scope: Scope | undefined,
+    work: Work,
     agent: string,
     capability?: string,
     depth = 0,
-    { budget, delayMs = 0, tenant: given, admitted, isDirect, isTask }: Sending = NOTHING_SPECIAL,
+    special = NOTHING_SPECIAL,
   ): Heritage | undefined {
-    const tenant = given === undefined ? currentTenant() : namedTenant(given);
+    const { budget, delayMs = 0, tenant: given, admitted, isDirect, isTask } = special;
+    const scope = special.detached === true ? undefined : scopeOf(work);
+    const tenant = given === undefined ? work.tenant : namedTenant(given);
     if (budget === undefined && tenant === undefined) {
       if (scope === undefined) return undefined;
       const { lineage } = scope;
@@ -105,19 +95,21 @@ export class MessageChains implements Chains {
     const hops = isTask && isTick(target, before.loop) ? before.hops - 1 : before.hops;
     const next = this.#follow({ ...before, hops, rounds }, target, depth, scope);
     const loop = isTask ? loopAt(target, scope, before) : before.loop;
-    const cascade = this.#continued(before, scope, delayMs);
+    const cascade = this.#continued(before, work, delayMs);
     if (!admitted && (next.limits?.until ?? Infinity) <= nowUs())
       throw this.#stop(next.trail, "its request's budget of time is used up");
     if ((own ?? tenant ?? cascade ?? loop) === undefined && next.trail.length === 0 && rounds === 0)
       return next.hops;
-    const inherited = next.limits && this.#withRepeat(next.limits, isDirect ? scope : undefined);
+    const inherited = next.limits && this.#withRepeat(next.limits, isDirect ? work : undefined);
     const limits = own ? bothLimits(inherited, own) : inherited;
     return packLineage({ ...next, limits, tenant, rounds, cascade, loop });
   }
 
-  appended(scope: Scope, journal: string): Uint8Array {
+  appended(work: Work, journal: string): Uint8Array | undefined {
+    const scope = scopeOf(work);
+    if (scope === undefined) return undefined;
     const before = this.#passedOn(scope, 0);
-    const cascade = this.#continued(before, scope, 0);
+    const cascade = this.#continued(before, work, 0);
     // A follower gets every stored event, so a stopped loop of followers has to end at its append.
     const stop = this.#runtime.halts.stopOf(cascade);
     if (stop) throw ofOperation(stop);
@@ -136,16 +128,18 @@ export class MessageChains implements Chains {
 
   dispatch(
     request: Dispatched,
-    scope: Scope | undefined,
+    work: Work,
     agent: string,
     capability: string,
     budget?: Sending["budget"],
+    detached = false,
   ): void {
     let lineage: Heritage | undefined;
     let allowed: Promise<void> | undefined;
     try {
-      const special = budget ? { ...DIRECT, budget } : DIRECT;
-      lineage = this.inherit(scope, agent, capability, depthBelow(scope), special);
+      const special = budget || detached ? { ...DIRECT, budget, detached } : DIRECT;
+      const depth = detached ? 0 : depthBelow(scopeOf(work));
+      lineage = this.inherit(work, agent, capability, depth, special);
       allowed = this.charge(lineage);
     } catch (error) {
       request.refused(toMeshError(error));
@@ -192,12 +186,12 @@ export class MessageChains implements Chains {
   }
 
   /** The cascade of a handler's next message. A group continues its first that is not stopped. */
-  #continued({ cascade }: Lineage, scope: Scope, delayMs: number): Cascade | undefined {
-    if (cascade === undefined || undoing.getStore()) return undefined;
+  #continued({ cascade }: Lineage, work: Work, delayMs: number): Cascade | undefined {
+    if (cascade === undefined || work.isUndoing) return undefined;
     const { stops } = this.#runtime.halts;
     const members = stops.has(cascade.id) ? cascade.members?.split(" ") : undefined;
     const id = members?.find((one) => !stops.has(one) && isCascadeId(one)) ?? cascade.id;
-    const unlisted = cascade.unlisted ?? scope.ledger === undefined;
+    const unlisted = cascade.unlisted ?? work.handler?.ledger === undefined;
     const { way, others, keyed, latest } = cascade;
     const next = { id, way, others, keyed, latest, ...(unlisted && { unlisted }) };
     return delayMs >= MS_PER_HOP ? afterPause(next) : next;
@@ -258,8 +252,8 @@ export class MessageChains implements Chains {
    * Counts the calls of each repeated execution, and those below them, separately, so that retries
    * and deploys cannot exhaust a budget. Other messages outlive it, and use the request's count.
    */
-  #withRepeat(limits: Limits, caller: Scope | undefined): Limits {
-    const id = repeating.getStore() ?? caller?.repeat;
+  #withRepeat(limits: Limits, caller: Work | undefined): Limits {
+    const id = caller?.repeat;
     const own = id ? ([this.tally.subject, id] as const) : undefined;
     const accounts = Array.from(limits.accounts, (one) => ({
       ...one,

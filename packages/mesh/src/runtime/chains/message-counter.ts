@@ -3,13 +3,13 @@ import {
   BoundedMap,
   KINDS,
   MeshError,
+  currentWork,
   encodePayload,
   isSubject,
   isToken,
   type Envelope,
   type Account,
   cascadeOf,
-  tracing,
 } from "@plexus/core";
 import { ignoring } from "../../base/expected-errors.ts";
 import { runsPlexus } from "../directory.ts";
@@ -91,7 +91,7 @@ export class MessageCounter {
     if (!scope || !cascade || !agent) return undefined;
     const task = scope.ledger && scope.id;
     if (task && !cascade.unlisted) return undefined;
-    const name = scope.agent ?? tracing.step()?.graph ?? "subscribers, followers and jobs";
+    const name = scope.agent ?? currentWork().step?.name.graph ?? "subscribers, followers and jobs";
     return ({ nanoUsd, unpriced }) => {
       if (nanoUsd === 0 && !unpriced) return;
       const expense = {

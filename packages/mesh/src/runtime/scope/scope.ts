@@ -1,9 +1,11 @@
 import {
   AwaitedResults,
+  ON_WAIT,
   asInTask,
   directEffects,
   readLineage,
   renewalMs,
+  traceIdOf,
   ulidToHex,
   ulidToTraceparent,
   type Capability,
@@ -18,12 +20,14 @@ import {
   type ResultRecords,
   type RunningAttempt,
   plainHops,
-  type Patience,
+  type Handler,
+  type OnWait,
+  type RunningSpan,
 } from "@plexus/core";
 import { nowMs, nowUs } from "../../base/clock.ts";
 import type { Context, TaskContext } from "../../base/context.ts";
 import type { Logger } from "../../base/log.ts";
-import { UNDECIDED, traceIdOf } from "../../base/traceparent.ts";
+import { UNDECIDED } from "../../base/traceparent.ts";
 import type { Once, Send } from "../sends/follow-up.ts";
 import type { KeptSends, Sender } from "../sends/kept-sends.ts";
 import type { ScopeEffects } from "../sends/work-effects.ts";
@@ -49,14 +53,8 @@ export interface Renewal {
   move(deadlineMs: number, limitMs: number, now: number): number;
 }
 
-/** A span that becomes the parent of outgoing messages. */
-export interface RunningSpan {
-  readonly traceparent: string;
-  readonly ended: boolean;
-}
-
 /** The scope of one handler: calls made inside inherit its deadline, cancellation and trace. */
-export class Scope implements Omit<TaskContext, "emit"> {
+export class Scope implements Handler, Omit<TaskContext, "emit"> {
   readonly id: string;
   /** The handler's deadline in monotonic ms, or Infinity. */
   deadlineMs: number;
@@ -72,8 +70,7 @@ export class Scope implements Omit<TaskContext, "emit"> {
   span: RunningSpan | undefined;
   /** True once the handler has ended. Work that it left running is then independent of it. */
   ended = false;
-  /** True if the handler's work is stored, so that it waits in situations where a direct call would be refused. */
-  durable = false;
+  onWait: OnWait = ON_WAIT.request;
   /** The agent that the handler belongs to. Undefined for a subscriber's handler. */
   agent: string | undefined;
   /** Set in a capability's handler: the capability, and the `Mesh` that hosts it. */
@@ -86,9 +83,6 @@ export class Scope implements Omit<TaskContext, "emit"> {
   declare repeat?: string;
   /** Set once the handler has read its attempt, as for a fallback in the last one. */
   declare attemptReadAs?: string;
-  /** The patience that the retry policy of accepted work states, for any caller. */
-  declare patience?: Patience;
-  declare unattended?: boolean; // true if no caller waits, so that an outage postpones the work
   /** Set in the task of a listener, whose events, tasks and commands take effect once. */
   declare once?: Once | undefined;
   /** A listener logs what it sends through this, and a replay answers from that log. */
@@ -157,6 +151,10 @@ export class Scope implements Omit<TaskContext, "emit"> {
 
   slept(ms: number): void {
     this.sleptMs = (this.sleptMs ?? 0) + ms;
+  }
+
+  get durable(): boolean {
+    return this.onWait !== ON_WAIT.request;
   }
 
   get sender(): string {
@@ -363,8 +361,8 @@ export class Scope implements Omit<TaskContext, "emit"> {
   }
 
   /** Called when the handler starts. Records the start time if the chain is long or has limits. */
-  begin(): void {
-    if ((plainHops(this.lineage) ?? Infinity) >= FREE_HOPS) this.#beganMs = nowMs();
+  begin(atMs?: number): void {
+    if ((plainHops(this.lineage) ?? Infinity) >= FREE_HOPS) this.#beganMs = atMs ?? nowMs();
   }
 
   /** How long the handler has been running, in ms. Always 0 in a short chain, where handlers are not timed. */

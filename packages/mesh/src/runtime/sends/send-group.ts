@@ -1,12 +1,11 @@
 import { setImmediate as turn } from "node:timers/promises";
 import {
-  currentStep,
+  currentWork,
   decodeCopy,
   enclosingEffects,
   fingerprint,
   getOrInsert,
   settledWithin,
-  tracing,
   type Intent,
 } from "@plexus/core";
 import { branchesMs } from "./refused-send.ts";
@@ -54,9 +53,9 @@ export function printOf(content: Content): string {
 }
 
 export function currentPlace(): Place | undefined {
-  const [effect, node] = [enclosingEffects.getStore(), currentStep.execution()];
+  const [effect, node] = [enclosingEffects.getStore(), currentWork().step?.execution];
   if (effect === undefined && node === undefined) return undefined;
-  return { name: `${tracing.step()?.run} ${effect?.id}`, effect, node };
+  return { name: `${currentWork().step?.name.run} ${effect?.id}`, effect, node };
 }
 
 /**

@@ -1,6 +1,6 @@
-import { MAX_DEATHS } from "@plexus/core";
+import { MAX_DEATHS, waitingFor } from "@plexus/core";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { Quarantine, idleUntil } from "./quarantine.ts";
+import { Quarantine } from "./quarantine.ts";
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
@@ -53,7 +53,7 @@ async function execute(...pieces: Piece[]): Promise<void> {
       if (!guilty) {
         one.begun++;
         await permit.run(() =>
-          one.child ? idleUntil(ends.get(one.child)!.promise) : sleep(one.ms),
+          one.child ? waitingFor(ends.get(one.child)!.promise) : sleep(one.ms),
         );
         if (!alive) return;
         alive = !one.kills;

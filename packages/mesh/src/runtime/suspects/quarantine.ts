@@ -1,5 +1,4 @@
-import { AsyncLocalStorage } from "node:async_hooks";
-import { MAX_DEATHS, settledWithin, type Permit, type StoredWork } from "@plexus/core";
+import { MAX_DEATHS, currentWork, settledWithin, type Permit, type StoredWork } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import type { Logger } from "../../base/log.ts";
 
@@ -17,20 +16,6 @@ const FIRST_TRIAL_MS = 5_000;
 /** The longest time for which unsuspected work is held back before a suspect begins, and again after that. */
 const MAX_HOLD_MS = 30_000;
 const STORE_MS = 5_000; // how long a suspect waits until the other work has stored that a death does not count
-
-/** Created after the first death, so that a healthy process does not pay for it. */
-let current: AsyncLocalStorage<Entry> | undefined;
-
-/** Notes that the running work is idle until `outcome` settles. The awaited work may itself be waiting for a permit. */
-export function idleUntil<T>(outcome: Promise<T>): Promise<T> {
-  current?.getStore()?.idleUntil(outcome);
-  return outcome;
-}
-
-/** The permit of the running work, if that work has lost a host before. */
-export function currentPermit(): Permit | undefined {
-  return current?.getStore();
-}
 
 /** One piece of work in a {@link Quarantine}. */
 class Entry implements Permit {
@@ -54,8 +39,9 @@ class Entry implements Permit {
   }
 
   run<T>(code: () => T): T {
-    if (this.work.deaths === 0 && current?.getStore() === undefined) return code();
-    return (current ??= new AsyncLocalStorage()).run(this, code);
+    const around = currentWork();
+    if (this.work.deaths === 0 && around.permit === undefined) return code();
+    return around.with({ permit: this }).run(code);
   }
 
   end(): void {

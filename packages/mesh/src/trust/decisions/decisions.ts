@@ -1,13 +1,14 @@
 import { randomUUID } from "node:crypto";
 import {
   MeshError,
+  currentWork,
   jsonDigest,
   canceledError,
   canonicalJson,
   isMeshError,
   onAbort,
   raceSignal,
-  tracing,
+  traceOrigin,
   type ClosedDecision,
   type DecideOptions,
 } from "@plexus/core";
@@ -108,7 +109,7 @@ export class Decisions extends BallotBox {
   async #motion(terms: Terms, options: DecideOptions, id: string): Promise<Motion> {
     const ms = durationOf(options);
     const from = {
-      ...tracing.origin(),
+      ...traceOrigin(currentWork()),
       tenant: owningTenant(),
       ...(options.thread !== undefined && { thread: validateKey(options.thread) }),
       ...(options.about !== undefined && { about: aboutWhom(options.about) }),

@@ -1,4 +1,4 @@
-import { escapeKey, runningHandler } from "@plexus/core";
+import { escapeKey, forTenant } from "@plexus/core";
 import type { Buckets } from "../../data/state/bucket.ts";
 import { FORGOTTEN } from "../../durable/questions/note.ts";
 import { Notes, QUESTION_BUCKET } from "../../durable/questions/notes.ts";
@@ -12,7 +12,7 @@ interface Schedules {
 }
 
 /** A tenant's work may forget a person too, and must not miss a schedule that others have set. */
-const inAllTenants = <T>(work: () => T): T => runningHandler.forTenant(undefined, work);
+const inAllTenants = <T>(work: () => T): T => forTenant(undefined, work);
 
 /** Finds and removes the plaintext records that name an id in their `about` field: schedules, and questions asked by programs. */
 export class Mentions {

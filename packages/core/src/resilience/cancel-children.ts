@@ -1,14 +1,15 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { backoffMs, isMeshError, onAbort, runningHandler, type RunChild } from "@plexus/core";
-import { nowMs } from "../../base/clock.ts";
-import type { Logger } from "../../base/log.ts";
-import { runInScope } from "../../runtime/handler-context.ts";
+import { onAbort } from "../base/abort.ts";
+import type { RunChild } from "../base/ambient/work-parts.ts";
+import { NO_WORK } from "../base/ambient/work.ts";
+import { isMeshError } from "../base/errors.ts";
+import { backoffMs } from "./retry.ts";
 
 /** An open connection to a mesh. */
 interface Connection {
   readonly mesh: string;
   readonly client: string;
-  readonly log: Logger;
+  readonly log: { warn(fields: object, text: string): void };
   readonly ended: AbortSignal;
   readonly tasks: { cancelChild(child: RunChild, parent: string): Promise<boolean> };
 }
@@ -25,8 +26,13 @@ export function cancelChildrenOver(connection: Connection): void {
   onAbort(connection.ended, () => connections.delete(connection));
 }
 
-runningHandler.cancelChild = (child, parent, client) =>
-  new Promise((tried) => void runInScope(undefined, insist, child, parent, client, tried));
+/**
+ * Cancels a child of the run that has the name `parent`, preferably over the connection `client`.
+ * Resolves after the first try, and keeps trying in the background. Never rejects.
+ */
+export function cancelChild(child: RunChild, parent: string, client?: string): Promise<void> {
+  return new Promise((tried) => void NO_WORK.run(insist, child, parent, client, tried));
+}
 
 async function insist(
   child: RunChild,
@@ -34,7 +40,7 @@ async function insist(
   client: string | undefined,
   tried: () => void,
 ): Promise<void> {
-  const untilMs = nowMs() + INSIST_MS;
+  const untilMs = performance.now() + INSIST_MS;
   for (let attempt = 1; ; attempt++) {
     const all = [...connections].toSorted(
       (a, b) => Number(b.client === client) - Number(a.client === client),
@@ -43,7 +49,7 @@ async function insist(
     const failures = await tryEach(ofMesh, child, parent);
     tried();
     if (failures.length === 0 && ofMesh.length > 0) return;
-    if (nowMs() > untilMs || failures.every((one) => isMeshError(one, "UNAUTHORIZED"))) {
+    if (performance.now() > untilMs || failures.every((one) => isMeshError(one, "UNAUTHORIZED"))) {
       const fields = { err: failures[0], ...child };
       return all[0]?.log.warn(fields, "a run was canceled, but its child could not be");
     }

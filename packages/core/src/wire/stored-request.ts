@@ -1,0 +1,109 @@
+import type { Cascade, ChainPlace, ModelBudgets } from "../base/ambient/inheritance.ts";
+import { ON_WAIT, type OnWait } from "../base/ambient/on-wait.ts";
+import type { ServedRequest } from "../base/ambient/work-parts.ts";
+import { currentWork } from "../base/ambient/work.ts";
+import { createUlid, ulidToTraceparent } from "../base/ulid.ts";
+import {
+  bothLimits,
+  cascadeOf,
+  packLineage,
+  readLineage,
+  type Heritage,
+  type Lineage,
+} from "./lineage.ts";
+
+const newId = createUlid(Date.now, Math.random);
+
+type Inheriting = { readonly lineage: Heritage } | undefined;
+
+/** The decoded lineage of a piece of work or of a handler's message. */
+export function lineageOf(work: Inheriting): Lineage {
+  const given = work?.lineage ?? 0;
+  const lineage = typeof given === "number" ? { hops: given, trail: [] } : readLineage(given);
+  return lineage.hops > 0 && lineage.trail.length === 0 ? { ...lineage, trail: [""] } : lineage;
+}
+
+/** The limits in dollars or tokens, to be recorded with work that outlives its handler. */
+export function modelBudgetsOf(work: Inheriting): ModelBudgets {
+  const lineage = work?.lineage;
+  if (typeof lineage !== "object") return [];
+  return (readLineage(lineage).limits?.accounts ?? [])
+    .filter(({ usd, tokens }) => usd !== undefined || tokens !== undefined)
+    .map(({ id, usd, tokens }) => ({
+      id,
+      ...(usd !== undefined && { usd }),
+      ...(tokens !== undefined && { tokens }),
+    }));
+}
+
+/** The request of a run, a turn or a job, as that work has stored it. Its handler has ended. */
+export class StoredRequest implements ServedRequest {
+  readonly id: string;
+  /** The request that the work has been started in, if any. */
+  readonly outer: ServedRequest | undefined;
+  readonly traceparent: string;
+  readonly lineage: Heritage;
+  readonly durable: boolean;
+  readonly ended = true;
+  /** When a turn or a job began, in monotonic ms. Their time and their model calls count in a chain. */
+  beganMs: number | undefined;
+  waitedForModel: true | undefined;
+  sleptMs = 0;
+  /** The mesh's scope for the work's messages, once it has sent one. */
+  scope: ServedRequest | undefined;
+
+  constructor(outer: ServedRequest | undefined, lineage: Heritage, durable: boolean) {
+    this.id = outer?.id ?? newId();
+    this.outer = outer;
+    this.traceparent = outer?.traceparent ?? ulidToTraceparent(this.id);
+    this.lineage = lineage;
+    this.durable = durable;
+  }
+
+  get onWait(): OnWait {
+    return this.durable ? ON_WAIT.submitted : ON_WAIT.request;
+  }
+
+  renew(): void {
+    this.waitedForModel = true;
+    this.scope?.renew();
+  }
+
+  slept(ms: number): void {
+    this.sleptMs += ms;
+    this.scope?.slept(ms);
+  }
+}
+
+/** Runs code under the model budgets, the place in a chain and the cascade that it has stored. */
+export function withinRequest<T>(
+  budgets: ModelBudgets,
+  code: () => T,
+  chain?: ChainPlace,
+  cascade: Cascade | undefined = chain?.cascade,
+): T {
+  const work = currentWork();
+  const outer = work.request;
+  const held = new Set(modelBudgetsOf(work).map(({ id }) => id));
+  const accounts = budgets.filter(({ id }) => !held.has(id));
+  const joinsCascade = cascade !== undefined && cascade.id !== cascadeOf(work.lineage)?.id;
+  const addsNothing = accounts.length === 0 && !chain && !joinsCascade;
+  // While a handler is still running, the budget of its own request applies.
+  if (addsNothing || outer?.ended === false) return code();
+  const before = lineageOf(work);
+  const { hopsLeft: hops, ...place } = { ...chain };
+  const limits = bothLimits(before.limits, { accounts, hops });
+  const lineage = packLineage({
+    ...before,
+    ...place,
+    ...((chain ?? cascade) && { cascade }),
+    limits,
+  });
+  const request = new StoredRequest(outer, lineage, joinsCascade && outer?.durable === true);
+  if (chain) {
+    request.beganMs = performance.now();
+    request.renew(); // only turns and their jobs record a chain
+  }
+  const left = { handler: undefined, step: undefined, span: undefined, job: undefined };
+  return work.with({ ...left, request, chosenTenant: work.tenant }).run(code);
+}
