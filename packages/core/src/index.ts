@@ -101,7 +101,6 @@ export {
   type ResultRecords,
 } from "./effects/awaited-results.ts";
 export type { IdOfSend, SendingNode } from "./effects/running-node.ts";
-export { enclosingEffects } from "./effects/enclosing-effect.ts";
 export { warnOnce, type WarningLog } from "./effects/warn-once.ts";
 export { inputDigest, type EffectOptions } from "./effects/effect-input.ts";
 export type { EnclosingEffect } from "./effects/enclosing-effect.ts";

@@ -1,5 +1,5 @@
+import { currentWork } from "../base/ambient/work.ts";
 import { getOrInsert } from "../base/objects.ts";
-import { enclosingEffects } from "./enclosing-effect.ts";
 
 /**
  * A map of which each handler has its own, and so has each run of an effect's function. Keys and
@@ -11,6 +11,6 @@ export class EffectLocal<Value> {
   /** Returns the map of the innermost running effect, or else that of the handler. */
   of(context: object): Map<string, Value> {
     const byEffect = getOrInsert(this.#byContext, context, () => new WeakMap());
-    return getOrInsert(byEffect, enclosingEffects.getStore() ?? context, () => new Map());
+    return getOrInsert(byEffect, currentWork().effect ?? context, () => new Map());
   }
 }

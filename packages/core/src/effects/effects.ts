@@ -1,11 +1,12 @@
 import type { z } from "zod";
+import { currentWork } from "../base/ambient/work.ts";
 import type { MeshError } from "../base/errors.ts";
 import { allowUnhandled, paced } from "./abandoned-branches.ts";
 import type { EffectOptions } from "./effect-input.ts";
 import { readCall, readKey, repeatedKey } from "./effect-key.ts";
 import type { EffectCall, EffectKey, ReadKey } from "./effect-key.ts";
 import { readRecord } from "./effect-schema.ts";
-import { enclosingEffects, type EnclosingEffect } from "./enclosing-effect.ts";
+import type { EnclosingEffect } from "./enclosing-effect.ts";
 import { KeyedEffects, type EffectValues } from "./keyed-effects.ts";
 import { KeyedRecords, type OtherRecords, type Slot } from "./keyed-records.ts";
 import type { EffectRecord, NewEffect } from "./record.ts";
@@ -41,14 +42,14 @@ export class Effects {
   }
 
   enclosing(): EnclosingEffect | undefined {
-    const effect = enclosingEffects.getStore();
+    const { effect } = currentWork();
     return effect?.owner === this ? effect : undefined;
   }
 
   /** The idempotency keys of this execution's effects around the running code, innermost first. */
   get runningKeys(): string[] {
     const keys = [];
-    for (let one = enclosingEffects.getStore(); one; one = one.outer)
+    for (let one = currentWork().effect; one; one = one.outer)
       if (one.owner === this && one.key !== undefined) keys.push(one.key);
     return keys;
   }
@@ -63,7 +64,7 @@ export class Effects {
     carryOut: CarryOut,
     options?: EffectOptions,
   ): Promise<T> {
-    const [parent, outer] = [this.enclosing(), enclosingEffects.getStore()];
+    const [parent, outer] = [this.enclosing(), currentWork().effect];
     try {
       const call = readCall(key, options, parent);
       const loaded = this.#keyed ?? this.#load();
@@ -141,6 +142,8 @@ export class Effects {
       if (running.suspension) throw running.suspension;
       return result;
     };
-    return enclosingEffects.run(running, carryOut, { ...effect, run });
+    return currentWork()
+      .with({ effect: running })
+      .run(carryOut, { ...effect, run });
   }
 }

@@ -1,4 +1,3 @@
-import { AsyncLocalStorage } from "node:async_hooks";
 import type { UsedKeys } from "./used-keys.ts";
 
 /** One run of an effect's function. */
@@ -18,5 +17,3 @@ export interface EnclosingEffect {
   /** The error of a wait inside the function that has suspended the node, or that has broken the execution. The effect then has no result. */
   suspension?: Error;
 }
-
-export const enclosingEffects = new AsyncLocalStorage<EnclosingEffect>();

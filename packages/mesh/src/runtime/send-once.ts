@@ -1,10 +1,4 @@
-import {
-  currentWork,
-  enclosingEffects,
-  type EnclosingEffect,
-  type SendingNode,
-  type IdOfSend,
-} from "@plexus/core";
+import { currentWork, type EnclosingEffect, type SendingNode, type IdOfSend } from "@plexus/core";
 import { currentScope, scopeOf, type Scope } from "./handler-context.ts";
 import { newId } from "./runtime.ts";
 import type { Trust } from "./trust.ts";
@@ -74,8 +68,7 @@ function sendsOfHandler(scope: Scope): KeptSends {
 
 function effectsInside(around: EnclosingEffect | undefined): string {
   let path = "";
-  for (let one = enclosingEffects.getStore(); one && one !== around; one = one.outer)
-    path += `${one.id} `;
+  for (let one = currentWork().effect; one && one !== around; one = one.outer) path += `${one.id} `;
   return path;
 }
 

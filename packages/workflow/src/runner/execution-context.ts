@@ -2,7 +2,7 @@ import {
   noteProgress,
   afterMicrotasks,
   Effects,
-  enclosingEffects,
+  currentWork,
   type MeshError,
   paced,
   parked,
@@ -91,7 +91,7 @@ export class ExecutionContext implements NodeContext {
   #hasRecorded = false;
   #kept: NodeRecords | undefined;
   #hasReturned = false;
-  readonly #outerEffect = enclosingEffects.getStore();
+  readonly #outerEffect = currentWork().effect;
   /** The conditions of `until` that are running. Each poll has to send anew. */
   polls = 0;
 

@@ -1,4 +1,5 @@
 import { AsyncLocalStorage } from "node:async_hooks";
+import type { EnclosingEffect } from "../../effects/enclosing-effect.ts";
 import type { RunningAttempt } from "../../failures/attempt-outcome.ts";
 import type { Permit } from "../../resilience/deaths.ts";
 import type { Heritage } from "../../wire/lineage.ts";
@@ -21,6 +22,8 @@ export class Work {
   readonly request: ServedRequest | undefined;
   /** The innermost node, turn or job. */
   readonly step: Step | undefined;
+  /** The innermost effect that is being carried out, of the handler or of a node. */
+  readonly effect: EnclosingEffect | undefined;
   /** The attempt at stored work, with the failure that it follows. */
   readonly attempt: RunningAttempt | undefined;
   /** The quarantine's permit, if the work has lost a host before. */

@@ -2,7 +2,6 @@ import { setImmediate as turn } from "node:timers/promises";
 import {
   currentWork,
   decodeCopy,
-  enclosingEffects,
   fingerprint,
   getOrInsert,
   settledWithin,
@@ -53,9 +52,10 @@ export function printOf(content: Content): string {
 }
 
 export function currentPlace(): Place | undefined {
-  const [effect, node] = [enclosingEffects.getStore(), currentWork().step?.execution];
+  const { effect, step } = currentWork();
+  const node = step?.execution;
   if (effect === undefined && node === undefined) return undefined;
-  return { name: `${currentWork().step?.name.run} ${effect?.id}`, effect, node };
+  return { name: `${step?.name.run} ${effect?.id}`, effect, node };
 }
 
 /**
