@@ -365,15 +365,14 @@ export type {
 export { newTicket } from "./contracts/delayed-commands.ts";
 export type { DelayedCommand, DelayedCommands } from "./contracts/delayed-commands.ts";
 export {
-  enclosingWaiter,
   inAwaitedTool,
   keepWaiting,
   renewalMs,
-  runningWaiters,
+  renewTimeouts,
   silence,
 } from "./base/ambient/silence.ts";
 export { WorkEnd, type WorkExecution } from "./resilience/work-end.ts";
-export { WorkTimeout, enclosingTimeouts } from "./resilience/work-timeout.ts";
+export { WorkTimeout } from "./resilience/work-timeout.ts";
 export type { ChainPlace, ModelBudgets } from "./base/ambient/inheritance.ts";
 export { ON_WAIT, handlerOnWait, type OnWait } from "./base/ambient/on-wait.ts";
 export {

@@ -3,7 +3,8 @@ import {
   fromWireError,
   onAbort,
   positionOf,
-  runningWaiters,
+  currentWork,
+  renewTimeouts,
   type Restore,
 } from "@plexus/core";
 import type { Taken } from "../log/protocol/commands.ts";
@@ -99,12 +100,12 @@ export class TurnStream<Output = unknown> implements AsyncIterable<ConversationE
     isEarly: boolean,
   ): AsyncGenerator<ConversationEvent, void> {
     const [reader, { after, repeated }] = await Promise.all([opening, this.#taken]);
-    const waiters = runningWaiters();
+    const work = currentWork();
     let isOwn = false;
     const cursor = new Cursor(String(after));
     cursor.restores = await this.#restores();
     for await (const event of reader.events(cursor, { catchUp: repeated || !isEarly })) {
-      waiters.renew();
+      renewTimeouts(work);
       if (event.type === "turn-start" || event.type === "steer")
         isOwn ||= event.inputs.includes(this.id);
       if (event.type === "turn-end" && isOwn) this.#end = event;

@@ -3,7 +3,7 @@ import { types } from "node:util";
 import { onAbort, raceSignal } from "../base/abort.ts";
 import { toMs, toTimerMs, type Duration } from "../base/duration.ts";
 import { MeshError, quote } from "../base/errors.ts";
-import { awaitedBy, silence } from "../base/ambient/silence.ts";
+import { silence } from "../base/ambient/silence.ts";
 import { tracedTool } from "../base/ambient/traced-tool.ts";
 import { WorkTimeout } from "../resilience/work-timeout.ts";
 import { checkCall, type GuardedTool } from "./approval.ts";
@@ -144,8 +144,7 @@ export async function callTool(
     const absence = waits ? limit?.failHostless() : undefined;
     late.abort(absence ?? new DOMException(limits.timeoutText ?? text, "TimeoutError"));
   };
-  const limit = waitMs === undefined ? undefined : new WorkTimeout(waitMs, expire);
-  const waiter = { renew: (): void => limit?.restart(waitMs!) };
+  const limit = waitMs === undefined ? undefined : new WorkTimeout(waitMs, expire, silentMs);
   const signal = limits.signal ? AbortSignal.any([limits.signal, late.signal]) : late.signal;
   // A stopped tool that ignores its signal must not keep a drained process alive until the timeout.
   const ignoreStop = onAbort(signal, () => void limit?.timer?.unref());
@@ -157,9 +156,8 @@ export async function callTool(
     }
     const context = { signal, key, ...(timeoutMs !== undefined && { timeoutMs }) };
     const run = async (): Promise<unknown> => tool.run(checked.value, context);
-    const work = silentMs === undefined ? run : () => awaitedBy(waiter, run);
     const ends = limits.awaitsStopped ? late.signal : signal;
-    const output = await tracedTool(call, () => raceSignal(limit?.around(work) ?? work(), ends));
+    const output = await tracedTool(call, () => raceSignal(limit?.around(run) ?? run(), ends));
     if (isLazy(output)) return failedCall(call, LAZY);
     return { id, name, output: outputJson(output ?? null) };
   } catch (error) {

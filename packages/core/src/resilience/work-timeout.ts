@@ -1,15 +1,6 @@
-import { AsyncLocalStorage } from "node:async_hooks";
 import { MAX_TIMER_MS } from "../base/duration.ts";
 import type { MeshError } from "../base/errors.ts";
 import { currentWork } from "../base/ambient/work.ts";
-
-const enclosing = new AsyncLocalStorage<{ handler: unknown; timeouts: WorkTimeout[] }>();
-
-/** The timeouts of the nodes and tools around the running code, within its handler. */
-export function enclosingTimeouts(): WorkTimeout[] {
-  const store = enclosing.getStore();
-  return store && store.handler === currentWork().request ? store.timeouts : [];
-}
 
 /** The timeout of a handler, node or tool. It is paused while that work waits for a person. */
 export class WorkTimeout {
@@ -17,20 +8,23 @@ export class WorkTimeout {
   timer: NodeJS.Timeout | undefined;
   /** The commands that the work waits for. */
   readonly commands = new Set<{ failIfHostless(): MeshError | undefined }>();
+  /** Set in a tool's default timeout, which only ends silence. Progress restarts it. */
+  readonly silentMs: number | undefined;
   readonly #expire: () => void;
   #dueMs = 0;
   #leftMs = 0;
   #pauses = 0;
 
-  constructor(ms: number, expire: () => void) {
+  constructor(ms: number, expire: () => void, silentMs?: number) {
+    this.silentMs = silentMs;
     this.#expire = expire;
     this.restart(ms);
   }
 
-  /** Runs `work` so that its waits for a person find this timeout. */
-  around<T>(work: () => T): T {
-    const timeouts = [...enclosingTimeouts(), this];
-    return enclosing.run({ handler: currentWork().request, timeouts }, work);
+  /** Runs code so that its progress and its waits for a person find this timeout. */
+  around<T>(code: () => T): T {
+    const work = currentWork();
+    return work.with({ timeouts: [...work.timeouts, this] }).run(code);
   }
 
   /** The time until the timeout expires, which is Infinity during a pause. */

@@ -1,10 +1,4 @@
-import {
-  currentWork,
-  enclosingTimeouts,
-  giveTurn,
-  type ServiceTurn,
-  type Work,
-} from "@plexus/core";
+import { currentWork, giveTurn, type ServiceTurn, type Work } from "@plexus/core";
 import type { Fleet } from "../base/fleet.ts";
 import { CHECK_MS, PATIENCE_MS, laneName, type Claim } from "./timetable.ts";
 
@@ -45,7 +39,6 @@ export class Caller implements Disposable {
   readonly isReturning = this.#returns && (this.#work.repeat ?? this.#awaited) !== undefined;
   readonly #turn;
   readonly #handlerPause = this.#scope?.pauseTimeout?.();
-  readonly #timeouts = enclosingTimeouts();
 
   /** @param service the name by which turns know the service */
   constructor(service: string, closing: AbortSignal) {
@@ -53,7 +46,7 @@ export class Caller implements Disposable {
     const stop = this.isReturning ? this.attempt : (this.#work.step?.run ?? this.#scope)?.signal;
     this.signal = AbortSignal.any(stop ? [stop, closing] : [closing]);
     this.#turn = this.#awaited?.service === service ? this.#awaited : undefined;
-    for (const timeout of this.#timeouts) timeout.pause();
+    for (const timeout of this.#work.timeouts) timeout.pause();
   }
 
   /** The time until the work's deadline. */
@@ -73,6 +66,6 @@ export class Caller implements Disposable {
 
   [Symbol.dispose](): void {
     this.#handlerPause?.[Symbol.dispose]();
-    for (const timeout of this.#timeouts) timeout.resume();
+    for (const timeout of this.#work.timeouts) timeout.resume();
   }
 }

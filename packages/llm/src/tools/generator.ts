@@ -1,5 +1,5 @@
 import { setImmediate } from "node:timers/promises";
-import { runningWaiters } from "@plexus/core";
+import { currentWork, renewTimeouts } from "@plexus/core";
 
 /** A generator that never waits for I/O would otherwise block the timers that send its progress and end its call. */
 const BREATHE_MS = 10;
@@ -12,13 +12,13 @@ export async function resultOfGenerator(
   values: Iterator<unknown> | AsyncIterator<unknown>,
   call: { readonly signal: AbortSignal; readonly progress?: (value: unknown) => void },
 ): Promise<unknown> {
-  const waiters = runningWaiters();
+  const work = currentWork();
   let [last, breathedMs]: [unknown, number] = [undefined, performance.now()];
   for (;;) {
     const next = await values.next();
     if (next.done) return next.value === undefined ? last : next.value;
     last = next.value;
-    waiters.renew();
+    renewTimeouts(work);
     call.progress?.(last);
     if (performance.now() - breathedMs > BREATHE_MS) {
       await setImmediate();

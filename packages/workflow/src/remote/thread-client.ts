@@ -6,7 +6,7 @@ import {
   isMeshError,
   isTransient,
   newTicket,
-  runningWaiters,
+  renewTimeouts,
   settledWithin,
   silence,
   sleep,
@@ -205,7 +205,7 @@ export class ThreadClient {
   ): Promise<RunStatusReply> {
     try {
       const reply = (await work()) as RunStatusReply;
-      if (reply.receiving) runningWaiters().renew();
+      if (reply.receiving) renewTimeouts(currentWork());
       return reply;
     } catch (error) {
       if (signal?.aborted) {

@@ -1,7 +1,8 @@
 import {
   conversationAt,
   errorText,
-  runningWaiters,
+  currentWork,
+  renewTimeouts,
   toJson,
   withTimeout,
   type ApprovalStatus,
@@ -118,10 +119,10 @@ export async function bindTool(
     check: (input) => own.check(input),
     async run(input, context) {
       if (tool.startJob) return tool.startJob(call.input, context, !isNew);
-      const waiters = runningWaiters();
+      const work = currentWork();
       const write: PartWriter["write"] = (part) => {
         writer.write(part);
-        waiters.renew();
+        renewTimeouts(work);
       };
       const output = await own.run(input, {
         ...context,

@@ -2,6 +2,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import type { EnclosingEffect } from "../../effects/enclosing-effect.ts";
 import type { RunningAttempt } from "../../failures/attempt-outcome.ts";
 import type { Permit } from "../../resilience/deaths.ts";
+import type { WorkTimeout } from "../../resilience/work-timeout.ts";
 import type { Heritage } from "../../wire/lineage.ts";
 import { ON_WAIT, type OnWait } from "./on-wait.ts";
 import type { Handler, RunningSpan, ServedRequest, Step, UnrepeatableJob } from "./work-parts.ts";
@@ -10,6 +11,7 @@ import type { Handler, RunningSpan, ServedRequest, Step, UnrepeatableJob } from 
 export const DEFAULT_TENANT = "default";
 
 const store = new AsyncLocalStorage<Work>();
+const NO_TIMEOUTS: readonly WorkTimeout[] = [];
 
 /**
  * The record of the running work. A handler starts from a new one, so it inherits only what its
@@ -28,6 +30,8 @@ export class Work {
   readonly attempt: RunningAttempt | undefined;
   /** The quarantine's permit, if the work has lost a host before. */
   readonly permit: Permit | undefined;
+  /** The timeouts of the nodes and tools around the running code, outermost first. */
+  readonly timeouts: readonly WorkTimeout[] = NO_TIMEOUTS;
   /** Replaces the request's tenant. See {@link forTenant}. */
   readonly chosenTenant: string | undefined;
   /** The innermost span that is not the handler's own. */

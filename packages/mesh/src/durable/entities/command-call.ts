@@ -3,12 +3,11 @@ import {
   KINDS,
   canceledError,
   currentWork,
-  enclosingWaiter,
+  renewTimeouts,
   outgoingTrace,
   silence,
   toMs,
   MeshError,
-  enclosingTimeouts,
   fromWireError,
   isMeshError,
   onAbort,
@@ -64,9 +63,6 @@ export class EntityCall implements Pending {
   readonly #limitMs: number;
   readonly #work = currentWork();
   readonly #scope = scopeOf(this.#work);
-  /** The key of the effect that sends the command. */
-  readonly #effect = this.#scope?.effectKey;
-  readonly #tools = enclosingWaiter();
   readonly #isStored = storedWork(this.#work);
   #hasOutlasted = false;
   readonly #span: OpenSpan | undefined;
@@ -115,7 +111,7 @@ export class EntityCall implements Pending {
     }
     if (this.#scope) this.#cleanup.push(this.#scope.onCancel((reason) => this.#cancel(reason)));
     if (this.#scope?.beginSend) this.#cleanup.push(this.#scope.beginSend());
-    for (const { commands } of this.#work.onWait.outlastsHosts ? enclosingTimeouts() : []) {
+    for (const { commands } of this.#work.onWait.outlastsHosts ? this.#work.timeouts : []) {
       commands.add(this);
       this.#cleanup.push(() => commands.delete(this));
     }
@@ -162,8 +158,7 @@ export class EntityCall implements Pending {
   answer(envelope: Envelope): void {
     if (envelope.kind === KINDS.control && isRenewal(envelope)) {
       this.#finalDeadlineMs = renewedMs(this.#finalDeadlineMs, this.#limitMs, nowMs());
-      this.#scope?.renew(this.#effect);
-      this.#tools?.renew();
+      renewTimeouts(this.#work);
     } else if (envelope.kind === KINDS.control && this.#offer && this.#options.onPull) {
       this.#finalDeadlineMs = Math.min(
         nowMs() + this.#options.onPull(),

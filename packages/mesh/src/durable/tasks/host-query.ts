@@ -1,15 +1,15 @@
-import { AsyncLocalStorage } from "node:async_hooks";
 import {
   encodePayload,
   inAwaitedTool,
-  runningWaiters,
+  renewTimeouts,
+  currentWork,
   silence,
   type WireError,
 } from "@plexus/core";
 import type { Pending } from "../../runtime/inbox.ts";
 import { newId, type Runtime } from "../../runtime/runtime.ts";
 import { controlFields } from "../../runtime/control/control-message.ts";
-import { currentScope } from "../../runtime/handler-context.ts";
+import { scopeOf } from "../../runtime/handler-context.ts";
 import { nowMs } from "../../base/clock.ts";
 
 /** The data that two executions of the same task compare to decide which one continues. */
@@ -101,13 +101,12 @@ export async function runningTasks(
  * that stops this, or undefined if there is no such timeout.
  */
 export function renewWhileReceiving(runtime: Runtime, task: string): (() => void) | undefined {
-  const scope = currentScope();
-  if (!inAwaitedTool() && !(scope && scope.limitMs > scope.deadlineMs)) return undefined;
-  const waiters = runningWaiters();
-  const inWaitingEffect = AsyncLocalStorage.snapshot();
+  const work = currentWork();
+  const scope = scopeOf(work);
+  if (!inAwaitedTool(work) && !(scope && scope.limitMs > scope.deadlineMs)) return undefined;
   let round: PromiseWithResolvers<void> | undefined;
   const onAnswer = (answer: unknown, end: () => void): void => {
-    if ((answer as RunReport).receiving) inWaitingEffect(() => waiters.renew());
+    if ((answer as RunReport).receiving) renewTimeouts(work);
     end();
   };
   const timer = setInterval(() => {

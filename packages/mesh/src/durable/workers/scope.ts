@@ -178,13 +178,13 @@ export class TaskScope extends EmittingScope {
     return this.executesTask ? this.#execution.owner.chains.labelsOf(this.id) : [];
   }
 
-  override renew(effect = this.effectKey): void {
+  override renew(): void {
     super.renew();
-    this.noteUnrecorded(effect);
+    this.noteUnrecorded();
   }
 
-  override noteUnrecorded(effect = this.effectKey): void {
-    const deeds = this.#deedsOf(effect);
+  override noteUnrecorded(): void {
+    const deeds = this.#deedsOf(this.effectKey);
     if (deeds) deeds.hasUnrecordedWork = true;
   }
 

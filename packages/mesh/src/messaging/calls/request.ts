@@ -2,7 +2,7 @@ import {
   KINDS,
   MAX_TIMER_MS,
   currentWork,
-  enclosingWaiter,
+  renewTimeouts,
   encodePayload,
   isMeshError,
   lasting,
@@ -53,12 +53,9 @@ export class CallRequest {
   /** The attempts that were sent, without those that certainly did not run. */
   deliveries = 0;
   readonly #work = currentWork();
-  readonly #tools = enclosingWaiter();
   readonly #route: Route;
   readonly #isHarmless: boolean;
   readonly #startedMs: number;
-  /** The key of the effect that makes the call. */
-  readonly #effect: string | undefined;
   readonly #payload: Uint8Array;
   readonly #contentType: string | undefined;
   readonly #parent: string | undefined;
@@ -83,7 +80,6 @@ export class CallRequest {
     const scope = scopeOf(this.#work);
     this.scope = scope;
     this.#signal = options.signal;
-    this.#effect = scope?.effectKey;
     scope?.ledger?.sent("call", `${route.agent}.${route.name}`);
     this.#isHarmless = isHarmless(route, options);
     if (!this.#isHarmless) scope?.noteUnsafeSend?.();
@@ -119,8 +115,7 @@ export class CallRequest {
   /** Extends the default deadlines of this call and of everything that waits for it, because its handler is making progress. */
   renew(now: number): void {
     this.deadlineMs = renewedMs(this.deadlineMs, this.limitMs, now);
-    this.scope?.renew(this.#effect);
-    this.#tools?.renew();
+    renewTimeouts(this.#work);
   }
 
   /** Lets the call depart once its budgets allow it, and a host that has stalled still has its task. */

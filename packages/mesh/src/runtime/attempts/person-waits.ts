@@ -1,10 +1,4 @@
-import {
-  currentWork,
-  enclosingTimeouts,
-  fingerprint,
-  getOrInsert,
-  type WorkExecution,
-} from "@plexus/core";
+import { currentWork, fingerprint, getOrInsert, type WorkExecution } from "@plexus/core";
 import { currentScope, type Scope } from "../handler-context.ts";
 
 /** The stored work that the running code belongs to. */
@@ -49,9 +43,9 @@ export function runningWork(): RunningWork | undefined {
  * death of this process does not count against the work. A task also gives up its slot.
  */
 export async function awaitPerson<T>(wait: PersonWait, answer: () => Promise<T>): Promise<T> {
-  const [scope, { permit }] = [runningWork()?.scope, currentWork()];
+  const [scope, { permit, timeouts }] = [runningWork()?.scope, currentWork()];
   await using paused = new AsyncDisposableStack();
-  for (const timeout of enclosingTimeouts()) {
+  for (const timeout of timeouts) {
     timeout.pause();
     paused.defer(() => timeout.resume());
   }

@@ -138,11 +138,8 @@ export class Scope implements Handler, Omit<TaskContext, "emit"> {
     return nowMs() - this.#renewedMs < 5 * renewalMs();
   }
 
-  /**
-   * Extends the deadline, because the handler is waiting for something that is still making progress.
-   * @param _effect the key of the effect that waits, if this is called from outside of it
-   */
-  renew(_effect?: string): void {
+  /** Extends the deadline, because the handler waits for something that makes progress. */
+  renew(): void {
     this.waitedForModel = true;
     if (this.ended || this.#canceled) return;
     const now = (this.#renewedMs = nowMs());
