@@ -1,8 +1,7 @@
 // A wait throws, so it cannot take part in a race: the node would wait for every wait in turn. Races are only observable at `Promise.race`
 // and `Promise.any`, so this module replaces both with accessors. Outside a node, they return the original functions.
 // That changes a global object, so it happens only in development and in tests. Elsewhere, a sleep beside a wait gives a warning.
-import { AsyncLocalStorage } from "node:async_hooks";
-import { MeshError, quote } from "@plexus/core";
+import { MeshError, currentWork, quote } from "@plexus/core";
 import type { NodeContext } from "../model/context.ts";
 import type { Waiting } from "./answers.ts";
 import { Suspension } from "./suspension.ts";
@@ -24,7 +23,6 @@ interface Race {
   isPool: () => boolean;
 }
 
-const watching = new AsyncLocalStorage<Races>();
 const accessors: Partial<Record<Race["name"], PropertyDescriptor>> = {};
 
 /** Whether to check for waits in races. `plexus dev` sets `PLEXUS_CHECK_RACES`, and test runners are recognized by their variables. */
@@ -49,7 +47,7 @@ function accessorOf(name: Race["name"]): PropertyDescriptor {
   let own: unknown = Promise[name];
   return {
     configurable: true,
-    get: () => watching.getStore()?.watched(name, own as Combine) ?? own,
+    get: () => currentWork().races?.watched(name, own) ?? own,
     set(value: unknown) {
       if (this === Promise) own = value;
       else Object.defineProperty(this, name, { value, configurable: true, writable: true });
@@ -91,7 +89,7 @@ export class Races {
   watch<T>(node: () => T): T {
     if (!isEnabled()) return node();
     for (const name of ["race", "any"] as const) install(name);
-    return watching.run(this, node);
+    return currentWork().with({ races: this }).run(node);
   }
 
   /** Returns the wrapper that a node gets for `Promise[name]`. JavaScript reads that property before it evaluates the argument. */

@@ -40,6 +40,8 @@ export class Work {
   readonly repeat: string | undefined;
   /** True in a compensation, whose messages are delivered even if its cascade is stopped. */
   readonly isUndoing: boolean | undefined;
+  /** Set in a node's function while races are checked. Wraps `Promise.race` and `Promise.any`. */
+  readonly races: { watched(name: "race" | "any", original: unknown): unknown } | undefined;
   /** Set in a job, whose model calls wait out an outage in place. */
   readonly job: UnrepeatableJob | undefined;
 
