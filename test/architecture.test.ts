@@ -1002,3 +1002,19 @@ it("no WeakMap or WeakSet is keyed by an error", () => {
   );
   expect(wrong).toEqual([]);
 });
+
+// What else the running code has to find is a field of its `Work`.
+it("only the running work, a framework's recording and a replay have an ambient store", () => {
+  const stores = Object.keys(LAYERS).flatMap((name) =>
+    sourcesOf(name).flatMap((file) => {
+      const text = readFileSync(join(sourceFolder(name), file), "utf8");
+      return Array.from(text.matchAll(/\bnew AsyncLocalStorage\b/g), () => `${name}/${file}`);
+    }),
+  );
+  expect(stores.toSorted()).toEqual([
+    "cli/replay/model-calls.ts",
+    "core/base/ambient/work.ts",
+    "frameworks/effect-scope.ts",
+    "mesh/replay/replay-mesh.ts",
+  ]);
+});
