@@ -129,8 +129,7 @@ export class EffectRecords {
 
   #own(records: readonly EffectRecord[]): EffectRecord[] {
     if (this.#suffix === "") return [...records];
-    const unsuffixed = (one: EffectRecord) => ({ ...one, name: readPart(one.name).name });
-    return records.filter(({ name }) => readPart(name).suffix === this.#suffix).map(unsuffixed);
+    return records.filter(({ name }) => readPart(name).suffix === this.#suffix).map(withoutPart);
   }
 
   /** Returns the records of one of several calls of the handler in a task. */
@@ -360,4 +359,8 @@ export class EffectRecords {
     const { key } = this.#execution;
     return key ? key.decrypt(payload) : payload;
   }
+}
+
+function withoutPart(record: EffectRecord): EffectRecord {
+  return { ...record, name: readPart(record.name).name };
 }
