@@ -1,4 +1,5 @@
 // Every rule of rules.ts on every kind of kinds.ts. The kinds of one rule share a mesh.
+import assert from "node:assert/strict";
 import { agent, topic } from "@plexus/core";
 import type { Models } from "@plexus/llm";
 import type { Mesh } from "@plexus/mesh";
@@ -38,7 +39,7 @@ class HostedCell implements Cell {
   readonly run: Cell["run"] = async (code, event) => {
     this.#code = code;
     await this.#mesh.publish(Causes, this.#kind, { id: this.#kind, ...event });
-    await vi.waitFor(() => expect(this.#outcome).toBe("has returned"), PATIENTLY);
+    await vi.waitFor(() => assert.equal(this.#outcome, "has returned"), PATIENTLY);
   };
 
   readonly cancel = () => this.execution.cancel?.() ?? this.stopCascade();
@@ -79,10 +80,11 @@ test.for(Object.keys(RULES) as RuleName[])("every kind of execution: %s", async 
   hosts.use(await mesh.host(Starter, { start }, { drainTimeout: 1 }));
   hosts.use(await hostWitness(mesh, llm, (kind) => cells.get(kind)!.seen));
 
-  const { title, check } = RULES[rule];
   const failures: Record<string, string> = {};
   const judge = (kind: string) =>
-    check(cells.get(kind)!, kind).catch((error: unknown) => (failures[kind] = String(error)));
+    RULES[rule]
+      .check(cells.get(kind)!, kind)
+      .catch((error: unknown) => (failures[kind] = String(error)));
   await Promise.all(kinds.map(judge));
-  expect(failures, `An execution ${title}`).toEqual({});
+  expect(failures, `An execution ${RULES[rule].title}`).toEqual({});
 });

@@ -14,18 +14,18 @@ import { Witness, type Capability } from "./witness.ts";
 /** What the code of an execution can do. Its calls pass on no signal and no other option. */
 export interface Inside {
   readonly signal: AbortSignal;
-  call(capability: Capability): Promise<unknown>;
+  readonly call: (capability: Capability) => Promise<unknown>;
   /** Makes a model call, which costs a dollar. */
-  ask(): Promise<unknown>;
-  effect(run: () => number): Promise<unknown>;
+  readonly ask: () => Promise<unknown>;
+  readonly effect: (run: () => number) => Promise<unknown>;
 }
 
 /** What a kind gets to host its execution. `name` is the kind's, and names its contracts. */
-export interface Site {
+interface Site {
   readonly name: string;
   readonly mesh: Mesh;
   readonly llm: Models;
-  run(inside: Inside): Promise<null>;
+  readonly run: (inside: Inside) => Promise<null>;
 }
 
 /** Controls the one execution that a kind has hosted. */
@@ -36,7 +36,7 @@ export interface Execution extends AsyncDisposable {
   cancel?(): Promise<unknown>;
 }
 
-export interface Kind {
+interface Kind {
   /** The rules that cannot apply, each with its reason. */
   readonly exceptions?: Readonly<Partial<Record<RuleName, string>>>;
   host(site: Site): Promise<Execution>;
@@ -45,12 +45,17 @@ export interface Kind {
 /** The time limit of each execution, in the way that its kind states one. */
 export const LIMIT_MS = 600_000;
 /** Two attempts, so that a second outage in a row must be waited out. */
-export const PAUSES = { first: "10ms", max: "10ms", wait: "1h" } as const;
+const PAUSES = { first: "10ms", max: "10ms", wait: "1h" } as const;
 export const retry = { attempts: 2, ...PAUSES };
 
 const NOTHING_STORED = "Nothing is stored for it. Its caller's next execution begins another one.";
 const TOOL_IS_EFFECT = "A tool has no `effect`, because its whole call is one.";
-const DIFFERS = "A difference that is not mended yet.";
+const FINISHES =
+  "A node or a tool that is stopped or late may finish what it has begun. It passes `signal` to the calls that should end with it.";
+const NOT_STORED =
+  "A conversation stores only the budgets of money, tokens and hops with a message.";
+const OF_STEPS = { deadline: FINISHES, cancellation: FINISHES };
+const OF_TOOLS = { ...OF_STEPS, calls: NOT_STORED, time: NOT_STORED };
 const RUNS_ONCE = "A job's failure is its result, because its tool may have taken effect.";
 
 const plain = { input: z.null(), output: z.null(), timeout: LIMIT_MS };
@@ -191,17 +196,14 @@ export const KINDS: Readonly<Record<string, Kind>> = {
     },
   },
   "stored-command": {
-    exceptions: {
-      deadline: "A command's `timeout` limits only its direct calls.",
-      signal: DIFFERS,
-    },
+    exceptions: { deadline: "A command's `timeout` limits only its direct calls." },
     async host(site) {
       const { host, key } = await hostEntity(site);
       return holding(host, { start: () => key.run.send(null) });
     },
   },
   node: {
-    exceptions: { deadline: DIFFERS, signal: DIFFERS },
+    exceptions: OF_STEPS,
     async host(site) {
       const handler = handlerOf(site);
       const graph = new StateGraph({ note: z.string().optional() }, { name: site.name })
@@ -219,26 +221,11 @@ export const KINDS: Readonly<Record<string, Kind>> = {
     },
   },
   turn: {
-    exceptions: {
-      effects: TOOL_IS_EFFECT,
-      sends: DIFFERS,
-      calls: DIFFERS,
-      time: DIFFERS,
-      deadline: DIFFERS,
-      signal: DIFFERS,
-    },
+    exceptions: { ...OF_TOOLS, effects: TOOL_IS_EFFECT },
     host: (site) => hostAssistant(site, false),
   },
   job: {
-    exceptions: {
-      effects: TOOL_IS_EFFECT,
-      outage: RUNS_ONCE,
-      sends: RUNS_ONCE,
-      calls: DIFFERS,
-      time: DIFFERS,
-      deadline: DIFFERS,
-      signal: DIFFERS,
-    },
+    exceptions: { ...OF_TOOLS, effects: TOOL_IS_EFFECT, outage: RUNS_ONCE, sends: RUNS_ONCE },
     host: (site) => hostAssistant(site, true),
   },
   forwarded: {

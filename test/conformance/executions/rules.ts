@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Budget } from "@plexus/mesh";
 import { expect, vi } from "vitest";
+import { fired } from "../../support/mesh.ts";
 import { LIMIT_MS, type Inside } from "./kinds.ts";
 import { MOST_CALLS, type Seen } from "./witness.ts";
 
@@ -12,12 +13,12 @@ export interface Cell {
    * Publishes an event, whose listener starts the execution. Resolves once `code` has returned.
    * If it throws, the execution fails with that error.
    */
-  run(code: (inside: Inside) => Promise<unknown>, event?: EventOptions): Promise<void>;
-  cancel(): Promise<unknown>;
-  stopCascade(): Promise<unknown>;
+  readonly run: (code: (inside: Inside) => Promise<unknown>, event?: EventOptions) => Promise<void>;
+  readonly cancel: () => Promise<unknown>;
+  readonly stopCascade: () => Promise<unknown>;
 }
 
-export interface EventOptions {
+interface EventOptions {
   readonly tenant?: string;
   readonly budget?: Budget;
 }
@@ -74,14 +75,14 @@ export const RULES = {
     },
   },
   signal: {
-    title: "fires its signal when it is canceled, and cancels its calls",
-    async check({ run, seen, cancel }: Cell) {
-      let own: AbortSignal | undefined;
-      void run(({ signal, call }) => ((own = signal), call("hold"))).catch(() => undefined);
-      await vi.waitUntil(() => seen.held, PATIENTLY);
-      await cancel();
-      const fired = () => ({ own: own!.aborted, called: seen.held!.aborted });
-      await vi.waitFor(() => expect(fired()).toEqual({ own: true, called: true }), PATIENTLY);
+    title: "fires its signal when it is canceled",
+    check: cancelInCall,
+  },
+  cancellation: {
+    title: "cancels its calls when it is canceled",
+    async check(cell: Cell) {
+      await cancelInCall(cell);
+      await vi.waitUntil(() => cell.seen.held!.aborted, PATIENTLY);
     },
   },
   cascade: {
@@ -127,6 +128,17 @@ export const RULES = {
 async function spendTwice({ ask, call }: Inside): Promise<void> {
   await ask();
   await call("spend");
+}
+
+/** Cancels the execution while it waits for the witness. Resolves once its signal has fired. */
+async function cancelInCall({ run, seen, cancel }: Cell): Promise<void> {
+  const holding = run(async ({ signal, call }) => {
+    void call("hold").catch(() => undefined);
+    await fired(signal);
+  });
+  await Promise.race([holding, vi.waitUntil(() => seen.held, PATIENTLY)]);
+  await cancel();
+  await holding;
 }
 
 function expectTimeLeft({ timeLeftMs }: Seen, limitMs: number): void {

@@ -39,34 +39,11 @@ async function chain(inner: Handle, options: CallOptions = {}, before: Handle = 
   return { innerHost, outerHost, caller, outer: caller.get(Outer) };
 }
 
-test("a nested call inherits the deadline", async () => {
-  const { outer } = await chain((_input, context) => context.timeLeftMs);
-  const left = (await outer.run(0, { timeout: "3s" })) as number;
-  expect(left).toBeGreaterThan(0);
-  expect(left).toBeLessThanOrEqual(3_001);
-});
-
 test("a nested call may have less time than its caller, never more", async () => {
   const { outer } = await chain((_input, context) => context.timeLeftMs, { timeout: "1s" });
   expect(await outer.run(0, { timeout: "5s" })).toBeLessThanOrEqual(1_001);
   const { outer: greedy } = await chain((_i, context) => context.timeLeftMs, { timeout: "1h" });
   expect(await greedy.run(0, { timeout: "5s" })).toBeLessThanOrEqual(5_001);
-});
-
-test("canceling a call cancels what its handler has called", async () => {
-  const began = gate();
-  const canceled = gate();
-  const { outer } = await chain(async (_input, { signal }) => {
-    began.open();
-    await fired(signal);
-    canceled.open();
-  });
-  const controller = new AbortController();
-  const call = outer.run(0, { signal: controller.signal });
-  await began.opened;
-  controller.abort();
-  await expect(call).rejects.toMatchObject({ code: "CANCELED" });
-  await canceled.opened;
 });
 
 test("the deadline of a call fires the signals all the way down", async () => {

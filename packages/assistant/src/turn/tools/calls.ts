@@ -24,11 +24,12 @@ import {
   replyEffect,
   resultOf,
 } from "../../log/transcript.ts";
+import { keepingSends } from "./call-sends.ts";
 import { changeSince, forApproval } from "./approved-input.ts";
 import { bindTool, type BoundTool } from "./bound-tool.ts";
 import { bindNewCall } from "./call-gates.ts";
 import { approvedKey, callKey, isSameCall, questionId } from "./call-key.ts";
-import { runCall, type CallResult } from "./run-call.ts";
+import { limitsOf, runCall, type CallResult } from "./run-call.ts";
 import { functionBounds, type TurnSetting } from "../context/setting.ts";
 import { countToolCall, reportToolFailure } from "./tool-outcomes.ts";
 import { admitOutput, resultOfOutput, whyUserCannotAnswer } from "./user-calls.ts";
@@ -186,8 +187,12 @@ async function runInTurn(
   key: string,
 ): Promise<CallResult> {
   const { effects } = setting;
+  const limits = limitsOf(setting);
+  const run = () => runCall(setting, tool, call, key, limits);
   try {
-    return await effects.beginCall(effect, () => runCall(setting, tool, call, key));
+    return await effects.beginCall(effect, () =>
+      limits.postponable === "yes" ? keepingSends(setting, effect, run) : run(),
+    );
   } catch (error) {
     if (isPostponement(error))
       await effects.record(postponedEffect(effect), () => POSTPONED_KEY.of(key));

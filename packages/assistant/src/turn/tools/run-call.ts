@@ -34,7 +34,7 @@ export async function runCall(
   tool: BoundTool | undefined,
   call: ConversationCall,
   key: string,
-  limits = limitsOf(scope),
+  limits: ToolLimits,
 ): Promise<CallResult> {
   const began = performance.now();
   let thrown: { err: unknown } | undefined;
