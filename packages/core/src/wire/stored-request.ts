@@ -27,13 +27,16 @@ export function lineageOf(work: Inheriting): Lineage {
 export function modelBudgetsOf(work: Inheriting): ModelBudgets {
   const lineage = work?.lineage;
   if (typeof lineage !== "object") return [];
-  return (readLineage(lineage).limits?.accounts ?? [])
-    .filter(({ usd, tokens }) => usd !== undefined || tokens !== undefined)
-    .map(({ id, usd, tokens }) => ({
+  const budgets = [];
+  for (const { id, usd, tokens } of readLineage(lineage).limits?.accounts ?? []) {
+    if (usd === undefined && tokens === undefined) continue;
+    budgets.push({
       id,
       ...(usd !== undefined && { usd }),
       ...(tokens !== undefined && { tokens }),
-    }));
+    });
+  }
+  return budgets;
 }
 
 /** The request of a run, a turn or a job, as that work has stored it. Its handler has ended. */

@@ -184,13 +184,14 @@ test("a streaming handler's calls are in its scope, too", async () => {
   }
 });
 
+function file() {
+  const { step, isUndoing, repeat, tenant, onWait } = currentWork();
+  return [step ?? isUndoing ?? repeat ?? tenant ?? "nothing", onWait === ON_WAIT.submitted];
+}
+
 test("a task's handler inherits nothing from the step that has started its host", async () => {
   const Clerk = agent("clerk", { capabilities: { file: { ...Any, durable: true } } });
   const mesh = await meshes.join();
-  const file = () => {
-    const { step, isUndoing, repeat, tenant, onWait } = currentWork();
-    return [step ?? isUndoing ?? repeat ?? tenant ?? "nothing", onWait === ON_WAIT.submitted];
-  };
   const step = { onWait: ON_WAIT.patient } as Step;
   const around = currentWork().with({ step, isUndoing: true, repeat: "r", chosenTenant: "north" });
   await around.run(() => mesh.host(Clerk, { file }));
