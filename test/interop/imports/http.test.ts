@@ -5,7 +5,7 @@ import type { AddressInfo } from "node:net";
 import { text } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { agent, role } from "@plexus/core";
-import { gatewayRole, importedAgent, startGateway } from "@plexus/gateway";
+import { gatewayRole, importedAgent, loginLink, startGateway } from "@plexus/gateway";
 import { expect, onTestFinished, test } from "vitest";
 import { z } from "zod";
 import { plexus } from "../../support/cli.ts";
@@ -196,6 +196,8 @@ test("one login serves all gateways of a role, and only one of them refreshes it
   await using _ = await startGateway(first, options);
   await using second = await startGateway(await secured.join("two", "gateway", { log }), options);
   await expect.poll(() => warnings.filter(({ login }) => login)).toHaveLength(2);
+  const desk = await secured.join("desk", "desk");
+  await expect(loginLink(desk, "far")).rejects.toMatchObject({ code: "UNAUTHORIZED" });
   const admin = ["--server", secured.url, "--creds", secured.authority.fileOf("admin")];
   const printed = await plexus(["gateway", "login", "far", "--mesh", first.mesh, ...admin]);
   const link = printed.stdout.trim();
@@ -206,8 +208,8 @@ test("one login serves all gateways of a role, and only one of them refreshes it
   const statuses = [];
   for (const address of [`${back}x`, back, back]) statuses.push((await fetch(address)).status);
   expect(statuses).toEqual([400, 200, 400]);
+  expect(await loginLink(first, "far")).toBeUndefined();
 
-  const desk = await secured.join("desk", "desk");
   await desk.agents.waitFor("far", { instances: 2 });
   state.access = "expired";
   await Promise.all(upTo(20).map(() => desk.agents.invoke("far", "work", {})));

@@ -46,7 +46,7 @@ function loginCommand(): Command {
     .argument("<import>", "the name of the import", nameArgument)
     .inspectAction(async (mesh, name: string, { json }: MeshOptions) => {
       const link = await (await import("@plexus/gateway")).loginLink(mesh, name);
-      if (!link) throw new MeshError("INVALID_INPUT", `No gateway has asked to log in to ${name}.`);
+      if (!link) throw new MeshError("INVALID_INPUT", `No gateway waits for a login to ${name}.`);
       return json ? printJson({ link }) : print(link);
     });
 }

@@ -39,7 +39,7 @@ export interface GrantStore {
 
 export const linkKey = (name: string): string => `mcp-link-${name}`;
 
-/** The newest link with which a person logs the gateways in to an import. */
+/** The link with which a person logs the gateways in to an import, until it has been used. */
 export async function loginLink(mesh: Facade["mesh"], name: string): Promise<string | undefined> {
   return (await mesh.bucket(SECRET_BUCKET).get(linkKey(name)))?.value as string | undefined;
 }

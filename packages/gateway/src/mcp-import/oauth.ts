@@ -95,6 +95,7 @@ export class OAuth {
     await this.#change(async (grant) => {
       const login = awaited(grant);
       if (!code) throw new Error("the authorization server has sent no code.");
+      await this.#edge.mesh.bucket(SECRET_BUCKET).put(linkKey(this.#name), undefined);
       delete grant.login;
       await auth(this.#provider(grant, login), {
         serverUrl: this.#url,
