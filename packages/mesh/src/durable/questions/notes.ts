@@ -219,7 +219,7 @@ function withNotes(all: readonly Note[], changed: readonly Note[]): readonly Not
   if (!isAdded || encodePayload(kept).length <= MAX_BYTES) return kept;
   throw new MeshError(
     "LIMIT_EXCEEDED",
-    "The inbox is full. Answer or withdraw old questions, or let a rule expire them.",
+    "The inbox is full. Answer or withdraw old questions, or read their answers with questions.wait().",
     { details: STREAM_FULL }, // stored work waits for room, as in a full store
   );
 }
