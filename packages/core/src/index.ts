@@ -102,7 +102,6 @@ export {
 } from "./effects/awaited-results.ts";
 export type { IdOfSend, SendingNode } from "./effects/running-node.ts";
 export { warnOnce, type WarningLog } from "./effects/warn-once.ts";
-export { inputDigest, type EffectOptions } from "./effects/effect-input.ts";
 export type { EnclosingEffect } from "./effects/enclosing-effect.ts";
 export { ambiguousName, isParked, parked } from "./effects/counted-records.ts";
 export { Effects, type EffectStore } from "./effects/effects.ts";
@@ -114,6 +113,8 @@ export {
   keyOption,
   type EffectKey,
   type ReadKey,
+  inputDigest,
+  type EffectOptions,
 } from "./effects/effect-key.ts";
 export {
   RECORDS,
@@ -137,7 +138,7 @@ export {
 } from "./effects/record-name.ts";
 export type { EffectRecord, Intent, NewEffect, RecordOrigin } from "./effects/record.ts";
 export { allowUnhandled, paced } from "./effects/abandoned-branches.ts";
-export { afterMicrotasks } from "./effects/microtasks.ts";
+export { afterMicrotasks } from "./effects/result-order.ts";
 export { fingerprint, isSameInput } from "./wire/fingerprint.ts";
 export { fromTaggedJson, toTaggedJson } from "./json/tagged-json.ts";
 export { notSchema } from "./contracts/schema.ts";

@@ -2,8 +2,7 @@ import { isDeepStrictEqual } from "node:util";
 import { quote } from "../base/errors.ts";
 import { getOrInsert } from "../base/objects.ts";
 import { asInTask } from "./direct-effects.ts";
-import type { EffectOptions } from "./effect-input.ts";
-import { readKey, type EffectKey } from "./effect-key.ts";
+import { readKey, type EffectKey, type EffectOptions } from "./effect-key.ts";
 import { EffectLocal } from "./effect-local.ts";
 
 /** The context of a handler or a node. */

@@ -1,5 +1,3 @@
-import { afterMicrotasks } from "./microtasks.ts";
-
 /** One result or error on its way to the handler. */
 export interface Turn {
   readonly id: string;
@@ -63,4 +61,9 @@ export class ResultOrder {
       at = child;
     }
   }
+}
+
+/** Calls `then` after the microtask queue has drained, and before any timer or I/O. */
+export function afterMicrotasks(then: () => void): void {
+  queueMicrotask(() => process.nextTick(then));
 }
