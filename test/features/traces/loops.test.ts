@@ -9,6 +9,7 @@ import { plexus } from "../../support/cli.ts";
 import { pauseAfter } from "../../support/loops.ts";
 import { metric, silent, upTo, useMeshes } from "../../support/mesh.ts";
 import { startSecured } from "../../support/secured.ts";
+import { warningLog } from "../../support/stored-events.ts";
 
 const meshes = useMeshes();
 const PATIENT = { timeout: 45_000 };
@@ -25,7 +26,8 @@ const paused = (mesh: Mesh) => expect.poll(() => pausedLoops(mesh), PATIENT);
 
 test("a cascade that doubles on two hosts pauses as a whole, and other events go on", async () => {
   let handled = 0;
-  const [mesh, other] = [await meshes.join(), await meshes.join()];
+  const log = warningLog();
+  const [mesh, other] = [await meshes.join({ log }), await meshes.join()];
   for (const [host, contract, to] of [
     [mesh, seller(), Asks],
     [other, Buyer, Bids],
@@ -43,6 +45,7 @@ test("a cascade that doubles on two hosts pauses as a whole, and other events go
   await mesh.publish(Bids, { lane: 99, n: -1 });
   await counts(mesh).toMatchObject({ completed: 1_008 });
   expect(handled).toBe(1_008);
+  expect(log.warnings.filter((text) => text.includes("round a loop 100 times"))).toHaveLength(1);
   expect(await mesh.tasks.deadLetters.list()).toEqual([]);
 }, 90_000);
 

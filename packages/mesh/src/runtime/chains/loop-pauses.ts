@@ -6,6 +6,8 @@ import type { Runtime } from "../runtime.ts";
 
 /** A loop pauses when its work has come back this often, in all its branches together. */
 const MAX_RETURNS = 1_000;
+/** A process that has seen so many returns names the loop, so that an operator can stop it sooner. */
+const NOTED_RETURNS = 100;
 /** Paused work polls at least every five minutes, which renews its report. */
 const SHOWN_MS = 15 * 60_000;
 const MAX_SHOWN = 100;
@@ -14,6 +16,7 @@ const MAX_SHOWN = 100;
 export class LoopPauses {
   readonly #runtime: Runtime;
   readonly #paused = new BoundedMap<string, { loop: PausedLoop; atMs: number }>(MAX_SHOWN);
+  readonly #seen = new BoundedMap<string, number>(MAX_SHOWN);
 
   constructor(runtime: Runtime) {
     this.#runtime = runtime;
@@ -43,7 +46,7 @@ export class LoopPauses {
     if (last && !/^loop \d+$/.test(last.subject ?? "")) return undefined; // it was counted before
     // Paused work asks again only after an order, because the count may have expired meanwhile.
     const key = hash("sha256", `loop ${id}`, "hex").slice(0, 24);
-    if (last?.subject !== subject && (await count(key, limit))) return undefined;
+    if (last?.subject !== subject && (await count(key, limit))) return this.#note(loop, limit);
     if (this.#runtime.halts.stops.has(id)) {
       const text = `The work has come round a loop of the stopped cascade ${id}, but may also serve another cascade. A retry handles it.`;
       return new MeshError("CONFLICT", text, { retryable: false });
@@ -55,6 +58,14 @@ export class LoopPauses {
     this.#paused.set(id, { loop: paused, atMs: nowMs() });
     const wait = { ms: Number.MAX_SAFE_INTEGER, subject, reason: "loop" };
     return new MeshError("HALTED", text, { retryable: true, details: { wait } });
+  }
+
+  #note({ id, way }: Loop, limit: number): undefined {
+    const returns = (this.#seen.get(id) ?? 0) + 1;
+    this.#seen.set(id, returns);
+    if (returns !== NOTED_RETURNS) return;
+    const text = `Work has come round a loop ${returns} times, and pauses at ${limit}. Stop it sooner with plexus task cancel --cascade '${id}'.`;
+    this.#runtime.log.warn({ loop: { id, way: way.join(" → "), returns } }, text);
   }
 
   #limit(id: string): number {
