@@ -1,5 +1,7 @@
 import { assistant, conversation } from "@plexus/assistant";
 import { MeshError, agent, type Duration } from "@plexus/core";
+import { tool as toolOf } from "@plexus/llm";
+import { END, START, StateGraph } from "@plexus/workflow";
 import { describe, expect, it, vi } from "vitest";
 import { z } from "zod";
 import { uiHistory } from "../../../packages/assistant/src/web/ui-history.ts";
@@ -155,4 +157,26 @@ it("a turn that was handed off does not repeat an unsafe call that has begun", a
   await conversation(mesh, "front", "c").send("Oslo", { unattended: true }).accepted;
   await expect.poll(() => mesh.tasks.deadLetters.list()).toHaveLength(1);
   expect(pay).toHaveBeenCalledOnce();
+});
+
+it("a graph without a checkpointer repeats no send when its node or its tool runs again", async () => {
+  const Till = agent("till", { capabilities: { charge: { input: z.number(), output: z.void() } } });
+  const charge = vi.fn<() => Promise<void>>().mockResolvedValue();
+  const ship = vi.fn<() => Promise<void>>().mockRejectedValueOnce(refusal(503));
+  const print = vi.fn<() => Promise<void>>().mockRejectedValueOnce(new Error("Out of paper."));
+  const retry = { attempts: 2, first: 1 };
+  const mesh = await rig.meshes.join();
+  const checkout = new StateGraph({ note: z.string().optional() })
+    .addNode("charge", async () => (await mesh.get(Till).charge(7), await print(), {}), { retry })
+    .addEdge(START, "charge")
+    .addEdge("charge", END)
+    .compile();
+  const run = () => checkout.invoke({}).then(ship);
+  const tools = [toolOf("order", { description: "Orders", input: z.object({}), run })];
+  await rig.host(assistant("clerk", { tools }));
+  await mesh.host(Till, { charge });
+  rig.provider.next(calling("order"));
+  await conversation(mesh, "clerk", "c").send("Oslo", { unattended: true }).accepted;
+  await expect.poll(() => ship.mock.calls.length, PATIENT).toBe(2);
+  expect([print.mock.calls.length, charge.mock.calls.length]).toEqual([3, 1]);
 });

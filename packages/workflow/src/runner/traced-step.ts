@@ -11,6 +11,7 @@ import {
   type WorkExecution,
   type OnWait,
   type RunningRun,
+  type SendingNode,
   type Step,
 } from "@plexus/core";
 import type { RunEvent } from "../model/event.ts";
@@ -49,8 +50,8 @@ class NodeStep implements Step {
   readonly attempt: number;
   readonly discreet: boolean;
   readonly #attempt: Attempt;
-  /** The node that has invoked this node's graph. */
-  readonly #around: NodeStep | undefined;
+  /** The node, turn or job that has invoked this node's graph. */
+  readonly #around: Step | undefined;
   /** Differs from `name` if this graph was invoked inside another node or a turn. */
   readonly #outermost: RunningStep;
 
@@ -60,8 +61,8 @@ class NodeStep implements Step {
     this.attempt = task.attempt;
     this.discreet = Boolean(plan.forgettable) || around?.discreet === true;
     this.#attempt = attempt;
-    this.#around = around instanceof NodeStep ? around : undefined;
-    this.#outermost = this.#around ? this.#around.#outermost : (around ?? this).name;
+    this.#around = around;
+    this.#outermost = around instanceof NodeStep ? around.#outermost : (around ?? this).name;
   }
 
   get onWait(): OnWait {
@@ -99,17 +100,17 @@ class NodeStep implements Step {
     this.#noteRenewed();
   }
 
-  sender(inRecordedHandler: boolean): NodeRecords | "polls" | undefined {
+  sender(inRecordedHandler: boolean): SendingNode | "polls" | undefined {
     const { polls, isStored, kept } = this.execution;
     if (polls > 0) return "polls";
-    if (isStored || !(this.#around ?? inRecordedHandler)) return kept;
+    if (isStored || !(this.#around?.sender ?? inRecordedHandler)) return kept;
     // The records of a graph that stores nothing end with it, so the work around it keeps its sends.
-    return this.#around?.sender(inRecordedHandler);
+    return this.#around?.sender?.(inRecordedHandler);
   }
 
   #noteRenewed(): void {
     renewedMs.set(this.execution, performance.now());
-    if (this.#around) this.#around.#noteRenewed();
+    if (this.#around instanceof NodeStep) this.#around.#noteRenewed();
   }
 }
 
