@@ -5,6 +5,7 @@ import {
   forTenant,
   modelBudgetsOf,
   topic,
+  withTimeout,
   withinRequest,
   type Step,
 } from "@plexus/core";
@@ -194,10 +195,36 @@ test("a task's handler inherits nothing from the step that has started its host"
   const mesh = await meshes.join();
   const step = { onWait: ON_WAIT.patient } as Step;
   const around = currentWork().with({ step, isUndoing: true, repeat: "r", chosenTenant: "north" });
-  await around.run(() => mesh.host(Clerk, { file }));
+  await around.run(async () => (await meshes.join()).host(Clerk, { file }));
   const task = await mesh.submit(Clerk, "file", 0);
   expect(await task.result()).toEqual(["nothing", true]);
 });
+
+test("an effect and a timeout stay out of a handler whose host has connected inside them", async () => {
+  const Clerk = agent("clerk", { capabilities: { file: { ...Any, durable: true } } });
+  const Office = agent("office", { capabilities: { run: { ...Any, durable: true } } });
+  const mesh = await meshes.join();
+  const submit = async () => {
+    const host = await meshes.join(); // messages arrive in the async context of their connection
+    await host.host(Clerk, { file: surroundings });
+    const task = await mesh.submit(Clerk, "file", 0);
+    return { own: surroundings(), clerk: await task.result() };
+  };
+  const bounds = { what: "submit", signal: undefined, timeoutMs: 60_000 };
+  await mesh.host(Office, {
+    run: (_input, context) => context.effect(["hire"], () => withTimeout(submit, bounds)),
+  });
+  const task = await mesh.submit(Office, "run", 0);
+  expect(await task.result()).toEqual({
+    own: { isInEffect: true, timeouts: 1 },
+    clerk: { isInEffect: false, timeouts: 0 },
+  });
+});
+
+function surroundings() {
+  const { effect, timeouts } = currentWork();
+  return { isInEffect: effect !== undefined, timeouts: timeouts.length };
+}
 
 test("work keeps its tenant under the budgets that it has stored", async () => {
   const mesh = await meshes.join();
