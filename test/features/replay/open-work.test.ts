@@ -77,6 +77,7 @@ test(
             config.name.includes(meshes.name) && /-evt-|questions|effects|tasks/.test(config.name),
         )
         .map(({ config, state }) => [config.name, config.max_age, state.last_seq]);
+    await sleep(12_000); // the parent notes its open child after ten seconds
     const before = await stored();
 
     expect(await replay("")).toMatchObject({
