@@ -20,7 +20,7 @@ import { layoutKey } from "../data/partitions/shard-record.ts";
 import { askGuarded } from "../runtime/control/guarded-verbs.ts";
 import { validateKey } from "../base/key.ts";
 import type { Session } from "../session.ts";
-import { isOfAssistant, partitionsIn } from "../data/partitions/layout.ts";
+import { isForgettable, isOfAssistant, partitionsIn } from "../data/partitions/layout.ts";
 
 /** An entity event as it was recorded, without being upgraded to the contract's current version. */
 export interface RecordedEntityEvent {
@@ -57,7 +57,7 @@ export class MeshEntities {
     options?: CommandOptions,
   ): Promise<unknown> {
     const contract = entity(name, {
-      partitions: await this.#partitions(name),
+      ...(await this.#layout(name)),
       state: z.null(),
       initial: null,
       events: {},
@@ -79,7 +79,7 @@ export class MeshEntities {
     }: ReadOptions & { readonly at?: number | Date | undefined } = {},
   ): Promise<EntityState> {
     validateKey(key);
-    await this.#partitions(name, "events");
+    await this.#layout(name, "events");
     const [newest] = [...this.#session.directory.peers()]
       .map(({ info }) => info)
       .filter(({ agent }) => agent === name)
@@ -104,7 +104,7 @@ export class MeshEntities {
     { timeout = "30s", signal }: ReadOptions = {},
   ): AsyncGenerator<RecordedEntityEvent> {
     validateKey(key);
-    const partition = partitionOf(key, await this.#partitions(name, "events"));
+    const partition = partitionOf(key, (await this.#layout(name, "events")).partitions);
     const services = this.#session.entities.servicesOf(name);
     const { js, store, runtime } = services;
     const asking: Asking = {
@@ -126,8 +126,8 @@ export class MeshEntities {
     }
   }
 
-  /** Returns an entity's partition count, as its first host stored it. With `needs: "events"`, throws for an assistant, which has none. */
-  async #partitions(name: string, needs?: "events"): Promise<number> {
+  /** Reads the stored layout. With `needs: "events"`, throws for an assistant, which has none. */
+  async #layout(name: string, needs?: "events") {
     const { leases, directory, mesh } = this.#session;
     const found = await leases.store.look(layoutKey(token("Entity", name)));
     if (found === undefined) {
@@ -147,6 +147,7 @@ export class MeshEntities {
       const text = `${name} holds the conversations of assistant ${assistant}, which have no state and no events. Read one with conversation(mesh, "${assistant}", id).history().`;
       throw new MeshError("INVALID_INPUT", text);
     }
-    return partitionsIn(this.#session.requireOpen(), name, found.value);
+    const partitions = partitionsIn(this.#session.requireOpen(), name, found.value);
+    return { partitions, forgettable: isForgettable(found.value) };
   }
 }

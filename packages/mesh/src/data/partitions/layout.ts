@@ -7,20 +7,27 @@ import type { Runtime } from "../../runtime/runtime.ts";
  * compare only that field. They then refuse to host the entity, instead of starting with an empty journal.
  */
 export function layoutOf({ isolated }: Runtime, contract: Entity): Uint8Array {
-  const { name, partitions } = contract;
+  const { name, partitions, forgettable } = contract;
   const stored = isIsolated(isolated, name) ? `${partitions} isolated` : partitions;
   const assistant = isAssistantContract(contract) || undefined;
-  return Buffer.from(JSON.stringify({ partitions: stored, assistant }));
+  return Buffer.from(JSON.stringify({ partitions: stored, assistant, forgettable }));
 }
+
+const fieldsOf = (layout: Uint8Array) =>
+  JSON.parse(Buffer.from(layout).toString()) as Record<string, unknown>;
+
+/** Tells a caller without the contract that it must encrypt the answers that it records. */
+export const isForgettable = (layout: Uint8Array): boolean =>
+  fieldsOf(layout)["forgettable"] === true;
 
 /** Whether a recorded layout belongs to an assistant. The name cannot show this: any entity's name may start with `assistant-`. */
 export function isOfAssistant(layout: Uint8Array): boolean {
-  return (JSON.parse(Buffer.from(layout).toString()) as { assistant?: unknown }).assistant === true;
+  return fieldsOf(layout)["assistant"] === true;
 }
 
 /** The number of partitions in a recorded layout. Throws `INVALID_CONTRACT` if this process would look in the wrong journal. */
 export function partitionsIn({ isolated }: Runtime, name: string, layout: Uint8Array): number {
-  const { partitions } = JSON.parse(Buffer.from(layout).toString()) as { partitions?: unknown };
+  const { partitions } = fieldsOf(layout);
   const there = typeof partitions === "string";
   if (there === isIsolated(isolated, name)) return Number.parseInt(String(partitions), 10);
   if (!there) throw sharedHistory([name], isolated);

@@ -2,6 +2,7 @@ import { MeshError, getOrInsert, onAbort, type Entity } from "@plexus/core";
 import type { PartitionMaker } from "../../data/partitions/hosted-partition.ts";
 import type { InstanceInfo } from "../../runtime/directory.ts";
 import { nowMs } from "../../base/clock.ts";
+import { ignoring } from "../../base/expected-errors.ts";
 import { EntityCaller } from "./client.ts";
 import { HostedEntity } from "../../data/partitions/partition-host.ts";
 import type { EntityHostOptions } from "../../data/partitions/host-options.ts";
@@ -16,7 +17,12 @@ import type { Runtime } from "../../runtime/runtime.ts";
 import type { HostRenewal } from "../../data/partitions/host-renewal.ts";
 import { layoutKey } from "../../data/partitions/shard-record.ts";
 import { listShards, type ShardInfo } from "../../data/partitions/shards.ts";
-import { isOfAssistant, layoutOf, partitionsIn } from "../../data/partitions/layout.ts";
+import {
+  isForgettable,
+  isOfAssistant,
+  layoutOf,
+  partitionsIn,
+} from "../../data/partitions/layout.ts";
 import { ownerOf, runtimeOf } from "../../runtime/isolation.ts";
 
 const UNUSED = "none"; // a placeholder key for permission checks
@@ -152,12 +158,14 @@ export class Entities {
         throw new MeshError("INVALID_CONTRACT", text, { cause: error });
       }
       const number = found && partitionsIn(this.#runtime, name, found.value);
-      if (number === partitions) return;
-      throw new MeshError(
-        "INVALID_CONTRACT",
-        `Entity ${name} has ${String(number)} partitions in this mesh, not ${partitions}: keys would move.`,
-        { cause: error },
-      );
+      if (found === undefined || number !== partitions) {
+        const text = `Entity ${name} has ${String(number)} partitions in this mesh, not ${partitions}: keys would move.`;
+        throw new MeshError("INVALID_CONTRACT", text, { cause: error });
+      }
+      if (contract.forgettable && !isForgettable(found.value))
+        await this.#leases
+          .write(key, layout, found.revision, WRITE_TIMEOUT_MS)
+          .catch(ignoring(isDecidedConflict)); // another host has written the same
     }
   }
 }
