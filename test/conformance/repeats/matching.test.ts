@@ -204,11 +204,35 @@ test("a retry gets the chunks and the result of its earlier stream", async () =>
   expect([await task.result(), printed.jobs]).toEqual([[["1.1", "1.2", "1.3"], 1], 1]);
 });
 
+test("a retry that leaves a stream as its first execution did needs no operator", async () => {
+  const { printed, open } = await printer();
+  const { task } = await shop(async (mesh, n) => {
+    const [read, pages] = [[] as string[], await open(mesh, { count: 500 })];
+    for await (const page of pages) if (read.push(page) === 2) break;
+    const end = await pages.result.catch((error: MeshError) => error.code);
+    failIf(n < 3);
+    return [...read, end];
+  });
+  expect([await task.result(), printed.jobs]).toEqual([["1.1", "1.2", "CANCELED"], 1]);
+});
+
+test("a retry that wants the result of a stream that was left waits for an operator", async () => {
+  const { printed, open } = await printer();
+  const { task, retry } = await shop(async (mesh, n) => {
+    await using pages = await open(mesh, { count: 500 });
+    await pages.next();
+    failIf(n === 1);
+    return (await Promise.all([pages.result, n > 2 && Array.fromAsync(pages)]))[0];
+  });
+  await expect(task.result()).rejects.toThrow("nothing tells whether it has taken effect");
+  expect([printed.jobs, await retry("changed-sends")]).toEqual([1, 2]);
+});
+
 test.for([
   ["was left", { count: 500 }, 2],
   ["is too long to record", { count: 10, size: 500_000 }, Infinity],
 ] as const)(
-  "a stream that %s is opened again only if an operator says so",
+  "a retry reads on in a stream that %s only if an operator says so",
   async ([, job, left]) => {
     const { printed, open } = await printer();
     const { task, retry } = await shop(async (mesh, n) => {

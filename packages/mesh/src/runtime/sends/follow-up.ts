@@ -57,6 +57,10 @@ export interface KeptSend<T> extends Omit<FollowUp<T>, "id"> {
   compare?(result: T): Comparison;
   /** Set if the target knows no ids, so that a send in doubt must not be made again. */
   mayHaveActed?(error: unknown): boolean;
+  /** True for a result that is only the beginning of the answer, so that a waiver sends again. */
+  isPartial?(result: T): boolean;
+  /** @param refuse ends an execution that needs more than a partial result */
+  replayed?(id: string, value: unknown, refuse?: () => Promise<never>): void;
 }
 
 /** Sends a follow-up unless an earlier execution of the task has sent it. */

@@ -177,14 +177,15 @@ export class KeptSends {
       }
     const entry = group.take(search) ?? group.hold(own, place);
     const recorded = resultOf(entry, cipher);
-    if (recorded) {
-      send.replayed?.(entry.intent.id, value);
+    if (recorded && (entry.blocks || !send.isPartial?.(decodeCopy(recorded)))) {
+      send.replayed?.(entry.intent.id, value, () => this.#refuse(send, doubtfulSend, [entry]));
       await turn(); // the replay of effects expects I/O wherever the first execution had it
       return decodeCopy(recorded);
     }
     if (send.mayHaveActed && entry.blocks) return this.#refuse(send, doubtfulSend, [entry]);
     const { id, at } = entry.intent;
     const isResent = entry !== own && entry.state !== "unsent";
+    if (recorded) Object.assign(entry, { result: undefined, encrypted: undefined });
     Object.assign(entry, { cipher: send.cipher, blocks: true, isWaived: false });
     this.#note(entry, "open");
     let result: unknown;
@@ -211,7 +212,11 @@ export class KeptSends {
     if (this.#ending) void this.store();
   }
 
-  async #refuse(send: KeptSend<unknown>, why: typeof changedSend, blocking: KeptEntry[]) {
+  async #refuse(
+    send: KeptSend<unknown>,
+    why: typeof changedSend,
+    blocking: KeptEntry[],
+  ): Promise<never> {
     const sender = this.#sender;
     const error = why(send, sender.waiver);
     // The handler's own error then decides, and its next execution may come to all records.
