@@ -185,12 +185,17 @@ test("events whose records have expired are not called unchanged", SLOW, async (
   expect(Object.keys(found.reasons.skipped)).toEqual([expect.stringContaining("expired")]);
 });
 
-test("a role that only reads can replay", SLOW, async () => {
+const SecretIssue = { ...Issue, protection: "confidential" } as const;
+
+test.for([
+  ["in a confidential mesh", Issue, [], { protection: "confidential" }],
+  ["the encrypted answers of an entity", SecretIssue, [SecretIssue], {}],
+] as const)("a role that only reads can replay %s", SLOW, async ([, entity, reads, options]) => {
   const roles = [
-    role("triage", { hosts: [Triage, Issue], publishes: [Sorted] }),
-    role("reader", { reads: [Triage], subscribes: [Issues] }),
+    role("triage", { hosts: [Triage, entity], publishes: [Sorted] }),
+    role("reader", { reads: [Triage, ...reads], subscribes: [Issues] }),
   ];
-  await using site = await startSecured(roles, { log: silent, protection: "confidential" });
+  await using site = await startSecured(roles, { log: silent, ...options });
   await record(await site.join("admin", "admin"));
   const env = {
     PLEXUS_SERVERS: site.url,
