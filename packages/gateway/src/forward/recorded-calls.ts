@@ -54,6 +54,9 @@ export function usedTwice([name]: EffectKey): MeshError {
   return new MeshError("INVALID_CONTRACT", text, { retryable: false });
 }
 
+/** An encrypted answer has a key of its own, so that 0.9.0 never takes it for the answer. */
+const encryptedKey = (key: EffectKey): EffectKey => [...key, "encrypted"];
+
 /** Gives the calls of one round their keys, by which a later round finds their records. */
 export class RecordedCalls {
   /** A call that names none of these may be inside any of them, and the newest gets its key. */
@@ -68,6 +71,7 @@ export class RecordedCalls {
   readonly #groups = new Map<string, SendGroup<SendEntry>>();
   #earlier: Promise<Set<string>> | undefined;
   #hasPaid = false;
+  #hasEarlierHost: boolean | undefined;
 
   constructor(round: Round) {
     this.#round = round;
@@ -106,9 +110,8 @@ export class RecordedCalls {
     if (isTaken) taken.add(count);
     ifUnanswered(response, release);
     try {
-      // An encrypted answer has a key of its own, so that 0.9.0 never takes it for the answer.
-      const isEncrypted = cipher !== undefined && !(await this.#earlierIds()).has(id);
-      const stored: EffectKey = isEncrypted ? [...key, "encrypted"] : key;
+      const isEncrypted = cipher !== undefined && (await this.#encrypts(key));
+      const stored = isEncrypted ? encryptedKey(key) : key;
       const paying = async (idempotencyKey: string) => {
         this.#hasPaid ||= key[0] === MODEL;
         const answer = await run(idempotencyKey);
@@ -123,6 +126,17 @@ export class RecordedCalls {
       this.#contents.delete(id);
       throw error;
     }
+  }
+
+  /** False while a host of 0.9.0 may continue the work, because it would make the call again. */
+  async #encrypts(key: EffectKey): Promise<boolean> {
+    const { mesh, agent } = this.#round.execution.host;
+    const earlier = await this.#earlierIds();
+    if (earlier.has(readKey(encryptedKey(key)).id)) return true;
+    this.#hasEarlierHost ??= mesh!.agents
+      .list(agent)
+      .some(({ features }) => features?.includes("exact-effects") === false);
+    return !this.#hasEarlierHost && !earlier.has(readKey(key).id);
   }
 
   /** The ids of the records of earlier rounds and executions. */

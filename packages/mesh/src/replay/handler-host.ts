@@ -9,6 +9,7 @@ export interface HandlerHost {
   /** Undefined for the context of a unit test, as `capability` is. */
   readonly mesh: Mesh | undefined;
   readonly capability: Capability | undefined;
+  readonly agent: string | undefined;
   /** Unlike `context.attempt`, this causes no warning about fallbacks by the attempt. */
   readonly attempt: number;
   readonly traceparent: string | undefined;
@@ -24,6 +25,7 @@ export function hostOf(context: Context): HandlerHost {
   return {
     mesh: scope.hosted?.mesh as Mesh | undefined,
     capability: scope.hosted?.capability,
+    agent: scope.agent,
     attempt: scope.attemptNumber ?? 1,
     traceparent: scope.traceparent,
     abandoned: scope.stopped?.promise,
