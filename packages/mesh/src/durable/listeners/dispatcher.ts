@@ -193,7 +193,7 @@ export class Dispatcher {
     if (await evidence.first(subject, { sequence: read + 1 })) return;
     if (topics.runtime.link.clustered) await evidence.assertMajority();
     if (this.#unread.size > 0) return;
-    this.#expire(deletedUnread(this.#position.progress, state));
+    this.#expire(deletedUnread(this.#position.progress, info));
     this.#expire(deletedInMiddle(this.#position.progress, info, state.last_seq + 1));
     const readAt = Math.max(0, Date.parse(state.last_ts));
     this.#apply(["progress", { read: state.last_seq, readAt }]);
@@ -213,7 +213,7 @@ export class Dispatcher {
       if (sequence <= read) continue;
       if (sequence > read + 1) {
         info ??= await this.#topicInfo();
-        this.#expire(deletedUnread({ read, filtered }, info.state, sequence));
+        this.#expire(deletedUnread({ read, filtered }, info, sequence));
         this.#expire(deletedInMiddle({ ...this.#position.progress, read }, info, sequence));
       }
       [read, readAt] = [sequence, event.storedAt];

@@ -46,7 +46,7 @@ test("a snapshot folds to the same position, whatever is left of the log before 
 });
 
 test("deleted messages count against a filtered subscription only if it is behind", () => {
-  const stream = { first_seq: 101, last_seq: 200 };
+  const stream = { config: {}, state: { first_seq: 101, last_seq: 200 } };
   const counts = (filtered: boolean) =>
     [105, 200, undefined].map((next) => deletedUnread({ read: 60, filtered }, stream, next));
   expect(counts(false)).toEqual([40, 40, 40]);

@@ -1,6 +1,7 @@
 import { subjectMatches } from "@plexus/core";
 import { hashKey } from "../../messaging/topics/event-labels.ts";
 import type { StreamInfo } from "../../transport/jetstream/broker-api.ts";
+import { eventsBetween } from "../../transport/jetstream/restore-mark.ts";
 import { storesOnly } from "../../transport/streams/existing-stream.ts";
 import { DroppedEvents, type DropCause, type Dropped } from "./dropped-events.ts";
 
@@ -118,11 +119,18 @@ export const MAX_ADDED = 1_000;
  */
 export function deletedUnread(
   { read, filtered }: Pick<Progress, "read" | "filtered">,
-  { first_seq: first, last_seq: last }: Record<"first_seq" | "last_seq", number>,
+  {
+    config,
+    state,
+  }: {
+    config: Pick<StreamInfo["config"], "metadata">;
+    state: Record<"first_seq" | "last_seq", number>;
+  },
   next = Infinity,
 ): number {
+  const { first_seq: first, last_seq: last } = state;
   if (filtered && next >= (first + last) / 2) return 0;
-  return Math.max(0, Math.min(first, next) - read - 1);
+  return eventsBetween(config, read + 1, Math.min(first, next) - 1);
 }
 
 /** Counts the unread events before `next` that an existing stream has deleted from its middle. */

@@ -3,6 +3,7 @@ import { ifAllowed } from "../../messaging/topics/if-allowed.ts";
 import type { TopicServices } from "../../messaging/topics/services.ts";
 import { noneWithoutStream } from "../../transport/jetstream/error.ts";
 import { HistoryEvidence } from "../../transport/jetstream/history-evidence.ts";
+import { eventsBetween } from "../../transport/jetstream/restore-mark.ts";
 import { AWAITS_TURN, addressOf } from "../../transport/tasks/task-lane.ts";
 import type { TopicLag } from "../../transport/stores/topic-status.ts";
 import { ASKING, runningTasks } from "../tasks/host-query.ts";
@@ -96,9 +97,10 @@ export async function lagOf(
   const info = await noneWithoutStream(topics.js.info(stream));
   const ts = info?.ts ?? new Date().toISOString();
   const state = info?.state ?? { first_seq: read + 1, last_seq: read, last_ts: ts };
+  const config = info?.config ?? {};
   const waiting = keys.flatMap((key) => key.waiting);
   const kept = waiting.filter((one) => one >= state.first_seq);
-  let unread = Math.max(0, state.last_seq - Math.max(read, state.first_seq - 1));
+  let unread = eventsBetween(config, Math.max(read + 1, state.first_seq), state.last_seq);
   const first = async (from: number) => {
     const ask = async () =>
       (await new HistoryEvidence(topics.js, stream).first(subject, { sequence: from })) ?? null;
@@ -142,7 +144,7 @@ export async function lagOf(
       expired +
       waiting.length -
       kept.length +
-      deletedUnread({ read, filtered }, state, next?.sequence),
+      deletedUnread({ read, filtered }, { config, state }, next?.sequence),
     paused,
     partitions,
     pending: kept.length + unread + newRetries,

@@ -102,6 +102,33 @@ test("a restored listener counts no event as lost when the last one that it has 
   expect(shown).toEqual([1, 2]);
 });
 
+test("the ids that a restore has put back count neither as open nor as lost events", async () => {
+  const Parcels = topic("parcels", { schema: z.number(), durable: true });
+  const Dock = agent("dock", { capabilities: { load: { on: Parcels } } });
+  const loaded: number[] = [];
+  const host = (mesh: Mesh) => mesh.host(Dock, { load: (one) => void loaded.push(one) });
+  const lag = async (mesh: Mesh) => (await mesh.topics.lag(Parcels))[0];
+  const before = await t.join();
+  await host(before);
+  for (const one of [1, 2, 3, 4]) await before.publish(Parcels, one, { id: `parcel-${one}` });
+  await expect.poll(() => loaded, PATIENT).toHaveLength(4);
+  await expect.poll(() => lag(before), PATIENT).toMatchObject({ pending: 0, ackPending: 0 });
+  await before.close();
+  await backUp();
+  await restore();
+
+  const mesh = await t.join();
+  expect.soft(await lag(mesh)).toMatchObject({ pending: 0, runnable: 0 });
+  await mesh.publish(Parcels, 5);
+  expect.soft(await lag(mesh)).toMatchObject({ pending: 1, expired: 0 });
+  await (await streams()).purge(`${t.name}-evt-parcels`, { seq: 5 });
+  expect.soft(await lag(mesh)).toMatchObject({ pending: 1, expired: 0 });
+  await host(mesh);
+  await expect.poll(() => loaded, PATIENT).toEqual([1, 2, 3, 4, 5]);
+  await expect.poll(() => lag(mesh), PATIENT).toMatchObject({ pending: 0, ackPending: 0 });
+  expect(await lag(mesh)).toMatchObject({ expired: 0 });
+});
+
 test("a full topic gets its ids back without losing an event", async () => {
   const Full = topic("full", { schema: z.string(), durable: { maxBytes: 2 ** 20 } });
   const mesh = await t.join();

@@ -2,6 +2,7 @@ import { DeliverPolicy, RetentionPolicy, type ConsumerInfo } from "@nats-io/jets
 import { MeshError, isMeshError, readFrame } from "@plexus/core";
 import { ifReadable, ignoring } from "../../base/expected-errors.ts";
 import { brokerTime } from "../jetstream/broker-time.ts";
+import { restoresIn, withGap } from "../jetstream/restore-mark.ts";
 import { AT_ONCE, type BackupConnection } from "./backup-connection.ts";
 import type { Restored, TailMessage } from "./folder.ts";
 import { headerOf, tailBatches } from "./tail.ts";
@@ -96,6 +97,15 @@ export async function rememberIds(connection: BackupConnection, { config }: Rest
     }
   }
   if (limit !== max_bytes) await connection.streams.update(name, { max_bytes });
+}
+
+/** Records the sequences that the restore has used up, so that listeners count no events there. */
+export async function recordGap(connection: BackupConnection, { config: { name } }: Restored) {
+  const { config, state } = await connection.info(name);
+  const first = restoresIn(config).at(-1)!.sequence + 1;
+  if (first > state.last_seq) return;
+  if (await connection.message(name, { seq: first, next_by_subj: ">" })) return;
+  await connection.streams.update(name, { metadata: withGap(config, first, state.last_seq) });
 }
 
 /** An event's id, unless it is only the random id of its envelope, which no publisher repeats. */

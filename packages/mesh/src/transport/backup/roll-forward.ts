@@ -4,7 +4,14 @@ import { isEventTask } from "../../base/event-task-id.ts";
 import { RECHECK } from "../tasks/task-lane.ts";
 import { readTailFile, type Manifest, type Restored, type TailMessage } from "./folder.ts";
 import { kindOf, overwrites, type Kind } from "./order.ts";
-import { MESSAGE_ID, addConsumers, rememberIds, resetConsumers, trimLog } from "./restored-log.ts";
+import {
+  MESSAGE_ID,
+  addConsumers,
+  recordGap,
+  rememberIds,
+  resetConsumers,
+  trimLog,
+} from "./restored-log.ts";
 import { AT_ONCE, type BackupConnection } from "./backup-connection.ts";
 import type { TimestampSigner } from "./timestamp-signer.ts";
 
@@ -46,7 +53,9 @@ export class RollForward {
       await trimLog(this.#connection, one);
       await this.#tails(one, kind(one), onRead);
       await resetConsumers(this.#connection, one);
-      if (kind(one) === "topics") await rememberIds(this.#connection, one, instant?.at ?? began);
+      if (kind(one) !== "topics") continue;
+      await rememberIds(this.#connection, one, instant?.at ?? began);
+      await recordGap(this.#connection, one);
     }
     for (const effects of streams.filter((one) => kind(one) === "effects")) {
       const queue = queues.find((one) => rootOf(one) === rootOf(effects));
