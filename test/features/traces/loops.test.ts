@@ -1,5 +1,6 @@
 import { agent, role, topic, type Listening } from "@plexus/core";
 import { consoleRole } from "@plexus/gateway";
+import { explain } from "@plexus/gateway/why";
 import { continueLoop, pausedLoops, type Mesh } from "@plexus/mesh";
 import { END, START, StateGraph, hostGraph, remoteGraph } from "@plexus/workflow";
 import { expect, test } from "vitest";
@@ -70,6 +71,7 @@ test("a loop of tasks waits without a slot, and commands name, continue and stop
     .poll(async () => (await mesh.tasks.get(last).status()).waitsFor?.message, PATIENT)
     .toContain(`plexus task continue '${id}'`);
   expect((await run("doctor")).stdout).toMatch(/loops +request:\w+ is paused.*2 times: miner.dig/);
+  expect((await run("why", id)).stdout).toContain("Task of miner.dig");
 
   expect((await run("task", "continue", "request:none")).stderr).toContain("is no paused loop");
   expect((await run("task", "continue", id)).stdout).toContain("after 4 returns");
@@ -101,6 +103,32 @@ test("in a secured mesh, only an operator continues a loop", async () => {
   await paused(ops).toMatchObject([{ returns: 6 }]);
   await ops.tasks.stopCascade(id);
   await counts(ops).toMatchObject({ completed: 8, canceled: 1 });
+}, 90_000);
+
+test("an operator finds, explains and continues a paused loop while it has no host", async () => {
+  const roles = [role("selling", { hosts: [seller()], publishes: [Bids] })];
+  await using secured = await startSecured([...roles, consoleRole("ops", roles, { write: true })], {
+    log: silent,
+  });
+  const [host, ops] = [await secured.join("host", "selling"), await secured.join("ops", "ops")];
+  await host.host(seller(), {
+    async answer({ lane, n }, context) {
+      if (n === 1) await pauseAfter(ops, 2);
+      context.emit(Bids, { lane, n: n + 1 });
+    },
+  });
+  await host.publish(Bids, { lane: 0, n: 0 });
+  await paused(ops).toMatchObject([{ returns: 2 }]);
+  const [loop] = await pausedLoops(ops);
+  await host.close();
+  await expect.poll(() => ops.agents(), PATIENT).toEqual([]);
+  expect.soft(await pausedLoops(ops)).toEqual([loop]);
+
+  expect(await explain(ops, loop!.id)).toMatchObject({ subject: "Event on bids.0" });
+  const earlier = loop!.id.replace(/@\d+$/, "@1");
+  await expect(explain(ops, earlier)).rejects.toMatchObject({ code: "NO_TASK" });
+  expect(await continueLoop(ops, loop!.id)).toBe(4);
+  await paused(ops).toEqual([]);
 }, 90_000);
 
 test("a stated budget of calls replaces the pause", async () => {

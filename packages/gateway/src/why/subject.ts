@@ -156,7 +156,11 @@ async function searchTasks(mesh: Mesh, text: string, briefly: boolean) {
   });
   const keyed = tasks.filter((task) => hasTaskKey(task, text));
   const isKey = keyed.length > 0 || tasks.some(({ handles }) => handles?.key === text);
-  const matches = isKey ? keyed : tasks.filter(({ id }) => isPart(text, id));
+  // No listener has led to such a loop, so only the status of its paused tasks names it.
+  const isLoop = text.startsWith("request:");
+  const matches = isKey
+    ? keyed
+    : tasks.filter(({ id, waitsFor }) => (isLoop ? waitsFor?.code === "HALTED" : isPart(text, id)));
   return matches.toReversed().map(({ id, agent }) => ({ task: id, agent }));
 }
 

@@ -1,5 +1,6 @@
 import { MeshError, mapConcurrently, quote } from "@plexus/core";
 import { ignoring } from "../base/expected-errors.ts";
+import { unhostedLoops } from "../durable/search/unhosted-loops.ts";
 import { keep } from "../runtime/halts/requests.ts";
 import type { Mesh } from "../mesh.ts";
 import type { PausedLoop } from "../runtime/message-chains.ts";
@@ -9,12 +10,17 @@ const ASKED_AT_ONCE = 16;
 /** Every process gets all orders. A loop whose order is dropped only pauses again. */
 const MAX_ORDERS = 200;
 
-/** @internal Asks the hosts for the loops that wait for an operator. */
-export async function pausedLoops({ agents }: Pick<Mesh, "agents">): Promise<PausedLoop[]> {
+/** @internal Lists the loops that wait for an operator. Hosts report their own. */
+export async function pausedLoops(mesh: Pick<Mesh, "agents">): Promise<PausedLoop[]> {
+  const { agents } = mesh;
+  const hosted = new Set(agents().map(({ agent }) => agent));
+  const stored = await sessionOf(mesh)
+    .tasks.inAllStreams((one) => unhostedLoops(one, hosted))
+    .catch(ignoring("UNAUTHORIZED"));
   const reports = await mapConcurrently(agents(), ASKED_AT_ONCE, ({ instance }) =>
     agents.inspect(instance, { timeout: "2s" }).catch(ignoring("NO_AGENT", "TIMEOUT")),
   );
-  const all = reports.flatMap((one) => one?.pausedLoops ?? []);
+  const all = reports.flatMap((one) => one?.pausedLoops ?? []).concat(stored ?? []);
   return [...new Map(all.map((one) => [one.id, one])).values()];
 }
 

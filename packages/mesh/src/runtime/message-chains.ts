@@ -86,6 +86,8 @@ export interface Chains {
       last: PastFailure | undefined,
       count: CountReturn,
     ): Promise<MeshError | undefined> | undefined;
+    /** The loop of work that `last` has postponed, if that loop still waits for an operator. */
+    pausedAt(place: Pick<Lineage, "loop">, last: PastFailure | undefined): PausedLoop | undefined;
     /** The paused loops whose work this process has lately postponed. */
     readonly report: { readonly pausedLoops?: readonly PausedLoop[] };
   };

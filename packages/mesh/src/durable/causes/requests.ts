@@ -35,6 +35,11 @@ export class Requests {
 
   /** Finds the events that a text names, oldest first. It stops searching once it has found some. */
   async find(text: string, signal?: AbortSignal) {
+    if (isCascadeId(text)) {
+      const { topic, sequence } = eventOfCascade(text);
+      const isKept = (await this.#records().event(topic, sequence))?.cascade === text;
+      if (isKept) return { events: [{ topic, sequence, by: "id" }], incomplete: [] };
+    }
     const names = await this.#records().topicNames();
     const { events, incomplete } = placeIn(names, text) ?? (await this.#scan(names, text, signal));
     return { events, incomplete };

@@ -31,6 +31,13 @@ export class LoopPauses {
     return Promise.resolve(canceledError(`${stop.by} has stopped ${loop.id}.`));
   };
 
+  readonly pausedAt: Chains["loops"]["pausedAt"] = ({ loop }, last) => {
+    if (!loop || this.#runtime.halts.stops.has(loop.id)) return undefined;
+    const returns = this.#limit(loop.id);
+    if (last?.subject !== `loop ${returns}`) return undefined;
+    return { id: loop.id, way: loop.way.join(" → "), returns };
+  };
+
   get report(): Chains["loops"]["report"] {
     const { stops } = this.#runtime.halts;
     const pausedLoops = [...this.#paused.values()]
