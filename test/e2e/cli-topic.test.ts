@@ -52,6 +52,12 @@ describe("plexus topic ls", () => {
     expect(stdout).toMatch(/^ticks\.\{symbol\} +2 +5 +1-5 +\d+ +\d+s ago +7d/m);
     expect(await json<TopicInfo[]>("ls")).toMatchObject([{ topic: Ticks.name, events: 5 }]);
   });
+
+  it("shows a deadline that comes before keep", async () => {
+    const durable = { deleteUnhandledAfter: "2d" } as const;
+    await mesh.publish(topic("scans", { schema: z.number(), durable }), 1);
+    expect((await run("ls")).stdout).toMatch(/^scans .* ago +2d/m);
+  });
 });
 
 describe("plexus topic lag", () => {

@@ -29,6 +29,7 @@ export function topicListCommand(): Command {
 
 function row(info: TopicInfo): string[] {
   const empty = info.lastAt === undefined;
+  const keptMs = Math.min(info.keepMs || Infinity, info.deleteUnhandledAfterMs ?? Infinity);
   return [
     paint("bold", info.topic),
     String(info.partitions),
@@ -36,7 +37,7 @@ function row(info: TopicInfo): string[] {
     empty ? "-" : `${info.firstSequence}-${info.lastSequence}`,
     String(info.bytes),
     ago(info.lastAt),
-    info.keepMs === 0 ? "forever" : uptime(Math.max(1, info.keepMs / 1_000)),
+    keptMs === Infinity ? "forever" : uptime(Math.max(1, keptMs / 1_000)),
     String(info.consumers),
   ];
 }
