@@ -254,6 +254,35 @@ it("answers without a memory that the role may not use, and fails only the memor
   expect(logged).toContainEqual(expect.stringContaining("answers without its memory"));
 });
 
+it("warns of no right if a partner may use its memory", async () => {
+  const sales = member("sales", { memory: memory("buyers") });
+  const team = [member("desk", { handoffs: [sales] }), sales];
+  expect((await site(team, team.map(hostOf))).logged).toEqual([]);
+});
+
+it("names the right that lets a role list the dead letters of a graph or an assistant", async () => {
+  const desk = member("desk");
+  const owners = [desk, { graph: "refund" }];
+  await using secured = await startSecured(
+    [
+      role("host", { hosts: owners, models: true }),
+      role("reader", { reads: owners }),
+      role("advised", { deadLetters: owners }),
+    ],
+    { log: silent },
+  );
+  const reader = await secured.join("reader", "reader");
+  const advised = await secured.join("advised", "advised");
+  for (const [name, line] of [
+    ["workflow-refund", "deadLetters: [refund]"],
+    ["assistant-desk", 'deadLetters: [{ assistant: "desk" }]'],
+  ]) {
+    const refused = reader.tasks.deadLetters.list({ agent: name! });
+    await expect(refused).rejects.toMatchObject({ details: { add: [line] } });
+    expect(await advised.tasks.deadLetters.list({ agent: name! })).toEqual([]);
+  }
+});
+
 it("retries the dead letters of turns on hosts that may send no commands to each other", async () => {
   let isBroken = true;
   const instructions = () =>

@@ -66,7 +66,7 @@ async function* problemsOf(mesh: Mesh, assistant: Assistant): AsyncGenerator<str
   // An assistant's definition does not name its callers, so check here that the assistants which this one calls have the right to reply.
   const others = links.filter(({ to }) => to.kind === "assistant" && to.name !== own);
   for (const host of new Set(others.map(({ to }) => to.name))) {
-    for (const grant of teamGrants(host, links).filter(({ right }) => right !== "reads")) {
+    for (const grant of teamGrants(host, links).filter(sendsToPartner)) {
       for (const { role, maySend } of rights.hostRoles(host, grant.name))
         if (!maySend) yield lack(role, host, grant);
     }
@@ -84,6 +84,11 @@ async function* problemsOf(mesh: Mesh, assistant: Assistant): AsyncGenerator<str
     const isReported = missing.some((grant) => grant.name === name);
     if (!isReported && !(await rights.mayUseKeys(name))) yield keysGap(name);
   }
+}
+
+/** The key directory tells only who may send to an agent. A memory's own host checks that right. */
+function sendsToPartner({ right, kind }: Grant): boolean {
+  return right !== "reads" && kind !== "state";
 }
 
 function lack(role: string, host: string, grant: Grant): string {

@@ -1,10 +1,13 @@
 import { hash } from "node:crypto";
 import {
+  GRAPH_PREFIX,
   MeshError,
+  assistantOf,
   getOrInsert,
   isMeshError,
   toMs,
   type Agent,
+  type Grant,
   needing,
   type Right,
   type RunChild,
@@ -54,10 +57,10 @@ import { TaskSearch, type Owner } from "./task-search.ts";
 const OPEN_MS = 30_000;
 
 function needingOf(agent: Owner, right: Right, meaning?: string): (error: unknown) => never {
-  return needing(
-    { right, kind: "agent", name: agent ?? "<the agent>" },
-    meaning && agent ? `${meaning} of ${agent}` : meaning,
-  );
+  const name = agent ?? "<the agent>";
+  let kind: Grant["kind"] = name.startsWith(GRAPH_PREFIX) ? "graph" : "agent";
+  if (assistantOf(name) !== undefined) kind = "assistant";
+  return needing({ right, kind, name }, meaning && agent ? `${meaning} of ${agent}` : meaning);
 }
 
 /** Routes each task operation of this process to the streams of the agent concerned, shared or isolated. */
@@ -76,7 +79,9 @@ export class TaskRouter {
     list: async (given) => {
       const options = given ?? {};
       const { limit } = checkListOptions(options);
-      const found = await this.#read(options, (one) => this.#lettersIn(one).list(options));
+      // `reads` reaches only the dead letters of tasks, and a name does not tell what its owner is.
+      const refused = needingOf(options.agent, "deadLetters", "read the dead letters");
+      const found = await this.#read(options, (one) => this.#lettersIn(one).list(options), refused);
       return this.#search ? found.toSorted((a, b) => a.at - b.at).slice(-limit) : found;
     },
     get: async (id) => {
@@ -292,11 +297,15 @@ export class TaskRouter {
     });
   }
 
-  #read<T>(options: ListOptions, read: (services: TaskServices) => Promise<T[]>): Promise<T[]> {
+  #read<T>(
+    options: ListOptions,
+    read: (services: TaskServices) => Promise<T[]>,
+    refused = needingOf(options.agent, "reads", "read the tasks"),
+  ): Promise<T[]> {
     const { agent } = options;
     return listWithinLimits(this.#runtime, options, (onPartial) => {
       if (this.#search && agent === undefined) return this.#search.everywhere(read, onPartial);
-      return read(this.services(agent)).catch(needingOf(agent, "reads", "read the tasks"));
+      return read(this.services(agent)).catch(refused);
     });
   }
 
