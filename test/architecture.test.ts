@@ -153,7 +153,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     conversations: ["contracts", "media", "json", "base", "base/ambient"],
     http: ["json", "base"],
     pbft: ["wire"],
-    loop: ["failures", "resilience", "media", "json", "base", "base/ambient"],
+    loop: ["failures", "effects", "resilience", "media", "json", "base", "base/ambient"],
     media: ["json", "base"],
     effects: ["resilience", "contracts", "json", "outages", "wire", "base", "base/ambient"],
     shards: ["placement", "base"],

@@ -1,4 +1,4 @@
-import type { ReplyEntry, ToolResultEntry } from "@plexus/core";
+import { gateName, type ReplyEntry, type ToolResultEntry } from "@plexus/core";
 import type { Input, RunningTurn } from "./running-turn.ts";
 import { stepNote } from "./notes.ts";
 import {
@@ -87,7 +87,7 @@ export function possiblyBegun(turn: RunningTurn): readonly string[] {
       ),
   );
   const isCleared = (effect: string) => {
-    const ruling = RULING.in(recordOf(turn, `${effect}.rule`));
+    const ruling = RULING.in(recordOf(turn, gateName(effect, "rule")));
     return ruling !== undefined && !ruling.asks && ruling.problem === undefined;
   };
   return openCalls(turn)

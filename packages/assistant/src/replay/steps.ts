@@ -1,6 +1,7 @@
 import {
   canonicalJson,
   conversationThread,
+  isSummaryName,
   toMeshError,
   type Attachment,
   type ConversationAddress,
@@ -231,7 +232,7 @@ class PartReader {
       kept.length === facts.length &&
       kept.every(({ fact }) => fact.at <= this.#notedAt.get(note!)!);
     // If the turn recorded neither a definition nor a summary, its model read the whole history, so the replay must not summarize.
-    const readAll = !note && !turn.steps.some(({ effect }) => effect?.startsWith("summary."));
+    const readAll = !note && !turn.steps.some(({ effect = "" }) => isSummaryName(effect));
     const prefix: Prefix = {
       summary: readAll ? { maxTokens: Infinity } : by.body.summary,
       model: note ? by.body.model : { names: by.body.model?.names ?? [] },

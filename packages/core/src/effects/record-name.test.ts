@@ -1,12 +1,19 @@
 import { expect, it } from "vitest";
 import {
   RECORDS,
+  agentNames,
+  answerName,
   enclosingIds,
+  gateName,
+  loopEffectOf,
   loopNames,
   loopRecordOf,
+  noteId,
   partSuffix,
+  readEffectId,
   readName,
   readPart,
+  summaryName,
   writeName,
   type RecordName,
 } from "./record-name.ts";
@@ -42,4 +49,23 @@ it("the record of a loop keeps its hash and its part", () => {
   expect(loopRecordOf(stored)).toMatchObject({ loop: "ask", step: 2, index: 0, tail });
   expect(readPart(stored)).toMatchObject({ from: 2, to: 4 });
   expect(enclosingIds("a/b/c#events-3-4")).toEqual(["a#events-3-4", "a/b#events-3-4"]);
+});
+
+it.each([
+  ["fast.2", agentNames("fast").model(2)],
+  ["fast.2.0", agentNames("fast").tool(2, 0)],
+  ["fast.2.news", agentNames("fast").news(2)],
+  ["fast.2.0.rule", gateName("fast.2.0", "rule")],
+  ["summary.4-9.1", summaryName(4, 9, [1])],
+  ["summary.4-9.2.500", summaryName(4, 9, [2, 500])],
+  ["refund#2#answer", answerName("refund#2")],
+  ["@open-01J", noteId("open", "01J")],
+])("the name %s is written", (stored, written) => {
+  expect(written).toBe(stored);
+});
+
+it("the records that precede a tool's call are told from its result", () => {
+  const names = ["ask.1.tool.0", "ask.1.tool.0.rule", "ask.1.tool.0.4f-a.approval"];
+  expect(names.map((name) => loopEffectOf(name)!.gate)).toEqual([undefined, "rule", "approval"]);
+  expect(readEffectId("fast.2.0.approval@0123456789abcdef").gate).toBe("approval");
 });

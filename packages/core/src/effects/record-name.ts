@@ -114,13 +114,14 @@ export function isAwaitedResult(stored: string): boolean {
   return stored.startsWith(RESULT);
 }
 
-/** The id of a `result` of version 0 which notes that the work uses an entity, or a thread of one. */
-export function noteId(of: "uses" | "thread", id: string): string {
+/** The id of a `result` of version 0, which notes a used entity or thread, or an open child. */
+export function noteId(of: "uses" | "thread" | "open", id: string): string {
   return `@${of}-${id}`;
 }
 
-export function notedThread(stored: string): string | undefined {
-  return /@thread-([\w-]+)/.exec(stored)?.[1];
+/** The fingerprints of the escaped names of the threads that work has noted. */
+export function notedThreads(records: readonly { readonly name: string }[]): string[] {
+  return records.flatMap(({ name }) => /@thread-([\w-]+)/.exec(name)?.[1] ?? []);
 }
 
 /** The parts of an effect's key. A user's name may hold any separator, so its record has them too. */
@@ -137,9 +138,10 @@ export function effectId({ within, name, input }: KeyParts): string {
   return within === undefined ? own : `${within}/${own}`;
 }
 
-/** The names in an effect's id, without the hashes of its keys' ids. */
-export function withoutHashes(id: string): string {
-  return id.replaceAll(/@[\w-]{16}(?=[/#]|$)/g, "");
+/** `name` is an effect's id without the hashes of its keys' ids. An effect `why` holds reasons. */
+export function readEffectId(id: string) {
+  const name = id.replaceAll(/@[\w-]{16}(?=[/#]|$)/g, "");
+  return { name, gate: gateOf(name), isWhy: /(?:^|\/)why(?:\W\d+)?$/.test(name) };
 }
 
 /** Tells the uses of an id apart, from 1: `charge`, `charge#2`. */
@@ -175,6 +177,19 @@ export function enclosingIds(stored: string): string[] {
   return Array.from(name.matchAll(/\//g), ({ index }) => name.slice(0, index) + suffix);
 }
 
+/** The record of a named question's answer, so that an effect may have the question's name. */
+export const answerName = (question: string): string => `${question}#answer`;
+
+/** The records that precede a tool's call: its rule's decision, and a person's answer. */
+type Gate = "rule" | "approval";
+export const gateName = (call: string, gate: Gate): string => `${call}.${gate}`;
+const gateOf = (name: string) => /\.(rule|approval)$/.exec(name)?.[1] as Gate | undefined;
+
+/** A loop's summary of the messages with `from <= index < to`. `tries` tell its requests apart. */
+export const summaryName = (from: number, to: number, tries: readonly number[]): string =>
+  `summary.${from}-${[to, ...tries].join(".")}`;
+export const isSummaryName = (name: string): boolean => name.startsWith("summary.");
+
 /** One effect of a durable `llm.run`, such as `ask.2.tool.0`. */
 export interface LoopEffect {
   readonly loop: string;
@@ -184,6 +199,7 @@ export interface LoopEffect {
   readonly index: number;
   /** Empty for a tool's result, and `.rule` or `.approval` for the effects before it. */
   readonly suffix: string;
+  readonly gate: Gate | undefined;
 }
 
 const OF_LOOP = /^(.+?)\.(?:summary\.\d+-[\d.]+|(\d+)\.(?:(news|model)|(tool)\.(\d+)(\..+)?))$/;
@@ -197,12 +213,19 @@ export function loopNames(loop: string, tail = "") {
   };
 }
 
+/** The same for a `modelAgent`, whose names begin with its route. */
+export function agentNames(route: string) {
+  const model = (step: number) => `${route}.${step}`;
+  const tool = (step: number, index: number) => `${model(step)}.${index}`;
+  return { ...loopNames(route), model, tool };
+}
+
 /** Reads the name of a loop's effect. Returns undefined for the name of any other effect. */
 export function loopEffectOf(name: string): LoopEffect | undefined {
   const [, loop, step, other, tool, index, suffix = ""] = OF_LOOP.exec(name) ?? [];
   if (loop === undefined) return undefined;
   const phase = (other ?? tool ?? "summary") as LoopEffect["phase"];
-  return { loop, phase, step: Number(step), index: Number(index), suffix };
+  return { loop, phase, step: Number(step), index: Number(index), suffix, gate: gateOf(suffix) };
 }
 
 /**

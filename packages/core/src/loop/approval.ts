@@ -1,5 +1,6 @@
 import { z } from "zod";
 import { MeshError, quote } from "../base/errors.ts";
+import { gateName } from "../effects/record-name.ts";
 import { longNumberProblem } from "../json/long-numbers.ts";
 import { withTimeout } from "../resilience/with-timeout.ts";
 import { errorText } from "./tool-errors.ts";
@@ -84,7 +85,8 @@ export async function refusalOf(
   if (ruling.is === "refuse") return ruling.why;
   if (ruling.is === "run") return undefined;
   const request = { tool: tool.name, input, approve: "yes or no" } as const;
-  const answer = read(tool.name, await site.ask(request, approvalSchema, `${name}.approval`));
+  const record = gateName(name, "approval");
+  const answer = read(tool.name, await site.ask(request, approvalSchema, record));
   if (answer === true || answer === "yes") return undefined;
   if (typeof answer !== "object") return "A person has refused this call.";
   if (answer.approved) return undefined;
@@ -110,7 +112,7 @@ export function approvalDecisionOn(
     return { is: "refuse", why: `The input does not match: ${checked.problem}` };
   }
   if (typeof approve !== "function" && !site.policy) return { is: "ask" };
-  const decided = site.effect(`${name}.rule`, () => decide(approve, checked.value, site));
+  const decided = site.effect(gateName(name, "rule"), () => decide(approve, checked.value, site));
   return Promise.resolve(decided).then(({ asks, problem, status }): ApprovalDecision => {
     if (status?.type === "denied")
       return { is: "refuse", why: status.reason || "Tool call execution denied.", status };

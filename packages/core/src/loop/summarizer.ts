@@ -1,3 +1,4 @@
+import { summaryName } from "../effects/record-name.ts";
 import { jsonDigest } from "../json/canonical-json.ts";
 import { toJson } from "../json/to-json.ts";
 import type { Attachment } from "../media/attachment.ts";
@@ -91,7 +92,7 @@ export class Summarizer {
       const to = pieceEnd(messages, from, end, Math.min(maxTokens, this.#portion));
       const piece = messages.slice(from, to).filter(({ role }) => role !== "system");
       const step = to === end && to <= (cached?.length ?? 0) ? cached : undefined;
-      let written = await this.#write(`summary.${from}-${to}`, piece, maxTokens, step);
+      let written = await this.#write([from, to], piece, maxTokens, step);
       if (written === "tooLong") {
         this.#portion = Math.floor(Math.min(maxTokens, this.#portion, tokensOf(piece)) / 2);
         if (this.#portion >= MIN_PORTION_TOKENS) continue;
@@ -116,7 +117,7 @@ export class Summarizer {
   }
 
   async #write(
-    name: string,
+    [from, to]: readonly [number, number],
     piece: readonly PromptMessage[],
     maxTokens: number,
     cached: CachedStep | undefined,
@@ -126,8 +127,8 @@ export class Summarizer {
     const first =
       cached && !isNarrowed ? summaryAfter(cached.request, this.summary, maxTokens) : apart;
     for (const [i, ask] of [first, apart].entries()) {
-      const suffix = isNarrowed ? `.${this.#portion}` : "";
-      const answer = await this.#summarise(`${name}.${i + 1}${suffix}`, ask);
+      const tries = isNarrowed ? [i + 1, this.#portion] : [i + 1];
+      const answer = await this.#summarise(summaryName(from, to, tries), ask);
       if (typeof answer !== "string" && ask === apart) return answer.failed;
       const read = typeof answer === "string" && readSummary(this.summary, answer);
       if (read) return read;

@@ -7,8 +7,8 @@ import {
   fingerprint,
   getOrInsert,
   quote,
+  readEffectId,
   readKey,
-  withoutHashes,
   type EffectKey,
 } from "@plexus/core";
 import { SendGroup, changedSend, type Cipher, type SendEntry } from "@plexus/mesh";
@@ -184,7 +184,7 @@ export class RecordedCalls {
     const { context } = this.#round.execution;
     const ids = new Set(await this.#earlierIds());
     for (const used of [...this.#contents.keys(), ...this.#skipped]) ids.delete(used);
-    const unused = [...ids].filter((id) => id !== MODEL && withoutHashes(id) === MODEL).length;
+    const unused = [...ids].filter((id) => id !== MODEL && readEffectId(id).name === MODEL).length;
     if (unused > 0) context.log.warn({ unused }, UNUSED);
   }
 }

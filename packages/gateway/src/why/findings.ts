@@ -1,4 +1,4 @@
-import { approvalIn, dropOldest, isMeshError, toJson, truncate, withoutHashes } from "@plexus/core";
+import { approvalIn, dropOldest, isMeshError, readEffectId, toJson, truncate } from "@plexus/core";
 import { TITLES, type Explanation, type Fact, type Part } from "./explanation.ts";
 import type { TaskReport } from "@plexus/mesh";
 
@@ -37,11 +37,11 @@ export class Findings {
 
   /** Classifies an effect that a handler or a node has recorded, and adds it as a fact. */
   effect(id: string, value: unknown, at: number): void {
-    const name = withoutHashes(id);
-    if (/(?:^|\/)why(?:\W\d+)?$/.test(name)) this.reasons(value);
+    const { name, gate, isWhy } = readEffectId(id);
+    if (isWhy) this.reasons(value);
     else if (typeof field(value, "model") === "string" && field(value, "finishReason")) {
       this.answer(field(value, "model") as string, value, { at, value });
-    } else if (name.endsWith(".approval")) {
+    } else if (gate === "approval") {
       const { text, tone } = verdict("A person", value);
       this.add(
         "approvals",

@@ -172,7 +172,7 @@ export class OpenScope extends EmittingScope {
     const name = typeof key === "string" ? key : key?.[0];
     const carryOut = ({ id }: NewEffect) => {
       this.#reach(id);
-      const isApproval = loopEffectOf(name)?.suffix.endsWith(".approval");
+      const isApproval = loopEffectOf(name)?.gate === "approval";
       return this.stop(isApproval ? { at: "approval" } : { at: "effect", name });
     };
     return this.keyed.effect(key, run, carryOut, options);

@@ -1,4 +1,4 @@
-import { getOrInsert, loopEffectOf, toJson, type RecordOrigin } from "@plexus/core";
+import { gateName, getOrInsert, loopEffectOf, toJson, type RecordOrigin } from "@plexus/core";
 import { type LoopTurn } from "../durable/dead-letters/loop-records.ts";
 
 /** The result of an effect or a durable loop that `--run` names, as plain JSON. */
@@ -36,7 +36,7 @@ export class Results {
       turns.push(toJson({ text, toolCalls, finishReason }) as LoopTurn);
     }
     const call = turns[part.step - 1]?.toolCalls[part.index];
-    if (call && part.suffix === ".approval") approvals.push(call.name);
+    if (call && part.suffix === gateName("", "approval")) approvals.push(call.name);
   }
 
   /** Returns a copy, because other branches of a stopped handler may still add results. */

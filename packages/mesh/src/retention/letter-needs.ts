@@ -5,6 +5,7 @@ import {
   fingerprint,
   ignoring,
   isSealed,
+  notedThreads,
   readLineage,
 } from "@plexus/core";
 import { ifReadable } from "../base/expected-errors.ts";
@@ -12,7 +13,7 @@ import { deadTasks } from "../durable/listeners/task-lists.ts";
 import { recordsSuffix } from "../durable/threads/record.ts";
 import { EffectRecords } from "../durable/workers/effect-records.ts";
 import { entriesIn } from "../runtime/sends/kept-entries.ts";
-import { notedThreads, usesRecord } from "../runtime/sends/used-threads.ts";
+import { usesRecord } from "../runtime/sends/used-threads.ts";
 import { readEnvelope } from "../runtime/stored-envelope.ts";
 import { listAll } from "../transport/jetstream/broker-api.ts";
 import { noneWithoutStream } from "../transport/jetstream/error.ts";

@@ -1,4 +1,4 @@
-import { CallIds, canonicalJson, toJson, type LoopRecords } from "@plexus/core";
+import { CallIds, agentNames, canonicalJson, toJson, type LoopRecords } from "@plexus/core";
 import { newId } from "../model/id.ts";
 import type { Salvage } from "../model/salvage.ts";
 import type { RunState, Task } from "../model/run.ts";
@@ -20,9 +20,7 @@ const UNKNOWN =
 /** The names and format of the effects that an agent with this model route records. */
 export function recordsOf(route: string): LoopRecords<AnsweredCall> {
   return {
-    news: (step) => `${route}.${step}.news`,
-    model: (step) => `${route}.${step}`,
-    tool: (step, index) => `${route}.${step}.${index}`,
+    ...agentNames(route),
     write: (record) => record,
     read: (record, call) =>
       asksTheSame(record.call, call) ? { ...record.result, id: call.id } : undefined,

@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from "node:util";
 import {
   MeshError,
+  answerName,
   asRecorded,
   fingerprint,
   inputDigest,
@@ -28,9 +29,6 @@ const MAX_CHANGES = 3;
 
 const CHANGED =
   "The question has changed since it was answered, so the answer does not count for it.";
-
-/** Ends the name of the record of an answer, so that an effect may have the question's name. */
-const ANSWER = "#answer";
 
 /** The stored fields that identify a wait. */
 type Origin = WaitOrigin & Pick<Asked, "key">;
@@ -151,7 +149,7 @@ export class Answers {
     const taken = new Set(offersOf(this.task).map(({ asked }) => asked?.name));
     for (let use = 0; ; use++) {
       const id = numberedId(name, use + 1);
-      if (!taken.has(id) && !taken.has(id + ANSWER)) return id;
+      if (!taken.has(id) && !taken.has(answerName(id))) return id;
     }
   }
 
@@ -159,7 +157,7 @@ export class Answers {
   recordOf(offer: Offer): { readonly name: string; readonly value: Offer } | undefined {
     const { name: asked, question } = offer.asked!;
     if (this.task.effects[asked] === offer) return undefined;
-    const name = offer.to === undefined ? asked : asked + ANSWER;
+    const name = offer.to === undefined ? asked : answerName(asked);
     return { name, value: { ...offer, asked: { name, question } } };
   }
 

@@ -57,7 +57,7 @@ export function chosenBy<T extends Named>(entries: readonly string[], records: r
 function keptSteps<T extends Named>(names: readonly string[], records: readonly T[]): T[] {
   const lastRun = new Map<string, number>();
   for (const part of records.flatMap(({ name }) => [...enclosingIds(name), name]).map(loopRecordOf))
-    if (part && isToolResult(part))
+    if (part?.phase === "tool" && part.gate === undefined)
       lastRun.set(part.id, Math.max(part.step, lastRun.get(part.id) ?? 0));
   const loops = Map.groupBy(records, ({ name }) => loopRecordOf(name)?.id);
   return [...loops].flatMap(([id, own]) => {
@@ -171,8 +171,4 @@ function firstReplaced({ loop, step, tail }: Part, replaced: ReadonlyMap<string,
   for (let one = 1; one <= last; one++)
     if (replaced.has(loopNames(loop, tail).model(one))) return one;
   return undefined;
-}
-
-function isToolResult({ phase, suffix }: Part): boolean {
-  return phase === "tool" && !/\.(rule|approval)$/.test(suffix);
 }

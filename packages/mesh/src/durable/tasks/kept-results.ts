@@ -4,6 +4,7 @@ import {
   KINDS,
   MeshError,
   currentWork,
+  noteId,
   type AwaitedResult,
   type AwaitedResults,
   type EffectRecord,
@@ -40,8 +41,6 @@ interface Copy {
 
 /** The longest time for which a result is lost with its waiter's process. */
 const GRACE_MS = 10_000;
-/** Precedes the ids of a placeholder, so that hosts of earlier releases take it for no result. */
-const OPEN = "@open-";
 
 /** The awaited results of the running node and of the running handler. */
 export function runningWaiters(): readonly AwaitedResults[] {
@@ -91,13 +90,15 @@ async function lookUp(child: Child, parent?: string): Promise<AwaitedResult | un
   const text = `Task ${id} of ${name} has ended, and its result was deleted before this work could read it. To run that task again, give it another key, or retry this work's dead letter with --drop-failures.`;
   const error = new MeshError("NO_VALUE", text);
   const fields = resultFields({ id, client: "", name }, "", { error }, 1);
-  return { ...toKeep(child, fields as Envelope, OPEN), version: 0, isFailure: false };
+  return { ...toKeep(child, fields as Envelope, true), version: 0, isFailure: false };
 }
 
-function toKeep({ id, services, submission }: Child, result: Envelope, prefix = ""): AwaitedResult {
-  const others = submission && submission.id !== id ? [prefix + submission.id] : [];
+function toKeep(child: Child, result: Envelope, isOpen = false): AwaitedResult {
+  const { id, services, submission } = child;
+  // Hosts of earlier releases take a placeholder with such ids for no result.
+  const named = (one: string) => (isOpen ? noteId("open", one) : one);
   return {
-    ids: [prefix + id, ...others],
+    ids: submission && submission.id !== id ? [named(id), named(submission.id)] : [named(id)],
     version: result.sentAt,
     isFailure: result.kind !== KINDS.response,
     copy: () => copyOf(services, result, submission?.input),
@@ -144,7 +145,7 @@ export async function keptResult(
 ): Promise<{ readonly id: string; readonly result: StoredMessage } | undefined> {
   const copy = await findCopy(id, waiters);
   if (copy) return asStored(services, copy);
-  const placeholder = await findCopy(OPEN + id, waiters);
+  const placeholder = await findCopy(noteId("open", id), waiters);
   if (placeholder === undefined) return undefined;
   const found = await services.retryUntilDecided(() => services.store.find(placeholder.id));
   return found ? undefined : asStored(services, placeholder);

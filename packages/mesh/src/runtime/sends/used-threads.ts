@@ -4,11 +4,9 @@ import {
   escapeKey,
   fingerprint,
   noteId,
-  notedThread,
   writeName,
   type AwaitedResult,
   type AwaitedResults,
-  type EffectRecord,
 } from "@plexus/core";
 
 async function note(id: string): Promise<AwaitedResult> {
@@ -24,9 +22,4 @@ export function noteThread(entity: string, thread: string, records?: AwaitedResu
 /** The name of the record that all work has which has noted a thread of this entity. */
 export function usesRecord(entity: string): string {
   return writeName({ kind: "result", version: 0, ids: [noteId("uses", entity)] });
-}
-
-/** The fingerprints of the escaped names of the threads that work has noted. */
-export function notedThreads(records: readonly EffectRecord[]): string[] {
-  return records.flatMap(({ name }) => notedThread(name) ?? []);
 }
