@@ -124,7 +124,7 @@ export {
   gateName,
   isAwaitedResult,
   isEffectName,
-  isReservation,
+  isListed,
   isSummaryName,
   loopEffectOf,
   loopNames,

@@ -3,9 +3,11 @@ import { explain, type Explanation } from "@plexus/gateway/why";
 import { openModels } from "@plexus/llm";
 import { connect, type ConnectOptions } from "@plexus/mesh";
 import { startBroker, startModelServer } from "@plexus/testing";
-import { Command, hostGraph, remoteGraph } from "@plexus/workflow";
+import { Command, END, START, StateGraph, hostGraph, remoteGraph } from "@plexus/workflow";
 import { afterAll, expect, test, vi } from "vitest";
 import { z } from "zod";
+import type { TaskScope } from "../../../packages/mesh/src/durable/workers/scope.ts";
+import { currentScope } from "../../../packages/mesh/src/runtime/handler-context.ts";
 import { plexus } from "../../support/cli.ts";
 import { silent } from "../../support/mesh.ts";
 import { deployment } from "../../support/models.ts";
@@ -112,6 +114,40 @@ test("a thread stands for its last run, and a run's id for that run", async () =
   expect(said(first, "approvals")).toEqual([
     expect.stringContaining("refused it. The question: Refund 5?"),
   ]);
+});
+
+test("a run's steps are its effects, and not the records of its sends", async () => {
+  await using mesh = await join("sends");
+  await mesh.host(Clerk, { plan: (input) => input, pay: (input) => input });
+  const graph = new StateGraph({ bill: z.string() }, { name: "billing" })
+    .addNode("pay", async ({ bill }, context) => {
+      await context.effect("check", () => true);
+      await (await mesh.submit(Clerk, "pay", bill)).result();
+      return { bill: context.interrupt("Next?", z.string()) };
+    })
+    .addEdge(START, "pay")
+    .addEdge("pay", END)
+    .compile();
+  await hostGraph(mesh, graph);
+  await remoteGraph(mesh, graph).invoke({ bill: "7" }, { thread: "t" });
+  const steps = said(await explain(mesh, "t"), "steps")!;
+  expect(steps.filter((text) => text.startsWith("It recorded"))).toEqual(['It recorded "check".']);
+});
+
+test("a task's effects include those whose names only 0.9.0 allows", async () => {
+  await using mesh = await join("names");
+  await mesh.host(Clerk, {
+    plan: (input) => input,
+    async pay(input) {
+      for (const name of ["@ada", "#7", "#reserved mail", "#follow-up log"])
+        await (currentScope() as TaskScope).records.keepFirst(name, true);
+      return input;
+    },
+  });
+  const task = await mesh.submit(Clerk, "pay", "7");
+  await task.result();
+  const effects = await mesh.tasks.effects(task.id, "clerk");
+  expect(effects.map(({ name }) => name)).toEqual(["@ada", "#7"]);
 });
 
 test("an expiry is no approval, and a withdrawal names its person", async () => {

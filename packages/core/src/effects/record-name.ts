@@ -104,9 +104,9 @@ export function isEffectName(stored: string): boolean {
   return /^[^#@]/.test(stored);
 }
 
-/** True if a record only reserves an effect's id. It holds no result, and is not shown. */
-export function isReservation(stored: string): boolean {
-  return stored.startsWith(PREFIXES.reservation);
+/** True if lists of effects show a record. Up to 0.9.0, a user's name may begin with # or @. */
+export function isListed(stored: string): boolean {
+  return !stored.startsWith(PREFIXES.reservation) && !stored.startsWith(FOLLOW_UP);
 }
 
 /** True for the copy of a task's result, and for the records that are named like one. */

@@ -1,4 +1,4 @@
-import { isReservation } from "@plexus/core";
+import { isListed } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import {
   graphContract,
@@ -68,7 +68,7 @@ function note(event: CourseEvent, asked: Map<string, unknown>, found: Findings):
         "bad",
       );
     case "effect":
-      return isReservation(event.name) ? undefined : found.effect(event.name, event.value, at);
+      return isListed(event.name) ? found.effect(event.name, event.value, at) : undefined;
     case "waits": {
       const { wait, task } = event;
       if (wait.kind !== "interrupt") return;

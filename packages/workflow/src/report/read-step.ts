@@ -1,10 +1,4 @@
-import {
-  isAwaitedResult,
-  isReservation,
-  MeshError,
-  type Checkpointer,
-  type WireError,
-} from "@plexus/core";
+import { MeshError, isListed, type Checkpointer, type WireError } from "@plexus/core";
 import type { ThreadEvent } from "../model/event.ts";
 import { locate, type Located } from "../model/task-lookup.ts";
 import { viewOf } from "../runner/state-view.ts";
@@ -74,7 +68,7 @@ function happeningOf(event: ThreadEvent): Happening | undefined {
   if (event.type === "failed" && !event.isCheck) {
     return { what: "failed", name: event.error.code, value: event.error.message };
   }
-  if (event.type === "effect" && !isReservation(event.name) && !isAwaitedResult(event.name))
+  if (event.type === "effect" && isListed(event.name))
     return { what: "effect", name: event.name, value: event.value };
   if (event.type === "answer") return { what: "answered", value: event.value };
   if (event.type !== "waits") return undefined;

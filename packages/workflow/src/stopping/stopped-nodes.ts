@@ -1,4 +1,4 @@
-import { asRecorded, isAwaitedResult, isReservation, settledWithin } from "@plexus/core";
+import { asRecorded, isListed, settledWithin } from "@plexus/core";
 import type { Effect, RunEvent } from "../model/event.ts";
 import { nodeAt, type Plan } from "../model/plan.ts";
 import type { RunState, StoppedTask, Task, Undo } from "../model/run.ts";
@@ -247,8 +247,6 @@ function hasEffects(task: Task): boolean {
 /** The results of the node's own effects, without the engine's internal records and the answers to named questions. */
 function effectsOf({ effects, voids = [] }: Task): Record<string, unknown> {
   const names = [...new Set([...Object.keys(effects), ...voids])];
-  const own = names.filter(
-    (name) => !isReservation(name) && !isAwaitedResult(name) && !isKept(name, effects[name]),
-  );
+  const own = names.filter((name) => isListed(name) && !isKept(name, effects[name]));
   return Object.fromEntries(own.map((name) => [name, effects[name]]));
 }

@@ -1,8 +1,8 @@
 import {
   MeshError,
   isMeshError,
-  isReservation,
   mapConcurrently,
+  readName,
   repeatedName,
   sharedForm,
   unescapeKey,
@@ -88,7 +88,7 @@ async function judge(services: TaskServices, work: StoredWork): Promise<Verdict 
 function judgeRecords(records: readonly EffectRecord[]): Verdict | undefined {
   for (const part of openParts(records)) {
     // The results come first, because the reservations of a person's work are encrypted.
-    const results = part.filter(({ name }) => !isReservation(name));
+    const results = part.filter(({ name }) => readName(name).kind !== "reservation");
     const effect = parkedEffect(results) ?? parkedEffect(part);
     if (effect !== undefined) return { effect, isCertain: true };
   }

@@ -1,6 +1,6 @@
 import {
   decodeRecorded,
-  isEffectName,
+  isListed,
   readFrame,
   traceIdOf,
   ulidToHex,
@@ -61,7 +61,7 @@ export async function effectsOf(
   const replaced = new Set(splitRecords(records).retries.flatMap((one) => one.replaced));
   return Promise.all(
     records
-      .filter(({ name }) => isEffectName(name))
+      .filter(({ name }) => isListed(name))
       .map(async (record): Promise<RecordedEffect> => {
         const { name, payload, at } = record;
         const clear = await contentOf(services, agent, effectOwner(id, name), payload);
