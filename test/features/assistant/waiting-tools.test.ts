@@ -180,3 +180,41 @@ it("a graph without a checkpointer repeats no send when its node or its tool run
   await expect.poll(() => ship.mock.calls.length, PATIENT).toBe(2);
   expect([print.mock.calls.length, charge.mock.calls.length]).toEqual([3, 1]);
 });
+
+it.each(["a retry of its dead letter", "a person's message"])(
+  "a postponed call repeats no send after %s",
+  async (cause) => {
+    const Bank = agent("bank", { capabilities: { pay: { input: z.null(), output: z.number() } } });
+    const receipts: number[] = [];
+    const book = toolOf("book", {
+      description: "Books",
+      input: z.object({}),
+      wait: cause === "a person's message" ? "1d" : "1m",
+      async run(): Promise<string> {
+        if (receipts.push(await mesh.get(Bank).pay(null)) < 3) throw FOR_AN_HOUR;
+        return "booked";
+      },
+    });
+    const { mesh } = await rig.host(assistant("clerk", { tools: [book] }));
+    let payments = 0;
+    await mesh.host(Bank, { pay: () => ++payments });
+    rig.provider.next(calling("book"));
+    const chat = conversation(mesh, "clerk", "c");
+    await chat.send("Oslo", { unattended: true }).accepted;
+    const letters = () => mesh.tasks.deadLetters.list();
+    for (const runs of [1, 2]) {
+      await expect.poll(() => receipts, PATIENT).toHaveLength(runs);
+      if (cause === "a person's message") {
+        await expect.poll(async () => (await chat.details()).postponed, PATIENT).toBeDefined();
+        await chat.send("Hi").result;
+      } else {
+        await atRest(chat);
+        await expect.poll(letters, PATIENT).toHaveLength(1);
+        await (await mesh.tasks.deadLetters.retry((await letters())[0]!.id)).result();
+      }
+    }
+    await expect.poll(() => receipts, PATIENT).toHaveLength(3);
+    expect(receipts).toEqual([1, 1, 1]);
+    expect(JSON.stringify(await atRest(chat))).not.toContain("sends");
+  },
+);

@@ -7,7 +7,7 @@ import {
   type TurnRequest,
 } from "@plexus/core";
 import { contextOfTurn } from "../log/message-context.ts";
-import type { PostponedCall } from "../turn/tools/postponed-calls.ts";
+import { sendsOfCall, type PostponedCall } from "../turn/tools/postponed-calls.ts";
 import { firstPart, requestOf, type RunningTurn } from "../log/running-turn.ts";
 import type { ConversationState } from "../log/state.ts";
 import { admittedText, openingOf } from "../log/transcript.ts";
@@ -31,8 +31,9 @@ export function resumptionOfCalls(
 ): ConversationEntry[] {
   const { id: resumption, ...fields } = resuming(turn);
   const command = `${resumption}-calls-${turn.earlier.length}`;
-  return calls.flatMap(({ call, key, isApproved, question }, at): ConversationEntry[] => {
+  return calls.flatMap(({ call, effect, key, isApproved, question }, at): ConversationEntry[] => {
     const id = `${command}-${at}`;
+    const sends = sendsOfCall(turn, effect);
     return [
       {
         type: "question",
@@ -43,7 +44,7 @@ export function resumptionOfCalls(
         ...(question?.reading && { reading: question.reading }),
         ...(turn.speaker && { speaker: turn.speaker }),
         ...fields,
-        owed: { since: turn.startedAt, postponed: { key, isApproved } },
+        owed: { since: turn.startedAt, postponed: { key, isApproved, sends } },
       },
       { type: "answer", id, command, approved: true },
     ];

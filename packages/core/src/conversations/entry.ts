@@ -251,8 +251,12 @@ export interface QuestionEntry extends Spoken {
     readonly since: number;
     readonly by?: string;
     readonly failures?: number;
-    /** Set if an outage has postponed the call, which keeps its idempotency key. */
-    readonly postponed?: { readonly key: string; readonly isApproved: boolean };
+    /** Set if an outage has postponed the call, which keeps its idempotency key and its sends. */
+    readonly postponed?: {
+      readonly key: string;
+      readonly isApproved: boolean;
+      readonly sends?: readonly { readonly name: string; readonly value: unknown }[];
+    };
   };
 }
 

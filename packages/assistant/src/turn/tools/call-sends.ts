@@ -1,10 +1,11 @@
 import { currentWork, isPostponement, type SendingNode } from "@plexus/core";
 import { noteOf } from "../../log/notes.ts";
 import type { TurnSetting } from "../context/setting.ts";
+import { sendsOfCall, sendsPrefix } from "./postponed-calls.ts";
 
 /**
- * Runs a tool's call that may postpone its turn. The turn then stores what the tool has sent
- * without an id, so that the tool's next run does not send it again.
+ * Runs a tool's call that may postpone its turn, or has done so. The turn stores what the tool has
+ * sent without an id, so that the tool's next run does not send it again.
  * @param effect the name of the call's effect
  */
 export async function keepingSends<T>(
@@ -12,15 +13,11 @@ export async function keepingSends<T>(
   effect: string,
   run: () => Promise<T>,
 ): Promise<T> {
-  const prefix = `sent.${effect}.`;
+  const prefix = sendsPrefix(effect);
   const sender: SendingNode = {
     records: {
       earlier: () =>
-        turn.steps.flatMap((step) =>
-          step.type === "note" && step.effect?.startsWith(prefix)
-            ? { name: step.effect.slice(prefix.length), value: () => step.value }
-            : [],
-        ),
+        sendsOfCall(turn, effect).map(({ name, value }) => ({ name, value: () => value })),
       keepFirst: (name, value) => effects.record(prefix + name, () => noteOf(value)),
       warn: (text) => mesh.log.warn({ turn: turn.id }, text),
     },

@@ -15,7 +15,7 @@ import {
 } from "@plexus/core";
 import type { UserOutput } from "@plexus/llm";
 import { owedCalls, refusalText } from "../../log/deferred.ts";
-import { POSTPONED_KEY, postponedEffect } from "./postponed-calls.ts";
+import { POSTPONED_KEY, postponedEffect, sendsOfCall } from "./postponed-calls.ts";
 import { MAX_QUESTIONS } from "../../log/state.ts";
 import {
   callEffect,
@@ -186,12 +186,13 @@ async function runInTurn(
   call: ConversationCall,
   key: string,
 ): Promise<CallResult> {
-  const { effects } = setting;
+  const { effects, turn } = setting;
   const limits = limitsOf(setting);
   const run = () => runCall(setting, tool, call, key, limits);
+  const keepsSends = limits.postponable === "yes" || sendsOfCall(turn, effect).length > 0;
   try {
     return await effects.beginCall(effect, () =>
-      limits.postponable === "yes" ? keepingSends(setting, effect, run) : run(),
+      keepsSends ? keepingSends(setting, effect, run) : run(),
     );
   } catch (error) {
     if (isPostponement(error))
