@@ -400,7 +400,15 @@ export {
   type UnrepeatableJob,
 } from "./base/ambient/work-parts.ts";
 export { cancelChild, cancelChildrenOver } from "./resilience/cancel-children.ts";
-export { StoredRequest, lineageOf, modelBudgetsOf, withinRequest } from "./wire/stored-request.ts";
+export {
+  StoredRequest,
+  callLimitsOf,
+  lineageOf,
+  modelBudgetsOf,
+  outsideCallLimits,
+  withinCallLimits,
+  withinRequest,
+} from "./wire/stored-request.ts";
 export { omissible, type Omissible } from "./base/omissible.ts";
 export { unlimitedFetch } from "./base/unlimited-fetch.ts";
 export {

@@ -52,10 +52,7 @@ const NOTHING_STORED = "Nothing is stored for it. Its caller's next execution be
 const TOOL_IS_EFFECT = "A tool has no `effect`, because its whole call is one.";
 const FINISHES =
   "A node or a tool that is stopped or late may finish what it has begun. It passes `signal` to the calls that should end with it.";
-const NOT_STORED =
-  "A conversation stores only the budgets of money, tokens and hops with a message.";
 const OF_STEPS = { deadline: FINISHES, cancellation: FINISHES };
-const OF_TOOLS = { ...OF_STEPS, calls: NOT_STORED, time: NOT_STORED };
 const RUNS_ONCE = "A job's failure is its result, because its tool may have taken effect.";
 
 const plain = { input: z.null(), output: z.null(), timeout: LIMIT_MS };
@@ -221,11 +218,11 @@ export const KINDS: Readonly<Record<string, Kind>> = {
     },
   },
   turn: {
-    exceptions: { ...OF_TOOLS, effects: TOOL_IS_EFFECT },
+    exceptions: { ...OF_STEPS, effects: TOOL_IS_EFFECT },
     host: (site) => hostAssistant(site, false),
   },
   job: {
-    exceptions: { ...OF_TOOLS, effects: TOOL_IS_EFFECT, outage: RUNS_ONCE, sends: RUNS_ONCE },
+    exceptions: { ...OF_STEPS, effects: TOOL_IS_EFFECT, outage: RUNS_ONCE, sends: RUNS_ONCE },
     host: (site) => hostAssistant(site, true),
   },
   forwarded: {

@@ -1,4 +1,10 @@
-import { assistantContract, newTicket, type Duration, type Entity } from "@plexus/core";
+import {
+  assistantContract,
+  newTicket,
+  outsideCallLimits,
+  type Duration,
+  type Entity,
+} from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import { ThreadClient, boundsOf } from "@plexus/workflow";
 import {
@@ -65,9 +71,12 @@ export class Source {
     };
     const give = (name: string, value: unknown) =>
       this.#owners.command(this.thread, name, value, id, bounds);
-    const response = Object.hasOwn(this.#commands, command)
-      ? give(command, input)
-      : give("upgraded", { command, input });
+    const send = () =>
+      Object.hasOwn(this.#commands, command)
+        ? give(command, input)
+        : give("upgraded", { command, input });
+    // Only a command that asks for an answer counts against the budget of the tool that sends it.
+    const response = STOPPABLE.has(command) ? send() : outsideCallLimits(send);
     return (await this.viewed(response)) as CommandOutput<K>;
   }
 

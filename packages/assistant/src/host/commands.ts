@@ -2,6 +2,7 @@ import { chainPlace } from "@plexus/mesh";
 import {
   ASSISTANT_PREFIX,
   MeshError,
+  callLimitsOf,
   checkAttachments,
   currentWork,
   modelBudgetsOf,
@@ -233,10 +234,11 @@ function request(
 ): Pick<MessageEntry, "request"> {
   const work = currentWork();
   const [budgets, trace] = [modelBudgetsOf(work), sampledTrace(work)];
-  const chain = chainPlace(receiver);
+  const [chain, callLimits] = [chainPlace(receiver), callLimitsOf(work)];
   const more = {
     ...(trace && { trace }),
     ...(chain && { chain }),
+    ...(callLimits && { callLimits }),
     ...(awaitsJobs && { awaitsJobs }),
     ...(unattended && { unattended }),
   };

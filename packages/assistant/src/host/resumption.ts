@@ -8,10 +8,10 @@ import {
 } from "@plexus/core";
 import { contextOfTurn } from "../log/message-context.ts";
 import { sendsOfCall, type PostponedCall } from "../turn/tools/postponed-calls.ts";
-import { firstPart, requestOf, type RunningTurn } from "../log/running-turn.ts";
+import { firstPart, type RunningTurn } from "../log/running-turn.ts";
 import type { ConversationState } from "../log/state.ts";
 import { admittedText, openingOf } from "../log/transcript.ts";
-import { isAwaited } from "../log/unattended.ts";
+import { isAwaited, lastingRequest } from "../log/unattended.ts";
 import type { TurnContext } from "../turn/context/context.ts";
 import { FREE } from "../turn/turn-end.ts";
 
@@ -20,7 +20,7 @@ const INTERRUPTED =
 
 /** The fields of an input that takes up the work of an unfinished turn. The id deduplicates it. */
 export function resuming(turn: RunningTurn) {
-  const request: TurnRequest = { ...requestOf(turn), unattended: true, resumes: turn.id };
+  const request: TurnRequest = { ...lastingRequest(turn), unattended: true, resumes: turn.id };
   return { id: `resume-${turn.id}`, ...contextOfTurn(turn), request };
 }
 

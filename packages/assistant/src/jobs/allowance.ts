@@ -25,10 +25,11 @@ export class JobAllowance {
     const {
       budgets = [],
       chain,
+      callLimits,
       cycle = { tree: turn.id, wakeUps: 0, quick: 0 },
     } = requestOf(turn) ?? {};
     const { max = 0, total = Math.max(JOB_DEFAULTS.total, 4 * max) } = assistant.jobs ?? {};
-    this.request = { budgets, ...(chain && { chain }), cycle };
+    this.request = { budgets, ...(chain && { chain }), ...(callLimits && { callLimits }), cycle };
     this.tree = state.caller?.tree ?? {
       id: cycle.tree,
       total: Math.min(total, Number.MAX_SAFE_INTEGER),

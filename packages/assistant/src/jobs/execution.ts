@@ -8,6 +8,7 @@ import {
   onAbort,
   raceSignal,
   waitingFor,
+  withinCallLimits,
   withinRequest,
   type RemoteWork,
 } from "@plexus/core";
@@ -221,9 +222,10 @@ export class JobExecution {
   /** Runs work outside the task, for the tenant and within the budgets of the request that has started the job. */
   #forJob<T>(work: () => T): T {
     const { tenant } = conversationAt(this.#address.thread);
-    const { budgets = [], chain } = this.#link.record?.work!.request ?? {};
-    return this.#host.outsideTasks(() =>
-      withinRequest(budgets, () => forTenant(tenant, work), chain),
-    );
+    const { record } = this.#link;
+    const { budgets = [], chain, callLimits } = record?.work!.request ?? {};
+    const hasBegun = record?.job.startedAt !== undefined;
+    const limited = () => withinCallLimits(callLimits, hasBegun, () => forTenant(tenant, work));
+    return this.#host.outsideTasks(() => withinRequest(budgets, limited, chain));
   }
 }

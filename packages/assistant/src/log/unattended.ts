@@ -89,13 +89,19 @@ export function leavesDeadLetter({ caller }: State, turn: RunningTurn): boolean 
   return isUnattended(turn) && caller?.jobDepth === undefined;
 }
 
+/** The request of a turn for work that resumes later, when its calls and time may be used up. */
+export function lastingRequest(turn: RunningTurn): TurnRequest {
+  const { callLimits: _, ...lasting } = requestOf(turn) ?? {};
+  return lasting;
+}
+
 /** The request of the turn that follows a question's answer. It continues the request that has led to the question. */
 export function requestAfter(
   { turn, caller }: State,
   { answerer }: QuestionEntry,
 ): { request?: TurnRequest } {
   if (turn === undefined) return {};
-  const { trace: _, resumes: __, unattended: ___, ...kept } = requestOf(turn) ?? {};
+  const { trace: _, resumes: __, unattended: ___, ...kept } = lastingRequest(turn);
   const staysUnattended = caller
     ? caller.jobDepth !== undefined
     : answerer === "staff" && isUnattended(turn);

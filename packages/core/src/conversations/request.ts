@@ -1,9 +1,11 @@
-import type { ChainPlace, ModelBudgets } from "../base/ambient/inheritance.ts";
+import type { CallLimits, ChainPlace, ModelBudgets } from "../base/ambient/inheritance.ts";
 
 /** @internal The limits and the trace that a turn or a job inherits from the request that caused it. */
 export interface TurnRequest {
   readonly budgets?: ModelBudgets;
   readonly chain?: ChainPlace;
+  /** The budgets of `calls` and `time`, which hold for the messages that tools send. */
+  readonly callLimits?: CallLimits;
   readonly trace?: string;
   /** The sender reads only one answer, so the turn waits for the jobs that it starts. */
   readonly awaitsJobs?: true;

@@ -1,4 +1,4 @@
-import type { Cascade, ChainPlace, ModelBudgets } from "../base/ambient/inheritance.ts";
+import type { CallLimits, Cascade, ChainPlace, ModelBudgets } from "../base/ambient/inheritance.ts";
 import { ON_WAIT, type OnWait } from "../base/ambient/on-wait.ts";
 import type { ServedRequest } from "../base/ambient/work-parts.ts";
 import { currentWork } from "../base/ambient/work.ts";
@@ -109,4 +109,45 @@ export function withinRequest<T>(
   }
   const left = { handler: undefined, step: undefined, span: undefined, job: undefined };
   return work.with({ ...left, request, chosenTenant: work.tenant }).run(code);
+}
+
+/** The budgets of `calls` and `time`, to be stored with a message to an assistant. */
+export function callLimitsOf(work: Inheriting): CallLimits | undefined {
+  const { until, accounts: all = [] } = lineageOf(work).limits ?? {};
+  // The counts of a repeated execution and of a retried dead letter end with that work.
+  const accounts = all
+    .filter(({ calls, retry }) => calls !== undefined && !retry)
+    .map(({ id, calls, counter, stored }) => ({ id, calls, counter, stored }));
+  return until === undefined && accounts.length === 0 ? undefined : { until, accounts };
+}
+
+/** A stored request with its budgets of `calls` and `time`. Its `outer` is the same without them. */
+class CountedRequest extends StoredRequest {}
+
+/**
+ * Runs a tool under the limits from {@link callLimitsOf}.
+ * @param isRepeat true if the tool has begun before, so that its calls get their own count
+ */
+export function withinCallLimits<T>(
+  limits: CallLimits | undefined,
+  isRepeat: boolean,
+  code: () => T,
+): T {
+  if (limits === undefined) return code();
+  const work = currentWork();
+  const before = lineageOf(work);
+  const lineage = packLineage({ ...before, limits: bothLimits(before.limits, limits) });
+  const request = new CountedRequest(work.request, lineage, work.request?.durable === true);
+  request.beganMs = performance.now();
+  request.renew();
+  return work.with({ request, repeat: isRepeat ? newId() : undefined }).run(code);
+}
+
+/** Sends Plexus's own messages from a tool. They neither count nor fail once its time is up. */
+export function outsideCallLimits<T>(code: () => T): T {
+  const work = currentWork();
+  const { request } = work;
+  return request instanceof CountedRequest
+    ? work.with({ request: request.outer }).run(code)
+    : code();
 }

@@ -5,6 +5,7 @@ import {
   approvalDecisionOn,
   toJson,
   checkCall,
+  withinCallLimits,
   type ApprovalStatus,
   type CallOutcome,
   type ConversationCall,
@@ -16,6 +17,7 @@ import {
 import type { UserOutput } from "@plexus/llm";
 import { owedCalls, refusalText } from "../../log/deferred.ts";
 import { POSTPONED_KEY, postponedEffect, sendsOfCall } from "./postponed-calls.ts";
+import { requestOf } from "../../log/running-turn.ts";
 import { MAX_QUESTIONS } from "../../log/state.ts";
 import {
   callEffect,
@@ -188,7 +190,12 @@ async function runInTurn(
 ): Promise<CallResult> {
   const { effects, turn } = setting;
   const limits = limitsOf(setting);
-  const run = () => runCall(setting, tool, call, key, limits);
+  const wasPostponed = recordOf(turn, postponedEffect(effect)) !== undefined;
+  const isRepeat = wasPostponed || turn.interrupted?.begun.includes(effect) === true;
+  const run = () =>
+    withinCallLimits(requestOf(turn)?.callLimits, isRepeat, () =>
+      runCall(setting, tool, call, key, limits),
+    );
   const keepsSends = limits.postponable === "yes" || sendsOfCall(turn, effect).length > 0;
   try {
     return await effects.beginCall(effect, () =>

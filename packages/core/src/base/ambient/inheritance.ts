@@ -5,6 +5,12 @@ export type ModelBudgets = readonly {
   readonly tokens?: number;
 }[];
 
+/** @internal The budgets of `calls` and `time` that a turn or a job has stored, as a lineage has them. */
+export interface CallLimits {
+  readonly until?: number | undefined;
+  readonly accounts: readonly { readonly id: string; readonly calls?: number | undefined }[];
+}
+
 /** A message's place among all that one event has caused. */
 export interface Cascade {
   /** The first event, as `topic#sequence@time`. A topic may use a lost sequence again. */

@@ -3,6 +3,7 @@ import {
   BoundedMap,
   KINDS,
   MeshError,
+  StoredRequest,
   currentWork,
   encodePayload,
   isSubject,
@@ -71,9 +72,14 @@ export class MessageCounter {
     const total = await (stored
       ? this.#addStored(stored[0], { key: stored[1], calls, messages })
       : this.#addInMemory(id, counter, messages));
-    if (total !== undefined || own === undefined) return total;
-    // A deploy must not fail accepted work, so a task begins a second count in its own streams.
-    const anew = await this.#stored(own, { key: keyOf(`${id} ${counter}`), calls, messages });
+    const isOfTool = currentWork().request instanceof StoredRequest;
+    if (total !== undefined || (own === undefined && !isOfTool)) return total;
+    // A deploy must not fail accepted work, so a task begins a second count in its own streams,
+    // and the tool of a turn or a job begins one in its process.
+    const key = keyOf(`${id} ${counter}`);
+    const anew = await (own === undefined
+      ? this.#addInMemory(key, this.subject, messages)
+      : this.#stored(own, { key, calls, messages }));
     if (anew === messages) {
       const text = "no process has the count of a budget of calls, so this agent counts from zero";
       this.#runtime.log.warn({ agent: own, budget: id }, text);
