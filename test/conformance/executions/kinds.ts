@@ -103,10 +103,11 @@ async function hostTask(
   run: (_: null, context: TaskContext) => Promise<null>,
 ) {
   const Worker = agent(name, { capabilities: { run: { ...plain, durable: { retry } } } });
-  let id = "";
+  // The task may begin before `submit` has resolved.
+  let submitted: Promise<{ readonly id: string }>;
   return holding(await mesh.host(Worker, { run }), {
-    start: async () => ({ id } = await mesh.submit(Worker, "run", null)),
-    cancel: () => mesh.tasks.get(id).cancel(),
+    start: () => (submitted = mesh.submit(Worker, "run", null)),
+    cancel: async () => mesh.tasks.get((await submitted).id).cancel(),
   });
 }
 
