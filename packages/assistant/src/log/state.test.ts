@@ -223,9 +223,18 @@ describe("the state", () => {
   it("recognizes an older message for a day", () => {
     const stops = Array.from({ length: 1_500 }, (_, i) => ({ type: "stop", id: `${i}` }) as const);
     const state = fold([message("order"), ...stops]);
-    expect([state.receipts.size, state.receipts.has("order")]).toEqual([1_001, true]);
+    expect([state.receipts.size, state.receipts.has("order")]).toEqual([1_501, true]);
     apply(state, { event: message("next"), position: 1_502, at: 25 * 3_600_000 }, 1_501);
     expect([state.receipts.size, state.receipts.has("order")]).toEqual([1_000, false]);
+  });
+
+  it("takes a message without a look at the other ids of its day", () => {
+    const state = fold(Array.from({ length: 2_000 }, (_, i) => message(`${i}`)));
+    let looks = 0;
+    for (const receipt of state.receipts.values())
+      Object.defineProperty(receipt, 2, { get: () => (looks++, 0) });
+    apply(state, { event: message("next"), position: 2_001, at: 2_001 }, 2_000);
+    expect([state.receipts.size, looks]).toEqual([2_001, 1]);
   });
 
   it("has the first 100 characters of the first message as its title", () => {

@@ -37,7 +37,7 @@ import { applyUnattended, requestAfter, sleepsUntil } from "./unattended.ts";
 /** Deduplication record of an accepted command: the position before its entry, and a digest to detect another command with the same id. */
 export type Receipt = readonly [after: number, digest?: unknown, messageAt?: number];
 
-/** Everything a host needs to continue a conversation, computed from its log entries. Its size does not grow with their number. */
+/** What a host needs to continue a conversation. It grows with a day's commands, not the log. */
 export interface ConversationState extends Pick<KnowsDefinitions, "definitions"> {
   /** The messages of finished turns. `summary` replaces all older messages. Each prompt is built from both. */
   messages: PromptMessage[];
@@ -279,10 +279,9 @@ function addColleagues(state: ConversationState, names: readonly string[]): void
 }
 
 function receive({ receipts }: ConversationState, id: string, receipt: Receipt, at: number): void {
-  let surplus = receipts.set(id, receipt).size - MAX_RECEIPTS;
-  for (const [old, [, , messageAt = -Infinity]] of receipts) {
-    if (surplus-- <= 0) return;
-    if (at - messageAt > MESSAGE_ID_MS) receipts.delete(old);
+  for (const [old, [, , messageAt = -Infinity]] of receipts.set(id, receipt)) {
+    if (receipts.size <= MAX_RECEIPTS || at - messageAt <= MESSAGE_ID_MS) return;
+    receipts.delete(old);
   }
 }
 
