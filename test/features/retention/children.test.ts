@@ -78,24 +78,79 @@ test("children whose results nobody could keep run again only if an operator ask
   expect(fired).toHaveLength(4);
 });
 
-test("a node that has waited submits no child again whose result is gone", async () => {
-  const mesh = await meshes.join();
-  const graph = new StateGraph({ task: z.string().optional() }, { name: "glaze" })
+/** A graph whose node submits two children, asks a person, and then awaits them. */
+function glazing(mesh: Mesh) {
+  return new StateGraph({ fired: z.array(z.string()).optional() }, { name: "glaze" })
     .addNode("ask", async (_, context) => {
-      const { id } = await mesh.submit(Kiln, "fire", "tile", { key: "tile" });
+      const keyed = await mesh.submit(Kiln, "fire", "tile", { key: "tile" });
+      const keyless = await mesh.submit(Kiln, "fire", "vase");
       context.interrupt("Which color?");
-      return { task: id };
+      return { fired: [await keyed.result(), await keyless.result()] };
     })
     .addEdge(START, "ask")
     .addEdge("ask", END)
     .compile();
-  await hostGraph(mesh, graph);
-  const remote = remoteGraph(mesh, graph);
+}
+
+const answer = (mesh: Mesh) =>
+  remoteGraph(mesh, glazing(mesh)).invoke(new Command({ resume: "blue" }), { thread: "t" });
+
+test("a node gets the results of children that have ended while its run has waited", async () => {
+  const [mesh, first] = [await meshes.join(), await meshes.join()];
+  await hostGraph(first, glazing(first));
+  const remote = remoteGraph(mesh, glazing(mesh));
   await remote.invoke({}, { thread: "t" });
-  const fired = await fire(mesh, 1);
+  const position = async () => (await remote.getState("t")).checkpoint;
+  const asked = await position();
+  const fired = await fire(mesh, 2);
+  await expect.poll(position, SOON).toBe(asked + 2);
+  await pruneResults(mesh);
+  await first.close();
+
+  await hostGraph(mesh, glazing(mesh));
+  expect(await answer(mesh)).toMatchObject({ output: { fired: ["fired tile", "fired vase"] } });
+  expect(fired).toHaveLength(2);
+});
+
+test("a node submits no child again whose result nobody could keep", async () => {
+  const [mesh, first] = [await meshes.join(), await meshes.join()];
+  await hostGraph(first, glazing(first));
+  await remoteGraph(mesh, glazing(mesh)).invoke({}, { thread: "t" });
+  await first.close();
+  const fired = await fire(mesh, 2);
   await pruneResults(mesh);
 
-  await remote.invoke(new Command({ resume: "blue" }), { thread: "t" });
-  expect(await mesh.tasks.list({ agent: "kiln" })).toEqual([]);
-  expect(fired).toEqual(["tile"]);
+  await hostGraph(mesh, glazing(mesh));
+  await expect(answer(mesh)).rejects.toMatchObject({ code: "NO_VALUE" });
+  expect(fired).toHaveLength(2);
+});
+
+test("a handler that waits on another host gets results that have expired meanwhile", async () => {
+  const tasks = { results: "2s" } as const;
+  const [mesh, first] = [await meshes.join({ tasks }), await meshes.join({ tasks })];
+  const approval = Promise.withResolvers<void>();
+  let waiting = 0;
+  const open = (on: Mesh, approved: Promise<void>) => {
+    async function make(pot: string): Promise<string> {
+      const keyed = await on.submit(Kiln, "fire", pot, { key: pot });
+      const keyless = await on.submit(Kiln, "fire", `lid of ${pot}`);
+      waiting++;
+      await approved;
+      return `${await keyed.result()}, ${await keyless.result()}`;
+    }
+    return on.host(Studio, { make, take() {} }, { drainTimeout: 1 });
+  };
+  await open(first, new Promise(() => {}));
+  const parent = await mesh.submit(Studio, "make", "bowl");
+  await expect.poll(() => waiting, SOON).toBe(1);
+  await first.close();
+  await open(mesh, approval.promise);
+  await expect.poll(() => waiting, SOON).toBe(2);
+  const fired: string[] = [];
+  await mesh.host(Kiln, { fire: (pot) => (fired.push(pot), `fired ${pot}`) });
+  await expect.poll(() => mesh.tasks.list({ agent: "kiln" }), SOON).toEqual([]);
+
+  approval.resolve();
+  expect(await parent.result()).toBe("fired bowl, fired lid of bowl");
+  expect(fired).toHaveLength(2);
 });

@@ -7,6 +7,8 @@ import { readName, writeName } from "./record-name.ts";
 /** The records of the work whose handler awaits tasks. */
 export interface ResultRecords {
   earlier(): readonly EffectRecord[] | Promise<readonly EffectRecord[]>;
+  /** Adds the records of the running execution, if `earlier` lacks them. */
+  reread?(): Promise<readonly EffectRecord[]>;
   /** Stores a record, unless there is one of this name. */
   keepFirst(name: string, value: unknown): Promise<unknown>;
   warn(text: string): void;
@@ -35,6 +37,8 @@ const LOOKUPS_AT_ONCE = 32;
  * task again. A handler that succeeds within the grace period writes nothing.
  */
 export class AwaitedResults {
+  /** Names the work in all its executions, if it takes copies also after an execution has ended. */
+  readonly work: string | undefined;
   readonly #records: ResultRecords;
   readonly #uncopied = new Map<string, AwaitedResult | Lookup>();
   readonly #writes = new Map<string, Promise<unknown>>();
@@ -43,18 +47,30 @@ export class AwaitedResults {
   /** False once the handler has failed because a task has. */
   #keepsFailures = true;
   #timer: NodeJS.Timeout | undefined;
+  #graceMs = Infinity;
   #earlier: Promise<Map<string, EffectRecord>> | undefined;
+  #hasNewCopies = false;
 
-  constructor(records: ResultRecords) {
+  constructor(records: ResultRecords, work?: string) {
+    this.work = work;
     this.#records = records;
   }
 
   /** @param graceMs how long a running handler may leave the result uncopied. Default: no limit. */
-  add(task: string, result: AwaitedResult | Lookup, graceMs?: number): void {
+  add(task: string, result: AwaitedResult | Lookup, graceMs = Infinity): void {
     if (typeof result === "object" || !this.#uncopied.has(task)) this.#uncopied.set(task, result);
     if (this.#state === "interrupted") this.#copyAll();
-    else if (this.#state === "running" && graceMs !== undefined)
-      this.#timer ??= setTimeout(() => this.#copyAll(), graceMs).unref();
+    if (this.#state !== "running" || graceMs >= this.#graceMs) return;
+    clearTimeout(this.#timer);
+    this.#graceMs = graceMs;
+    this.#timer = setTimeout(() => this.#copyAll(), graceMs).unref();
+  }
+
+  /** Lets {@link find} see the copies that this execution has stored, too. */
+  reread(): void {
+    if (!this.#hasNewCopies) return;
+    this.#hasNewCopies = false;
+    this.#earlier = byId(this.#records.reread?.() ?? this.#records.earlier());
   }
 
   /** Resolves with the latest copy that an earlier execution has stored under this id. */
@@ -84,7 +100,7 @@ export class AwaitedResults {
 
   #copyAll(): void {
     clearTimeout(this.#timer);
-    this.#timer = undefined;
+    this.#graceMs = Infinity;
     const all = [...this.#uncopied];
     this.#uncopied.clear();
     const lookups = all.filter(([, one]) => typeof one === "function");
@@ -103,6 +119,7 @@ export class AwaitedResults {
       await getOrInsert(this.#writes, name, async () => {
         if ((await this.#index()).get(result.ids[0])?.name === name) return;
         await this.#records.keepFirst(name, await result.copy());
+        this.#hasNewCopies = true;
       });
     } catch (error) {
       const text = `The result of task ${task} is not kept for this work, which may submit the task again once that result has expired. ${String(error)}`;
@@ -111,14 +128,15 @@ export class AwaitedResults {
   }
 
   #index(): Promise<Map<string, EffectRecord>> {
-    const read = async () => {
-      const copies = new Map<string, EffectRecord>();
-      for (const record of await this.#records.earlier()) {
-        const name = readName(record.name);
-        if (name.kind === "result") for (const id of name.ids) copies.set(id, record);
-      }
-      return copies;
-    };
-    return (this.#earlier ??= read());
+    return (this.#earlier ??= byId(this.#records.earlier()));
   }
+}
+
+async function byId(records: ReturnType<ResultRecords["earlier"]>) {
+  const copies = new Map<string, EffectRecord>();
+  for (const record of await records) {
+    const name = readName(record.name);
+    if (name.kind === "result") for (const id of name.ids) copies.set(id, record);
+  }
+  return copies;
 }

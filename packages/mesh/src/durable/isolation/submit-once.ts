@@ -1,7 +1,7 @@
 import { DEFAULT_TENANT, isMeshError } from "@plexus/core";
 import { currentScope, currentTenant } from "../../runtime/handler-context.ts";
 import { afterStallCheck, senderOf } from "../../runtime/send-once.ts";
-import type { TaskHandle } from "../tasks/handle.ts";
+import { Handle, type TaskHandle } from "../tasks/handle.ts";
 import { startOf, type SubmitOptions } from "../tasks/submit-options.ts";
 
 interface Route<H> {
@@ -58,6 +58,7 @@ export async function submitOnce<H extends TaskHandle>(
   });
   if (own) return own;
   const handle = Object.assign(route.open(id), found && { found });
+  if (handle instanceof Handle) handle.asChild(false);
   return submitAgain ? outlivingResult(handle, () => route.open(id), submitAgain) : handle;
 }
 

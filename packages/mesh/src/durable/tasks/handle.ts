@@ -270,6 +270,7 @@ export class Handle implements TaskHandle {
     };
     const child = this.asChild(true);
     const openKept = async (missing: MeshError): Promise<void> => {
+      for (const waiter of child.waiters) waiter.reread();
       const kept = await keptResult(services, this.id, child.waiters);
       if (kept) open(readResult(kept.result));
       else give(missing);

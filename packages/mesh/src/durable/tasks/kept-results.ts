@@ -23,6 +23,7 @@ import { addressOf } from "../../transport/tasks/task-lane.ts";
 import { resultOwner } from "./large-values.ts";
 import { INPUT, finalState, readResult, resultFields } from "./message.ts";
 import type { TaskServices } from "./services.ts";
+import { waiting } from "./status.ts";
 import type { TaskWatch } from "./watch.ts";
 
 /** The id that a submission's key leads to, and the fingerprint of its input. */
@@ -41,6 +42,9 @@ interface Copy {
 
 /** The longest time for which a result is lost with its waiter's process. */
 const GRACE_MS = 10_000;
+/** How long a running handler may ignore a child, before its work looks for the result. */
+const UNAWAITED_MS = 600_000;
+const FOLLOW_MS = 86_400_000;
 
 /** The awaited results of the running node and of the running handler. */
 export function runningWaiters(): readonly AwaitedResults[] {
@@ -58,21 +62,15 @@ export interface Child {
 
 /** Gives a result, as it has come from the broker, to the work that has awaited it. */
 export function keepResult(child: Child, result: Envelope): void {
-  for (const waiter of child.waiters) waiter.add(child.id, toKeep(child, result), graceOf(child));
+  const graceMs = graceOf(child, GRACE_MS);
+  for (const waiter of child.waiters) waiter.add(child.id, toKeep(child, result), graceMs);
 }
 
-/**
- * Has the work look for a child's result if it is interrupted before it has received that.
- * @param isAwaited true if it also looks after the grace period, for the case that its host dies
- */
+/** Has the work look for a child's result if it is interrupted, or runs for long without that. */
 export function expectResult(child: Child, isAwaited: boolean): void {
-  const graceMs = isAwaited ? graceOf(child) : undefined;
-  const scope = currentScope();
-  for (const waiter of child.waiters) {
-    // A thread takes no record while its run is at rest, so a node gets no late result.
-    const parent = waiter === scope?.awaitedResults ? scope.id : undefined;
-    waiter.add(child.id, () => lookUp({ ...child, waiters: [waiter] }, parent), graceMs);
-  }
+  const graceMs = graceOf(child, isAwaited ? GRACE_MS : UNAWAITED_MS);
+  for (const waiter of child.waiters)
+    waiter.add(child.id, () => lookUp({ ...child, waiters: [waiter] }, waiter.work), graceMs);
 }
 
 /**
@@ -84,10 +82,12 @@ async function lookUp(child: Child, parent?: string): Promise<AwaitedResult | un
   const found = await services.retryUntilDecided(() => services.store.find(id));
   if (found === undefined) return undefined;
   if ("result" in found) return toKeep(child, readResult(found.result));
-  if (parent) watch.followFor(parent, id, (result) => keepResult(child, result));
+  // Following a task that is due in weeks would keep its parent in memory, also after its end.
+  const isNear = (waiting(found.queued).dueAt ?? 0) < Date.now() + FOLLOW_MS;
+  if (parent && isNear) watch.followFor(parent, id, (result) => keepResult(child, result));
   const { agent, capability } = addressOf(found.queued.subject);
   const name = `${agent}.${capability}`;
-  const text = `Task ${id} of ${name} has ended, and its result was deleted before this work could read it. To run that task again, give it another key, or retry this work's dead letter with --drop-failures.`;
+  const text = `Task ${id} of ${name} has ended, and its result was deleted before this work could read it. To run that task again, give it another key, or retry the dead letter of a task or a listener with --drop-failures.`;
   const error = new MeshError("NO_VALUE", text);
   const fields = resultFields({ id, client: "", name }, "", { error }, 1);
   return { ...toKeep(child, fields as Envelope, true), version: 0, isFailure: false };
@@ -105,8 +105,8 @@ function toKeep(child: Child, result: Envelope, isOpen = false): AwaitedResult {
   };
 }
 
-function graceOf({ services }: Child): number {
-  return Math.min(GRACE_MS, (services.store.resultsMs || Infinity) / 4);
+function graceOf({ services }: Child, mostMs: number): number {
+  return Math.min(mostMs, (services.store.resultsMs || Infinity) / 4);
 }
 
 async function copyOf(services: TaskServices, result: Envelope, input?: string): Promise<Copy> {
