@@ -48,7 +48,7 @@ async function start({ before, after, ...options }: Variant) {
     front,
     chat: conversation(mesh, "clerk", "c"),
     ask: (budget: Budget) => mesh.get(Front).ask(null, { budget }),
-    expectRuns: (...counts: number[]) => expect.poll(() => succeeded, PATIENT).toEqual(counts),
+    runs: () => succeeded,
     [Symbol.asyncDispose]: () => host.drain(),
   };
 }
@@ -56,7 +56,7 @@ async function start({ before, after, ...options }: Variant) {
 it("a turn's own commands for a job are not counted", async () => {
   await using clerk = await start({ background: true });
   await clerk.ask({ calls: 3 }); // the message takes one
-  await clerk.expectRuns(2);
+  await expect.poll(clerk.runs, PATIENT).toEqual([2]);
 });
 
 it("a tool that runs again after an outage has its own count", async () => {
@@ -66,7 +66,7 @@ it("a tool that runs again after an outage has its own count", async () => {
   };
   await using clerk = await start({ after });
   await clerk.ask({ calls: 4 });
-  await clerk.expectRuns(3, 3);
+  await expect.poll(clerk.runs, PATIENT).toEqual([3, 3]);
 });
 
 it("a tool counts from zero once the process with the count has ended", async () => {
@@ -74,7 +74,7 @@ it("a tool counts from zero once the process with the count has ended", async ()
   await using clerk = await start({ before: () => closed.promise });
   await clerk.ask({ calls: 2 });
   await clerk.front.close().then(closed.resolve);
-  await clerk.expectRuns(2);
+  await expect.poll(clerk.runs, PATIENT).toEqual([2]);
 });
 
 it("an approved call is not held to the calls that its request has left", async () => {
@@ -82,5 +82,5 @@ it("an approved call is not held to the calls that its request has left", async 
   await clerk.ask({ calls: 1 });
   const question = (await atRest(clerk.chat)).find((one) => one.type === "question");
   await clerk.chat.answer(question!.id, true).accepted;
-  await clerk.expectRuns(3);
+  await expect.poll(clerk.runs, PATIENT).toEqual([3]);
 });

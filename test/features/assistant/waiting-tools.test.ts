@@ -202,16 +202,18 @@ it.each(["a retry of its dead letter", "a person's message"])(
     const chat = conversation(mesh, "clerk", "c");
     await chat.send("Oslo", { unattended: true }).accepted;
     const letters = () => mesh.tasks.deadLetters.list();
+    async function write(): Promise<void> {
+      await expect.poll(async () => (await chat.details()).postponed, PATIENT).toBeDefined();
+      await chat.send("Hi").result;
+    }
+    async function retry(): Promise<void> {
+      await atRest(chat);
+      await expect.poll(letters, PATIENT).toHaveLength(1);
+      await (await mesh.tasks.deadLetters.retry((await letters())[0]!.id)).result();
+    }
     for (const runs of [1, 2]) {
       await expect.poll(() => receipts, PATIENT).toHaveLength(runs);
-      if (cause === "a person's message") {
-        await expect.poll(async () => (await chat.details()).postponed, PATIENT).toBeDefined();
-        await chat.send("Hi").result;
-      } else {
-        await atRest(chat);
-        await expect.poll(letters, PATIENT).toHaveLength(1);
-        await (await mesh.tasks.deadLetters.retry((await letters())[0]!.id)).result();
-      }
+      await (cause === "a person's message" ? write() : retry());
     }
     await expect.poll(() => receipts, PATIENT).toHaveLength(3);
     expect(receipts).toEqual([1, 1, 1]);

@@ -103,7 +103,7 @@ class NodeStep implements Step {
   sender(inRecordedHandler: boolean): SendingNode | "polls" | undefined {
     const { polls, isStored, kept } = this.execution;
     if (polls > 0) return "polls";
-    if (isStored || !(this.#around?.sender ?? inRecordedHandler)) return kept;
+    if (isStored || (this.#around?.sender === undefined && !inRecordedHandler)) return kept;
     // The records of a graph that stores nothing end with it, so the work around it keeps its sends.
     return this.#around?.sender?.(inRecordedHandler);
   }
