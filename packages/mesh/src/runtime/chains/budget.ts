@@ -53,5 +53,7 @@ export function limitsOf(budget: Budget, id = newId()): Limits {
 
 /** The limits on a handler's model spending. Budgets without a dollar or token limit are omitted. */
 export function allowancesOf(scope: Scope | undefined): Allowance[] {
-  return modelBudgetsOf(scope).map((budget) => ({ ...budget, chain: lineageOf(scope).trail }));
+  return modelBudgetsOf(scope).map((budget) =>
+    Object.assign(budget, { chain: lineageOf(scope).trail }),
+  );
 }
