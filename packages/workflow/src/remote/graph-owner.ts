@@ -282,7 +282,11 @@ export class GraphOwner implements ThreadKeeper {
       waits.heldLimits && noteHeldLimits(this.#graph.plan.name, call.thread, waits.heldLimits);
     const late = Promise.withResolvers<undefined>();
     const timer = setTimeout(() => late.resolve(undefined), Math.min(waits.waitMs, MAX_WAIT_MS));
-    const ignore = onAbort(signal, () => late.reject(signal.reason));
+    const ignore = onAbort(signal, () => {
+      // The call stays queued without its caller, and a cancel may be the very next message.
+      if (pending.run === "") call.keepDelayed?.();
+      late.reject(signal.reason);
+    });
     try {
       const reached = await Promise.race([pending.result, late.promise]);
       const asked = reached !== undefined && (reached.interrupts.length > 0 || reached.paused);
@@ -299,7 +303,6 @@ export class GraphOwner implements ThreadKeeper {
       const run = reached?.run ?? pending.run;
       return { status: "running", run, interrupts: [], ...(receiving && { receiving }) };
     } catch (error) {
-      if (signal.aborted && pending.run === "") call.keepDelayed?.(); // the call stays queued without its caller
       if (!isFailure(error)) throw error;
       this.#report(call.thread, error);
       const { run } = error.details as { readonly run: string };
