@@ -9,7 +9,7 @@ import { SEARCH } from "../plan/roles.ts";
 
 /** The operations that the integrator provides to the bisection. */
 export interface Searcher {
-  readonly history: History;
+  readonly history: Pick<History, "commits" | "tree">;
   test(tree: Tree, files: readonly string[], signal: AbortSignal): Promise<TestResult>;
   /** Reverts a bad commit or asks its author for a fix. */
   settle(bad: Commit, failures: readonly string[], head: number): Promise<void>;

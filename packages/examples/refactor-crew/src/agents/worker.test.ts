@@ -130,7 +130,33 @@ test("two names for one thing are put to the vote of the other agents, and no ed
     },
   ]);
   const { tree } = await place.snapshot();
-  expect(score(plan, actions, tree)).toMatchObject({ jobs: 1, lostEdits: 0 });
+  const outvoted = await place.history!.overruled();
+  expect(score(plan, actions, tree, outvoted)).toMatchObject({ jobs: 1, lostEdits: 0 });
+});
+
+test("a name that a vote has replaced is no lost edit, also if the winner dies before it tells of the vote", async () => {
+  const placeOf = await workspace();
+  await using judges = new AsyncDisposableStack();
+  for (const agent of ["reviewer", "tester", "integrator"])
+    judges.use(await placeOf(agent).judge(async () => "ours"));
+  const [first, second] = [jobOf("generator-1", "rename"), jobOf("generator-2", "rename")];
+  const actions: Action[] = [];
+  const rival = async () => actions.push(...(await doing(placeOf(first.agent), first)));
+  const dying = placeOf(second.agent);
+  const tell = dying.tell.bind(dying);
+  dying.tell = (news) =>
+    news.kind === "clashed" ? Promise.reject(new Error("killed")) : tell(news);
+  await expect(doing(dying, second, rival)).rejects.toThrow("killed");
+
+  const place = placeOf(second.agent);
+  actions.push(...(await doing(place, second)));
+  const { tree } = await place.snapshot();
+  const outvoted = await place.history!.overruled();
+  expect(score(plan, actions, tree, outvoted)).toMatchObject({
+    jobs: 1,
+    overruled: 1,
+    lostEdits: 0,
+  });
 });
 
 test("in a plain folder the second of two names overwrites the first, and a test of the first one fails", async () => {

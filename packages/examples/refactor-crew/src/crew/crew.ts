@@ -121,7 +121,8 @@ export async function conduct(options: ConductOptions): Promise<CrewOutcome> {
     const missing =
       place.history === undefined ? [] : [...board.landed.keys()].filter((job) => !known.has(job));
     const tests = await testTree(tree, signal);
-    return { plan, actions, score: score(plan, actions, tree), tests, commits, missing, elapsedMs };
+    const scored = score(plan, actions, tree, await place.history?.overruled());
+    return { plan, actions, score: scored, tests, commits, missing, elapsedMs };
   } finally {
     clearInterval(watchdog);
     ended.abort(new Error("the run is over"));

@@ -73,6 +73,8 @@ export interface History {
   /** All commits, the oldest first. */
   commits(): Promise<readonly Commit[]>;
   tree(version: number): Promise<Tree>;
+  /** The versions of the commits that a vote has replaced. */
+  overruled(): Promise<readonly number[]>;
 }
 
 export type Candidate = ClashedFile["winner"];

@@ -53,6 +53,7 @@ export class WorkspacePlace implements Workplace {
     this.history = {
       commits: async () => (await this.#repo.log({ limit: ALL })).toReversed().map(toCommit),
       tree: async (version) => this.#textsOf(await this.#repo.at(version)),
+      overruled: () => this.#overruled(),
     };
   }
 
@@ -124,6 +125,20 @@ export class WorkspacePlace implements Workplace {
     }
     await mkdir(folder, { recursive: true });
     await exportToGit(this.#repo, folder);
+  }
+
+  /** Reads the votes from the workspace, because an agent that dies during its vote never tells of it. */
+  async #overruled(): Promise<number[]> {
+    const commits = await this.#repo.log({ limit: ALL });
+    const conflicts = await Promise.all(
+      commits.flatMap(({ conflict }) =>
+        conflict === undefined ? [] : this.#repo.conflict(conflict),
+      ),
+    );
+    return conflicts
+      .map(clashOf)
+      .filter(({ strategy }) => strategy === "vote")
+      .flatMap(({ files }) => files.flatMap(({ theirs }) => theirs.map(({ version }) => version)));
   }
 
   async #textsOf(tree: WorkspaceTree): Promise<Tree> {

@@ -58,29 +58,9 @@ test("a name that another agent replaces is lost, unless a vote has decided so",
   const first = await landing(ours!, found);
   const rival = { ...theirs!, job: { ...theirs!.job, subject: ours!.job.to! } };
   const second = await landing(rival, first.next);
-  const { title, agent: by } = first.action;
   const told = { ...second.action, spots: [] };
   const silent = score(plan, [first.action, told], second.next);
   expect(silent).toMatchObject({ overruled: 0, lost: [{ job: ours!.id }] });
-  const vote: Action = {
-    kind: "clashed",
-    agent: theirs!.agent,
-    at: 0,
-    job: theirs!.id,
-    title: "",
-    conflict: "c1",
-    files: [
-      {
-        path: "",
-        type: "write/write",
-        base: 1,
-        theirs: [{ by, version: 2, title }],
-        winner: "ours",
-      },
-    ],
-    strategy: "vote",
-    landed: true,
-  };
-  const open = score(plan, [first.action, vote, told], second.next);
+  const open = score(plan, [{ ...first.action, version: 2 }, told], second.next, [2]);
   expect(open).toMatchObject({ overruled: 1, lost: [] });
 });

@@ -30,9 +30,17 @@ type Landed = Extract<Action, { kind: "landed" }>;
 /**
  * Checks the final project for every committed edit. An edit is lost if its rule finds the same spot again (compared by the project's
  * original names), or if a rival's name has replaced the committed name without a vote.
+ * @param outvoted the versions of the commits that a vote has replaced
  */
-export function score(plan: CrewPlan, actions: readonly Action[], end: Tree): Score {
-  const overruled = overruledJobs(actions);
+export function score(
+  plan: CrewPlan,
+  actions: readonly Action[],
+  end: Tree,
+  outvoted: readonly number[] = [],
+): Score {
+  const overruled = actions.flatMap((one) =>
+    one.kind === "landed" && outvoted.some((version) => version === one.version) ? [one.job] : [],
+  );
   const reverted = actions.flatMap((one) => (one.kind === "reverted" ? [one.of] : []));
   const gone = new Set([...reverted, ...overruled]);
   const landed = actions.filter(
@@ -69,20 +77,6 @@ function leftOf(job: Job, end: Tree): Spot[] {
   others.delete(job.to!);
   const rivals = [...others].flatMap((subject) => ruleOf(job).spots(end, { ...job, subject }));
   return [...left, ...rivals.map(({ path }) => ({ path, key: job.subject }))];
-}
-
-/** Returns the rename jobs that a vote has overruled. These are not lost edits, because all agents were notified. */
-function overruledJobs(actions: readonly Action[]): string[] {
-  const overruled = new Set(
-    actions.flatMap((one) =>
-      one.kind === "clashed" && one.strategy === "vote" && one.landed
-        ? one.files.flatMap(({ theirs }) => theirs.map(({ by, title }) => `${by} ${title}`))
-        : [],
-    ),
-  );
-  return actions.flatMap((one) =>
-    one.kind === "landed" && overruled.has(`${one.agent} ${one.title}`) ? [one.job] : [],
-  );
 }
 
 function renamings(
