@@ -45,4 +45,13 @@ export const CAMPAIGNS: Readonly<Record<string, readonly string[]>> = {
     "test/features/assistant/browser.test.ts",
     "test/features/assistant/clicks.test.ts",
   ],
+  "test/features/assistant/delayed-commands.test.ts": [
+    "test/features/assistant/memory-budget.test.ts",
+    "test/features/assistant/conversations.test.ts",
+    "packages/workflow/src/runner/cancel.test.ts",
+  ],
+  "test/features/assistant/secured-stops.test.ts": [
+    "test/features/assistant/secured-teams.test.ts",
+    "test/features/assistant/job-endings.test.ts",
+  ],
 };
