@@ -63,6 +63,7 @@ async function execute(input: unknown, execution: Execution, service: Service): 
     const round = new Round(execution);
     let requests: Requests | undefined;
     using address = addresses.open((path, request, response) => {
+      if (path === "/watch") return round.watch(request, response);
       void (requests ??= new Requests(round)).serve(path, request, response);
     });
     const body = { ...work, url: address.url, models: `${address.url}/v1`, token: address.token };

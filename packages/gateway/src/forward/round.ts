@@ -1,3 +1,4 @@
+import type { IncomingMessage, ServerResponse } from "node:http";
 import {
   isMeshError,
   outageOf,
@@ -9,14 +10,18 @@ import {
 } from "@plexus/core";
 import type { HandlerHost, ListenerContext } from "@plexus/mesh";
 import { statusOf, type Refusal } from "../base/errors.ts";
+import { writeError } from "../server/exchange.ts";
 import { ended } from "./addresses.ts";
 import type { ForwardOptions } from "./options.ts";
 import type { Answer, Posted } from "./service.ts";
 
 /** How long the work under way may take after an interruption, which is what a drain allows. */
 const GRACE_MS = 5 * 60_000;
-/** How long the service then has to end its handler, before its request is closed. */
+/** How long the service then has to end its handler, before the host cancels it. */
 const UNWIND_MS = 1_000;
+/** The host warns if a canceled handler has not ended after this time. */
+const LINGER_MS = 10_000;
+const LINGERS = "a forwarded handler is canceled but has not ended, so its work and its key wait";
 
 /** One call of a forwarded handler. It has one round, and another after each wait for a person. */
 export interface Execution {
@@ -50,6 +55,9 @@ export class Round {
   readonly over: Promise<void>;
   readonly #end: () => void;
   readonly #interrupted = Promise.withResolvers<void>();
+  /** Resolves when the service is to cancel its handler, if that still runs. */
+  readonly #stopped = Promise.withResolvers<Refusal>();
+  #isWatched = false;
   readonly #underWay = new Set<Promise<unknown>>();
   readonly #questions: Promise<unknown>[] = [];
   #failure: { readonly error: unknown } | undefined;
@@ -75,6 +83,13 @@ export class Round {
   waitFor(question: string, answer: Promise<unknown>): void {
     this.#questions.push(answer);
     this.#interrupt(`The work waits for a person: plexus inbox answer ${question} <answer>.`);
+  }
+
+  /** Answers the service's `/watch` with a 410, once it is to cancel its handler. */
+  watch(request: IncomingMessage, response: ServerResponse): void {
+    this.#isWatched = true;
+    request.resume();
+    void this.#stopped.promise.then((refusal) => writeError(response, refusal));
   }
 
   /** Registers work that must settle before the round ends. */
@@ -123,7 +138,8 @@ export class Round {
     address: Disposable,
   ): Promise<{ readonly answer: Answer } | { readonly waiting: Promise<unknown> }> {
     const { context, host } = this.execution;
-    const responded = Promise.allSettled([posted.answer]);
+    let hasResponded = false;
+    const responded = Promise.allSettled([posted.answer]).finally(() => (hasResponded = true));
     const ends: Promise<unknown>[] = [responded, this.#unwound(responded)];
     let isInterrupted: boolean;
     try {
@@ -134,6 +150,10 @@ export class Round {
     } finally {
       isInterrupted = this.refusal !== undefined;
       this.refusal ??= ended("This execution has ended.");
+      this.#stopped.resolve(this.refusal);
+      // The address stays open meanwhile, so that the effects that have begun are still recorded.
+      const mayLinger = this.#isWatched || posted.service.reportsEnds;
+      if (mayLinger && !hasResponded && !host.abandoned) await this.#outlast(responded);
       address[Symbol.dispose]();
       posted.close();
       this.#end();
@@ -159,6 +179,12 @@ export class Round {
     await this.#interrupted.promise;
     await settledWithin(Promise.race([this.#idle(), this.over]), GRACE_MS);
     await settledWithin(responded, UNWIND_MS);
+  }
+
+  /** A service cannot cancel a thread, so only its response says that the handler has ended. */
+  async #outlast(responded: Promise<unknown>): Promise<void> {
+    if (!(await settledWithin(responded, LINGER_MS))) this.execution.context.log.warn({}, LINGERS);
+    await responded;
   }
 
   async #idle(): Promise<void> {

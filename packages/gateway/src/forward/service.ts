@@ -1,14 +1,17 @@
 import { Agent, request, type IncomingMessage, type OutgoingHttpHeaders } from "node:http";
 import { Agent as TlsAgent, request as tlsRequest } from "node:https";
-import { ERROR_CODES, MeshError, defined, fromWireError, outageOf, truncate } from "@plexus/core";
+import { MeshError, defined, outageOf, truncate } from "@plexus/core";
 import { z } from "zod";
 import { Refusal } from "../base/errors.ts";
 import { parseBody, readBody } from "./bodies.ts";
+import { Failed, codedErrorIn, errorOf } from "./handler-errors.ts";
 import { problemsOf } from "./options.ts";
 
 /** Below the idle time of common servers (gunicorn: 2 s), which would reset the next request. */
 const IDLE_MS = 1_000;
 const EXCERPT = 500;
+/** A service sends this header before it starts the handler, and the body after the handler's end. */
+const PROTOCOL = "plexus-protocol";
 
 const Answer = z.strictObject({
   output: z.unknown().optional(),
@@ -19,17 +22,10 @@ const Answer = z.strictObject({
 /** The body of a service's successful response. */
 export type Answer = z.output<typeof Answer>;
 
-const CodedError = z.object({
-  error: z.object({
-    code: z.string().refine((code) => Object.hasOwn(ERROR_CODES, code)),
-    message: z.string(),
-    retryable: z.boolean().optional(),
-  }),
-});
-
 /** A request that is under way. */
 export interface Posted {
   readonly answer: Promise<Answer>;
+  readonly service: Service;
   /** Closes the connection, unless the response is complete. */
   close(): void;
 }
@@ -38,6 +34,8 @@ export interface Posted {
 export class Service {
   /** Names the service in errors. The rest of its URL may hold a secret. */
   readonly name: string;
+  /** True while the service is known to send `Plexus-Protocol`, and to cancel through `/watch`. */
+  reportsEnds = false;
   readonly #url: URL;
   readonly #agent: Agent;
   readonly #request: typeof request;
@@ -62,7 +60,10 @@ export class Service {
       sent.on("response", resolve).on("error", reject).end(JSON.stringify(body));
     });
     const answer = responded
-      .then(async (response) => ({ response, bytes: await readBody(response) }))
+      .then(async (response) => {
+        if (PROTOCOL in response.headers) this.reportsEnds = true;
+        return { response, bytes: await readBody(response) };
+      })
       .then(
         ({ response, bytes }) => this.#answerIn(response, bytes),
         (cause: NodeJS.ErrnoException) => {
@@ -70,7 +71,7 @@ export class Service {
           throw new Error(`${this.name} gave no answer: ${cause.code ?? cause.message}`, { cause });
         },
       );
-    return { answer, close: () => void sent.destroy() };
+    return { answer, service: this, close: () => void sent.destroy() };
   }
 
   /** The error for an answer outside the protocol or the contract. It uses an attempt, as a bug does. */
@@ -92,6 +93,8 @@ export class Service {
       throw this.invalid(`${(error as Error).message} It is ${describe(response, bytes)}`);
     }
     const { data, error } = Answer.safeParse(json ?? {});
+    const failed = error && PROTOCOL in response.headers && Failed.safeParse(json).data;
+    if (failed) throw errorOf(failed, this.name);
     if (error) throw this.invalid(`It must be { "output", "emit" }: ${problemsOf(error)}`);
     return data;
   }
@@ -106,14 +109,6 @@ export class Service {
       url: this.#url.origin,
     });
     return outageOf(error) ? error : (codedErrorIn(bytes) ?? error);
-  }
-}
-
-function codedErrorIn(bytes: Buffer): MeshError | undefined {
-  try {
-    return fromWireError(CodedError.parse(parseBody(bytes)).error);
-  } catch {
-    return undefined; // any other body is only quoted
   }
 }
 
