@@ -1,0 +1,123 @@
+"""An agent: its capabilities, its description, and the ASGI app that serves both."""
+
+import os
+from collections.abc import Callable, Iterable
+from typing import Any
+
+from .contracts import Capability, Handler, Input, Output, Remote, State, Topic
+from .serving import NO_SECRET, Receive, Scope, Send, admits, execute, respond
+from .values import encode, options_of
+
+Decorator = Callable[[Handler[Input, Output]], Capability[Input, Output]]
+
+# The options of a listener that TypeScript has inside `on`.
+LISTENING = ("from", "where", "afterDeadLetter", "replaces", "gather", "budget")
+
+
+class Agent:
+    """An ASGI app. Start it with `run()` or with uvicorn, or mount it in FastAPI.
+
+    `uses` lists the topics on which it emits, the states that it updates and the agents that it
+    calls. Further options are those of TypeScript's `agent()`, in snake_case.
+    """
+
+    def __init__(
+        self,
+        name: str,
+        *,
+        uses: Iterable["Topic[Any] | State[Any] | Agent | Remote"] = (),
+        **options: Any,
+    ) -> None:
+        self.name = name
+        self.uses = list(uses)
+        self.options = options_of(options)
+        self.capabilities: dict[str, Capability[Any, Any]] = {}
+        for used in self.uses:
+            if not isinstance(used, Topic | State | Agent | Remote):
+                raise TypeError(f"uses takes a Topic, a State, an Agent or a Remote, not {used!r}.")
+
+    def call(self, **options: Any) -> Decorator[Input, Output]:
+        """Declares a capability that answers a caller who waits, and is not retried."""
+        return self._declare(options_of(options))
+
+    def task(self, *, durable: Any = True, **options: Any) -> Decorator[Input, Output]:
+        """Declares a durable capability, which is retried, and may wait for days."""
+        return self._declare(options_of({"durable": durable, **options}))
+
+    def on(self, topic: Topic[Any], **options: Any) -> Decorator[Input, Output]:
+        """Declares a listener. With `from_="all"`, it also gets the earlier events."""
+        own = options_of(options)
+        listening = {name: own.pop(name) for name in LISTENING if name in own}
+        return self._declare({**own, "on": {"topic": topic.name, **listening}}, topic)
+
+    def _declare(
+        self, options: dict[str, Any], topic: Topic[Any] | None = None
+    ) -> Decorator[Input, Output]:
+        def register(function: Handler[Input, Output]) -> Capability[Input, Output]:
+            capability = Capability(function, self, options, topic)
+            if self.capabilities.setdefault(capability.name, capability) is not capability:
+                raise ValueError(f"The agent {self.name} has two handlers named {capability.name}.")
+            return capability
+
+        return register
+
+    def describe(self) -> dict[str, Any]:
+        """Returns the contracts, as the host reads them."""
+        topics = [one for one in self.uses if isinstance(one, Topic)]
+        states = [one for one in self.uses if isinstance(one, State)]
+        agents = [one for one in self.uses if isinstance(one, Agent)]
+        heard = [one.topic for agent in (self, *agents) for one in agent.capabilities.values()]
+        return {
+            "protocol": 2,
+            "agent": self.name,
+            **self._contract(),
+            "topics": {one.name: one.describe() for one in (*heard, *topics) if one},
+            "states": {one.name: one.describe() for one in states},
+            "agents": {one.name: one._contract() for one in agents},
+            "uses": {
+                "topics": [one.name for one in topics],
+                "states": [one.name for one in states],
+                "agents": [one.name for one in agents],
+                "remote": [one.name for one in self.uses if isinstance(one, Remote)],
+            },
+        }
+
+    def _contract(self) -> dict[str, Any]:
+        capabilities = {name: one.describe() for name, one in self.capabilities.items()}
+        return {**self.options, "capabilities": capabilities}
+
+    def run(self, **options: Any) -> None:
+        """Serves on 127.0.0.1 at SERVICE_PORT with uvicorn, which gets the options.
+
+        If SERVICE_DESCRIBE is set, it prints the description instead.
+        """
+        if os.environ.get("SERVICE_DESCRIBE"):
+            print(encode(self.describe()))
+            return
+        import uvicorn
+
+        port = int(os.environ.get("SERVICE_PORT", "8000"))
+        defaults: dict[str, Any] = {"port": port, "log_level": "warning", "access_log": False}
+        uvicorn.run(self, **(defaults | options))
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        if scope["type"] == "lifespan":
+            await _live(receive, send)
+        elif scope["type"] == "http" and await admits(scope, send):
+            name = scope["path"].removeprefix(scope.get("root_path", "")).strip("/")
+            if scope["method"] == "POST" and name in self.capabilities:
+                await execute(self.capabilities[name], receive, send)
+            elif scope["method"] == "GET" and name == "":
+                await respond(send, 200, self.describe())
+            else:
+                await respond(send, 404, f"The agent {self.name} has no handler named {name!r}.")
+
+
+async def _live(receive: Receive, send: Send) -> None:
+    await receive()
+    if not os.environ.get("SERVICE_SECRET"):
+        await send({"type": "lifespan.startup.failed", "message": NO_SECRET})
+        return
+    await send({"type": "lifespan.startup.complete"})
+    await receive()
+    await send({"type": "lifespan.shutdown.complete"})

@@ -1,0 +1,167 @@
+"""Stands in for the host of one piece of work. It speaks the protocol, but has no network."""
+
+import json
+from collections import Counter
+from datetime import timedelta
+from typing import Any
+from urllib.parse import unquote
+
+import httpx
+
+from ..agent import Agent
+from ..contracts import Capability, Remote, State, Topic
+from ..errors import Error, report
+from ..execution import Execution
+from ..serving import invoke
+from ..values import encode, from_json, to_json
+from .world import World, readable
+
+URL = "http://host.invalid"
+
+
+class Host(httpx.AsyncBaseTransport):
+    def __init__(self, world: World, capability: Capability[Any, Any]) -> None:
+        world.started += 1
+        self.id = f"test-{world.started}"
+        self.world = world
+        self.capability = capability
+        self.records: dict[str, httpx.Response] = {}
+        self.counts: Counter[str] = Counter()
+        self.failed: list[Any] = []
+        self.read: dict[str, Any] = {}
+        self.is_repeating = False
+        self.mistake: Exception | None = None
+
+    async def run_twice(self, value: Any) -> Any:
+        answer = await self._execute(value, attempt=1)
+        self.is_repeating = True
+        self.counts.clear()
+        await self._execute(value, attempt=2)
+        for event in answer["emit"]:
+            topic = self._used(event["topic"], Topic)
+            self.world.run.emitted.append(from_json(topic.model if topic else Any, event["value"]))
+        return answer["output"]
+
+    async def _execute(self, value: Any, attempt: int) -> dict[str, Any]:
+        work = {"id": self.id, "attempt": attempt, "input": value, "tenant": self.world.tenant}
+        work |= {"url": URL, "models": f"{URL}/v1", "token": "test"}
+        if self.capability.topic:
+            work["event"] = {"id": self.id, "sequence": 1}
+        execution = Execution(work, self)
+        answer = await execution.run(invoke(self.capability, execution))
+        if self.mistake:
+            raise self.mistake
+        return answer
+
+    async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
+        try:
+            return await self._serve(request.url.path, json.loads(request.content), request.headers)
+        except Exception as error:
+            self.mistake = self.mistake or error
+            return httpx.Response(410)  # so that the handler cannot catch a mistake of the test
+
+    async def _serve(self, route: str, body: Any, headers: httpx.Headers) -> httpx.Response:
+        if route == "/progress":
+            self.world.run.progress += [] if self.is_repeating else [body["value"]]
+            return _ok({})
+        if route == "/effects/finish":
+            return self._finish_effect(body)
+        if route == "/updates/finish":
+            return self._finish_update(body)
+        named = [unquote(part) for part in headers.get("plexus-key", "").split("/") if part]
+        key = body.get("key", named)
+        name = encode([route, key, body["question"]] if route == "/questions" else [route, key])
+        if not key:  # the host finds such a call by its content, and counts equal ones
+            name = encode([route, body, headers.get("plexus-within")])
+            self.counts[name] += 1
+            name += str(self.counts[name])
+        if record := self.records.get(name):
+            return httpx.Response(
+                record.status_code, headers=record.headers, content=record.content
+            )
+        if self.is_repeating and key not in self.failed:
+            raise AssertionError(
+                f"After a crash or a wait, {self.capability.name} would repeat {route} with "
+                f"{encode(body)}. Keys and questions must be the same in every execution, "
+                "and a call whose input changes needs a key."
+            )
+        if route == "/effects/start":
+            return _ok({"done": False, "idempotencyKey": f"{self.id}:{encode(key)}"})
+        if route == "/updates/start":
+            return self._start_update(body)
+        self.records[name] = await self._perform(route, key, body)
+        return self.records[name]
+
+    async def _perform(self, route: str, key: list[Any], body: Any) -> httpx.Response:
+        if route == "/questions":
+            return _ok(self.world.answer(body))
+        if route == "/sleep":
+            self.world.run.slept += timedelta(milliseconds=body["duration"])
+            return _ok({})
+        if route.startswith("/v1/"):
+            return self.world.reply(key, body)
+        try:
+            return _ok({"output": await self._child(body)})
+        except AssertionError:
+            raise
+        except Exception as error:
+            return httpx.Response(500, json={"error": {"code": "HANDLER_FAILED", **report(error)}})
+
+    async def _child(self, body: Any) -> Any:
+        owner, own = body.get("agent") or body["entity"], body.get("capability") or body["command"]
+        name = f"{owner}.{own}"
+        self.world.run.calls.append((name, body["input"]))
+        agent = self._used(owner, Agent, Remote)
+        capability = agent.capabilities.get(own) if isinstance(agent, Agent) else None
+        children = self.world.children
+        if name not in children and capability not in children:
+            if capability is None:
+                raise AssertionError(f"The option children has nothing for {name!r}.")
+            return await Host(self.world, capability).run_twice(body["input"])
+        given = children[name if name in children else capability]
+        if callable(given):
+            given = given(from_json(capability.input if capability else Any, body["input"]))
+        if isinstance(given, Error):
+            raise given
+        return to_json(given, f"the output of {name}")
+
+    def _finish_effect(self, body: Any) -> httpx.Response:
+        key = body["key"]
+        if "error" in body:
+            self.failed.append(key)
+            return _ok({})
+        self.world.run.effects.append(readable(key))
+        self.records[encode(["/effects/start", key])] = _ok(
+            {"done": True, "result": body["result"]}
+        )
+        return _ok(body)
+
+    def _start_update(self, body: Any) -> httpx.Response:
+        present = self.read[encode(body["key"])] = self._values(body).get(body["id"])
+        return _ok({"done": False, "value": to_json(present, "the state")})
+
+    def _finish_update(self, body: Any) -> httpx.Response:
+        values = self._values(body)
+        if values.get(body["id"]) is not self.read[encode(body["key"])]:
+            return self._start_update(body)
+        values[body["id"]] = from_json(self._used(body["state"], State).model, body["value"])
+        done = {"done": True, "value": body["value"]}
+        self.records[encode(["/updates/start", body["key"]])] = _ok(done)
+        return _ok(done)
+
+    def _values(self, body: Any) -> dict[str, Any]:
+        return self.world.run.states.setdefault(self._used(body["state"], State), {})
+
+    def _used(self, name: str, *kinds: type[Topic[Any] | State[Any] | Agent | Remote]) -> Any:
+        """Finds a contract among those that the agent uses, because the host refuses any other."""
+        agent = self.capability.agent
+        for used in (agent, *agent.uses) if agent else self.world.run.states:
+            if isinstance(used, kinds) and used.name == name:
+                return used
+        if agent or State in kinds:
+            raise AssertionError(f"Add {name!r} to the option {'uses' if agent else 'states'}.")
+        return None  # a host that is written by hand has the contracts
+
+
+def _ok(body: Any) -> httpx.Response:
+    return httpx.Response(200, json=body)

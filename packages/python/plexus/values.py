@@ -1,0 +1,66 @@
+"""Converts between Python's values and the JSON of the protocol."""
+
+import json
+import re
+from collections.abc import Mapping, Sequence
+from datetime import timedelta
+from functools import cache
+from typing import Any
+
+from pydantic import TypeAdapter
+from pydantic_core import to_jsonable_python
+
+from .errors import FinalError
+
+Key = str | Sequence[Any]
+"""Names a step: a name, or a name and ids, such as `["refund", order]`."""
+Duration = timedelta | str
+"""A `timedelta`, or a text such as `"4h"`."""
+
+# Python counts these in seconds and the host in milliseconds, so a bare number is refused.
+DURATIONS = {"timeout", "expires", "remind", "duration", "keep", "dedupe", "ttl", "ack_wait"}
+
+encode = json.JSONEncoder(allow_nan=False, separators=(",", ":")).encode
+
+
+@cache
+def adapter(kind: Any) -> TypeAdapter[Any]:
+    return TypeAdapter(kind)
+
+
+def to_json(value: Any, what: str) -> Any:
+    """Returns plain JSON data. Raises `FinalError` for NaN and whatever else JSON cannot hold."""
+    try:
+        plain = to_jsonable_python(value, bytes_mode="base64")
+        encode(plain)
+    except Exception as error:
+        raise FinalError(f"JSON cannot hold {what}: {error}") from error
+    return plain
+
+
+def from_json(kind: Any, plain: Any) -> Any:
+    """Validates as JSON, in which a strict model also takes a text for a date."""
+    return plain if kind is Any else adapter(kind).validate_json(encode(plain))
+
+
+def key_of(key: Key) -> list[Any]:
+    return [key] if isinstance(key, str) else list(to_json(key, "the key"))
+
+
+def options_of(options: Mapping[str, Any]) -> dict[str, Any]:
+    """Gives options their names and units of TypeScript, and drops those that are `None`."""
+    return {_camel(name): _option(name, one) for name, one in options.items() if one is not None}
+
+
+def _camel(name: str) -> str:
+    return re.sub(r"_(.?)", lambda match: match[1].upper(), name)
+
+
+def _option(name: str, value: Any) -> Any:
+    if isinstance(value, timedelta):
+        return round(value / timedelta(milliseconds=1))
+    if name in DURATIONS and isinstance(value, int | float):
+        raise FinalError(f"The number in {name} has no unit. Write timedelta(seconds={value}).")
+    if isinstance(value, Mapping) and name != "where":  # `where` has the names of the user's fields
+        return options_of(value)
+    return to_json(value, f"the option {name}")
