@@ -163,5 +163,7 @@ test.each<[string, z.ZodType, boolean, string[]]>([
 test("an integer that the schema's number would round is refused, unless the schema coerces it", () => {
   const text = '{"ns":1782898200123456789}';
   expect(() => readAs(z.object({ ns: z.number() }), text)).toThrow("Declare ns as z.bigint()");
+  // A number equals 2^60, but every reader would write it as 1152921504606847000.
+  expect(() => readAs(z.object({ ns: z.number() }), `{"ns":${2n ** 60n}}`)).toThrow("z.bigint()");
   expect(readAs(z.object({ ns: z.coerce.number() }), text)).toEqual({ ns: "1782898200123456789" });
 });

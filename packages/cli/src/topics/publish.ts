@@ -93,14 +93,7 @@ async function publish(
   }
   const events =
     file === undefined
-      ? [
-          eventOf(
-            topic,
-            "The event",
-            (await readInput(value, parserFor(topic, contract))).json,
-            options,
-          ),
-        ]
+      ? [eventOf(topic, "The event", (await readInput(value, parserFor(contract))).json, options)]
       : eventsIn(topic, file, options, signal);
   const published = await publishAll(mesh, topic, events, options, signal);
   if (options.json) return printJson({ topic: name, published });
@@ -136,12 +129,9 @@ async function exportedTopic(path: string, name: string): Promise<Topic> {
 }
 
 /** Without a schema, a long integer stays a number if subscribers then get it unchanged. */
-function parserFor(topic: Topic, contract: string | undefined): (text: string) => unknown {
+function parserFor(contract: string | undefined): (text: string) => unknown {
   if (contract !== undefined) return parseLongJson;
-  const isNumber = topic.subject
-    ? (digits: string) => String(Number(digits)) === digits
-    : fitsNumber;
-  return (text) => parseLongJson(text, isNumber);
+  return (text) => parseLongJson(text, fitsNumber);
 }
 
 function errorAt(place: string, error: unknown): MeshError {
@@ -155,7 +145,7 @@ async function* eventsIn(
   { id, idField, contract }: PublishCommandOptions,
   signal: AbortSignal,
 ): AsyncGenerator<InputEvent> {
-  const parse = parserFor(topic, contract);
+  const parse = parserFor(contract);
   let number = 0;
   for await (const line of file === "-" ? standardInputLines(signal) : linesOf(file)) {
     const place = `Line ${++number} of ${file === "-" ? "standard input" : file}`;

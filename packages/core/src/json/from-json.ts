@@ -48,11 +48,9 @@ export function fromEventJson(
   return withDigits(new Reading(schema, { time: parseUtcTime, integer }).read(schema, value, 0));
 }
 
-/** True if a number equals this integer, or is written with these digits. */
+/** True if a number is written with these digits again. Equality is not enough, as 2^60 shows. */
 export function fitsNumber(digits: string): boolean {
-  const number = Number(digits);
-  if (!Number.isFinite(number)) return false;
-  return String(number) === digits || BigInt(number) === BigInt(digits);
+  return String(Number(digits)) === digits;
 }
 
 /** How to read the values whose meaning JSON leaves open. */
