@@ -20,6 +20,8 @@ export interface FailureFacts {
    * the same call is certain to fail here.
    */
   readonly hostFaultMs?: number;
+  /** The service of a forwarded handler has died during the work, or has not begun the work. */
+  readonly service?: "died" | "away";
   /** The length of the `timeout` that has aborted an attempt with the error. */
   readonly expiredTimeoutMs?: number;
   /** The error stops the branches of an ended execution, so nobody has to handle it. */

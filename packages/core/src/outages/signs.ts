@@ -109,6 +109,8 @@ export const SIGNS: readonly Sign[] = [
   // Node.js and undici could not connect.
   ["down",        { code: UNREACHED }],
   ["down",        { code: ["ETIMEDOUT"], syscall: ["connect"] }],
+  // Python's httpx or requests could not connect, in a forwarded handler.
+  ["down",        { name: ["ConnectTimeout"] }],
 
   // Errors of a server. 520 and 524 are Cloudflare's 500 and 504.
   ["unclear",     { status: [500, 504, 520, 524] }],

@@ -1,4 +1,4 @@
-import { AsyncLocalStorage } from "node:async_hooks";
+import { AsyncLocalStorage, AsyncResource } from "node:async_hooks";
 import { randomUUID, timingSafeEqual } from "node:crypto";
 import { once } from "node:events";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
@@ -11,11 +11,20 @@ import type { ForwardOptions } from "./options.ts";
 
 /** Longer than clients keep an idle connection, so that they never send on a closed one. */
 const KEEP_ALIVE_MS = 120_000;
+/** A port that cannot be opened is no fault of the work, which therefore waits. */
+const PORT_TAKEN = { retryAfterMs: 1_000 };
 /** Keeps a server out of the scope of the handler that happens to start it. */
 const outsideHandlers = AsyncLocalStorage.snapshot();
 
 /** Answers a request that has the right token. `path` follows the address. */
 type Serve = (path: string, request: IncomingMessage, response: ServerResponse) => void;
+
+interface Opened {
+  readonly token: string;
+  readonly serve: Serve;
+  /** The handler's async context. Binding `serve` to it would cost each event several times more. */
+  readonly scope: AsyncResource;
+}
 
 /** Where the service reaches its host during one request. Disposing ends the address. */
 export interface Address extends Disposable {
@@ -35,7 +44,7 @@ export function ended(why: string): Refusal {
 /** One port with the addresses of all running executions. It does not keep the process alive. */
 export class Addresses {
   static readonly #ports = new Map<string, Promise<Addresses>>();
-  readonly #open = new Map<string, { readonly token: Buffer; readonly serve: Serve }>();
+  readonly #open = new Map<string, Opened>();
   readonly #url: string;
 
   /** Returns the process's server for these options, which starts at the first call. */
@@ -47,7 +56,7 @@ export class Addresses {
         (cause: Error) => {
           Addresses.#ports.delete(name);
           const text = `forward() cannot listen on ${host}: ${cause.message}`;
-          throw new MeshError("CONFLICT", text, { retryable: true });
+          throw new MeshError("CONFLICT", text, { retryable: true, details: PORT_TAKEN });
         },
       );
       const own = `http://${nameOf(host)}:${(server.address() as AddressInfo).port}`;
@@ -67,7 +76,7 @@ export class Addresses {
   open(serve: Serve): Address {
     // Clients log URLs, so the path alone admits nobody.
     const [id, token] = [randomUUID(), randomUUID()];
-    this.#open.set(id, { token: Buffer.from(token), serve: AsyncLocalStorage.bind(serve) });
+    this.#open.set(id, { token, serve, scope: new AsyncResource("forward") });
     return { url: `${this.#url}/${id}`, token, [Symbol.dispose]: () => void this.#open.delete(id) };
   }
 
@@ -78,8 +87,8 @@ export class Addresses {
     if (!address) return writeError(response, ended("No running execution has this address."));
     const { authorization = request.headers["x-api-key"] } = request.headers;
     const token = Buffer.from(String(authorization).replace(/^Bearer /i, ""));
-    if (token.length === address.token.length && timingSafeEqual(token, address.token))
-      return address.serve(path, request, response);
+    if (token.length === address.token.length && timingSafeEqual(token, Buffer.from(address.token)))
+      return address.scope.runInAsyncScope(address.serve, undefined, path, request, response);
     const text = 'Send the token of this execution as "Authorization: Bearer <token>".';
     writeError(response, new Refusal(401, "UNAUTHORIZED", text));
   }

@@ -56,10 +56,16 @@ export function withBigints(json: unknown): unknown {
   return Object.fromEntries(Object.entries(json).map(([key, one]) => [key, withBigints(one)]));
 }
 
-/** Writes JSON in which a bigint is a number again, as the service has sent it. */
+/**
+ * Writes JSON in which a bigint is a number again, as the service has sent it. Half of a surrogate
+ * pair becomes U+FFFD, because other languages cannot encode it.
+ */
 export function stringify(value: unknown): string {
   const { rawJSON } = JSON as unknown as { rawJSON: (text: string) => object };
-  return JSON.stringify(value, (_, one: unknown) =>
+  const text = JSON.stringify(value, (_, one: unknown) =>
     typeof one === "bigint" ? rawJSON(String(one)) : one,
   );
+  // JSON.stringify escapes a surrogate only if it is alone.
+  if (!text.includes("\\ud")) return text;
+  return text.replaceAll(/\\(?:(ud[89a-f]..)|.)/g, (escape, half) => (half ? "\ufffd" : escape));
 }

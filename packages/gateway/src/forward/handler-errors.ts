@@ -1,5 +1,14 @@
 // The errors with which a service reports that its handler has failed.
-import { ERROR_CODES, MeshError, defined, fromWireError, truncate } from "@plexus/core";
+import {
+  ERROR_CODES,
+  MeshError,
+  defined,
+  failureFacts,
+  fromWireError,
+  outageOf,
+  truncate,
+  withFacts,
+} from "@plexus/core";
 import { z } from "zod";
 import { parseBody } from "./bodies.ts";
 
@@ -42,6 +51,16 @@ export function errorOf({ error }: z.output<typeof Failed>, service: string): Er
     return { ...fields, headers: defined({ "retry-after": retryAfter }) };
   });
   return Object.assign(new Error(`${service} has failed: ${message}`), { errors });
+}
+
+/**
+ * Lets a task wait for its service as for a host, without using an attempt. The task counts the
+ * deaths, so that it becomes a suspect. A direct call must not be repeated, and keeps its error.
+ */
+export function postponed(failure: Error): MeshError {
+  const retryAfterMs = outageOf(failure)?.afterMs;
+  const details = retryAfterMs === undefined ? undefined : { retryAfterMs };
+  return withFacts(new MeshError("NO_AGENT", failure.message, { details }), failureFacts(failure));
 }
 
 /** Reads the body of a response with an error's status, if it has a code of Plexus. */

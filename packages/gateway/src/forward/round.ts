@@ -1,5 +1,6 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import {
+  failureFacts,
   isMeshError,
   outageOf,
   raceSignal,
@@ -12,6 +13,7 @@ import type { HandlerHost, ListenerContext } from "@plexus/mesh";
 import { statusOf, type Refusal } from "../base/errors.ts";
 import { writeError } from "../server/exchange.ts";
 import { ended } from "./addresses.ts";
+import { postponed } from "./handler-errors.ts";
 import type { ForwardOptions } from "./options.ts";
 import type { Answer, Posted } from "./service.ts";
 
@@ -47,8 +49,6 @@ export function concernsHost(error: unknown): boolean {
  */
 export class Round {
   readonly execution: Execution;
-  /** Set once the round is interrupted or over. It answers each request for more work. */
-  refusal: Refusal | undefined;
   /** The last error that the service was told, which may explain why it has failed. */
   lastError: Error | undefined;
   /** Resolves when the service's request has ended. */
@@ -56,7 +56,9 @@ export class Round {
   readonly #end: () => void;
   readonly #interrupted = Promise.withResolvers<void>();
   /** Resolves when the service is to cancel its handler, if that still runs. */
-  readonly #stopped = Promise.withResolvers<Refusal>();
+  readonly #stopped = Promise.withResolvers<void>();
+  #isStopped = false;
+  #refusal: Refusal | undefined;
   #isWatched = false;
   readonly #underWay = new Set<Promise<unknown>>();
   readonly #questions: Promise<unknown>[] = [];
@@ -66,6 +68,13 @@ export class Round {
   constructor(execution: Execution) {
     this.execution = execution;
     ({ promise: this.over, resolve: this.#end } = Promise.withResolvers<void>());
+  }
+
+  /** Set once the round is interrupted or over. It answers each request for more work. */
+  get refusal(): Refusal | undefined {
+    // Most rounds end without a further request, and an error is costly to make.
+    if (this.#isStopped) this.#refusal ??= ended("This execution has ended.");
+    return this.#refusal;
   }
 
   /** Fires when the service has succeeded, and so needs no call that is still running. */
@@ -89,7 +98,7 @@ export class Round {
   watch(request: IncomingMessage, response: ServerResponse): void {
     this.#isWatched = true;
     request.resume();
-    void this.#stopped.promise.then((refusal) => writeError(response, refusal));
+    void this.#stopped.promise.then(() => writeError(response, this.refusal));
   }
 
   /** Registers work that must settle before the round ends. */
@@ -138,6 +147,7 @@ export class Round {
     address: Disposable,
   ): Promise<{ readonly answer: Answer } | { readonly waiting: Promise<unknown> }> {
     const { context, host } = this.execution;
+    host.keepUntil(this.over);
     let hasResponded = false;
     const responded = Promise.allSettled([posted.answer]).finally(() => (hasResponded = true));
     const ends: Promise<unknown>[] = [responded, this.#unwound(responded)];
@@ -149,8 +159,8 @@ export class Round {
       );
     } finally {
       isInterrupted = this.refusal !== undefined;
-      this.refusal ??= ended("This execution has ended.");
-      this.#stopped.resolve(this.refusal);
+      this.#isStopped = true;
+      this.#stopped.resolve();
       // The address stays open meanwhile, so that the effects that have begun are still recorded.
       const mayLinger = this.#isWatched || posted.service.reportsEnds;
       if (mayLinger && !hasResponded && !host.abandoned) await this.#outlast(responded);
@@ -171,7 +181,7 @@ export class Round {
 
   #interrupt(why: string): Refusal {
     this.#interrupted.resolve();
-    return (this.refusal ??= ended(why));
+    return (this.#refusal ??= ended(why));
   }
 
   /** Resolves when an interrupted service has had the time to finish its effects and to respond. */
@@ -192,6 +202,7 @@ export class Round {
   }
 
   #explained(failure: Error): Error {
+    if (failureFacts(failure).service && this.execution.host.isTask) return postponed(failure);
     if (statusOf(failure) < 500) return failure; // a refusal's message reaches outside callers
     const told = this.lastError?.message;
     if (told !== undefined && !failure.message.includes(told))

@@ -1,9 +1,25 @@
-import { Agent, request, type IncomingMessage, type OutgoingHttpHeaders } from "node:http";
+import {
+  Agent,
+  request,
+  type IncomingMessage,
+  type OutgoingHttpHeaders,
+  type RequestOptions,
+} from "node:http";
 import { Agent as TlsAgent, request as tlsRequest } from "node:https";
-import { MeshError, defined, outageOf, truncate } from "@plexus/core";
+import { urlToHttpOptions } from "node:url";
+import {
+  MeshError,
+  defined,
+  isBadRequest,
+  isOfOperation,
+  isUnclear,
+  outageOf,
+  truncate,
+  withFacts,
+} from "@plexus/core";
 import { z } from "zod";
 import { Refusal } from "../base/errors.ts";
-import { parseBody, readBody } from "./bodies.ts";
+import { parseBody, readBody, stringify } from "./bodies.ts";
 import { Failed, codedErrorIn, errorOf } from "./handler-errors.ts";
 import { problemsOf } from "./options.ts";
 
@@ -22,6 +38,9 @@ const Answer = z.strictObject({
 /** The body of a service's successful response. */
 export type Answer = z.output<typeof Answer>;
 
+/** The connection has failed before the response was complete. */
+class Unanswered extends Error {}
+
 /** A request that is under way. */
 export interface Posted {
   readonly answer: Promise<Answer>;
@@ -37,7 +56,7 @@ export class Service {
   /** True while the service is known to send `Plexus-Protocol`, and to cancel through `/watch`. */
   reportsEnds = false;
   readonly #url: URL;
-  readonly #agent: Agent;
+  readonly #target: RequestOptions;
   readonly #request: typeof request;
   readonly #headers: OutgoingHttpHeaders;
 
@@ -45,7 +64,8 @@ export class Service {
     this.#url = new URL(url);
     this.name = `The service at ${this.#url.origin}${this.#url.pathname}`;
     const isTls = this.#url.protocol === "https:";
-    this.#agent = new (isTls ? TlsAgent : Agent)({ keepAlive: true, timeout: IDLE_MS });
+    const agent = new (isTls ? TlsAgent : Agent)({ keepAlive: true, timeout: IDLE_MS });
+    this.#target = { ...urlToHttpOptions(this.#url), method: "POST", agent };
     this.#request = isTls ? tlsRequest : request;
     this.#headers = {
       "content-type": "application/json",
@@ -55,23 +75,11 @@ export class Service {
 
   post(body: object, traceparent: string | undefined): Posted {
     const headers = { ...this.#headers, ...(traceparent && { traceparent }) };
-    const sent = this.#request(this.#url, { method: "POST", agent: this.#agent, headers });
+    const sent = this.#request({ ...this.#target, headers });
     const responded = new Promise<IncomingMessage>((resolve, reject) => {
-      sent.on("response", resolve).on("error", reject).end(JSON.stringify(body));
+      sent.on("response", resolve).on("error", reject).end(stringify(body));
     });
-    const answer = responded
-      .then(async (response) => {
-        if (PROTOCOL in response.headers) this.reportsEnds = true;
-        return { response, bytes: await readBody(response) };
-      })
-      .then(
-        ({ response, bytes }) => this.#answerIn(response, bytes),
-        (cause: NodeJS.ErrnoException) => {
-          if (cause instanceof Refusal) throw this.invalid(cause.message);
-          throw new Error(`${this.name} gave no answer: ${cause.code ?? cause.message}`, { cause });
-        },
-      );
-    return { answer, service: this, close: () => void sent.destroy() };
+    return { answer: this.#answer(responded), service: this, close: () => void sent.destroy() };
   }
 
   /** The error for an answer outside the protocol or the contract. It uses an attempt, as a bug does. */
@@ -79,6 +87,31 @@ export class Service {
     const text = `${this.name} gave an unusable answer. ${problem}`;
     return new MeshError("INVALID_OUTPUT", text, { retryable: true });
   }
+
+  async #answer(responded: Promise<IncomingMessage>): Promise<Answer> {
+    let hasBegun = false;
+    try {
+      const response = await responded.catch(this.#unanswered);
+      hasBegun = PROTOCOL in response.headers;
+      this.reportsEnds ||= hasBegun;
+      const answer = this.#answerIn(response, await readBody(response).catch(this.#unanswered));
+      this.reportsEnds = hasBegun; // a rollback may have brought a plain service back
+      return answer;
+    } catch (error) {
+      const isBroken = error instanceof Unanswered;
+      if (hasBegun) throw isBroken ? withFacts(error, { service: "died" }) : error;
+      // A proxy may also refuse this one request, or give up on a handler that has begun. An error
+      // with a code of Plexus comes from a plain service.
+      const isOwnFault = isBadRequest(error) || isUnclear(error) || isOfOperation(error);
+      const isAway = this.reportsEnds && (isBroken || !isOwnFault);
+      throw isAway ? withFacts(error, { service: "away" }) : error;
+    }
+  }
+
+  readonly #unanswered = (cause: NodeJS.ErrnoException): never => {
+    if (cause instanceof Refusal) throw this.invalid(cause.message);
+    throw new Unanswered(`${this.name} gave no answer: ${cause.code ?? cause.message}`, { cause });
+  };
 
   #answerIn(response: IncomingMessage, bytes: Buffer): Answer {
     const status = response.statusCode!;

@@ -15,6 +15,10 @@ export interface HandlerHost {
   readonly traceparent: string | undefined;
   /** Resolves when a replay gives the handler up. Its pending effects then never settle. */
   readonly abandoned: Promise<unknown> | undefined;
+  /** False for a direct call, which is neither stored nor repeated by its host. */
+  readonly isTask: boolean;
+  /** Keeps the task and its key on this host until `ended`, also after a cancel or a timeout. */
+  keepUntil(ended: Promise<void>): void;
   /** Reads the records of a task's earlier executions. */
   earlier(): Promise<readonly EffectRecord[]>;
 }
@@ -29,6 +33,8 @@ export function hostOf(context: Context): HandlerHost {
     attempt: scope.attemptNumber ?? 1,
     traceparent: scope.traceparent,
     abandoned: scope.stopped?.promise,
+    isTask: scope.executesTask === true,
+    keepUntil: (ended) => scope.keepUntil?.(ended),
     earlier: async () => (await scope.records?.earlier()) ?? [],
   };
 }

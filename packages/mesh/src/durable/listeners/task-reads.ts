@@ -1,4 +1,4 @@
-import { KINDS, mapConcurrently } from "@plexus/core";
+import { mapConcurrently } from "@plexus/core";
 import { ifReadable, ignoring } from "../../base/expected-errors.ts";
 import { ifAllowed } from "../../messaging/topics/if-allowed.ts";
 import { HistoryEvidence } from "../../transport/jetstream/history-evidence.ts";
@@ -6,7 +6,8 @@ import type { StoredMessage } from "../../transport/jetstream/stored-message.ts"
 import { AWAITS_TURN, addressOf } from "../../transport/tasks/task-lane.ts";
 import { successorId } from "../dead-letters/dead-letter.ts";
 import { findLetter } from "../dead-letters/dead-letters.ts";
-import { readResult } from "../tasks/message.ts";
+import { isForwarded } from "../tasks/host-query.ts";
+import { finalState, readResult } from "../tasks/message.ts";
 import { taskId } from "../tasks/negative-ack.ts";
 import { isDueLater } from "../tasks/status.ts";
 import type { Retries } from "./retries.ts";
@@ -57,7 +58,10 @@ export class TaskReads {
     const { tasks } = this.#subscription;
     const { queued, result, leftover } = await this.#locate(id);
     if (queued) return this.#open(id, queued);
-    if (corrections === undefined || isSuccess(result)) return { id, leftover, is: "ended" };
+    const state = result && ifReadable(() => finalState(readResult(result)));
+    // The canceler stores the result, so the key waits here for a service to end the handler.
+    if (state === "canceled" && (await isForwarded(tasks.runtime, id))) return { id, is: "queued" };
+    if (corrections === undefined || state === "completed") return { id, leftover, is: "ended" };
     if (tasks.runtime.link.clustered)
       await new HistoryEvidence(tasks.js, tasks.store.dead).assertMajority();
     const letter = await findLetter(tasks, id);
@@ -114,8 +118,4 @@ export class TaskReads {
 function placeOf(subject: string): Place {
   if (addressOf(subject).priority === AWAITS_TURN) return "aside";
   return isDueLater({ subject }) ? "later" : "due";
-}
-
-function isSuccess(result: StoredMessage | undefined): boolean {
-  return result !== undefined && ifReadable(() => readResult(result).kind) === KINDS.response;
 }

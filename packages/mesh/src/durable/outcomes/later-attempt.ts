@@ -4,6 +4,7 @@ import {
   MeshError,
   type Envelope,
   type NextAttempt,
+  failureFacts,
   keptOf,
   type ResolvedDurability,
   outageOf,
@@ -115,6 +116,8 @@ export function historyWith(
   const { refusals, unfit } = next;
   const history = parseHistory(run.delivered.header(HISTORY));
   const earlier = refusals && refusals.postponed > 1 ? history.slice(0, -1) : history;
+  const { service } = failureFacts(error);
+  const deaths = service && (history.at(-1)?.deaths ?? 0) + (service === "died" ? 1 : 0);
   const own = {
     attempt: run.attempt,
     at: Date.now(),
@@ -122,6 +125,7 @@ export function historyWith(
     code: error.code,
     message: wordsOf(run, error),
     ...keptOf(next),
+    ...(deaths && { deaths }),
     ...(unfit && { unfit }),
     ...(refusals && run.departure && { questions: run.departure.questions }),
     ...(!refusals && outageOf(error) && { outage: true as const }),

@@ -27,7 +27,12 @@ export interface HeldRun {
   /** True if the handler only waits for work that is recorded elsewhere. */
   readonly follows: boolean;
   readonly permit: Permit | undefined;
-  readonly scope?: { readonly sends?: { interrupted(): Promise<void> } } | undefined;
+  readonly scope?:
+    | {
+        readonly sends?: { interrupted(): Promise<void> };
+        readonly forwarded: Promise<void> | undefined;
+      }
+    | undefined;
   cancel(reason: MeshError): void;
   acknowledge(): void;
   /** Called when the execution has released its task. */

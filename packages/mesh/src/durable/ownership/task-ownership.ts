@@ -193,12 +193,12 @@ export class TaskOwnership {
     return mayBeCopy || copy === "superseded" ? copy : undefined;
   }
 
-  /** @param limit the capability's `deliveries` */
-  deathCount(limit: number): StoredWork {
+  /** `limit` is the capability's `deliveries`. `ofServices` counts a forwarded handler's deaths. */
+  deathCount(limit: number, ofServices = 0): StoredWork {
     const { agent } = this.#owner;
     const { address } = this.#run;
     return {
-      deaths: this.past.lost,
+      deaths: this.past.lost + ofServices,
       limit,
       describe: () => `task ${address.id} of ${agent}.${address.capability}`,
       countDeath: (counts) => this.#countDeath(counts),
@@ -292,11 +292,12 @@ export class TaskOwnership {
     return true;
   }
 
-  /** Returns the task to the queue for another host at once, even if the handler is still running. */
+  /** Returns the task to the queue for another host. Only a forwarded handler is waited for. */
   handBack(reason: MeshError, why: Mark): void {
-    if (this.#release()) {
+    const { delivered, scope } = this.#run;
+    if (scope?.forwarded) void scope.forwarded.then(() => this.handBack(reason, why));
+    else if (this.#release()) {
       const mark = this.#phase === "taken" ? undefined : why;
-      const { delivered, scope } = this.#run;
       const leave = () => giveBack(this.#owner.services, delivered, mark);
       const recording = scope?.sends?.interrupted();
       const leaving = recording ? settledWithin(recording, RECORD_MS).then(leave) : leave();

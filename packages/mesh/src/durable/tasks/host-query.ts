@@ -36,6 +36,8 @@ export interface RunReport {
   readonly standing?: ExecutionRank;
   /** True while the handler is waiting for a model. */
   readonly receiving?: true;
+  /** True while a service executes the handler. */
+  readonly forwarded?: true;
 }
 
 /** A host's report about a running task, with the task's id and agent. */
@@ -81,6 +83,16 @@ export function queryHosts(
     };
     pending.frame = outbox.add(subjects.taskControl("find"), question, inbox.nextReply);
   });
+}
+
+/** Asks all task hosts whether a service is still executing the handler of a task. */
+export async function isForwarded(runtime: Runtime, task: string): Promise<boolean> {
+  let isFound = false;
+  await queryHosts(runtime, task, (run, end) => {
+    isFound ||= (run as RunReport).forwarded === true;
+    if (isFound) end();
+  });
+  return isFound;
 }
 
 /** Selects the running tasks that wait for a person. */

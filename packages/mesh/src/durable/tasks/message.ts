@@ -149,6 +149,8 @@ export interface FailedAttempt {
   readonly outage?: true;
   /** @internal Present during a stated outage: the number of unclear failures in a row. */
   readonly strays?: number;
+  /** @internal How often in a row the service of a forwarded handler has died during the work. */
+  readonly deaths?: number;
   /** @internal Present while the work waits for a shared service. */
   readonly turn?: ServiceTurn;
   /** @internal The questions for whose answers the task waits at the broker. */

@@ -12,7 +12,6 @@ import {
   type ResolvedDurability,
   type StoredWork,
   type WorkFacts,
-  type PastFailure,
   type RunningAttempt,
   type AttemptedWork,
 } from "@plexus/core";
@@ -27,7 +26,13 @@ import { TaskOwnership } from "../ownership/task-ownership.ts";
 import { handleGroup, type GroupPart } from "./group-parts.ts";
 import { passOnMisfit, passToUntried } from "../outcomes/misfit-record.ts";
 import { TaskOutcome } from "../outcomes/outcome.ts";
-import { UNRECORDED, dueSince, resultFields, type TaskNotification } from "../tasks/message.ts";
+import {
+  UNRECORDED,
+  dueSince,
+  resultFields,
+  type FailedAttempt,
+  type TaskNotification,
+} from "../tasks/message.ts";
 import type { Execution, TaskScope } from "./scope.ts";
 import type { CancelLink } from "../tasks/cancel-links.ts";
 import { LinkedWork, type LinkedWorkOwner } from "./linked-work.ts";
@@ -141,6 +146,7 @@ export class TaskRun implements AskingRun, AttemptedWork, Execution, GatedRun, H
       fraction: this.#fraction,
       note: this.#note,
       standing: this.ownership.standing,
+      ...(this.scope?.forwarded && { forwarded: true }),
       ...(this.receiving && { receiving: true }),
       ...(code === undefined || message === undefined ? {} : { waitsFor: { code, message } }),
     };
@@ -219,7 +225,7 @@ export class TaskRun implements AskingRun, AttemptedWork, Execution, GatedRun, H
 
   deathCount(): StoredWork | undefined {
     if (this.canceled || this.follows) return undefined;
-    return this.ownership.deathCount(this.durability.deliveries);
+    return this.ownership.deathCount(this.durability.deliveries, this.lastFailure()?.deaths);
   }
 
   async run(running: RunningAttempt): Promise<WorkOutcome | "left"> {
@@ -246,6 +252,7 @@ export class TaskRun implements AskingRun, AttemptedWork, Execution, GatedRun, H
     // The contract may have refused the output of a handler that has returned.
     const keeping = error && attempt && keepResults(attempt.scope, error);
     if (keeping) await keeping;
+    if (error && this.scope?.forwarded) await this.scope.forwarded;
     const lingering = error && owner.flow.outlast(this, attempt?.handling);
     if (lingering) await lingering;
     owner.executed(this, error);
@@ -274,7 +281,7 @@ export class TaskRun implements AskingRun, AttemptedWork, Execution, GatedRun, H
     return wouldRepeat ? false : passOnMisfit(this, error);
   }
 
-  lastFailure(): PastFailure | undefined {
+  lastFailure(): FailedAttempt | undefined {
     return this.ending.history().at(-1);
   }
 

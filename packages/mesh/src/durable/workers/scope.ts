@@ -84,6 +84,8 @@ export class TaskScope extends EmittingScope {
   hasUnrecordedWork = false;
   /** True once the handler has done something else outside an effect that is unsafe to repeat. */
   hasUnsafeWork = false;
+  /** Set while a service executes the handler, which neither a cancel nor a timeout ends at once. */
+  forwarded: Promise<void> | undefined;
   /** The effects that have begun and are not recorded yet, by their idempotency keys. */
   #unfinished: Map<string, Deeds> | undefined;
   #sends = 0;
@@ -210,6 +212,13 @@ export class TaskScope extends EmittingScope {
     // A graph that runs inside the handler may have no record of its steps.
     if (currentWork().step) this.hasUnsafeWork = true;
     return this.#execution.slot.waitingForPerson(answer);
+  }
+
+  keepUntil(ended: Promise<void>): void {
+    const all = (this.forwarded ? Promise.all([this.forwarded, ended]) : ended).then(() => {
+      if (this.forwarded === all) this.forwarded = undefined;
+    });
+    this.forwarded = all;
   }
 
   /** Says whether the handler may leave its host now. */
