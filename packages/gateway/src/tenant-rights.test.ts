@@ -1,4 +1,5 @@
-import { entity, state, topic } from "@plexus/core";
+import { createHmac } from "node:crypto";
+import { agent, entity, state, topic } from "@plexus/core";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { testKey, useGateways } from "../../../test/support/gateway.ts";
@@ -117,4 +118,44 @@ test("a sender with a tenant's key publishes only that tenant's events", async (
   const { post } = await meshes.gateway({ senders, callers: { keys: [entry] } });
   const send = async (clinic: string) => (await post("/senders/lab", { clinic }, headers)).status;
   expect([await send("west"), await send("east")]).toEqual([403, 202]);
+});
+
+test("a signed sender's events, and the work that they cause, belong to its tenant", async () => {
+  const lab = { signature: "github", secret: "s3", events: { "*": Visits } } as const;
+  const starting = meshes.gateway({ senders: { lab: { ...lab, tenant: "east" } } });
+  await expect(starting).rejects.toThrow(/The sender lab: .*"topic:visits": "clinic"/);
+  const { post } = await meshes.gateway({
+    senders: {
+      lab: { ...lab, tenant: "east", perTenant },
+      all: { verify: () => true, events: lab.events, tenant: "audit", allTenants: ["*"] },
+    },
+  });
+  const seen: string[] = [];
+  const mesh = await meshes.join();
+  const Ward = agent("ward", {
+    capabilities: {
+      admit: { on: { topic: Visits, from: "all" } },
+      bed: { input: z.string(), output: z.number(), durable: true },
+    },
+  });
+  await mesh.host(Ward, {
+    admit: async ({ clinic }) => void (await mesh.submit(Ward, "bed", clinic)),
+    bed: (clinic, { tenant }) => seen.push(`${clinic} for ${tenant}`),
+  });
+  async function send(sender: string, clinic: string) {
+    const mac = createHmac("sha256", lab.secret).update(JSON.stringify({ clinic })).digest("hex");
+    const headers = { "x-hub-signature-256": `sha256=${mac}` };
+    return (await post(`/senders/${sender}`, { clinic }, headers)).status;
+  }
+  expect([await send("lab", "west"), await send("lab", "east")]).toEqual([403, 202]);
+  expect(await send("all", "west")).toBe(200);
+  await expect
+    .poll(() => seen.toSorted(), { timeout: 20_000 })
+    .toEqual(["east for east", "west for audit"]);
+});
+
+test("a sender with a key takes its tenant from that key alone", async () => {
+  const senders = { lab: { caller: "lab", events: { "*": Visits }, tenant: "west" } };
+  const starting = meshes.gateway({ senders, callers: { keys: [testKey("lab", nothing).entry] } });
+  await expect(starting).rejects.toThrow("belong in its entry of callers.keys");
 });

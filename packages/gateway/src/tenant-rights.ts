@@ -4,6 +4,7 @@ import { covers } from "./facade/selection.ts";
 import { keyedStore, tenancyProblem, topicStore } from "./facade/tenancy.ts";
 import { publicName } from "./facade/topics.ts";
 import type { CheckedOptions } from "./options.ts";
+import { senderRights } from "./senders/options.ts";
 
 /**
  * Throws `INVALID_INPUT` if an entry with a tenant would reach other tenants' data without saying so.
@@ -39,6 +40,12 @@ export function checkTenantRights(facade: Facade, options: CheckedOptions): void
     ]) {
       const problem = tenancyProblem(entry, store);
       if (problem) throw new MeshError("INVALID_INPUT", `The caller ${entry.name}: ${problem}`);
+    }
+  }
+  for (const [name, sender] of Object.entries(options.senders ?? {})) {
+    for (const topic of Object.values(sender.events)) {
+      const problem = tenancyProblem(senderRights(sender), topicStore(publicName(topic), topic));
+      if (problem) throw new MeshError("INVALID_INPUT", `The sender ${name}: ${problem}`);
     }
   }
 }

@@ -27,7 +27,7 @@ import { bodyOf, sendJson } from "../server/exchange.ts";
 import { DeliveryLog } from "./delivery-log.ts";
 import { asInvalid } from "./invalid-event.ts";
 import { kindOf, topicFor } from "./kinds.ts";
-import { withLongDedupe, type SenderOptions } from "./options.ts";
+import { senderRights, withLongDedupe, type SenderOptions } from "./options.ts";
 
 const TOLERANCE_MS = 300_000; // how far a signed time may be from now, as in the senders' libraries
 const ANSWER_MS = 8_000; // GitHub waits 10 s
@@ -144,7 +144,7 @@ export class SenderEndpoint implements Receiver {
     const cloudEvent = isCloudEventType(c.req.header("content-type")) ? body : undefined;
     const principal = `sender:${this.#name}`;
     return {
-      caller: this.#edge.callerFor({ principal, agents: [], topics: [], states: [] }),
+      caller: this.#edge.callerFor({ principal, ...senderRights(this.#options) }),
       kind,
       event: { json: body, cloudEvent, key },
     };

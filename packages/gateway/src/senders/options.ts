@@ -1,7 +1,7 @@
 import type { WebhookVerifier } from "@plexus/assistant";
 import { statedLimits, type Topic } from "@plexus/core";
 import { z } from "zod";
-import { contract, name, type Settings } from "../base/settings.ts";
+import { contract, name, rights, type Rights, type Settings } from "../base/settings.ts";
 
 /**
  * How long a sender's topics remember the id of a delivery. GitHub and Stripe deliver again for
@@ -24,6 +24,12 @@ const sender = z.strictObject({
     .optional(),
   /** For a sender that does not sign: the name of its entry in `callers.keys`. */
   caller: name.optional(),
+  /** The tenant of a signed sender's events, and of the work that they cause. */
+  tenant: rights.shape.tenant,
+  /** The parameter of each topic that must be the sender's tenant: `{ "topic:orders": "shop" }`. */
+  perTenant: rights.shape.perTenant,
+  /** The topics on which a sender with a tenant may publish any event: `"topic:orders"`, or `"*"`. */
+  allTenants: rights.shape.allTenants,
   /** The durable topic for each kind of event, such as `"issues.opened"`, `"issues"` or `"*"`. */
   events: z.record(z.string(), contract<Topic>("topic")),
   /** Stores an authentic body that misses its topic's schema, instead of answering 400. */
@@ -33,6 +39,11 @@ export type SenderOptions = z.output<typeof sender>;
 
 export const senderOptions = z.record(name, sender).optional();
 export type Senders = Readonly<Record<string, SenderOptions>>;
+
+/** The rights of a signed sender. It needs none to publish on the topics in its `events`. */
+export function senderRights({ tenant, perTenant, allTenants }: SenderOptions): Rights {
+  return { agents: [], topics: [], states: [], tenant, perTenant, allTenants };
+}
 
 /** The topics on which the senders publish, each with the `dedupe` that it needs. */
 export function senderTopics(senders: Senders = {}): Topic[] {
@@ -62,6 +73,8 @@ function credentialProblem(one: SenderOptions, callers: Settings["callers"]): st
   if ([one.signature, one.caller, one.verify].filter(Boolean).length !== 1) return either;
   if (!one.signature && "secret" in one) return either;
   if (one.caller === undefined) return undefined;
+  if (one.tenant ?? one.perTenant ?? one.allTenants)
+    return "tenant, perTenant and allTenants of a caller belong in its entry of callers.keys";
   if (callers?.keys.some((key) => key.name === one.caller)) return undefined;
   return "caller must be the name of an entry in callers.keys";
 }
