@@ -1,17 +1,19 @@
 """An agent: its capabilities, its description, and the ASGI app that serves both."""
 
 import os
-from collections.abc import Callable, Iterable
-from typing import Any
+from collections.abc import Iterable
+from typing import Any, Protocol
 
 from .contracts import Capability, Handler, Input, Output, Remote, State, Topic
 from .serving import NO_SECRET, Receive, Scope, Send, admits, execute, respond
 from .values import encode, options_of
 
-Decorator = Callable[[Handler[Input, Output]], Capability[Input, Output]]
-
 # The options of a listener that TypeScript has inside `on`.
 LISTENING = ("from", "where", "afterDeadLetter", "replaces", "gather", "budget")
+
+
+class Decorator(Protocol):
+    def __call__(self, function: Handler[Input, Output]) -> Capability[Input, Output]: ...
 
 
 class Agent:
@@ -36,23 +38,21 @@ class Agent:
             if not isinstance(used, Topic | State | Agent | Remote):
                 raise TypeError(f"uses takes a Topic, a State, an Agent or a Remote, not {used!r}.")
 
-    def call(self, **options: Any) -> Decorator[Input, Output]:
+    def call(self, **options: Any) -> Decorator:
         """Declares a capability that answers a caller who waits, and is not retried."""
         return self._declare(options_of(options))
 
-    def task(self, *, durable: Any = True, **options: Any) -> Decorator[Input, Output]:
+    def task(self, *, durable: Any = True, **options: Any) -> Decorator:
         """Declares a durable capability, which is retried, and may wait for days."""
         return self._declare(options_of({"durable": durable, **options}))
 
-    def on(self, topic: Topic[Any], **options: Any) -> Decorator[Input, Output]:
+    def on(self, topic: Topic[Any], **options: Any) -> Decorator:
         """Declares a listener. With `from_="all"`, it also gets the earlier events."""
         own = options_of(options)
         listening = {name: own.pop(name) for name in LISTENING if name in own}
         return self._declare({**own, "on": {"topic": topic.name, **listening}}, topic)
 
-    def _declare(
-        self, options: dict[str, Any], topic: Topic[Any] | None = None
-    ) -> Decorator[Input, Output]:
+    def _declare(self, options: dict[str, Any], topic: Topic[Any] | None = None) -> Decorator:
         def register(function: Handler[Input, Output]) -> Capability[Input, Output]:
             capability = Capability(function, self, options, topic)
             if self.capabilities.setdefault(capability.name, capability) is not capability:

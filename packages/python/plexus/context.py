@@ -8,8 +8,9 @@ from urllib.parse import quote
 
 from .contracts import Capability, Input, Output, State, Topic, Value
 from .effects import run_effect
-from .errors import Error
-from .execution import Execution
+from .errors import FinalError
+from .execution import Execution, within
+from .keys import Keys
 from .model_client import http
 from .values import Duration, Key, adapter, from_json, key_of, options_of, to_json
 
@@ -50,6 +51,7 @@ class Context:
     def __init__(self, execution: Execution) -> None:
         work = execution.work
         self._execution = execution
+        self._keys = Keys(execution)
         self.id: str = work["id"]
         """The same in every execution of this work."""
         self.attempt: int = work["attempt"]
@@ -83,6 +85,8 @@ class Context:
     def emit(self, topic: Topic[Value] | str, value: Value, *, key: str | None = None) -> None:
         """Adds an event, which is published once if the handler succeeds."""
         name = topic if isinstance(topic, str) else topic.name
+        if within.get():
+            raise FinalError(f"Emit on {name} after the effect, which a later execution skips.")
         event = {"topic": name, "value": to_json(value, f"the event on {name}"), "key": key}
         self._execution.events.append(event)
 
@@ -97,7 +101,7 @@ class Context:
 
         Returns the result as JSON data, or as the type in `returns`, in every execution alike.
         """
-        return from_json(returns, await run_effect(self._execution, key_of(key), run))
+        return from_json(returns, await run_effect(self._execution, self._keys, key_of(key), run))
 
     @overload
     async def submit(
@@ -210,14 +214,8 @@ class Context:
 
     async def _keyed(self, route: str, key: Key, request: dict[str, Any]) -> Any:
         parts = key_of(key)
-        recorded = self._execution.claim(route, parts, request)
-        if recorded is not None:
-            return recorded
-        try:
-            return await self._post(route, {**request, "key": parts})
-        except Error:
-            self._execution.release(route, parts)
-            raise
+        body = {**request, "key": parts}
+        return await self._keys.once(route, parts, body, lambda: self._execution.post(route, body))
 
 
 def _request_for(agent: Any, capability: Any = None, value: Any = None) -> tuple[Any, Any]:

@@ -10,16 +10,17 @@ import httpx
 
 from .errors import Error, FinalError
 from .execution import Ended, Execution, RunningEffect, within
+from .keys import Keys
 from .values import to_json
 
 START = "/effects/start"
 FINISH = "/effects/finish"
 
 
-async def run_effect(execution: Execution, key: list[Any], run: Callable[[str], Any]) -> Any:
+async def run_effect(
+    execution: Execution, keys: Keys, key: list[Any], run: Callable[[str], Any]
+) -> Any:
     """Returns the result as JSON. An effect that has begun is recorded, even after a cancel."""
-    if recorded := execution.claim(START, key, {}):
-        return recorded["result"]
     is_wanted = True
 
     async def fail(error: BaseException, **more: Any) -> None:
@@ -29,24 +30,23 @@ async def run_effect(execution: Execution, key: list[Any], run: Callable[[str], 
     async def perform() -> Any:
         started = await execution.post(START, {"key": key})
         if started["done"]:
-            return started["result"]
+            return started
         try:
             if not is_wanted:
                 raise asyncio.CancelledError
             result = await _call(run, started["idempotencyKey"])
         except BaseException as error:
             await fail(error)
-            execution.release(START, key)
             raise
         try:
             plain = to_json(result, f"the result of the effect {key[0]!r}")
         except FinalError as error:
             await fail(error, final=True)
             raise
-        return (await execution.post(FINISH, {"key": key, "result": plain}))["result"]
+        return await execution.post(FINISH, {"key": key, "result": plain})
 
     try:
-        return await execution.step(perform())
+        return (await keys.once(START, key, {}, perform))["result"]
     finally:
         is_wanted = False
 

@@ -16,7 +16,7 @@ from urllib.parse import quote
 
 import httpx
 
-from .errors import Error, FinalError
+from .errors import Error
 from .threads import collect_threads
 from .values import encode
 
@@ -50,10 +50,6 @@ class Execution:
         self.work = work
         self.transport = transport
         self.events: list[dict[str, Any]] = []
-        self._records: dict[str, dict[str, Any]] = {
-            encode([one["route"], one["key"]]): one for one in work.get("records", ())
-        }
-        self._keys: set[str] = set()
         self._steps: set[asyncio.Future[Any]] = set()
         self._threads: set[asyncio.Future[Any]] = set()
         self._parked: list[asyncio.Future[NoReturn]] = []
@@ -150,26 +146,6 @@ class Execution:
             self._close()
 
         self._unwinding = self._unwinding or asyncio.create_task(close_when_idle())
-
-    def claim(self, route: str, key: list[Any], request: dict[str, Any]) -> Any:
-        """Takes a key, and returns the recorded response if the host has sent it along."""
-        name = encode([route, key])
-        if name in self._keys:
-            raise FinalError(
-                f"The handler has used the key {key[0]!r} twice. "
-                f"Add what tells the steps apart, as in [{key[0]!r}, item.id]."
-            )
-        self._keys.add(name)
-        record = self._records.get(name)
-        # The host must see the steps inside an effect, because a later execution skips them.
-        if record is None or within.get():
-            return None
-        unchanged = record.get("request", {}).items()
-        return record["response"] if all(request.get(k) == v for k, v in unchanged) else None
-
-    def release(self, route: str, key: list[Any]) -> None:
-        """Lets the handler try a failed step again."""
-        self._keys.discard(encode([route, key]))
 
     async def post(self, route: str, body: dict[str, Any]) -> Any:
         response = await self._send(self.transport, route, body)

@@ -2,7 +2,7 @@
 
 import json
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from datetime import timedelta
 from functools import cache
 from typing import Any
@@ -21,11 +21,7 @@ Duration = timedelta | str
 DURATIONS = {"timeout", "expires", "remind", "duration", "keep", "dedupe", "ttl", "ack_wait"}
 
 encode = json.JSONEncoder(allow_nan=False, separators=(",", ":")).encode
-
-
-@cache
-def adapter(kind: Any) -> TypeAdapter[Any]:
-    return TypeAdapter(kind)
+adapter: Callable[[Any], TypeAdapter[Any]] = cache(TypeAdapter)
 
 
 def to_json(value: Any, what: str) -> Any:

@@ -10,7 +10,7 @@ import httpx
 
 from ..agent import Agent
 from ..contracts import Capability, Remote, State, Topic
-from ..errors import Error, report
+from ..errors import Error, FinalError, report
 from ..execution import Execution
 from ..serving import invoke
 from ..values import encode, from_json, to_json
@@ -105,7 +105,7 @@ class Host(httpx.AsyncBaseTransport):
         except AssertionError:
             raise
         except Exception as error:
-            return httpx.Response(500, json={"error": {"code": "HANDLER_FAILED", **report(error)}})
+            return httpx.Response(500, json={"error": {"code": "AGENT_FAILED", **report(error)}})
 
     async def _child(self, body: Any) -> Any:
         owner, own = body.get("agent") or body["entity"], body.get("capability") or body["command"]
@@ -127,6 +127,8 @@ class Host(httpx.AsyncBaseTransport):
 
     def _finish_effect(self, body: Any) -> httpx.Response:
         key = body["key"]
+        if body.get("final"):
+            raise FinalError(body["error"])
         if "error" in body:
             self.failed.append(key)
             return _ok({})
