@@ -41,11 +41,11 @@ export function providePython() {
   );
 }
 
-/** Python with the packages of the template `python`, LangGraph and two checkers. test/support/python.ts looks for it. */
+/** Python with what packages/python and the template `python` need, and LangGraph. test/support/python.ts looks for it. */
 export function providePythonService() {
   const specs = ["python=3.12", "fastapi", "uvicorn", "openai=2", "httpx", "langgraph=1"];
-  specs.push("langchain-openai=1", "ruff=0.16", "mypy");
-  return provide("test/interop/python", "python", "PLEXUS_SERVICE_PYTHON", "python-service", specs);
+  specs.push("langchain-openai=1", "ruff=0.16", "mypy", "pytest", "hatchling");
+  return provide("test/interop/python", "pytest", "PLEXUS_SERVICE_PYTHON", "python-service", specs);
 }
 
 /**

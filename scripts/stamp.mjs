@@ -11,7 +11,7 @@ export function sourceStamp() {
   const visit = (folder) => {
     if (folder.includes("/src", root.length)) add(folder); // a renamed file keeps its time
     for (const entry of readdirSync(folder, { withFileTypes: true })) {
-      if (/^(\..*|dist|node_modules|.*\.test\.ts)$/.test(entry.name)) continue;
+      if (/^(\..*|dist|node_modules|__pycache__|.*\.test\.ts)$/.test(entry.name)) continue;
       (entry.isDirectory() ? visit : add)(`${folder}/${entry.name}`);
     }
   };

@@ -18,7 +18,11 @@ const places = [
     [between('"name": "(?:plexus|@plexus/[\\w-]+)",\\s+"version": "', '"'), ownDependency],
   ],
   [["deploy/chart/Chart.yaml"], [between("^version: ", "$")]],
-  [["README.md", "docs/**/*.md"], [between("plexus-", "\\.tgz")]],
+  [["packages/python/pyproject.toml"], [between('^version = "', '"')]],
+  [
+    ["README.md", "docs/**/*.md"],
+    [between("plexus-", "\\.tgz"), between("plexus_mesh-", "-py3")],
+  ],
   // What the gateway tells its peers.
   [
     ["packages/gateway/src/mcp-import/session.ts", "packages/gateway/src/synadia/host.ts"],

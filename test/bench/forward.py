@@ -1,4 +1,4 @@
-"""A handler on the template's helper that does nothing but emit."""
+"""A handler that does nothing but emit."""
 
 import os
 from typing import Any

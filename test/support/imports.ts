@@ -10,7 +10,7 @@ function foldersIn(folder: string): [string, string][] {
 }
 
 /**
- * The folders of all packages, by name: those in `packages` and in `packages/examples`.
+ * The folders of all npm packages, by name: those in `packages` and in `packages/examples`.
  * @param root of a clone or a build; default: this clone
  */
 export function packageFolders(
@@ -18,6 +18,7 @@ export function packageFolders(
 ): Map<string, string> {
   const packages = new Map(foldersIn(join(root, PACKAGES)));
   packages.delete(EXAMPLES);
+  packages.delete("python"); // it has no TypeScript
   return new Map([...packages, ...foldersIn(join(root, PACKAGES, EXAMPLES))]);
 }
 

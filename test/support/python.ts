@@ -12,8 +12,7 @@ const FETCHED = join(root, ".cache", "python-service", "bin", "python");
 export const PYTHON = process.env["PLEXUS_SERVICE_PYTHON"] || FETCHED;
 /** For `skipIf`. In CI the tests insist on Python. */
 export const noPython = PYTHON === FETCHED && !existsSync(FETCHED) && process.env["CI"] !== "true";
-/** The folder of the template's Python files, among them the helper. */
-const SERVICE = join(root, "packages", "bundle", "templates", "python", "service");
+const PACKAGE = join(root, "packages", "python");
 /** The variables under which `python3` is that Python, and writes no files beside its sources. */
 export const PYTHON_ENV = {
   PATH: `${dirname(PYTHON)}${delimiter}${process.env["PATH"]}`,
@@ -21,13 +20,13 @@ export const PYTHON_ENV = {
   PYTHONUNBUFFERED: "1",
 };
 
-/** Starts a Python file that can import the helper, and waits until it listens on the port. */
+/** Starts a Python file that can import the package, and waits until it listens on the port. */
 export async function startPython(
   file: string,
   port: number,
   env: Record<string, string>,
 ): Promise<TestProcess> {
-  const own = { PYTHONPATH: SERVICE, SERVICE_PORT: String(port) };
+  const own = { PYTHONPATH: PACKAGE, SERVICE_PORT: String(port) };
   const service = startProcess([PYTHON, file], {
     env: { ...process.env, ...PYTHON_ENV, ...own, ...env },
   });

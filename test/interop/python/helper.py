@@ -1,4 +1,4 @@
-"""Uses the parts of the template's helper that its own agent does not."""
+"""A service of 0.9.0. It runs on the helper that its template had, and on the package."""
 
 import asyncio
 import os
@@ -35,7 +35,8 @@ async def run(what: str, context: plexus.Context) -> object:
         await context.effect("divide", lambda _key: 1 / 0)
     except ZeroDivisionError:
         await context.effect("divide", lambda _key: 1)
-    return await asyncio.gather(context.effect("slow", slow), context.ask("ok", "Go on?"))
+    result, answer = await asyncio.gather(context.effect("slow", slow), context.ask("ok", "Go on?"))
+    return [result, bool(answer)]
 
 
 uvicorn.run(app, port=int(os.environ["SERVICE_PORT"]), log_level="warning")

@@ -1,3 +1,6 @@
+import { execFileSync } from "node:child_process";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { MeshError, agent } from "@plexus/core";
 import { forward } from "@plexus/gateway";
@@ -8,6 +11,11 @@ import { freePort } from "../../support/free-port.ts";
 import { useMeshes } from "../../support/mesh.ts";
 import type { TestProcess } from "../../support/processes.ts";
 import { noPython, startPython } from "../../support/python.ts";
+import { hasRelease } from "../../upgrade/released-build.ts";
+
+/** The helper that `plexus init` of 0.9.0 has copied into each project. */
+const COPIED = "10a5bf0f2b05:packages/bundle/templates/python/service/plexus.py";
+const LIBRARIES = hasRelease ? ["the package", "its copied helper"] : ["the package"];
 
 const Runner = agent("runner", {
   capabilities: { run: { input: z.string(), output: z.unknown(), durable: true } },
@@ -20,16 +28,22 @@ async function approve(mesh: Mesh): Promise<void> {
   await mesh.questions.answer((await open())[0]!.id, true);
 }
 
-describe.skipIf(noPython)("the helper of the template python", () => {
+describe.skipIf(noPython).each(LIBRARIES)("a service of 0.9.0 on %s", (library) => {
   const t = useMeshes();
   let service: TestProcess;
   let url: string;
   beforeAll(async () => {
     const port = await freePort();
     url = `http://127.0.0.1:${port}/`;
-    service = await startPython(join(import.meta.dirname, "helper.py"), port, {
-      SERVICE_SECRET: "ours",
-    });
+    const folder = mkdtempSync(join(tmpdir(), "plexus-helper-"));
+    const env: Record<string, string> = { SERVICE_SECRET: "ours" };
+    if (library === "its copied helper") {
+      const helper = execFileSync("git", ["show", COPIED], { cwd: import.meta.dirname });
+      writeFileSync(join(folder, "plexus.py"), helper);
+      env["PYTHONPATH"] = folder;
+    }
+    service = await startPython(join(import.meta.dirname, "helper.py"), port, env);
+    rmSync(folder, { recursive: true });
   });
   afterAll(() => service?.kill());
 

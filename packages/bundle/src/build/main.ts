@@ -6,6 +6,7 @@ import { bundleCode } from "./code.ts";
 import { isPacked, manifestOf, root } from "./layout.ts";
 import { notices } from "./notices.ts";
 import { bundleTypes } from "./types.ts";
+import { writeWheel } from "./wheel.ts";
 
 const dist = join(root, "dist");
 const data = join(root, "node_modules", "vega-datasets", "data");
@@ -19,6 +20,7 @@ for (const file of ["sp500-2000.csv", "stocks.csv", "us-employment.csv"]) {
 }
 writeFileSync(join(dist, "NOTICES.md"), notices([...bundled, data]));
 cpSync(join(root, "packages", "bundle", "templates"), join(dist, "templates"), { recursive: true });
+writeWheel(join(dist, "python"));
 writeFileSync(
   join(dist, "llms.txt"),
   llmsTxt(root, (path) => (isPacked(path) ? `../${path}` : undefined)),
