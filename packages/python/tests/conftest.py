@@ -38,7 +38,8 @@ class Host:
     async def answer(self, request):
         route, body = request.url.path, json.loads(request.content)
         self.requests.append((route, body))
-        await asyncio.sleep(0.02 + 0.001 * len(self.requests))
+        for _ in range(10 + 5 * len(self.requests)):  # later requests are answered later
+            await asyncio.sleep(0)
         if route == "/watch":
             await self.canceled.wait()
         if route in ("/questions", "/tasks", "/sleep"):

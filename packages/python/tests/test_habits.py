@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import math
+import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
@@ -112,13 +113,23 @@ async def test_an_effect_that_swallows_a_wait_is_not_recorded(host, step):
 
 @pytest.mark.parametrize("how", ["canceled", "closed"])
 async def test_a_canceled_handler_responds_after_its_thread_and_starts_no_queued_one(host, how):
-    ended = []
+    ended, begun, unwound = [], threading.Event(), threading.Event()
+
+    def slow():
+        begun.set()
+        unwound.wait(10)
+        time.sleep(0.1)
+        ended.append("slow")
 
     async def write(_, context):
         loop, pool = asyncio.get_running_loop(), ThreadPoolExecutor(1)
+        jobs = [loop.run_in_executor(pool, slow), loop.run_in_executor(pool, ended.append, "next")]
+        begun.wait(10)
         getattr(host, how).set()
-        slow = loop.run_in_executor(pool, lambda: (time.sleep(0.3), ended.append("slow")))
-        await asyncio.gather(slow, loop.run_in_executor(pool, ended.append, "queued"))
+        try:
+            await asyncio.gather(*jobs)
+        finally:
+            unwound.set()
 
     assert "error" in await host.execute(write)
     assert ended == ["slow"]
@@ -126,12 +137,18 @@ async def test_a_canceled_handler_responds_after_its_thread_and_starts_no_queued
 
 @pytest.mark.parametrize(("how", "field"), [("canceled", "result"), ("closed", "error")])
 async def test_an_effect_outlasts_a_cancel_but_not_its_host(host, how, field):
+    unwound = asyncio.Event()
+
     async def pay(_key):
         getattr(host, how).set()
-        await asyncio.to_thread(time.sleep, 0.3)
+        await unwound.wait()
+        await asyncio.sleep(0.05)
 
     async def buy(_, context):
-        await context.effect("pay", pay)
+        try:
+            await context.effect("pay", pay)
+        finally:
+            unwound.set()
 
     assert "error" in await host.execute(buy)
     assert field in host.bodies(FINISH)[0]
