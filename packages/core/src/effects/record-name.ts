@@ -37,6 +37,10 @@ const PREFIXES = {
   retried: `${FOLLOW_UP}retried `,
   /** The value is the group of the call with an id that has taken the intent. */
   adopted: `${FOLLOW_UP}adopted `,
+  /** A write of an update with an id, or that write's revision. */
+  update: `${FOLLOW_UP}update `,
+  /** The requests of a forwarded handler's finished steps. */
+  steps: `${FOLLOW_UP}steps `,
   /** Sends without an id. Every release takes it for the copy of a result, and so for no effect. */
   keptSends: `${FOLLOW_UP}result 0 @sent-`,
   /** Releases up to 0.9.0 have counted sends here, and no execution depends on that. */

@@ -19,7 +19,8 @@ import {
 import { StateReads, type ReadStateOptions } from "./reads.ts";
 import { applyUpdate } from "./newer-fields.ts";
 import type { StateParts } from "./parts.ts";
-import { updateOnce, type Updated } from "./update-once.ts";
+import { RecordedUpdate } from "./recorded-update.ts";
+import { cipherOfUpdate, updateOnce, type Updated } from "./update-once.ts";
 import type { Attempt, Change, StateWriter } from "./writer.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
 
@@ -79,11 +80,12 @@ export interface SharedState<S extends z.ZodType> {
    * Replaces a key's value with the result of `change`, exactly once even if confirmations are lost. `change` receives undefined for an
    * absent key, and returns undefined to remove it. It is called again after each conflicting write, so it must have no side effects.
    * Stored fields that the schema does not know are kept.
+   * @param options In a task or a listener, an update with an `id` takes effect once for that work, even if its process dies.
    */
   update(
     key: string,
     change: (value: z.output<S> | undefined) => z.input<S> | undefined,
-    options?: WriteStateOptions,
+    options?: WriteStateOptions & { readonly id?: string },
   ): Promise<StateEntry<z.output<S>> | undefined>;
   /** Removes a key. Resolves with false if the key was absent. */
   remove(key: string, options?: WriteStateOptions): Promise<boolean>;
@@ -156,13 +158,18 @@ export class StateAccess implements SharedState<z.ZodType> {
   async update(
     key: string,
     change: (value: unknown) => unknown,
-    options: WriteStateOptions = {},
+    { id, ...options }: WriteStateOptions & { readonly id?: string } = {},
   ): Promise<StateEntry<unknown> | undefined> {
-    const write = (onStart?: (deadline: Deadline) => void) =>
-      this.#update(key, change, options, "once", onStart);
     const [contract, parts, personal] = [this.#contract, this.#parts, this.#personal];
+    const records = id === undefined ? undefined : currentScope()?.resultRecords;
+    const cipher = records && cipherOfUpdate({ contract, parts, personal })?.();
+    const recorded =
+      records &&
+      new RecordedUpdate(parts.writer, records, { state: contract.name, key, id: id! }, cipher);
+    const write = (onStart?: (deadline: Deadline) => void) =>
+      this.#update(key, change, options, "once", onStart, recorded);
     const entry = (found: StoredState) => this.entry(found);
-    const updated = await (options.isHarmless
+    const updated = await (options.isHarmless || recorded
       ? write()
       : updateOnce({ contract, parts, personal, key, change, entry, write }));
     return updated?.after.record.value === undefined ? undefined : entry(updated.after);
@@ -174,9 +181,12 @@ export class StateAccess implements SharedState<z.ZodType> {
     options: WriteStateOptions,
     kind: WriteKind,
     onStart?: (deadline: Deadline) => void,
+    recorded?: RecordedUpdate,
   ): Promise<Updated | undefined> {
     return this.#writing(key, options, kind, async (deadline, writer) => {
       onStart?.(deadline);
+      const after = recorded && (await recorded.resume(deadline));
+      if (after) return { before: undefined, after };
       let base = this.#parts.replica.get(key) ?? (await writer.read(key, deadline));
       for (let attempt = 1; ; attempt++) {
         // The loop repeats only if another process wrote first.
@@ -198,7 +208,7 @@ export class StateAccess implements SharedState<z.ZodType> {
           failure = error;
         }
         if (made !== undefined && (made.value !== undefined || base?.record.value !== undefined)) {
-          const outcome: Attempt = await writer.put(key, base, made, deadline);
+          const outcome: Attempt = await (recorded ?? writer).put(key, base, made, deadline);
           if (outcome.kind === "stored") return { before: base, after: outcome.stored };
           base = outcome.found;
           await writer.backOff(attempt, deadline);

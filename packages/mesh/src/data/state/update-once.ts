@@ -31,8 +31,7 @@ interface Update {
 export function updateOnce(update: Update): Promise<Updated | undefined> {
   const once = sendOnce();
   if (once === undefined) return update.write();
-  const { contract, personal, key, parts } = update;
-  const { trust, subjects } = parts.runtime;
+  const { contract, key } = update;
   let updated: Updated | undefined;
   let deadline: Deadline | undefined;
   return once<Updated | undefined>({
@@ -40,14 +39,23 @@ export function updateOnce(update: Update): Promise<Updated | undefined> {
     target: key,
     value: null,
     cure: "Make the update in an effect of its own.",
-    cipher: personal
-      ? async () => personal.unlabeled
-      : cipherOf(trust, () => subjects.state(contract.name, "any")),
+    cipher: cipherOfUpdate(update),
     mayHaveActed: (error) => deadline?.isInDoubt === true && isUndecided(error),
     wasRead: () => updated === undefined,
     compare: (recorded) => compare(update, recorded!),
     send: async () => (updated = await update.write((own) => (deadline = own))),
   });
+}
+
+/** Encrypts what the running work records of an update, if the state is secret. */
+export function cipherOfUpdate({
+  contract,
+  parts,
+  personal,
+}: Pick<Update, "contract" | "parts" | "personal">) {
+  const { trust, subjects } = parts.runtime;
+  if (personal) return () => personal.unlabeled;
+  return cipherOf(trust, () => subjects.state(contract.name, "any"));
 }
 
 function compare({ contract, change, entry }: Update, { before, after }: Updated): Comparison {

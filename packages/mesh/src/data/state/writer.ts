@@ -79,13 +79,27 @@ export class StateWriter {
   async put(
     key: string,
     base: StoredState | undefined,
-    { value, ttlMs, fence }: Change,
+    change: Change,
     deadline: Deadline,
   ): Promise<Attempt> {
+    return this.#send(this.recordOf(key, base, change), base?.revision ?? 0, deadline, false);
+  }
+
+  /** Like {@link put}, for a write that this or another process may have sent before. */
+  resend(record: StateRecord, expected: number, deadline: Deadline): Promise<Attempt> {
+    return this.#send(record, expected, deadline, true);
+  }
+
+  /** Makes this writer's next record. Throws `FENCED`. */
+  recordOf(
+    key: string,
+    base: StoredState | undefined,
+    { value, ttlMs, fence }: Change,
+  ): StateRecord {
     const { client } = this.#runtime;
     const before = base?.record.fence ?? 0;
     if (fence !== undefined && fence < before) throw fenced(key, fence, base!);
-    const record: StateRecord = {
+    return {
       key,
       value,
       by: client,
@@ -94,7 +108,10 @@ export class StateWriter {
       ttlMs,
       past: carriedOver(base, client),
     };
-    const attempt = await this.#land(record, base?.revision ?? 0, deadline);
+  }
+
+  async #send(record: StateRecord, expected: number, deadline: Deadline, doubtful: boolean) {
+    const attempt = await this.#land(record, expected, deadline, doubtful);
     deadline.isInDoubt = false;
     this.#options.ended(attempt);
     return attempt;
@@ -114,8 +131,12 @@ export class StateWriter {
     }
   }
 
-  async #land(record: StateRecord, expected: number, deadline: Deadline): Promise<Attempt> {
-    let doubtful = false;
+  async #land(
+    record: StateRecord,
+    expected: number,
+    deadline: Deadline,
+    doubtful: boolean,
+  ): Promise<Attempt> {
     const { era } = this.#store.history;
     for (;;) {
       if (deadline.signal.aborted)
@@ -164,7 +185,7 @@ export class StateWriter {
       const revision = found?.revision ?? 0;
       if (revision === expected) return undefined;
       if (revision > expected) {
-        const outcome = doubtful ? writeOutcomeOf(found!, record.by, record.op) : false;
+        const outcome = doubtful ? writeOutcomeOf(found!, record.by, record.op, expected) : false;
         if (outcome === "unknown") throw deadline.unknownOutcome();
         if (outcome === false) return { kind: "conflict", found };
         return landed(record, outcome);

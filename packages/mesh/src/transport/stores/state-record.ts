@@ -50,16 +50,20 @@ export function carriedOver(base: StoredState | undefined, by: string): PastWrit
   return writes.filter((write) => write.by !== by).slice(0, MAX_PAST);
 }
 
-/** Determines from a later record whether the write `op` of the writer `by` was applied. */
+/**
+ * Determines from a later record whether the write `op` of the writer `by` was applied.
+ * @param expected the revision on which that write was conditional
+ */
 export function writeOutcomeOf(
   { record, revision }: StoredState,
   by: string,
   op: number,
+  expected = 0,
 ): WriteOutcome {
-  if (record.by === by) return record.op === op && revision;
-  const own = record.past.find((write) => write.by === by);
-  if (own !== undefined) return own.op === op && own.revision;
-  return record.past.length === MAX_PAST ? "unknown" : false;
+  const own = [{ ...record, revision }, ...record.past].find((write) => write.by === by);
+  if (own !== undefined) return own.op > op ? "unknown" : own.op === op && own.revision;
+  const oldest = record.past[MAX_PAST - 1];
+  return oldest !== undefined && oldest.revision > expected ? "unknown" : false;
 }
 
 export function encodeState({ key, value, by, op, fence, ttlMs, past }: StateRecord): Uint8Array {
