@@ -6,13 +6,14 @@ import {
   type Agent,
   type Duration,
   type Entity,
+  type State,
 } from "@plexus/core";
 import type { Access } from "../access.ts";
 import { openStream } from "../messaging/calls/client.ts";
 import type { CallOptions } from "../messaging/calls/route.ts";
 import type { MeshStream, StreamOptions } from "../messaging/calls/stream-call.ts";
 import { callOnce, sendOfCall } from "../messaging/calls/unary-call.ts";
-import type { Cipher } from "../runtime/sends/follow-up.ts";
+import { isSecret, type Cipher } from "../runtime/sends/follow-up.ts";
 import { isConfidential } from "../runtime/trust.ts";
 import type { FigurePeriod } from "../base/metrics/tally.ts";
 import type { MeshFigures } from "../observation/figures/figures.ts";
@@ -80,6 +81,8 @@ export interface MeshAgents {
   checkToolRight?(agent: string, capability: string): void;
   /** @internal Encrypts the recorded answers of a capability, if its agent is confidential. */
   cipherOf?(contract: Agent, capability: string): Cipher | undefined;
+  /** @internal True if what is sent to this target must not be copied into the sender's records. */
+  isSecret?(contract: Agent | Entity | State): boolean;
 }
 
 const nameOf = (contract: Named): string =>
@@ -163,6 +166,9 @@ export function createAgents(session: Session, access: Access): MeshAgents {
 
     checkToolRight: (agent: string, capability: string) =>
       checkToolRight(session, agent, capability),
+
+    isSecret: (contract: Agent | Entity | State) =>
+      isSecret(contract) || isConfidential(session.trust, contract),
 
     cipherOf: (contract: Agent, capability: string) =>
       isConfidential(session.trust, contract)

@@ -1,4 +1,4 @@
-import type { EffectKey, EffectOptions, Topic } from "@plexus/core";
+import type { Duration, EffectKey, EffectOptions, Topic } from "@plexus/core";
 import type { z } from "zod";
 import type { Logger } from "./log.ts";
 
@@ -31,6 +31,11 @@ export interface TaskContext extends Context {
    * effect's function, and after the handler has ended. A direct call publishes the events before it answers, and records nothing.
    */
   emit<T extends Topic>(topic: T, value: z.input<T["schema"]>, options?: EmitOptions): void;
+  /**
+   * Waits until `duration` after the first execution came to this key, so a restart does not start
+   * the time again. The task holds no slot meanwhile, and its `timeout` is paused.
+   */
+  sleep(key: EffectKey | string, duration: Duration): Promise<void>;
   /**
    * An effect whose recorded result is parsed with `schema` in each execution. A result that does not fit fails the work with
    * `INVALID_OUTPUT`, even if you catch the error, and the effect does not run again.

@@ -1,4 +1,11 @@
-import type { Capability, EffectRecord } from "@plexus/core";
+import {
+  MeshError,
+  type Agent,
+  type Capability,
+  type Duration,
+  type EffectKey,
+  type EffectRecord,
+} from "@plexus/core";
 import type { Context } from "../base/context.ts";
 import type { TaskScope } from "../durable/workers/scope.ts";
 import type { Mesh } from "../mesh.ts";
@@ -10,6 +17,7 @@ export interface HandlerHost {
   readonly mesh: Mesh | undefined;
   readonly capability: Capability | undefined;
   readonly agent: string | undefined;
+  readonly contract: Agent | undefined;
   /** Unlike `context.attempt`, this causes no warning about fallbacks by the attempt. */
   readonly attempt: number;
   readonly traceparent: string | undefined;
@@ -21,6 +29,14 @@ export interface HandlerHost {
   keepUntil(ended: Promise<void>): void;
   /** Reads the records of a task's earlier executions. */
   earlier(): Promise<readonly EffectRecord[]>;
+  /** Those of them that were read before the handler started. */
+  readonly loaded: readonly EffectRecord[];
+  /** Stores a record, if the work has records. */
+  keep(name: string, value: unknown): Promise<unknown> | undefined;
+  /** Keeps the handler on its host, although it waits, until the returned function is called. */
+  beginWork(): (() => void) | undefined;
+  /** Like `context.sleep`. Calls `onWait` if the time is not over yet. */
+  sleep(key: EffectKey, duration: Duration, onWait: () => void): Promise<void>;
 }
 
 /** Describes where the handler with this context runs. */
@@ -30,11 +46,19 @@ export function hostOf(context: Context): HandlerHost {
     mesh: scope.hosted?.mesh as Mesh | undefined,
     capability: scope.hosted?.capability,
     agent: scope.agent,
+    contract: scope.hosted?.contract,
     attempt: scope.attemptNumber ?? 1,
     traceparent: scope.traceparent,
     abandoned: scope.stopped?.promise,
     isTask: scope.executesTask === true,
     keepUntil: (ended) => scope.keepUntil?.(ended),
     earlier: async () => (await scope.records?.earlier()) ?? [],
+    loaded: scope.loadedRecords ?? [],
+    keep: (name, value) => scope.resultRecords?.keepFirst(name, value),
+    beginWork: () => scope.beginSend?.(),
+    sleep(...given) {
+      if (scope.sleep) return scope.sleep(...given);
+      throw new MeshError("INVALID_INPUT", "Only a durable capability can sleep.");
+    },
   };
 }

@@ -23,7 +23,7 @@ import { PastTasks, type PastTask } from "./past-tasks.ts";
 import { CLOSE_MS, ReplayMesh, cannotSend } from "./replay-mesh.ts";
 import { ReplayScope, type Rerun } from "./replay-scope.ts";
 
-type Listener = Pick<Served, "name" | "capability" | "handler" | "mesh">;
+type Listener = Pick<Served, "name" | "contract" | "capability" | "handler" | "mesh">;
 
 /** @internal Runs the handler of a program's listener on finished events, for `plexus replay`. */
 export class ListenerReplay implements AsyncDisposable {
@@ -64,6 +64,7 @@ export class ListenerReplay implements AsyncDisposable {
       });
       return new ListenerReplay(session, past, {
         name: capability,
+        contract,
         capability: spec,
         handler,
         mesh,

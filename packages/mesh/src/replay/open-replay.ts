@@ -193,7 +193,7 @@ class Trials {
       return { verdict: "unjudged", why: "Its group of events is handled in parts." };
     const scope = new OpenScope(this.#session, task, records);
     scope.agent = contract.name;
-    scope.hosted = { capability: contract.capabilities[name]!, mesh: this.#mesh };
+    scope.hosted = { contract, capability: contract.capabilities[name]!, mesh: this.#mesh };
     try {
       return await this.#run(
         scope,

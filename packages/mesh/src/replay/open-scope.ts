@@ -30,7 +30,7 @@ import { addressOf } from "../transport/tasks/task-lane.ts";
 
 /** The reason why a branch of the handler goes no further. */
 export type Stop =
-  /** It waits for an open question, a tool's approval or a child task, as it did before. */
+  /** It waits for an open question, a tool's approval, a child task or time, as it did before. */
   | { readonly at: "wait" | "approval" }
   /** It would ask a question that the inbox does not have in these words. */
   | { readonly at: "question" }
@@ -176,6 +176,11 @@ export class OpenScope extends EmittingScope {
       return this.stop(isApproval ? { at: "approval" } : { at: "effect", name });
     };
     return this.keyed.effect(key, run, carryOut, options);
+  }
+
+  protected override sleepUntil(_dueAt: number, onWait?: () => void): Promise<void> {
+    onWait?.();
+    return this.stop({ at: "wait" });
   }
 
   override followUps(id: string | undefined): Once | undefined {

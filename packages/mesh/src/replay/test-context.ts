@@ -228,6 +228,10 @@ class TestScope extends EmittingScope implements TestContext {
     return own.map(({ value }) => value as z.output<T["schema"]>);
   }
 
+  protected override async sleepUntil(): Promise<void> {
+    // A test skips the time.
+  }
+
   readonly retry = (error?: unknown): TestContext =>
     new TestScope(this.event, this.#attempt.next(error));
 

@@ -65,6 +65,8 @@ export class Asking {
     if (typeof key !== "string" || key === "") throw invalid(`key is a text, not ${quote(key)}.`);
     if (options.schema && typeof options.schema.safeParse !== "function")
       throw invalid("schema is a zod schema, such as z.boolean().");
+    const remindMs = options.remind === undefined ? undefined : toMs(options.remind);
+    if (remindMs !== undefined && remindMs < 1_000) throw invalid("remind is at least 1s.");
     checkSize("A question", [question, otherwise]);
     const schema = options.schema ? { ...toJsonSchema(options.schema, "input") } : {};
     checkSize("A question's schema", schema);
@@ -95,6 +97,7 @@ export class Asking {
         options.about === undefined ? currentScope()?.about : escapeKey(aboutWhom(options.about)),
       cascade: currentTrail(),
       to: checkPeople(to),
+      remindMs,
       dependents: dependent && [dependent],
       readers: dependent && [dependent.work],
       expiry: expires === undefined ? undefined : { at: askedAt + toMs(expires), otherwise },
@@ -173,7 +176,7 @@ export class Asking {
     const signal = AbortSignal.any([this.#session.ended, ...(given ? [given] : [])]);
     const effects = currentScope()?.effectKeys ?? [];
     const wait: PersonWait = { question: id, ...terms, effects, isKept: false };
-    const read = this.#readerOf(wait);
+    const read = this.#readerOf(id, wait);
     // A replay finds its answer at once, and must not count as a wait.
     const known = await raceSignal(read(), signal).catch(unlessOutage);
     const answer = known && isClosed(known) && (await this.#take(known, schema));
@@ -182,8 +185,7 @@ export class Asking {
   }
 
   /** Returns a function that reads a question, and keeps its record until the running work ends. */
-  #readerOf(wait: PersonWait): () => Promise<Sources> {
-    const { question: id } = wait;
+  #readerOf(id: string, wait: PersonWait): () => Promise<Sources> {
     const { notes } = this.#reader;
     const work = runningWork();
     const failed = (err: unknown): void =>

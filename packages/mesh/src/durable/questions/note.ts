@@ -40,6 +40,8 @@ export interface Note {
   readonly delegatedBy?: string;
   readonly claim?: Question["claim"];
   readonly reminders?: number;
+  /** The interval between reminders that the asking program has stated. */
+  readonly remindMs?: number | undefined;
   readonly expiry?: { readonly at: number; readonly otherwise?: unknown } | undefined;
   readonly problem?: string | undefined;
   /** The work that needs the answer. Absent if the question outlives whatever has asked it. */

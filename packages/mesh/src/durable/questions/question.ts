@@ -90,6 +90,8 @@ export interface AskOptions<Answer = unknown> {
    * The id of the person whom the question is about, for `mesh.forget` to erase question and answer. Default: the asking task's `about`.
    */
   readonly about?: string | undefined;
+  /** The interval between reminders, at least 1 s. Default: that of the matching rule, or else none. */
+  readonly remind?: Duration | undefined;
   /** How long the question stays open. Default: the time in the matching rule, or else forever. */
   readonly expires?: Duration | undefined;
   /** The answer to use when the question expires. */

@@ -73,7 +73,7 @@ export function viewOf(sources: Sources): Question {
   const closed = closedOf(sources);
   const value = toJson(asked.value) ?? null;
   const now = closed?.at ?? Date.now();
-  const { remind } = ruleFor(rules, asked.from) ?? {};
+  const remind = note?.remindMs ?? ruleFor(rules, asked.from)?.remind;
   const due =
     remind === undefined ? 0 : Math.floor(Math.max(0, now - asked.askedAt) / toMs(remind));
   const fields = {

@@ -60,6 +60,8 @@ export interface TaskHandle<Output = unknown> {
    */
   readonly found?: "open" | TaskState | undefined;
   status(): Promise<TaskStatus>;
+  /** @internal False if `result` would have to wait. Unlike `status`, it asks no host. */
+  hasEnded?(): Promise<boolean>;
   /** Waits for the recorded result. Rejects with the recorded error, `TIMEOUT`, `CANCELED`, or `NO_TASK` for an unknown id. */
   result(options?: WaitOptions): Promise<Output>;
   /** Cancels the task, queued or running, with its workflow run and the children it waits for. False if the task had already ended. */
@@ -134,6 +136,13 @@ export class Handle implements TaskHandle {
 
   async status(): Promise<TaskStatus> {
     return clearStatus(this.#owner.services.runtime.personalKeys, await this.#status());
+  }
+
+  async hasEnded(): Promise<boolean> {
+    if (this.#fresh) return false;
+    const { services } = this.#owner;
+    const found = await services.retryUntilDecided(() => services.store.find(this.id));
+    return found === undefined || "result" in found;
   }
 
   async #status(): Promise<TaskStatus> {

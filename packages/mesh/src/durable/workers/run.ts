@@ -176,7 +176,7 @@ export class TaskRun implements AskingRun, AttemptedWork, Execution, GatedRun, H
 
   /** The id of the question whose answer the handler is waiting for. */
   get question(): string | undefined {
-    return this.scope && personWaits(this.scope)[0]?.question;
+    return this.scope && personWaits(this.scope).find((wait) => wait.question)?.question;
   }
 
   /** True while the handler is waiting for a model. */
@@ -262,9 +262,15 @@ export class TaskRun implements AskingRun, AttemptedWork, Execution, GatedRun, H
     return error ? { ...outcome, error: await ownError(this, error) } : outcome;
   }
 
-  /** Gives the task to another host if this one's code or settings have caused the error. */
+  /** Requeues a task that sleeps, or whose error this host's code or settings have caused. */
   async #passOn(error: MeshError): Promise<boolean> {
     if (this.canceled || this.released) return false;
+    // A sleep is no failure, so no retry policy limits it.
+    if (this.departure?.isSleep(error)) {
+      const refusals = { postponed: 1, since: Date.now() };
+      await this.postpone(error, { delayMs: 0, attempt: this.attempt, refusals });
+      return true;
+    }
     if (isParked(error)) {
       const { agent, capability } = this.address;
       const hosts = earlierHosts(this.owner.services.runtime, agent, capability);

@@ -28,23 +28,32 @@ export interface AskingWorker {
   readonly runs: { values(): Iterable<AskingRun> };
 }
 
-/** The end of an execution whose task waits at the broker for an answer. */
+/** The end of an execution whose task waits at the broker for an answer, or for time. */
 export class Departure {
   readonly questions: readonly string[];
   /** Postpones the task. The handler itself sees the same error as in a deploy. */
   readonly error: MeshError;
   readonly #interruption = canceledError("The task waits for its answer at the broker.");
   readonly #deadlineMs: number;
+  /** When the first sleep ends, in ms since the epoch, or Infinity. */
+  readonly #dueAt: number;
 
   constructor(run: AskingRun, scope: TaskScope) {
-    this.questions = personWaits(scope).map(({ question }) => question);
-    this.error = new MeshError(
-      "INPUT_REQUIRED",
-      `Question ${this.questions[0]} has no answer yet.`,
-    );
+    const waits = personWaits(scope);
+    this.questions = waits.flatMap(({ question }) => question ?? []);
+    this.#dueAt = Math.min(...waits.map(({ dueAt = Infinity }) => dueAt));
+    this.error =
+      this.questions.length > 0
+        ? new MeshError("INPUT_REQUIRED", `Question ${this.questions[0]} has no answer yet.`)
+        : new MeshError("RATE_LIMITED", `The task sleeps until ${new Date(this.#dueAt).toJSON()}.`);
     this.#deadlineMs = scope.deadlineMs;
     run.ownership.yieldToRetry();
     scope.leave(this.#interruption);
+  }
+
+  /** True for the error of a departure that waits only for time. */
+  isSleep(error: MeshError): boolean {
+    return error === this.error && this.questions.length === 0;
   }
 
   outcomeOf(handled: WorkOutcome): WorkOutcome {
@@ -55,12 +64,13 @@ export class Departure {
   /** Replaces the polls of a wait for a person, each of which would run the handler again. */
   nextOf(error: MeshError, next: NextAttempt): NextAttempt {
     if (error !== this.error) return next;
-    const leftMs = Math.max(0, this.#deadlineMs - nowMs()) + PAST_MS;
+    const leftMs =
+      Math.max(0, Math.min(this.#deadlineMs - nowMs(), this.#dueAt - Date.now())) + PAST_MS;
     return { ...next, delayMs: Math.ceil(Math.min(UNWOKEN_MS * (1 + Math.random()), leftMs)) };
   }
 }
 
-/** Sends the newest handlers that wait for a person to the broker, while a capability has too many. */
+/** Sends the newest handlers that wait for a person or sleep to the broker, while a capability has too many. */
 export class SurplusAskers {
   readonly #worker: AskingWorker;
   readonly #most: number;
@@ -124,10 +134,11 @@ export class SurplusAskers {
   }
 }
 
-/** True if an event's handler may leave its host, and only an answer can end its wait. */
+/** True if a handler may leave its host, and only time or an event's answer can end its wait. */
 function canPark({ scope, slot }: AskingRun): boolean {
-  if (scope?.event === undefined || scope.mobility !== "asking") return false;
+  if (scope?.mobility !== "asking") return false;
   const waits = personWaits(scope);
+  if (scope.event === undefined && waits.some(({ question }) => question)) return false;
   if (waits.length > MAX_QUESTIONS || slot.waits.tasks > 0) return false;
   return waits.every((wait) => wait.isKept && !wait.hasOwnSignal);
 }

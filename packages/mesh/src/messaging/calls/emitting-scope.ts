@@ -1,4 +1,15 @@
-import { MeshError, currentWork, type Topic } from "@plexus/core";
+import {
+  MeshError,
+  currentWork,
+  keyOption,
+  noteProgress,
+  readKey,
+  toMs,
+  type Duration,
+  type EffectKey,
+  type Topic,
+} from "@plexus/core";
+import { sleepUntil } from "../../runtime/attempts/sleep.ts";
 import { Scope, type Handled, type TaskContext } from "../../runtime/handler-context.ts";
 import type { Logger } from "../../base/log.ts";
 import type { EmitOptions } from "../../base/context.ts";
@@ -32,6 +43,24 @@ export class EmittingScope extends Scope implements TaskContext {
     }
     const event = this.#publisher.prepare(topic, value, options);
     (this.#emitted ??= []).push(event);
+  }
+
+  /** @param onWait is called if the time is not over yet */
+  async sleep(key: EffectKey | string, duration: Duration, onWait?: () => void): Promise<void> {
+    const ms = toMs(duration);
+    const given = keyOption(key)!;
+    // The prefix keeps a sleep apart from an effect that has the same key.
+    const name = `sleep:${readKey(given).name}`;
+    const [, ...ids] = given;
+    const dueAt = await this.effect([name, ...ids], () => Date.now() + ms);
+    if (dueAt > Date.now()) await this.sleepUntil(dueAt, onWait);
+    this.slept(ms);
+    noteProgress(dueAt);
+  }
+
+  protected sleepUntil(dueAt: number, onWait?: () => void): Promise<void> {
+    onWait?.();
+    return sleepUntil(this, dueAt);
   }
 
   /** Refuses further events, and returns those so far. Undefined if there are none. */

@@ -112,7 +112,16 @@ export class HostedAgent implements AsyncDisposable, CallOwner {
       const timeoutMs = routeTimeoutMs(capability);
       const tally = this.#calls.of(name);
       const { mesh } = options;
-      this.served.set(name, { name, capability, handler, mesh, metrics, tally, timeoutMs });
+      this.served.set(name, {
+        name,
+        contract,
+        capability,
+        handler,
+        mesh,
+        metrics,
+        tally,
+        timeoutMs,
+      });
     }
   }
 

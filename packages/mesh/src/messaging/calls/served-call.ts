@@ -6,6 +6,7 @@ import {
   overloaded,
   toMeshError,
   isThenable,
+  type Agent,
   type Capability,
   type Envelope,
   type Room,
@@ -33,6 +34,7 @@ export type AnyHandler = (input: unknown, context: Context) => unknown;
 /** A hosted capability with its handler and metrics. */
 export interface Served {
   readonly name: string;
+  readonly contract: Agent;
   readonly capability: Capability;
   readonly handler: AnyHandler;
   /** The `Mesh` that hosts the capability. */

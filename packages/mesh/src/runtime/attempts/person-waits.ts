@@ -12,9 +12,11 @@ interface RunningWork {
   readonly scope?: Scope;
 }
 
-/** One wait for an answer. */
+/** One wait for an answer, or a sleep, which has the same terms. */
 export interface PersonWait {
-  readonly question: string;
+  readonly question?: string;
+  /** When a sleep ends, in ms since the epoch. */
+  readonly dueAt?: number;
   /** True if the caller has given a signal, which cannot reach a task at the broker. */
   readonly hasOwnSignal: boolean;
   /** The keys of the effects that this wait blocks. */

@@ -8,6 +8,7 @@ import {
   traceIdOf,
   ulidToHex,
   ulidToTraceparent,
+  type Agent,
   type Capability,
   type Envelope,
   type Heritage,
@@ -54,7 +55,7 @@ export interface Renewal {
 }
 
 /** The scope of one handler: calls made inside inherit its deadline, cancellation and trace. */
-export class Scope implements Handler, Omit<TaskContext, "emit"> {
+export class Scope implements Handler, Omit<TaskContext, "emit" | "sleep"> {
   readonly id: string;
   /** The handler's deadline in monotonic ms, or Infinity. */
   deadlineMs: number;
@@ -74,7 +75,7 @@ export class Scope implements Handler, Omit<TaskContext, "emit"> {
   /** The agent that the handler belongs to. Undefined for a subscriber's handler. */
   agent: string | undefined;
   /** Set in a capability's handler: the capability, and the `Mesh` that hosts it. */
-  declare hosted?: { readonly capability: Capability; readonly mesh: object };
+  declare hosted?: Readonly<{ contract: Agent; capability: Capability; mesh: object }>;
   declare waitedForModel?: true; // also set by a wait for another handler that waits for a model
   declare sleptMs?: number; // time spent in Plexus's `sleep`, or in that of a node
   declare loopId?: string; // shared by the loops that this handler's tasks may begin
