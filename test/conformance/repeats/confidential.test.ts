@@ -1,6 +1,3 @@
-import { readFile } from "node:fs/promises";
-import { jetstreamManager } from "@nats-io/jetstream";
-import { connect, credsAuthenticator } from "@nats-io/transport-node";
 import { MeshError, agent, entity, role, state, topic } from "@plexus/core";
 import { forward } from "@plexus/gateway";
 import { END, START, StateGraph, hostGraph, remoteGraph } from "@plexus/workflow";
@@ -9,6 +6,7 @@ import { z } from "zod";
 import { startService } from "../../features/forward/service.ts";
 import { silent } from "../../support/mesh.ts";
 import { startSecured } from "../../support/secured.ts";
+import { streamsWith } from "../../support/streams-with.ts";
 
 const SECRET = "combination";
 const protection = "confidential";
@@ -38,23 +36,6 @@ const Till = entity("till", {
   commands: { order: { input: z.null(), output: z.void() } },
   partitions: 1,
 });
-
-/** The names of the streams in which the broker's operator can read a text. */
-async function streamsWith(text: string, servers: string, creds: string): Promise<string[]> {
-  const nats = await connect({ servers, authenticator: credsAuthenticator(await readFile(creds)) });
-  const { streams } = await jetstreamManager(nats);
-  const found = [];
-  for await (const { config, state: held } of streams.list()) {
-    if (held.messages === 0) continue;
-    const reads = Array.from({ length: held.last_seq - held.first_seq + 1 }, (_, at) =>
-      streams.getMessage(config.name, { seq: held.first_seq + at }).catch(() => null),
-    );
-    const messages = await Promise.all(reads);
-    if (messages.some((one) => one?.string().includes(text))) found.push(config.name);
-  }
-  await nats.close();
-  return found;
-}
 
 test("no kind of work stores a confidential answer in the clear, and each retry gets it", async () => {
   const roles = [

@@ -152,7 +152,7 @@ describe("the execution's address", () => {
           post("/effects/start", " ".repeat(33 * 1_048_576)),
           post("/effects/finish", { key: "unstarted" }),
           post("/effects/finish", { key: "unstarted", result: 1, error: "" }),
-          post("/calls", { agent: "clerk", capability: "ping" }),
+          post("/calls", { agent: "bank", capability: "ping" }),
           post("/v1/chat/completions", { model: "a", messages: [] }),
           post("/other", {}),
         ]);

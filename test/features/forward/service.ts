@@ -12,6 +12,13 @@ interface Posted {
   readonly input: unknown;
   readonly tenant?: string;
   readonly event?: { readonly key: string };
+  readonly deadline?: string;
+  readonly records: readonly {
+    readonly route: string;
+    readonly key: unknown[];
+    readonly request?: object;
+    readonly response: Record<string, unknown>;
+  }[];
   readonly url: string;
   readonly models: string;
   readonly token: string;

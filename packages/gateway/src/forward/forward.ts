@@ -6,6 +6,7 @@ import { checkForward, type ForwardOptions } from "./options.ts";
 import { Requests } from "./requests.ts";
 import { Round, type Execution } from "./round.ts";
 import { Service, type Answer } from "./service.ts";
+import { Steps } from "./steps.ts";
 
 /**
  * Makes a handler that an HTTP service executes, in Python or any other language. It serves calls,
@@ -39,13 +40,12 @@ export function forward<Output = unknown>(
     const host = hostOf(context);
     if (host.capability?.stream)
       throw new MeshError("INVALID_CONTRACT", "forward() cannot serve a capability that streams.");
-    const [results, answers] = [new Map(), new Map()];
-    const execution = { context: context as ListenerContext, host, options, results, answers };
+    const execution = { context: context as ListenerContext, host, options, results: new Map() };
     return execute(input, execution, service) as Promise<Output>;
   };
 }
 
-/** Posts the input, and again after each wait for a person, until the service has an answer. */
+/** Posts the input, and again after each wait, until the service has an answer. */
 async function execute(input: unknown, execution: Execution, service: Service): Promise<unknown> {
   const { context, host, options } = execution;
   const { id, event, principal } = context;
@@ -58,19 +58,30 @@ async function execute(input: unknown, execution: Execution, service: Service): 
     tenant: currentWork().tenant,
   };
   const addresses = await Addresses.on(options.listen);
+  const steps = new Steps(execution);
+  if (host.loaded.length > 0) await raceSignal(steps.restore(), context.signal);
   for (;;) {
     context.signal.throwIfAborted();
     const round = new Round(execution);
     let requests: Requests | undefined;
     using address = addresses.open((path, request, response) => {
       if (path === "/watch") return round.watch(request, response);
-      void (requests ??= new Requests(round)).serve(path, request, response);
+      void (requests ??= new Requests(round, steps)).serve(path, request, response);
     });
-    const body = { ...work, url: address.url, models: `${address.url}/v1`, token: address.token };
+    const { timeLeftMs } = context;
+    const deadline = timeLeftMs === undefined ? undefined : new Date(Date.now() + timeLeftMs);
+    const body = {
+      ...work,
+      deadline,
+      records: steps.records,
+      url: address.url,
+      models: `${address.url}/v1`,
+      token: address.token,
+    };
     const outcome = await round.outcome(service.post(body, host.traceparent), address);
     await requests?.calls.warnOfUnused();
     if ("waiting" in outcome) {
-      await raceSignal(outcome.waiting, context.signal);
+      await steps.wait(outcome.waiting);
       continue;
     }
     try {

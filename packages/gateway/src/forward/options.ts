@@ -1,4 +1,4 @@
-import { MeshError, isObject, type Agent, type Topic } from "@plexus/core";
+import { MeshError, isObject, type Agent, type Entity, type State, type Topic } from "@plexus/core";
 import type { Models } from "@plexus/llm";
 import { z } from "zod";
 
@@ -8,8 +8,12 @@ export interface ForwardOptions {
   readonly models?: Models | undefined;
   /** The durable topics on which the service may emit events. */
   readonly emits?: readonly Topic[] | undefined;
-  /** The agents that the service may call. */
+  /** The agents that the service may call and submit tasks to, besides its own. */
   readonly calls?: readonly Agent[] | undefined;
+  /** The entities to which the service may send commands. */
+  readonly entities?: readonly Entity[] | undefined;
+  /** The shared states that the service may update. */
+  readonly states?: readonly State[] | undefined;
   /**
    * Sent as `Authorization: Bearer <secret>`, so that the service can refuse everybody else.
    * `forward` throws for `secret: undefined`, which an unset variable gives.
@@ -41,6 +45,8 @@ const schema = z.object({
       .optional(),
     emits: contracts("topic"),
     calls: contracts("agent"),
+    entities: contracts("entity"),
+    states: contracts("state"),
     secret: z
       .string()
       .regex(/^[!-~]+$/, "expected visible ASCII characters")

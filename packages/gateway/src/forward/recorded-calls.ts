@@ -189,6 +189,7 @@ export class RecordedCalls {
   }
 }
 
-function missing(): Promise<never> {
+/** The function of an effect that must only be read. */
+export function missing(): Promise<never> {
   return Promise.reject(new Error("The call has no record."));
 }

@@ -1,33 +1,26 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { didYouMean, quote, toJson, toMeshError, type EffectKey } from "@plexus/core";
+import { MeshError, isMeshError, quote, toJson, toMeshError } from "@plexus/core";
 import { z } from "zod";
 import { Refusal, disclosed } from "../base/errors.ts";
 import { writeError } from "../server/exchange.ts";
-import { parseBody, readBody, stringify, valueFor, withBigints } from "./bodies.ts";
-import { problemsOf } from "./options.ts";
-import { ServiceQuestions, meshOf } from "./questions.ts";
+import { parseBody, readBody, stringify, valueFor } from "./bodies.ts";
+import { anyJson, key, optional, read } from "./fields.ts";
 import { RecordedCalls } from "./recorded-calls.ts";
 import { concernsHost, type Round } from "./round.ts";
 import { ServiceEffects } from "./service-effects.ts";
+import { Start, calledBy, meshOf } from "./step-routes.ts";
+import type { Steps } from "./steps.ts";
 
-const anyJson = z.unknown().transform(withBigints);
-/** Most languages send null for a field that is not set. */
-const optional = <S extends z.ZodType>(schema: S) =>
-  schema.nullish().transform((value) => value ?? undefined);
-const key = z
-  .union([z.string(), z.tuple([z.string()], anyJson)], 'expected a name, or ["name", id, …]')
-  .transform((one) => (typeof one === "string" ? [one] : one) as unknown as EffectKey);
-
-const Start = z.strictObject({ key });
 const reason = z.string().min(1, "expected the reason of the failure, or null after a success");
-const Finish = z.strictObject({ key, result: optional(anyJson), error: optional(reason) });
-const Ask = z.strictObject({
+const Finish = z.strictObject({
   key,
-  question: anyJson,
-  schema: optional(z.record(z.string(), anyJson)).transform((one) => one ?? { type: "boolean" }),
-  to: optional(z.union([z.string(), z.array(z.string())])),
-  expires: optional(z.union([z.string(), z.number()])),
-  otherwise: optional(anyJson),
+  result: optional(anyJson),
+  error: optional(reason),
+  final: optional(z.boolean()),
+});
+const Progress = z.strictObject({
+  value: z.union([z.number(), z.string()], "expected a fraction from 0 to 1, or a text"),
+  note: optional(z.string()),
 });
 const Call = z.strictObject({
   agent: z.string(),
@@ -37,19 +30,21 @@ const Call = z.strictObject({
 });
 
 const FINISH = "/effects/finish";
+/** A wait in one branch of the handler must not keep the other branches from starting theirs. */
+const WAITS = ["/questions", "/sleep", "/tasks"];
 
 /** Answers what the service asks of its host in one round. */
 export class Requests {
   readonly round: Round;
   readonly calls: RecordedCalls;
   readonly #effects: ServiceEffects;
-  readonly #questions: ServiceQuestions;
+  readonly #steps: Steps;
 
-  constructor(round: Round) {
+  constructor(round: Round, steps: Steps) {
     this.round = round;
     this.calls = new RecordedCalls(round);
-    this.#effects = new ServiceEffects(round, this.calls);
-    this.#questions = new ServiceQuestions(round);
+    this.#effects = new ServiceEffects(round, this.calls, steps);
+    this.#steps = steps;
   }
 
   /** Never rejects. */
@@ -60,7 +55,8 @@ export class Requests {
       const isModel = path.startsWith("/v1/");
       const body = parseBody(await readBody(request), !isModel);
       // An effect that has begun may still be recorded.
-      if (round.refusal && path !== FINISH) throw round.refusal;
+      const isTaken = path === FINISH || (round.isWaiting && WAITS.includes(path));
+      if (round.refusal && !isTaken) throw round.refusal;
       if (isModel) {
         const { serveModel } = await import("./model-calls.ts");
         return await serveModel(this, { path, body, request, response });
@@ -77,17 +73,37 @@ export class Requests {
       case "/effects/start":
         return this.#effects.start(read(Start, body).key, response);
       case FINISH: {
-        const { key: finished, result = null, error } = read(Finish, body);
+        const { key: finished, result = null, error, final } = read(Finish, body);
         if (error === undefined) return { result: await this.#effects.finish(finished, result) };
+        if (final)
+          this.round.fail(
+            new MeshError(
+              "UNENCODABLE",
+              `The effect ${quote(finished[0])} has run, but its result cannot be stored: ${error}`,
+            ),
+          );
         await this.#effects.fail(finished, error);
         return {};
       }
       case "/questions":
-        return this.#questions.ask(read(Ask, body));
+      case "/sleep":
+      case "/tasks":
+      case "/commands":
+      case "/updates/start":
+        return this.#steps.answer(this.round, path, body);
+      case "/updates/finish":
+        return this.#steps.answer(this.round, "/updates/start", body);
+      case "/progress": {
+        const { value, note } = read(Progress, body);
+        const { context } = this.round.execution;
+        if (typeof value === "number") context.progress(value, note);
+        else context.progress(0, value);
+        return {};
+      }
       case "/calls":
         return { output: await this.#call(read(Call, body), response) };
       default: {
-        const text = `There is no route ${quote(path)}, only /effects/start, /effects/finish, /questions, /calls and the models at /v1.`;
+        const text = `There is no route ${quote(path)}, only /effects/start, /effects/finish, /questions, /sleep, /calls, /tasks, /commands, /updates/start, /updates/finish, /progress and the models at /v1.`;
         throw new Refusal(404, "NO_CAPABILITY", text);
       }
     }
@@ -95,33 +111,26 @@ export class Requests {
 
   #call(call: z.output<typeof Call>, response: ServerResponse): Promise<unknown> {
     const { round } = this;
-    const { calls = [] } = round.execution.options;
-    const name = `${call.agent}.${call.capability}`;
-    const offered = calls.flatMap((agent) =>
-      Object.entries(agent.capabilities)
-        .filter(([, { stream }]) => stream === undefined)
-        .map(([own, { input }]) => ({ name: `${agent.name}.${own}`, agent, input })),
-    );
-    const target = offered.find((one) => one.name === name);
-    if (target === undefined) {
-      const names = offered.map((one) => one.name);
-      const text = `The service may call only the agents in the option calls of forward(), and no stream. That excludes ${quote(name)}.${didYouMean(name, names)}`;
-      throw new Refusal(403, "UNAUTHORIZED", text);
-    }
-    const input = valueFor(target.input, call.input);
-    const client = meshOf(round).get(target.agent);
-    const run = async () =>
-      toJson(await client[call.capability]!(input, { signal: round.signal })) ?? null;
-    const { idempotent, readOnly } = target.agent.capabilities[call.capability]!;
-    const isUnsafe = !idempotent && !readOnly;
+    const mesh = meshOf(round.execution);
+    const { name, agent, capability } = calledBy(round.execution, call);
+    const input = valueFor(capability.input, call.input);
+    const { signal } = round;
+    const run = async (idempotencyKey: string) => {
+      const submit = () => mesh.submit(agent, call.capability, input, { key: idempotencyKey });
+      const child = capability.durable && (await submit().catch(unlessOnlyCalls));
+      const output = child
+        ? child.result({ signal })
+        : mesh.get(agent)[call.capability]!(input, { signal });
+      return toJson(await output) ?? null;
+    };
+    const isUnsafe = !capability.idempotent && !capability.readOnly;
     const wanted = { name, content: toJson(input) ?? null, key: call.key, response, isUnsafe };
-    const cipher = meshOf(round).agents.cipherOf?.(target.agent, call.capability);
+    const cipher = mesh.agents.cipherOf?.(agent, call.capability);
     return this.calls.record({ ...wanted, cipher }, run, concernsHost);
   }
 }
 
-function read<S extends z.ZodType>(schema: S, body: unknown): z.output<S> {
-  const parsed = schema.safeParse(body);
-  if (parsed.success) return parsed.data;
-  throw new Refusal(400, "INVALID_INPUT", problemsOf(parsed.error));
+/** A role that may call an agent, but submit nothing to it, has chosen direct calls. */
+function unlessOnlyCalls(error: unknown): undefined {
+  if (!isMeshError(error, "UNAUTHORIZED")) throw error;
 }

@@ -25,15 +25,13 @@ const UNWIND_MS = 1_000;
 const LINGER_MS = 10_000;
 const LINGERS = "a forwarded handler is canceled but has not ended, so its work and its key wait";
 
-/** One call of a forwarded handler. It has one round, and another after each wait for a person. */
+/** One call of a forwarded handler. It has one round, and another after each wait. */
 export interface Execution {
   readonly context: ListenerContext;
   readonly host: HandlerHost;
   readonly options: ForwardOptions;
   /** The effects of all rounds by their ids, because a context takes each key only once. */
   readonly results: Map<string, Promise<unknown>>;
-  /** The same for questions. */
-  readonly answers: Map<string, { readonly content: string; readonly answer: Promise<unknown> }>;
 }
 
 /** True for an error after which work waits. The service could only lose that meaning. */
@@ -44,7 +42,7 @@ export function concernsHost(error: unknown): boolean {
 
 /**
  * One request to the service, with the work that the service asks of the host meanwhile. A failure or
- * an open question interrupts the round. No further work starts then, and the service's answer is
+ * a wait interrupts the round. Only further waits may start then, and the service's answer is
  * ignored, because the service may have taken the refusal for a result.
  */
 export class Round {
@@ -61,7 +59,7 @@ export class Round {
   #refusal: Refusal | undefined;
   #isWatched = false;
   readonly #underWay = new Set<Promise<unknown>>();
-  readonly #questions: Promise<unknown>[] = [];
+  readonly #waits: Promise<unknown>[] = [];
   #failure: { readonly error: unknown } | undefined;
   #unneeded: AbortController | undefined;
 
@@ -88,10 +86,15 @@ export class Round {
     return this.#interrupt(`This execution has ended: ${(error as Error).message}`);
   }
 
-  /** Interrupts the round, so that the service holds nothing while a person is asked. */
-  waitFor(question: string, answer: Promise<unknown>): void {
-    this.#questions.push(answer);
-    this.#interrupt(`The work waits for a person: plexus inbox answer ${question} <answer>.`);
+  /** Interrupts the round, so that the service holds nothing during a wait. Returns its refusal. */
+  waitFor(what: string, end: Promise<unknown>): Refusal {
+    this.#waits.push(end);
+    return this.#interrupt(`The work waits for ${what}.`);
+  }
+
+  /** True if only waits have interrupted the round, and the service's handler may still run. */
+  get isWaiting(): boolean {
+    return this.#waits.length > 0 && !this.#failure && !this.#isStopped;
   }
 
   /** Answers the service's `/watch` with a 410, once it is to cancel its handler. */
@@ -139,13 +142,13 @@ export class Round {
   }
 
   /**
-   * Resolves with the service's answer, or with the promise of the answers that it waits for.
+   * Resolves with the service's answer, or with the ends of its waits.
    * @param address ends with the request
    */
   async outcome(
     posted: Posted,
     address: Disposable,
-  ): Promise<{ readonly answer: Answer } | { readonly waiting: Promise<unknown> }> {
+  ): Promise<{ readonly answer: Answer } | { readonly waiting: Promise<unknown>[] }> {
     const { context, host } = this.execution;
     host.keepUntil(this.over);
     let hasResponded = false;
@@ -175,7 +178,7 @@ export class Round {
     if (this.#underWay.size > 0) await raceSignal(this.#idle(), context.signal);
     if (hasSucceeded) return { answer: response.value };
     if (this.#failure) throw this.#failure.error;
-    if (this.#questions.length > 0) return { waiting: Promise.allSettled(this.#questions) };
+    if (this.#waits.length > 0) return { waiting: this.#waits };
     throw this.#explained((response as PromiseRejectedResult).reason as Error);
   }
 

@@ -8,6 +8,7 @@ import {
   type RunningEffect,
 } from "./recorded-calls.ts";
 import type { Round } from "./round.ts";
+import type { Steps } from "./steps.ts";
 
 type Started =
   | { readonly done: true; readonly result: unknown }
@@ -32,9 +33,11 @@ interface Effect {
 export class ServiceEffects {
   readonly #round: Round;
   readonly #calls: RecordedCalls;
+  readonly #steps: Steps;
   readonly #effects = new Map<string, Effect>();
 
-  constructor(round: Round, calls: RecordedCalls) {
+  constructor(round: Round, calls: RecordedCalls, steps: Steps) {
+    this.#steps = steps;
     this.#round = round;
     this.#calls = calls;
   }
@@ -89,6 +92,8 @@ export class ServiceEffects {
       .then(async ({ result, calls = [] }) => {
         await this.#calls.skip(calls);
         outer?.calls.push(key, ...calls);
+        // The host must see the start of an effect that has calls, to count those as used.
+        if (calls.length === 0) this.#steps.addEffect(key);
         return result;
       });
     const found = recorded.then((result) => ({ done: true, result }) as const);

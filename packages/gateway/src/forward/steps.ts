@@ -1,0 +1,161 @@
+import { randomUUID } from "node:crypto";
+import {
+  MeshError,
+  canonicalJson,
+  failureFacts,
+  getOrInsert,
+  raceSignal,
+  readKey,
+  readName,
+  settledWithin,
+  toJson,
+  writeName,
+  type EffectKey,
+} from "@plexus/core";
+import { parseBody, stringify, withBigints } from "./bodies.ts";
+import { usedTwice } from "./recorded-calls.ts";
+import { concernsHost, type Execution, type Round } from "./round.ts";
+import { STEP_ROUTES, type Plan, type StepRoute } from "./step-routes.ts";
+
+/** A larger step is left out of `records`, so the service asks for it. */
+const MAX_RECORD_CHARS = 4_096;
+/** For each open wait, how long the next round waits for the others after one has ended. */
+const GATHER_MS = 20;
+
+/** A finished step, with which the service answers its own request. */
+interface StepRecord {
+  readonly route: StepRoute;
+  readonly key: EffectKey;
+  readonly request?: unknown;
+  readonly response: unknown;
+}
+
+/** A request as the work stores it: the route, and the body as JSON. */
+type Noted = readonly [route: StepRoute, body: string];
+
+interface Step {
+  readonly content: string;
+  readonly response: Promise<unknown>;
+  /** Resolves once the step has ended or has begun to wait. */
+  readonly known: Promise<unknown>;
+  /** What the step is waiting for, if it is. */
+  waitsFor?: string | undefined;
+  /** The last round that has asked for the step. */
+  round?: Round;
+}
+
+/**
+ * The keyed steps of one execution, which outlive its rounds. When the work waits, it stores the
+ * requests of the finished ones. A later execution makes those again before its first round, as a
+ * TypeScript handler would, so that it has `records` too. No response is stored here.
+ */
+export class Steps {
+  /** The small steps that have succeeded. */
+  readonly records: StepRecord[] = [];
+  /** For each open update, the value that the service was last shown. */
+  readonly shown = new Map<string, string>();
+  readonly #execution: Execution;
+  readonly #steps = new Map<string, Step>();
+  #unstored: Noted[] = [];
+  /** Set while the service runs or is about to, so that the handler does not leave its host. */
+  #endWork: (() => void) | undefined;
+
+  constructor(execution: Execution) {
+    this.#execution = execution;
+  }
+
+  /** Makes the stored requests of earlier executions again. A replay must see the service's own. */
+  async restore(): Promise<void> {
+    const { host } = this.#execution;
+    if (host.abandoned) return;
+    const lists = host.loaded
+      .filter(({ name }) => readName(name).kind === "steps")
+      .map((record) => record.value() as Noted[] | null);
+    const noted = lists.slice(lists.lastIndexOf(null) + 1).flatMap((list) => list!);
+    const redo = async ([route, text]: Noted) => {
+      const body = parseBody(Buffer.from(text));
+      const plan = STEP_ROUTES[route](body, this.#execution, this);
+      await this.#open(route, { ...plan, isNoted: false }, body).known;
+    };
+    await Promise.allSettled(noted.map(redo));
+  }
+
+  /** Resolves with a step's response. If the step has to wait, interrupts the round and rejects. */
+  async answer(round: Round, route: StepRoute, body: unknown): Promise<unknown> {
+    const plan = STEP_ROUTES[route](body, this.#execution, this);
+    const step = this.#open(route, plan, body);
+    if (step.content !== contentOf(plan)) {
+      if (step.round === round) throw round.fail(usedTwice(plan.key));
+      void round.awaits(this.#store(null));
+      throw round.fail(changed());
+    }
+    step.round = round;
+    await round.awaits(step.known);
+    if (step.waitsFor !== undefined) throw round.waitFor(step.waitsFor, step.response);
+    return step.response.catch((error: unknown) => {
+      const isOfChild = failureFacts(error).failedTask !== undefined;
+      throw !isOfChild && concernsHost(error) ? round.fail(error) : error;
+    });
+  }
+
+  /** Adds an effect that the service has run or has found recorded. */
+  addEffect(key: EffectKey): void {
+    const [route, body] = ["/effects/start", { key }] as const;
+    this.#open(route, STEP_ROUTES[route](body, this.#execution), body);
+  }
+
+  /** Resolves when a new round can get further, because one of these waits has ended. */
+  async wait(waits: readonly Promise<unknown>[]): Promise<void> {
+    const { context, host } = this.#execution;
+    if (this.#unstored.length > 0) await this.#store(this.#unstored.splice(0));
+    const ends = waits.map((one) => one.catch(() => undefined));
+    this.#endWork?.();
+    await raceSignal(Promise.race(ends), context.signal);
+    this.#endWork = host.beginWork();
+    await raceSignal(settledWithin(Promise.all(ends), GATHER_MS * ends.length), context.signal);
+  }
+
+  #open(route: StepRoute, plan: Plan, body: unknown): Step {
+    this.#endWork ??= this.#execution.host.beginWork();
+    const { key, request, isNoted } = plan;
+    const id = `${route} ${readKey(key).id}`;
+    return getOrInsert(this.#steps, id, () => {
+      const known = Promise.withResolvers<void>();
+      const onWait = (what: string): void => {
+        step.waitsFor = what;
+        known.resolve();
+      };
+      const succeeded = (response: unknown): void => {
+        if (plan.isOpen?.()) return void this.#steps.delete(id);
+        const record = { route, key, request: withBigints(request), response };
+        if (stringify(record).length > MAX_RECORD_CHARS) return;
+        this.records.push(record);
+        if (isNoted) this.#unstored.push([route, stringify(withBigints(plan.noted ?? body))]);
+      };
+      // The service has not asked for a restored step yet, and may do so with other content.
+      const failed = () => void (step.round === undefined && this.#steps.delete(id));
+      const response = plan.start(onWait);
+      void response.then(succeeded, failed).finally(() => {
+        step.waitsFor = undefined;
+        known.resolve();
+      });
+      const step: Step = { content: contentOf(plan), response, known: known.promise };
+      return step;
+    });
+  }
+
+  /** `null` voids what is stored so far. */
+  async #store(noted: Noted[] | null): Promise<void> {
+    await this.#execution.host.keep(writeName({ kind: "steps", id: randomUUID() }), noted);
+  }
+}
+
+function contentOf({ request }: Plan): string {
+  return canonicalJson(toJson(withBigints(request)) ?? null);
+}
+
+/** Only a new execution may change a step, so this error starts one, and uses no attempt. */
+function changed(): MeshError {
+  const text = "The service has changed a question or another step, so the handler starts again.";
+  return new MeshError("CONFLICT", text, { retryable: true, details: { retryAfterMs: 0 } });
+}

@@ -1,0 +1,18 @@
+// A host that is killed between the write of an update and its record.
+// Usage: dying-host.ts <broker> <mesh> <service>
+import { agent, state } from "@plexus/core";
+import { forward } from "@plexus/gateway";
+import { connect } from "@plexus/mesh";
+import { z } from "zod";
+
+export const Sums = state("sums", { schema: z.number() });
+export const Adder = agent("adder", {
+  capabilities: { add: { input: z.number(), output: z.number(), durable: { ackWait: "1s" } } },
+});
+
+if (import.meta.main) {
+  const [servers, name, url] = process.argv.slice(2) as [string, string, string];
+  const mesh = await connect({ servers, mesh: name, http: false });
+  await mesh.state(Sums).watch(() => process.kill(process.pid, "SIGKILL"));
+  await mesh.host(Adder, { add: forward(url, { states: [Sums] }) });
+}
