@@ -14,7 +14,7 @@ export const forwarded: Bench<"typescript" | "python"> = {
   contenders: ["typescript", "python"],
   legend: {
     typescript: "the handler runs in its host",
-    python: "the host forwards to FastAPI with the Python package, in one process",
+    python: "the host forwards to an agent of the Python package, in one process",
   },
   rounds: { full: 3, quick: 1 },
   bars: [

@@ -153,9 +153,9 @@ class Context:
         updated: Value = from_json(state.model, found["value"])
         return updated
 
-    async def progress(self, value: Any) -> None:
-        """Tells those who follow the task how far it is."""
-        await self._post("/progress", {"value": to_json(value, "the progress")})
+    async def progress(self, value: float | str, note: str | None = None) -> None:
+        """Tells those who follow the task how far it is, as a fraction from 0 to 1 or as a text."""
+        await self._post("/progress", options_of({"value": value, "note": note}))
 
     async def sleep(self, key: Key, duration: timedelta) -> None:
         """Waits, also across restarts. This handler holds nothing meanwhile."""
