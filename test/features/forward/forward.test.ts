@@ -1,7 +1,10 @@
+import { once } from "node:events";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
 import { MeshError, agent, topic } from "@plexus/core";
 import { forward, type ForwardOptions } from "@plexus/gateway";
 import type { Mesh } from "@plexus/mesh";
-import { describe, expect, test } from "vitest";
+import { describe, expect, onTestFinished, test } from "vitest";
 import { z } from "zod";
 import { freePort } from "../../support/free-port.ts";
 import { useMeshes } from "../../support/mesh.ts";
@@ -78,6 +81,7 @@ describe("the service's answer", () => {
     [200, '{"output": "a', /unusable answer. The body is no JSON/],
     [200, "<html><style>a{}</style><h1>Sign in</h1>", /an HTML page: Sign in$/],
     [500, "<!doctype html><title>Server Error</title>", /500 with an HTML page: Server Error/],
+    [404, "HTTPStatusError('No such order.')", /404 with this body: HTTPStatusError/],
     [200, '{"output": 7}', /work: .*expected string/],
     [200, '{"text": "a"}', /must be .*Unrecognized key: "text"/],
     [200, '{"output":"a","emit":[{"topic":"notes","value":1}]}', /lacks the topic "notes"/],
@@ -128,6 +132,35 @@ describe("the service's answer", () => {
     );
     await expect.poll(() => seen, PATIENTLY).toHaveLength(2);
     expect(seen[1]).toMatchObject({ attempt: 2, event: { key: "a" } });
+  });
+
+  test("once a service has sent Plexus-Protocol, an answer without it makes a task wait", async () => {
+    const statuses = [200, 404, 401, 404, 200, 413, 413];
+    const { run, seen } = await hosted(({ response }) => {
+      const status = statuses.shift()!;
+      const headers = status === 200 ? { "plexus-protocol": "2" } : {};
+      response.writeHead(status, headers).end('{"output":"done"}');
+    });
+    expect([await run(), await run()]).toEqual(["done", "done"]);
+    await expect(run()).rejects.toThrow("413");
+    expect(seen.map(({ attempt }) => attempt)).toEqual([1, 1, 1, 1, 1, 1, 2]);
+  });
+
+  test("an event outlasts its attempts while a proxy has no route to a plain service", async () => {
+    const Reader = agent("reader", {
+      capabilities: { read: { on: Notes, durable: { retry: { ...retry, wait: "1h" } } } },
+    });
+    let posts = 0;
+    const proxy = createServer(({ method }, response) => {
+      if (method === "POST") posts++;
+      response.writeHead(posts <= retry.attempts ? 404 : 204).end();
+    }).listen(0, "127.0.0.1");
+    onTestFinished(() => proxy.close().closeAllConnections());
+    const [mesh] = await Promise.all([t.join(), once(proxy, "listening")]);
+    const { port } = proxy.address() as AddressInfo;
+    await mesh.host(Reader, { read: forward(`http://127.0.0.1:${port}`) });
+    await mesh.publish(Notes, { team: "a", at: new Date() });
+    await expect.poll(() => posts, PATIENTLY).toBe(retry.attempts + 1);
   });
 
   test("a cancel closes the request and ends the address", async () => {
@@ -182,6 +215,19 @@ describe("the execution's address", () => {
     const mesh = await t.join();
     await mesh.host(Other, { run: forward(url, { listen: { port } }) });
     await expect(mesh.get(Other).run()).rejects.toThrow(/cannot listen .*EADDRINUSE/);
+  });
+
+  test("a task waits while another program has the port", async () => {
+    const other = createServer().listen(0, "127.0.0.1");
+    await once(other, "listening");
+    const { port } = other.address() as AddressInfo;
+    const { submit, seen } = await hosted(() => ({ output: "done" }), { listen: { port } });
+    const task = await submit();
+    await expect
+      .poll(async () => JSON.stringify(await task.status()), PATIENTLY)
+      .toMatch(`:${port}`);
+    other.close();
+    expect([await task.result(), seen[0]!.attempt]).toEqual(["done", 1]);
   });
 
   test("malformed options are refused at once", () => {

@@ -25,6 +25,7 @@ import { problemsOf } from "./options.ts";
 
 /** Below the idle time of common servers (gunicorn: 2 s), which would reset the next request. */
 const IDLE_MS = 1_000;
+const PROBE_MS = 2_000;
 const EXCERPT = 500;
 /** A service sends this header before it starts the handler, and the body after the handler's end. */
 const PROTOCOL = "plexus-protocol";
@@ -98,14 +99,35 @@ export class Service {
       this.reportsEnds = hasBegun; // a rollback may have brought a plain service back
       return answer;
     } catch (error) {
-      const isBroken = error instanceof Unanswered;
-      if (hasBegun) throw isBroken ? withFacts(error, { service: "died" }) : error;
+      if (!hasBegun) throw await this.#withoutHeader(error as Error);
+      throw error instanceof Unanswered ? withFacts(error, { service: "died" }) : error;
+    }
+  }
+
+  /** Marks a failure that says nothing about the work, because no handler has got the request. */
+  async #withoutHeader(error: Error & { status?: number }): Promise<Error> {
+    if (this.reportsEnds) {
       // A proxy may also refuse this one request, or give up on a handler that has begun. An error
       // with a code of Plexus comes from a plain service.
       const isOwnFault = isBadRequest(error) || isUnclear(error) || isOfOperation(error);
-      const isAway = this.reportsEnds && (isBroken || !isOwnFault);
-      throw isAway ? withFacts(error, { service: "away" }) : error;
+      const isAway = error instanceof Unanswered || !isOwnFault;
+      return isAway ? withFacts(error, { service: "away" }) : error;
     }
+    if (error.status !== 404 || !(await this.#lacksRoute())) return error;
+    return Object.assign(error, {
+      outage: { kind: "down", text: `HTTP 404 from ${this.#url.host}` },
+    });
+  }
+
+  /** Tells a proxy's 404 from that of a handler, which a request with another method never reaches. */
+  #lacksRoute(): Promise<boolean> {
+    const signal = AbortSignal.timeout(PROBE_MS);
+    return new Promise((resolve) => {
+      this.#request({ ...this.#target, method: "OPTIONS", signal })
+        .on("response", (response) => resolve(response.resume().statusCode === 404))
+        .on("error", () => resolve(false))
+        .end();
+    });
   }
 
   readonly #unanswered = (cause: NodeJS.ErrnoException): never => {
