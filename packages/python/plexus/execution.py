@@ -22,6 +22,9 @@ from .values import encode
 
 Result = TypeVar("Result")
 
+# How long an effect that has begun may outlast a cancel or a timeout. Its key waits meanwhile.
+EFFECT_GRACE_SECONDS = 30
+
 _tls = httpx.create_ssl_context()
 _limits = httpx.Limits(max_connections=None, max_keepalive_connections=20)
 # The host sets all timeouts and is not behind a proxy, so these need no client around them.
@@ -95,9 +98,11 @@ class Execution:
             response = await self._send(_watches, "/watch", {})
             if response.status_code in (200, 204, 410):
                 self._close()
+                await asyncio.sleep(EFFECT_GRACE_SECONDS)
+                self.abandon()
 
     def abandon(self) -> None:
-        """Also cancels the effects that have begun, because no host will record them."""
+        """Also cancels the effects that have begun, because they hang or their host is gone."""
         self._close()
         for step in self._steps:
             step.cancel()

@@ -27,6 +27,8 @@ JSON = (b"content-type", b"application/json")
 WATCH_AFTER_SECONDS = 0.2
 
 log = logging.getLogger("plexus")
+# The executions whose host is gone and whose threads still run. Each event says when they end.
+_abandoned: dict[Execution, asyncio.Event] = {}
 
 
 def handler(app: Any, path: str) -> Callable[[Function], Function]:
@@ -94,10 +96,16 @@ async def execute(capability: Capability[Any, Any], receive: Receive, send: Send
         timer.cancel()
         for watcher in watchers:
             watcher.cancel()
+        if ended := _abandoned.pop(execution, None):
+            ended.set()
     await send({"type": "http.response.body", "body": encode(answer).encode()})
 
 
 async def invoke(capability: Capability[Any, Any], execution: Execution) -> dict[str, Any]:
+    # Only this process knows whether the execution of a host that has died is still running.
+    for earlier, ended in list(_abandoned.items()):
+        if earlier.work["id"] == execution.work["id"]:
+            await ended.wait()
     try:
         value = from_json(capability.input, execution.work["input"])
     except ValidationError as error:
@@ -108,4 +116,5 @@ async def invoke(capability: Capability[Any, Any], execution: Execution) -> dict
 
 async def _abandon_if_closed(execution: Execution, receive: Receive) -> None:
     if (await receive())["type"] == "http.disconnect":
+        _abandoned[execution] = asyncio.Event()
         execution.abandon()
