@@ -31,13 +31,14 @@ print(plexus.testing.run.__name__, m.version("plexus-mesh"), len(m.requires("ple
 
 describe.skipIf(noPython)("the Python package", { timeout: 240_000 }, () => {
   test("passes ruff", async () => {
-    await python(["-m", "ruff", "check", "--no-cache"]);
+    expect(await python(["-m", "ruff", "check", "--no-cache"])).toContain("passed");
     await python(["-m", "ruff", "format", "--check", "--no-cache"]);
   });
 
   test("passes mypy --strict, which infers the types that a user expects", async () => {
     const cache = ["--cache-dir", join(root, ".cache", "mypy")];
-    await python(["-m", "mypy", "--strict", ...cache, "plexus", "tests/inferred.py"]);
+    const said = await python(["-m", "mypy", "--strict", ...cache, "plexus", "tests/inferred.py"]);
+    expect(said).toContain("Success");
   });
 
   test("passes its own tests", async () => {

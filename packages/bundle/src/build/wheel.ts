@@ -14,8 +14,9 @@ const DATE = 0x21;
 export function writeWheel(folder: string): void {
   const project = readFileSync(join(source, "pyproject.toml"), "utf8");
   // These fields have one line each, on which TOML is also JSON.
-  const field = <T = string>(name: string) =>
-    JSON.parse(new RegExp(`^${name} = (.*)`, "m").exec(project)![1]!) as T;
+  const read = (name: string): unknown =>
+    JSON.parse(new RegExp(`^${name} = (.*)`, "m").exec(project)![1]!);
+  const field = (name: string) => read(name) as string;
   // Python writes 1.2.3-rc.1 as 1.2.3rc1.
   const version = field("version").replace(/-([a-z]+)\.?/, "$1");
   const metadata = [
@@ -24,7 +25,7 @@ export function writeWheel(folder: string): void {
     `Version: ${version}`,
     `Summary: ${field("description")}`,
     `Requires-Python: ${field("requires-python")}`,
-    ...field<string[]>("dependencies").map((one) => `Requires-Dist: ${one}`),
+    ...(read("dependencies") as string[]).map((one) => `Requires-Dist: ${one}`),
   ];
   const name = `${field("name").replaceAll("-", "_")}-${version}`;
   const files = new Map<string, Buffer>();
