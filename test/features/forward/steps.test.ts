@@ -5,6 +5,7 @@ import type { Mesh } from "@plexus/mesh";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { z } from "zod";
 import { waitingLimit } from "../../../packages/mesh/src/durable/workers/waiting-tasks.ts";
+import { plexus } from "../../support/cli.ts";
 import { gate, silent, upTo, useMeshes } from "../../support/mesh.ts";
 import { NODE_ON_SOURCES, startProcess } from "../../support/processes.ts";
 import { startSecured } from "../../support/secured.ts";
@@ -224,6 +225,46 @@ describe("waits", () => {
 });
 
 describe("records", () => {
+  test("events that have submitted and updated wait at the broker for their answers", async () => {
+    const { handlers } = waitingLimit;
+    onTestFinished(() => void (waitingLimit.handlers = handlers));
+    waitingLimit.handlers = 1;
+    const shipped: unknown[] = [];
+    const { mesh } = await hosted(async (work) => {
+      await step(work, "/tasks", ["box"], { agent: "packer", capability: "pack", input: "" });
+      await add(work, "all", 1);
+      await step(work, "/questions", ["ship"], { question: "Ship?" });
+      shipped.push(work.event!.key);
+      return {};
+    });
+    let boxes = 0;
+    await mesh.host(Packer, { pack: () => ++boxes });
+    for (const id of "abcd") await mesh.publish(Orders, { id });
+    const open = async () => (await mesh.questions.list()).questions;
+    await expect.poll(open, PATIENTLY).toHaveLength(4);
+    for (const { id } of await open()) await mesh.questions.answer(id, true);
+    await expect.poll(() => shipped, PATIENTLY).toHaveLength(4);
+    expect([boxes, (await mesh.state(Sums).get("all"))?.value]).toEqual([4, 4]);
+  });
+
+  test("replay --open follows a service past its update, up to its sleep", async () => {
+    const mesh = await t.join();
+    const sums: unknown[] = [];
+    const { url, seen } = await startService(async (work) => {
+      sums.push(await add(work, "all", 3));
+      return step(work, "/sleep", ["nap"], { duration: "1h" });
+    });
+    await mesh.host(Adder, { add: forward(url, { states: [Sums] }) });
+    const task = await mesh.submit(Adder, "add", 3);
+    await expect.poll(() => mesh.tasks.effects(task.id, "adder"), PATIENTLY).toHaveLength(1);
+    const program = fileURLToPath(new URL("adder-program.ts", import.meta.url));
+    const env = { PLEXUS_SERVERS: t.broker.url, PLEXUS_MESH: t.name, SERVICE: url };
+    const args = ["replay", "--open", "--json", "adder", "--definition", program];
+    const { stdout } = await plexus(args, { env, alone: true });
+    expect(JSON.parse(stdout)).toMatchObject({ verdict: "continues", tried: 1, findings: [] });
+    expect([sums, seen[1]!.records]).toEqual([[3, 3], []]);
+  });
+
   test("a new execution gets the finished steps, and asks only for what is new", async () => {
     const asked: string[] = [];
     let words = "Go on?";

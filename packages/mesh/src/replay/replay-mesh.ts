@@ -12,6 +12,7 @@ import {
 import type { z } from "zod";
 import { nowMs } from "../base/clock.ts";
 import type { ConnectOptions } from "../connect-options.ts";
+import { wasUpdated } from "../data/state/recorded-update.ts";
 import type { SharedState } from "../data/state/shared-state.ts";
 import type { TaskHandle } from "../durable/tasks/handle.ts";
 import { isForeign, keyedId, tenantsId } from "../durable/tasks/keyed-task.ts";
@@ -218,7 +219,12 @@ export class ReplayMesh extends Mesh {
       watch: refused("watch"),
       set: refused("set"),
       compareAndSwap: refused("compareAndSwap"),
-      update: refused("update"),
+      update(key, change, options) {
+        const records = currentScope()?.loadedRecords ?? [];
+        const id = options?.id;
+        const isDone = id !== undefined && wasUpdated(records, { state: contract.name, key, id });
+        return isDone ? state.update(key, change, options) : refused("update")();
+      },
       remove: refused("remove"),
     };
   }

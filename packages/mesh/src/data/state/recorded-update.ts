@@ -10,6 +10,20 @@ interface Intent {
   readonly expected: number;
 }
 
+/** Identifies an update within its work. */
+interface UpdateId {
+  readonly state: string;
+  readonly key: string;
+  readonly id: string;
+}
+
+/** True if these records show that an update has taken effect. */
+export function wasUpdated(records: readonly EffectRecord[], update: UpdateId): boolean {
+  const prefix = writeName({ kind: "update", id: fingerprint(update) });
+  const isRevision = (name: string) => name.startsWith(prefix) && name.endsWith("-revision");
+  return records.some((one) => isRevision(one.name) && one.value() !== 0);
+}
+
 const CLEAR: Cipher = { encrypt: (bytes) => bytes, decrypt: (bytes) => bytes as Uint8Array };
 
 /**
@@ -27,12 +41,7 @@ export class RecordedUpdate {
   readonly #id: string;
   #tries = 0;
 
-  constructor(
-    writer: StateWriter,
-    records: ResultRecords,
-    update: { readonly state: string; readonly key: string; readonly id: string },
-    cipher = CLEAR,
-  ) {
+  constructor(writer: StateWriter, records: ResultRecords, update: UpdateId, cipher = CLEAR) {
     this.#writer = writer;
     this.#records = records;
     this.#cipher = cipher;

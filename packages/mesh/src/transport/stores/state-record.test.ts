@@ -46,6 +46,10 @@ test("when too many others have written, no process can tell", () => {
   const others = Array.from({ length: 33 }, (_, n) => `o${n}`);
   expect(writeOutcomeOf(after("a", ...others.slice(1)), "a", 1)).toBe(1);
   expect(writeOutcomeOf(after("a", ...others), "a", 1)).toBe("unknown");
+  // The list reaches back to the revision on which the write was conditional.
+  expect(writeOutcomeOf(after("b", ...others), "a", 1, 2)).toBe(false);
+  // The writer has written again since.
+  expect(writeOutcomeOf(after("a", "a", "b"), "a", 1)).toBe("unknown");
 });
 
 test("what is no record is refused", () => {
