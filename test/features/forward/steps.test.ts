@@ -86,7 +86,7 @@ describe("tasks", () => {
       await all.opened;
       return n.at(-1);
     };
-    await mesh.host(Packer, { pack }, { taskConcurrency: 20 });
+    await mesh.host(Packer, { pack }, { taskConcurrency: 32 });
     const task = await mesh.submit(Shop, "run", "order", { tenant: "north" });
     expect(await task.result()).toBe(`${"0123456789".repeat(2)} for north`);
     expect(started).toBe(20);
