@@ -1,5 +1,5 @@
 import { createHmac } from "node:crypto";
-import { agent, entity, state, topic } from "@plexus/core";
+import { agent, currentWork, entity, state, topic } from "@plexus/core";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { testKey, useGateways } from "../../../test/support/gateway.ts";
@@ -140,7 +140,7 @@ test("a signed sender's events, and the work that they cause, belong to its tena
   });
   await mesh.host(Ward, {
     admit: async ({ clinic }) => void (await mesh.submit(Ward, "bed", clinic)),
-    bed: (clinic, { tenant }) => seen.push(`${clinic} for ${tenant}`),
+    bed: (clinic) => seen.push(`${clinic} for ${currentWork().tenant}`),
   });
   async function send(sender: string, clinic: string) {
     const mac = createHmac("sha256", lab.secret).update(JSON.stringify({ clinic })).digest("hex");
