@@ -154,6 +154,20 @@ async def test_an_effect_outlasts_a_cancel_but_not_its_host(host, how, field):
     assert field in host.bodies(FINISH)[0]
 
 
+async def test_an_effect_that_hangs_after_a_cancel_is_ended_too(host, monkeypatch):
+    monkeypatch.setattr("plexus.execution.EFFECT_GRACE_SECONDS", 0.01)
+
+    async def hang(_key):
+        host.canceled.set()
+        await asyncio.Event().wait()
+
+    async def buy(_, context):
+        await context.effect("pay", hang)
+
+    assert "error" in await asyncio.wait_for(host.execute(buy), 5)
+    assert "error" in host.bodies(FINISH)[0]
+
+
 async def test_a_thread_that_waits_for_a_question_does_not_hold_the_response_up(host):
     async def blocking(_, context):
         loop = asyncio.get_running_loop()
