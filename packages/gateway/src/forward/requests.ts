@@ -31,7 +31,7 @@ const Call = z.strictObject({
 
 const FINISH = "/effects/finish";
 /** A wait in one branch of the handler must not keep the other branches from starting theirs. */
-const WAITS = ["/questions", "/sleep", "/tasks"];
+const WAITS = new Set(["/questions", "/sleep", "/tasks"]);
 
 /** Answers what the service asks of its host in one round. */
 export class Requests {
@@ -55,7 +55,7 @@ export class Requests {
       const isModel = path.startsWith("/v1/");
       const body = parseBody(await readBody(request), !isModel);
       // An effect that has begun may still be recorded.
-      const isTaken = path === FINISH || (round.isWaiting && WAITS.includes(path));
+      const isTaken = path === FINISH || (round.isWaiting && WAITS.has(path));
       if (round.refusal && !isTaken) throw round.refusal;
       if (isModel) {
         const { serveModel } = await import("./model-calls.ts");
