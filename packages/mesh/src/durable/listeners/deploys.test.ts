@@ -227,3 +227,56 @@ test("a listener that is deployed again after its rollback repeats no event", as
   await mesh.topics.rewind(Tickets, "triage.sort", "all");
   await expect.poll(() => seen.slice(5).toSorted((a, b) => a - b)).toEqual(upTo(5));
 });
+
+const Parcel = z.object({ town: z.string(), street: z.string(), n: z.number() });
+const byTown = topic("parcels", { schema: Parcel, durable: true, key: (one) => one.town });
+const byStreet = topic("parcels", { schema: Parcel, durable: true, key: (one) => one.street });
+
+/** Leaves these parcels open under one key, and starts a release that has another. */
+async function changeKey(from: typeof byTown, to: typeof byTown, open: [string, string][]) {
+  const [mesh, seen] = [await meshes.join(), [] as number[]];
+  const depot = (on: typeof byTown) => agent("depot", { capabilities: { load: { on } } });
+  const tasks = new Map<number, string>();
+  const old = await mesh.host(depot(from), {
+    load({ n }, { id }) {
+      tasks.set(n, id);
+      throw new MeshError("RATE_LIMITED", "Later.", { details: { retryAfterMs: 600_000 } });
+    },
+  });
+  let count = 0;
+  const send = (town: string, street: string) => mesh.publish(to, { town, street, n: count++ });
+  for (const [town, street] of open) await send(town, street);
+  const postponed = { state: "postponed", waiting: 1 };
+  await expect
+    .poll(() => mesh.topics.stuck(from, "depot.load"))
+    .toMatchObject(upTo(open.length / 2).map(() => postponed));
+  await old.drain();
+  await mesh.host(depot(to), { load: ({ n }) => void seen.push(n) });
+  return { seen, send, end: (n: number) => mesh.tasks.get(tasks.get(n)!).cancel() };
+}
+
+test("after a deploy splits a key, each event waits only for the open ones of its new key", async () => {
+  const { seen, send, end } = await changeKey(byTown, byStreet, [
+    ["Ayr", "High"],
+    ["Ayr", "Mill"],
+  ]);
+  await send("Ayr", "High");
+  await send("Ayr", "Mill");
+  await expect.poll(() => seen).toEqual([1, 3]);
+  await end(0);
+  await expect.poll(() => seen).toEqual([1, 3, 2]);
+});
+
+test("after a deploy joins two keys, their events wait for the tasks of both, and run in order", async () => {
+  const streets = ["High", "Mill", "Mill", "High"];
+  const open = streets.map((street): [string, string] => ["Ayr", street]);
+  const { seen, send, end } = await changeKey(byStreet, byTown, open);
+  await send("Ayr", "Dock");
+  await end(0);
+  await send("Oban", "Pier");
+  await expect.poll(() => seen).toContain(5);
+  await send("Oban", "Pier");
+  await expect.poll(() => seen).toEqual([5, 6]);
+  await end(1);
+  await expect.poll(() => seen).toEqual([5, 6, 2, 3, 4]);
+});

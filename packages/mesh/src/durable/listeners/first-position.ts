@@ -11,7 +11,7 @@ import { HistoryEvidence } from "../../transport/jetstream/history-evidence.ts";
 import { PullRequests, type ConsumerAddress } from "../../transport/pulling/pull-requests.ts";
 import { storesOnly } from "../../transport/streams/existing-stream.ts";
 import { Streams } from "../../transport/streams/streams.ts";
-import type { Origin, Progress } from "./position.ts";
+import { hashKey, type Origin, type Progress } from "./position.ts";
 import { announcements, listenerNamed, type ListenerSubscription } from "./subscription.ts";
 
 const LOOK_MS = 250;
@@ -43,7 +43,9 @@ export async function originOf(subscription: ListenerSubscription): Promise<Orig
   const notes = topics.store.skipped(on.topic.name, "*");
   const subjects = config.subjects?.filter((one) => one !== notes); // a mirror has none
   const filtered = !storesOnly({ ...config, subjects }, subject);
-  return { stream, subject, filtered, filters: filters.includes(subject) ? [] : filters };
+  const { key } = on.topic;
+  const keys = { hasKeyFunction: key !== undefined, ...(key && { keyedBy: hashKey(String(key)) }) };
+  return { stream, subject, filtered, filters: filters.includes(subject) ? [] : filters, ...keys };
 }
 
 /** The narrowest filter that covers all these filters of one topic. */

@@ -10,6 +10,7 @@ import {
 import { unlessConflict } from "../../base/expected-errors.ts";
 import { isTransientWriteError } from "../../runtime/retry-until-decided.ts";
 import { assertCanFetch } from "../../transport/connection/permission-probe.ts";
+import { withNewKeys } from "./changed-keys.ts";
 import { Dispatcher } from "./dispatcher.ts";
 import { firstProgress, originOf, replacedConsumers } from "./first-position.ts";
 import { PositionLog } from "./position-log.ts";
@@ -199,8 +200,7 @@ export class Listener {
   /** Reads the stored position, and creates it or adapts it to this host's contract. */
   async #position(log: PositionLog, signal?: AbortSignal): Promise<Position> {
     const stored = await readOrInherit(this.#subscription, log, signal);
-    const hasKeyFunction = this.#subscription.on.topic.key !== undefined;
-    const origin = { ...(await originOf(this.#subscription)), hasKeyFunction };
+    const origin = await originOf(this.#subscription);
     if (stored?.progress.stream !== origin.stream) {
       const isStreamNew = (await this.#streamBorn()) !== this.#born;
       const progress = await firstProgress(this.#subscription, origin, isStreamNew, async () => {
@@ -210,10 +210,19 @@ export class Listener {
       await log.commit([["begin", progress]]);
       return new Position(progress);
     }
-    const { subject, filters = [] } = stored.progress;
+    const { subject, filters = [], hasKeyFunction, keyedBy } = stored.progress;
+    if (
+      hasKeyFunction !== origin.hasKeyFunction ||
+      (hasKeyFunction && keyedBy !== origin.keyedBy)
+    ) {
+      const position = await withNewKeys(this.#subscription, stored, signal);
+      position.apply(["progress", origin]);
+      await log.replace(position);
+      return position;
+    }
     const selectsOthers =
       subject !== origin.subject || filters.join(" ") !== origin.filters?.join(" ");
-    if (selectsOthers || hasKeyFunction !== stored.progress.hasKeyFunction) {
+    if (selectsOthers) {
       const change: Change = ["progress", origin];
       await log.commit([change]);
       stored.apply(change);

@@ -16,6 +16,8 @@ export interface Origin {
   readonly filters?: readonly string[];
   /** True if only a process with the contract can compute keys. Release 0.5.0 does not say. */
   readonly hasKeyFunction?: boolean;
+  /** The hash of that function's source text. Release 0.9.0 does not say. */
+  readonly keyedBy?: number;
 }
 
 /** An operator's request to skip the waiting events up to a sequence, of one key or of all. */
@@ -63,7 +65,10 @@ export interface OpenTask {
   readonly successor?: string;
   /** The task's events, unless that is just the first entry of its key. That entry stands for the task in any case. */
   readonly span?: Span;
-  /** Present if the task is a retried dead letter. It has an entry of its own, and takes turns with the events of `key`. */
+  /**
+   * Present if the task is a retried dead letter, or if a deploy has joined its key to another. It
+   * has an entry of its own, and takes turns with the events of `key`.
+   */
   readonly retry?: { readonly key: number; readonly waits: boolean };
 }
 
@@ -214,12 +219,12 @@ export class Position {
   }
 
   /** The changes that make a retried dead letter one of its key's next events. */
-  retry(key: number, sequence: number, task: OpenTask): Change[] {
+  retry(key: number, sequence: number, task: OpenTask, waits = true): Change[] {
     const entry = -(2 ** 48) - hashKey(task.id); // below the keys of malformed events
     if (this.keys.has(entry)) return [];
     return [
       ["add", entry, [sequence]],
-      ["task", entry, { ...task, retry: { key, waits: true } }],
+      ["task", entry, { ...task, retry: { key, waits } }],
     ];
   }
 
