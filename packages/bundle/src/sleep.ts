@@ -17,5 +17,7 @@ import { currentWork, sleep as wait } from "@plexus/core";
 export async function sleep(ms: number, signal?: AbortSignal): Promise<void> {
   await wait(ms, signal);
   // Plexus's own backoffs use the plain timer, because a retry must not make a loop a tick.
-  currentWork().request?.slept(ms);
+  // Only a task has a ledger. The sleep of a handler that it calls does not make a tick either.
+  const { handler } = currentWork();
+  if (handler?.ledger) handler.slept(ms);
 }

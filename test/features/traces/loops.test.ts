@@ -196,6 +196,33 @@ test("a listener whose graph sleeps before it sends the next tick is no loop", a
   await expect.poll(async () => (await mesh.tasks.search()).counts).toMatchObject({ completed: 5 });
 });
 
+test("a loop pauses although a call handler or a subscriber on its way sleeps", async () => {
+  const mesh = await meshes.join();
+  const Relay = agent("relay", { capabilities: { pass: { input: z.number(), output: z.void() } } });
+  await mesh.host(Relay, {
+    pass: (n) => sleep(100).then(async () => void (await mesh.submit(Miner, "dig", n + 1))),
+  });
+  await mesh.subscribe(Asks, ({ n }) =>
+    sleep(100).then(() => mesh.publish(Bids, { lane: 0, n: n + 1 })),
+  );
+  await mesh.host(Miner, {
+    async dig(n) {
+      if (n === 1) await pauseAfter(mesh, 1);
+      await mesh.get(Relay).pass(n);
+    },
+  });
+  await mesh.host(seller(), {
+    async answer(bid, context) {
+      if (bid.n === 1) await pauseAfter(mesh, 1);
+      context.emit(Asks, bid);
+    },
+  });
+  await mesh.submit(Miner, "dig", 0);
+  await mesh.publish(Bids, { lane: 0, n: 0 });
+  const ways = async () => (await pausedLoops(mesh)).map(({ way }) => way).toSorted();
+  await expect.poll(ways).toEqual(["miner.dig", "seller.answer"]);
+});
+
 test("agents that answer each other pause, although they sleep and tick in between", async () => {
   const mesh = await meshes.join();
   await mesh.host(Buyer, {

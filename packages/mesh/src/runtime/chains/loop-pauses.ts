@@ -58,7 +58,7 @@ export class LoopPauses {
       const text = `The work has come round a loop of the stopped cascade ${id}, but may also serve another cascade. A retry handles it.`;
       return new MeshError("CONFLICT", text, { retryable: false });
     }
-    const text = `A loop is paused after ${limit} returns. Continue it with plexus task continue '${id}', or stop it with plexus task cancel --cascade. A tick that should run forever waits with Plexus's sleep().`;
+    const text = `A loop is paused after ${limit} returns. Continue it with plexus task continue '${id}', or stop it with plexus task cancel --cascade. A listener or a task that should tick forever waits in its own handler with Plexus's sleep(), not with setTimeout.`;
     const paused = { id, way: way.join(" → "), returns: limit };
     if (this.#paused.get(id)?.loop.returns !== limit)
       this.#runtime.log.warn({ loop: paused }, text);
