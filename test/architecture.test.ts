@@ -331,6 +331,8 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     "trust/decisions": ["trust/identity", ...MESH_BASE],
     "data/workspace": ["data/partitions", ...MESH_BASE],
     "durable/entities": [
+      "messaging/topics",
+      "transport/streams",
       "runtime/chains",
       "runtime/parts",
       "data/journals",

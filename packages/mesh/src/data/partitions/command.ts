@@ -20,6 +20,8 @@ export interface SentCommand {
   readonly input?: Uint8Array;
   /** The input's fingerprint, if the caller chose the command's id. It is also sent when the caller asks for the outcome. */
   readonly print?: string | undefined;
+  /** True if a sender outside tasks has stated the id, which the owner then remembers for a day. */
+  readonly isStated?: boolean | undefined;
 }
 
 /** A received command, which must be executed exactly once. */
@@ -43,7 +45,8 @@ export function encodeInput(input: unknown): Uint8Array {
 }
 
 /** The payload of a command. */
-export function commandPayload({ id, after, input, print }: SentCommand): Uint8Array {
+export function commandPayload({ id, after, input, print, isStated }: SentCommand): Uint8Array {
+  if (isStated) return lasting(encodePayload([id, after, input, print ?? null, true]));
   if (print !== undefined) return lasting(encodePayload([id, after, input ?? null, print]));
   return lasting(encodePayload(input === undefined ? [id, after] : [id, after, input]));
 }
@@ -71,11 +74,12 @@ export function executionOf({ id, input, print }: SentCommand): string {
 export function readSentCommand(envelope: Pick<Envelope, "value">): SentCommand {
   const { value } = envelope;
   if (Array.isArray(value)) {
-    const [id, after, input, given] = value as unknown[];
+    const [id, after, input, given, stated] = value as unknown[];
     if (typeof id === "string" && typeof after === "number") {
       const print = typeof given === "string" ? given : undefined;
       if (value.length === 2 || (input === null && print)) return { id, after, print };
-      if (input instanceof Uint8Array) return { id, after, input, print };
+      if (input instanceof Uint8Array)
+        return { id, after, input, print, isStated: stated === true };
     }
   }
   throw new MeshError("BAD_MESSAGE", "Not a command: its payload is not [id, after, input].");

@@ -179,6 +179,16 @@ export class ActiveKey {
     throw new MeshError("NO_TASK", text, { details: { executed: true } });
   }
 
+  /** Reads the record of a command, if it is the first that the key has executed after a version. */
+  async recordedAfter(version: number, id: string): Promise<CommandRecord | undefined> {
+    const found = await nextMessage(this.log.source(this.token), version + 1);
+    if (found === undefined) return undefined;
+    const record = readCommand(found.data);
+    if (record.id === id) return this.#clear(record);
+    // The record of a command that could not begin has no link, and has not raised the version.
+    return record.previous === undefined ? this.recordedAfter(found.sequence, id) : undefined;
+  }
+
   /** Appends a record, and then makes `state` the key's state. Rejects as {@link PartitionLog.append} does. */
   async append(
     record: Omit<CommandRecord, "epoch">,

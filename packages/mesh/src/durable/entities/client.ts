@@ -83,6 +83,7 @@ interface Called {
   readonly key: string;
   readonly input?: Uint8Array;
   readonly print: string | undefined;
+  readonly isStated?: boolean | undefined;
 }
 
 /** A durable command, with the fields of its envelope that its sender chooses. */
@@ -150,7 +151,8 @@ export class EntityCaller {
       history: (options) => past().history(options),
     } satisfies EntityHistory;
     for (const name of this.#routes.keys()) {
-      const call = async (input: unknown, options?: CommandOptions): Promise<unknown> => {
+      const call = async (input: unknown, given?: CommandOptions): Promise<unknown> => {
+        const options = this.#marked(given);
         const once = this.#once(name, options?.id);
         if (once === undefined) return this.#direct(() => this.#execute(name, key, input, options));
         const route = this.#routes.get(name)!;
@@ -189,10 +191,16 @@ export class EntityCaller {
         );
       };
       call.send = (input: unknown, options?: SendOptions): Promise<SentCommandHandle<unknown>> =>
-        this.#send(name, key, input, options);
+        this.#send(name, key, input, this.#marked(options));
       client[name] = call;
     }
     return client;
+  }
+
+  /** Marks an id that is stated outside tasks. A task records its commands itself. */
+  #marked(options: CommandOptions | undefined): CommandOptions | undefined {
+    if (options?.id === undefined || currentScope()?.executesTask) return options;
+    return makesOwnIds(this.#entity) ? options : { ...options, isStated: true };
   }
 
   #account(command: string): void {
@@ -255,6 +263,7 @@ export class EntityCaller {
       key,
       input: encodeInput(input),
       print: this.#print(name, input, options),
+      isStated: options?.isStated,
     };
     const contentType = options?.contentType ?? this.#contentType(name, input);
     const after = this.#lastSent(this.#partition(key));
@@ -344,11 +353,17 @@ export class EntityCaller {
     js.history(store.commands).saw({ sequence });
   }
 
-  async #enqueue(name: string, key: string, input: unknown, options: SendOptions) {
-    const { id = newId(), timeout = SEND_TIMEOUT_MS } = options;
+  async #enqueue(name: string, key: string, input: unknown, options: CommandOptions) {
+    const { id = newId(), isStated, timeout = SEND_TIMEOUT_MS } = options;
     const untilMs = nowMs() + toMs(timeout);
     const print = this.#print(name, input, options);
-    const command = { id: validateCommandId(id), after: 0, input: encodeInput(input), print };
+    const command = {
+      id: validateCommandId(id),
+      after: 0,
+      input: encodeInput(input),
+      print,
+      isStated,
+    };
     const contentType = this.#contentType(name, input);
     const lineage = this.#services.runtime.chains.inherit(currentWork(), this.#entity.name, name);
     if (this.#sending >= MAX_SENDING) {

@@ -27,7 +27,7 @@ import {
   type EntityContext,
 } from "../../runtime/attempts/command-scope.ts";
 
-import type { Outcome } from "../../data/partitions/record.ts";
+import type { CommandRecord, Outcome } from "../../data/partitions/record.ts";
 import { isMoved, moved } from "../../data/partitions/partition-log.ts";
 import type { Execution } from "../../data/partitions/in-flight.ts";
 import { isUnknownField, parseInput } from "../../base/dropped-fields.ts";
@@ -36,6 +36,7 @@ import { orCanceled } from "../../runtime/deadline.ts";
 import { sendersId, type CommandLetters } from "./command-letters.ts";
 import type { OpenCommand } from "./postponed-commands.ts";
 import { runHandler } from "../../runtime/attempts/run-handler.ts";
+import type { StatedCommands } from "./stated-commands.ts";
 import { Postponed, StoredAttempts, type Admission } from "./stored-attempts.ts";
 
 /** A handler with its types erased. */
@@ -45,6 +46,7 @@ export type CommandHandler = (input: unknown, context: EntityContext) => unknown
 export interface ExecutionContext extends KeyContext {
   readonly handlers: ReadonlyMap<string, CommandHandler>;
   readonly letters: CommandLetters;
+  readonly stated: StatedCommands;
   /** The long-running commands, which continue here even if the partition moves. */
   readonly slow: Map<Execution, SlowCommand>;
   /** Set while the broker refuses to store the record of a durable command that has run. */
@@ -67,8 +69,10 @@ export async function executeOnce(
   admission?: Admission,
 ): Promise<Outcome> {
   const { command } = arrived;
-  if (active.remembers(command.id)) {
-    const known = await active.recorded(command.id);
+  let known: CommandRecord | undefined;
+  if (active.remembers(command.id)) known = await active.recorded(command.id);
+  else if (command.isStated || !command.input) known = await context.stated.find(active, command);
+  if (known) {
     if (isSameInput(known.print, command.print)) return known.outcome;
     const text = `Key ${quote(active.key)} of ${context.entity} has executed a command ${quote(command.id)} with another input. Give this input another id.`;
     const details = { id: command.id, key: active.key };

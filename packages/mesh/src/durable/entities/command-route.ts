@@ -9,6 +9,8 @@ export interface CommandOptions {
   readonly id?: string;
   /** Accepts the outcome recorded for `id` even if its input was different. By default, a different input is refused with `CONFLICT`. */
   readonly anyInput?: boolean;
+  /** @internal See `SentCommand`. */
+  readonly isStated?: boolean;
   /** @internal Tells the owner of a thread which requests belong to one call. */
   readonly ticket?: number | undefined;
   /** @internal Whether the caller's time is up, so that it will not resend the command under its ticket. */

@@ -14,6 +14,7 @@ import type { Outcome } from "../../data/partitions/record.ts";
 import { isMoved, moved } from "../../data/partitions/partition-log.ts";
 import type { Execution } from "../../data/partitions/in-flight.ts";
 import type { CommandLetters } from "./command-letters.ts";
+import type { StatedCommands } from "./stated-commands.ts";
 
 const SWEEP_MS = 1_000;
 /** A command that has run for this long is finished here even if its partition moves. */
@@ -23,6 +24,7 @@ const SLOW_MS = 200;
 export class EntityPartition extends HostedPartition implements LaneContext {
   readonly handlers: ReadonlyMap<string, CommandHandler>;
   readonly letters: CommandLetters;
+  readonly stated: StatedCommands;
   unrecorded: ExecutionContext["unrecorded"];
   readonly keys: ActiveKeys;
   readonly slow = new Map<Execution, SlowCommand>();
@@ -36,6 +38,7 @@ export class EntityPartition extends HostedPartition implements LaneContext {
     host: PartitionContext,
     handlers: ReadonlyMap<string, CommandHandler>,
     letters: CommandLetters,
+    stated: StatedCommands,
     passivateMs: number,
     partition: number,
     epoch: number,
@@ -43,6 +46,7 @@ export class EntityPartition extends HostedPartition implements LaneContext {
     super(host, partition, epoch);
     this.handlers = handlers;
     this.letters = letters;
+    this.stated = stated;
     this.keys = new ActiveKeys(this, passivateMs);
   }
 

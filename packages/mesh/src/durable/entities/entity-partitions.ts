@@ -5,6 +5,7 @@ import { EntityPartition } from "./entity-partition.ts";
 import type { PartitionMaker } from "../../data/partitions/hosted-partition.ts";
 import { pastOf } from "./history.ts";
 import { CommandLetters } from "./command-letters.ts";
+import { StatedCommands } from "./stated-commands.ts";
 
 /** Returns the factory for an entity's partitions. Throws `INVALID_CONTRACT` if a command has no handler. */
 export function entityPartitions(
@@ -21,12 +22,16 @@ export function entityPartitions(
   );
   const passivateMs = toMs(passivateAfter);
   let letters: CommandLetters;
+  let stated: StatedCommands;
   return {
     lasting: false,
     outlivesLease: true,
     stateAt: ({ services, contract }, key, at) => pastOf(services, contract, key).at(at),
-    hostedBy: (host) => void (letters = new CommandLetters(host)),
+    hostedBy(host) {
+      letters = new CommandLetters(host);
+      stated = new StatedCommands(host);
+    },
     make: (host, partition, epoch) =>
-      new EntityPartition(host, byName, letters, passivateMs, partition, epoch),
+      new EntityPartition(host, byName, letters, stated, passivateMs, partition, epoch),
   };
 }

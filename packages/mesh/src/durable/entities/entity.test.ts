@@ -278,7 +278,7 @@ describe("a durable command", () => {
     const mesh = await meshes.join();
     await hostAccounts(mesh);
     const ada = mesh.get(Account, "ada");
-    const sent = await ada.deposit.send(deposit("first"), { id: "first" });
+    const sent = await ada.deposit.send(deposit("first"));
     await sent.result();
     for (let i = 0; i < 1_300; i += 100) {
       // A window at a time.

@@ -1,15 +1,13 @@
 import { isMeshError, statedLimits, type Topic } from "@plexus/core";
-import { nowMs } from "../../base/clock.ts";
-import { isRefusal } from "../../runtime/retry-until-decided.ts";
 import { storedIds } from "../../transport/jetstream/stored-ids.ts";
-import { ID_MEMORY_MS, IdStore, digest } from "../../transport/stores/id-store.ts";
+import { ID_MEMORY_MS, digest } from "../../transport/stores/id-store.ts";
 import { GroupCommit } from "../../transport/streams/group-commit.ts";
+import { IdAccess } from "./id-access.ts";
 import { ifAllowed } from "./if-allowed.ts";
 import type { ReusedIds } from "./reused-ids.ts";
 import type { TopicServices } from "./services.ts";
 
 const ANNOUNCED = new Uint8Array(0);
-const REFUSED_MS = 600_000; // the broker logs each refusal, so the next attempt waits this long
 
 interface Stated {
   readonly id: string;
@@ -26,42 +24,34 @@ export class StatedIds {
   readonly #services: TopicServices;
   readonly #topic: Topic;
   readonly #reused: ReusedIds;
-  readonly #store: IdStore;
+  readonly #ids: IdAccess;
   readonly #announcements: GroupCommit;
   readonly #confirmations: GroupCommit;
   readonly #confirming = new Set<Promise<unknown>>();
-  #refusedUntilMs = -Infinity;
 
   constructor(services: TopicServices, topic: Topic, reused: ReusedIds) {
-    const { link, subjects } = services.runtime;
+    const { link } = services.runtime;
     this.#services = services;
     this.#topic = topic;
     this.#reused = reused;
-    this.#store = new IdStore(link, subjects.mesh);
-    this.#announcements = new GroupCommit(link, services.js, this.#store.stream);
-    this.#confirmations = new GroupCommit(link, services.js, this.#store.stream);
+    const loss = () =>
+      `Topic ${topic.name} remembers the ids of this process's events for only ${services.store.dedupeMs(topic) / 1_000} s`;
+    this.#ids = new IdAccess(services, loss);
+    this.#announcements = new GroupCommit(link, services.js, this.#ids.store.stream);
+    this.#confirmations = new GroupCommit(link, services.js, this.#ids.store.stream);
   }
 
   /** Announces the ids of these events, and says of each whether the open topic has stored it. */
   async announce(events: readonly Stated[]): Promise<boolean[]> {
     if (!this.#isUsed) return [];
-    const open = () => this.#store.open().then(() => true);
-    try {
-      if (await ifAllowed(this.#services, `STREAM.INFO.${this.#store.stream}`, open))
-        return await Promise.all(events.map((event) => this.#isRepeat(event)));
-      this.#refused("An admin allows it with plexus auth push.");
-    } catch (error) {
-      this.#store.forget();
-      if (!isRefusal(error)) throw error;
-      this.#refused(error.message);
-    }
-    return [];
+    const announce = () => Promise.all(events.map((event) => this.#isRepeat(event)));
+    return (await this.#ids.use(announce)) ?? [];
   }
 
   /** Records in the background that an event is stored. If that fails, a repeat searches the topic. */
   confirm({ id, subject }: Stated): void {
     if (!this.#isUsed) return;
-    const record = this.#store.subject(this.#topic.name, id);
+    const record = this.#ids.store.subject(this.#topic.name, id);
     const write = this.#confirmations
       .publish(record, Buffer.from(digest(subject)))
       .catch(() => undefined)
@@ -76,13 +66,13 @@ export class StatedIds {
   get #isUsed(): boolean {
     if (statedLimits(this.#topic.durable!).includes("dedupeMs")) return false;
     const windowMs = this.#services.store.dedupeMs(this.#topic);
-    return windowMs < ID_MEMORY_MS && nowMs() >= this.#refusedUntilMs;
+    return windowMs < ID_MEMORY_MS && !this.#ids.isRefused;
   }
 
   async #isRepeat({ id, subject }: Stated): Promise<boolean> {
     const { js, store } = this.#services;
     const topic = this.#topic;
-    const record = this.#store.subject(topic.name, id);
+    const record = this.#ids.store.subject(topic.name, id);
     try {
       await this.#announcements.publish(record, ANNOUNCED, { expect: { sequence: 0 } });
       return false;
@@ -90,7 +80,10 @@ export class StatedIds {
       if (!isMeshError(error, "CONFLICT")) throw error;
     }
     const { stream } = store.source(topic);
-    const [found, info] = await Promise.all([js.last(this.#store.stream, record), js.info(stream)]);
+    const [found, info] = await Promise.all([
+      js.last(this.#ids.store.stream, record),
+      js.info(stream),
+    ]);
     if (found === undefined) return false;
     // A confirmation that is older than the stream is about an event that the broker has lost.
     if (found.data.length > 0 && found.storedAt >= Date.parse(info.created)) {
@@ -104,13 +97,5 @@ export class StatedIds {
     if ((await ifAllowed(this.#services, `STREAM.MSG.GET.${stream}`, search))?.has(id)) return true;
     await js.publish(record, ANNOUNCED); // a further search begins here
     return false;
-  }
-
-  #refused(remedy: string): void {
-    const { runtime, store } = this.#services;
-    const topic = this.#topic.name;
-    const text = `Topic ${topic} remembers the ids of this process's events for only ${store.dedupeMs(this.#topic) / 1_000} s, because the broker refuses it stream ${this.#store.stream}. ${remedy}`;
-    if (this.#refusedUntilMs === -Infinity) runtime.log.warn({ topic }, text);
-    this.#refusedUntilMs = nowMs() + REFUSED_MS;
   }
 }

@@ -7,7 +7,7 @@ import { LazyStore } from "./lazy-store.ts";
 export const ID_MEMORY_MS = 86_400_000;
 const NS_PER_MS = 1_000_000;
 
-/** The stream with one record for each event id that a publisher has stated, in any topic. */
+/** The stream with one record for each id that a sender has stated, of an event or a command. */
 export class IdStore extends LazyStore {
   readonly stream: string;
   readonly #subjects: Subjects;
@@ -18,7 +18,10 @@ export class IdStore extends LazyStore {
     this.#subjects = createSubjects(mesh);
   }
 
-  /** The subject of an id's record. It has a hash, because all publishers may read the stream. */
+  /**
+   * The subject of an id's record. It has a hash, because all publishers may read the stream.
+   * @param topic the name of a topic, or `=` and that of an entity
+   */
   subject(topic: string, id: string): string {
     return this.#subjects.statedId(topic.replaceAll(".", "+"), digest(id));
   }

@@ -67,7 +67,9 @@ export async function provision(
     mesh.isolate({ agents: named("tasks"), entities: named("records"), signal }),
     signal,
   );
-  await raceSignal(createAll(session, stores, signal), signal);
+  const hasEntity = roles.some(({ grants }: Role) => grants.some(({ kind }) => kind === "entity"));
+  const hasIds = hasEntity || named("topic").length > 0;
+  await raceSignal(createAll(session, stores, hasIds, signal), signal);
   if (!options.keep) return;
   const keeper = new AbortController();
   keepers.get(session)?.abort();
@@ -126,6 +128,7 @@ function stateOf(runtime: Runtime, { name, storage = "file" }: Store): StateStor
 async function createAll(
   session: Session,
   stores: readonly Store[],
+  hasIds: boolean,
   signal: AbortSignal,
 ): Promise<void> {
   const js = ownRequests(session.requireOpen());
@@ -143,10 +146,9 @@ async function createAll(
       signal.throwIfAborted();
       if (kind === "letters") await createLetters(session, name);
     }
-    // A publisher warns if this stream has found no room, and publishes without it.
+    // Publishers and entities warn if this stream has found no room, and work without it.
     const { link, subjects } = session.requireOpen();
-    if (stores.some(({ kind }) => kind === "topic"))
-      await new IdStore(link, subjects.mesh).open().catch(ignoring("LIMIT_EXCEEDED"));
+    if (hasIds) await new IdStore(link, subjects.mesh).open().catch(ignoring("LIMIT_EXCEEDED"));
   } finally {
     js.close();
   }

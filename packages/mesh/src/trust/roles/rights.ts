@@ -240,11 +240,12 @@ export function permitScans(allow: AllowedSubjects, { right, kind, name, letters
   if (right === "reads" || right === "deadLetters") allow.consume(stream("results"), `${root}.>`);
 }
 
-/** Lets a publisher record the ids that it states. It publishes without this too, as 0.9.0 did. */
+/** Lets a publisher or an entity's host record stated ids. Both work without this, as in 0.9.0. */
 export function permitIds(allow: AllowedSubjects, grant: Grant): void {
-  if (grant.right !== "publishes" || !grant.durable) return;
+  const hostsEntity = grant.right === "hosts" && grant.kind === "entity";
+  if (!hostsEntity && (grant.right !== "publishes" || !grant.durable)) return;
   for (const verb of ["STREAM.INFO", "STREAM.MSG.GET"]) allow.request(verb, `${allow.mesh}-ids`);
-  allow.publish(`${allow.mesh}.id.${oneToken(grant)}.*`);
+  allow.publish(`${allow.mesh}.id.${hostsEntity ? "=" : ""}${oneToken(grant)}.*`);
 }
 
 function submit(allow: AllowedSubjects, grant: Grant): void {
