@@ -3,6 +3,7 @@ import {
   Runner,
   Usage,
   invokeFunctionTool,
+  type ComputerTool,
   type Editor,
   type FunctionTool,
   type RunContext,
@@ -14,9 +15,10 @@ import { recordingPlace } from "./effect-scope.ts";
 import { inThisTrace } from "./openai-model.ts";
 import { tracked } from "./run-context.ts";
 
-/** Wraps a function, shell or patch tool of OpenAI's SDK, so that a scope records its executions. */
+/** Wraps a function, shell, patch or computer tool of OpenAI's SDK, so that a scope records its executions. */
 export async function toolOf(tool: Tool): Promise<Tool> {
   if (tool.type === "function") return functionToolOf(tool);
+  if (tool.type === "computer") patchComputer(tool);
   if (tool.type === "apply_patch") return { ...tool, editor: editorOf(tool.name, tool.editor) };
   if (tool.type !== "shell" || tool.shell === undefined) return tool;
   return { ...tool, shell: shellOf(tool.name, tool.shell) };
@@ -32,6 +34,39 @@ function editorOf(name: string, editor: Editor): Editor {
     updateFile: (patch, run) => recordedAction(name, patch, () => editor.updateFile(patch, run)),
     deleteFile: (patch, run) => recordedAction(name, patch, () => editor.deleteFile(patch, run)),
   };
+}
+
+const ACTIONS = new Set([
+  "click",
+  "doubleClick",
+  "drag",
+  "keypress",
+  "move",
+  "scroll",
+  "type",
+  "wait",
+]);
+const computerTools = new WeakSet<ComputerTool>();
+
+/**
+ * Records the actions on a computer that was given as an object. A computer that the tool creates
+ * is new in each attempt, and needs them again. The SDK puts that one into `tool.computer` during
+ * a run, so only the first look at a tool tells the two apart.
+ */
+function patchComputer(tool: ComputerTool): void {
+  if (computerTools.has(tool)) return;
+  computerTools.add(tool);
+  if (!("screenshot" in tool.computer)) return;
+  tool.computer = new Proxy(tool.computer, {
+    get(computer, member: string) {
+      const value: unknown = Reflect.get(computer, member);
+      if (typeof value !== "function") return value;
+      const method = value.bind(computer) as (...given: unknown[]) => Promise<unknown>;
+      if (!ACTIONS.has(member)) return method;
+      return (...given: unknown[]) =>
+        recordedAction(tool.name, member, async () => void (await method(...given)));
+    },
+  });
 }
 
 /** The SDK gives a shell or an editor no call id, so the action's content names its record. */

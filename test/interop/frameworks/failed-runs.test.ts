@@ -4,10 +4,12 @@ import {
   RunContext,
   Usage,
   applyPatchTool,
+  computerTool,
   setTraceProcessors,
   setTracingDisabled,
   shellTool,
   tool,
+  type Computer,
   type Model,
   type Shell,
 } from "@openai/agents";
@@ -175,6 +177,39 @@ test("a shell command that needs approval runs once it is approved", async () =>
 });
 
 const ignore = async () => undefined;
+
+test.each([
+  ["repeats no action on a computer that stays", false, [["a", "a", "b"]]],
+  [
+    "repeats the actions on a computer that is created anew",
+    true,
+    [
+      ["a", "a", "b"],
+      ["a", "a", "b"],
+    ],
+  ],
+])("a retry %s", async (_, isCreated, expected) => {
+  const typed: string[][] = [];
+  const create = (): Computer => {
+    const own: string[] = [];
+    typed.push(own);
+    const mouse = { click: ignore, doubleClick: ignore, drag: ignore, move: ignore };
+    const rest = { scroll: ignore, keypress: ignore, wait: ignore, screenshot: () => "AAAA" };
+    return { ...mouse, ...rest, type: (text) => void own.push(text) };
+  };
+  const tools = [computerTool({ computer: isCreated ? create : create() })];
+  const agent = clerk(undefined, { tools });
+  const model = vi.spyOn(agent.model as Model, "getResponse");
+  for (const [at, text] of ["a", "a", "b"].entries()) {
+    const call = { type: "computer_call", callId: `c${at}`, action: { type: "type", text } };
+    const output = [{ ...call, status: "completed" }];
+    model.mockResolvedValueOnce({ usage: new Usage(), output } as never);
+  }
+  model.mockRejectedValueOnce(Object.assign(new Error("Unavailable."), { status: 503 }));
+  const options = { runner, limits: false as const, retry: QUICK };
+  await using hosted = await hostAgent(await meshes.join(), "clerk", agent, options);
+  expect([await hosted.run("Go."), typed]).toEqual(["Done.", expected]);
+});
 
 test("the SDK traces a hosted run only if its runner asks for that", async () => {
   const traced: string[] = [];
