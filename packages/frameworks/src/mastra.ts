@@ -6,6 +6,7 @@ import { hostDriven, promptOf, wrongAgent, type Driver } from "./host.ts";
 import type { HostAgentOptions, HostedAgent } from "./host.ts";
 import { recordingPlace, type EffectScope } from "./effect-scope.ts";
 import { STREAM } from "./language-model.ts";
+import { patchMemory, recordTurnIn } from "./mastra-memory.ts";
 import { toolsIn, type Options, type Step } from "./mastra-tools.ts";
 import { afterFirstChunk, either, foreignCall } from "./model-call.ts";
 import type { RunKey } from "./recording.ts";
@@ -67,6 +68,8 @@ function patch(given: MastraAgent): void {
     };
     Object.assign(agent, { [method]: own });
   }
+  const getMemory = agent.getMemory.bind(agent);
+  agent.getMemory = (options) => getMemory(options).then(patchMemory);
   const listAgents = agent.listAgents.bind(agent);
   const marked = <All extends object>(all: All): All => (Object.values(all).forEach(patch), all);
   agent.listAgents = (options) => {
@@ -84,7 +87,9 @@ async function optionsIn(scope: EffectScope, agent: Agent, options: Options): Pr
     ...options,
     abortSignal: either(scope.recording.signal, abortSignal),
     requireToolApproval: false,
+    savePerStep: false, // each replay would store the steps again
     async prepareStep(step) {
+      recordTurnIn(scope, step);
       const own = (await prepareStep?.(step)) || {};
       const model = own.model
         ? await agent.getModel({ modelConfig: own.model as never })

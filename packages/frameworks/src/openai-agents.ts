@@ -17,6 +17,7 @@ import type { HostAgentOptions, HostedAgent } from "./host.ts";
 import { recordingPlace } from "./effect-scope.ts";
 import { either } from "./model-call.ts";
 import { modelOf } from "./openai-model.ts";
+import { withQueuedWrites } from "./openai-session.ts";
 import { toolOf } from "./openai-tool.ts";
 import { errorOf, tripwireIn, type Tripwire } from "./openai-tripwire.ts";
 import type { RunKey } from "./recording.ts";
@@ -108,10 +109,11 @@ export async function recordedRun(
   const context = run.context instanceof RunContext ? run.context : new RunContext(run.context);
   const all = { ...run, context, signal: either(scope.recording.signal, run.signal) };
   const data = tracked(context.context, scope.recording);
-  const runFrom = async (from: typeof next): Promise<Stop> => {
+  const runFrom = async (from: typeof next, writes: (() => unknown)[]): Promise<Stop> => {
+    const own = { ...all, ...(run.session && { session: withQueuedWrites(run.session, writes) }) };
     const result = onText
-      ? await runner.run(agent, from, { ...all, stream: true })
-      : await runner.run(agent, from, all);
+      ? await runner.run(agent, from, { ...own, stream: true })
+      : await runner.run(agent, from, own);
     if ("completed" in result) {
       for await (const text of result.toTextStream()) onText!(text);
       await result.completed;
@@ -124,15 +126,17 @@ export async function recordedRun(
   for (;;) {
     const from: typeof next = next;
     let [ran, tripped]: [boolean, unknown] = [false, undefined];
-    const end: Stop = await scope.stretch(async () => {
+    const end: Stop = await scope.stretch(async (stretch) => {
       ran = true;
       const changed = data.watch();
-      const stop = await runFrom(from).catch((error: unknown) => {
+      const writes: (() => unknown)[] = [];
+      const stop = await runFrom(from, writes).catch((error: unknown) => {
         const tripwire = tripwireIn(error);
         if (tripwire === undefined) throw isAgentsOwn(error) ? markFinal(error) : error;
         tripped = error;
         return { tripwire };
       });
+      for (const write of writes) await stretch.effect("session", async () => void (await write()));
       return { ...stop, changes: changed() };
     });
     if (!ran) data.apply(end.changes ?? changesInState(end, context));
