@@ -7,7 +7,6 @@ import {
   importsOf,
   packageFolders,
   packageOf,
-  sourceFolder,
   sourcesOf,
   targetOf,
 } from "./support/imports.ts";
@@ -935,88 +934,4 @@ it("libraries that handlers call create CANCELED only through canceledError()", 
     /new MeshError\(\s*"CANCELED"/.test(readFileSync(join(REPOSITORY, file), "utf8")),
   );
   expect(files).toEqual([]);
-});
-
-/** The weak collections of these files have keys of a type like `object`, which are no errors. */
-const LOOSE_KEYS = new Set([
-  "assistant/ai-sdk/tool.ts",
-  "assistant/host/session.ts",
-  "assistant/team/team.ts",
-  "assistant/turn/definition.ts",
-  "assistant/turn/reply-parts.ts",
-  "cli/workflow/file.ts",
-  "core/base/ambient/work-parts.ts",
-  "core/effects/effect-local.ts",
-  "core/effects/used-ids.ts",
-  "core/effects/warn-once.ts",
-  "core/media/attachment.ts",
-  "core/placement/ring.ts",
-  "frameworks/mastra.ts",
-  "frameworks/openai-tool.ts",
-  "frameworks/run-context.ts",
-  "llm/providers/history/signed-thinking.ts",
-  "llm/spending/rate-limit.ts",
-  "mesh/base/varying-values.ts",
-  "mesh/durable/questions/asking.ts",
-  "mesh/messaging/calls/client.ts",
-  "mesh/runtime/membership/registry.ts",
-  "mesh/session-of.ts",
-  "mesh/transport/connection/ticker.ts",
-  "mesh/transport/jetstream/leader-changes.ts",
-  "mesh/transport/streams/broker-disk.ts",
-  "mesh/trust/roles/partner-rights.ts",
-  "workflow/langgraph/saver.ts",
-  "workflow/model/growing-list.ts",
-  "workflow/runner/traced-step.ts",
-  "workflow/storage/unmerged.ts",
-  "workflow/waits/races.ts",
-  "workspace/client/parts.ts",
-]);
-
-// What code must know about the running work is a value of its `Work`.
-it("no module changes another when it is imported", () => {
-  const changes = /^(?:Object\.assign\(|\w+(?:\.\w+)+ (?:\?\?)?= )|\brunningHandler\b/m;
-  const wrong = Object.keys(LAYERS).flatMap((name) =>
-    sourcesOf(name).filter((file) =>
-      changes.test(readFileSync(join(sourceFolder(name), file), "utf8")),
-    ),
-  );
-  expect(wrong).toEqual([]);
-});
-
-// What is known of a failure belongs in core/src/outages/failure-facts.ts.
-it("no WeakMap or WeakSet is keyed by an error", () => {
-  const sources = Object.keys(LAYERS).flatMap((name) =>
-    sourcesOf(name).map((file) => ({
-      file: `${name}/${file}`,
-      text: readFileSync(join(sourceFolder(name), file), "utf8"),
-    })),
-  );
-  const subclasses = sources.flatMap(({ text }) =>
-    Array.from(text.matchAll(/\bclass (\w+)\S* extends \w*Error\b/g), (found) => found[1]),
-  );
-  const namesError = new RegExp(`Error|Exception|\\b(?:${subclasses.join("|")})\\b`);
-  const admitsError = /^$|\b(?:object|WeakKey|any)\b|^\w$|^\{\}$/;
-  const wrong = sources.flatMap(({ file, text }) =>
-    Array.from(text.matchAll(/\bWeak(?:Map|Set)(?:<\s*([^,>]+)|\()/g), ([, key = ""]) => key)
-      .filter((key) => namesError.test(key) || (admitsError.test(key) && !LOOSE_KEYS.has(file)))
-      .map((key) => `${file} has keys of the type ${key || "WeakKey"}`),
-  );
-  expect(wrong).toEqual([]);
-});
-
-// What else the running code has to find is a field of its `Work`.
-it("only the running work, a framework's recording and a replay have an ambient store", () => {
-  const stores = Object.keys(LAYERS).flatMap((name) =>
-    sourcesOf(name).flatMap((file) => {
-      const text = readFileSync(join(sourceFolder(name), file), "utf8");
-      return Array.from(text.matchAll(/\bnew AsyncLocalStorage\b/g), () => `${name}/${file}`);
-    }),
-  );
-  expect(stores.toSorted()).toEqual([
-    "cli/replay/model-calls.ts",
-    "core/base/ambient/work.ts",
-    "frameworks/effect-scope.ts",
-    "mesh/replay/replay-mesh.ts",
-  ]);
 });

@@ -1,10 +1,9 @@
 import { jetstreamManager, type StreamConfig } from "@nats-io/jetstream";
-import { agent, canaryTakes, mapConcurrently, role, sleep } from "@plexus/core";
+import { agent, canaryTakes, mapConcurrently, role, sleep, currentWork } from "@plexus/core";
 import { connect, type Mesh, type SubmitOptions } from "@plexus/mesh";
 import { startCluster } from "@plexus/testing";
 import { expect, test } from "vitest";
 import { z } from "zod";
-import { currentTenant } from "../../packages/mesh/src/runtime/handler-context.ts";
 import { gate, silent, upTo, useMeshes } from "../support/mesh.ts";
 import { startSecured } from "../support/secured.ts";
 import { sized } from "../support/size.ts";
@@ -63,7 +62,7 @@ test(
         Mill,
         {
           async grind(n) {
-            const tenant = currentTenant();
+            const tenant = currentWork().tenant;
             ran.push(tenant);
             if (tenant === "a flood") await Promise.race([sleep(2_000), othersDone.opened]);
             return n;
@@ -201,7 +200,7 @@ test.each([true, false])(
     ];
     await host.host(Mill, {
       grind: (n, { principal }) =>
-        currentTenant() === each(n).tenant && principal === "farmer" ? n : -1,
+        currentWork().tenant === each(n).tenant && principal === "farmer" ? n : -1,
     });
     await client.agents.waitFor(Mill);
     expect(await results(await submitAll(client, 120, each))).toEqual(upTo(120));

@@ -5,6 +5,7 @@ import {
   MeshError,
   approvalIn,
   approvalSchema,
+  currentWork,
   getOrInsert,
   isMeshError,
   quote,
@@ -200,7 +201,7 @@ export class EffectScope {
               if (recording.signal.aborted) throw recording.signal.reason;
               const ending =
                 meshErrorIn(error, "BUDGET_EXCEEDED") ??
-                toolPostponement({ name }, own, error, "yes");
+                toolPostponement(currentWork(), { name }, own, error, "yes");
               if (ending) throw ending;
               thrown = failsRun ? error : errorForModel(error);
               outcome = { error: storedError(error), ...(failsRun && { attempt }) };

@@ -70,7 +70,7 @@ export function beginCall(
   const { client } = fleet;
   const endSpan = beginModelSpan(client, agent, group, groups.deployments, request.embed);
   const [ledger, recordExpense] = [work.handler?.ledger, fleet.expenses?.()];
-  const logEnd = calls?.begin(agent, group.name, request, call.cost);
+  const logEnd = calls?.begin(work, agent, group.name, request, call.cost);
   return {
     call,
     end: (answer, error) => {

@@ -1,5 +1,6 @@
 import {
   Workspaces,
+  currentWork,
   token,
   type Agent,
   type Checkpointer,
@@ -32,7 +33,6 @@ import { createTopics, type MeshTopics } from "./api/topics.ts";
 import type { Bucket, BucketOptions } from "./data/state/bucket.ts";
 import { type Client, type ClientOptions } from "./messaging/calls/client.ts";
 import type { CommandHandler } from "./durable/entities/command-execution.ts";
-import { currentScope } from "./runtime/handler-context.ts";
 import type { ElectOptions, Election } from "./data/leases/election.ts";
 import type { EntityClient } from "./durable/entities/client.ts";
 import type { EntityHostOptions } from "./data/partitions/host-options.ts";
@@ -80,6 +80,7 @@ import { isolate, type IsolateOptions } from "./durable/isolation/isolate.ts";
 import type { PruneOptions, PruneReport, Retention } from "./retention/policy.ts";
 import { forget, type ForgetOptions, type ForgetReport } from "./trust/forgetting/forget.ts";
 import { idOfSend } from "./runtime/send-once.ts";
+import { scopeOf } from "./runtime/handler-context.ts";
 
 /**
  * Connects this process to a mesh. Without options, uses the broker in `PLEXUS_SERVERS`, or finds the broker of `plexus dev`.
@@ -235,12 +236,12 @@ export class Mesh implements AsyncDisposable {
   expenses(): ((cost: { nanoUsd: number; unpriced: boolean }) => void) | undefined {
     return this.closed
       ? undefined
-      : this.#session.requireOpen().chains.tally.expenses(currentScope());
+      : this.#session.requireOpen().chains.tally.expenses(currentWork());
   }
 
   /** @internal The model budgets of the requests that the running handler serves. `@plexus/llm` reads them before each model call. */
   allowances(): Allowance[] {
-    return allowancesOf(currentScope());
+    return allowancesOf(scopeOf(currentWork()));
   }
 
   /** @internal */
@@ -250,7 +251,7 @@ export class Mesh implements AsyncDisposable {
 
   /** @internal The remaining time and abort signal of the running handler, which bound model calls. Undefined outside a handler. */
   handling(): { readonly leftMs: number; readonly signal: AbortSignal } | undefined {
-    const scope = currentScope();
+    const scope = scopeOf(currentWork());
     if (scope === undefined || scope.ended) return undefined;
     return { leftMs: scope.deadlineMs - nowMs(), signal: scope.signal };
   }

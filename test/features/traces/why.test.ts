@@ -1,4 +1,4 @@
-import { agent, role } from "@plexus/core";
+import { agent, role, currentWork } from "@plexus/core";
 import { explain, type Explanation } from "@plexus/gateway/why";
 import { openModels } from "@plexus/llm";
 import { connect, type ConnectOptions } from "@plexus/mesh";
@@ -7,12 +7,12 @@ import { Command, END, START, StateGraph, hostGraph, remoteGraph } from "@plexus
 import { afterAll, expect, test, vi } from "vitest";
 import { z } from "zod";
 import type { TaskScope } from "../../../packages/mesh/src/durable/workers/scope.ts";
-import { currentScope } from "../../../packages/mesh/src/runtime/handler-context.ts";
 import { plexus } from "../../support/cli.ts";
 import { silent } from "../../support/mesh.ts";
 import { deployment } from "../../support/models.ts";
 import { startSecured } from "../../support/secured.ts";
 import { Shop, openShop, refund } from "./shop.ts";
+import { scopeOf } from "../../../packages/mesh/src/runtime/handler-context.ts";
 
 const broker = await startBroker();
 afterAll(() => broker[Symbol.asyncDispose]());
@@ -140,7 +140,7 @@ test("a task's effects include those whose names only 0.9.0 allows", async () =>
     plan: (input) => input,
     async pay(input) {
       for (const name of ["@ada", "#7", "#reserved mail", "#follow-up log"])
-        await (currentScope() as TaskScope).records.keepFirst(name, true);
+        await (scopeOf(currentWork()) as TaskScope).records.keepFirst(name, true);
       return input;
     },
   });

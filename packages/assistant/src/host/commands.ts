@@ -234,7 +234,7 @@ function request(
 ): Pick<MessageEntry, "request"> {
   const work = currentWork();
   const [budgets, trace] = [modelBudgetsOf(work), sampledTrace(work)];
-  const [chain, callLimits] = [chainPlace(receiver), callLimitsOf(work)];
+  const [chain, callLimits] = [chainPlace(work, receiver), callLimitsOf(work)];
   const more = {
     ...(trace && { trace }),
     ...(chain && { chain }),

@@ -1,5 +1,6 @@
 import {
   canceledError,
+  currentWork,
   onAbort,
   noteProgress,
   raceSignal,
@@ -137,7 +138,7 @@ export class Effects implements TurnEffects {
     this.#resumable++;
     this.#endWaits();
     try {
-      return await waitingFor(wait());
+      return await waitingFor(currentWork(), wait());
     } finally {
       this.#resumable--;
     }
@@ -207,7 +208,7 @@ export class Effects implements TurnEffects {
       else if (this.#holdsCalls) this.notePause();
       await log.stored();
       this.#hasRecorded = true;
-      noteProgress();
+      noteProgress(currentWork());
       this.stopIfDue();
       return recorded;
     } catch (error) {

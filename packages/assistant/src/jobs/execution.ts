@@ -1,6 +1,7 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import {
   conversationAt,
+  currentWork,
   errorText,
   forTenant,
   isMeshError,
@@ -215,7 +216,8 @@ export class JobExecution {
 
   /** Frees the handler's concurrency slot with a wait that never resolves: ending the wait would require a slot again. */
   readonly #releaseSlot = (): void => {
-    if (this.#holdsSlot) void this.#insideTask(() => waitingFor(new Promise(() => undefined)));
+    if (this.#holdsSlot)
+      void this.#insideTask(() => waitingFor(currentWork(), new Promise(() => undefined)));
     this.#holdsSlot = false;
   };
 

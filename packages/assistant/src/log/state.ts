@@ -37,7 +37,7 @@ import { applyUnattended, requestAfter, sleepsUntil } from "./unattended.ts";
 /** Deduplication record of an accepted command: the position before its entry, and a digest to detect another command with the same id. */
 export type Receipt = readonly [after: number, digest?: unknown, messageAt?: number];
 
-/** What a host needs to continue a conversation. It grows with a day's commands, not the log. */
+/** A host continues a conversation from this state. It grows with a day's commands, not the log. */
 export interface ConversationState extends Pick<KnowsDefinitions, "definitions"> {
   /** The messages of finished turns. `summary` replaces all older messages. Each prompt is built from both. */
   messages: PromptMessage[];

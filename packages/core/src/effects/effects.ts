@@ -2,8 +2,15 @@ import type { z } from "zod";
 import { currentWork } from "../base/ambient/work.ts";
 import type { MeshError } from "../base/errors.ts";
 import { allowUnhandled, paced } from "./abandoned-branches.ts";
-import { readCall, readKey, repeatedKey } from "./effect-key.ts";
-import type { EffectCall, EffectKey, EffectOptions, ReadKey } from "./effect-key.ts";
+import {
+  readCall,
+  readKey,
+  repeatedKey,
+  type EffectCall,
+  type EffectKey,
+  type EffectOptions,
+  type ReadKey,
+} from "./effect-key.ts";
 import { readRecord } from "./effect-schema.ts";
 import type { EnclosingEffect } from "./enclosing-effect.ts";
 import { KeyedEffects, type EffectValues } from "./keyed-effects.ts";
@@ -63,7 +70,8 @@ export class Effects {
     carryOut: CarryOut,
     options?: EffectOptions,
   ): Promise<T> {
-    const [parent, outer] = [this.enclosing(), currentWork().effect];
+    const outer = currentWork().effect;
+    const parent = outer?.owner === this ? outer : undefined;
     try {
       const call = readCall(key, options, parent);
       const loaded = this.#keyed ?? this.#load();

@@ -3,7 +3,7 @@ import { getOrInsert } from "../base/objects.ts";
 import { decodeCopy, encodePayload } from "../wire/codec.ts";
 import { fingerprint } from "../wire/fingerprint.ts";
 import { warnOnce } from "./warn-once.ts";
-import { currentWork } from "../base/ambient/work.ts";
+import type { Work } from "../base/ambient/work.ts";
 
 /** A message whose target drops a repeated id without comparing the values. */
 interface IdUse {
@@ -27,12 +27,12 @@ const executions = new WeakMap<object, BoundedMap<string, Sent>>();
  * id. A send that fails has not used its id. The warning omits the id, which may name a person.
  */
 export function watchId<T>(
+  { step, request }: Work,
   log: { warn(fields: object, text: string): void } | undefined,
   { name, target, id, value }: IdUse,
   sending: Promise<T>,
 ): Promise<T> {
   if (id === undefined || log === undefined) return sending;
-  const { step, request } = currentWork();
   const execution = step?.execution ?? request;
   if (execution === undefined) return sending;
   // Most executions send once, and a copy costs a fraction of a fingerprint. Later values are

@@ -11,6 +11,7 @@ import { toolBan } from "./tool-ban.ts";
 import { errorText, outputJson } from "./tool-errors.ts";
 import type { PromptTool } from "./tool-search.ts";
 import { mayWait, toolPostponement, type Postponable } from "./tool-wait.ts";
+import { currentWork } from "../base/ambient/work.ts";
 
 /** A tool as the loop executes it. */
 export interface LoopTool extends Omit<PromptTool, "run">, Omit<GuardedTool, "schema"> {
@@ -136,7 +137,8 @@ export async function callTool(
   const timeoutMs = timeout === undefined ? undefined : toTimerMs(timeout);
   const silentMs = timeoutMs === undefined && limits.endsSilent ? silence.ms : undefined;
   const waitMs = timeoutMs ?? silentMs;
-  const waits = mayWait(tool, limits.postponable);
+  const work = currentWork();
+  const waits = mayWait(work, tool, limits.postponable);
   const late = new AbortController();
   const expire = (): void => {
     const text = `The tool has not answered within its timeout of ${waitMs} ms. It may have taken effect all the same.`;
@@ -164,7 +166,7 @@ export async function callTool(
     if (limits.signal?.aborted) throw error;
     // The timeout has also aborted the tool's request. Let a `breaker()` around it judge that error.
     if (late.signal.aborted && waits) await nextTurn();
-    const postponed = toolPostponement(tool, key, error, limits.postponable);
+    const postponed = toolPostponement(work, tool, key, error, limits.postponable);
     if (postponed) throw postponed;
     onError?.(error);
     return failedCall(call, errorText(error));

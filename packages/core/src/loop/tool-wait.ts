@@ -6,7 +6,7 @@ import { postponement } from "../failures/postponement.ts";
 import { inheritUnsafeCall } from "../failures/unsafe-call.ts";
 import { MAX_PUSHBACK_MS, detailsOf, pushbackOf, statedWaitOf } from "../resilience/pushback.ts";
 import { errorText } from "./tool-errors.ts";
-import { currentWork } from "../base/ambient/work.ts";
+import type { Work } from "../base/ambient/work.ts";
 
 /**
  * Whether a loop can be postponed. An `unrecorded` loop would repeat its steps. `never` is for a
@@ -24,9 +24,9 @@ interface WaitingTool {
 }
 
 /** False if the model reads a tool's outage. Any tool waits in work that waits out outages. */
-export function mayWait({ wait }: WaitingTool, postponable: Postponable): boolean {
+export function mayWait(work: Work, { wait }: WaitingTool, postponable: Postponable): boolean {
   if (postponable === "never") return false;
-  return (postponable === "yes" && wait !== undefined) || currentWork().onWait.outlastsOutages;
+  return (postponable === "yes" && wait !== undefined) || work.onWait.outlastsOutages;
 }
 
 /**
@@ -35,15 +35,16 @@ export function mayWait({ wait }: WaitingTool, postponable: Postponable): boolea
  * @param key the call's idempotency key; each call has the whole of its tool's `wait`
  */
 export function toolPostponement(
+  work: Work,
   tool: WaitingTool,
   key: string,
   thrown: unknown,
   postponable: Postponable,
 ): MeshError | undefined {
-  if (!mayWait(tool, postponable)) return undefined;
+  if (!mayWait(work, tool, postponable)) return undefined;
   const { name, wait } = tool;
   const call = callDigest(key);
-  const isWaiting = waitingCalls().includes(call);
+  const isWaiting = waitingCalls(work).includes(call);
   const waitMs = wait === undefined ? undefined : toMs(wait);
   const error = postponement(thrown, waitMs, `tool ${name} ${call}`, isWaiting);
   if (error === undefined) return undefined;

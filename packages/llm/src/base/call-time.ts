@@ -40,8 +40,8 @@ interface Limits {
 export class CallTime {
   /** True for a call from a workflow node or a task, which should be slow rather than fail. */
   readonly durable: boolean;
-  readonly #work = currentWork();
-  readonly #beganUnattended = this.#work.onWait.isUnattended;
+  readonly work = currentWork();
+  readonly #beganUnattended = this.work.onWait.isUnattended;
   /** True for a durable call whose caller has not limited the wait for a provider or a budget. */
   readonly patient: boolean;
   /** Attempt timeout for a deployment that sets none. Undefined: the deployment's default applies. */
@@ -58,7 +58,7 @@ export class CallTime {
   #reading = false;
 
   constructor({ timeoutMs: usualMs, byDefault, wait, handlerMs }: Limits) {
-    this.durable = this.#work.onWait.outlastsDelays;
+    this.durable = this.work.onWait.outlastsDelays;
     this.patient = this.durable && wait === undefined;
     const long = this.durable && byDefault;
     this.attemptMs = long ? longestSilenceMs() : undefined;
@@ -73,7 +73,7 @@ export class CallTime {
 
   /** True for a call from work that no caller waits for, which an error with a time to wait postpones. A run's caller may leave at any time. */
   get unattended(): boolean {
-    return this.#beganUnattended || this.#work.onWait.isUnattended;
+    return this.#beganUnattended || this.work.onWait.isUnattended;
   }
 
   /** Fires at the call's deadline. */

@@ -1,12 +1,12 @@
 import { randomBytes } from "node:crypto";
 import {
-  currentWork,
   isMeshError,
   quote,
   toMeshError,
   toMs,
   traceOrigin,
   type Duration,
+  type Work,
 } from "@plexus/core";
 import type { Answer } from "../answers/answer.ts";
 import { usd } from "../base/amount.ts";
@@ -110,12 +110,13 @@ export class CallLog {
 
   /** Starts the log entry of a call. Returns the function to call when the call ends. */
   begin(
+    work: Work,
     agent: string,
     group: string,
     { messages }: ModelRequest,
     cost: Charged,
   ): (answer: Answer | undefined, error: unknown) => void {
-    const begun = { id: newId(), at: Date.now(), agent, group, ...traceOrigin(currentWork()) };
+    const begun = { id: newId(), at: Date.now(), agent, group, ...traceOrigin(work) };
     const startMs = performance.now();
     return (answer, error) => {
       if (this.#refused) return;

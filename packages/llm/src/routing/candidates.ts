@@ -89,7 +89,7 @@ export class Candidates {
   afterOutage(deployment: Deployment): NextDeployment | undefined {
     if (this.#ended || this.#repeated) return undefined;
     // The work may have met the outage on another host, so that this process knows nothing of it.
-    const downUntilMs = hasWaitedForModel() ? Infinity : deployment.downUntilMs;
+    const downUntilMs = hasWaitedForModel(this.#time.work) ? Infinity : deployment.downUntilMs;
     if (Math.min(downUntilMs, deployment.answeredMs) < this.#beganMs) return undefined;
     this.#repeated = deployment;
     this.#skipped.delete(deployment);
@@ -142,7 +142,7 @@ export class Candidates {
     const error = this.#error(group, outageMs);
     const all = this.#groups.flatMap(({ deployments }) => deployments);
     const pauses = all.flatMap((one) => (this.#isOnlyDelayed(one) && one.pause) || []);
-    ModelPause.postpone(error, pauses, checkingLane());
+    ModelPause.postpone(error, pauses, checkingLane(this.#time.work));
     return error;
   }
 

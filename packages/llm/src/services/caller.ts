@@ -3,8 +3,7 @@ import type { Fleet } from "../base/fleet.ts";
 import { CHECK_MS, PATIENCE_MS, laneName, type Claim } from "./timetable.ts";
 
 /** The lane of the running work, if that is stored work which can check for its turn. */
-export function checkingLane(): string | undefined {
-  const work = currentWork();
+export function checkingLane(work: Work): string | undefined {
   return work.onWait.turn === "stays" ? undefined : laneOf(work);
 }
 
@@ -27,26 +26,26 @@ function laneOf({ step, handler, tenant }: Work): string {
 
 /** The work that calls a service. Its timeouts stand still until this is disposed. */
 export class Caller implements Disposable {
-  readonly #work = currentWork();
-  readonly #scope = this.#work.handler?.ended ? undefined : this.#work.handler;
+  readonly work = currentWork();
+  readonly #scope = this.work.handler?.ended ? undefined : this.work.handler;
   /** The signal of the running attempt of a node, a turn or a handler, which also identifies it. */
-  readonly attempt = (this.#work.step?.execution ?? this.#scope)?.signal;
+  readonly attempt = (this.work.step?.execution ?? this.#scope)?.signal;
   readonly signal: AbortSignal;
-  readonly #lane = laneOf(this.#work);
-  readonly #returns = this.#work.onWait.turn === "returns";
-  readonly #awaited = this.#work.attempt?.last?.turn;
+  readonly #lane = laneOf(this.work);
+  readonly #returns = this.work.onWait.turn === "returns";
+  readonly #awaited = this.work.attempt?.last?.turn;
   /** True if the work was postponed before, and would be postponed again. */
-  readonly isReturning = this.#returns && (this.#work.repeat ?? this.#awaited) !== undefined;
+  readonly isReturning = this.#returns && (this.work.repeat ?? this.#awaited) !== undefined;
   readonly #turn;
   readonly #handlerPause = this.#scope?.pauseTimeout?.();
 
   /** @param service the name by which turns know the service */
   constructor(service: string, closing: AbortSignal) {
     // A turn's signal also fires at its normal end, so only a call that may wait long heeds it.
-    const stop = this.isReturning ? this.attempt : (this.#work.step?.run ?? this.#scope)?.signal;
+    const stop = this.isReturning ? this.attempt : (this.work.step?.run ?? this.#scope)?.signal;
     this.signal = AbortSignal.any(stop ? [stop, closing] : [closing]);
     this.#turn = this.#awaited?.service === service ? this.#awaited : undefined;
-    for (const timeout of this.#work.timeouts) timeout.pause();
+    for (const timeout of this.work.timeouts) timeout.pause();
   }
 
   /** The time until the work's deadline. */
@@ -66,6 +65,6 @@ export class Caller implements Disposable {
 
   [Symbol.dispose](): void {
     this.#handlerPause?.[Symbol.dispose]();
-    for (const timeout of this.#work.timeouts) timeout.resume();
+    for (const timeout of this.work.timeouts) timeout.resume();
   }
 }

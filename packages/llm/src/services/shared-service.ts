@@ -1,6 +1,7 @@
 import {
   MeshError,
   canceledError,
+  currentWork,
   giveTurn,
   lastProgress,
   outageOf,
@@ -110,7 +111,7 @@ export class SharedService implements Service, TurnKeeper {
   }
 
   /** Gives the work that fails with this error a turn, if a pause or the breaker lasts long. */
-  postpone<Thrown>(error: Thrown, lane = checkingLane()): Thrown {
+  postpone<Thrown>(error: Thrown, lane = checkingLane(currentWork())): Thrown {
     const soonestMs = Math.max(this.gate.pausedMs, this.breaker.untilTrialMs);
     if (lane !== undefined) checkDuringPause(error, { service: this.name, lane }, soonestMs);
     return error;
@@ -197,11 +198,11 @@ export class SharedService implements Service, TurnKeeper {
   async #wait(caller: Caller, earlier?: Calls): Promise<void> {
     const { signal } = caller;
     for (let claim = caller.claim(earlier !== undefined); ; claim = caller.claim(true)) {
-      if (this.#limit.limit === undefined) return this.#passGate(claim, signal);
+      if (this.#limit.limit === undefined) return this.#passGate(caller, claim);
       // Another postponement would repeat a call that no effect has recorded, and so never end.
       const mustStay =
         caller.isReturning &&
-        (earlier?.sentAt ?? 0) > (lastProgress() ?? 0) &&
+        (earlier?.sentAt ?? 0) > (lastProgress(caller.work) ?? 0) &&
         this.gate.pausedMs < PATIENCE_MS.stays;
       const booking = await this.#limit.ask(
         mustStay ? { ...claim, returns: false } : claim,
@@ -215,13 +216,13 @@ export class SharedService implements Service, TurnKeeper {
         // Ask again before the postponed work that is due at that place.
         const aheadMs = Math.max(waitMs - PATIENCE_MS.postponed, FIRST_CHECK_MS);
         await sleep(Math.min(aheadMs, CHECK_MS.most), signal);
-      } else throw this.#refuseUntil(booking.atMs, checkingLane(), claim.turnMs);
+      } else throw this.#refuseUntil(booking.atMs, checkingLane(caller.work), claim.turnMs);
     }
   }
 
-  async #passGate({ patienceMs }: Claim, signal: AbortSignal): Promise<void> {
-    if (!(await this.gate.pass(performance.now() + patienceMs, signal)))
-      throw this.#refuseForPause(checkingLane());
+  async #passGate(caller: Caller, { patienceMs }: Claim): Promise<void> {
+    if (!(await this.gate.pass(performance.now() + patienceMs, caller.signal)))
+      throw this.#refuseForPause(checkingLane(caller.work));
   }
 
   #refuseForPause(lane: string | undefined): MeshError {

@@ -57,7 +57,7 @@ function workOf(job: Job, signal: AbortSignal, work: RunningAttempt): Work {
     tenant: job.tenant,
     ...(job.last && { repeat: "again" }),
     signal,
-    work,
+    runningAttempt: work,
     get timeLeftMs() {
       return job.deadlineAt - Date.now();
     },

@@ -1,6 +1,7 @@
 import {
   BallotPaper,
   MeshError,
+  currentWork,
   jsonDigest,
   quote,
   raceSignal,
@@ -17,7 +18,7 @@ import { rightAnswer } from "../trust/decisions/right-answer.ts";
 import { DEFAULT_TOPIC } from "../trust/decisions/terms.ts";
 import { validateKey } from "../base/key.ts";
 import type { Session } from "../session.ts";
-import { currentTenant, mayList, mayName } from "../runtime/handler-context.ts";
+import { mayList, mayName } from "../runtime/handler-context.ts";
 import { tenantsDecision } from "../trust/decisions/decisions.ts";
 import { ignoring } from "../base/expected-errors.ts";
 
@@ -92,7 +93,8 @@ export class MeshDecisions {
     const topic = options.topic === undefined ? "*" : token("Topic", options.topic);
     const isNamed = (thread ?? handled) !== undefined;
     const key = isNamed ? keys.closings(topic, thread, handled) : keys.motion(topic);
-    const tenant = currentTenant();
+    const work = currentWork();
+    const { tenant } = work;
     const newest = this.#session.decisions.newest(key, limitOf(options), (stored) => {
       const named = recordIn(stored, Named);
       // Skip other tenants' decisions here where possible, so that they take up none of the limit.
@@ -104,7 +106,7 @@ export class MeshDecisions {
     for (const one of await raceSignal(newest, signal)) {
       const reading = this.#poll(one.id, one.topic).then((poll) => poll?.read());
       const decision = await raceSignal(reading, signal).catch(ignoring(...UNLISTED));
-      if (decision && isShown(decision.origin["tenant"])) found.push(decision);
+      if (decision && isShown(work, decision.origin["tenant"])) found.push(decision);
     }
     return found;
   }
@@ -197,9 +199,10 @@ export class MeshDecisions {
   }
 
   async #find(id: string, topic: string | undefined): Promise<Poll> {
-    const ownId = tenantsDecision(validateKey(id));
+    const work = currentWork();
+    const ownId = tenantsDecision(work, validateKey(id));
     const poll = (await this.#poll(ownId, topic)) ?? (await this.#poll(id, topic));
-    if (poll && mayName(poll.motion.origin["tenant"])) return poll;
+    if (poll && mayName(work, poll.motion.origin["tenant"])) return poll;
     throw new MeshError(
       "NO_DECISION",
       `There is no decision ${quote(id)}. See which there are: plexus decide list`,

@@ -1,12 +1,14 @@
 import {
   allowUnhandled,
   approvalSchema,
+  currentWork,
   fingerprint,
   onAbort,
   raceSignal,
   type ApprovalAnswer,
   type ApprovalRequest,
   type Duration,
+  type Work,
 } from "@plexus/core";
 import type { GraphMesh } from "@plexus/workflow/questions";
 import type { Dependent } from "../durable/questions/notes.ts";
@@ -21,11 +23,11 @@ import type {
   QuestionRule,
 } from "../durable/questions/question.ts";
 import type { Show } from "../durable/questions/reader.ts";
-import { currentScope } from "../runtime/handler-context.ts";
-import { runningWork, type PersonWait } from "../runtime/attempts/person-waits.ts";
+import { askerOf, type PersonWait } from "../runtime/attempts/person-waits.ts";
 import { newId } from "../runtime/runtime.ts";
 import type { Session } from "../session.ts";
 import { checkApproverRight } from "../trust/roles/declared-rights.ts";
+import { scopeOf } from "../runtime/handler-context.ts";
 
 type Abortable = Pick<AskOptions, "signal">;
 type Terms = Pick<PersonWait, "hasOwnSignal">;
@@ -52,34 +54,36 @@ export class MeshQuestions {
 
   /** Asks a person and waits for the answer. Rejects with `TIMEOUT` if the question expires, or `CANCELED` if it is withdrawn. */
   ask<A = unknown>(question: unknown, options: AskOptions<A> = {}): Promise<QuestionAnswer<A>> {
-    return logged(ASK, question, options, () => this.#ask(question, options, termsOf(options)));
+    const work = currentWork();
+    const ask = () => this.#ask(work, question, options, termsOf(work, options));
+    return logged(work, ASK, question, options, ask);
   }
 
-  async #ask<A>(question: unknown, options: AskOptions<A>, terms: Terms) {
+  async #ask<A>(work: Work, question: unknown, options: AskOptions<A>, terms: Terms) {
     options.signal?.throwIfAborted();
-    const work = runningWork();
-    work?.execution.signal.throwIfAborted();
-    const task = work?.scope?.executesTask ? work.scope : undefined;
-    const dependent = work && {
-      work: work.id,
-      run: work.run,
+    const asker = askerOf(work);
+    asker?.execution.signal.throwIfAborted();
+    const task = asker?.scope?.executesTask ? asker.scope : undefined;
+    const dependent = asker && {
+      work: asker.id,
+      run: asker.run,
       agent: task?.agent,
       attempt: task?.attemptNumber,
       nonce: newId(),
     };
-    const isFoundAgain = options.key !== undefined || work?.scope?.once !== undefined;
+    const isFoundAgain = options.key !== undefined || asker?.scope?.once !== undefined;
     let isIgnored = false;
-    work?.execution.workEnd.listen((how) => {
-      isIgnored = how === "has ended" && !work.execution.signal.aborted;
+    asker?.execution.workEnd.listen((how) => {
+      isIgnored = how === "has ended" && !asker.execution.signal.aborted;
     });
-    const { id } = await this.#post(question, { ...options, signal: undefined }, dependent);
+    const { id } = await this.#post(work, question, { ...options, signal: undefined }, dependent);
     await task?.addCancelLink(`question-${id}`);
     const abandon = (how: string) => this.#inbox!.asking.abandon(id, dependent!, how);
-    const unlisten = work?.execution.workEnd.listen((how) => {
+    const unlisten = asker?.execution.workEnd.listen((how) => {
       void (how === "has succeeded" ? this.#inbox!.asking.leaveOpen(id) : abandon(how));
     });
     try {
-      const answer = await this.#wait(id, options, terms);
+      const answer = await this.#wait(work, id, options, terms);
       unlisten?.();
       return answer;
     } catch (error) {
@@ -88,9 +92,9 @@ export class MeshQuestions {
         this.#session.log.warn({ question: id }, NOT_AWAITED);
         return new Promise<never>(() => {});
       }
-      const hasOutlived = work?.execution.workEnd.how === "has succeeded";
+      const hasOutlived = asker?.execution.workEnd.how === "has succeeded";
       if (hasOutlived && error instanceof Error) allowUnhandled(error);
-      if (!hasOutlived && work?.execution.signal.aborted) {
+      if (!hasOutlived && asker?.execution.signal.aborted) {
         if (!isFoundAgain) await abandon("was canceled or interrupted");
       } else if (options.key === undefined && options.signal?.aborted)
         await this.withdraw(id).catch(() => undefined);
@@ -100,23 +104,40 @@ export class MeshQuestions {
 
   /** Posts a question without waiting for the answer. Resolves when the broker has stored the question. */
   post(question: unknown, options: AskOptions = {}): Promise<Question> {
-    return logged("post a question", question, options, () => this.#post(question, options));
+    const work = currentWork();
+    return logged(work, "post a question", question, options, () =>
+      this.#post(work, question, options),
+    );
   }
 
-  #post(question: unknown, options: AskOptions, dependent?: Dependent): Promise<Question> {
+  #post(
+    work: Work,
+    question: unknown,
+    options: AskOptions,
+    dependent?: Dependent,
+  ): Promise<Question> {
     const post = (keyed: AskOptions) =>
-      this.#use(options, ({ asking }) => asking.post(question, keyed, dependent));
-    const once = currentScope()?.once;
+      this.#use(options, ({ asking }) => asking.post(work, question, keyed, dependent));
+    const scope = scopeOf(work);
+    const once = scope?.once;
     if (options.key !== undefined) return post(options);
     if (once === undefined) {
-      currentScope()?.noteUnrecorded();
+      scope?.noteUnrecorded();
       return post(options);
     }
     // The content is part of the target, so that an answer never counts for a question with other words.
     const target = fingerprint([question, options.to]);
     const send = (key: string) => post({ ...options, key });
     const cure = "Give the question a key: { key: `${context.id}:name:${item.id}` }.";
-    return once({ name: "ask", target, value: null, id: undefined, cure, personal: true, send });
+    return once(work, {
+      name: "ask",
+      target,
+      value: null,
+      id: undefined,
+      cure,
+      personal: true,
+      send,
+    });
   }
 
   /** Waits for the answer to a posted question, as {@link ask} does. Any process may wait. */
@@ -124,11 +145,17 @@ export class MeshQuestions {
     id: string,
     options: Pick<AskOptions<A>, "schema" | "signal"> = {},
   ): Promise<QuestionAnswer<A>> {
-    return this.#wait(id, options, termsOf(options));
+    const work = currentWork();
+    return this.#wait(work, id, options, termsOf(work, options));
   }
 
-  #wait<A>(id: string, options: AskOptions<A>, terms: Terms): Promise<QuestionAnswer<A>> {
-    const execution = runningWork()?.execution;
+  #wait<A>(
+    work: Work,
+    id: string,
+    options: AskOptions<A>,
+    terms: Terms,
+  ): Promise<QuestionAnswer<A>> {
+    const execution = askerOf(work)?.execution;
     const interrupted = new AbortController();
     // A turn aborts its signal after its end too, and a wait may outlive that end.
     const unlisten = onAbort(execution?.signal, () => {
@@ -136,7 +163,7 @@ export class MeshQuestions {
     });
     const signal = AbortSignal.any([interrupted.signal, options.signal ?? interrupted.signal]);
     const answer = this.#use(options, ({ asking }) =>
-      asking.wait(id, { ...options, signal }, terms),
+      asking.wait(work, id, { ...options, signal }, terms),
     );
     return answer.finally(unlisten).catch((error: unknown) => {
       // The interrupted work may not have awaited this call yet.
@@ -158,11 +185,13 @@ export class MeshQuestions {
       schema: approvalSchema,
     };
     return async ({ key, signal, ...request }) => {
+      const work = currentWork();
       const keyed = { ...asking, key: `${key} ${fingerprint(request)}`, signal };
       // A tool loop calls this in an effect that has this key, and always passes a signal.
-      const isWholeEffect = currentScope()?.effectKey === key;
-      const terms = isWholeEffect ? { hasOwnSignal: false } : termsOf(keyed);
-      return (await logged(ASK, request, keyed, () => this.#ask(request, keyed, terms))).answer;
+      const isWholeEffect = scopeOf(work)?.effectKey === key;
+      const terms = isWholeEffect ? { hasOwnSignal: false } : termsOf(work, keyed);
+      return (await logged(work, ASK, request, keyed, () => this.#ask(work, request, keyed, terms)))
+        .answer;
     };
   }
 
@@ -261,14 +290,20 @@ export class MeshQuestions {
   }
 }
 
-function termsOf({ signal }: Abortable): Terms {
-  const hasOwnSignal = signal !== undefined && signal !== runningWork()?.execution.signal;
+function termsOf(work: Work, { signal }: Abortable): Terms {
+  const hasOwnSignal = signal !== undefined && signal !== askerOf(work)?.execution.signal;
   return { hasOwnSignal };
 }
 
 /** Lets a listener log a question and its answer, unless they are about a person. */
-function logged<T>(name: string, value: unknown, options: AskOptions, start: () => Promise<T>) {
-  const scope = currentScope();
+function logged<T>(
+  work: Work,
+  name: string,
+  value: unknown,
+  options: AskOptions,
+  start: () => Promise<T>,
+) {
+  const scope = scopeOf(work);
   const personal = (options.about ?? scope?.about) !== undefined;
   const send = { name, target: String(options.to ?? ""), value, personal, secret: personal };
   return scope?.logged?.(send, start) ?? start();

@@ -1,5 +1,6 @@
 import {
   MeshError,
+  currentWork,
   inSpan,
   quote,
   traceIdOf,
@@ -48,9 +49,10 @@ export class MeshTraces {
   enter<T>(start: SpanStart, traceparent: unknown, work: (span: OpenSpan | undefined) => T): T {
     const { tracer } = this.#session;
     const outside = fromOutside(traceparent);
-    const span = tracer?.begin(() => start, outside);
+    const around = currentWork();
+    const span = tracer?.begin(around, () => start, outside);
     if (span) return span.run(() => work(span));
-    const carried = outside ?? tracer?.unsampled();
+    const carried = outside ?? tracer?.unsampled(around);
     if (carried === undefined) return work(undefined);
     return runInSpan({ traceparent: carried, ended: false }, () => work(undefined));
   }

@@ -69,7 +69,7 @@ export class OpenScope extends EmittingScope {
     super({ id, sender, principal, trace, lineage: undefined, depth: 0 }, Infinity, log, emitted);
     this.onWait = ON_WAIT.submitted;
     // The inbox then treats the handler as an execution of the task. Its work never ends.
-    this.work = {
+    this.runningAttempt = {
       permit: { work: { deaths: 0 }, excuseDeaths: () => undefined } as unknown as Permit,
       workEnd: new WorkEnd(),
     };
@@ -196,9 +196,9 @@ export class OpenScope extends EmittingScope {
     return isOpen ? this.stop({ at: "wait" }) : this.reading(outcome);
   }
 
-  readonly #send: Once = (followUp) => {
+  readonly #send: Once = (work, followUp) => {
     this.#sending = followUp.name;
-    return this.#followUps.once(followUp);
+    return this.#followUps.once(work, followUp);
   };
 
   #stopSend(): Promise<never> {

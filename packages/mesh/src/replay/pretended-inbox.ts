@@ -1,6 +1,7 @@
+import { currentWork } from "@plexus/core";
 import type { Note, Notes } from "../durable/questions/notes.ts";
-import { currentScope } from "../runtime/handler-context.ts";
 import { OpenScope } from "./open-scope.ts";
+import { scopeOf } from "../runtime/handler-context.ts";
 
 /**
  * Lets the handlers that are tried on open work use the real inbox, whose rules then decide about
@@ -44,6 +45,6 @@ function isOpen(note: Note | undefined): boolean {
 }
 
 function tried(): OpenScope | undefined {
-  const scope = currentScope();
+  const scope = scopeOf(currentWork());
   return scope instanceof OpenScope ? scope : undefined;
 }

@@ -2,6 +2,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { setTimeout as sleep } from "node:timers/promises";
 import {
   MeshError,
+  currentWork,
   isIsolated,
   quote,
   toolBan,
@@ -18,7 +19,7 @@ import { isForeign, keyedId, tenantsId } from "../durable/tasks/keyed-task.ts";
 import type { SubmitOptions } from "../durable/tasks/submit-options.ts";
 import { Mesh, REPLAY_MESH } from "../mesh.ts";
 import type { AnyHandler } from "../messaging/calls/served-call.ts";
-import { currentTenant, currentScope } from "../runtime/handler-context.ts";
+import { scopeOf } from "../runtime/handler-context.ts";
 import { Session } from "../session.ts";
 import { dropWrites } from "../transport/connection/read-only.ts";
 import { OpenScope } from "./open-scope.ts";
@@ -185,11 +186,12 @@ export class ReplayMesh extends Mesh {
     ...given: [Agent, string, unknown, SubmitOptions?] | unknown[]
   ): Promise<never> {
     const [contract, name, input, options] = given as [Agent, string, unknown, SubmitOptions?];
-    const scope = currentScope();
+    const work = currentWork();
+    const scope = scopeOf(work);
     let child: TaskHandle | undefined;
     if (scope instanceof OpenScope && !scope.once && options?.key !== undefined) {
       const tasks = this.#session.tasks.of(contract.name);
-      const tenant = options.tenant ?? currentTenant();
+      const tenant = options.tenant ?? work.tenant;
       const plainId = keyedId(contract.name, name, options.key);
       for (const id of [plainId, tenantsId(plainId, tenant)]) {
         const queued = await scope.reading(tasks.services.store.queued(id));
@@ -210,7 +212,7 @@ export class ReplayMesh extends Mesh {
       );
     return {
       get(key, options) {
-        const scope = currentScope();
+        const scope = scopeOf(currentWork());
         if (scope instanceof ReplayScope) scope.states.add(contract.name);
         return state.get(key, { ...options, consistency: "leader" });
       },
@@ -233,7 +235,7 @@ export class ReplayMesh extends Mesh {
 
   /** Ends the running event, or the whole replay if the program is still loading. Never settles. */
   #stop(inHandler: string, inProgram: string): Promise<never> {
-    const scope = currentScope();
+    const scope = scopeOf(currentWork());
     if (scope instanceof ReplayScope) return scope.stop(inHandler);
     if (scope instanceof OpenScope) return scope.stop({ at: "send", why: inHandler });
     if (!this.#loading.getStore()) return new Promise(() => {});

@@ -68,7 +68,7 @@ export class ReplayScope extends EmittingScope {
       emitted,
     );
     this.event = task.event;
-    this.once = (send) => this.logged(send);
+    this.once = (_, send) => this.logged(send);
     this.#task = task;
     this.#rerun = rerun;
     this.#unsent = sendsOf(task);

@@ -22,10 +22,6 @@ export function scopeOf({ request }: Pick<Work, "request">): Scope | undefined {
   return scope as Scope | undefined;
 }
 
-export function currentScope(): Scope | undefined {
-  return scopeOf(currentWork());
-}
-
 function endedScope(request: StoredRequest): Scope {
   const { id, traceparent: trace, lineage } = request;
   const { sender = "", principal, agent } = scopeOf({ request: request.outer }) ?? {};
@@ -44,24 +40,19 @@ export function runInSpan<T>(span: RunningSpan, code: () => T): T {
   return work.handler?.span === span ? code() : work.with({ span }).run(code);
 }
 
-/** The tenant on whose behalf the running code works, if any. */
-export function currentTenant(): string | undefined {
-  return currentWork().tenant;
+/** The owner to store with what the work makes: its tenant, or else the default tenant. */
+export function owningTenant(work: Work): string {
+  return work.tenant ?? DEFAULT_TENANT;
 }
 
-/** The owner to store with what the running code makes: its tenant, or else the default tenant. */
-export function owningTenant(): string {
-  return currentTenant() ?? DEFAULT_TENANT;
-}
-
-/** True if the running code may list a record of this owner. Work without a tenant sees all. */
-export function mayList(owner: string | undefined): boolean {
-  return currentTenant() === undefined || owner === currentTenant();
+/** True if the work may list a record of this owner. Work without a tenant sees all. */
+export function mayList({ tenant }: Work, owner: string | undefined): boolean {
+  return tenant === undefined || owner === tenant;
 }
 
 /** Like {@link mayList}, for a record that the code names. Those of 0.9.0 have no known owner. */
-export function mayName(owner: string | undefined): boolean {
-  return owner === undefined || mayList(owner);
+export function mayName(work: Work, owner: string | undefined): boolean {
+  return owner === undefined || mayList(work, owner);
 }
 
 /** Runs a handler inside its scope, as new work. */

@@ -6,7 +6,6 @@ import {
   type PastFailure,
   type Work,
 } from "@plexus/core";
-import type { Scope } from "./handler-context.ts";
 
 export type { Budget };
 
@@ -71,9 +70,7 @@ export interface Chains {
     /** Returns the function that counts the returns of loops in the streams of an agent. */
     returns(agent: string): CountReturn;
     /** Returns the function that records the cost of a handler's model call for its cascade. */
-    expenses(
-      scope: Scope | undefined,
-    ): ((cost: Pick<Expense, "nanoUsd" | "unpriced">) => void) | undefined;
+    expenses(work: Work): ((cost: Pick<Expense, "nanoUsd" | "unpriced">) => void) | undefined;
   };
   readonly loops: {
     /**
@@ -113,7 +110,7 @@ export interface Chains {
    * such budget and may be sent at once.
    * @param messages how many messages with this lineage are admitted or refused together
    */
-  charge(heritage: Heritage | undefined, messages?: number): Promise<void> | undefined;
+  charge(work: Work, heritage: Heritage | undefined, messages?: number): Promise<void> | undefined;
 
   /** Sends a request with the hop count and budgets that it inherits, as soon as those budgets allow it. */
   dispatch(

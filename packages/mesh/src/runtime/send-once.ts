@@ -1,11 +1,17 @@
-import { currentWork, type EnclosingEffect, type SendingNode, type IdOfSend } from "@plexus/core";
-import { currentScope, scopeOf, type Scope } from "./handler-context.ts";
+import {
+  currentWork,
+  type EnclosingEffect,
+  type SendingNode,
+  type IdOfSend,
+  type Work,
+} from "@plexus/core";
+import { scopeOf, type Scope } from "./handler-context.ts";
 import { newId } from "./runtime.ts";
 import type { Trust } from "./trust.ts";
 import type { Cipher, KeptSend, Once } from "./sends/follow-up.ts";
 import { KeptSends, type Origin } from "./sends/kept-sends.ts";
 import { branchesMs } from "./sends/refused-send.ts";
-import { currentPlace } from "./sends/send-group.ts";
+import { placeOfSend } from "./sends/send-group.ts";
 
 /** Makes a send without an id, unless an earlier execution of the running work has made it. */
 export interface SendOnce {
@@ -18,8 +24,7 @@ export interface SendOnce {
  * Undefined if the running code is executed only once.
  * @param statedId the id that the code has given to a send whose target may forget that id
  */
-export function sendOnce(statedId?: string): SendOnce | undefined {
-  const work = currentWork();
+export function sendOnce(work: Work, statedId?: string): SendOnce | undefined {
   const [scope, { step }] = [scopeOf(work), work];
   if (statedId === undefined) scope?.noteUnsafeSend?.();
   const node = step?.sender?.(scope?.recordsSends === true);
@@ -28,9 +33,9 @@ export function sendOnce(statedId?: string): SendOnce | undefined {
   // The key of a handler's effect changes when an operator has the effect run again.
   const outer = node ? "" : scope!.effectKey;
   const origin: Origin = {
-    within: `${outer} ${step?.name.graph} ${step?.name.step} ${effectsInside(node?.around)}`,
+    within: `${outer} ${step?.name.graph} ${step?.name.step} ${effectsInside(work, node?.around)}`,
     statedId,
-    place: currentPlace(),
+    place: placeOfSend(work),
     onWait: () => branchesMs(scope?.deadlineMs),
   };
   const once = <T>(send: KeptSend<T>, id = newId()) => sends.once(send, origin, id);
@@ -41,15 +46,16 @@ export function sendOnce(statedId?: string): SendOnce | undefined {
  * Returns the function that makes a send, if the running work has to record it.
  * @param inOrder for an event or an append: the scope's `followUps`, which keep their order
  */
-export function senderOf(id: string | undefined, inOrder?: Once): Once | undefined {
-  const ofListener = currentScope()?.once;
-  const once = id === undefined && !ofListener ? sendOnce() : undefined;
+export function senderOf(work: Work, id: string | undefined, inOrder?: Once): Once | undefined {
+  const ofListener = scopeOf(work)?.once;
+  const once = id === undefined && !ofListener ? sendOnce(work) : undefined;
   if (once === undefined) return ofListener ?? inOrder;
-  return (followUp) =>
+  return (_, followUp) =>
     once({
       ...followUp,
       send: (own, ...rest) =>
-        inOrder?.({ ...followUp, id: own }) ?? afterStallCheck(() => followUp.send(own, ...rest)),
+        inOrder?.(work, { ...followUp, id: own }) ??
+        afterStallCheck(work, () => followUp.send(own, ...rest)),
     });
 }
 
@@ -66,14 +72,14 @@ function sendsOfHandler(scope: Scope): KeptSends {
   return scope.sends;
 }
 
-function effectsInside(around: EnclosingEffect | undefined): string {
+function effectsInside(work: Work, around: EnclosingEffect | undefined): string {
   let path = "";
-  for (let one = currentWork().effect; one && one !== around; one = one.outer) path += `${one.id} `;
+  for (let one = work.effect; one && one !== around; one = one.outer) path += `${one.id} `;
   return path;
 }
 
 export const idOfSend: IdOfSend = (send) => {
-  const once = sendOnce();
+  const once = sendOnce(currentWork());
   if (once === undefined) return undefined;
   const found = { id: newId(), stored: Promise.resolve() };
   const use = (id: string): void => void (found.id = id);
@@ -93,7 +99,7 @@ export function cipherOf(trust: Trust | undefined, subject: () => string) {
 }
 
 /** Sends at once, unless the host has stalled. Then it rejects if another host has the task by now. */
-export function afterStallCheck<T>(send: () => Promise<T>): Promise<T> {
-  const checking = currentScope()?.checkStall?.();
+export function afterStallCheck<T>(work: Work, send: () => Promise<T>): Promise<T> {
+  const checking = scopeOf(work)?.checkStall?.();
   return checking ? checking.then(send) : send();
 }

@@ -1,4 +1,11 @@
-import { isInOutage, MeshError, overloaded, sleep, type EffectGrace } from "@plexus/core";
+import {
+  currentWork,
+  isInOutage,
+  MeshError,
+  overloaded,
+  sleep,
+  type EffectGrace,
+} from "@plexus/core";
 import { breakpointsOf, pausedNodes } from "../model/breakpoint.ts";
 import { MemoryCache } from "../model/node-cache.ts";
 import { Command } from "../model/command.ts";
@@ -291,8 +298,9 @@ export class CompiledGraph<Input = unknown, Output = unknown> {
     }
     const { checkpointer, oversight } = this.#options;
     const keepsThread = checkpointer !== undefined && options.thread !== undefined;
-    const repeat = oversight ? options.repeat : repeatOf(keepsThread, options.id);
-    const inOutage = oversight ? options.inOutage : isInOutage();
+    const work = currentWork();
+    const repeat = oversight ? options.repeat : repeatOf(work, keepsThread, options.id);
+    const inOutage = oversight ? options.inOutage : isInOutage(work);
     return this.#starter
       .begin(thread, input, repeat ? { ...options, repeat, inOutage } : options)
       .then((run) => this.#result(thread, run, repeat));

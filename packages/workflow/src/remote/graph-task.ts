@@ -119,11 +119,12 @@ export function graphTask<Input, Output>(
   const handler = async (input: Input, context: TaskContext): Promise<Output> => {
     const { signal } = context;
     const wasReported = reportedBefore(context);
+    const scope = currentWork().handler;
     if (undoes)
-      currentWork().handler?.statedAttempts?.warn(
+      scope?.statedAttempts?.warn(
         `the nodes of graph ${remote.name} do not wait while a service is down, and the run compensates. Add wait: "1d" to let them wait, or wait: 0 if they must not`,
       );
-    await currentWork().handler?.addCancelLink(`run-${remote.name}`);
+    await scope?.addCancelLink(`run-${remote.name}`);
     // The signal fires at the deadline of the task or call.
     return retrying(() => follow(input, context, wasReported), {
       when: isUnreachable,

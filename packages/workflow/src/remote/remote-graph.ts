@@ -12,6 +12,7 @@ import {
   needing,
   toMs,
   type Duration,
+  type Work,
 } from "@plexus/core";
 import { breakpointsIn } from "../model/breakpoint.ts";
 import { Command } from "../model/command.ts";
@@ -65,13 +66,14 @@ export function remoteGraph(mesh: GraphMesh, graph: CompiledGraph | string): Rem
 }
 
 /** An id counts only within its thread. So stored work, which may run again, sends the same id and input to the same thread. */
-function defaultThread(input: unknown, { id }: RemoteOptions): string {
-  if (id === undefined || !currentWork().request?.durable) return newId();
-  return fingerprint([currentWork().tenant, id, input]) || newId();
+function defaultThread(work: Work, input: unknown, { id }: RemoteOptions): string {
+  if (id === undefined || !work.request?.durable) return newId();
+  return fingerprint([work.tenant, id, input]) || newId();
 }
 
 /** Chooses the thread. In work that may run again, a call without an id gets that of an equal earlier one. */
 function addressOf(
+  work: Work,
   mesh: GraphMesh,
   send: { name: string; value: unknown } | undefined,
   options: RemoteOptions,
@@ -82,7 +84,7 @@ function addressOf(
     send && options.id === undefined
       ? mesh.idOfSend?.({ ...send, target: options.thread ?? "", cure })
       : undefined;
-  const thread = options.thread ?? found?.id ?? defaultThread(input, options);
+  const thread = options.thread ?? found?.id ?? defaultThread(work, input, options);
   const withId = <T>(call: (options: RemoteOptions) => Promise<T>): Promise<T> =>
     found ? found.stored.then(() => call({ ...options, thread, id: found.id })) : call(options);
   return { thread, withId };
@@ -116,10 +118,12 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
     input: Input | Command | null,
     options: RemoteOptions = {},
   ): Promise<RunResult<Output>> {
-    const { thread, withId } = this.#address(input, options);
+    const work = currentWork();
+    const { thread, withId } = this.#address(work, input, options);
     return this.#result(
+      work,
       thread,
-      withId((own) => this.#give(input, own, thread)),
+      withId((own) => this.#give(work, input, own, thread)),
     );
   }
 
@@ -129,9 +133,10 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
     options: RemoteOptions & { readonly mode?: M | readonly M[] } = {},
   ): AsyncIterable<StreamItem<M>> & { readonly result: Promise<RunResult<Output>> } {
     const { mode = "updates" as M } = options;
-    const { thread, withId } = this.#address(input, options);
-    return this.#streamed(thread, mode, (watcher) =>
-      withId((own) => this.#give(input, own, thread, watcher)),
+    const work = currentWork();
+    const { thread, withId } = this.#address(work, input, options);
+    return this.#streamed(work, thread, mode, (watcher) =>
+      withId((own) => this.#give(work, input, own, thread, watcher)),
     );
   }
 
@@ -142,7 +147,10 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
   ): AsyncIterable<StreamItem<M>> & { readonly result: Promise<RunResult<Output>> } {
     const { mode = "updates" as M, signal: detach, timeout } = options;
     const bounds = boundsOf({ detach, timeout });
-    return this.#streamed(thread, mode, (watcher) => this.#owners.wait(thread, bounds, watcher));
+    const work = currentWork();
+    return this.#streamed(work, thread, mode, (watcher) =>
+      this.#owners.wait(work, thread, bounds, watcher),
+    );
   }
 
   /** Like `signal` of a local graph: delivers an event to the run's waiting nodes, and resolves when the run ends or waits again. */
@@ -154,13 +162,15 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
   ): Promise<RunResult<Output>> {
     const message = { name: event, value: value ?? null };
     const use = { name: `signal ${this.name}`, target: thread, id: options.id, value: message };
+    const work = currentWork();
     const { withId } = addressOf(
+      work,
       this.#mesh,
       { ...use, name: `${use.name} ${event}` },
       { ...options, thread },
     );
-    const sending = withId((own) => this.#owners.follow(thread, "signal", message, own));
-    return this.#result(thread, watchId(this.#mesh.log, use, sending));
+    const sending = withId((own) => this.#owners.follow(work, thread, "signal", message, own));
+    return this.#result(work, thread, watchId(work, this.#mesh.log, use, sending));
   }
 
   /** Cancels a thread's run and compensates it. Resolves to false if no run was in progress. */
@@ -264,15 +274,17 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
     return response.flatMap(({ check }) => check ?? []);
   }
 
-  #address(input: Input | Command | null, options: RemoteOptions) {
+  #address(work: Work, input: Input | Command | null, options: RemoteOptions) {
     if (input instanceof Command)
       return addressOf(
+        work,
         this.#mesh,
         { name: `resume ${this.name}`, value: [input.resume, input.interrupt] },
         options,
       );
     // Without an input the thread only continues, which repeats nothing.
     return addressOf(
+      work,
       this.#mesh,
       input === null ? undefined : { name: `run ${this.name}`, value: input },
       options,
@@ -281,6 +293,7 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
   }
 
   #give(
+    work: Work,
     input: Input | Command | null,
     options: RemoteOptions,
     thread: string,
@@ -288,7 +301,8 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
   ): Promise<RunStatusReply> {
     const { busy } = options;
     const breakpoints = breakpointsIn(options);
-    if (input === null) return this.#owners.follow(thread, "goOn", breakpoints, options, watcher);
+    if (input === null)
+      return this.#owners.follow(work, thread, "goOn", breakpoints, options, watcher);
     if (input instanceof Command) {
       const { resume: value, interrupt } = input;
       if (value === undefined) {
@@ -308,16 +322,20 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
         id: options.id,
         value: [value, interrupt],
       };
-      const sending = this.#owners.follow(thread, "answer", message, options, watcher);
-      return watchId(this.#mesh.log, use, sending);
+      const sending = this.#owners.follow(work, thread, "answer", message, options, watcher);
+      return watchId(work, this.#mesh.log, use, sending);
     }
     const strays = this.#graph && droppedOfInput(this.#graph.plan, input);
     const message = { input, ...breakpoints, ...(busy && { busy }), ...(strays && { strays }) };
-    return this.#owners.follow(thread, "invoke", message, options, watcher);
+    return this.#owners.follow(work, thread, "invoke", message, options, watcher);
   }
 
-  async #result(thread: string, resting: Promise<RunStatusReply>): Promise<RunResult<Output>> {
-    const reply = await waitingFor(resting);
+  async #result(
+    work: Work,
+    thread: string,
+    resting: Promise<RunStatusReply>,
+  ): Promise<RunResult<Output>> {
+    const reply = await waitingFor(work, resting);
     const { status, run, interrupts, output, paused, large, error } = reply;
     if (error !== undefined) throw fromWireError(error);
     const waiting = status === "waiting";
@@ -348,6 +366,7 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
   }
 
   #streamed<M extends StreamMode>(
+    work: Work,
     thread: string,
     mode: M | readonly M[],
     begin: (watcher: Watcher) => Promise<RunStatusReply>,
@@ -376,7 +395,7 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
     );
     const result = subscribed.catch(refused).then(async (subscription) => {
       try {
-        return await this.#result(thread, begin({ watch, modes }));
+        return await this.#result(work, thread, begin({ watch, modes }));
       } finally {
         await subscription.unsubscribe();
         await fetching;

@@ -1,5 +1,4 @@
 import {
-  currentWork,
   isInOutage,
   MeshError,
   commandId,
@@ -13,6 +12,7 @@ import {
   toMs,
   type Duration,
   type Entity,
+  type Work,
 } from "@plexus/core";
 import { newId } from "../model/id.ts";
 import type { InvokeOptions } from "../runner/graph-options.ts";
@@ -77,6 +77,7 @@ export class ThreadClient {
 
   /** Sends a command, and waits until the run ends or begins to wait. */
   async follow<K extends "invoke" | "answer" | "signal" | "goOn">(
+    work: Work,
     thread: string,
     verb: K,
     message: Omit<GraphCommands[K], "waitMs" | "watcher" | "durability">,
@@ -90,42 +91,41 @@ export class ThreadClient {
     const run = verb === "invoke" ? id : undefined;
     const sending = run === undefined ? bounds : { ...bounds, ticket: newTicket() };
     const keepsThread =
-      options.thread !== undefined ||
-      (options.id !== undefined && currentWork().request?.durable === true);
+      options.thread !== undefined || (options.id !== undefined && work.request?.durable === true);
     // The nodes of a task's run wait by themselves.
     const repeat =
-      run && taskOf(thread) === undefined ? repeatOf(keepsThread, options.id) : undefined;
+      run && taskOf(thread) === undefined ? repeatOf(work, keepsThread, options.id) : undefined;
     const fixed = {
       ...message,
-      ...(repeat && { repeat, inOutage: isInOutage() }),
+      ...(repeat && { repeat, inOutage: isInOutage(work) }),
       ...(watcher && { watcher }),
       ...(durability && { durability }),
     };
-    const tie = this.#tieToParent(thread, run, options);
+    const tie = this.#tieToParent(work, thread, run, options);
     if (tie) await tie.stored;
     for (;;) {
       const whole = {
         ...fixed,
         waitMs: waitMs(thread, bounds),
-        ...heldLimits(),
-        ...callerOf(thread),
+        ...heldLimits(work),
+        ...callerOf(work, thread),
       } as unknown;
       // Repeat the command until the owner has accepted it.
-      const reply = await this.#orCancel(thread, run, signal, () =>
+      const reply = await this.#orCancel(work, thread, run, signal, () =>
         this.tell(thread, verb, whole as GraphCommands[K], id, sending),
       );
       tie?.note(reply);
       if (reply.status !== "running") return reply;
       if (reply.run === "") continue;
-      const rest = this.#rest(thread, reply.run, bounds, watcher, repeat);
+      const rest = this.#rest(work, thread, reply.run, bounds, watcher, repeat);
       return tie ? rest.then(tie.note) : rest;
     }
   }
 
   /** Makes the run a child of the run whose node is calling, if the options ask for that. Throws `INVALID_INPUT`. */
-  #tieToParent(thread: string, run: string | undefined, options: RemoteOptions) {
+  #tieToParent(work: Work, thread: string, run: string | undefined, options: RemoteOptions) {
     const { cancelWithParent, signal } = options;
-    const parent = (cancelWithParent ?? signal) ? currentWork().step?.run : undefined;
+    const parent = (cancelWithParent ?? signal) ? work.step?.run : undefined;
     const [{ mesh }, graph] = [this.#mesh, graphOf(this.#contract.name)];
     if (parent === undefined || run === undefined || mesh === undefined || graph === undefined) {
       if (!cancelWithParent) return undefined;
@@ -145,8 +145,8 @@ export class ThreadClient {
   }
 
   /** Waits until the thread's run ends or begins to wait. */
-  wait(thread: string, bounds: Bounds, watcher?: Watcher): Promise<RunStatusReply> {
-    return this.#rest(thread, undefined, this.#throughOutages(bounds), watcher);
+  wait(work: Work, thread: string, bounds: Bounds, watcher?: Watcher): Promise<RunStatusReply> {
+    return this.#rest(work, thread, undefined, this.#throughOutages(bounds), watcher);
   }
 
   #throughOutages(bounds: Bounds): Bounds {
@@ -154,6 +154,7 @@ export class ThreadClient {
   }
 
   async #rest(
+    work: Work,
     thread: string,
     run: string | undefined,
     bounds: Bounds,
@@ -163,18 +164,19 @@ export class ThreadClient {
     const id = newId();
     const { signal, detach, untilMs } = bounds;
     // An open request is resent twice a second, which is too costly for the thousands of tasks that wait through an outage.
-    const pauses = callerOf(thread).caller && detach && !signal && !watcher && untilMs === Infinity;
+    const pauses =
+      callerOf(work, thread).caller && detach && !signal && !watcher && untilMs === Infinity;
     for (;;) {
       const message = {
         ...(pauses && { pauses: true as const }),
         waitMs: waitMs(thread, bounds),
-        ...heldLimits(),
-        ...callerOf(thread),
+        ...heldLimits(work),
+        ...callerOf(work, thread),
         ...(run && { run }),
         ...(repeat && { repeat }),
         ...(watcher && { watcher }),
       };
-      const reply = await this.#orCancel(thread, run, signal, () =>
+      const reply = await this.#orCancel(work, thread, run, signal, () =>
         this.tell(thread, "wait", message, id, bounds),
       );
       if (reply.status !== "running") return reply;
@@ -196,16 +198,17 @@ export class ThreadClient {
     await sleep(Math.max(0, endMs - now()), signal);
   }
 
-  /** Awaits `work`, and cancels the run if the caller's signal has fired, as a local graph does. */
+  /** Awaits `send`, and cancels the run if the caller's signal has fired, as a local graph does. */
   async #orCancel(
+    work: Work,
     thread: string,
     run: string | undefined,
     signal: AbortSignal | undefined,
-    work: () => Promise<unknown>,
+    send: () => Promise<unknown>,
   ): Promise<RunStatusReply> {
     try {
-      const reply = (await work()) as RunStatusReply;
-      if (reply.receiving) renewTimeouts(currentWork());
+      const reply = (await send()) as RunStatusReply;
+      if (reply.receiving) renewTimeouts(work);
       return reply;
     } catch (error) {
       if (signal?.aborted) {
@@ -291,15 +294,15 @@ function isOutageError(error: unknown, wasConnected: boolean | undefined): boole
   return wasConnected === false && isMeshError(error, "NO_AGENT");
 }
 
-function callerOf(thread: string): { caller?: "none"; patient?: true; noWait?: true } {
-  const { request, onWait } = currentWork();
+function callerOf(work: Work, thread: string): { caller?: "none"; patient?: true; noWait?: true } {
+  const { request, onWait } = work;
   if (!request?.durable || taskOf(thread) === undefined) return {};
   if (request.onWait.noWait) return { caller: "none", noWait: true };
   return { caller: "none", ...(onWait.outlastsOutages && { patient: true }) };
 }
 
-function heldLimits(): { heldLimits?: string[] } {
-  const { handler, step } = currentWork();
+function heldLimits(work: Work): { heldLimits?: string[] } {
+  const { handler, step } = work;
   const labels = [...(handler?.heldLimits() ?? []), ...(step?.run?.heldLimits() ?? [])];
   return labels.length > 0 ? { heldLimits: labels } : {};
 }

@@ -229,7 +229,7 @@ export class ExecutionContext implements NodeContext {
       this.#begun++;
       try {
         const value = await this.#run(effect.id, key, () => effect.run(key));
-        noteProgress();
+        noteProgress(currentWork());
         return await this.#record(key, { name: effect.id, value, origin: effect.finished!() });
       } finally {
         this.#begun--;

@@ -1,5 +1,4 @@
 import {
-  currentWork,
   fromWireError,
   endsAllWork,
   isAwaitedResult,
@@ -8,6 +7,7 @@ import {
   mayRetry,
   outageOf,
   pushbackOf,
+  type Work,
 } from "@plexus/core";
 import { originalError } from "./node-error.ts";
 import type { Plan } from "../model/plan.ts";
@@ -33,8 +33,12 @@ const CURE =
   "The work does not wait for the service, because it would repeat finished steps. Use graphTask, or give a stored run a thread and an id.";
 
 /** Returns undefined if the running work does not wait out outages. */
-export function repeatOf(keepsThread: boolean, id: string | undefined): Repeat | undefined {
-  if (!currentWork().onWait.outlastsOutages) return undefined;
+export function repeatOf(
+  work: Work,
+  keepsThread: boolean,
+  id: string | undefined,
+): Repeat | undefined {
+  if (!work.onWait.outlastsOutages) return undefined;
   if (!keepsThread) return "new-thread";
   return id === undefined ? "next-run" : "same-run";
 }

@@ -19,7 +19,7 @@ export interface Cascade {
   readonly way: readonly string[];
   /**
    * @internal The event that the latest listener handles, or the last of its group, in the form of
-   * `id`. Absent if that is the first event. Release 0.7.0 does not pass it on.
+   * `id`. Absent if that is the first event, or if an older process has dropped the field.
    */
   readonly latest?: string | undefined;
   /**

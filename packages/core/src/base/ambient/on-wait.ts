@@ -1,6 +1,6 @@
 import type { Patience } from "../../failures/patience.ts";
 
-/** What happens to a piece of work if it must wait. */
+/** Decides whether work that must wait fails, waits in place or is postponed. */
 export interface OnWait {
   /** It is slow rather than fails if a queue is full, an answer is slow or the broker is away. */
   readonly outlastsDelays: boolean;

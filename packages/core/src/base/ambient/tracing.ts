@@ -42,7 +42,12 @@ export interface SpanPlace {
 }
 
 interface Tracer {
-  begin(describe: () => SpanStart, parent?: string, discreet?: boolean): OpenSpan | undefined;
+  begin(
+    work: Work,
+    describe: () => SpanStart,
+    parent?: string,
+    discreet?: boolean,
+  ): OpenSpan | undefined;
 }
 
 /** The tracers of this process's open connections, by client id. */
@@ -51,9 +56,10 @@ export const tracers = new Map<string, Tracer>();
 /** Starts a span. Returns undefined if the trace is not recorded. */
 export function beginSpan(describe: () => SpanStart, place: SpanPlace = {}): OpenSpan | undefined {
   if (tracers.size === 0) return undefined;
-  const above = openSpanOf(currentWork())?.recorder?.client;
+  const work = currentWork();
+  const above = openSpanOf(work)?.recorder?.client;
   const tracer = tracers.get(place.client ?? "") ?? tracers.get(above ?? "");
-  return tracer?.begin(describe, place.parent, place.discreet);
+  return tracer?.begin(work, describe, place.parent, place.discreet);
 }
 
 /** The innermost open span. Work that outlives its span, such as a timer, no longer belongs to it. */

@@ -23,14 +23,14 @@ export interface ServedRequest {
   slept(ms: number): void;
 }
 
-/** What packages that do not import the mesh need of a handler. The mesh's `Scope` is this. */
+/** The view of a handler for packages that do not import the mesh. Its `Scope` implements this. */
 export interface Handler extends ServedRequest {
   readonly agent: string | undefined;
   readonly tenant: string | undefined;
   readonly signal: AbortSignal;
   readonly timeLeftMs: number | undefined;
   readonly span: RunningSpan | undefined;
-  readonly work?: RunningAttempt | undefined;
+  readonly runningAttempt?: RunningAttempt | undefined;
   readonly repeat?: string;
   /** A task's account of what its model calls cost. */
   readonly ledger?: { charge(nanoUsd: number, unpriced: boolean): void };

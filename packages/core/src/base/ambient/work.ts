@@ -47,7 +47,7 @@ export class Work {
 
   constructor(handler?: Handler) {
     this.handler = this.request = handler;
-    this.attempt = handler?.work;
+    this.attempt = handler?.runningAttempt;
     this.repeat = handler?.repeat;
     if (this.attempt?.permit?.work.deaths) this.permit = this.attempt.permit;
   }
@@ -62,7 +62,7 @@ export class Work {
     return this.request?.lineage ?? 0;
   }
 
-  /** What happens if the work must wait. A node's answer changes when its run's caller leaves. */
+  /** The work's policy for waits. That of a node changes when its run's caller leaves. */
   get onWait(): OnWait {
     return (this.step ?? this.request)?.onWait ?? ON_WAIT.request;
   }
@@ -93,8 +93,8 @@ export function forTenant<T>(tenant: string | undefined, code: () => T): T {
 }
 
 /** Awaits the outcome of a task or a run. The handler of a task gives up its slot meanwhile. */
-export function waitingFor<T>(outcome: Promise<T>, task?: string): Promise<T> {
-  const { handler, permit } = currentWork();
+export function waitingFor<T>(work: Work, outcome: Promise<T>, task?: string): Promise<T> {
+  const { handler, permit } = work;
   const waited = handler?.waiting(outcome, task) ?? outcome;
   permit?.idleUntil(waited);
   return waited;

@@ -1,16 +1,17 @@
-import { LANGGRAPH_PREFIX } from "@plexus/core";
-import { currentScope } from "../../runtime/handler-context.ts";
+import { LANGGRAPH_PREFIX, type Work } from "@plexus/core";
 import { afterStallCheck, senderOf } from "../../runtime/send-once.ts";
 import { storedIds } from "../../transport/jetstream/stored-ids.ts";
 import type { Append, Appended } from "./append.ts";
 import { eventId } from "./record.ts";
 import type { JournalServices } from "./services.ts";
+import { scopeOf } from "../../runtime/handler-context.ts";
 
 /**
  * Stores appends that belong together. In work that may run again they are recorded, because the broker soon forgets ids.
  * @param given the ids that the handler has given to the appends
  */
 export function appendOnce(
+  work: Work,
   services: JournalServices,
   journal: string,
   appends: readonly [Append, ...Append[]],
@@ -20,13 +21,13 @@ export function appendOnce(
   // A checkpointer's appends follow from what it has read, so it repeats none.
   if (journal.startsWith(LANGGRAPH_PREFIX)) return write(appends);
   const id = given.includes(undefined) ? undefined : appends.map((one) => one.id).join(" ");
-  const once = senderOf(id, currentScope()?.followUps(id));
-  if (once === undefined) return afterStallCheck(() => write(appends));
+  const once = senderOf(work, id, scopeOf(work)?.followUps(id));
+  if (once === undefined) return afterStallCheck(work, () => write(appends));
   let sent: readonly Append[] = appends;
   const withId = (own: string) =>
     (sent = appends.map((one, at) => (given[at] === undefined ? { ...one, id: own } : one)));
   // Only the first sequence is recorded, because a key may name a person.
-  const stored = once({
+  const stored = once(work, {
     name: `append ${journal}`,
     target: appends.map(({ token }) => token).join(" "),
     value: null,

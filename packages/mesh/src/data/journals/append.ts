@@ -65,6 +65,7 @@ export interface Append {
   readonly parents: readonly EventId[] | undefined;
   /** The chain of messages that has caused the append, which its followers continue. */
   readonly lineage: Uint8Array | undefined;
+  readonly trace: string | undefined;
   /** The encoded events. */
   readonly payload: Uint8Array;
   /** True if the writer must encrypt the events, so that their key can be forgotten. */
@@ -88,7 +89,7 @@ export function prepareAppend(
     parents,
     id: given = newId(),
   }: AppendOf<{ type: string; data: unknown }>,
-  lineage?: Uint8Array,
+  { lineage, trace }: Pick<Append, "lineage" | "trace">,
 ): Append {
   validateKey(key);
   const list = Array.isArray(events) ? events : [events];
@@ -130,6 +131,7 @@ export function prepareAppend(
     expected: sequence,
     parents,
     lineage: bytes + (lineage?.length ?? 0) <= maxPayload ? lineage : undefined,
+    trace,
     payload,
     forgettable,
     bytes,

@@ -2,11 +2,13 @@ import {
   MeshError,
   currentWork,
   escapeKey,
+  outgoingTrace,
   toMeshError,
   token,
   watchId,
   type Duration,
   type Journal,
+  type Work,
 } from "@plexus/core";
 import {
   appendDeadline,
@@ -17,13 +19,12 @@ import {
   type Appended,
 } from "./append.ts";
 import { appendOnce } from "./append-once.ts";
-import { currentScope, type Context, type TaskContext } from "../../runtime/handler-context.ts";
+import type { Context, TaskContext } from "../../runtime/handler-context.ts";
 import { journalSource, type EventSource } from "./event-source.ts";
 import { compactJournal, type CompactOptions, type Compacted } from "./compact.ts";
 import { validateKey } from "../../base/key.ts";
-import type { JournalSubscription, Position } from "./follower.ts";
+import { type JournalSubscription, type Position, Follower } from "./follower.ts";
 import type { DeathCount, FollowHandler } from "./event-attempts.ts";
-import { Follower } from "./follower.ts";
 import type { JournalEvent, NewEvent } from "./record.ts";
 import type { JournalContext } from "./context.ts";
 import { KeyAccess } from "./key-access.ts";
@@ -120,18 +121,22 @@ export class OpenJournal implements JournalClient {
     events: NewEvent | readonly NewEvent[],
     { timeout, signal, ...rest }: AppendOptions = {},
   ): Promise<Appended> {
+    const work = currentWork();
     const append = prepareAppend(
       this.#journal,
       this.#maxPayload,
       { key, events, ...rest },
-      this.#lineage(),
+      this.#origin(work),
     );
     const write = async ([one]: readonly Append[]) => [
-      await this.#counted(1, this.#writer.append(one!, causes(), appendDeadline(timeout), signal)),
+      await this.#counted(
+        1,
+        this.#writer.append(one!, causes(work), appendDeadline(timeout), signal),
+      ),
     ];
     const { services } = this.#context;
-    const appending = appendOnce(services, this.#journal.name, [append], [rest.id], write);
-    return (await this.#watchIds([{ key, events, ...rest }], appending))[0]!;
+    const appending = appendOnce(work, services, this.#journal.name, [append], [rest.id], write);
+    return (await this.#watchIds(work, [{ key, events, ...rest }], appending))[0]!;
   }
 
   async appendAll(
@@ -139,9 +144,10 @@ export class OpenJournal implements JournalClient {
     { timeout, signal }: Pick<AppendOptions, "timeout" | "signal"> = {},
   ): Promise<Appended[]> {
     const { name } = this.#journal;
-    const lineage = this.#lineage();
+    const work = currentWork();
+    const origin = this.#origin(work);
     const prepared = appends.map((one) =>
-      prepareAppend(this.#journal, this.#maxPayload, one, lineage),
+      prepareAppend(this.#journal, this.#maxPayload, one, origin),
     );
     const [first, ...others] = prepared;
     if (first === undefined) return [];
@@ -154,20 +160,30 @@ export class OpenJournal implements JournalClient {
       throw new MeshError("INVALID_INPUT", text);
     }
     const ids = appends.map(({ id }) => id);
-    const appending = appendOnce(this.#context.services, name, [first, ...others], ids, (all) =>
-      this.#counted(
-        prepared.length,
-        this.#writer.appendAll(all, causes(), appendDeadline(timeout), signal),
-      ),
+    const appending = appendOnce(
+      work,
+      this.#context.services,
+      name,
+      [first, ...others],
+      ids,
+      (all) =>
+        this.#counted(
+          prepared.length,
+          this.#writer.appendAll(all, causes(work), appendDeadline(timeout), signal),
+        ),
     );
-    return this.#watchIds(appends, appending);
+    return this.#watchIds(work, appends, appending);
   }
 
-  #watchIds<T>(appends: readonly AppendOf<NewEvent>[], appending: Promise<T>): Promise<T> {
+  #watchIds<T>(
+    work: Work,
+    appends: readonly AppendOf<NewEvent>[],
+    appending: Promise<T>,
+  ): Promise<T> {
     const { log } = this.#context.services.runtime;
     const name = `append ${this.#journal.name}`;
     for (const { key, id, events } of appends)
-      appending = watchId(log, { name, target: key, id, value: [events].flat() }, appending);
+      appending = watchId(work, log, { name, target: key, id, value: [events].flat() }, appending);
     return appending;
   }
 
@@ -253,8 +269,9 @@ export class OpenJournal implements JournalClient {
     }
   }
 
-  #lineage(): Uint8Array | undefined {
-    return this.#context.services.runtime.chains.appended(currentWork(), this.#journal.name);
+  #origin(work: Work): Pick<Append, "lineage" | "trace"> {
+    const lineage = this.#context.services.runtime.chains.appended(work, this.#journal.name);
+    return { lineage, trace: outgoingTrace(work) };
   }
 
   get #maxPayload(): number {
@@ -275,7 +292,6 @@ export function validateName(name: string): string {
 }
 
 /** The default parents of a new event, besides the key's previous event: the id of the message being handled, if any. */
-function causes(): string[] {
-  const scope = currentScope();
-  return scope === undefined ? [] : [scope.id];
+function causes({ request }: Work): string[] {
+  return request ? [request.id] : [];
 }

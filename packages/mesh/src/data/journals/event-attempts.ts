@@ -143,7 +143,7 @@ export class EventAttempts implements AttemptedWork<boolean> {
     const { runtime, journal, owner, handler, stopping, letter, count } = this.follower;
     const { metrics, log, halts } = runtime;
     const scope = (this.scope = new Scope(this.#handled, Infinity, log));
-    scope.work = attempt;
+    scope.runningAttempt = attempt;
     scope.onWait = ON_WAIT.patient;
     scope.recorded = this.effects.begin(scope, {
       attempt: this.#attempt,

@@ -1,12 +1,10 @@
 import {
   KINDS,
   MeshError,
-  currentWork,
   decodePayload,
   encodePayload,
   escapeKey,
   keyBucket,
-  outgoingTrace,
   unpackEvent,
   type Envelope,
   type EnvelopeFields,
@@ -79,6 +77,7 @@ export function recordFields(
     readonly key: string;
     readonly count: number;
     readonly lineage?: Uint8Array | undefined;
+    readonly trace?: string | undefined;
   },
   parents: readonly EventId[],
   payload: Uint8Array,
@@ -91,7 +90,7 @@ export function recordFields(
     name: journal,
     sentAt: nowUs(),
     parents: parents.length > 0 ? parents : undefined,
-    trace: outgoingTrace(currentWork()),
+    trace: append.trace,
     payload,
     seq: append.count,
     lineage: append.lineage,

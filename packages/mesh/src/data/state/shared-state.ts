@@ -1,5 +1,6 @@
 import {
   MeshError,
+  currentWork,
   decodePayload,
   encodeChecked,
   ofOperation,
@@ -8,7 +9,6 @@ import {
   type Duration,
   type State,
 } from "@plexus/core";
-import { currentScope } from "../../runtime/handler-context.ts";
 import type { z } from "zod";
 import { Deadline, type DeadlineOptions } from "../../runtime/deadline.ts";
 import {
@@ -22,6 +22,7 @@ import type { StateParts } from "./parts.ts";
 import { updateOnce, type Updated } from "./update-once.ts";
 import type { Attempt, Change, StateWriter } from "./writer.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
+import { scopeOf } from "../../runtime/handler-context.ts";
 
 /** A key of a shared state, with its value and revision. */
 export interface StateEntry<Value> {
@@ -164,7 +165,7 @@ export class StateAccess implements SharedState<z.ZodType> {
     const entry = (found: StoredState) => this.entry(found);
     const updated = await (options.isHarmless
       ? write()
-      : updateOnce({ contract, parts, personal, key, change, entry, write }));
+      : updateOnce(currentWork(), { contract, parts, personal, key, change, entry, write }));
     return updated?.after.record.value === undefined ? undefined : entry(updated.after);
   }
 
@@ -259,7 +260,7 @@ export class StateAccess implements SharedState<z.ZodType> {
     const { writer, quorum } = this.#parts;
     const what = `State ${this.#contract.name}, key ${key}`;
     const deadline = new Deadline(what, options, quorum, kind === "repeatable");
-    const scope = currentScope();
+    const scope = scopeOf(currentWork());
     const done = writer.inTurn(key, async () => {
       const owning = scope?.checkStall?.();
       if (owning) await deadline.race(owning);

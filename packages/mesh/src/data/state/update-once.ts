@@ -1,4 +1,4 @@
-import { asRecorded, fingerprint, type State } from "@plexus/core";
+import { asRecorded, fingerprint, type State, type Work } from "@plexus/core";
 import type { PersonalKey } from "../../base/personal-key.ts";
 import type { Deadline } from "../../runtime/deadline.ts";
 import type { Comparison } from "../../runtime/sends/follow-up.ts";
@@ -28,8 +28,8 @@ interface Update {
  * Makes an update, unless an earlier execution of the running work has made it. Functions cannot be
  * compared, so an update equals a recorded one if it turns the same old value into the same new one.
  */
-export function updateOnce(update: Update): Promise<Updated | undefined> {
-  const once = sendOnce();
+export function updateOnce(work: Work, update: Update): Promise<Updated | undefined> {
+  const once = sendOnce(work);
   if (once === undefined) return update.write();
   const { contract, personal, key, parts } = update;
   const { trust, subjects } = parts.runtime;

@@ -21,6 +21,7 @@ import {
   type Command,
   type Duration,
   type Entity,
+  type Work,
 } from "@plexus/core";
 import { z } from "zod";
 import { nowMs, nowUs } from "../../base/clock.ts";
@@ -28,7 +29,7 @@ import { isSecret, type Cipher, type FollowUp, type Once } from "../../runtime/s
 import { afterStallCheck, cipherOf, sendOnce } from "../../runtime/send-once.ts";
 import { noteThread } from "../../runtime/sends/used-threads.ts";
 import { outsideSchema } from "../../base/schema-issues.ts";
-import { currentScope, scopeOf } from "../../runtime/handler-context.ts";
+import { scopeOf } from "../../runtime/handler-context.ts";
 import { EntityCall } from "./command-call.ts";
 import type { CommandOptions, EntityRoute } from "./command-route.ts";
 import {
@@ -152,16 +153,18 @@ export class EntityCaller {
     } satisfies EntityHistory;
     for (const name of this.#routes.keys()) {
       const call = async (input: unknown, given?: CommandOptions): Promise<unknown> => {
-        const options = this.#marked(given);
-        const once = this.#once(name, options?.id);
-        if (once === undefined) return this.#direct(() => this.#execute(name, key, input, options));
+        const work = currentWork();
+        const options = this.#marked(work, given);
+        const once = this.#once(work, name, options?.id);
+        if (once === undefined)
+          return this.#direct(work, () => this.#execute(work, name, key, input, options));
         const route = this.#routes.get(name)!;
         const cipher = this.#cipherOf(name, key);
-        const isIdUnstored = options?.id === undefined && currentScope()?.once === undefined;
+        const isIdUnstored = options?.id === undefined && scopeOf(work)?.once === undefined;
         let wasRead = false;
         const onRead = () => void (wasRead = true);
         // Record the output as it has arrived, because its schema may transform it.
-        const output = await once({
+        const output = await once(work, {
           name: `command ${route.entity}.${name}`,
           target: key,
           value: input,
@@ -173,9 +176,9 @@ export class EntityCaller {
           entity: route.entity,
           wasRead: () => wasRead,
           markAsRead: onRead,
-          hasActed: (id) => this.#hasExecuted(name, key, withId(options, id, false)),
+          hasActed: (id) => this.#hasExecuted(work, name, key, withId(options, id, false)),
           send: (id, value, changed) =>
-            this.#execute(name, key, value, withId(options, id, changed), {
+            this.#execute(work, name, key, value, withId(options, id, changed), {
               ...route,
               output: UNPARSED,
               isIdUnstored,
@@ -190,41 +193,43 @@ export class EntityCaller {
           "INVALID_OUTPUT",
         );
       };
-      call.send = (input: unknown, options?: SendOptions): Promise<SentCommandHandle<unknown>> =>
-        this.#send(name, key, input, this.#marked(options));
+      call.send = (input: unknown, options?: SendOptions): Promise<SentCommandHandle<unknown>> => {
+        const work = currentWork();
+        return this.#send(work, name, key, input, this.#marked(work, options));
+      };
       client[name] = call;
     }
     return client;
   }
 
   /** Marks an id that is stated outside tasks. A task records its commands itself. */
-  #marked(options: CommandOptions | undefined): CommandOptions | undefined {
-    if (options?.id === undefined || currentScope()?.executesTask) return options;
+  #marked(work: Work, options: CommandOptions | undefined): CommandOptions | undefined {
+    if (options?.id === undefined || scopeOf(work)?.executesTask) return options;
     return makesOwnIds(this.#entity) ? options : { ...options, isStated: true };
   }
 
-  #account(command: string): void {
-    currentScope()?.ledger?.sent("command", `${this.#entity.name}.${command}`);
+  #account(work: Work, command: string): void {
+    scopeOf(work)?.ledger?.sent("command", `${this.#entity.name}.${command}`);
   }
 
   /** Undefined if the running work need not record the command. */
-  #once(name: string, id: string | undefined): Once | undefined {
+  #once(work: Work, name: string, id: string | undefined): Once | undefined {
     if (makesOwnIds(this.#entity)) return undefined;
-    const ofListener = currentScope()?.once;
+    const ofListener = scopeOf(work)?.once;
     if (ofListener || this.#entity.commands[name]!.readOnly) return ofListener;
-    const once = sendOnce(id);
+    const once = sendOnce(work, id);
     return (
       once &&
-      ((one) =>
+      ((_, one) =>
         once({
           ...one,
-          send: (own, ...rest) => afterStallCheck(() => one.send(id ?? own, ...rest)),
+          send: (own, ...rest) => afterStallCheck(work, () => one.send(id ?? own, ...rest)),
         }))
     );
   }
 
-  #direct<T>(send: () => Promise<T>): Promise<T> {
-    return makesOwnIds(this.#entity) ? send() : afterStallCheck(send);
+  #direct<T>(work: Work, send: () => Promise<T>): Promise<T> {
+    return makesOwnIds(this.#entity) ? send() : afterStallCheck(work, send);
   }
 
   /** Undefined unless the entity is forgettable or confidential. */
@@ -249,15 +254,16 @@ export class EntityCaller {
   }
 
   #execute(
+    work: Work,
     name: string,
     key: string,
     input: unknown,
     options?: CommandOptions,
     route?: EntityRoute,
   ): Promise<unknown> {
-    this.#account(name);
+    this.#account(work, name);
     if (this.#entity !== Workspaces && makesOwnIds(this.#entity))
-      noteThread(this.#entity.name, key, currentScope()?.awaited());
+      noteThread(this.#entity.name, key, scopeOf(work)?.awaited());
     const called = {
       name,
       key,
@@ -267,7 +273,7 @@ export class EntityCaller {
     };
     const contentType = options?.contentType ?? this.#contentType(name, input);
     const after = this.#lastSent(this.#partition(key));
-    return this.#call(called, after, { ...options, contentType }, route);
+    return this.#call(work, called, after, { ...options, contentType }, route);
   }
 
   #contentType(name: string, input: unknown): string | undefined {
@@ -275,10 +281,15 @@ export class EntityCaller {
   }
 
   /** Asks the key whether it remembers a command. It remembers no read and no refused command. */
-  async #hasExecuted(name: string, key: string, options: CommandOptions): Promise<boolean> {
+  async #hasExecuted(
+    work: Work,
+    name: string,
+    key: string,
+    options: CommandOptions,
+  ): Promise<boolean> {
     const route = { ...this.#routes.get(name)!, output: UNPARSED };
     try {
-      await this.#call({ name, key, print: undefined }, 0, options, route);
+      await this.#call(work, { name, key, print: undefined }, 0, options, route);
       return true;
     } catch (error) {
       if (!isMeshError(error, "NO_TASK")) throw error;
@@ -306,6 +317,7 @@ export class EntityCaller {
   }
 
   async #call(
+    work: Work,
     { name, key, ...given }: Called,
     after = 0,
     options: CommandOptions = {},
@@ -313,16 +325,17 @@ export class EntityCaller {
   ): Promise<unknown> {
     const { id = newId(), signal } = options;
     const command = { id: validateCommandId(id), after, ...given };
-    return new EntityCall(route, this.#partition(key), key, command, options).run(signal);
+    return new EntityCall(work, route, this.#partition(key), key, command, options).run(signal);
   }
 
   async #send(
+    work: Work,
     name: string,
     key: string,
     input: unknown,
     options: SendOptions = {},
   ): Promise<SentCommandHandle<unknown>> {
-    const once = this.#once(name, options.id);
+    const once = this.#once(work, name, options.id);
     const use = {
       name: `send ${this.#entity.name}.${name}`,
       entity: this.#entity.name,
@@ -331,19 +344,22 @@ export class EntityCaller {
       id: options.id,
     };
     const sending =
-      once?.({
+      once?.(work, {
         ...use,
         cure: CURE,
         secret: isSecret(this.#entity),
         send: (own, value, changed) =>
-          this.#enqueue(name, key, value, withId(options, own, changed)),
-      }) ?? this.#direct(() => this.#enqueue(name, key, input, options));
+          this.#enqueue(work, name, key, value, withId(options, own, changed)),
+      }) ?? this.#direct(work, () => this.#enqueue(work, name, key, input, options));
     const { log } = this.#services.runtime;
-    const { id, print, sequence } = await (options.anyInput ? sending : watchId(log, use, sending));
+    const { id, print, sequence } = await (options.anyInput
+      ? sending
+      : watchId(work, log, use, sending));
     if (once) this.#noteSent(this.#partition(key), sequence); // another process may have sent it
     return {
       id,
-      result: (waiting = {}) => this.#call({ name, key, print }, sequence, { ...waiting, id }),
+      result: (waiting = {}) =>
+        this.#call(currentWork(), { name, key, print }, sequence, { ...waiting, id }),
     };
   }
 
@@ -353,7 +369,7 @@ export class EntityCaller {
     js.history(store.commands).saw({ sequence });
   }
 
-  async #enqueue(name: string, key: string, input: unknown, options: CommandOptions) {
+  async #enqueue(work: Work, name: string, key: string, input: unknown, options: CommandOptions) {
     const { id = newId(), isStated, timeout = SEND_TIMEOUT_MS } = options;
     const untilMs = nowMs() + toMs(timeout);
     const print = this.#print(name, input, options);
@@ -365,15 +381,15 @@ export class EntityCaller {
       isStated,
     };
     const contentType = this.#contentType(name, input);
-    const lineage = this.#services.runtime.chains.inherit(currentWork(), this.#entity.name, name);
+    const lineage = this.#services.runtime.chains.inherit(work, this.#entity.name, name);
     if (this.#sending >= MAX_SENDING) {
       throw overloaded(`${MAX_SENDING} commands wait to be stored. Await them.`);
     }
-    const allowed = this.#services.runtime.chains.charge(lineage);
+    const allowed = this.#services.runtime.chains.charge(work, lineage);
     if (allowed !== undefined) await allowed;
-    this.#account(name);
+    this.#account(work, name);
     const fields = { name, command, lineage, contentType };
-    const storing = this.#store(fields, key, id, untilMs, this.#storing.get(key));
+    const storing = this.#store(work, fields, key, id, untilMs, this.#storing.get(key));
     this.#storing.set(key, storing);
     this.#sending++;
     try {
@@ -386,6 +402,7 @@ export class EntityCaller {
 
   /** Stores a command after the key's previous command has been stored or has failed. */
   async #store(
+    work: Work,
     { command, ...sent }: Stored,
     key: string,
     id: string,
@@ -405,7 +422,6 @@ export class EntityCaller {
       ? await runtime.personalKeys.ensure(keyBucket("agent", entity), escapeKey(key), { untilMs })
       : undefined;
     const envelopeId = newId();
-    const work = currentWork();
     const scope = scopeOf(work);
     const bytes = Buffer.from(
       envelopeBytes({
@@ -416,7 +432,7 @@ export class EntityCaller {
         parents: scope && [scope.id],
         sentAt: nowUs(),
         trace:
-          runtime.spans?.sent("command", envelopeId, entity, sent.name) ??
+          runtime.spans?.sent(work, "command", envelopeId, entity, sent.name) ??
           outgoingTrace(work) ??
           ulidToTraceparent(envelopeId),
         payload: commandPayload(personal ? encryptSent(personal, command) : command),

@@ -1,8 +1,12 @@
-import { partitionTarget } from "../../data/partitions/command.ts";
+import {
+  partitionTarget,
+  WAS_READ,
+  commandPayload,
+  type SentCommand,
+} from "../../data/partitions/command.ts";
 import {
   KINDS,
   canceledError,
-  currentWork,
   renewTimeouts,
   outgoingTrace,
   silence,
@@ -18,12 +22,12 @@ import {
   type Heritage,
   type OpenSpan,
   validate,
+  type Work,
 } from "@plexus/core";
 import { storedWork } from "../../runtime/deadline.ts";
 import { nowMs, nowUs } from "../../base/clock.ts";
 import { depthBelow } from "../../runtime/chains/chain-rules.ts";
 import { sendControl } from "../../runtime/control/control-message.ts";
-import { WAS_READ, commandPayload, type SentCommand } from "../../data/partitions/command.ts";
 import { explain } from "../../base/schema-issues.ts";
 import type { Pending } from "../../runtime/inbox.ts";
 import { assertTransferable } from "../../runtime/outbox.ts";
@@ -34,7 +38,7 @@ import { newId } from "../../runtime/runtime.ts";
 import { CommandDelivery } from "./command-delivery.ts";
 import type { CommandOptions, EntityRoute } from "./command-route.ts";
 import { findObstacle, hostLost, noHost, warnOfNoHost } from "./missing-host.ts";
-import { scopeOf } from "../../runtime/handler-context.ts";
+import { scopeOf, type Scope } from "../../runtime/handler-context.ts";
 
 /** The shortest wait before resending a command, which may have reached a hung former owner. The wait is half the time so far. */
 const SILENT_MS = 100;
@@ -61,9 +65,9 @@ export class EntityCall implements Pending {
   #finalDeadlineMs: number;
   /** The latest time to which a handler that is waiting for a model may extend the deadline. */
   readonly #limitMs: number;
-  readonly #work = currentWork();
-  readonly #scope = scopeOf(this.#work);
-  readonly #isStored = storedWork(this.#work);
+  readonly #work: Work;
+  readonly #scope: Scope | undefined;
+  readonly #isStored: () => boolean;
   #hasOutlasted = false;
   readonly #span: OpenSpan | undefined;
   readonly #trace: string;
@@ -76,6 +80,7 @@ export class EntityCall implements Pending {
   #offer: OutgoingTransfer | undefined;
 
   constructor(
+    work: Work,
     route: EntityRoute,
     partition: number,
     key: string,
@@ -84,6 +89,9 @@ export class EntityCall implements Pending {
   ) {
     const { timeout, signal, longestMs = Infinity } = options;
     const { runtime, entity, name } = route;
+    this.#work = work;
+    this.#scope = scopeOf(work);
+    this.#isStored = storedWork(work);
     this.#route = route;
     this.#key = key;
     this.#delivery = new CommandDelivery(route);
@@ -92,7 +100,7 @@ export class EntityCall implements Pending {
     this.#maxLost = command.input === undefined ? Infinity : MAX_LOST; // a query for an outcome cannot crash its owner
     this.#subject = runtime.subjects.rpcPartition(entity, name, partition);
     this.#partition = partitionTarget(entity, partition);
-    const parent = runtime.spans?.running() ?? outgoingTrace(this.#work);
+    const parent = runtime.spans?.running(work) ?? outgoingTrace(work);
     this.#span = runtime.spans?.request(parent, "command", this.id, entity, route);
     this.#trace = this.#span?.traceparent ?? parent ?? ulidToTraceparent(this.id);
     const timeoutMs = timeout === undefined ? route.timeoutMs : toMs(timeout);

@@ -159,7 +159,7 @@ class CommandRun {
         personalKey,
       });
     }
-    scope.work = work;
+    scope.runningAttempt = work;
     scope.renewable(renewal);
     const slow = (): void => {
       if (context.slow.has(execution)) return;

@@ -1,13 +1,13 @@
-import { DEFAULT_TENANT, isMeshError } from "@plexus/core";
-import { currentScope, currentTenant } from "../../runtime/handler-context.ts";
+import { DEFAULT_TENANT, isMeshError, currentWork, type Work } from "@plexus/core";
 import { afterStallCheck, senderOf } from "../../runtime/send-once.ts";
 import { Handle, type TaskHandle } from "../tasks/handle.ts";
 import { startOf, type SubmitOptions } from "../tasks/submit-options.ts";
+import { scopeOf } from "../../runtime/handler-context.ts";
 
 interface Route<H> {
   /** Undefined if the agent's contract is unknown. */
   readonly secret?: boolean;
-  submit(input: unknown, options: SubmitOptions): Promise<H>;
+  submit(work: Work, input: unknown, options: SubmitOptions): Promise<H>;
   open(id: string): H;
   /** How long results are kept, or 0 for ever. */
   resultsMs(): number;
@@ -20,13 +20,14 @@ export async function submitOnce<H extends TaskHandle>(
   options: SubmitOptions,
   route: Route<H>,
 ): Promise<H> {
-  const scope = currentScope();
+  const work = currentWork();
+  const scope = scopeOf(work);
   const isListener = scope?.once !== undefined;
-  const once = senderOf(options.key);
-  if (once === undefined) return afterStallCheck(() => route.submit(input, options));
+  const once = senderOf(work, options.key);
+  if (once === undefined) return afterStallCheck(work, () => route.submit(work, input, options));
   let submitAgain: (() => Promise<H>) | undefined;
   let own: H | undefined;
-  const { id, found } = await once({
+  const { id, found } = await once(work, {
     name: `submit ${name}`,
     value: input,
     id: options.key,
@@ -34,31 +35,31 @@ export async function submitOnce<H extends TaskHandle>(
     cure: "Give the submission a key: { key: `${context.id}:name:${item.id}` }.",
     secret: route.secret ?? true,
     terms: {
-      tenant: options.tenant ?? currentTenant() ?? DEFAULT_TENANT,
+      tenant: options.tenant ?? work.tenant ?? DEFAULT_TENANT,
       start: startOf(options) ?? "",
     },
     mayHaveForgotten: (since) => Date.now() - since > (route.resultsMs() || Infinity),
     async send(key, value, changed, isResent = false) {
       if (!isListener) {
-        own = await route.submit(value, { ...options, ownId: { id: key, isResent } });
+        own = await route.submit(work, value, { ...options, ownId: { id: key, isResent } });
         return { id: own.id, found: undefined };
       }
       const isOwnKey = options.key === undefined;
       const lenient = (isOwnKey || changed) && { anyInput: true };
-      const task = await route.submit(value, { ...options, key, ...lenient });
+      const task = await route.submit(work, value, { ...options, key, ...lenient });
       return { id: task.id, found: isOwnKey ? undefined : task.found };
     },
     replayed(key, value) {
       submitAgain = () => {
         const text = `The result of an earlier execution's task of ${name} has expired, and the handler asks for it. The task is submitted again.`;
         scope?.log.warn({ task: id }, text);
-        return route.submit(value, { ...options, key, anyInput: true });
+        return route.submit(work, value, { ...options, key, anyInput: true });
       };
     },
   });
   if (own) return own;
   const handle = Object.assign(route.open(id), found && { found });
-  if (handle instanceof Handle) handle.asChild(false);
+  if (handle instanceof Handle) handle.asChild(work, false);
   return submitAgain ? outlivingResult(handle, () => route.open(id), submitAgain) : handle;
 }
 

@@ -3,6 +3,7 @@ import {
   GRAPH_PREFIX,
   MeshError,
   assistantOf,
+  currentWork,
   getOrInsert,
   isMeshError,
   toMs,
@@ -11,6 +12,7 @@ import {
   needing,
   type Right,
   type RunChild,
+  type Work,
 } from "@plexus/core";
 import { ignoring } from "../../base/expected-errors.ts";
 import { nowMs } from "../../base/clock.ts";
@@ -37,8 +39,7 @@ import {
   type RetryTerms,
 } from "../dead-letters/dead-letters.ts";
 import { validateTaskId, type Handle, type TaskHandle } from "../tasks/handle.ts";
-import { findCopy } from "../tasks/kept-results.ts";
-import { currentTenant } from "../../runtime/handler-context.ts";
+import { findCopy, waitersOf } from "../tasks/kept-results.ts";
 import { keyedId, tenantsId } from "../tasks/keyed-task.ts";
 import { checkListOptions, type ListOptions } from "../tasks/list-options.ts";
 import { listTasks, searchIds, type ListTasksOptions } from "../search/list.ts";
@@ -134,7 +135,7 @@ export class TaskRouter {
     const tasks = this.of(contract.name);
     return submitOnce(`${contract.name}.${name}`, input, options, {
       secret: isSecret(contract),
-      submit: (...given) => tasks.submit(contract, name, ...given),
+      submit: (work, ...given) => tasks.submit(work, contract, name, ...given),
       open: (id) => tasks.open(id, contract.capabilities[name]),
       resultsMs: () => tasks.services.store.resultsMs,
     });
@@ -147,14 +148,14 @@ export class TaskRouter {
     options: SubmitOptions,
   ): Promise<Handle> {
     return submitOnce(`${agent}.${name}`, input, options, {
-      submit: (...given) => this.#submitByName(agent, name, ...given),
+      submit: (work, ...given) => this.#submitByName(work, agent, name, ...given),
       open: (id) => this.of(agent).open(id),
       resultsMs: () => this.services(agent).store.resultsMs,
     });
   }
 
   async #submitByName(...submission: Parameters<Tasks["submitByName"]>): Promise<Handle> {
-    const [agent, , , { timeout = OPEN_MS }] = submission;
+    const [, agent, , , { timeout = OPEN_MS }] = submission;
     const owner = ownerOf(this.#runtime, agent);
     if (owner !== undefined && !this.#tasks.has(owner)) {
       // The name may be untrusted input, so check that the broker accepts it before caching anything under it.
@@ -171,13 +172,18 @@ export class TaskRouter {
   /** Submits a task to the best agent that offers the capability. */
   submitWanted(wanted: Wanted, input: unknown, options: SubmitOptions = {}): Promise<TaskHandle> {
     return submitOnce<TaskHandle>(wanted.capability, input, options, {
-      submit: (...given) => this.#submitWanted(wanted, ...given),
+      submit: (work, ...given) => this.#submitWanted(work, wanted, ...given),
       open: (id) => this.open(id),
       resultsMs: () => this.of(undefined).services.store.resultsMs,
     });
   }
 
-  async #submitWanted(wanted: Wanted, input: unknown, options: SubmitOptions): Promise<Handle> {
+  async #submitWanted(
+    work: Work,
+    wanted: Wanted,
+    input: unknown,
+    options: SubmitOptions,
+  ): Promise<Handle> {
     const { capability, otherwise } = wanted;
     if (typeof otherwise?.agent === "object") {
       durableCapability(otherwise.agent, otherwise.capability);
@@ -189,18 +195,19 @@ export class TaskRouter {
     const lot =
       id === undefined ? Math.random : () => hash("sha256", id, "buffer").readUInt32BE() / 2 ** 32;
     const asked = { capability, input };
-    const tenant = options.tenant ?? currentTenant();
+    const tenant = options.tenant ?? work.tenant;
     const own = id && tenant && (await this.#earlier(tenantsId(id, tenant)));
     const earlier = own || (id && (await this.#earlier(id)));
     if (earlier) {
       const given = earlier.capability === capability ? input : asked;
-      return this.#submitByName(earlier.agent, earlier.capability, given, options, asked);
+      return this.#submitByName(work, earlier.agent, earlier.capability, given, options, asked);
     }
     const agent = await this.#offers.pick(wanted, lot);
-    if (agent !== undefined) return this.#submitByName(agent, capability, input, options, asked);
+    if (agent !== undefined)
+      return this.#submitByName(work, agent, capability, input, options, asked);
     const { agent: other, capability: any } = otherwise!;
     const name = typeof other === "string" ? other : other.name;
-    return this.#submitByName(name, any, asked, options, asked);
+    return this.#submitByName(work, name, any, asked, options, asked);
   }
 
   /** Returns the handle of any task, whoever submitted it. */
@@ -216,7 +223,7 @@ export class TaskRouter {
       throw noTask(id);
     };
     const seek = async (): Promise<Handle> => {
-      const copy = await findCopy(id);
+      const copy = await findCopy(id, waitersOf(currentWork()));
       if (copy) return this.of(copy.agent).open(id);
       const tasks = await find();
       if (isLimited && !(await assertTaskWithinLimits(tasks.services, id))) throw noTask(id);

@@ -6,6 +6,8 @@ import {
   raceSignal,
   toMeshError,
   toTimerMs,
+  currentWork,
+  type Work,
 } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { TaskEvents, type TaskEvent } from "../tasks/events.ts";
@@ -41,15 +43,15 @@ export class UnresolvedTask implements TaskHandle {
   }
 
   async result(options: WaitOptions = {}): Promise<unknown> {
-    const [handle, rest] = await this.#within(options);
+    const [handle, rest] = await this.#within(currentWork(), options);
     return handle.result(rest);
   }
 
   events(options: WaitOptions = {}): AsyncGenerator<TaskEvent, void, void> {
     if (this.#found) return this.#found.events(options);
-    return new TaskEvents(this.id, (listener) => {
-      const following = this.#within(options).then(
-        ([handle, rest]) => handle.follow(rest, listener),
+    return new TaskEvents(this.id, (work, listener) => {
+      const following = this.#within(work, options).then(
+        ([handle, rest]) => handle.follow(work, rest, listener),
         (error: unknown) => {
           listener.unknown(toMeshError(error));
           return undefined;
@@ -64,9 +66,9 @@ export class UnresolvedTask implements TaskHandle {
   }
 
   /** Finds the task within the timeout. Returns its handle, and the options with the remaining time. */
-  async #within(options: WaitOptions): Promise<[Handle, WaitOptions]> {
+  async #within(work: Work, options: WaitOptions): Promise<[Handle, WaitOptions]> {
     if (this.#found) return [this.#found, options];
-    const { timeout = defaultWaitMs(), signal } = options;
+    const { timeout = defaultWaitMs(work), signal } = options;
     const waitMs = Math.ceil(toTimerMs(timeout));
     const untilMs = nowMs() + waitMs;
     const late = AbortSignal.timeout(waitMs);

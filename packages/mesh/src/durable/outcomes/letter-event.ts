@@ -40,7 +40,7 @@ export async function publishLetterEvent(run: EndingRun, error: MeshError): Prom
     events: [runtime.emitted.prepare(topic, describe(run, error), undefined)],
   };
   const lineages = [lineageOf(run, topic)];
-  const publish = () => Array.fromAsync(runtime.emitted.publish(emitted, lineages, 0));
+  const publish = () => Array.fromAsync(runtime.emitted.publish(NO_WORK, emitted, lineages, 0));
   await run.record(`of topic ${topic.name}`, () => NO_WORK.run(publish));
 }
 

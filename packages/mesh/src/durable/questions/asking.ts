@@ -1,6 +1,5 @@
 import { randomUUID } from "node:crypto";
 import {
-  currentWork,
   noteProgress,
   DEFAULT_TENANT,
   MeshError,
@@ -17,16 +16,21 @@ import {
   toJsonSchema,
   toMs,
   traceOrigin,
+  type Work,
 } from "@plexus/core";
 import { z } from "zod";
 import { problemOf } from "../../base/json-schema-problem.ts";
 import { aboutWhom } from "../../base/key.ts";
-import { currentScope, currentTenant } from "../../runtime/handler-context.ts";
-import { awaitPerson, runningWork, type PersonWait } from "../../runtime/attempts/person-waits.ts";
+import {
+  awaitPerson,
+  askerOf,
+  type PersonWait,
+  type Asker,
+} from "../../runtime/attempts/person-waits.ts";
 import type { Session } from "../../session.ts";
 import { checkName, checkPeople, checkSize, invalid } from "./checks.ts";
 import { detach, removeDependent, removeReader, withReader } from "./dependents.ts";
-import { currentTrail } from "./event-trail.ts";
+import { trailOf } from "./event-trail.ts";
 import type { Expiry } from "./expiry.ts";
 import type { Dependent, Note } from "./notes.ts";
 import type { AskOptions, Question, QuestionAnswer } from "./question.ts";
@@ -35,6 +39,7 @@ import { isUnread } from "./retention.ts";
 import { digest } from "./known-threads.ts";
 import { REPLACED, post, type Posting, type Request } from "./versions.ts";
 import { closedOf, expiryOf, tenantOf, viewOf, type Sources } from "./view.ts";
+import { scopeOf } from "../../runtime/handler-context.ts";
 
 /** The polling interval while waiting for an answer. A cluster can lose a change notification, and a rule may have been added. */
 const REREAD_MS = 5_000;
@@ -59,7 +64,12 @@ export class Asking {
     this.#expiry = expiry;
   }
 
-  async post(question: unknown, options: AskOptions, dependent?: Dependent): Promise<Question> {
+  async post(
+    work: Work,
+    question: unknown,
+    options: AskOptions,
+    dependent?: Dependent,
+  ): Promise<Question> {
     const { key = randomUUID(), to = [], from = this.#session.name, expires, otherwise } = options;
     if ((question ?? "") === "") throw invalid("A question is a text, or data. This one is empty.");
     if (typeof key !== "string" || key === "") throw invalid(`key is a text, not ${quote(key)}.`);
@@ -77,9 +87,9 @@ export class Asking {
     }
     const tenant =
       options.tenant === undefined
-        ? (currentTenant() ?? DEFAULT_TENANT)
+        ? (work.tenant ?? DEFAULT_TENANT)
         : checkName("tenant", options.tenant);
-    const { trace, handled } = traceOrigin(currentWork());
+    const { trace, handled } = traceOrigin(work);
     const [value, askedAt] = [toJson(question), Date.now()];
     const fresh = {
       asked: {
@@ -92,19 +102,22 @@ export class Asking {
       },
       tenant,
       about:
-        options.about === undefined ? currentScope()?.about : escapeKey(aboutWhom(options.about)),
-      cascade: currentTrail(),
+        options.about === undefined ? scopeOf(work)?.about : escapeKey(aboutWhom(options.about)),
+      cascade: trailOf(work),
       to: checkPeople(to),
       dependents: dependent && [dependent],
       readers: dependent && [dependent.work],
       expiry: expires === undefined ? undefined : { at: askedAt + toMs(expires), otherwise },
     };
-    const changer = this.#changerOf(key, value);
+    const changer = this.#changerOf(askerOf(work), key, value);
     const put = async (first: string): Promise<Note> => {
       const posting = await this.#reader.notes.updateVersions(first, (versions): Posting => {
         const foreign = versions.find((one) => areStrangers(one.tenant, tenant));
         if (foreign) return { note: foreign, changed: [] };
-        return post(versions.map(unlessLeftOver), { key, first, fresh, dependent, changer });
+        return post(
+          versions.map((one) => unlessLeftOver(work, one)),
+          { key, first, fresh, dependent, changer },
+        );
       });
       if ("failure" in posting) throw posting.failure;
       const { note, replaces } = posting;
@@ -121,13 +134,16 @@ export class Asking {
   }
 
   /** Only a later execution may change a question. Within one, another question is a key's mistake. */
-  #changerOf(key: string, value: unknown): Request["changer"] {
-    const work = runningWork();
-    if (work === undefined) return undefined;
-    const asked = getOrInsert(this.#asked, work.execution.workEnd, () => new Map<string, string>());
+  #changerOf(asker: Asker | undefined, key: string, value: unknown): Request["changer"] {
+    if (asker === undefined) return undefined;
+    const asked = getOrInsert(
+      this.#asked,
+      asker.execution.workEnd,
+      () => new Map<string, string>(),
+    );
     const print = fingerprint(value);
     if (getOrInsert(asked, key, () => print) !== print) return undefined;
-    return work.id;
+    return asker.id;
   }
 
   /** Lets a question outlive the work that has succeeded without its answer. Never rejects. */
@@ -166,41 +182,41 @@ export class Asking {
 
   /** Waits for a question's answer, and keeps waiting through broker outages. */
   async wait<A>(
+    work: Work,
     id: string,
     { schema, signal: given, onWait }: AskOptions<A>,
     terms: Pick<PersonWait, "hasOwnSignal">,
   ): Promise<QuestionAnswer<A>> {
     const signal = AbortSignal.any([this.#session.ended, ...(given ? [given] : [])]);
-    const effects = currentScope()?.effectKeys ?? [];
+    const effects = scopeOf(work)?.effectKeys ?? [];
     const wait: PersonWait = { question: id, ...terms, effects, isKept: false };
-    const read = this.#readerOf(wait);
+    const read = this.#readerOf(askerOf(work), wait);
     // A replay finds its answer at once, and must not count as a wait.
     const known = await raceSignal(read(), signal).catch(unlessOutage);
-    const answer = known && isClosed(known) && (await this.#take(known, schema));
+    const answer = known && isClosed(known) && (await this.#take(work, known, schema));
     if (!answer) onWait?.(id);
-    return answer || awaitPerson(wait, () => this.#watch(id, read, schema, signal));
+    return answer || awaitPerson(work, wait, () => this.#watch(work, id, read, schema, signal));
   }
 
   /** Returns a function that reads a question, and keeps its record until the running work ends. */
-  #readerOf(wait: PersonWait): () => Promise<Sources> {
+  #readerOf(asker: Asker | undefined, wait: PersonWait): () => Promise<Sources> {
     const { question: id } = wait;
     const { notes } = this.#reader;
-    const work = runningWork();
     const failed = (err: unknown): void =>
       this.#session.log.debug({ err, question: id }, "a question's readers stay as they are");
     let isTried = false;
     return async () => {
       const sources = await this.#settled(id);
       if (!sources.note?.asked || isTried) return sources;
-      if (!work) {
+      if (!asker) {
         if (markRead(sources.note)) await notes.update(id, markRead).catch(failed);
         return sources;
       }
-      const add = (note: Note) => note.asked && withReader(note, work.id);
+      const add = (note: Note) => note.asked && withReader(note, asker.id);
       try {
         if (add(sources.note)) await notes.update(id, add);
         wait.isKept = true;
-        work.execution.workEnd.listen(() => void removeReader(notes, id, work.id).catch(failed));
+        asker.execution.workEnd.listen(() => void removeReader(notes, id, asker.id).catch(failed));
       } catch (error) {
         if (isTransient(error)) throw error;
         failed(error); // a user that may only read the inbox can still wait
@@ -211,6 +227,7 @@ export class Asking {
   }
 
   async #watch<A>(
+    work: Work,
     id: string,
     read: () => Promise<Sources>,
     schema: AskOptions<A>["schema"],
@@ -223,7 +240,7 @@ export class Asking {
         let pauseMs = REREAD_MS;
         const settled = await raceSignal(read(), signal).catch(unlessOutage);
         if (settled && isClosed(settled)) {
-          const answer = await this.#take(settled, schema);
+          const answer = await this.#take(work, settled, schema);
           if (answer) return answer;
         } else if (settled) {
           const leftMs = (expiryOf(settled)?.at ?? Infinity) - Date.now();
@@ -252,6 +269,7 @@ export class Asking {
 
   /** Parses a closed question's answer. Returns undefined, and reopens the question, if a check beyond JSON Schema refuses the answer. */
   async #take<A>(
+    work: Work,
     sources: Sources,
     schema: z.ZodType<A> | undefined,
   ): Promise<QuestionAnswer<A> | undefined> {
@@ -259,14 +277,14 @@ export class Asking {
     const { state, answer, by, at } = closedOf(sources)!;
     const details = { question: id };
     // A stalled execution of other code may have replaced it. The next execution asks again.
-    if (isReplacedByOwnTask(sources))
+    if (isReplacedByOwnTask(askerOf(work), sources))
       throw new MeshError("CONFLICT", `Another execution has changed question ${id}.`, {
         retryable: true,
         details: { ...details, retryAfterMs: 0 },
       });
     if (state === "withdrawn") throw canceledError(`Question ${id} was withdrawn.`, { details });
     const expired = state === "expired";
-    noteProgress(at);
+    noteProgress(work, at);
     const parsed = await (schema ?? z.unknown()).safeParseAsync(fromJson(described, answer));
     if (parsed.success && answer !== undefined)
       return { id, answer: parsed.data as A, by, at, expired };
@@ -286,9 +304,9 @@ export class Asking {
 }
 
 /** A task whose key is used again has its predecessor's id, but must not get that one's answers. */
-function unlessLeftOver(note: Note): Note {
+function unlessLeftOver(work: Work, note: Note): Note {
   const { task, askedAt } = note.asked!;
-  const scope = runningWork()?.scope;
+  const scope = askerOf(work)?.scope;
   const isLeftOver = scope && scope.id === task && scope.isOfEarlierTask?.(askedAt);
   return isLeftOver ? { ...note, abandoned: "The task that asked it has expired." } : note;
 }
@@ -302,9 +320,8 @@ function isClosed({ run, note }: Sources): boolean {
   return (run ?? note!).closed !== undefined;
 }
 
-function isReplacedByOwnTask({ note }: Sources): boolean {
-  const work = runningWork();
-  return work !== undefined && note?.abandoned === REPLACED && note.asked!.task === work.id;
+function isReplacedByOwnTask(asker: Asker | undefined, { note }: Sources): boolean {
+  return asker !== undefined && note?.abandoned === REPLACED && note.asked!.task === asker.id;
 }
 
 function unlessOutage(error: unknown): undefined {

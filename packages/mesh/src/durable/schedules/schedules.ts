@@ -11,10 +11,12 @@ import {
   retrying,
   sleep,
   zoneMisreading,
+  currentWork,
+  type Work,
 } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { operatorName } from "../../runtime/halts/requests.ts";
-import { currentTenant, mayList, mayName, owningTenant } from "../../runtime/handler-context.ts";
+import { mayList, mayName, owningTenant } from "../../runtime/handler-context.ts";
 import { capabilitiesOf } from "../../runtime/membership/described.ts";
 import { problemOf } from "../../base/json-schema-problem.ts";
 import { retryUntilDecided } from "../../runtime/retry-until-decided.ts";
@@ -88,6 +90,7 @@ export class Schedules {
     if ("agent" in spec && typeof spec.agent === "object")
       assertProtection(this.#session, spec.agent);
     else await this.#assertHosted(definition);
+    const work = currentWork();
     const [key, agent] = [keyOf(definition), agentOf(definition)];
     const blob = blobOf(this.#session, definition);
     const kept = { reference: blob?.reference, ...(blob && { input: undefined }) };
@@ -95,7 +98,7 @@ export class Schedules {
       await blob?.keep();
       const { now, keys } = await this.#store.open();
       const found = await this.#store.find(`*.${name}`);
-      if (found.some((one) => !mayName(one.record?.tenant)))
+      if (found.some((one) => !mayName(work, one.record?.tenant)))
         throw invalid(`Schedule ${name} is not this tenant's. Put the tenant into its name.`);
       const other = found.find((one) => one.record && one.key !== key)?.record;
       if (other)
@@ -111,7 +114,7 @@ export class Schedules {
         const text = `This mesh has used ${MAX_NAMES} names of schedules. Use one again, or submit a task with \`at\`.`;
         throw new MeshError("LIMIT_EXCEEDED", text);
       }
-      const next = { ...redefined(stored.record, definition, now), ...kept };
+      const next = { ...redefined(work, stored.record, definition, now), ...kept };
       await this.#session.leases.store.make(); // fail now if the account has no room for the lease store
       await this.#elections.announce(agent);
       await this.#store.replace(stored, next);
@@ -128,8 +131,9 @@ export class Schedules {
   }
 
   async list(): Promise<Schedule[]> {
+    const work = currentWork();
     const records = (await this.#store.all()).flatMap(({ record }) =>
-      record && mayList(record.tenant) ? record : [],
+      record && mayList(work, record.tenant) ? record : [],
     );
     if (records.length === 0) return [];
     return this.#standings(
@@ -233,9 +237,10 @@ export class Schedules {
   }
 
   async #find(name: string): Promise<Stored | undefined> {
+    const work = currentWork();
     if (!isToken(name) || !(await this.#store.look())) return undefined;
     return (await this.#store.find(`*.${name}`)).find(
-      ({ record }) => record && mayName(record.tenant),
+      ({ record }) => record && mayName(work, record.tenant),
     );
   }
 
@@ -313,12 +318,13 @@ export class Schedules {
  * program may set the schedule again at every start.
  */
 function redefined(
+  work: Work,
   old: ScheduleRecord | undefined,
   definition: Definition,
   now: number,
 ): ScheduleRecord {
   const { when } = definition;
-  const tenant = old ? (old.tenant ?? currentTenant()) : owningTenant();
+  const tenant = old ? (old.tenant ?? work.tenant) : owningTenant(work);
   const record = { fired: 0, history: [], ...old, ...definition, tenant };
   if (isDeepStrictEqual(old?.when, when)) return record;
   const due = timeAfter(when, "at" in when ? now - JUST_NOW_MS : now);

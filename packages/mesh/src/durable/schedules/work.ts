@@ -1,6 +1,7 @@
 import {
   DEFAULT_TENANT,
   MeshError,
+  currentWork,
   entity,
   forTenant,
   getOrInsert,
@@ -37,7 +38,7 @@ export class ScheduledWork implements Work {
     const time = new Date(due).toISOString().replaceAll(/[-:]|\.000|\./g, "");
     const key = `${name}-${time}${manual ? "-manual" : ""}`;
     const input = inputAt(await withInput(this.#session, schedule), due);
-    const tenant = schedule.tenant ?? (manual ? owningTenant() : DEFAULT_TENANT);
+    const tenant = schedule.tenant ?? (manual ? owningTenant(currentWork()) : DEFAULT_TENANT);
     if ("graph" in target) return forTenant(tenant, () => this.#run(schedule, key, input));
     // A leader of 0.9.0 fires without the tenant, and may have died before it noted this firing.
     const plainId = keyedId(target.agent, target.capability, `schedule:${key}`);

@@ -8,7 +8,6 @@ import type { TaskServices } from "../tasks/services.ts";
 import { endedStatus, queuedStatus, type TaskStatus } from "../tasks/status.ts";
 import { ResultSummaries } from "./result-summaries.ts";
 import { StreamDigest, type Shortcut } from "./stream-digest.ts";
-import { currentTenant } from "../../runtime/handler-context.ts";
 import { keyedId, tenantsId } from "../tasks/keyed-task.ts";
 import { noneWithoutStream } from "../../transport/jetstream/error.ts";
 import { taskId } from "../tasks/negative-ack.ts";
@@ -77,13 +76,13 @@ export class TaskDigest {
     return [this.#queued, this.#dead];
   }
 
-  /** Reads the results of the tasks that have a key: its first task, and the current tenant's. */
-  async readResultsOf(key: string): Promise<void> {
+  /** Reads the results of the tasks that have a key: its first task, and the tenant's own. */
+  async readResultsOf(key: string, tenant: string | undefined): Promise<void> {
     const { js, store } = this.#services;
     const lanes = (await noneWithoutStream(store.lanes())) ?? [];
     const subjects = lanes
       .flatMap(({ agent, capability }) => [agent, "*"].map((one) => keyedId(one, capability, key)))
-      .flatMap((id) => [store.endOf(id), store.endOf(tenantsId(id, currentTenant()))]);
+      .flatMap((id) => [store.endOf(id), store.endOf(tenantsId(id, tenant))]);
     for await (const page of js.lastPages(store.results, [...new Set(subjects)]))
       this.#ended.add(page);
   }

@@ -1,6 +1,7 @@
 import {
   MeshError,
   canceledError,
+  currentWork,
   getOrInsert,
   oneAtATime,
   toMs,
@@ -210,7 +211,8 @@ export class TaskIndex {
     const place = this.#place(services);
     const { digest, inTurn } = place;
     await inTurn(() => (state === "dead" ? digest.catchUpLetters() : digest.catchUp()));
-    if (query.byKey) await inTurn(() => digest.readResultsOf(query.text ?? ""));
+    if (query.byKey)
+      await inTurn(() => digest.readResultsOf(query.text ?? "", currentWork().tenant));
     const asked = state === "dead" ? undefined : digest.askHosts();
     const streams = streamsFor(digest, query);
     while (streams.some((one) => one.reading)) {

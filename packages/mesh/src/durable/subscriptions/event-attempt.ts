@@ -118,7 +118,7 @@ export class EventAttempt implements AttemptedWork {
     const { runtime, handler, topic, name, running } = this.member;
     this.member.countReceived();
     if (runtime.halts.skips(this.scope, topic.name)) return { value: undefined };
-    this.scope.work = attempt;
+    this.scope.runningAttempt = attempt;
     this.scope.onWait = handlerOnWait(this.member.failures.patience, true);
     if (this.event.attempt > 1 || this.event.history.length > 0) this.scope.repeat = newId();
     const traced = runtime.spans?.around(handler, this.scope, "event", topic);

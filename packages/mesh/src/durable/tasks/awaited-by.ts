@@ -1,8 +1,8 @@
-import { backoffMs, currentWork } from "@plexus/core";
+import { backoffMs, type Work } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { sendTaskControl } from "../../runtime/control/control-message.ts";
-import { currentScope } from "../../runtime/handler-context.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
+import { scopeOf } from "../../runtime/handler-context.ts";
 
 const FIRST_MS = 1_000;
 const MAX_PAUSE_MS = 30_000;
@@ -15,8 +15,12 @@ export const MAX_REPEAT_MS = 4_000;
  * If a workflow node inside a task waits for the task `child`, notifies the parent task's host, because the child may need the parent's
  * slot in a concurrency limit. Repeats the notice, since the parent may move to another host. Returns a function that stops this.
  */
-export function notifyAwaitedByRun(runtime: Runtime, child: string): (() => void) | undefined {
-  const parent = /^task@([0-9A-Z]{26})$/.exec(currentWork().step?.name.thread ?? "")?.[1];
+export function notifyAwaitedByRun(
+  work: Work,
+  runtime: Runtime,
+  child: string,
+): (() => void) | undefined {
+  const parent = /^task@([0-9A-Z]{26})$/.exec(work.step?.name.thread ?? "")?.[1];
   if (parent === undefined) return undefined;
   let timer: NodeJS.Timeout;
   const notifyLater = (attempt: number): void => {
@@ -34,8 +38,12 @@ export function notifyAwaitedByRun(runtime: Runtime, child: string): (() => void
  * Tells the hosts of `child` which concurrency limits the waiting handler or node occupies, for deadlock detection (`deadlock-detector.ts`).
  * Sends nothing while the waiter occupies no limit. Returns a function that stops the messages.
  */
-export function notifyHeldLimits(runtime: Runtime, child: string): (() => void) | undefined {
-  const [scope, run] = [currentScope(), currentWork().step?.run];
+export function notifyHeldLimits(
+  work: Work,
+  runtime: Runtime,
+  child: string,
+): (() => void) | undefined {
+  const [scope, run] = [scopeOf(work), work.step?.run];
   if (!scope?.executesTask && run === undefined) return undefined;
   let timer: NodeJS.Timeout;
   let sent = { labels: "", pauseMs: 0, againMs: 0 };

@@ -1,11 +1,10 @@
 // A cancel link names a child task or workflow run that is canceled with the task. It is an empty note among the task's effects, with
 // all its data in the subject, because a submitter may list those subjects but may not read the messages.
-import { cascadeOf, currentWork, type Heritage } from "@plexus/core";
+import { cascadeOf, type Heritage, type Work } from "@plexus/core";
 import { ifReadable, unlessConflict } from "../../base/expected-errors.ts";
 import { noneWithoutStream } from "../../transport/jetstream/error.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { addressOf } from "../../transport/tasks/task-lane.ts";
-import { currentScope } from "../../runtime/handler-context.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
 import { keyedId } from "./keyed-task.ts";
 import { NOTE } from "./negative-ack.ts";
@@ -69,9 +68,8 @@ export function otherCascade({ data }: StoredMessage, submission: Heritage | und
 }
 
 /** Returns the parent ids for a task that the running handler or node submits now. */
-export function runningParents(): string[] {
-  const [scope, run] = [currentScope(), currentWork().step?.run];
-  return [...(scope ? [scope.id] : []), ...(run ? [parentId(run.name)] : [])];
+export function parentIds({ request, step }: Work): string[] {
+  return [...(request ? [request.id] : []), ...(step?.run ? [parentId(step.run.name)] : [])];
 }
 
 /** Derives the id that represents the named workflow run in a task's list of parents. */
@@ -80,8 +78,12 @@ export function parentId(name: string): string {
 }
 
 /** Inside a workflow node, links a task to the run so that both are canceled together. Returns a function to call when the task ends. */
-export function linkToRun({ runtime }: TaskServices, task: string): (() => void) | undefined {
-  const run = currentWork().step?.run;
+export function linkToRun(
+  work: Work,
+  { runtime }: TaskServices,
+  task: string,
+): (() => void) | undefined {
+  const run = work.step?.run;
   if (run === undefined) return undefined;
   const { mesh, owner } = runtime.subjects;
   const child = { mesh, task, ...(owner !== undefined && { agent: owner }) };

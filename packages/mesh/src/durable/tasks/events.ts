@@ -1,5 +1,15 @@
-import { KINDS, fromWireError, isMeshError, waitingFor, type MeshError } from "@plexus/core";
-import type { Envelope, TaskState, WireError } from "@plexus/core";
+import {
+  KINDS,
+  currentWork,
+  fromWireError,
+  isMeshError,
+  waitingFor,
+  type MeshError,
+  type Work,
+  type Envelope,
+  type TaskState,
+  type WireError,
+} from "@plexus/core";
 import { finalState, type TaskNotification } from "./message.ts";
 
 /** An event in the life of a task. */
@@ -47,7 +57,7 @@ const DONE: Step = { done: true, value: undefined };
  */
 export class TaskEvents implements AsyncGenerator<TaskEvent, void, void> {
   readonly #task: string;
-  readonly #follow: (listener: TaskListener) => () => void;
+  readonly #follow: (work: Work, listener: TaskListener) => () => void;
   readonly #queue: (TaskEvent | MeshError)[] = [];
   #readers: PromiseWithResolvers<Step>[] = [];
   #stop: (() => void) | undefined;
@@ -55,22 +65,25 @@ export class TaskEvents implements AsyncGenerator<TaskEvent, void, void> {
   #started = 0;
 
   /** @param follow subscribes a listener, and returns a function that unsubscribes it */
-  constructor(task: string, follow: (listener: TaskListener) => () => void) {
+  constructor(task: string, follow: (work: Work, listener: TaskListener) => () => void) {
     this.#task = task;
     this.#follow = follow;
   }
 
   next(): Promise<Step> {
     if (this.#ended) return Promise.resolve(DONE);
+    const work = currentWork();
     const reader = Promise.withResolvers<Step>();
     this.#readers.push(reader);
-    this.#stop ??= this.#follow({
+    this.#stop ??= this.#follow(work, {
       news: (envelope) => this.#news(envelope),
       ended: (result) => this.#finished(result),
       unknown: (error) => this.#add(error),
     });
     this.#serve();
-    return this.#readers.includes(reader) ? waitingFor(reader.promise, this.#task) : reader.promise;
+    return this.#readers.includes(reader)
+      ? waitingFor(work, reader.promise, this.#task)
+      : reader.promise;
   }
 
   return(): Promise<Step> {

@@ -4,6 +4,7 @@ import {
   MeshError,
   asResultOf,
   canceledError,
+  currentWork,
   decodePayload,
   fromWireError,
   rejectAtCaller,
@@ -16,6 +17,7 @@ import {
   type Duration,
   type Capability,
   type TaskState,
+  type Work,
 } from "@plexus/core";
 import { absentAgentOf } from "./retry.ts";
 import { TaskEvents, type TaskEvent, type TaskListener } from "./events.ts";
@@ -30,7 +32,7 @@ import {
   expectResult,
   keepResult,
   keptResult,
-  runningWaiters,
+  waitersOf,
   type Child,
   type KeyedSubmission,
 } from "./kept-results.ts";
@@ -40,9 +42,9 @@ import type { StalledHosts } from "./stalled.ts";
 import type { TaskServices } from "./services.ts";
 import { noTask, type TaskWatch } from "./watch.ts";
 import { outsideSchema } from "../../base/schema-issues.ts";
-import { currentScope, type Scope } from "../../runtime/handler-context.ts";
 import { renewWhileReceiving, queryHosts, type RunReport } from "./host-query.ts";
 import { clearResult } from "../../runtime/encrypted-task.ts";
+import { scopeOf } from "../../runtime/handler-context.ts";
 
 /** Options of waiting for a task. */
 export interface WaitOptions {
@@ -78,15 +80,9 @@ export interface HandleOwner {
 
 const DEFAULT_WAIT_MS = 300_000;
 
-/** Returns the scope of the running handler, if that handler executes a task. */
-function waitingParent(): Scope | undefined {
-  const scope = currentScope();
-  return scope?.executesTask ? scope : undefined;
-}
-
 /** Returns the default timeout of a wait. Inside a task it is unlimited, so that a child's long queue time cannot fail the parent. */
-export function defaultWaitMs(): number {
-  return waitingParent() ? MAX_TIMER_MS : DEFAULT_WAIT_MS;
+export function defaultWaitMs(work: Work): number {
+  return scopeOf(work)?.executesTask ? MAX_TIMER_MS : DEFAULT_WAIT_MS;
 }
 
 /** Returns `id` if it is a well-formed task id, which rules out subject wildcards. Otherwise throws `NO_TASK`. */
@@ -124,22 +120,26 @@ export class Handle implements TaskHandle {
   }
 
   /** Makes the running work keep the task's result. Returns the task as a child of that work. */
-  asChild(isAwaited: boolean): Child {
+  asChild(work: Work, isAwaited: boolean): Child {
     const { services, watch } = this.#owner;
-    const waiters = runningWaiters();
+    const waiters = waitersOf(work);
     const child = { id: this.id, submission: this.#submission, waiters, services, watch };
     expectResult(child, isAwaited);
     return child;
   }
 
   async status(): Promise<TaskStatus> {
-    return clearStatus(this.#owner.services.runtime.personalKeys, await this.#status());
+    return clearStatus(
+      this.#owner.services.runtime.personalKeys,
+      await this.#status(currentWork()),
+    );
   }
 
-  async #status(): Promise<TaskStatus> {
+  async #status(work: Work): Promise<TaskStatus> {
     const { id } = this;
     const { store, runtime } = this.#owner.services;
-    const found = (await store.find(id)) ?? (await keptResult(this.#owner.services, id));
+    const found =
+      (await store.find(id)) ?? (await keptResult(this.#owner.services, id, waitersOf(work)));
     if (found === undefined) throw noTask(id);
     if ("result" in found) return endedStatus(found.result);
     const { queued } = found;
@@ -166,8 +166,9 @@ export class Handle implements TaskHandle {
   }
 
   result(options: WaitOptions = {}): Promise<unknown> {
+    const work = currentWork();
     const outcome = new Promise((resolve, reject) => {
-      this.follow(options, {
+      this.follow(work, options, {
         news: () => {},
         ended: (result) => {
           try {
@@ -183,11 +184,11 @@ export class Handle implements TaskHandle {
         unknown: (error) => resolve(rejectAtCaller(error)),
       });
     });
-    return waitingFor(outcome, this.id);
+    return waitingFor(work, outcome, this.id);
   }
 
   events(options: WaitOptions = {}): AsyncGenerator<TaskEvent, void, void> {
-    return new TaskEvents(this.id, (listener) => this.follow(options, listener));
+    return new TaskEvents(this.id, (work, listener) => this.follow(work, options, listener));
   }
 
   /** Asks all hosts which of them is running the task. Returns undefined if none answers. */
@@ -215,20 +216,21 @@ export class Handle implements TaskHandle {
   }
 
   /** Sends the task's events and result to `listener`, until the returned function is called. */
-  follow({ timeout, signal }: WaitOptions, listener: TaskListener): () => void {
-    const parent = timeout === undefined ? waitingParent() : undefined;
-    const waitMs = toTimerMs(timeout ?? defaultWaitMs());
+  follow(work: Work, { timeout, signal }: WaitOptions, listener: TaskListener): () => void {
+    const scope = scopeOf(work);
+    const parent = timeout === undefined && scope?.executesTask ? scope : undefined;
+    const waitMs = toTimerMs(timeout ?? defaultWaitMs(work));
     const { services } = this.#owner;
     const { quorum, personalKeys } = services.runtime;
-    void currentScope()?.addCancelLink(childLink(services, this.id));
-    const unlink = linkToRun(services, this.id);
+    void scope?.addCancelLink(childLink(services, this.id));
+    const unlink = linkToRun(work, services, this.id);
     // Tell the hosts that this code waits for the task, but only as its submitter, which is sure to have the permission.
-    const stopNotifying = this.#capability && notifyAwaitedByRun(services.runtime, this.id);
+    const stopNotifying = this.#capability && notifyAwaitedByRun(work, services.runtime, this.id);
     // With shared streams, every task host also has permission to tell the hosts about a wait.
-    const mayNotify = this.#capability ?? (!services.store.isolated && waitingParent());
-    const stopTracing = mayNotify ? notifyHeldLimits(services.runtime, this.id) : undefined;
+    const mayNotify = this.#capability ?? (!services.store.isolated && scope?.executesTask);
+    const stopTracing = mayNotify ? notifyHeldLimits(work, services.runtime, this.id) : undefined;
     const checking = quorum.watch(waitMs, this.#owner.services.store.tasks);
-    const stopRenewing = renewWhileReceiving(services.runtime, this.id);
+    const stopRenewing = renewWhileReceiving(work, services.runtime, this.id);
     const end = (): void => {
       stopRenewing?.();
       checking[Symbol.dispose]();
@@ -268,7 +270,7 @@ export class Handle implements TaskHandle {
       if (clearing === undefined) ended(result);
       else clearing.then(ended).catch(fail);
     };
-    const child = this.asChild(true);
+    const child = this.asChild(work, true);
     const openKept = async (missing: MeshError): Promise<void> => {
       for (const waiter of child.waiters) waiter.reread();
       const kept = await keptResult(services, this.id, child.waiters);

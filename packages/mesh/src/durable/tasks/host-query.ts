@@ -2,9 +2,9 @@ import {
   encodePayload,
   inAwaitedTool,
   renewTimeouts,
-  currentWork,
   silence,
   type WireError,
+  type Work,
 } from "@plexus/core";
 import type { Pending } from "../../runtime/inbox.ts";
 import { newId, type Runtime } from "../../runtime/runtime.ts";
@@ -100,8 +100,11 @@ export async function runningTasks(
  * Keeps extending the default timeouts of the running handler and its tools while the awaited task waits for a model. Returns a function
  * that stops this, or undefined if there is no such timeout.
  */
-export function renewWhileReceiving(runtime: Runtime, task: string): (() => void) | undefined {
-  const work = currentWork();
+export function renewWhileReceiving(
+  work: Work,
+  runtime: Runtime,
+  task: string,
+): (() => void) | undefined {
   const scope = scopeOf(work);
   if (!inAwaitedTool(work) && !(scope && scope.limitMs > scope.deadlineMs)) return undefined;
   let round: PromiseWithResolvers<void> | undefined;

@@ -3,19 +3,18 @@
 import {
   KINDS,
   MeshError,
-  currentWork,
   noteId,
   type AwaitedResult,
   type AwaitedResults,
   type EffectRecord,
   type Envelope,
+  type Work,
 } from "@plexus/core";
 import { ifReadable } from "../../base/expected-errors.ts";
 import { isEncrypted } from "../../base/personal-key.ts";
 import { readBlob } from "../../data/blobs/blob.ts";
 import { isReference } from "../../data/blobs/reference.ts";
 import { keyOf } from "../../runtime/encrypted-task.ts";
-import { currentScope } from "../../runtime/handler-context.ts";
 import { envelopeBytes } from "../../runtime/stored-envelope.ts";
 import type { Encrypted } from "../../runtime/trust.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
@@ -25,6 +24,7 @@ import { INPUT, finalState, readResult, resultFields } from "./message.ts";
 import type { TaskServices } from "./services.ts";
 import { waiting } from "./status.ts";
 import type { TaskWatch } from "./watch.ts";
+import { scopeOf } from "../../runtime/handler-context.ts";
 
 /** The id that a submission's key leads to, and the fingerprint of its input. */
 export interface KeyedSubmission {
@@ -47,8 +47,8 @@ const UNAWAITED_MS = 600_000;
 const FOLLOW_MS = 86_400_000;
 
 /** The awaited results of the running node and of the running handler. */
-export function runningWaiters(): readonly AwaitedResults[] {
-  return [currentWork().step?.results, currentScope()?.awaited()].filter((one) => !!one);
+export function waitersOf(work: Work): readonly AwaitedResults[] {
+  return [work.step?.results, scopeOf(work)?.awaited()].filter((one) => !!one);
 }
 
 /** A task, with the work that has submitted it or waits for it. */
@@ -129,7 +129,10 @@ async function copyOf(services: TaskServices, result: Envelope, input?: string):
 }
 
 /** Finds the copy that an earlier execution of the running work has stored. */
-export async function findCopy(id: string, waiters = runningWaiters()): Promise<Copy | undefined> {
+export async function findCopy(
+  id: string,
+  waiters: readonly AwaitedResults[],
+): Promise<Copy | undefined> {
   for (const waiter of waiters) {
     const copy = await waiter.find(id);
     if (copy) return copy as Copy;
@@ -141,7 +144,7 @@ export async function findCopy(id: string, waiters = runningWaiters()): Promise<
 export async function keptResult(
   services: TaskServices,
   id: string,
-  waiters?: readonly AwaitedResults[],
+  waiters: readonly AwaitedResults[],
 ): Promise<{ readonly id: string; readonly result: StoredMessage } | undefined> {
   const copy = await findCopy(id, waiters);
   if (copy) return asStored(services, copy);

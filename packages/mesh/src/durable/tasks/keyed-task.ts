@@ -9,12 +9,13 @@ import {
   isSameInput,
   ofOperation,
   quote,
+  type Work,
 } from "@plexus/core";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { ifReadable } from "../../base/expected-errors.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
 import { addressOf } from "../../transport/tasks/task-lane.ts";
-import { keptResult } from "./kept-results.ts";
+import { keptResult, waitersOf } from "./kept-results.ts";
 import { tenantOfTask } from "./tenant.ts";
 import { INPUT, KEYED, RECHECK, START, finalState, readResult } from "./message.ts";
 import type { TaskServices } from "./services.ts";
@@ -136,13 +137,18 @@ export function isForeign(
 }
 
 /** True if the tenant has its own task under the key. That task may outlive the plain id's. */
-export async function hasOwnTask(services: TaskServices, plainId: string, tenant: string) {
+export async function hasOwnTask(
+  work: Work,
+  services: TaskServices,
+  plainId: string,
+  tenant: string,
+) {
   const { store } = services;
   const id = tenantsId(plainId, tenant);
   // A task leaves the queue once it has its result. The queue answers first, because a task that
   // ends between two concurrent reads could be missed by both.
   if (await store.queued(id)) return true;
-  const found = await Promise.all([store.result(id), keptResult(services, id)]);
+  const found = await Promise.all([store.result(id), keptResult(services, id, waitersOf(work))]);
   return found.some((one) => one !== undefined);
 }
 

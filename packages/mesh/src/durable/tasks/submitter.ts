@@ -4,7 +4,6 @@ import {
   KINDS,
   PRIORITIES,
   belowKey,
-  currentWork,
   encodeChecked,
   fingerprint,
   hasCountedCalls,
@@ -18,9 +17,10 @@ import {
   typeWithUnknownFields,
   type EnvelopeFields,
   validate,
+  type Work,
 } from "@plexus/core";
 import { nowMs, nowUs } from "../../base/clock.ts";
-import { currentScope, currentTenant, scopeOf } from "../../runtime/handler-context.ts";
+import { scopeOf } from "../../runtime/handler-context.ts";
 import type { Peer } from "../../runtime/directory.ts";
 import {
   currentOfKey,
@@ -33,7 +33,7 @@ import {
   type Redirection,
 } from "./keyed-task.ts";
 import { leavesWaitOpen } from "./retry.ts";
-import { keptResult } from "./kept-results.ts";
+import { keptResult, waitersOf } from "./kept-results.ts";
 import { brokerTime } from "../../transport/jetstream/broker-time.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { laneTenant, largeLane } from "../../transport/tasks/task-lane.ts";
@@ -60,7 +60,7 @@ import { announceQueued, openLane } from "./open-lane.ts";
 import {
   childLink,
   parentsOf,
-  runningParents,
+  parentIds,
   detach,
   linkToRun,
   otherCascade,
@@ -116,6 +116,7 @@ export class TaskSubmitter implements HandleOwner {
    * @param wanted the original request, if Plexus chose the agent. Equal keys are then one task, whichever agent has it.
    */
   async submit(
+    work: Work,
     contract: Agent,
     name: string,
     input: unknown,
@@ -127,10 +128,11 @@ export class TaskSubmitter implements HandleOwner {
     const { services } = this;
     const { runtime, store } = services;
     const { subjects } = runtime;
+    const parent = scopeOf(work);
     const untilMs = nowMs() + toMs(options.timeout ?? SUBMIT_TIMEOUT_MS);
     const due = dueAt(options);
     const delayMs = due === undefined ? 0 : Math.max(0, due - Date.now());
-    const lineage = runtime.chains.inherit(currentWork(), contract.name, name, 0, {
+    const lineage = runtime.chains.inherit(work, contract.name, name, 0, {
       detached: options.detached,
       budget: options.budget,
       tenant: options.tenant,
@@ -154,9 +156,9 @@ export class TaskSubmitter implements HandleOwner {
     if (![undefined, "keep", "anew"].includes(options.ifCanceled)) {
       throw new MeshError("INVALID_INPUT", 'ifCanceled is "keep" or "anew".');
     }
-    if (key === undefined && options.detached !== true) currentScope()?.noteUnrecorded();
+    if (key === undefined && options.detached !== true) parent?.noteUnrecorded();
     const whose = wanted ? ANY : contract.name;
-    const owner = options.tenant ?? currentTenant() ?? DEFAULT_TENANT;
+    const owner = options.tenant ?? work.tenant ?? DEFAULT_TENANT;
     const plainId =
       key === undefined
         ? (options.ownId?.id ?? newId())
@@ -175,7 +177,7 @@ export class TaskSubmitter implements HandleOwner {
     if (key !== undefined && typeof lineage === "object") clear = Uint8Array.from(clear); // as above
     const content = { contentType, lineage: key === undefined ? lineage : belowKey(lineage, id) };
     const { bytes, blob } = taskWithInput(services, task, clear, (payload) =>
-      this.#taskBytes(contract.name, name, id, { ...content, payload }, options),
+      this.#taskBytes(work, contract.name, name, id, { ...content, payload }, options),
     );
     /** @param found the key's existing task, or undefined if this call has stored the task */
     const submitted = (found?: { id: string; result?: StoredMessage | undefined }) => {
@@ -185,12 +187,12 @@ export class TaskSubmitter implements HandleOwner {
         outcome: found ? "DUPLICATE" : "ok",
         details: { id: found?.id ?? id },
       });
-      currentScope()?.ledger?.sent("task", task.name, found?.id ?? id);
+      parent?.ledger?.sent("task", task.name, found?.id ?? id);
       const keyed =
         key === undefined ? undefined : { id: firstId, input: inputHeader(print, owner) };
       const handle = new Handle(this, found?.id ?? id, !found, capability, !keyed, keyed);
       if (found) handle.found = found.result ? finalState(readResult(found.result)) : "open";
-      handle.asChild(false);
+      handle.asChild(work, false);
       return handle;
     };
     const given = wanted ? ([wanted.input, wanted.input] as const) : ([input, made] as const);
@@ -210,25 +212,25 @@ export class TaskSubmitter implements HandleOwner {
       runtime.directory.candidates(contract.name, name).slice(0, 1),
     );
     // An earlier execution of the handler has paid for a task that it has submitted with this key.
-    const isRepeat = currentWork().repeat !== undefined;
+    const isRepeat = work.repeat !== undefined;
     const mayBePaid = key !== undefined && isRepeat && hasCountedCalls(lineage);
     const find = () => services.retryUntilDecided(() => store.find(id), { untilMs });
     const isRedirected = id !== plainId;
     const isPaid = isRedirected || (mayBePaid && (await find()) !== undefined);
-    const charged = !isPaid && runtime.chains.charge(lineage);
+    const charged = !isPaid && runtime.chains.charge(work, lineage);
     if (charged) await charged;
     await services.retryUntilDecided(() => store.open(), { untilMs });
     const findResult = async () => {
       const result = await services.retryUntilDecided(() => store.result(id), { untilMs });
-      return result ? { id, result } : keptResult(services, id);
+      return result ? { id, result } : keptResult(services, id, waitersOf(work));
     };
     const redirect = (to: Redirection) =>
-      this.submit(contract, name, input, options, wanted, { hasOwnId, ...to });
+      this.submit(work, contract, name, input, options, wanted, { hasOwnId, ...to });
     const isTaken = (found: Parameters<typeof isForeign>[0] | undefined) =>
       !hasOwnId && found !== undefined && isForeign(found, owner);
     const withOwnId = () => redirect({ hasOwnId: true });
     const mayBeTaken = key !== undefined && !isRedirected;
-    const looks = () => hasOwnTask(services, plainId, owner);
+    const looks = () => hasOwnTask(work, services, plainId, owner);
     const [hasOwn, first] = await Promise.all([
       mayBeTaken && services.retryUntilDecided(looks, { untilMs }),
       key === undefined ? undefined : findResult(),
@@ -242,8 +244,7 @@ export class TaskSubmitter implements HandleOwner {
       assertSameTerms(current.result, current.id);
       return submitted(current);
     }
-    const parent = currentScope();
-    const parents = runningParents();
+    const parents = parentIds(work);
     // A task is detached only once it is stored, because until then the id may be another tenant's.
     const isSpared = parents.length > 0 && options.cancelWithParent === false;
     if (options.cancelWithParent) {
@@ -251,11 +252,8 @@ export class TaskSubmitter implements HandleOwner {
       if (mayBeTaken && isTaken({ queued: await queued() }) && !(await findResult()))
         return withOwnId();
       // Store the parent's links to this task before the task itself, so that a crash between the two leaves no orphan.
-      linkToRun(services, id);
-      await Promise.all([
-        parent?.addCancelLink(childLink(services, id)),
-        currentWork().step?.run?.stored(),
-      ]);
+      linkToRun(work, services, id);
+      await Promise.all([parent?.addCancelLink(childLink(services, id)), work.step?.run?.stored()]);
     }
     if (blob) await services.retryUntilDecided(() => blob.keep(), { untilMs });
     let peer = this.#place(contract, name, due, options);
@@ -285,7 +283,7 @@ export class TaskSubmitter implements HandleOwner {
       headers[RETRY] = JSON.stringify(options.retry);
     }
     if (options.unattended) headers[UNATTENDED] = "1";
-    else if (currentWork().onWait.outlastsOutages) headers[UNATTENDED] = BY_PARENT;
+    else if (work.onWait.outlastsOutages) headers[UNATTENDED] = BY_PARENT;
     else if (parent?.statedAttempts && leavesWaitOpen(options.retry, capability.durable))
       parent.statedAttempts.submitted(id, task.name);
     if (options.onBehalfOf?.length) headers[ON_BEHALF_OF] = options.onBehalfOf.join();
@@ -336,7 +334,7 @@ export class TaskSubmitter implements HandleOwner {
       const cascade = found && "queued" in found && otherCascade(found.queued, lineage);
       if (cascade) await share(services, id, cascade, untilMs);
       else if (isShared || isSpared) await detach(services, id, untilMs);
-      else if (options.cancelWithParent) linkToRun(services, id);
+      else if (options.cancelWithParent) linkToRun(work, services, id);
       const result = found && "result" in found ? found.result : undefined;
       return submitted(key === undefined ? undefined : { id, result });
     }
@@ -346,7 +344,7 @@ export class TaskSubmitter implements HandleOwner {
     if (isSpared) await detach(services, id, untilMs);
     const isOffered = runtime.directory.candidates(contract.name, name).length > 0;
     if (options.cancelWithParent) await parent?.addCancelLink(childLink(services, id)); // link again: the parent may be canceled by now
-    if (options.cancelWithParent) linkToRun(services, id);
+    if (options.cancelWithParent) linkToRun(work, services, id);
     if (!isOffered) await this.#unhosted.warn(contract.name, name);
     const waits = blob && noHostForLarge(runtime, contract.name, name);
     if (waits) runtime.log.warn({ task: id }, waits.message);
@@ -375,14 +373,14 @@ export class TaskSubmitter implements HandleOwner {
   }
 
   #taskBytes(
+    work: Work,
     agent: string,
     name: string,
     id: string,
     content: Pick<EnvelopeFields, "payload" | "contentType" | "lineage">,
     { deadline }: SubmitOptions,
   ): Uint8Array {
-    const work = currentWork();
-    const parents = runningParents();
+    const parents = parentIds(work);
     const sentAt = nowUs();
     return envelopeBytes({
       kind: KINDS.task_delegation,
@@ -393,7 +391,8 @@ export class TaskSubmitter implements HandleOwner {
       sentAt,
       deadline: deadline === undefined ? undefined : sentAt + toMs(deadline) * 1_000,
       parents: parents.length > 0 ? parents : undefined,
-      trace: this.services.runtime.spans?.sent("task", id, agent, name) ?? outgoingTrace(work),
+      trace:
+        this.services.runtime.spans?.sent(work, "task", id, agent, name) ?? outgoingTrace(work),
       ...content,
       seq: 1,
       origin: scopeOf(work)?.agent,

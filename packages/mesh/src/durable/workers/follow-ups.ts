@@ -2,7 +2,6 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import {
   RECORDS,
   asRecorded,
-  currentWork,
   decodeRecorded,
   decodePayload,
   encodePayload,
@@ -12,6 +11,7 @@ import {
   writeName,
   type Intent,
   type MeshError,
+  type Work,
 } from "@plexus/core";
 import type { EmittingScope } from "../../messaging/calls/emitting-scope.ts";
 import { newId } from "../../runtime/runtime.ts";
@@ -23,7 +23,7 @@ import {
   doubtfulSend,
   isUndecided,
 } from "../../runtime/sends/refused-send.ts";
-import { currentPlace, type Place } from "../../runtime/sends/send-group.ts";
+import { placeOfSend, type Place } from "../../runtime/sends/send-group.ts";
 import { SendRecords, type Entry, type Wanted } from "../../runtime/sends/send-records.ts";
 import type { TaskOwnership } from "../ownership/task-ownership.ts";
 import type { EffectRecords } from "./effect-records.ts";
@@ -109,11 +109,11 @@ export class FollowUps {
     while (this.busy) await Promise.allSettled(this.#pending);
   }
 
-  async once<T>(followUp: FollowUp<T>): Promise<T> {
+  async once<T>(work: Work, followUp: FollowUp<T>): Promise<T> {
     const before = this.#begun;
     const { promise, resolve: begin } = Promise.withResolvers<void>();
     this.#begun = promise.then(() => before);
-    const running = this.#start(followUp, { before, begin });
+    const running = this.#start(work, followUp, { before, begin });
     this.#pending.add(running);
     try {
       return (await running) as T;
@@ -123,16 +123,16 @@ export class FollowUps {
     }
   }
 
-  async #start(followUp: FollowUp<unknown>, turn: Turn): Promise<unknown> {
+  async #start(work: Work, followUp: FollowUp<unknown>, turn: Turn): Promise<unknown> {
     if (this.#refusal) throw this.#stop(this.#refusal);
     const { name, target, value, id: given } = followUp;
     const { effectKey } = this.#scope;
-    const step = currentWork().step?.name; // a graph that runs inside the handler skips its recorded steps too
+    const step = work.step?.name; // a graph that runs inside the handler skips its recorded steps too
     const print = fingerprint(given === undefined ? (followUp.content ?? value) : value);
     const call: Call = {
       followUp,
       turn,
-      place: currentPlace(),
+      place: placeOfSend(work),
       groupOf: (id) => fingerprint([name, target, id, effectKey, step?.graph, step?.step]),
       print,
       // `send` reports a value that cannot be encoded.

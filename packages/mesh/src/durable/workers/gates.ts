@@ -1,6 +1,7 @@
 import {
   KINDS,
   MeshError,
+  NO_WORK,
   cascadeOf,
   decodeCopy,
   decodePayload,
@@ -273,7 +274,7 @@ function payForLoop({ envelope: { lineage }, owner, repeated }: GatedRun): Resul
   const due = read.limits?.accounts.filter(({ retry }) => retry === "due");
   if (!due?.length) return undefined;
   const limits = { accounts: Array.from(due, (one) => ({ ...one, retry: undefined })) };
-  return owner.services.runtime.chains.charge(packLineage({ ...read, limits }))?.then(
+  return owner.services.runtime.chains.charge(NO_WORK, packLineage({ ...read, limits }))?.then(
     () => undefined,
     (error: unknown) =>
       isMeshError(error, "BUDGET_EXCEEDED") ? final(error) : Promise.reject(error),

@@ -235,7 +235,7 @@ export class TaskRun implements AskingRun, AttemptedWork, Execution, GatedRun, H
     const handle = (input: unknown, part?: GroupPart): Promise<WorkOutcome> => {
       attempt = new Attempt(owner, this, this.served, envelope, part);
       this.scope = attempt.scope;
-      this.scope.work = running;
+      this.scope.runningAttempt = running;
       if (this.canceled) this.scope.cancel(this.canceled);
       return attempt.run(input);
     };

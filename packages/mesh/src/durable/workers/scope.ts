@@ -260,8 +260,8 @@ export class TaskScope extends EmittingScope {
     this.onWait = handlerOnWait(this.#patience, true); // also if the task was submitted without an event
     // V8 allocates a function literal that is assigned to a property in the old generation, from
     // where it would keep the whole task alive until a full GC. A variable avoids that.
-    const once: Once = (followUp) => {
-      const start = () => this.#sender.once(followUp);
+    const once: Once = (work, followUp) => {
+      const start = () => this.#sender.once(work, followUp);
       return followUp.name === "ask" ? start() : this.logged(followUp, start); // the inbox logs its own
     };
     this.once = once;
@@ -288,11 +288,11 @@ export class TaskScope extends EmittingScope {
   override followUps(id: string | undefined): Once | undefined {
     if (this.once) return this.once;
     const ending = this.#ending;
-    if (ending) return (one) => ending.then(() => one.send(one.id ?? newId(), one.value, false));
+    if (ending) return (_, one) => ending.then(() => one.send(one.id ?? newId(), one.value, false));
     if (!this.#recordsFollowUps) return undefined;
     // A send without an id only waits for its turn, so that it cannot overtake a send that is being recorded.
     if (id === undefined && !this.#followUps?.busy) return undefined;
-    return (followUp) => this.#sender.once(followUp);
+    return (work, followUp) => this.#sender.once(work, followUp);
   }
 
   /** Call when the handler has returned. Returns a promise if it has not awaited all of its follow-ups. */

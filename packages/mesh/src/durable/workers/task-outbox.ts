@@ -72,15 +72,16 @@ export class TaskOutbox {
     const { events } = this.#success;
     const counts = this.#publishedBefore();
     const wasAdmitted = counts.length > 0;
-    const lineages = await new Work(scope).run(() => publisher.admit(events, wasAdmitted));
+    const work = new Work(scope);
+    const lineages = await work.run(() => publisher.admit(work, events, wasAdmitted));
     const hasBudget = typeof scope.lineage === "object" && readLineage(scope.lineage).limits;
     // Record the admission, or a budget could refuse the rest of the events after a crash.
     if (!wasAdmitted && hasBudget) await this.#notePublished(0);
     const from = Math.max(0, ...counts);
     let published = from;
     try {
-      await new Work(scope).run(async () => {
-        for await (published of publisher.publish(this.#success, lineages, from))
+      await work.run(async () => {
+        for await (published of publisher.publish(work, this.#success, lineages, from))
           if (isMeshError(scope.canceled, "FORGOTTEN")) throw scope.canceled;
       });
     } catch (error) {

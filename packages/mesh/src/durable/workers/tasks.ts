@@ -9,6 +9,7 @@ import {
   type Capability,
   type Duration,
   type Envelope,
+  type Work,
 } from "@plexus/core";
 import { z } from "zod";
 import { nowMs, nowUs } from "../../base/clock.ts";
@@ -102,12 +103,19 @@ export class Tasks {
     for (const { agent, runs, unrecorded } of this.#workers) yield [agent, runs.size, unrecorded];
   }
 
-  submit(contract: Agent, name: string, input: unknown, options: SubmitOptions): Promise<Handle> {
-    return this.#submitter.submit(contract, name, input, options);
+  submit(
+    work: Work,
+    contract: Agent,
+    name: string,
+    input: unknown,
+    options: SubmitOptions,
+  ): Promise<Handle> {
+    return this.#submitter.submit(work, contract, name, input, options);
   }
 
   /** Submits a task without its contract. The hosts apply their contract's settings to the task's lane. */
   async submitByName(
+    work: Work,
     agent: string,
     name: string,
     input: unknown,
@@ -116,7 +124,7 @@ export class Tasks {
   ): Promise<Handle> {
     const spec = { input: z.unknown(), output: z.unknown(), durable: true } as const;
     const contract = makeContract(agent, { capabilities: { [name]: spec }, forgettable: true });
-    return this.#submitter.submit(contract, name, input, options, wanted);
+    return this.#submitter.submit(work, contract, name, input, options, wanted);
   }
 
   /** Returns the handle of any task, whoever submitted it. */

@@ -1,4 +1,10 @@
-import { MeshError, type Agent, type Capability, type PlacementSpec } from "@plexus/core";
+import {
+  MeshError,
+  currentWork,
+  type Agent,
+  type Capability,
+  type PlacementSpec,
+} from "@plexus/core";
 import type { z } from "zod";
 import { InstanceChoice } from "./instance-choice.ts";
 import { recordedStream } from "./recorded-stream.ts";
@@ -78,9 +84,10 @@ export function openStream(
   input: unknown,
   options: StreamOptions = {},
 ): MeshStream<unknown, unknown> {
-  const once = isHarmless(route, options) ? undefined : sendOnce();
-  if (once) return recordedStream(once, route, input, options);
-  const call = new StreamCall(route, input, options);
+  const work = currentWork();
+  const once = isHarmless(route, options) ? undefined : sendOnce(work);
+  if (once) return recordedStream(work, once, route, input, options);
+  const call = new StreamCall(work, route, input, options);
   call.start(options.signal);
   return call;
 }

@@ -1,5 +1,15 @@
-import { KINDS, MeshError, fromWireError, mayTryElsewhere, onAbort } from "@plexus/core";
-import type { AttemptOutcome, Envelope, Heritage, Kind } from "@plexus/core";
+import {
+  KINDS,
+  MeshError,
+  fromWireError,
+  mayTryElsewhere,
+  onAbort,
+  type Work,
+  type AttemptOutcome,
+  type Envelope,
+  type Heritage,
+  type Kind,
+} from "@plexus/core";
 import { nowMs, nowUs } from "../../base/clock.ts";
 import { isUnknownField } from "../../base/dropped-fields.ts";
 import { sendControl } from "../../runtime/control/control-message.ts";
@@ -7,8 +17,16 @@ import type { Peer } from "../../runtime/directory.ts";
 import type { CallOutcome } from "../../runtime/health.ts";
 import type { Pending } from "../../runtime/inbox.ts";
 import { isRenewal } from "../../runtime/chains/renewal.ts";
-import { LOST_REASONS, canceledCall, lostError, noBrokerError } from "./errors.ts";
-import { noInstance, unanswered, watchBroker, whyUnsent } from "./errors.ts";
+import {
+  LOST_REASONS,
+  canceledCall,
+  lostError,
+  noBrokerError,
+  noInstance,
+  unanswered,
+  watchBroker,
+  whyUnsent,
+} from "./errors.ts";
 import { whenInstanceReturns } from "./instance-return.ts";
 import { mayHaveActed } from "./refusal.ts";
 import { CallRequest } from "./request.ts";
@@ -39,9 +57,9 @@ export abstract class Exchange implements Pending {
   #cleanup: (() => void)[] | undefined;
 
   /** @param timeoutMs the total time limit, which the calling handler's deadline may shorten */
-  constructor(route: Route, input: unknown, options: CallOptions, timeoutMs: number) {
+  constructor(work: Work, route: Route, input: unknown, options: CallOptions, timeoutMs: number) {
     this.route = route;
-    this.request = new CallRequest(route, input, options, this.startedMs, timeoutMs);
+    this.request = new CallRequest(work, route, input, options, this.startedMs, timeoutMs);
     const { bound } = this.request;
     const { signal } = options;
     if (signal?.aborted === false) {

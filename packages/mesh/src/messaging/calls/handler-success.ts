@@ -37,8 +37,9 @@ export async function publishAfterCall(
   const failure = scope.canceled ?? scope.broken ?? invalidOutput(served, value);
   if (failure) throw failure;
   encodePayload(value); // throws if the answer cannot be sent
-  const lineages = await new Work(scope).run(() => emitted.admit(events, false));
+  const work = new Work(scope);
+  const lineages = await work.run(() => emitted.admit(work, events, false));
   const outbox = { prefix: emitPrefix(scope.id), at: Date.now(), events };
-  const stored = emitted.publish(outbox, lineages, 0);
-  await new Work(scope).run(() => Array.fromAsync(stored));
+  const stored = emitted.publish(work, outbox, lineages, 0);
+  await work.run(() => Array.fromAsync(stored));
 }

@@ -1,4 +1,4 @@
-import { decodeCopy, encodePayload, lasting } from "@plexus/core";
+import { decodeCopy, encodePayload, lasting, type Work } from "@plexus/core";
 import type { SendOnce } from "../../runtime/send-once.ts";
 import { canceledCall } from "./errors.ts";
 import { checkOutput, type Route } from "./route.ts";
@@ -19,6 +19,7 @@ interface Recorded {
  * than that is refused, as after a call without an answer.
  */
 export function recordedStream(
+  work: Work,
   once: SendOnce,
   route: Route,
   input: unknown,
@@ -36,7 +37,7 @@ export function recordedStream(
     async send(_, value) {
       const chunks: Uint8Array[] = [];
       let bytes = 0;
-      const call = new StreamCall(route, value, options, (arrived) => {
+      const call = new StreamCall(work, route, value, options, (arrived) => {
         if (bytes <= MAX_BYTES) chunks.push(lasting(encodePayload(arrived)));
         bytes += chunks.at(-1)!.length;
       });

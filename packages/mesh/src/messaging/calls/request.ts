@@ -1,7 +1,6 @@
 import {
   KINDS,
   MAX_TIMER_MS,
-  currentWork,
   renewTimeouts,
   encodePayload,
   isMeshError,
@@ -15,6 +14,7 @@ import {
   type Heritage,
   type MeshError,
   type OpenSpan,
+  type Work,
 } from "@plexus/core";
 import { nowMs, nowUs } from "../../base/clock.ts";
 import type { Peer } from "../../runtime/directory.ts";
@@ -52,7 +52,7 @@ export class CallRequest {
   large = false;
   /** The attempts that were sent, without those that certainly did not run. */
   deliveries = 0;
-  readonly #work = currentWork();
+  readonly #work: Work;
   readonly #route: Route;
   readonly #isHarmless: boolean;
   readonly #startedMs: number;
@@ -65,26 +65,28 @@ export class CallRequest {
 
   /** @param timeoutMs the total time limit, which the calling handler's deadline may shorten */
   constructor(
+    work: Work,
     route: Route,
     input: unknown,
     options: CallOptions,
     startedMs: number,
     timeoutMs: number,
   ) {
+    this.#work = work;
     this.#route = route;
     this.#startedMs = startedMs;
     this.#payload = lasting(encodePayload(input)); // encode once, so that a retry ignores later mutations of the input
     this.#contentType = options.contentType ?? typeWithUnknownFields(route.capability.input, input);
     this.key = options.key;
     this.budget = options.budget;
-    const scope = scopeOf(this.#work);
+    const scope = scopeOf(work);
     this.scope = scope;
     this.#signal = options.signal;
     scope?.ledger?.sent("call", `${route.agent}.${route.name}`);
     this.#isHarmless = isHarmless(route, options);
     if (!this.#isHarmless) scope?.noteUnsafeSend?.();
     const { spans } = route.runtime;
-    this.#parent = spans ? spans.running() : outgoingTrace(this.#work);
+    this.#parent = spans ? spans.running(work) : outgoingTrace(work);
     const bound = options.detached === true ? undefined : scope;
     this.bound = bound;
     this.deadlineMs = Math.min(startedMs + timeoutMs, bound ? bound.deadlineMs : Infinity);

@@ -10,6 +10,7 @@ import {
   type Duration,
   type Envelope,
   type Kind,
+  type Work,
 } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { sendControl } from "../../runtime/control/control-message.ts";
@@ -76,6 +77,7 @@ export class StreamCall extends Exchange implements MeshStream<unknown, unknown>
 
   /** @param onArrived gets each chunk and then the result, before a schema transforms it */
   constructor(
+    work: Work,
     route: Route,
     input: unknown,
     options: StreamOptions,
@@ -83,7 +85,7 @@ export class StreamCall extends Exchange implements MeshStream<unknown, unknown>
   ) {
     const bounded = isBounded(route, options);
     // The host needs a deadline even for an unbounded stream, so use the longest that a timer supports.
-    super(route, input, options, bounded ? timeoutMs(route, options) : MAX_TIMER_MS);
+    super(work, route, input, options, bounded ? timeoutMs(route, options) : MAX_TIMER_MS);
     this.#onArrived = onArrived;
     const { idleTimeout } = options;
     if (idleTimeout !== undefined) this.#idleMs = toMs(idleTimeout);

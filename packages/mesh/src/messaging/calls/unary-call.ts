@@ -1,4 +1,11 @@
-import { rejectAtCaller, unsafeCallOf, type Envelope, type MeshError } from "@plexus/core";
+import {
+  currentWork,
+  rejectAtCaller,
+  unsafeCallOf,
+  type Envelope,
+  type MeshError,
+  type Work,
+} from "@plexus/core";
 import { isUndecided } from "../../runtime/sends/refused-send.ts";
 import { cipherOf, sendOnce, type SendOnce } from "../../runtime/send-once.ts";
 import { isHarmless } from "./request.ts";
@@ -11,12 +18,13 @@ class UnaryCall extends Exchange {
   readonly #resolve: (value: unknown) => void;
 
   constructor(
+    work: Work,
     route: Route,
     input: unknown,
     options: CallOptions,
     resolve: (value: unknown) => void,
   ) {
-    super(route, input, options, timeoutMs(route, options));
+    super(work, route, input, options, timeoutMs(route, options));
     this.#resolve = resolve;
   }
 
@@ -48,10 +56,11 @@ export function callOnce(
   input: unknown,
   options: CallOptions = NO_OPTIONS,
 ): Promise<unknown> {
-  const once = isHarmless(route, options) ? undefined : sendOnce();
-  if (once) return recordedCall(once, route, input, options);
+  const work = currentWork();
+  const once = isHarmless(route, options) ? undefined : sendOnce(work);
+  if (once) return recordedCall(work, once, route, input, options);
   return new Promise((resolve) => {
-    new UnaryCall(route, input, options, resolve).start(options.signal);
+    new UnaryCall(work, route, input, options, resolve).start(options.signal);
   });
 }
 
@@ -68,13 +77,19 @@ export function sendOfCall({ runtime, agent, name }: Route, input?: unknown) {
   };
 }
 
-async function recordedCall(once: SendOnce, route: Route, input: unknown, options: CallOptions) {
+async function recordedCall(
+  work: Work,
+  once: SendOnce,
+  route: Route,
+  input: unknown,
+  options: CallOptions,
+) {
   let answer: { arrived: unknown; output: unknown } | undefined;
   const arrived = await once({
     ...sendOfCall(route, input),
     async send(_, value) {
       answer = (await new Promise<unknown>((resolve) => {
-        new RecordedCall(route, value, options, resolve).start(options.signal);
+        new RecordedCall(work, route, value, options, resolve).start(options.signal);
       })) as typeof answer;
       return answer!.arrived;
     },

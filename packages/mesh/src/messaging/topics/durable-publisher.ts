@@ -2,6 +2,7 @@ import {
   KINDS,
   MeshError,
   brokerSubject,
+  currentWork,
   decodeCopy,
   escapeKey,
   fillDefaults,
@@ -19,13 +20,13 @@ import {
   type Topic,
   plainHops,
   lasting,
+  type Work,
 } from "@plexus/core";
 import { afterStallCheck, senderOf } from "../../runtime/send-once.ts";
 import { refusal, unheard } from "../../runtime/chains/chain-rules.ts";
 import { nowMs, nowUs } from "../../base/clock.ts";
 import { HEADER_ID, tenantSuffix } from "../../base/event-task-id.ts";
 import { eventFields, eventPayload, type PublishOptions } from "./publisher.ts";
-import { currentScope } from "../../runtime/handler-context.ts";
 import type { Cell } from "../../base/metrics/histogram.ts";
 import { assertCanPublish } from "../../transport/connection/permission-probe.ts";
 import type { Outgoing } from "../../transport/jetstream/jetstream.ts";
@@ -40,6 +41,7 @@ import type { TopicServices } from "./services.ts";
 import type { TopicWriter } from "./writer.ts";
 import { ifReadable } from "../../base/expected-errors.ts";
 import { labelsOf, type Labels } from "./event-labels.ts";
+import { scopeOf } from "../../runtime/handler-context.ts";
 
 const MAX_KEY = 1_024;
 const DEFAULT_TIMEOUT_MS = 30_000;
@@ -79,10 +81,11 @@ export class DurablePublisher {
 
   publish(value: unknown, options: PublishOptions = {}): Promise<void> {
     try {
+      const work = currentWork();
       this.#store.assertPartitions(this.#topic);
       // A follow-up is recognized by `value`, because each execution makes other defaults.
       const whole = fillDefaults(this.#topic.schema, value)?.value ?? value;
-      const given = eventFields(this.#runtime, this.#topic, whole, options);
+      const given = eventFields(work, this.#runtime, this.#topic, whole, options);
       // Copy the payload, because the topic's key function may use the encoder too.
       const fields = { ...given, payload: new Uint8Array(given.payload) };
       const id = options.id === undefined ? undefined : this.#headerId(options.id);
@@ -95,10 +98,10 @@ export class DurablePublisher {
       };
       const suffix = this.#suffix(fields, options);
       const storedId = id && id + suffix;
-      const once = senderOf(id, currentScope()?.followUps(id));
+      const once = senderOf(work, id, scopeOf(work)?.followUps(id));
       const sending = once
-        ? once(this.#followUp(value, subject, fields, id, labeled, suffix))
-        : afterStallCheck(() => this.#publish(subject, fields, storedId, labeled));
+        ? once(work, this.#followUp(work, value, subject, fields, id, labeled, suffix))
+        : afterStallCheck(work, () => this.#publish(work, subject, fields, storedId, labeled));
       // `ReusedIds` warns of an id that is used on two subjects.
       const use = {
         name: `publish ${this.#topic.name}`,
@@ -106,7 +109,7 @@ export class DurablePublisher {
         id: storedId,
         value: [value, options.key],
       };
-      const published = watchId(this.#runtime.log, use, sending);
+      const published = watchId(work, this.#runtime.log, use, sending);
       return plainHops(fields.lineage) === undefined ? unheard(published) : published;
     } catch (error) {
       return refusal(error);
@@ -131,9 +134,15 @@ export class DurablePublisher {
   }
 
   /** Publishes an admitted event in the running handler's trace. The contract must accept any value. */
-  publishEmitted(event: EmittedEvent, id: string, lineage: Heritage | undefined): Promise<void> {
-    const fields = eventFields(this.#runtime, this.#topic, null, { detached: true });
+  publishEmitted(
+    work: Work,
+    event: EmittedEvent,
+    id: string,
+    lineage: Heritage | undefined,
+  ): Promise<void> {
+    const fields = eventFields(work, this.#runtime, this.#topic, null, { detached: true });
     return this.#publish(
+      work,
       event.subject,
       { ...fields, payload: event.payload, lineage },
       id,
@@ -147,6 +156,7 @@ export class DurablePublisher {
    * @param since the earliest time at which one can have been published, in ms since the epoch
    */
   async forgottenIds(
+    work: Work,
     subject: string,
     ids: ReadonlySet<string>,
     since: number,
@@ -162,7 +172,7 @@ export class DurablePublisher {
       const found = await services.retryUntilDecided(() =>
         storedIds(services.js, source, ids, since),
       );
-      for (const one of found.values()) currentScope()?.ledger?.published(topic.name, one, since);
+      for (const one of found.values()) scopeOf(work)?.ledger?.published(topic.name, one, since);
       return found;
     } catch (error) {
       if (!isMeshError(error, "UNAUTHORIZED")) throw error;
@@ -173,6 +183,7 @@ export class DurablePublisher {
   }
 
   #followUp(
+    work: Work,
     value: unknown,
     subject: string,
     fields: EnvelopeFields,
@@ -186,12 +197,12 @@ export class DurablePublisher {
       target: `${topicSubject(topic, value)} ${options.key ?? topicKey(topic, value) ?? ""}`,
       value,
       id,
-      owner: { suffix, plain: () => this.#followUp(value, subject, fields, id, options, "") },
+      owner: { suffix, plain: () => this.#followUp(work, value, subject, fields, id, options, "") },
       secret: isSecret(topic),
       cure: "Write context.emit(Topic, value), or give the publish an id: { id: `${context.id}:name:${item.id}` }.",
-      send: (own) => this.#publish(subject, fields, own + suffix, options),
+      send: (own) => this.#publish(work, subject, fields, own + suffix, options),
       find: async (own, since) => {
-        const found = await this.forgottenIds(subject, new Set([own + suffix]), since);
+        const found = await this.forgottenIds(work, subject, new Set([own + suffix]), since);
         return found?.has(own + suffix) ? { result: undefined } : undefined;
       },
     };
@@ -226,6 +237,7 @@ export class DurablePublisher {
   }
 
   async #publish(
+    work: Work,
     subject: string,
     fields: EnvelopeFields,
     id: string | undefined,
@@ -233,13 +245,13 @@ export class DurablePublisher {
     isCharged = false,
   ): Promise<void> {
     const { key, timeout } = options;
-    const scope = currentScope();
+    const scope = scopeOf(work);
     try {
       const topic = this.#topic;
       // Another encoding would overwrite the payload while the budget is charged.
       if (!isCharged && plainHops(fields.lineage) === undefined)
         fields = { ...fields, payload: lasting(fields.payload) };
-      const allowed = isCharged ? undefined : this.#runtime.chains.charge(fields.lineage);
+      const allowed = isCharged ? undefined : this.#runtime.chains.charge(work, fields.lineage);
       if (allowed !== undefined) await allowed;
       const message = this.#message(subject, fields, key);
       Object.assign(message.headers, labelsOf(options, scope?.cause));

@@ -1,4 +1,4 @@
-import { MeshError, currentWork, getOrInsert, quote, topicKey, type Topic } from "@plexus/core";
+import { MeshError, getOrInsert, quote, topicKey, type Topic, type Work } from "@plexus/core";
 import { z } from "zod";
 import type { EmitOptions } from "../../base/context.ts";
 import type {
@@ -53,18 +53,19 @@ export class EmittedEventPublisher implements EmittedEvents {
     return { ...options, subject, payload, filled, orderKey, topic: stored };
   }
 
-  async admit(events: readonly EmittedEvent[], admitted: boolean): Promise<Lineages> {
-    const [chains, work] = [this.#chains(), currentWork()];
+  async admit(work: Work, events: readonly EmittedEvent[], admitted: boolean): Promise<Lineages> {
+    const chains = this.#chains();
     const lineages = events.map(({ topic, detached }) =>
       chains.inherit(work, topic.name, undefined, 0, { admitted, detached }),
     );
     // The events that stay in the chain all have the same budgets.
     const chained = lineages.filter((_, index) => !events[index]?.detached);
-    if (!admitted) await chains.charge(chained[0], chained.length);
+    if (!admitted) await chains.charge(work, chained[0], chained.length);
     return lineages;
   }
 
   async *publish(
+    work: Work,
     { prefix, at, events }: Emitted,
     lineages: Lineages,
     from: number,
@@ -79,17 +80,17 @@ export class EmittedEventPublisher implements EmittedEvents {
       const id = `${prefix}:${index}`;
       const publisher = this.#publisher({ ...event.topic, schema: ANY });
       const checked = getOrInsert(subjects, event.subject, unchecked);
-      await check(publisher, event.subject, checked);
+      await check(work, publisher, event.subject, checked);
       // In a batch, the broker could refuse one event and store the next. So each event waits for the one before.
-      if (!checked.stored.has(id)) await publisher.publishEmitted(event, id, lineages[index]);
+      if (!checked.stored.has(id)) await publisher.publishEmitted(work, event, id, lineages[index]);
       yield index + 1;
     }
   }
 }
 
 /** Looks for events that another execution has published so long ago that the broker would not drop their copies. */
-async function check(publisher: DurablePublisher, subject: string, checked: Checked) {
-  const found = await publisher.forgottenIds(subject, checked.ids, checked.at);
+async function check(work: Work, publisher: DurablePublisher, subject: string, checked: Checked) {
+  const found = await publisher.forgottenIds(work, subject, checked.ids, checked.at);
   if (found === undefined) return;
   for (const id of found.keys()) checked.stored.add(id);
   checked.at = Date.now(); // from the end of the search, or a slow one would be due again after each event

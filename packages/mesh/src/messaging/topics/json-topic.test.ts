@@ -1,11 +1,10 @@
 import { jetstream, jetstreamManager, type StreamConfig } from "@nats-io/jetstream";
 import { headers, type Msg } from "@nats-io/transport-node";
-import { packLineage, topic, type Topic } from "@plexus/core";
+import { currentWork, packLineage, topic, type Topic } from "@plexus/core";
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { upTo, useMeshes } from "../../../../../test/support/mesh.ts";
 import type { Mesh } from "../../mesh.ts";
-import { currentTenant } from "../../runtime/handler-context.ts";
 import { eraseMesh } from "../../transport/streams/erase-mesh.ts";
 
 const meshes = useMeshes();
@@ -90,7 +89,7 @@ test("a publisher cannot name a tenant", async () => {
 test("a header cannot name a tenant", async () => {
   const [mesh, nats] = [await meshes.join(), await meshes.nats()];
   const tenants: unknown[] = [];
-  await mesh.subscribe(orders(), () => tenants.push(currentTenant()));
+  await mesh.subscribe(orders(), () => tenants.push(currentWork().tenant));
   const claim = headers();
   claim.set(
     "Plexus-Lineage",

@@ -10,26 +10,26 @@ import {
   withRight,
   validate,
   plainHops,
+  type Work,
+  MeshError,
+  encodeChecked,
+  fillDefaults,
+  topicSubject,
+  type Duration,
+  type EnvelopeFields,
+  type Topic,
 } from "@plexus/core";
-import { MeshError } from "@plexus/core";
-import { encodeChecked, fillDefaults } from "@plexus/core";
-import { topicSubject } from "@plexus/core";
-import { type Duration } from "@plexus/core";
-import { type EnvelopeFields } from "@plexus/core";
-import { type Topic } from "@plexus/core";
-import { refusal } from "../../runtime/chains/chain-rules.ts";
-import { unheard } from "../../runtime/chains/chain-rules.ts";
+import { refusal, unheard } from "../../runtime/chains/chain-rules.ts";
 import { nowUs } from "../../base/clock.ts";
-import { currentScope } from "../../runtime/handler-context.ts";
 import { type Cell } from "../../base/metrics/histogram.ts";
 import { type Budget } from "../../runtime/message-chains.ts";
-import { newId } from "../../runtime/runtime.ts";
-import { type Runtime } from "../../runtime/runtime.ts";
+import { newId, type Runtime } from "../../runtime/runtime.ts";
 import { outsideSchema } from "../../base/schema-issues.ts";
 import { askForbidden } from "../../transport/connection/forbidden-subjects.ts";
 import type { Logger } from "../../base/log.ts";
 import { jsonMessage } from "./json-event.ts";
 import { warnOfChangedParameter } from "./value-warnings.ts";
+import { scopeOf } from "../../runtime/handler-context.ts";
 
 /** Options for publishing an event. `id` and `key` apply only to durable topics. */
 export interface PublishOptions {
@@ -96,14 +96,16 @@ export class Publisher {
 
   publish(value: unknown, options?: PublishOptions): Promise<void> {
     try {
+      const work = currentWork();
       if (options !== undefined) refuseOptions(this.#topic, options);
       const whole = fillDefaults(this.#topic.schema, value)?.value ?? value;
-      const fields = eventFields(this.#runtime, this.#topic, whole, options);
+      const fields = eventFields(work, this.#runtime, this.#topic, whole, options);
       const subject = this.#subject(value);
-      const checking = currentScope()?.checkStall?.();
-      if (!checking && plainHops(fields.lineage) !== undefined) return this.#send(subject, fields);
+      const checking = scopeOf(work)?.checkStall?.();
+      if (!checking && plainHops(fields.lineage) !== undefined)
+        return this.#send(work, subject, fields);
       const kept = { ...fields, payload: fields.payload.slice() };
-      return unheard(this.#sendLater(subject, kept, checking));
+      return unheard(this.#sendLater(work, subject, kept, checking));
     } catch (error) {
       return refusal(error);
     }
@@ -111,25 +113,26 @@ export class Publisher {
 
   /** Calls {@link #send} once a stall is checked, and the budget of the causing request allows it. */
   async #sendLater(
+    work: Work,
     subject: string,
     fields: EnvelopeFields,
     checking?: Promise<void>,
   ): Promise<void> {
     if (checking) await checking;
-    await this.#runtime.chains.charge(fields.lineage);
-    await this.#send(subject, fields);
+    await this.#runtime.chains.charge(work, fields.lineage);
+    await this.#send(work, subject, fields);
   }
 
-  #send(subject: string, fields: EnvelopeFields): Promise<void> {
+  #send(work: Work, subject: string, fields: EnvelopeFields): Promise<void> {
     const { pauseDetector } = this.#runtime.link;
-    if (!this.#isStream) currentScope()?.noteUnsafeSend?.();
-    if (!pauseDetector.inDoubt()) return this.#sendNow(subject, fields);
+    if (!this.#isStream) scopeOf(work)?.noteUnsafeSend?.();
+    if (!pauseDetector.inDoubt()) return this.#sendNow(work, subject, fields);
     const kept = { ...fields, payload: fields.payload.slice() };
-    const send = async (): Promise<void> => this.#sendNow(subject, kept);
+    const send = async (): Promise<void> => this.#sendNow(work, subject, kept);
     return unheard(new Promise((resolve) => void pauseDetector.whenSafe(() => resolve(send()))));
   }
 
-  #sendNow(subject: string, fields: EnvelopeFields): Promise<void> {
+  #sendNow(work: Work, subject: string, fields: EnvelopeFields): Promise<void> {
     const { link, outbox } = this.#runtime;
     if (!link.connected) {
       const text = `Topic ${this.#topic.name}: not published, there is no broker.`;
@@ -139,7 +142,7 @@ export class Publisher {
     if (this.#topic.subject) outbox.sendAlone(jsonMessage(this.#topic, subject, fields));
     else outbox.add(subject, fields, undefined, !this.#topic.unnumbered);
     this.#published.value++;
-    this.#runtime.figures.topics.published(this.#topic.name, currentScope()?.agent);
+    this.#runtime.figures.topics.published(this.#topic.name, scopeOf(work)?.agent);
     const proven =
       this.#proven.size < MAX_PROVEN
         ? this.#proven.has(subject)
@@ -214,13 +217,13 @@ export function eventPayload(topic: Topic, value: unknown, log: Logger): Uint8Ar
 
 /** The envelope of an event that is published now. Throws `INVALID_INPUT`. Its payload is valid until another one is encoded. */
 export function eventFields(
+  work: Work,
   runtime: Runtime,
   topic: Topic,
   value: unknown,
   options?: PublishOptions,
 ): EnvelopeFields {
   if (options?.tenant !== undefined) checkTenant(topic, options.tenant);
-  const work = currentWork();
   const id = newId();
   return {
     kind: KINDS.event,
@@ -231,7 +234,7 @@ export function eventFields(
     parents: work.request && [work.request.id],
     lineage: runtime.chains.inherit(work, topic.name, undefined, 0, options),
     payload: eventPayload(topic, value, runtime.log),
-    trace: runtime.spans?.sent("event", id, topic.name) ?? outgoingTrace(work),
+    trace: runtime.spans?.sent(work, "event", id, topic.name) ?? outgoingTrace(work),
   };
 }
 

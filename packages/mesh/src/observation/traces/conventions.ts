@@ -1,15 +1,14 @@
-import { assistantOf } from "@plexus/core";
+import { assistantOf, type SpanAttributes, type SpanStart } from "@plexus/core";
 // OpenTelemetry's semantic conventions 1.45 for messaging and agents.
-import type { SpanAttributes, SpanStart } from "@plexus/core";
 import type { Scope } from "../../runtime/handler-context.ts";
-import type { Traced, Work } from "../../runtime/spans.ts";
+import type { Traced, TracedKind } from "../../runtime/spans.ts";
 
 const VERBS = { call: "call", task: "submit", event: "publish", command: "send", run: "send" };
 
 /** The span of a sender. A `producer` awaits no answer. */
 export function sending(
   kind: "client" | "producer",
-  work: Work,
+  work: TracedKind,
   id: string,
   target: string,
   name: string | undefined,
@@ -26,7 +25,7 @@ export function sending(
 /** The span of a handler. */
 export function handling(
   scope: Scope,
-  work: Work,
+  work: TracedKind,
   contract: Traced,
   name: string | undefined,
   input: unknown,
@@ -52,7 +51,13 @@ function destination(target: string, name: string | undefined): string {
   return name === undefined ? target : `${target}.${name}`;
 }
 
-function message(work: Work, verb: string, type: string, to: string, id: string): SpanAttributes {
+function message(
+  work: TracedKind,
+  verb: string,
+  type: string,
+  to: string,
+  id: string,
+): SpanAttributes {
   return {
     "messaging.system": "nats",
     "messaging.operation.name": verb,

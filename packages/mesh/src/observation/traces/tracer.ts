@@ -8,12 +8,13 @@ import {
   tracers,
   ulidToHex,
   type SpanStart,
+  type Work,
 } from "@plexus/core";
 import type { HistogramCell } from "../../base/metrics/histogram.ts";
 import { DISCREET, UNDECIDED, traceparentOf } from "../../base/traceparent.ts";
 import { scopeOf, type Scope } from "../../runtime/handler-context.ts";
 import { newId, type Runtime } from "../../runtime/runtime.ts";
-import type { Spans, Traced, Work } from "../../runtime/spans.ts";
+import type { Spans, Traced, TracedKind } from "../../runtime/spans.ts";
 import { handling, sending } from "./conventions.ts";
 import { keeping } from "./log-lines.ts";
 import type { Logger } from "../../base/log.ts";
@@ -53,8 +54,13 @@ export class Tracer implements Spans, Recorder {
   }
 
   /** Opens a child of the running span, or of `within` if that is in another trace. Returns undefined if it is not sampled. */
-  begin(describe: () => SpanStart, within?: string, discreet = false): Span | undefined {
-    const running = this.running();
+  begin(
+    work: Work,
+    describe: () => SpanStart,
+    within?: string,
+    discreet = false,
+  ): Span | undefined {
+    const running = this.running(work);
     const same = within === undefined || running?.startsWith(within.slice(0, 35));
     const parent = same ? running : within;
     const id = newId();
@@ -64,21 +70,27 @@ export class Tracer implements Spans, Recorder {
 
   request(
     parent: string | undefined,
-    work: Work,
+    kind: TracedKind,
     id: string,
     agent: string,
     route: { readonly name: string; readonly metrics: RequestMetrics },
   ): Span | undefined {
     if (!this.#sampler.takes(parent, id)) return undefined;
-    const span = this.#open(sending("client", work, id, agent, route.name), parent, id);
+    const span = this.#open(sending("client", kind, id, agent, route.name), parent, id);
     span.histogram = route.metrics.duration;
     return span;
   }
 
-  sent(work: Work, id: string, target: string, name?: string): string | undefined {
-    const parent = this.running();
+  sent(
+    work: Work,
+    kind: TracedKind,
+    id: string,
+    target: string,
+    name?: string,
+  ): string | undefined {
+    const parent = this.running(work);
     if (!this.#sampler.takes(parent, id) || isUntraced(target)) return parent;
-    const span = this.#open(sending("producer", work, id, target, name), parent, id);
+    const span = this.#open(sending("producer", kind, id, target, name), parent, id);
     span.end();
     return span.traceparent;
   }
@@ -86,7 +98,7 @@ export class Tracer implements Spans, Recorder {
   around<A extends unknown[], R>(
     handler: (...args: A) => R,
     scope: Scope,
-    work: Work,
+    kind: TracedKind,
     contract: Traced,
     name?: string,
     duration?: HistogramCell,
@@ -98,13 +110,13 @@ export class Tracer implements Spans, Recorder {
       scope,
       duration,
       contract,
-      handling.bind(null, scope, work, contract, name),
+      handling.bind(null, scope, kind, contract, name),
     );
   }
 
   /** The traceparent of the running code, which may be in one of the application's own spans. */
-  running(): string | undefined {
-    const own = outgoingTrace(currentWork());
+  running(work: Work): string | undefined {
+    const own = outgoingTrace(work);
     const active = this.sdk?.active;
     if (active === undefined || own?.endsWith(DISCREET)) return own;
     // The SDK's context may be left over from the previous message, so use it only if it is in the same trace.
@@ -129,9 +141,9 @@ export class Tracer implements Spans, Recorder {
   }
 
   /** A traceparent for unsampled work, so that its messages do not each make their own sampling decision. */
-  unsampled(): string {
+  unsampled(work: Work): string {
     const id = ulidToHex(newId());
-    return this.running() ?? traceparentOf(id, id.slice(16), false);
+    return this.running(work) ?? traceparentOf(id, id.slice(16), false);
   }
 
   async close(): Promise<void> {

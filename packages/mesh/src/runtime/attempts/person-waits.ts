@@ -1,8 +1,8 @@
-import { currentWork, fingerprint, getOrInsert, type WorkExecution } from "@plexus/core";
-import { currentScope, type Scope } from "../handler-context.ts";
+import { fingerprint, getOrInsert, type WorkExecution, type Work } from "@plexus/core";
+import { scopeOf, type Scope } from "../handler-context.ts";
 
-/** The stored work that the running code belongs to. */
-interface RunningWork {
+/** The stored work that asks a question, or waits for its answer. */
+export interface Asker {
   /** The same in every execution. */
   readonly id: string;
   /** Identifies the run of a node. */
@@ -26,14 +26,14 @@ export interface PersonWait {
 const openWaits = new WeakMap<Scope, Set<PersonWait>>();
 
 /** Returns undefined outside of stored work, and in code that has outlived its work. */
-export function runningWork(): RunningWork | undefined {
-  const scope = currentScope();
-  if (scope?.work?.permit && !scope.work.workEnd.hasFinished) {
-    const { permit, workEnd } = scope.work;
+export function askerOf(work: Work): Asker | undefined {
+  const scope = scopeOf(work);
+  if (scope?.runningAttempt?.permit && !scope.runningAttempt.workEnd.hasFinished) {
+    const { permit, workEnd } = scope.runningAttempt;
     const id = scope.executesTask ? scope.id : fingerprint(permit.work.describe());
     return { id, execution: { signal: scope.signal, workEnd }, scope };
   }
-  const { name, execution, run } = currentWork().step ?? {};
+  const { name, execution, run } = work.step ?? {};
   if (execution === undefined || execution.workEnd.hasFinished) return undefined;
   return { id: fingerprint(name), run: run && fingerprint(run.name), execution };
 }
@@ -42,15 +42,19 @@ export function runningWork(): RunningWork | undefined {
  * Awaits a person's answer. Meanwhile the timeouts around the running code are paused, and the
  * death of this process does not count against the work. A task also gives up its slot.
  */
-export async function awaitPerson<T>(wait: PersonWait, answer: () => Promise<T>): Promise<T> {
-  const [scope, { permit, timeouts }] = [runningWork()?.scope, currentWork()];
+export async function awaitPerson<T>(
+  work: Work,
+  wait: PersonWait,
+  answer: () => Promise<T>,
+): Promise<T> {
+  const [scope, { permit, timeouts }] = [askerOf(work)?.scope, work];
   await using paused = new AsyncDisposableStack();
   for (const timeout of timeouts) {
     timeout.pause();
     paused.defer(() => timeout.resume());
   }
   paused.use(scope?.pauseTimeout?.());
-  paused.use((scope?.work?.permit ?? permit)?.excuseDeaths());
+  paused.use((scope?.runningAttempt?.permit ?? permit)?.excuseDeaths());
   const open = scope && getOrInsert(openWaits, scope, () => new Set<PersonWait>()).add(wait);
   const answered = answer().finally(() => open?.delete(wait));
   const waited = scope?.waitingForPerson(answered) ?? answered;

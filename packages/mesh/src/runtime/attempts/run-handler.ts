@@ -25,7 +25,7 @@ export function runHandler<Input, S extends Scope>(
   input: Input,
   wait = (handling: PromiseLike<unknown>): Promise<unknown> => Promise.resolve(handling),
 ): Ending {
-  const refusal = scope.work?.refusal;
+  const refusal = scope.runningAttempt?.refusal;
   if (refusal) return { error: scope.canceled ?? refusal };
   const start = (): Ending => {
     try {

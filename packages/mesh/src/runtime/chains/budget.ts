@@ -8,10 +8,11 @@ import {
   type Lineage,
   type Loop,
   type ChainPlace,
+  type Work,
 } from "@plexus/core";
 import type { Budget } from "../message-chains.ts";
 import { nowUs } from "../../base/clock.ts";
-import { currentScope, type Scope } from "../handler-context.ts";
+import { scopeOf, type Scope } from "../handler-context.ts";
 import { newId } from "../runtime.ts";
 
 /** The limits on model spending in one request's budget. */
@@ -25,8 +26,8 @@ export interface Allowance {
 }
 
 /** The running work's place in its chain, to be stored with a message to `receiver`. Undefined at a chain's start. */
-export function chainPlace(receiver?: string): ChainPlace | undefined {
-  const scope = currentScope();
+export function chainPlace(work: Work, receiver?: string): ChainPlace | undefined {
+  const scope = scopeOf(work);
   const { limits, tenant: _, ...place } = lineageOf(scope);
   if (scope && receiver && place.hops > 0) place.loop = loopAt(receiver, scope, place);
   if (limits?.hops !== undefined) return { ...place, hopsLeft: limits.hops };

@@ -121,9 +121,9 @@ export class MessageChains implements Chains {
     return packLineage({ hops: 0, trail, limits, rounds, cascade, loop: before.loop });
   }
 
-  charge(heritage: Heritage | undefined, messages = 1): Promise<void> | undefined {
+  charge(work: Work, heritage: Heritage | undefined, messages = 1): Promise<void> | undefined {
     if (typeof heritage !== "object" || !hasCountedCalls(heritage)) return undefined;
-    return this.#charge(readLineage(heritage), messages);
+    return this.#charge(work, readLineage(heritage), messages);
   }
 
   dispatch(
@@ -140,7 +140,7 @@ export class MessageChains implements Chains {
       const special = budget || detached ? { ...DIRECT, budget, detached } : DIRECT;
       const depth = detached ? 0 : depthBelow(scopeOf(work));
       lineage = this.inherit(work, agent, capability, depth, special);
-      allowed = this.charge(lineage);
+      allowed = this.charge(work, lineage);
     } catch (error) {
       request.refused(toMeshError(error));
       return;
@@ -154,11 +154,11 @@ export class MessageChains implements Chains {
     }
   }
 
-  async #charge({ trail, limits }: Lineage, messages: number): Promise<void> {
+  async #charge(work: Work, { trail, limits }: Lineage, messages: number): Promise<void> {
     for (const account of limits!.accounts.filter(isCounted)) {
       const { calls } = account;
       // Charge the call budgets in order, so that a message that one budget refuses is not counted by the next.
-      const count = messages > calls ? messages : await this.tally.add(account, messages);
+      const count = messages > calls ? messages : await this.tally.add(work, account, messages);
       if (count === undefined) {
         throw this.#stop(trail, "the process that kept its request's budget has ended");
       }

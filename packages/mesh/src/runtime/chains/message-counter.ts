@@ -4,20 +4,20 @@ import {
   KINDS,
   MeshError,
   StoredRequest,
-  currentWork,
   encodePayload,
   isSubject,
   isToken,
   type Envelope,
   type Account,
   cascadeOf,
+  type Work,
 } from "@plexus/core";
 import { ignoring } from "../../base/expected-errors.ts";
 import { runsPlexus } from "../directory.ts";
 import { ask, askAt } from "../control/control-request.ts";
 import { nowUs } from "../../base/clock.ts";
 import { newId, noteBadMessage, type Runtime } from "../runtime.ts";
-import { currentScope, type Scope } from "../handler-context.ts";
+import { scopeOf, type Scope } from "../handler-context.ts";
 import type { Chains, Charge, Expense } from "../message-chains.ts";
 
 const ANSWER_MS = 5_000;
@@ -63,16 +63,17 @@ export class MessageCounter {
 
   /** Charges messages, and resolves with the total, or with undefined if the count is lost. */
   async add(
+    work: Work,
     { id, calls, counter, stored, repeat }: CallBudget,
     messages: number,
   ): Promise<number | undefined> {
     const ofTry = repeat && (await this.#addInMemory(keyOf(id + repeat[1]), repeat[0], messages));
     if (ofTry !== undefined) return ofTry;
-    const own = agentOfTask(currentScope());
+    const own = agentOfTask(scopeOf(work));
     const total = await (stored
       ? this.#addStored(stored[0], { key: stored[1], calls, messages })
       : this.#addInMemory(id, counter, messages));
-    const isOfTool = currentWork().request instanceof StoredRequest;
+    const isOfTool = work.request instanceof StoredRequest;
     if (total !== undefined || (own === undefined && !isOfTool)) return total;
     // A deploy must not fail accepted work, so a task begins a second count in its own streams,
     // and the tool of a turn or a job begins one in its process.
@@ -91,13 +92,14 @@ export class MessageCounter {
     (await this.#stored(agent, { key, calls, messages: 1 })) <= calls;
 
   /** An expense goes to the streams of the cascade's last listener, the same way as a count. */
-  readonly expenses: Chains["tally"]["expenses"] = (scope) => {
+  readonly expenses: Chains["tally"]["expenses"] = (work) => {
+    const scope = scopeOf(work);
     const cascade = cascadeOf(scope?.lineage);
     const [agent] = cascade?.way.at(-1)?.split(".") ?? [];
     if (!scope || !cascade || !agent) return undefined;
     const task = scope.ledger && scope.id;
     if (task && !cascade.unlisted) return undefined;
-    const name = scope.agent ?? currentWork().step?.name.graph ?? "subscribers, followers and jobs";
+    const name = scope.agent ?? work.step?.name.graph ?? "subscribers, followers and jobs";
     return ({ nanoUsd, unpriced }) => {
       if (nanoUsd === 0 && !unpriced) return;
       const expense = {

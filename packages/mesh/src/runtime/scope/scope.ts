@@ -88,7 +88,7 @@ export class Scope implements Handler, Omit<TaskContext, "emit"> {
   /** A listener logs what it sends through this, and a replay answers from that log. */
   logged?<T>(send: Send, start: () => Promise<T>): Promise<T>;
   /** Set in the handler of a task, a stored event or a stored command. */
-  declare work?: RunningAttempt | undefined;
+  declare runningAttempt?: RunningAttempt | undefined;
   /** Set in a task with a `timeout`. Pauses it until the result is disposed. */
   declare pauseTimeout?: () => Disposable;
   /** Set if the handler records its effects although it executes no task. */

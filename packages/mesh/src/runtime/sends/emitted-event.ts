@@ -1,5 +1,5 @@
+import type { Work, FieldPath, Heritage, Topic } from "@plexus/core";
 import { hash } from "node:crypto";
-import type { FieldPath, Heritage, Topic } from "@plexus/core";
 import type { EmitOptions } from "../../base/context.ts";
 
 /** An event that a handler has emitted. It is plain data, so that a process can publish it without running the handler. */
@@ -41,10 +41,10 @@ export interface EmittedEvents {
   /** Validates and copies an event. Throws what a publish would reject with before it reaches the broker. */
   prepare(topic: Topic, value: unknown, options: EmitOptions | undefined): EmittedEvent;
   /**
-   * Lets the running handler's chain and budgets admit all events, or rejects with `BUDGET_EXCEEDED`.
+   * Lets the work's chain and budgets admit all events, or rejects with `BUDGET_EXCEEDED`.
    * @param admitted true if an earlier execution has done so, and nothing is to be charged again
    */
-  admit(events: readonly EmittedEvent[], admitted: boolean): Promise<Lineages>;
+  admit(work: Work, events: readonly EmittedEvent[], admitted: boolean): Promise<Lineages>;
   /** Publishes the events from an index on, each after the one before is stored. Yields the number stored so far. */
-  publish(emitted: Emitted, lineages: Lineages, from: number): AsyncIterable<number>;
+  publish(work: Work, emitted: Emitted, lineages: Lineages, from: number): AsyncIterable<number>;
 }

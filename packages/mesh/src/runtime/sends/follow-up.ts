@@ -1,3 +1,4 @@
+import type { Work } from "@plexus/core";
 /** An event, task, command, append or question that a handler sends, and that must take effect once however often the handler runs. */
 export interface FollowUp<T> {
   /** Names the operation in the log, such as `publish sorted`. */
@@ -64,7 +65,7 @@ export interface KeptSend<T> extends Omit<FollowUp<T>, "id"> {
 }
 
 /** Sends a follow-up unless an earlier execution of the task has sent it. */
-export type Once = <T>(followUp: FollowUp<T>) => Promise<T>;
+export type Once = <T>(work: Work, followUp: FollowUp<T>) => Promise<T>;
 
 /** The part of a follow-up that a replay compares. */
 export type Send = Pick<

@@ -1,11 +1,11 @@
 import { setImmediate as turn } from "node:timers/promises";
 import {
-  currentWork,
   decodeCopy,
   fingerprint,
   getOrInsert,
   settledWithin,
   type Intent,
+  type Work,
 } from "@plexus/core";
 import { branchesMs } from "./refused-send.ts";
 
@@ -51,8 +51,7 @@ export function printOf(content: Content): string {
   return content.value;
 }
 
-export function currentPlace(): Place | undefined {
-  const { effect, step } = currentWork();
+export function placeOfSend({ effect, step }: Work): Place | undefined {
   const node = step?.execution;
   if (effect === undefined && node === undefined) return undefined;
   return { name: `${step?.name.run} ${effect?.id}`, effect, node };

@@ -1,4 +1,4 @@
-import { MAX_DEATHS, waitingFor } from "@plexus/core";
+import { MAX_DEATHS, waitingFor, currentWork } from "@plexus/core";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { Quarantine } from "./quarantine.ts";
 
@@ -53,7 +53,7 @@ async function execute(...pieces: Piece[]): Promise<void> {
       if (!guilty) {
         one.begun++;
         await permit.run(() =>
-          one.child ? waitingFor(ends.get(one.child)!.promise) : sleep(one.ms),
+          one.child ? waitingFor(currentWork(), ends.get(one.child)!.promise) : sleep(one.ms),
         );
         if (!alive) return;
         alive = !one.kills;

@@ -11,10 +11,11 @@ import {
   traceOrigin,
   type ClosedDecision,
   type DecideOptions,
+  type Work,
 } from "@plexus/core";
 import { termsFor, weightOf, type Motion, type SignedBallot } from "@plexus/core/decisions";
 import { nowMs } from "../../base/clock.ts";
-import { currentScope, owningTenant } from "../../runtime/handler-context.ts";
+import { owningTenant, scopeOf } from "../../runtime/handler-context.ts";
 import { aboutWhom, validateKey } from "../../base/key.ts";
 import { closedError } from "../../runtime/retry-until-decided.ts";
 import { newId, type Runtime } from "../../runtime/runtime.ts";
@@ -47,7 +48,8 @@ export class Decisions extends BallotBox {
     this.assertCanDecide(terms.topic);
     const stop = new AbortController();
     const { signal } = stop;
-    const scope = currentScope()?.ended ? undefined : currentScope();
+    const work = currentWork();
+    const scope = work.request?.ended ? undefined : scopeOf(work);
     const leaveScope = scope?.onCancel((reason) => stop.abort(reason));
     if (scope?.canceled) stop.abort(scope.canceled);
     const unlisten = onAbort(options.signal, () =>
@@ -66,7 +68,7 @@ export class Decisions extends BallotBox {
     try {
       signal.throwIfAborted();
       const decision = await raceSignal(
-        this.#hold(terms, { reach, question, options, signal, isOwnFault }),
+        this.#hold(work, terms, { reach, question, options, signal, isOwnFault }),
         signal,
       );
       const key = canonicalJson(decision.value);
@@ -85,15 +87,21 @@ export class Decisions extends BallotBox {
     super.close();
   }
 
-  async #hold(terms: Terms, asking: Asking, id = asking.options.id): Promise<ClosedDecision> {
-    const ownId = id !== undefined && id === asking.options.id ? tenantsDecision(id) : undefined;
+  async #hold(
+    work: Work,
+    terms: Terms,
+    asking: Asking,
+    id = asking.options.id,
+  ): Promise<ClosedDecision> {
+    const ownId =
+      id !== undefined && id === asking.options.id ? tenantsDecision(work, id) : undefined;
     if (ownId && (await this.read(keys.motion(terms.topic, ownId))))
-      return this.#hold(terms, asking, ownId);
-    const motion = await this.#motion(terms, asking.options, validateKey(id ?? newId()));
+      return this.#hold(work, terms, asking, ownId);
+    const motion = await this.#motion(work, terms, asking.options, validateKey(id ?? newId()));
     const earlier = await this.putOrRead(keys.motion(motion.topic, motion.id), motion, motion);
     const poll = earlier ? Poll.of(this, earlier) : new Poll(this, motion);
-    if (![undefined, owningTenant()].includes(poll.motion.origin["tenant"])) {
-      if (ownId) return this.#hold(terms, asking, ownId);
+    if (![undefined, owningTenant(work)].includes(poll.motion.origin["tenant"])) {
+      if (ownId) return this.#hold(work, terms, asking, ownId);
       throw new MeshError("DUPLICATE", `Another tenant has the decision ${motion.id}.`);
     }
     poll.accepts = (ballot) => isNormal(motion, ballot, asking.options);
@@ -106,11 +114,11 @@ export class Decisions extends BallotBox {
     return runVote(poll, asking);
   }
 
-  async #motion(terms: Terms, options: DecideOptions, id: string): Promise<Motion> {
+  async #motion(work: Work, terms: Terms, options: DecideOptions, id: string): Promise<Motion> {
     const ms = durationOf(options);
     const from = {
-      ...traceOrigin(currentWork()),
-      tenant: owningTenant(),
+      ...traceOrigin(work),
+      tenant: owningTenant(work),
       ...(options.thread !== undefined && { thread: validateKey(options.thread) }),
       ...(options.about !== undefined && { about: aboutWhom(options.about) }),
     };
@@ -132,8 +140,8 @@ export class Decisions extends BallotBox {
 }
 
 /** The id under which the running work's tenant decides if another tenant has taken `id`. */
-export function tenantsDecision(id: string): string {
-  return jsonDigest([owningTenant(), id]).slice(0, 26);
+export function tenantsDecision(work: Work, id: string): string {
+  return jsonDigest([owningTenant(work), id]).slice(0, 26);
 }
 
 /** True if a voter's signed answer is already normalised. The asker cannot change it without breaking the signature. */
