@@ -3,8 +3,10 @@
 import { MeshError } from "@plexus/core";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { editedTaskId, eventTaskId } from "../../packages/mesh/src/base/event-task-id.ts";
-import { FinishedTasks } from "../../packages/mesh/src/durable/listeners/finished-tasks.ts";
-import { QueueTrimmer } from "../../packages/mesh/src/durable/listeners/queue-trimmer.ts";
+import {
+  QueueTrimmer,
+  FinishedTasks,
+} from "../../packages/mesh/src/durable/listeners/queue-trimmer.ts";
 import type { AnswerWaker } from "../../packages/mesh/src/durable/listeners/subscription.ts";
 import type {
   Finding,

@@ -104,7 +104,7 @@ export type { IdOfSend, SendingNode } from "./effects/running-node.ts";
 export { warnOnce, type WarningLog } from "./effects/warn-once.ts";
 export type { EnclosingEffect } from "./effects/enclosing-effect.ts";
 export { ambiguousName, isParked, parked } from "./effects/counted-records.ts";
-export { Effects, type EffectStore } from "./effects/effects.ts";
+export { Effects, type EffectStore, recordedEffects } from "./effects/effects.ts";
 export { EffectLocal } from "./effects/effect-local.ts";
 export { KeyedLoop, type KeyedContext } from "./effects/keyed-loop.ts";
 export {
@@ -274,12 +274,6 @@ export type { PastFailure } from "./failures/history.ts";
 export { patienceOf, type Caller, type Patience } from "./failures/patience.ts";
 export { inheritUnsafeCall, unsafeCallOf } from "./failures/unsafe-call.ts";
 export { endsAllWork, keptOf, nextAttempt } from "./failures/next-attempt.ts";
-export {
-  hasWaitedForModel,
-  isInOutage,
-  lastProgress,
-  noteProgress,
-} from "./failures/current-wait.ts";
 export { giveTurn, keeperOf, turnKeepers } from "./failures/turns.ts";
 export type { ServiceTurn, TurnKeeper } from "./failures/turns.ts";
 export type { NextAttempt } from "./failures/next-attempt.ts";

@@ -2,7 +2,6 @@ import {
   canceledError,
   currentWork,
   onAbort,
-  noteProgress,
   raceSignal,
   waitingFor,
   type ConversationEntry,
@@ -208,7 +207,7 @@ export class Effects implements TurnEffects {
       else if (this.#holdsCalls) this.notePause();
       await log.stored();
       this.#hasRecorded = true;
-      noteProgress(currentWork());
+      currentWork().noteProgress();
       this.stopIfDue();
       return recorded;
     } catch (error) {

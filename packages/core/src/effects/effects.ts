@@ -17,6 +17,7 @@ import { KeyedEffects, type EffectValues } from "./keyed-effects.ts";
 import { KeyedRecords, type OtherRecords, type Slot } from "./keyed-records.ts";
 import type { EffectRecord, NewEffect } from "./record.ts";
 import { UsedKeys, type KeyUse } from "./used-keys.ts";
+import { asRecorded } from "../wire/recorded.ts";
 
 /** The records of one piece of work, as one of its executions sees them. */
 export interface EffectStore extends EffectValues, OtherRecords {
@@ -153,4 +154,13 @@ export class Effects {
       .with({ effect: running })
       .run(carryOut, { ...effect, run });
   }
+}
+
+/** Creates the effects of one execution of work that has records. */
+export function recordedEffects(store: Required<Pick<EffectStore, "earlier" | "write">>): Effects {
+  return new Effects({
+    earlier: () => store.earlier(),
+    write: (name, value) => store.write(name, value),
+    copy: asRecorded,
+  });
 }

@@ -1,7 +1,6 @@
 import { toMs, type Duration } from "../base/duration.ts";
 import { MeshError, isMeshError } from "../base/errors.ts";
 import { jsonDigest } from "../json/canonical-json.ts";
-import { waitingCalls } from "../failures/current-wait.ts";
 import { postponement } from "../failures/postponement.ts";
 import { inheritUnsafeCall } from "../failures/unsafe-call.ts";
 import { MAX_PUSHBACK_MS, detailsOf, pushbackOf, statedWaitOf } from "../resilience/pushback.ts";
@@ -44,7 +43,7 @@ export function toolPostponement(
   if (!mayWait(work, tool, postponable)) return undefined;
   const { name, wait } = tool;
   const call = callDigest(key);
-  const isWaiting = waitingCalls(work).includes(call);
+  const isWaiting = work.attempt?.last?.subject?.includes(call) === true;
   const waitMs = wait === undefined ? undefined : toMs(wait);
   const error = postponement(thrown, waitMs, `tool ${name} ${call}`, isWaiting);
   if (error === undefined) return undefined;

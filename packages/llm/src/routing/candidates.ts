@@ -1,4 +1,4 @@
-import { MeshError, hasWaitedForModel, withFacts, type Random } from "@plexus/core";
+import { MeshError, withFacts, type Random } from "@plexus/core";
 import type { CallTime } from "../base/call-time.ts";
 import type { Deployment, Unavailable } from "./deployment.ts";
 import type { Failure, OtherFailure } from "../base/failure.ts";
@@ -89,7 +89,9 @@ export class Candidates {
   afterOutage(deployment: Deployment): NextDeployment | undefined {
     if (this.#ended || this.#repeated) return undefined;
     // The work may have met the outage on another host, so that this process knows nothing of it.
-    const downUntilMs = hasWaitedForModel(this.#time.work) ? Infinity : deployment.downUntilMs;
+    const last = this.#time.work.attempt?.last;
+    const hasWaited = last?.code === "MODEL_FAILED" && last.postponed !== undefined;
+    const downUntilMs = hasWaited ? Infinity : deployment.downUntilMs;
     if (Math.min(downUntilMs, deployment.answeredMs) < this.#beganMs) return undefined;
     this.#repeated = deployment;
     this.#skipped.delete(deployment);

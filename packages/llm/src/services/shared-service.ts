@@ -3,7 +3,6 @@ import {
   canceledError,
   currentWork,
   giveTurn,
-  lastProgress,
   outageOf,
   sleep,
   turnKeepers,
@@ -202,7 +201,7 @@ export class SharedService implements Service, TurnKeeper {
       // Another postponement would repeat a call that no effect has recorded, and so never end.
       const mustStay =
         caller.isReturning &&
-        (earlier?.sentAt ?? 0) > (lastProgress(caller.work) ?? 0) &&
+        (earlier?.sentAt ?? 0) > (caller.work.attempt?.workEnd.progressedAt ?? 0) &&
         this.gate.pausedMs < PATIENCE_MS.stays;
       const booking = await this.#limit.ask(
         mustStay ? { ...claim, returns: false } : claim,

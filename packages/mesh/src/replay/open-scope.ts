@@ -5,6 +5,7 @@ import {
   isEffectName,
   loopEffectOf,
   readName,
+  recordedEffects,
   type EffectKey,
   type EffectOptions,
   type EffectRecord,
@@ -18,15 +19,14 @@ import { effectName } from "../durable/dead-letters/reruns.ts";
 import type { FittingTask } from "../durable/releases/open-work.ts";
 import { parseCancelLink, type CancelLink } from "../durable/tasks/cancel-links.ts";
 import { eventOf } from "../durable/tasks/message.ts";
-import { tenantOfTask } from "../durable/tasks/tenant.ts";
 import type { EffectRecords } from "../durable/workers/effect-records.ts";
 import { FollowUps } from "../durable/workers/follow-ups.ts";
-import { recordedEffects } from "../durable/workers/recorded-effects.ts";
 import { EmittingScope } from "../messaging/calls/emitting-scope.ts";
 import type { HandledEvent } from "../messaging/calls/listener-context.ts";
 import type { Once } from "../runtime/sends/follow-up.ts";
 import type { Session } from "../session.ts";
 import { addressOf } from "../transport/tasks/task-lane.ts";
+import { tenantOfTask } from "../durable/tasks/placement.ts";
 
 /** The reason why a branch of the handler goes no further. */
 export type Stop =

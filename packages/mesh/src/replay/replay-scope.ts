@@ -17,7 +17,6 @@ import {
   type RecordOrigin,
 } from "@plexus/core";
 import { ifReadable } from "../base/expected-errors.ts";
-import { tenantOfTask } from "../durable/tasks/tenant.ts";
 import { EmittingScope } from "../messaging/calls/emitting-scope.ts";
 import type { HandledEvent } from "../messaging/calls/listener-context.ts";
 import { newId, type Runtime } from "../runtime/runtime.ts";
@@ -28,6 +27,7 @@ import { LoopRecords, choosing, type LoopTurn } from "../durable/dead-letters/lo
 import { effectName } from "../durable/dead-letters/reruns.ts";
 import type { PastTask } from "./past-tasks.ts";
 import { Results, resultId } from "./results.ts";
+import { tenantOfTask } from "../durable/tasks/placement.ts";
 
 /** The effects that run again, although they may have a record. */
 export interface Rerun {

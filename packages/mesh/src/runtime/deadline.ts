@@ -11,7 +11,7 @@ import {
 } from "@plexus/core";
 import { nowMs } from "../base/clock.ts";
 import type { Quorum } from "../transport/jetstream/quorum.ts";
-import { scopeOf, type Scope } from "./handler-context.ts";
+import { scopeOf } from "./handler-context.ts";
 
 /** The timeout and abort signal of an operation. */
 export interface DeadlineOptions {
@@ -111,17 +111,5 @@ export class Deadline implements Disposable {
     clearTimeout(this.#timer);
     this.#watch?.[Symbol.dispose]();
     this.#ignoreCaller();
-  }
-}
-
-/** Ends with the result of a handler, or with the reason once its scope is canceled. */
-export async function orCanceled(scope: Scope, result: PromiseLike<unknown>): Promise<unknown> {
-  const { promise: canceled, reject } = Promise.withResolvers<never>();
-  if (scope.canceled) reject(scope.canceled);
-  const stop = scope.onCancel(reject);
-  try {
-    return await Promise.race([result, canceled]);
-  } finally {
-    stop();
   }
 }

@@ -1,11 +1,4 @@
-import {
-  currentWork,
-  isInOutage,
-  MeshError,
-  overloaded,
-  sleep,
-  type EffectGrace,
-} from "@plexus/core";
+import { currentWork, MeshError, overloaded, sleep, type EffectGrace } from "@plexus/core";
 import { breakpointsOf, pausedNodes } from "../model/breakpoint.ts";
 import { MemoryCache } from "../model/node-cache.ts";
 import { Command } from "../model/command.ts";
@@ -300,7 +293,7 @@ export class CompiledGraph<Input = unknown, Output = unknown> {
     const keepsThread = checkpointer !== undefined && options.thread !== undefined;
     const work = currentWork();
     const repeat = oversight ? options.repeat : repeatOf(work, keepsThread, options.id);
-    const inOutage = oversight ? options.inOutage : isInOutage(work);
+    const inOutage = oversight ? options.inOutage : work.isInOutage;
     return this.#starter
       .begin(thread, input, repeat ? { ...options, repeat, inOutage } : options)
       .then((run) => this.#result(thread, run, repeat));

@@ -1,5 +1,4 @@
 import {
-  isInOutage,
   MeshError,
   commandId,
   isMeshError,
@@ -97,7 +96,7 @@ export class ThreadClient {
       run && taskOf(thread) === undefined ? repeatOf(work, keepsThread, options.id) : undefined;
     const fixed = {
       ...message,
-      ...(repeat && { repeat, inOutage: isInOutage(work) }),
+      ...(repeat && { repeat, inOutage: work.isInOutage }),
       ...(watcher && { watcher }),
       ...(durability && { durability }),
     };

@@ -1,5 +1,4 @@
 import {
-  noteProgress,
   afterMicrotasks,
   Effects,
   currentWork,
@@ -229,7 +228,7 @@ export class ExecutionContext implements NodeContext {
       this.#begun++;
       try {
         const value = await this.#run(effect.id, key, () => effect.run(key));
-        noteProgress(currentWork());
+        currentWork().noteProgress();
         return await this.#record(key, { name: effect.id, value, origin: effect.finished!() });
       } finally {
         this.#begun--;

@@ -13,6 +13,8 @@ export const DEFAULT_TENANT = "default";
 const store = new AsyncLocalStorage<Work>();
 const NO_TIMEOUTS: readonly WorkTimeout[] = [];
 
+type Derived = "tenant" | "lineage" | "onWait" | "isInOutage" | "noteProgress" | "with" | "run";
+
 /**
  * The record of the running work. A handler starts from a new one, so it inherits only what its
  * message carries. A node, a turn, a job or a part of a handler derives one with {@link with}.
@@ -67,7 +69,18 @@ export class Work {
     return (this.step ?? this.request)?.onWait ?? ON_WAIT.request;
   }
 
-  with(changes: Partial<Omit<Work, "tenant" | "lineage" | "onWait" | "with" | "run">>): Work {
+  /** True if the work has met a stated outage, which no later failure has ended. */
+  get isInOutage(): boolean {
+    return this.attempt?.last?.strays !== undefined;
+  }
+
+  /** Notes that the work has recorded an effect or got an answer, which ends its wait. */
+  noteProgress(at = Date.now()): void {
+    const { last, workEnd } = this.attempt ?? {};
+    if (last && workEnd) workEnd.progressedAt = Math.max(workEnd.progressedAt ?? at, at);
+  }
+
+  with(changes: Partial<Omit<Work, Derived>>): Work {
     return Object.assign(new Work(), this, changes);
   }
 

@@ -7,12 +7,12 @@ import { readEnvelope } from "../../runtime/stored-envelope.ts";
 import { isBeyondStops } from "../listeners/task-lineage.ts";
 import { TaskLedger } from "../../runtime/sends/task-ledger.ts";
 import { effectsOf } from "../search/task-causes.ts";
-import { tenantOfTask } from "../tasks/tenant.ts";
 import { LEFT_OUT } from "./find-events.ts";
 import type { RequestRecords, StoredEvent } from "./request-records.ts";
 import type { RequestStart, RequestStep } from "./request-step.ts";
 import { contentsOf, latestLedgerOf, ledgerOf, sendsOf, type StoredTask } from "./stored-task.ts";
 import type { Place } from "./task-ids.ts";
+import { tenantOfTask } from "../tasks/placement.ts";
 
 /** How to read the neighbors of a step. `up` links the step, and returns the next one to follow. */
 interface Links {

@@ -6,7 +6,7 @@ import type { Progress } from "../listeners/position.ts";
 import type { StoredSubscription } from "../listeners/status.ts";
 import { eventOf } from "../tasks/message.ts";
 import type { EventMatch } from "./topic-search.ts";
-import { taskId } from "../tasks/negative-ack.ts";
+import { taskId } from "../../transport/tasks/task-lane.ts";
 
 /** An event's place in its topic. */
 export type Place = Pick<EventMatch, "sequence" | "storedAt">;

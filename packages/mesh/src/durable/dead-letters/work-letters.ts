@@ -20,10 +20,10 @@ import type { ConsumerAddress } from "../../transport/pulling/pull-requests.ts";
 import { keyedId } from "../tasks/keyed-task.ts";
 import { contentOf, inputOwner } from "../tasks/large-values.ts";
 import { ABOUT, headersOf, type Encodable, type FailedAttempt } from "../tasks/message.ts";
-import { taskId } from "../tasks/negative-ack.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { LetterQueue } from "./letter-queue.ts";
 import type { RetryConsumer } from "./retry-consumer.ts";
+import { taskId } from "../../transport/tasks/task-lane.ts";
 
 const ACK_WAIT_MS = 5_000; // after this silence, another host takes a retry
 const WORKING = Buffer.from("+WPI");

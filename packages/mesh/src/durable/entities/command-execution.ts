@@ -32,11 +32,10 @@ import { isMoved, moved } from "../../data/partitions/partition-log.ts";
 import type { Execution } from "../../data/partitions/in-flight.ts";
 import { isUnknownField, parseInput } from "../../base/dropped-fields.ts";
 import { newId } from "../../runtime/runtime.ts";
-import { orCanceled } from "../../runtime/deadline.ts";
 import { sendersId, type CommandLetters } from "./command-letters.ts";
 import type { OpenCommand } from "./postponed-commands.ts";
-import { runHandler } from "../../runtime/attempts/run-handler.ts";
 import type { StatedCommands } from "./stated-commands.ts";
+import { runHandler, orCanceled } from "../../runtime/attempts/run-handler.ts";
 import { Postponed, StoredAttempts, type Admission } from "./stored-attempts.ts";
 
 /** A handler with its types erased. */

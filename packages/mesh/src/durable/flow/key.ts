@@ -9,8 +9,8 @@ import {
 } from "@plexus/core";
 import type { Delivery } from "../../transport/pulling/delivery.ts";
 import { FLOW } from "../tasks/message.ts";
-import { tenantOfTask } from "../tasks/tenant.ts";
 import type { Arrival, Rule } from "./slots.ts";
+import { tenantOfTask } from "../tasks/placement.ts";
 
 /** The contents of the `Plexus-Flow` header of a task that flow control has held back: its key, arrival order and debounce stage. */
 export interface Ticket extends Pick<Arrival, "order" | "stage"> {

@@ -1,7 +1,6 @@
 import { BatchQueue, MeshError, backoffMs, isMeshError, sleep, type Priority } from "@plexus/core";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
-import { parkedLane, priorityOf } from "../../transport/tasks/task-lane.ts";
-import { taskId } from "../tasks/negative-ack.ts";
+import { parkedLane, priorityOf, taskId } from "../../transport/tasks/task-lane.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { KeySlots, readState, type Arrival, type Rule, type Verdict } from "./slots.ts";
 

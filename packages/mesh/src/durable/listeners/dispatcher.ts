@@ -9,7 +9,6 @@ import type { Delivery } from "../../transport/pulling/delivery.ts";
 import { HistoryEvidence } from "../../transport/jetstream/history-evidence.ts";
 import type { Outgoing } from "../../transport/jetstream/jetstream.ts";
 import { sharedInfo } from "../../transport/jetstream/shared-info.ts";
-import { taskId } from "../tasks/negative-ack.ts";
 import { announceQueued } from "../tasks/open-lane.ts";
 import { EventReader } from "./event-reader.ts";
 import { EventTasks, type Group } from "./event-tasks.ts";
@@ -27,6 +26,7 @@ import {
 import { Retries } from "./retries.ts";
 import type { ListenerSubscription } from "./subscription.ts";
 import { TaskDriver } from "./task-driver.ts";
+import { taskId } from "../../transport/tasks/task-lane.ts";
 
 /** The limits at which a dispatcher stops reading, and leaves further events in the topic. Parked, postponed and quiet keys are not active. */
 const MOST = { activeKeys: 10_000, keys: 100_000, events: 1_000_000 };

@@ -34,8 +34,7 @@ import {
   VERBATIM,
 } from "../tasks/message.ts";
 import { openLane } from "../tasks/open-lane.ts";
-import { OWN_LANE, TaskPlacement } from "../tasks/placement.ts";
-import { tenantOfTask } from "../tasks/tenant.ts";
+import { OWN_LANE, TaskPlacement, tenantOfTask } from "../tasks/placement.ts";
 import { MAX_TEXT, isMalformed, type EventReader, type ReadEvent } from "./event-reader.ts";
 import { durabilityOf, type ListenerSubscription } from "./subscription.ts";
 import { isTraceparent } from "../../base/traceparent.ts";

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { upTo } from "../../../../../test/support/mesh.ts";
-import { FinishedTasks } from "./finished-tasks.ts";
+import { FinishedTasks } from "./queue-trimmer.ts";
 
 const ids = (batch: number) => upTo(100).map((n) => `${batch}-${n}`);
 const queued = (batch: number, lane = "a") => ids(batch).map((id) => `${lane}.${id}`);

@@ -1,11 +1,11 @@
 import { DEFAULT_TENANT, fingerprint, resolveGather, type ResolvedFlow } from "@plexus/core";
 import { fieldOf } from "../flow/key.ts";
-import { tenantOfTask } from "../tasks/tenant.ts";
 import { isMalformed, type EventReader, type ReadEvent } from "./event-reader.ts";
 import { recordedTrace, type Group } from "./event-tasks.ts";
 import { QuietKeys } from "./quiet-keys.ts";
 import { announcements, durabilityOf, type ListenerSubscription } from "./subscription.ts";
 import { budgetKindOf, cascadeIdOf } from "./task-lineage.ts";
+import { tenantOfTask } from "../tasks/placement.ts";
 
 /** The decision on a key's waiting events: skip the first `dropped`, and then start a task if there is a `group`. */
 interface Choice {

@@ -2,8 +2,7 @@ import { KINDS, mapConcurrently, type Envelope } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { dispatcherOf } from "../../base/event-task-id.ts";
 import { isTransientWriteError, logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
-import { unwrapResult } from "../tasks/large-result.ts";
-import { SET_ASIDE } from "../tasks/message.ts";
+import { SET_ASIDE, unwrapResult } from "../tasks/message.ts";
 import { TaskNotificationFeed } from "../tasks/notifications.ts";
 import { taskIdOf } from "./event-tasks.ts";
 import type { Position } from "./position.ts";
@@ -82,9 +81,9 @@ export class TaskDriver {
 
   /** Finishes a step's moves and begins its reads. Every task in the position must be stored. */
   async carryOut({ moves, reads }: Step): Promise<void> {
-    await mapConcurrently(moves, REQUESTS_AT_ONCE, (move) =>
-      this.#move(move).catch((err: unknown) => this.#failed(err, move.id)),
-    );
+    const make = (move: Move) =>
+      this.#move(move).catch((err: unknown) => this.#failed(err, move.id));
+    if (moves.length > 0) await mapConcurrently(moves, REQUESTS_AT_ONCE, make);
     for (const read of reads) {
       this.#read(read).then(
         (answer) => this.#add(answer),

@@ -22,13 +22,13 @@ import {
   dueSince,
   parseHistory,
   resultFields,
+  wrapResult,
   type Encodable,
   type FailedAttempt,
 } from "../tasks/message.ts";
 import { envelopeBytes } from "../../runtime/stored-envelope.ts";
 import { isLargeLane, unpooled } from "../../transport/tasks/task-lane.ts";
 import { NewBlob, dropBlob } from "../../data/blobs/blob.ts";
-import { wrapResult } from "../tasks/large-result.ts";
 import { dropInput, resultOwner } from "../tasks/large-values.ts";
 import { callerOf, policyOf } from "../tasks/retry.ts";
 import { storeLetter } from "../dead-letters/failure.ts";

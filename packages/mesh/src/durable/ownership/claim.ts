@@ -2,9 +2,9 @@ import { isDeepStrictEqual } from "node:util";
 import { settledWithin, sleep } from "@plexus/core";
 import { WORKING, type Delivery } from "../../transport/pulling/delivery.ts";
 import type { WorkerPeers } from "./worker-peers.ts";
-import { taskId } from "../tasks/negative-ack.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import type { ExecutionRank, HostReport } from "../tasks/host-query.ts";
+import { taskId } from "../../transport/tasks/task-lane.ts";
 
 /** `own`: this execution continues. `rival`: another execution continues. `ended`: the task has a result or a later attempt. */
 export type Verdict = "own" | "rival" | "ended";

@@ -1,8 +1,7 @@
 import { CONFIRM_MS } from "../../transport/jetstream/conditions.ts";
 import type { Delivery } from "../../transport/pulling/delivery.ts";
-import { addressOf, isOfTenant, poolAt } from "../../transport/tasks/task-lane.ts";
+import { addressOf, isOfTenant, poolAt, taskId } from "../../transport/tasks/task-lane.ts";
 import { EVENT, FLOW, HISTORY, INPUT, KEYED, RECHECK, TURN } from "../tasks/message.ts";
-import { taskId } from "../tasks/negative-ack.ts";
 import type { TaskServices } from "../tasks/services.ts";
 
 /*

@@ -1,6 +1,5 @@
 import { randomUUID } from "node:crypto";
 import {
-  noteProgress,
   DEFAULT_TENANT,
   MeshError,
   canceledError,
@@ -284,7 +283,7 @@ export class Asking {
       });
     if (state === "withdrawn") throw canceledError(`Question ${id} was withdrawn.`, { details });
     const expired = state === "expired";
-    noteProgress(work, at);
+    work.noteProgress(at);
     const parsed = await (schema ?? z.unknown()).safeParseAsync(fromJson(described, answer));
     if (parsed.success && answer !== undefined)
       return { id, answer: parsed.data as A, by, at, expired };

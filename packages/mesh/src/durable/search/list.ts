@@ -8,8 +8,8 @@ import { clearStatus, endedStatus, queuedStatus, type TaskStatus } from "../task
 import type { Runtime } from "../../runtime/runtime.ts";
 import { withinLimits } from "./capability-limits.ts";
 import { runningTasks } from "../tasks/host-query.ts";
-import { taskId } from "../tasks/negative-ack.ts";
 import { noneWithoutStream } from "../../transport/jetstream/error.ts";
+import { taskId } from "../../transport/tasks/task-lane.ts";
 
 /** Options of `mesh.tasks.list`. */
 export interface ListTasksOptions extends ListOptions {

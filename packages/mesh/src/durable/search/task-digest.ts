@@ -10,7 +10,7 @@ import { ResultSummaries } from "./result-summaries.ts";
 import { StreamDigest, type Shortcut } from "./stream-digest.ts";
 import { keyedId, tenantsId } from "../tasks/keyed-task.ts";
 import { noneWithoutStream } from "../../transport/jetstream/error.ts";
-import { taskId } from "../tasks/negative-ack.ts";
+import { taskId } from "../../transport/tasks/task-lane.ts";
 
 /** A task in a search result. Its error has no details, and a long error message is truncated. */
 export interface FoundTask extends TaskStatus {

@@ -1,5 +1,6 @@
 import {
   asInTask,
+  recordedEffects,
   type EffectKey,
   type EffectOptions,
   type EffectRecord,
@@ -11,7 +12,6 @@ import type { Sender } from "../../runtime/sends/kept-sends.ts";
 import type { EffectAttempt, EffectScope, ScopeEffects } from "../../runtime/sends/work-effects.ts";
 import { EffectGate } from "../ownership/effect-gate.ts";
 import type { EffectRecords } from "../workers/effect-records.ts";
-import { recordedEffects } from "../workers/recorded-effects.ts";
 
 /** The records that all attempts at one piece of work share. */
 interface Store {

@@ -7,9 +7,9 @@ import { assertCanPublish } from "../../transport/connection/permission-probe.ts
 import { noneWithoutStream } from "../../transport/jetstream/error.ts";
 import { keyedId } from "../tasks/keyed-task.ts";
 import { formatHistory, parseHistory, type FailedAttempt } from "../tasks/message.ts";
-import { NOTE, taskId } from "../tasks/negative-ack.ts";
+import { NOTE } from "../tasks/negative-ack.ts";
 import type { TaskServices } from "../tasks/services.ts";
-import { PINNED } from "../../transport/tasks/task-lane.ts";
+import { PINNED, taskId } from "../../transport/tasks/task-lane.ts";
 
 /** The record of an open event that the members of a subscription share. */
 export interface EventNote {

@@ -2,9 +2,9 @@ import { settledWithin, type Permit, type Waiting } from "@plexus/core";
 import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import type { Delivery } from "../../transport/pulling/delivery.ts";
 import type { FailedAttempt } from "../tasks/message.ts";
-import { taskId } from "../tasks/negative-ack.ts";
 import type { EventRecords } from "./event-records.ts";
 import { PinnedEffects } from "./pinned-effects.ts";
+import { taskId } from "../../transport/tasks/task-lane.ts";
 
 /** The partition number of the lane that delivers retried dead letters, which is the last of a member's lanes. */
 export const RETRIES = -1;

@@ -16,10 +16,10 @@ import { ifReadable } from "../../base/expected-errors.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
 import { addressOf } from "../../transport/tasks/task-lane.ts";
 import { keptResult, waitersOf } from "./kept-results.ts";
-import { tenantOfTask } from "./tenant.ts";
 import { INPUT, KEYED, RECHECK, START, finalState, readResult } from "./message.ts";
 import type { TaskServices } from "./services.ts";
 import { startOf, type SubmitOptions } from "./submit-options.ts";
+import { tenantOfTask } from "./placement.ts";
 
 /** Derives a task id from an idempotency key. The id is a hash in the form of a ULID. */
 export function keyedId(agent: string, capability: string, key: string): string {

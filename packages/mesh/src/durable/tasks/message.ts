@@ -10,6 +10,7 @@ import {
   type TaskState,
   type MeshError,
   type ServiceTurn,
+  type WireError,
 } from "@plexus/core";
 import { ifReadable } from "../../base/expected-errors.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
@@ -20,7 +21,6 @@ import { encryptOutcome } from "../../runtime/encrypted-task.ts";
 import type { HandledEvent } from "../../messaging/calls/listener-context.ts";
 import type { BrokerClock } from "../../transport/jetstream/broker-clock.ts";
 import { RECHECK } from "../../transport/tasks/task-lane.ts";
-import { unwrapResult } from "./large-result.ts";
 import { LEDGER } from "../../runtime/sends/task-ledger.ts";
 
 // NATS headers of the messages in the task streams.
@@ -253,9 +253,10 @@ export function taskFields(task: Envelope): EnvelopeFields {
 export function deadlineOf(
   { deadline }: Envelope,
   task: Pick<StoredMessage, "header">,
-  { aheadMs }: BrokerClock,
+  clock: BrokerClock,
 ): number {
   if (deadline === undefined) return Infinity;
+  const { aheadMs } = clock;
   const byBroker = Number(task.header(DEADLINE));
   const endsAt = byBroker && aheadMs !== undefined ? byBroker - aheadMs : deadline / 1_000;
   return nowMs() + endsAt - nowUs() / 1_000;
@@ -274,4 +275,27 @@ export async function deadlineHeader(bytes: Uint8Array, clock: BrokerClock) {
   return clock.aheadMs === undefined
     ? {}
     : { [DEADLINE]: String(Math.ceil(endsAt + clock.aheadMs)) };
+}
+
+const WRAPPED = "plexus/large-result";
+
+/** Wraps the reference to a large result in an error, for readers that cannot fetch it. */
+export function wrapResult(fields: EnvelopeFields): EnvelopeFields {
+  const error: WireError = {
+    code: "MESSAGE_TOO_LARGE",
+    message: `Task ${fields.id} has completed, but its result is larger than a message. This process cannot read it.`,
+    retryable: false,
+    details: fields.payload,
+  };
+  return { ...fields, kind: KINDS.error, contentType: WRAPPED, payload: encodePayload(error) };
+}
+
+/** The inverse of {@link wrapResult}. Any other envelope stays as it is. */
+export function unwrapResult(result: Envelope): Envelope {
+  if (result.kind !== KINDS.error || result.contentType !== WRAPPED) return result;
+  const { details: payload } = (result.value ?? {}) as Partial<WireError>;
+  if (!(payload instanceof Uint8Array)) return result;
+  const { id, sender, recipient, name, sentAt, seq, load, trace, parents } = result;
+  const kept = { id, sender, recipient, name, sentAt, seq, load, trace, parents };
+  return readEnvelope(envelopeBytes({ ...kept, kind: KINDS.response, payload }));
 }

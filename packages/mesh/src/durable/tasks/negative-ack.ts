@@ -1,6 +1,7 @@
 import { backoffMs, settledWithin, type NextAttempt, type RepeatCause } from "@plexus/core";
 import type { Delivery } from "../../transport/pulling/delivery.ts";
 import type { TaskServices } from "./services.ts";
+import { taskId } from "../../transport/tasks/task-lane.ts";
 
 const NAK = Buffer.from("-NAK");
 export const NAK_LATER = Buffer.from('-NAK {"delay":1000000000}'); // redeliver after 1 s, since an immediate retry would fail again
@@ -101,11 +102,6 @@ export async function pastOf(services: TaskServices, delivered: Delivery): Promi
     began ||= cause !== undefined || has("failed-") || has("stopped-");
   }
   return { lost, failed, cause, began };
-}
-
-/** The id of a task is the last part of its subject. */
-export function taskId({ subject }: Pick<Delivery, "subject">): string {
-  return subject.slice(subject.lastIndexOf(".") + 1);
 }
 
 /** Stores a marker that says how a task's delivery ended. Best effort: if the write fails, the delivery counts as lost in a crash. */

@@ -1,5 +1,8 @@
 import {
   DEFAULT_TENANT,
+  namedTenant,
+  readLineage,
+  unescapeKey,
   type Agent,
   type Envelope,
   type PlacementSpec,
@@ -132,4 +135,14 @@ export function requeueSubject(subjects: Subjects, address: TaskAddress, placed?
   const { agent, capability, priority, tenant, id } = address;
   const shared = tenant.startsWith(OWN_LANE) ? DEFAULT_TENANT : tenant;
   return subjects.task(agent, capability, priority, placed ?? shared, id);
+}
+
+/**
+ * Returns a task's tenant, or undefined if it has none. Tasks from earlier releases name their tenant only in the subject.
+ * @param lane the tenant token in the task's subject
+ */
+export function tenantOfTask({ lineage }: Envelope, lane: string): string | undefined {
+  const inherited = typeof lineage === "object" ? readLineage(lineage).tenant : undefined;
+  if (inherited !== undefined || lane.startsWith(OWN_LANE)) return inherited;
+  return namedTenant(unescapeKey(lane) ?? lane);
 }

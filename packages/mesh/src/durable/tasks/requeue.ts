@@ -6,10 +6,9 @@ import { isDecidedConflict } from "../../transport/jetstream/error.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { COPY_OF, RECHECK, carriedHeaders, finalState, readResult, headersOf } from "./message.ts";
-import { taskId } from "./negative-ack.ts";
 import type { TaskServices } from "./services.ts";
 import { awaitsInput } from "./status.ts";
-import { addressOf, poolAt } from "../../transport/tasks/task-lane.ts";
+import { addressOf, poolAt, taskId } from "../../transport/tasks/task-lane.ts";
 
 const WAKE_MS = 30_000;
 

@@ -5,9 +5,9 @@ import { HISTORY, finalState, handlesOf, parseHistory, readResult } from "./mess
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
 import type { HandledEvent } from "../../messaging/calls/listener-context.ts";
 import type { RunReport } from "./host-query.ts";
-import { tenantOfTask } from "./tenant.ts";
 import { inWords } from "../../runtime/encrypted-task.ts";
 import type { PersonalKeys } from "../../runtime/personal-keys.ts";
+import { tenantOfTask } from "./placement.ts";
 
 /** A snapshot of a task's status. */
 export interface TaskStatus {

@@ -1,6 +1,6 @@
 import type { Delivery } from "../../transport/pulling/delivery.ts";
-import { taskId } from "../tasks/negative-ack.ts";
 import type { TaskServices } from "../tasks/services.ts";
+import { taskId } from "../../transport/tasks/task-lane.ts";
 
 /**
  * Recognizes the tasks that a tenant's new lane delivers although they have moved to a pool. A tenant's tasks move oldest first, so the

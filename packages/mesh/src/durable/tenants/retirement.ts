@@ -2,8 +2,13 @@ import { mapConcurrently, sleep } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { sendTaskControl } from "../../runtime/control/control-message.ts";
 import { newId } from "../../runtime/runtime.ts";
-import { isOfTenant, isPool, laneName, type TaskLane } from "../../transport/tasks/task-lane.ts";
-import { taskId } from "../tasks/negative-ack.ts";
+import {
+  isOfTenant,
+  isPool,
+  laneName,
+  taskId,
+  type TaskLane,
+} from "../../transport/tasks/task-lane.ts";
 import { runsPlexus } from "../../runtime/directory.ts";
 import type { TaskServices } from "../tasks/services.ts";
 

@@ -16,8 +16,7 @@ import type { EndingOwner } from "../outcomes/ending-run.ts";
 import { TaskScope, type Execution } from "./scope.ts";
 import { TaskOutbox } from "./task-outbox.ts";
 import { emitPrefix, type EmittedEvent } from "../../runtime/sends/emitted-event.ts";
-import { orCanceled } from "../../runtime/deadline.ts";
-import { runHandler } from "../../runtime/attempts/run-handler.ts";
+import { runHandler, orCanceled } from "../../runtime/attempts/run-handler.ts";
 
 /** True for a handler that only waits for work recorded elsewhere, such as a workflow run. Executing it again repeats nothing. */
 export function onlyFollows({ handler }: Served): boolean {
@@ -64,7 +63,7 @@ export class Attempt {
   async run(input: unknown): Promise<WorkOutcome> {
     const { scope } = this;
     try {
-      let outbox = TaskOutbox.find(this.#execution.records && scope.records);
+      let outbox = this.#execution.records && TaskOutbox.find(scope.records);
       if (outbox === undefined) {
         const outcome = await this.#handle(input);
         const events = scope.takeEmitted();

@@ -1,6 +1,5 @@
 import {
   currentWork,
-  noteProgress,
   MeshError,
   decodeRecorded,
   encodeEffectResult,
@@ -194,7 +193,7 @@ export class EffectRecords {
     const value = await effect.run(`${this.#task.id}:${id}${this.#suffix}`);
     // Fail now if the result cannot be recorded. Otherwise the effect would silently run again later.
     const origin = effect.finished?.();
-    if (effect.finished) noteProgress(currentWork()); // only the effects of users have it
+    if (effect.finished) currentWork().noteProgress(); // only the effects of users have it
     const encoded = encodeEffectResult(origin?.name ?? id, value, encodePayload);
     if (encoded.length > this.#services.runtime.link.maxPayload)
       return this.#storeLarge(effect, encoded, origin);

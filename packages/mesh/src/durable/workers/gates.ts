@@ -28,7 +28,15 @@ import { forgotten } from "../../runtime/personal-keys.ts";
 import { readEnvelope, submitterOf } from "../../runtime/stored-envelope.ts";
 import type { FlowControl } from "../flow/flow-control.ts";
 import { inputOwner } from "../tasks/large-values.ts";
-import { DEADLINE, FLOW, UNREADABLE, deadlineOf, eventOf } from "../tasks/message.ts";
+import {
+  DEADLINE,
+  FLOW,
+  UNREADABLE,
+  deadlineOf,
+  eventOf,
+  lacksTurn,
+  ON_BEHALF_OF,
+} from "../tasks/message.ts";
 import { mayBeCopy } from "../ownership/copies.ts";
 import { EffectRecords } from "./effect-records.ts";
 import type { EndingOwner, EndingRun } from "../outcomes/ending-run.ts";
@@ -40,7 +48,7 @@ import { hasGroup, readTaskInput, type Reading, type SchemaMatcher } from "./sch
 import type { Slot } from "./slot.ts";
 import type { TaskOwnership } from "../ownership/task-ownership.ts";
 import { TaskRoom } from "./task-room.ts";
-import { awaitTurn, mustAwaitTurn } from "./turn.ts";
+import { awaitTurn } from "./turn.ts";
 
 /** The parts of the worker that the gates use. */
 export interface GateOwner extends EndingOwner {
@@ -136,7 +144,8 @@ function findCapability(run: GatedRun): Result {
 }
 
 function keepKeyOrder(run: GatedRun): Result {
-  return mustAwaitTurn(run, run.served) ? awaitTurn(run).then(() => "left" as const) : undefined;
+  if (run.served.capability.on === undefined || !lacksTurn(run.delivered)) return undefined;
+  return awaitTurn(run).then(() => "left" as const);
 }
 
 function openPayload(run: GatedRun): Result {
@@ -288,7 +297,7 @@ function loadEffects(run: GatedRun): Result {
 }
 
 function findRequestedCancel(run: GatedRun): Result {
-  return run.owner.requestedCancels.check(run);
+  return run.delivered.header(ON_BEHALF_OF) ? run.owner.requestedCancels.check(run) : undefined;
 }
 
 function obeyCancel({ canceled }: GatedRun): Result {

@@ -7,12 +7,12 @@ import {
   poolAt,
   priorityOf,
   addressOf,
+  taskId,
   type TaskLane,
 } from "../../transport/tasks/task-lane.ts";
 import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import type { Lanes } from "./lanes.ts";
 import { moveQueued } from "../tasks/requeue.ts";
-import { taskId } from "../tasks/negative-ack.ts";
 import { OWN_LANE } from "../tasks/placement.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import type { Slot } from "./slot.ts";

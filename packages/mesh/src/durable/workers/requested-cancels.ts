@@ -69,10 +69,10 @@ export class RequestedCancels {
     this.#caughtUp = undefined;
   }
 
-  /** Cancels a task that is about to begin, if a caller has asked for that. Returns undefined for a task without such callers. */
+  /** Cancels a task that is about to begin, if a caller has asked for that. */
   check(run: Run): Promise<void> | undefined {
     const { runtime } = this.#worker.services;
-    if (!runtime.trust || !run.delivered.header(ON_BEHALF_OF)) return undefined;
+    if (!runtime.trust) return undefined;
     this.#caughtUp ??= this.#catchUp();
     return this.#caughtUp.then(() => this.#cancelIfRequested(run));
   }

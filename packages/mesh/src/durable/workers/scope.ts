@@ -5,6 +5,7 @@ import {
   handlerOnWait,
   patienceOf,
   hasCountedCalls,
+  recordedEffects,
   type EffectKey,
   type Envelope,
   type ResolvedDurability,
@@ -24,7 +25,6 @@ import { StatedAttempts } from "../../runtime/sends/stated-attempts.ts";
 import { SendLog } from "../../runtime/sends/send-log.ts";
 import type { Logger } from "../../base/log.ts";
 import type { CancelLink } from "../tasks/cancel-links.ts";
-import { recordedEffects } from "./recorded-effects.ts";
 import { EffectRecords, type Recording } from "./effect-records.ts";
 import type { HandledEvent } from "../../messaging/calls/listener-context.ts";
 import type { Delivery } from "../../transport/pulling/delivery.ts";
@@ -34,8 +34,8 @@ import { FollowUps } from "./follow-ups.ts";
 import type { GroupPart } from "./group-parts.ts";
 import type { Slot } from "./slot.ts";
 import type { TaskServices } from "../tasks/services.ts";
-import { tenantOfTask } from "../tasks/tenant.ts";
-import { orCanceled } from "../../runtime/deadline.ts";
+import { tenantOfTask } from "../tasks/placement.ts";
+import { orCanceled } from "../../runtime/attempts/run-handler.ts";
 
 /** The parts of an execution that a `TaskScope` uses. */
 export interface Execution extends Required<Recording> {

@@ -1,10 +1,9 @@
 import { KINDS, type NextAttempt } from "@plexus/core";
 import { dispatcherOf } from "../../base/event-task-id.ts";
-import type { Served } from "../../messaging/calls/served-call.ts";
 import { brokerTime } from "../../transport/jetstream/broker-time.ts";
 import type { Delivery } from "../../transport/pulling/delivery.ts";
 import { AWAITS_TURN, addressOf, type TaskAddress } from "../../transport/tasks/task-lane.ts";
-import { RECHECK, SET_ASIDE, carriedHeaders, lacksTurn, resultFields } from "../tasks/message.ts";
+import { RECHECK, SET_ASIDE, carriedHeaders, resultFields } from "../tasks/message.ts";
 import { supersede } from "../tasks/requeue.ts";
 import { requeueSubject } from "../tasks/placement.ts";
 import type { TaskServices } from "../tasks/services.ts";
@@ -25,11 +24,6 @@ interface Run {
 
 const ASIDE_MS = 600_000; // the broker then queues the task again, in case no dispatcher does
 const NO_ROOM: NextAttempt = { delayMs: 500, attempt: 1, refusals: { postponed: 1, since: 0 } };
-
-/** True if a host must set a task aside. */
-export function mustAwaitTurn({ delivered }: Run, served: Served): boolean {
-  return served.capability.on !== undefined && lacksTurn(delivered);
-}
 
 /** Stores a task where no host fetches it, acknowledges its delivery, and tells the dispatcher. */
 export async function awaitTurn(run: Run): Promise<void> {

@@ -10,7 +10,7 @@ import {
 import { nowMs } from "../../base/clock.ts";
 import { watchForBroker, type DrainLimits } from "../../base/drain-limits.ts";
 import { Throttle } from "../../base/throttle.ts";
-import { NAK_LATER, giveBack, taskId } from "../tasks/negative-ack.ts";
+import { NAK_LATER, giveBack } from "../tasks/negative-ack.ts";
 import { LateAck } from "./delayed-ack.ts";
 import { taskReport, type InstanceReport } from "../../runtime/membership/instance-report.ts";
 import type { TaskMetrics } from "../../base/metrics/metrics.ts";
@@ -25,20 +25,20 @@ import { Tenants } from "../tenants/tenants.ts";
 import { WorkerPeers } from "../ownership/worker-peers.ts";
 import { LaneHistory } from "../ownership/lane-history.ts";
 import { Lanes } from "./lanes.ts";
-import { TaskRun, type RunOwner } from "./run.ts";
+import { TaskRun, type RunOwner, StartAnnouncer } from "./run.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { PullBreaker } from "./pull-breaker.ts";
 import type { Cancellation } from "../tasks/cancellation.ts";
 import { OWN_LANE } from "../tasks/placement.ts";
 import { RequestedCancels } from "./requested-cancels.ts";
 import { SchemaMatcher } from "./schema-matcher.ts";
-import { StartAnnouncer } from "./start-announcer.ts";
 import { DeadlockDetector } from "./deadlock-detector.ts";
 import { WaitingTasks, handBackWaiting } from "./waiting-tasks.ts";
 import type { Activity, Work } from "../../base/metrics/activity.ts";
 import type { InstanceInfo } from "../../runtime/directory.ts";
 import type { HeldTasks } from "../../runtime/runtime.ts";
 import { TimeSlicer } from "../../base/time-slice.ts";
+import { taskId } from "../../transport/tasks/task-lane.ts";
 
 /** The parts of a hosted agent that its task worker uses. */
 export interface TaskHost {

@@ -103,13 +103,13 @@ export class DurablePublisher {
         ? once(work, this.#followUp(work, value, subject, fields, id, labeled, suffix))
         : afterStallCheck(work, () => this.#publish(work, subject, fields, storedId, labeled));
       // `ReusedIds` warns of an id that is used on two subjects.
-      const use = {
+      const use = storedId && {
         name: `publish ${this.#topic.name}`,
         target: subject,
         id: storedId,
         value: [value, options.key],
       };
-      const published = watchId(work, this.#runtime.log, use, sending);
+      const published = use ? watchId(work, this.#runtime.log, use, sending) : sending;
       return plainHops(fields.lineage) === undefined ? unheard(published) : published;
     } catch (error) {
       return refusal(error);

@@ -8,7 +8,6 @@ import {
   type WorkOutcome,
 } from "@plexus/core";
 import { runInScope, type Scope } from "../handler-context.ts";
-import { orCanceled } from "../deadline.ts";
 import { markParked, parkedEffect } from "./parking.ts";
 
 type Ending = WorkOutcome | Promise<WorkOutcome>;
@@ -83,4 +82,16 @@ function threw(scope: Scope, thrown: unknown): Ending {
     return settledWithin(Promise.allSettled([keeping, marking]), COPY_MS).then(outcome);
   }
   return keeping ? keeping.then(outcome, outcome) : outcome();
+}
+
+/** Ends with the result of a handler, or with the reason once its scope is canceled. */
+export async function orCanceled(scope: Scope, result: PromiseLike<unknown>): Promise<unknown> {
+  const { promise: canceled, reject } = Promise.withResolvers<never>();
+  if (scope.canceled) reject(scope.canceled);
+  const stop = scope.onCancel(reject);
+  try {
+    return await Promise.race([result, canceled]);
+  } finally {
+    stop();
+  }
 }

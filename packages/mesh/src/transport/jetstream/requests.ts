@@ -44,6 +44,7 @@ const MAX_BYTES_IN_FLIGHT = 32 * 1024 * 1024;
  */
 export class Requests {
   readonly #link: Link;
+  readonly #leaders: LeaderChanges;
   readonly #prefix: string;
   readonly #timeoutMs: number;
   readonly #underWay = new ChurnMap<string, UnderWay>();
@@ -73,6 +74,7 @@ export class Requests {
     late: (data: Uint8Array) => void,
   ) {
     this.#link = link;
+    this.#leaders = LeaderChanges.of(link);
     this.#prefix = prefix;
     this.#timeoutMs = timeoutMs;
     this.#ignoreRefusals = link.refusals.listen((subject, error) => this.#refused(subject, error));
@@ -178,10 +180,9 @@ export class Requests {
 
   #sweep(): void {
     const now = nowMs();
-    const leaders = LeaderChanges.of(this.#link);
     for (const [id, request] of this.#underWay) {
       const { subject, deadlineMs, timeoutMs } = request;
-      if (leaders.hasLost(request, deadlineMs - timeoutMs)) {
+      if (this.#leaders.hasLost(request, deadlineMs - timeoutMs)) {
         this.#take(id)?.fail(unanswered(subject, "the stream's leader has changed"));
         continue;
       }

@@ -148,8 +148,9 @@ export class TopicStore extends CursorStore {
   /** Throws `INVALID_CONTRACT` if this process has used the topic with other partitions, or another subject or stream. */
   assertPartitions(topic: Topic): void {
     const { name } = topic;
-    const { partitions } = requireDurable(topic);
     const used = this.#used.get(name);
+    if (used === topic) return;
+    const { partitions } = requireDurable(topic);
     if (used === undefined) return void this.#used.set(name, topic);
     const known = used.durable!.partitions;
     if (known !== partitions) throw otherPartitions(name, known, partitions);

@@ -158,3 +158,8 @@ export function laneConfig(
     max_waiting: 65_536,
   } satisfies Partial<ConsumerConfig>;
 }
+
+/** The id of a task is the last part of its subject. */
+export function taskId({ subject }: { readonly subject: string }): string {
+  return subject.slice(subject.lastIndexOf(".") + 1);
+}
