@@ -17,7 +17,7 @@ const filesWith = (pattern: RegExp): string[] =>
 /** The files that call `currentWork()`, by their reason. All other code gets an argument. */
 const LOOKUPS = {
   "a user's code calls into Plexus": `
-    assistant/client/{conversation,list-all,turn-stream}
+    assistant/client/{conversation,list-all,sending,turn-stream}
     bundle/sleep
     core/effects/{effect-local,effects}
     llm/{begin-call,memory/open-memory,services/caller,tools/loop}
@@ -47,9 +47,9 @@ const LOOKUPS = {
   "its callers do not pass the Work on": `
     assistant/{host/effects,turn/context/verdict}
     core/base/ambient/silence
-    llm/{base/call-time,base/local-fleet,resilience/outage-waits,services/shared-service}
+    llm/{base/local-fleet,resilience/outage-waits,services/shared-service}
     mesh/durable/{isolation/task-router,schedules/work,search/task-index,workers/effect-records}
-    mesh/{replay/pretended-inbox,runtime/deadline,runtime/send-once}
+    mesh/{replay/pretended-inbox,runtime/deadline}
     workflow/{model/run,runner/execution-context,runner/run-starter}`,
 };
 

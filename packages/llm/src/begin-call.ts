@@ -43,7 +43,7 @@ export function beginCall(
   const { idempotencyKey: key } = options;
   const idempotencyKey = key && tenant ? jsonDigest([tenant, key]) : key;
   const handling = fleet.handling?.();
-  const time = new CallTime({
+  const time = new CallTime(work, {
     ...timeoutOf(timeout, group, groups.strong(group)),
     wait,
     handlerMs: handling?.leftMs ?? Infinity,

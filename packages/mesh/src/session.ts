@@ -157,7 +157,7 @@ export class Session extends Features implements HostingContext {
       sent: (subject, envelopes, bytes) => {
         metrics.frames.value++;
         metrics.frameEnvelopes.value += envelopes;
-        tapListeners.show(subject, bytes);
+        if (link.onStoring) tapListeners.show(subject, bytes);
       },
       dropped: (subject, envelopes, reply) => this.#dropped.note(subject, envelopes, reply),
       refused: (subject, error) => log.error({ err: error, subject }, "a message cannot be sent"),

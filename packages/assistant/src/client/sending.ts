@@ -1,6 +1,6 @@
 import { randomUUID } from "node:crypto";
 import { idOfSend } from "@plexus/mesh";
-import { ChurnSet, commandId, newTicket } from "@plexus/core";
+import { ChurnSet, commandId, newTicket, currentWork } from "@plexus/core";
 import type { Taken } from "../log/protocol/commands.ts";
 import type { Source } from "./source.ts";
 import { TurnStream } from "./turn-stream.ts";
@@ -28,7 +28,7 @@ export function inputId(
   if (id !== undefined) return { id: commandId(id) };
   const cure = "Give the message an id: { id: `${context.id}:name:${item.id}` }.";
   const send = { name: `message to ${assistant}`, target: thread, value, cure };
-  return idOfSend(send) ?? { id: randomUUID() };
+  return idOfSend(currentWork(), send) ?? { id: randomUUID() };
 }
 
 /** Sends the input of a turn, and lists it until an owner has answered. A stop or a deletion may reach the owner before it does. */

@@ -1,11 +1,11 @@
 import {
-  currentWork,
   isTransient,
   keepWaiting,
   retrying,
   silence,
   toMs,
   type Duration,
+  type Work,
 } from "@plexus/core";
 import { Countdown, awakeMs } from "./countdown.ts";
 import { Failure } from "./failure.ts";
@@ -40,8 +40,8 @@ interface Limits {
 export class CallTime {
   /** True for a call from a workflow node or a task, which should be slow rather than fail. */
   readonly durable: boolean;
-  readonly work = currentWork();
-  readonly #beganUnattended = this.work.onWait.isUnattended;
+  readonly work: Work;
+  readonly #beganUnattended: boolean;
   /** True for a durable call whose caller has not limited the wait for a provider or a budget. */
   readonly patient: boolean;
   /** Attempt timeout for a deployment that sets none. Undefined: the deployment's default applies. */
@@ -57,8 +57,10 @@ export class CallTime {
   /** True while the consumer is processing a chunk of the stream. */
   #reading = false;
 
-  constructor({ timeoutMs: usualMs, byDefault, wait, handlerMs }: Limits) {
-    this.durable = this.work.onWait.outlastsDelays;
+  constructor(work: Work, { timeoutMs: usualMs, byDefault, wait, handlerMs }: Limits) {
+    this.work = work;
+    this.#beganUnattended = work.onWait.isUnattended;
+    this.durable = work.onWait.outlastsDelays;
     this.patient = this.durable && wait === undefined;
     const long = this.durable && byDefault;
     this.attemptMs = long ? longestSilenceMs() : undefined;

@@ -1,3 +1,4 @@
+import { currentWork } from "@plexus/core";
 import { expect, onTestFinished, test } from "vitest";
 import { CallTime } from "../base/call-time.ts";
 import { Failure } from "../base/failure.ts";
@@ -19,7 +20,7 @@ function begin() {
     timeoutMs: undefined,
   };
   const limits = { timeoutMs: TIMEOUT_MS, byDefault: false, wait: undefined };
-  const time = new CallTime({ ...limits, handlerMs: Infinity });
+  const time = new CallTime(currentWork(), { ...limits, handlerMs: Infinity });
   onTestFinished(() => time.end());
   onTestFinished(() => deployment.dispose());
   const candidates = new Candidates([group], Math.random, time, { messages: [] });

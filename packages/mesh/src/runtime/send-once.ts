@@ -1,10 +1,4 @@
-import {
-  currentWork,
-  type EnclosingEffect,
-  type SendingNode,
-  type IdOfSend,
-  type Work,
-} from "@plexus/core";
+import type { EnclosingEffect, SendingNode, IdOfSend, Work } from "@plexus/core";
 import { scopeOf, type Scope } from "./handler-context.ts";
 import { newId } from "./runtime.ts";
 import type { Trust } from "./trust.ts";
@@ -78,8 +72,8 @@ function effectsInside(work: Work, around: EnclosingEffect | undefined): string 
   return path;
 }
 
-export const idOfSend: IdOfSend = (send) => {
-  const once = sendOnce(currentWork());
+export const idOfSend: IdOfSend = (work, send) => {
+  const once = sendOnce(work);
   if (once === undefined) return undefined;
   const found = { id: newId(), stored: Promise.resolve() };
   const use = (id: string): void => void (found.id = id);

@@ -82,7 +82,7 @@ function addressOf(
   const cure = "Give the call an id: { id: `${context.id}:name:${item.id}` }.";
   const found =
     send && options.id === undefined
-      ? mesh.idOfSend?.({ ...send, target: options.thread ?? "", cure })
+      ? mesh.idOfSend?.(work, { ...send, target: options.thread ?? "", cure })
       : undefined;
   const thread = options.thread ?? found?.id ?? defaultThread(work, input, options);
   const withId = <T>(call: (options: RemoteOptions) => Promise<T>): Promise<T> =>

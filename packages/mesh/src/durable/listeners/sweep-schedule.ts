@@ -8,10 +8,6 @@ export class SweepSchedule {
   #endedAt = -Infinity;
   #wantedAt = Infinity;
 
-  get hasSwept(): boolean {
-    return this.#endedAt > -Infinity;
-  }
-
   /** Begins a sweep and returns true if one is due. */
   begin(now: number, tasks: number, keys: number): boolean {
     const pauseMs = tasks === 0 ? IDLE_SWEEP_MS : SWEEP_MS;

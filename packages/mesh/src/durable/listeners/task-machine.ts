@@ -32,6 +32,8 @@ export interface Step {
  * nothing can follow it. A failure may have been retried since, so it only leads to a read.
  */
 export class TaskMachine {
+  /** False until the first sweep has ended. The retries that it finds go before waiting events. */
+  mayStart = false;
   readonly #position: Position;
   readonly #rules: TaskRules;
   readonly #tasks = new TaskStates();
@@ -47,11 +49,6 @@ export class TaskMachine {
     this.#position = position;
     this.#rules = rules;
     for (const [entry, { task }] of position.keys) if (task) this.track(entry, task);
-  }
-
-  /** False until the first sweep has ended. The retries that it finds go before waiting events. */
-  get mayStart(): boolean {
-    return this.#sweeps.hasSwept;
   }
 
   /** The number of tasks that wait for a person or an operator. */
@@ -159,6 +156,7 @@ export class TaskMachine {
 
   #swept(findings: readonly Finding[], version: number, isWhole: boolean): void {
     this.#sweeps.end(this.#now);
+    this.mayStart = true;
     this.#succeeded.clear();
     for (const finding of findings) {
       const { id, leftover } = finding;
