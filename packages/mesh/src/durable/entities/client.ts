@@ -79,12 +79,9 @@ export type EntityClient<E extends Entity> = {
 } & Omit<EntityHistory<E>, keyof E["commands"]>;
 
 /** A command to execute. Without `input`, it is a query for the command's outcome. */
-interface Called {
+interface Called extends Omit<SentCommand, "id" | "after"> {
   readonly name: string;
   readonly key: string;
-  readonly input?: Uint8Array;
-  readonly print: string | undefined;
-  readonly isStated?: boolean | undefined;
 }
 
 /** A durable command, with the fields of its envelope that its sender chooses. */

@@ -81,6 +81,11 @@ export async function executeOnce(
     const text = `No command ${command.id} of ${context.entity} ${active.key} is remembered.`;
     return { error: new MeshError("NO_TASK", text).toJSON() };
   }
+  if (command.isStated) {
+    // The lease may have lapsed, or a handover begun, while the id was being announced.
+    await context.confirmed();
+    context.stopping.throwIfAborted();
+  }
   const inherited = active.takeHandoverOutcome(command.id, arrived.envelope.id);
   if (inherited && "record" in inherited) return answerOf(inherited);
   if (inherited) noteRepeat(context.host.services.runtime, context.entity, inherited.repeat);

@@ -1,13 +1,15 @@
 import { entity, role } from "@plexus/core";
+import { startProxy } from "@plexus/testing";
 import { expect, test } from "vitest";
 import { z } from "zod";
-import { silent, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
+import { gate, silent, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
 import { startSecured } from "../../../../../test/support/secured.ts";
 import type { Mesh } from "../../mesh.ts";
 
 const meshes = useMeshes();
 const Meter = entity("meter", {
   partitions: 1,
+  lease: "1s",
   state: z.number(),
   initial: 0,
   events: { drawn: z.number() },
@@ -62,4 +64,28 @@ test("a role that hosts the entity remembers them too", async () => {
   await meter.draw(3, { id: "reading" });
   await keepBusy(site.admin);
   expect(await meter.draw(3, { id: "reading" })).toBe(3);
+});
+
+test("an owner that loses its key while it announces a command does not start that command", async () => {
+  await using proxy = await startProxy({ target: meshes.broker.url });
+  const [mesh, cutOff] = [await meshes.join(), await meshes.join({ servers: proxy.url })];
+  const [held, began] = [gate(), [] as number[]];
+  const first = await cutOff.host(Meter, {
+    async draw(units) {
+      began.push(units);
+      if (units === 1) await held.opened;
+      return 0;
+    },
+  });
+  const [hall, attic] = [mesh.get(Meter, "hall"), mesh.get(Meter, "attic")];
+  await Promise.all([hall.draw(0, { id: "opens the stream" }), attic.draw(0)]);
+  const answers = Promise.all([hall.draw(1), hall.draw(2, { id: "queued" })]);
+  await attic.draw(0); // so both commands have arrived
+  proxy.hold("toClient");
+  held.open();
+  await mesh.host(Meter, { draw: () => 0 });
+  await answers;
+  await proxy.heal();
+  await first.drain();
+  expect(began).not.toContain(2);
 });
