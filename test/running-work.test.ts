@@ -20,21 +20,21 @@ const LOOKUPS = {
     assistant/client/{conversation,list-all,sending,turn-stream}
     bundle/sleep
     core/effects/{effect-local,effects}
-    llm/{begin-call,memory/open-memory,services/caller,tools/loop}
+    llm/{begin-call,guard,models,memory/open-memory,services/caller,tools/loop}
     mesh/{mesh,base/log,api/decisions,api/questions,api/traces}
     mesh/data/{journals/client,state/shared-state}
-    mesh/durable/{entities/client,schedules/schedules,tasks/events,tasks/handle,workers/scope}
-    mesh/durable/isolation/{submit-once,unresolved-task}
+    mesh/durable/{entities/client,schedules/schedules,search/task-index,tasks/events,tasks/handle,workers/scope}
+    mesh/durable/isolation/{submit-once,task-router,unresolved-task}
     mesh/messaging/calls/{client,emitting-scope,unary-call}
     mesh/messaging/topics/{durable-publisher,publisher}
     mesh/{observation/traces/tracer,replay/replay-mesh,trust/decisions/decisions}
     workflow/{graph/compiled-graph,remote/remote-graph,waits/node-waits,waits/races}
     workspace/client/retry`,
   "a handler, a tool or a callback of Plexus's own is called as a user's would be": `
-    assistant/{host/commands,jobs/execution,turn/tools/bound-tool}
+    assistant/{host/commands,jobs/execution,jobs/tools,team/waiting,turn/tools/bound-tool}
     core/loop/tool-call
     frameworks/{effect-scope,final-errors}
-    gateway/forward/forward
+    gateway/{forward/forward,imports/guard}
     llm/tools/generator
     workflow/{langgraph/runs,langgraph/thread-owner,remote/graph-task}`,
   "it derives the Work of a step or a part from the one around it": `
@@ -46,11 +46,8 @@ const LOOKUPS = {
   // Add no file here.
   "its callers do not pass the Work on": `
     assistant/{host/effects,turn/context/verdict}
-    core/base/ambient/silence
-    llm/{base/local-fleet,resilience/outage-waits,services/shared-service}
-    mesh/durable/{isolation/task-router,schedules/work,search/task-index,workers/effect-records}
-    mesh/{replay/pretended-inbox,runtime/deadline}
-    workflow/{model/run,runner/execution-context,runner/run-starter}`,
+    llm/base/local-fleet
+    mesh/replay/pretended-inbox`,
 };
 
 it("only the listed files look up the running work", () => {

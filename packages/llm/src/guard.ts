@@ -5,7 +5,9 @@ import {
   isUnclear,
   toTimerMs,
   withFacts,
+  currentWork,
   type Duration,
+  type Work,
 } from "@plexus/core";
 import { checkNumber } from "./base/check-number.ts";
 import type { Fleet } from "./base/fleet.ts";
@@ -13,6 +15,7 @@ import { invalid } from "./base/invalid.ts";
 import { interception } from "./call-interceptor.ts";
 import { Breaker, MINIMUM_CALLS, type BreakerState } from "./resilience/breaker.ts";
 import { FailureStreak } from "./resilience/failure-streak.ts";
+import { checkingLane } from "./services/caller.ts";
 import { SharedService } from "./services/shared-service.ts";
 import { sharingOf } from "./services/sharing-options.ts";
 
@@ -115,8 +118,8 @@ export function breaker<A extends unknown[], R>(
     if (state === "closed") streak.answered(performance.now());
   });
   /** Returns the error with which the service has answered, and throws the others. */
-  const sorted = (error: unknown, args: A): UncountedError => {
-    const isLimited = service?.heed(error);
+  const sorted = (error: unknown, args: A, work: Work): UncountedError => {
+    const isLimited = service?.heed(error, work);
     if (isFailure) throw isFailure(error, ...args) ? error : new UncountedError(error);
     // opossum must see a success, which also ends a trial.
     if (isLimited || isBadRequest(error, service ? "any 4xx" : "content"))
@@ -132,8 +135,10 @@ export function breaker<A extends unknown[], R>(
     if (own.state !== "closed") own.close();
   };
   const guarded = async (...args: A): Promise<R> => {
+    const work = currentWork();
     const isAdmitted = service ? await service.admit() : true;
-    if (!isAdmitted || own.refuses) throw service?.postpone(own.refusal()) ?? own.refusal();
+    if (!isAdmitted || own.refuses)
+      throw service?.postpone(own.refusal(), checkingLane(work)) ?? own.refusal();
     const isTrial = own.state === "half-open";
     const startedMs = performance.now();
     // Nothing can end a call that hangs, so the breaker opens again and allows another trial.
@@ -143,12 +148,12 @@ export function breaker<A extends unknown[], R>(
         try {
           return await run(...args);
         } catch (error) {
-          return sorted(error, args);
+          return sorted(error, args, work);
         }
       });
       if (isTrial) close(); // a slow trial may end after the breaker has opened again
       if (result instanceof UncountedError) throw result;
-      service?.answered(result);
+      service?.answered(result, work);
       streak.answered(performance.now());
       return result;
     } catch (error) {

@@ -1,4 +1,4 @@
-import { jsonDigest, MeshError, isMeshError, toolBan } from "@plexus/core";
+import { jsonDigest, MeshError, isMeshError, toolBan, currentWork } from "@plexus/core";
 import type { z } from "zod";
 import type { Models, ModelsOptions, ObjectOptions } from "./models-api.ts";
 import { interception, namesMcpServers } from "./call-interceptor.ts";
@@ -210,7 +210,8 @@ class OpenModels implements Models {
         end(answer, error);
       };
       const open = () => this.#route.stream({ group, request, call, check: options.check });
-      const parts = OutageWaits.of(options, call.signal)?.stream(open, call.time) ?? open();
+      const parts =
+        OutageWaits.of(call.time.work, options, call.signal)?.stream(open, call.time) ?? open();
       const opening = toolBan.refuseModel?.() ?? this.#groups.ready(group);
       return { call, parts: opening ? after(opening, parts) : parts, ended, relay: request.relay };
     });
@@ -297,7 +298,7 @@ class OpenModels implements Models {
     const ask = () => this.#askNow(route, request, options, checking);
     const asked =
       interception.current?.ask([this.quote(route, ONE_TOKEN), request], ask) ??
-      OutageWaits.of(options, this.#closing.signal)?.answer(ask) ??
+      OutageWaits.of(currentWork(), options, this.#closing.signal)?.answer(ask) ??
       ask();
     this.#running.add(asked);
     try {

@@ -7,6 +7,7 @@ import {
   sleep,
   toTimerMs,
   truncate,
+  currentWork,
   type AskingAssistant,
   type Duration,
   type Job,
@@ -249,7 +250,7 @@ class JobCalls {
       ...(about && { about }),
       deadlineMs: toTimerMs(timeout ?? deadline),
     };
-    const done = keepWaiting();
+    const done = keepWaiting(currentWork());
     try {
       const id = await this.#opener.open({ ...named, work, max });
       await this.#services.submit({ home, thread, key }, about, named.dueAt);

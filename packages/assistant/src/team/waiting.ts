@@ -1,4 +1,4 @@
-import { canceledError, keepWaiting, settledWithin } from "@plexus/core";
+import { canceledError, keepWaiting, settledWithin, currentWork } from "@plexus/core";
 import { isEnding } from "../log/deferred.ts";
 import type { TurnContext } from "../turn/context/context.ts";
 
@@ -9,7 +9,7 @@ const CANCEL_WAIT_MS = 5_000;
  * Waits for remote work that the next owner can find again by the call's key. The wait suspends the tool's timeout, and a drain aborts it.
  */
 export async function awaitRemote<T>({ effects }: TurnContext, wait: () => Promise<T>): Promise<T> {
-  const done = keepWaiting();
+  const done = keepWaiting(currentWork());
   try {
     return await effects.resumable(wait);
   } finally {

@@ -143,16 +143,16 @@ export class Effects {
 
   /** Carries out a new effect, so that the calls of its function know which effect encloses them. */
   #inside(running: EnclosingEffect, effect: NewEffect, carryOut: CarryOut): Promise<unknown> {
+    const work = currentWork();
     const run = async (key: string): Promise<unknown> => {
       this.#assertSound();
       running.key = key;
       const result = await effect.run(key);
       if (running.suspension) throw running.suspension;
+      work.noteProgress();
       return result;
     };
-    return currentWork()
-      .with({ effect: running })
-      .run(carryOut, { ...effect, run });
+    return work.with({ effect: running }).run(carryOut, { ...effect, run });
   }
 }
 

@@ -8,6 +8,7 @@ import {
   onAbort,
   silence,
   withoutSecrets,
+  currentWork,
 } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import { SECRET_BUCKET } from "../base/secrets.ts";
@@ -103,7 +104,7 @@ export class Guard {
       own.abort(new MeshError("TIMEOUT", `${target} has not answered in ${this.#timeoutMs} ms.`));
     }, this.#timeoutMs);
     if (this.#byDefault) idleTimers.set(own.signal, timer);
-    const stopWaiting = keepWaiting();
+    const stopWaiting = keepWaiting(currentWork());
     let fault: boolean | undefined = false;
     return {
       signal: own.signal,

@@ -70,7 +70,7 @@ export class CallTime {
     this.#byDefault = byDefault;
     this.#timeoutMs = timeoutMs;
     this.#countdown = new Countdown(timeoutMs, () => this.#expire());
-    this.#stopWaiting = keepWaiting(() => this.#reading || this.signal.aborted);
+    this.#stopWaiting = keepWaiting(work, () => this.#reading || this.signal.aborted);
   }
 
   /** True for a call from work that no caller waits for, which an error with a time to wait postpones. A run's caller may leave at any time. */

@@ -1,5 +1,4 @@
 import {
-  currentWork,
   isMeshError,
   nextAttempt,
   patienceOf,
@@ -8,6 +7,7 @@ import {
   sleep,
   type NextAttempt,
   type UnrepeatableJob,
+  type Work,
 } from "@plexus/core";
 import type { CallTime } from "../base/call-time.ts";
 
@@ -21,6 +21,7 @@ export class OutageWaits {
 
   /** Returns undefined outside such work, and for a call whose options limit its time. */
   static of(
+    { job }: Work,
     {
       signal,
       wait,
@@ -28,9 +29,8 @@ export class OutageWaits {
     }: { signal?: AbortSignal | undefined; wait?: unknown; timeout?: unknown },
     closing: AbortSignal,
   ): OutageWaits | undefined {
-    const work = currentWork().job;
-    if (work === undefined || (wait ?? timeout) !== undefined) return undefined;
-    return new OutageWaits(work, AbortSignal.any([work.signal, closing, signal ?? closing]));
+    if (job === undefined || (wait ?? timeout) !== undefined) return undefined;
+    return new OutageWaits(job, AbortSignal.any([job.signal, closing, signal ?? closing]));
   }
 
   private constructor(work: UnrepeatableJob, signal: AbortSignal) {

@@ -1,7 +1,6 @@
 import {
   MeshError,
   canceledError,
-  currentWork,
   giveTurn,
   outageOf,
   sleep,
@@ -9,6 +8,7 @@ import {
   withFacts,
   type ServiceTurn,
   type TurnKeeper,
+  type Work,
 } from "@plexus/core";
 import { isBrokerTransient } from "../base/call-time.ts";
 import { newMember } from "../base/fleet.ts";
@@ -110,20 +110,20 @@ export class SharedService implements Service, TurnKeeper {
   }
 
   /** Gives the work that fails with this error a turn, if a pause or the breaker lasts long. */
-  postpone<Thrown>(error: Thrown, lane = checkingLane(currentWork())): Thrown {
+  postpone<Thrown>(error: Thrown, lane: string | undefined): Thrown {
     const soonestMs = Math.max(this.gate.pausedMs, this.breaker.untilTrialMs);
     if (lane !== undefined) checkDuringPause(error, { service: this.name, lane }, soonestMs);
     return error;
   }
 
   /** Notes what the function has returned, which may be a response that refuses the request. */
-  answered(result: unknown): void {
-    if (result instanceof Response && !result.ok) this.heed(result);
+  answered(result: unknown, work: Work): void {
+    if (result instanceof Response && !result.ok) this.heed(result, work);
     else this.gate.answered();
   }
 
   /** Pauses all processes if an error or a response asks for that. True for a rate limit. */
-  heed(outcome: unknown): boolean {
+  heed(outcome: unknown, work: Work): boolean {
     const outage = outageOf(outcome);
     // Another agent has met this outage, at a service of its own.
     if (outage === undefined || outage.received) return false;
@@ -133,7 +133,7 @@ export class SharedService implements Service, TurnKeeper {
       if (this.gate.pausedMs === 0)
         this.#log.info({ service: this.id, reason: outage.text }, `${this.id} asks for a pause`);
       this.#health.coolDown(this, this.gate.pauseAfter(outage.afterMs));
-      this.postpone(outcome);
+      this.postpone(outcome, checkingLane(work));
     }
     return isLimit;
   }

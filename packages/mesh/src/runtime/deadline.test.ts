@@ -15,8 +15,11 @@ beforeEach(() => {
 function inDoubt(isStored: boolean, options: DeadlineOptions = {}) {
   const step = { onWait: isStored ? ON_WAIT.patient : ON_WAIT.awaitedStep } as Step;
   const quorum = { isLacking: true, reason: "", watch: () => undefined };
-  const deadline = NO_WORK.with({ step }).run(
-    () => new Deadline("A write", options, quorum as unknown as Quorum, false),
+  const deadline = new Deadline(
+    "A write",
+    options,
+    quorum as unknown as Quorum,
+    NO_WORK.with({ step }),
   );
   deadline.isInDoubt = true;
   return { deadline, quorum };

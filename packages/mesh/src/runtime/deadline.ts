@@ -2,7 +2,6 @@ import {
   MAX_TIMER_MS,
   MeshError,
   canceledError,
-  currentWork,
   onAbort,
   raceSignal,
   toMs,
@@ -48,22 +47,25 @@ export class Deadline implements Disposable {
   #timer: NodeJS.Timeout | undefined;
 
   /**
-   * @param isRepeatable false if a write would count twice when its work runs again. Stored work
-   *   then outlasts an outage beyond the default timeout, to learn the outcome of that write.
+   * @param unrepeatableIn the work of a write that would count twice if that work ran again. Stored
+   *   work then outlasts an outage beyond the default timeout, to learn the outcome of that write.
    */
   constructor(
     what: string,
     { timeout, signal }: DeadlineOptions,
     quorum: Quorum,
-    isRepeatable = true,
+    unrepeatableIn?: Work,
   ) {
     const ms = timeout === undefined ? DEFAULT_MS : Math.min(toMs(timeout), MAX_TIMER_MS);
     this.#what = what;
     this.#quorum = quorum;
-    this.#isRepeatable = isRepeatable;
+    this.#isRepeatable = unrepeatableIn === undefined;
     this.#isStated = timeout !== undefined;
     this.untilMs = nowMs() + ms;
-    this.#start(ms, isRepeatable || timeout !== undefined ? undefined : storedWork(currentWork()));
+    this.#start(
+      ms,
+      unrepeatableIn && timeout === undefined ? storedWork(unrepeatableIn) : undefined,
+    );
     this.#ignoreCaller = onAbort(signal, () => {
       const text = `${what}: the caller gave up.`;
       this.#ended.abort(canceledError(text, { cause: signal?.reason }));

@@ -104,7 +104,7 @@ export class CompiledGraph<Input = unknown, Output = unknown> {
     options: Omit<InvokeOptions, "thread"> = {},
   ): Promise<RunResult<Output>> {
     const run = await this.#sessions.run(thread, options, (driver) => {
-      assertOwnThread(driver.run, thread);
+      assertOwnThread(currentWork(), driver.run, thread);
       takeWithListener(driver, options, () => {
         if (wasTaken(driver, options.id)) return;
         if (isOver(driver.run)) {
@@ -138,7 +138,7 @@ export class CompiledGraph<Input = unknown, Output = unknown> {
   ): Promise<boolean> {
     let canceled = false;
     await this.#sessions.run(thread, { ends: "cancel" }, (driver) => {
-      assertOwnThread(driver.run, thread);
+      assertOwnThread(currentWork(), driver.run, thread);
       if (run !== undefined && driver.run.run !== run) return "leave";
       if (question && !wasTaken(driver, id) && !asks(driver.run, question)) return "leave";
       canceled = wasTaken(driver, id) || cancelRun(driver, { reason, ...(id && { id }) });
@@ -157,7 +157,7 @@ export class CompiledGraph<Input = unknown, Output = unknown> {
   ): Promise<RunResult<Output>> {
     const { id, listener, repeat }: InvokeOptions = options;
     const run = await this.#sessions.run(thread, {}, (driver) => {
-      assertOwnThread(driver.run, thread);
+      assertOwnThread(currentWork(), driver.run, thread);
       if (driver.run.run === "") {
         throw new MeshError("NO_RUN", `On thread ${thread} there has been no run.`);
       }
@@ -190,7 +190,7 @@ export class CompiledGraph<Input = unknown, Output = unknown> {
 
   /** The state of a thread, now or at a checkpoint of {@link getStateHistory}. Rejects with `NO_RUN` for an unknown thread. */
   getState(thread: string, options: { readonly checkpoint?: number } = {}): Promise<StateSnapshot> {
-    return this.#history.state(thread, options.checkpoint);
+    return this.#history.state(currentWork(), thread, options.checkpoint);
   }
 
   /** The checkpoints of a thread, newest first. There is one for each completed step, and one each time a run ended or began to wait. */
@@ -200,7 +200,7 @@ export class CompiledGraph<Input = unknown, Output = unknown> {
 
   /** Like {@link getStateHistory}, but reads the checkpoints lazily, for threads with a long history. */
   checkpoints(thread: string, options: HistoryOptions = {}): AsyncGenerator<StateSnapshot, void> {
-    return this.#history.checkpoints(thread, options);
+    return this.#history.checkpoints(currentWork(), thread, options);
   }
 
   /** @internal The fields of an input that this version does not know. A host may drop only these. */
@@ -222,7 +222,7 @@ export class CompiledGraph<Input = unknown, Output = unknown> {
       let updated = false;
       // Another call may hold the thread briefly, so retry.
       await this.#sessions.run(thread, {}, (driver, fresh) => {
-        assertOwnThread(driver.run, thread);
+        assertOwnThread(currentWork(), driver.run, thread);
         const executes = !isOver(driver.run) && driver.run.status !== "waiting";
         if (executes || (!fresh && tries >= MAX_UPDATE_TRIES)) throw busy(thread);
         if (!fresh) return "leave";
@@ -240,7 +240,7 @@ export class CompiledGraph<Input = unknown, Output = unknown> {
    * nodes again, but starts no effect. Rejects with `NO_RUN`, or with `GRAPH_CHANGED` if a node does not reach the same wait.
    */
   applyTimeouts(thread: string): Promise<number> {
-    return this.#sessions.applyTimeouts(thread);
+    return this.#sessions.applyTimeouts(currentWork(), thread);
   }
 
   /**
@@ -251,7 +251,7 @@ export class CompiledGraph<Input = unknown, Output = unknown> {
     thread: string,
     options: { readonly checkpoint?: number; readonly to?: string } = {},
   ): Promise<string> {
-    return this.#history.fork(thread, options.checkpoint, options.to ?? newId());
+    return this.#history.fork(currentWork(), thread, options.checkpoint, options.to ?? newId());
   }
 
   /** Replays the stream items of a thread's runs from the log, without executing nodes. `custom` and `tokens` are not recorded. */
@@ -260,7 +260,12 @@ export class CompiledGraph<Input = unknown, Output = unknown> {
     options: { readonly mode: M | readonly M[]; readonly upTo?: number },
   ): AsyncIterable<StreamItem<M>> {
     const { mode, upTo } = options;
-    return this.#history.streamItems(thread, typeof mode === "string" ? [mode] : mode, upTo);
+    return this.#history.streamItems(
+      currentWork(),
+      thread,
+      typeof mode === "string" ? [mode] : mode,
+      upTo,
+    );
   }
 
   /** The graph as a Mermaid flowchart. */
@@ -278,10 +283,11 @@ export class CompiledGraph<Input = unknown, Output = unknown> {
     input: Input | Command | null,
     options: InvokeOptions,
   ): Promise<RunResult<Output>> {
+    const work = currentWork();
     if (input === null || input instanceof Command) {
       return this.#sessions
         .run(thread, { ...options, retries: input === null }, (driver) => {
-          assertOwnThread(driver.run, thread);
+          assertOwnThread(work, driver.run, thread);
           takeWithListener(driver, options, () => {
             if (!wasTaken(driver, options.id)) this.#steer(driver, input, thread, options);
           });
@@ -291,11 +297,10 @@ export class CompiledGraph<Input = unknown, Output = unknown> {
     }
     const { checkpointer, oversight } = this.#options;
     const keepsThread = checkpointer !== undefined && options.thread !== undefined;
-    const work = currentWork();
     const repeat = oversight ? options.repeat : repeatOf(work, keepsThread, options.id);
     const inOutage = oversight ? options.inOutage : work.isInOutage;
     return this.#starter
-      .begin(thread, input, repeat ? { ...options, repeat, inOutage } : options)
+      .begin(work, thread, input, repeat ? { ...options, repeat, inOutage } : options)
       .then((run) => this.#result(thread, run, repeat));
   }
 

@@ -21,7 +21,8 @@ export async function checkOwner(
   { checkpointer }: LangGraph,
   configurable: { readonly thread_id: string },
 ): Promise<(() => Promise<unknown>) | undefined> {
-  const tenant = currentWork().tenant;
+  const work = currentWork();
+  const { tenant } = work;
   if (tenant === undefined || !checkpointer) return undefined;
   const saver = checkpointer as Saver;
   const config = { configurable: { ...configurable, checkpoint_ns: NAMESPACE } };
@@ -30,6 +31,6 @@ export async function checkOwner(
     const metadata = { source: "update", step: -1, parents: {}, tenant };
     return () => saver.put(config, { ...EMPTY, ts: new Date().toISOString() }, metadata, {});
   }
-  assertOwnThread({ tenant: { name } }, configurable.thread_id);
+  assertOwnThread(work, { tenant: { name } }, configurable.thread_id);
   return undefined;
 }

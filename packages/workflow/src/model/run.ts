@@ -1,12 +1,12 @@
 import {
   MeshError,
-  currentWork,
   type RunChild,
   type ModelBudgets,
   type RecordOrigin,
   type ServiceTurn,
   type WireError,
   type Cascade,
+  type Work,
 } from "@plexus/core";
 import type { ChannelKind } from "./channel.ts";
 
@@ -304,12 +304,12 @@ export function tenantOf({ run, tenant }: RunState): string | undefined {
   return tenant?.run === run ? tenant.name : undefined;
 }
 
-/** Throws `CONFLICT` if the running work is for one tenant, and another has used the thread. */
+/** Throws `CONFLICT` if the work is for one tenant, and another has used the thread. */
 export function assertOwnThread(
+  { tenant }: Work,
   { tenant: owner }: { readonly tenant?: { readonly name: string } | undefined },
   thread: string,
 ): void {
-  const tenant = currentWork().tenant;
   if (owner === undefined || tenant === undefined || owner.name === tenant) return;
   const text = `Thread ${thread} belongs to another tenant. Put the tenant into the thread's name.`;
   throw new MeshError("CONFLICT", text, { retryable: false, details: { thread } });

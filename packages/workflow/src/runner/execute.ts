@@ -90,6 +90,7 @@ export class Execution {
       id,
       located.task,
       wanted ? { ...around, stored } : around,
+      currentWork(),
     );
   }
 

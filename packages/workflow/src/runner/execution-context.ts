@@ -1,17 +1,17 @@
 import {
   afterMicrotasks,
   Effects,
-  currentWork,
-  type MeshError,
   paced,
   parked,
   toMeshError,
+  type MeshError,
   type Duration,
   type EffectKey,
   type RecordOrigin,
   type NewEffect,
   type EffectOptions,
   type WorkEnd,
+  type Work,
 } from "@plexus/core";
 import type { z } from "zod";
 import type { NodeContext, NodeLog, QuestionOptions, WaitOptions } from "../model/context.ts";
@@ -91,11 +91,12 @@ export class ExecutionContext implements NodeContext {
   #hasRecorded = false;
   #kept: NodeRecords | undefined;
   #hasReturned = false;
-  readonly #outerEffect = currentWork().effect;
+  readonly #outerEffect: Work["effect"];
   /** The conditions of `until` that are running. Each poll has to send anew. */
   polls = 0;
 
-  constructor(node: string, id: string, task: Task, around: ExecutionServices) {
+  constructor(node: string, id: string, task: Task, around: ExecutionServices, work: Work) {
+    this.#outerEffect = work.effect;
     this.node = node;
     this.workEnd = around.workEnd;
     this.#id = id;
@@ -228,7 +229,6 @@ export class ExecutionContext implements NodeContext {
       this.#begun++;
       try {
         const value = await this.#run(effect.id, key, () => effect.run(key));
-        currentWork().noteProgress();
         return await this.#record(key, { name: effect.id, value, origin: effect.finished!() });
       } finally {
         this.#begun--;

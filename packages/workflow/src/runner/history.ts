@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
-import { MeshError, type WireError, type Checkpointer } from "@plexus/core";
+import { MeshError, type WireError, type Checkpointer, type Work } from "@plexus/core";
 import { pausedNodes } from "../model/breakpoint.ts";
 import {
   answerSchemasOf,
@@ -91,24 +91,25 @@ export class History {
     this.#now = now;
   }
 
-  async state(thread: string, upTo?: number): Promise<StateSnapshot> {
-    return snapshotOf(thread, await this.#read(thread, upTo));
+  async state(work: Work, thread: string, upTo?: number): Promise<StateSnapshot> {
+    return snapshotOf(thread, await this.#read(work, thread, upTo));
   }
 
   /** Yields a thread's checkpoints lazily, newest first. */
   checkpoints(
+    work: Work,
     thread: string,
     { limit: most, before, values = true }: HistoryOptions = {},
   ): AsyncGenerator<StateSnapshot, void> {
     const options = { most, before, values };
     return readPast(this.#plan, this.#kept, thread, options, (reader) => {
-      assertOwnThread(reader.run, thread);
+      assertOwnThread(work, reader.run, thread);
       return snapshotOf(thread, reader, values);
     });
   }
 
-  async fork(thread: string, upTo: number | undefined, to: string): Promise<string> {
-    const { run, plan } = await this.#read(thread, upTo);
+  async fork(work: Work, thread: string, upTo: number | undefined, to: string): Promise<string> {
+    const { run, plan } = await this.#read(work, thread, upTo);
     const graph = recordedGraph(plan);
     if (await this.#isThere(to, run)) return to; // check before `own`, which would disturb a process executing the fork
     await using owned = await this.#kept.own(to);
@@ -128,6 +129,7 @@ export class History {
   }
 
   async *streamItems<M extends StreamMode>(
+    work: Work,
     thread: string,
     modes: readonly M[],
     upTo = Infinity,
@@ -138,28 +140,28 @@ export class History {
     const reader = new ThreadReader(this.#plan, stored.snapshot);
     for (const recorded of decodeEvents(stored.records)) {
       const effects = reader.apply(recorded);
-      assertOwnThread(reader.run, thread);
+      assertOwnThread(work, reader.run, thread);
       const { event } = recorded;
       if (event.type !== "graph") yield* itemsOf(wanted, event, effects, reader) as StreamItem<M>[];
     }
   }
 
-  async #read(thread: string, checkpoint?: number): Promise<ThreadReader> {
+  async #read(work: Work, thread: string, checkpoint?: number): Promise<ThreadReader> {
     const isPosition =
       checkpoint === undefined || (Number.isSafeInteger(checkpoint) && checkpoint >= 0);
     const upTo = isPosition ? (checkpoint ?? Infinity) : Infinity;
     const stored = await this.#kept.read(thread, { upTo });
     if (checkpoint === undefined) assertRecorded(thread, stored);
     const reader = readThread(this.#plan, stored);
-    assertOwnThread(reader.run, thread);
+    assertOwnThread(work, reader.run, thread);
     const isThere = stored.snapshot !== undefined || stored.records.length > 0;
     // Require an exact match: a position between the records of a large event is not a checkpoint.
     if (checkpoint === undefined || (isThere && reader.position === checkpoint)) return reader;
     const found: number[] = [];
-    const past = this.checkpoints(thread, { limit: NAMED + 1, values: false });
+    const past = this.checkpoints(work, thread, { limit: NAMED + 1, values: false });
     for await (const one of past) found.push(one.checkpoint);
     // A fork without events has no checkpoints, so list its starting position.
-    const there = found.length > 0 ? found : [(await this.#read(thread)).position];
+    const there = found.length > 0 ? found : [(await this.#read(work, thread)).position];
     throw noCheckpoint(thread, checkpoint, there);
   }
 

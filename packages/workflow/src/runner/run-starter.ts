@@ -1,11 +1,11 @@
 import {
   KeyedLock,
   cascadeOf,
-  currentWork,
   fingerprint,
   modelBudgetsOf,
   raceSignal,
   sampledTrace,
+  type Work,
 } from "@plexus/core";
 import { breakpointsIn, breakpointsOf } from "../model/breakpoint.ts";
 import { onBusy } from "../model/busy-policy.ts";
@@ -41,13 +41,18 @@ export class RunStarter {
   }
 
   /** Starts a run for the input, and resolves once that run has ended or is waiting. */
-  async begin(thread: string, input: unknown, options: InvokeOptions): Promise<RunState> {
+  async begin(
+    work: Work,
+    thread: string,
+    input: unknown,
+    options: InvokeOptions,
+  ): Promise<RunState> {
     const release =
       options.busy === "enqueue"
         ? await this.#queue.acquire(thread, waitingSignal(options))
         : undefined;
     try {
-      return await this.#whenFree(thread, input, options, () => release?.());
+      return await this.#whenFree(work, thread, input, options, () => release?.());
     } finally {
       release?.();
     }
@@ -55,6 +60,7 @@ export class RunStarter {
 
   /** Starts a run once the thread's last run has ended, by itself or through the busy policy. */
   async #whenFree(
+    work: Work,
     thread: string,
     input: unknown,
     options: InvokeOptions,
@@ -72,7 +78,7 @@ export class RunStarter {
         thread,
         { ...options, undone, ends, retries },
         (driver) => {
-          assertOwnThread(driver.run, thread);
+          assertOwnThread(work, driver.run, thread);
           if (id !== undefined && driver.run.run === id) {
             assertInputOf(driver.run, this.#plan, thread, input);
             const continues =
@@ -101,7 +107,7 @@ export class RunStarter {
               return undefined;
             }
             done = true;
-            return this.#start(driver, input, thread, options, begins);
+            return this.#start(work, driver, input, thread, options, begins);
           }
           const reason = "A newer input has taken the run's place.";
           if (ends) this.#check(input, options); // validate first, so that an invalid input ends no run
@@ -120,6 +126,7 @@ export class RunStarter {
 
   /** Starts the run. Returns a promise only if a router of START is asynchronous. */
   #start(
+    work: Work,
     driver: Driver,
     input: unknown,
     thread: string,
@@ -132,7 +139,6 @@ export class RunStarter {
     const breakpoints = breakpointsOf(plan, breakpointsIn(options, this.#options), "INVALID_INPUT");
     const { writes, warning } = this.#check(input, options);
     if (warning) this.#options.log?.warn({ graph: plan.name, thread }, warning);
-    const work = currentWork();
     const trace = sampledTrace(work);
     const budgets = modelBudgetsOf(work);
     const cascade = this.#options.oversight && cascadeOf(work.lineage);

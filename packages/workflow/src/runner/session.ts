@@ -1,4 +1,11 @@
-import { MeshError, canceledError, onAbort, raceSignal, type StoredThread } from "@plexus/core";
+import {
+  MeshError,
+  canceledError,
+  onAbort,
+  raceSignal,
+  type StoredThread,
+  type Work,
+} from "@plexus/core";
 import { OpenThreads } from "../threads/open-threads.ts";
 import type { CompileOptions, InvokeOptions } from "./graph-options.ts";
 import { deadlineOf, untimedWaits } from "./added-timeouts.ts";
@@ -104,13 +111,13 @@ export class Sessions {
   }
 
   /** Finds the deadlines before it acquires the thread, so that answers are not held up. Does not wait for the run to rest. */
-  async applyTimeouts(thread: string): Promise<number> {
+  async applyTimeouts(work: Work, thread: string): Promise<number> {
     const { checkpointer, migrations = [] } = this.#options;
     const plan = this.#plan;
     const found = checkpointer && continuationOf(await checkpointer.read(thread), plan, migrations);
     if (!found || isOver(found.run))
       throw new MeshError("NO_RUN", `On thread ${thread} no run is under way.`);
-    assertOwnThread(found.run, thread);
+    assertOwnThread(work, found.run, thread);
     if (found.is === "stuck") throw stuckError(found, plan);
     const setting = { plan, run: found.run, thread, host: this.#host };
     const deadlines = new Map<string, number | undefined>();

@@ -1,4 +1,4 @@
-import { currentWork, type Work } from "./work.ts";
+import type { Work } from "./work.ts";
 
 /**
  * How long a call, a tool or a model may be silent if no timeout is set, in ms. The other defaults for slow answers are multiples of
@@ -31,8 +31,7 @@ export function inAwaitedTool({ timeouts }: Work): boolean {
  * Renews the default timeouts of the running handler and its tools until the returned function is called. It is for a wait that ends by
  * limits of its own, such as a call of a model.
  */
-export function keepWaiting(unless: () => boolean = () => false): () => void {
-  const work = currentWork();
+export function keepWaiting(work: Work, unless: () => boolean = () => false): () => void {
   if (!work.request && !work.step && !inAwaitedTool(work)) return () => undefined;
   const renew = (): void => {
     if (!unless()) renewTimeouts(work);

@@ -259,8 +259,14 @@ export class StateAccess implements SharedState<z.ZodType> {
   ): Promise<T> {
     const { writer, quorum } = this.#parts;
     const what = `State ${this.#contract.name}, key ${key}`;
-    const deadline = new Deadline(what, options, quorum, kind === "repeatable");
-    const scope = scopeOf(currentWork());
+    const caller = currentWork();
+    const deadline = new Deadline(
+      what,
+      options,
+      quorum,
+      kind === "repeatable" ? undefined : caller,
+    );
+    const scope = scopeOf(caller);
     const done = writer.inTurn(key, async () => {
       const owning = scope?.checkStall?.();
       if (owning) await deadline.race(owning);

@@ -1,4 +1,4 @@
-import { agent, keepWaiting, sleep } from "@plexus/core";
+import { agent, keepWaiting, sleep, currentWork } from "@plexus/core";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { gate, silent, useMeshes } from "../../../../../test/support/mesh.ts";
@@ -10,7 +10,7 @@ const task = { input: z.null(), output: z.void(), durable: true } as const;
 const Printer = agent("printer", { capabilities: { book: task, page: task } });
 const IDLE = { book() {}, page() {} };
 /** Does to the running handler what a call of a model does. */
-const ask = () => keepWaiting()();
+const ask = () => keepWaiting(currentWork())();
 
 /** Joins the mesh, and collects the warnings about repeated work. */
 function join(repeats: string[]) {

@@ -3,7 +3,7 @@ import { nowMs } from "../../base/clock.ts";
 import type { BrokerOperation } from "../../base/stalls.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import type { ScheduleRecord } from "./schedule.ts";
-import { isDue, step, type Work } from "./step.ts";
+import { isDue, step, type Firings } from "./step.ts";
 import type { ScheduleStore, Stored } from "./store.ts";
 import type { FailedWork } from "../../base/failed-work.ts";
 
@@ -18,7 +18,7 @@ const AT_ONCE = 64;
 export class ScheduleLeader {
   readonly #runtime: Runtime;
   readonly #store: ScheduleStore;
-  readonly #work: Work;
+  readonly #work: Firings;
   readonly #agent: string;
   readonly #term: AbortSignal;
   readonly #known = new Map<string, Stored>();
@@ -33,7 +33,7 @@ export class ScheduleLeader {
   constructor(
     runtime: Runtime,
     store: ScheduleStore,
-    work: Work,
+    work: Firings,
     agent: string,
     term: AbortSignal,
   ) {

@@ -169,7 +169,7 @@ export class Schedules {
   async trigger(name: string): Promise<string> {
     const record = await this.#change(name, (old) => old); // a no-op write, so that a refusal comes before any work starts
     const { now: due } = await this.#store.open();
-    const id = await this.#work.begin(record, due, true);
+    const id = await this.#work.begin(record, due, currentWork());
     this.#audit("trigger", record);
     await this.#change(name, (old) => noted(old, { due, outcome: "fired", id, manual: true }));
     return id;

@@ -3,7 +3,7 @@ import { seededRandom } from "@plexus/testing";
 import { expect, test } from "vitest";
 import { define } from "./definition.ts";
 import type { ScheduleRecord, TaskSchedule } from "./schedule.ts";
-import { isDue, step, type Work } from "./step.ts";
+import { isDue, step, type Firings } from "./step.ts";
 
 const MINUTES_10 = 600_000;
 
@@ -11,7 +11,7 @@ function recordOf(name: string, due: number, spec: Partial<TaskSchedule>): Sched
   return { ...define(name, { agent: "a", capability: "c", ...spec }), due, fired: 0, history: [] };
 }
 
-function workOf(begin: (name: string, due: number) => unknown): Work {
+function workOf(begin: (name: string, due: number) => unknown): Firings {
   return {
     begin: async ({ name }, due) => String(begin(name, due)),
     isOpen: async () => false,

@@ -3,9 +3,9 @@ import type { Definition, Firing, ScheduleRecord } from "./schedule.ts";
 import { lastTime, timeAfter } from "./times.ts";
 
 /** The operations that a schedule performs on tasks and workflow runs. */
-export interface Work {
+export interface Firings {
   /** Starts a task or run, and resolves with its id once it is stored. Idempotent for the same firing time. */
-  begin(schedule: Definition, due: number, manual?: boolean): Promise<string>;
+  begin(schedule: Definition, due: number): Promise<string>;
   isOpen(schedule: Definition, id: string): Promise<boolean>;
   cancel(schedule: Definition, id: string): Promise<void>;
 }
@@ -33,7 +33,7 @@ export function isDue(
 export async function step(
   record: ScheduleRecord,
   now: number,
-  work: Work,
+  work: Firings,
   giveUp?: (due: number, error: MeshError) => Promise<unknown>,
 ): Promise<ScheduleRecord> {
   try {
@@ -62,7 +62,7 @@ export function noted(record: ScheduleRecord, firing: Firing): ScheduleRecord {
   return { ...record, history, fired: record.fired + 1, previous: firing.id, error: undefined };
 }
 
-async function decide(record: ScheduleRecord, now: number, work: Work): Promise<ScheduleRecord> {
+async function decide(record: ScheduleRecord, now: number, work: Firings): Promise<ScheduleRecord> {
   const { when, overlap, previous } = record;
   const minds = previous !== undefined && (overlap === "skip" || overlap === "wait");
   const busy = minds && (await work.isOpen(record, previous));
@@ -83,7 +83,11 @@ function caughtUp(record: ScheduleRecord, now: number): ScheduleRecord {
   return kept === due ? record : noted({ ...record, due: kept }, { due, outcome: "missed" });
 }
 
-async function carryOut(record: ScheduleRecord, due: number, work: Work): Promise<ScheduleRecord> {
+async function carryOut(
+  record: ScheduleRecord,
+  due: number,
+  work: Firings,
+): Promise<ScheduleRecord> {
   const { overlap, previous } = record;
   if (overlap === "cancel" && previous !== undefined && (await work.isOpen(record, previous)))
     await work.cancel(record, previous);

@@ -1,11 +1,11 @@
 import {
   DEFAULT_TENANT,
   MeshError,
-  currentWork,
   entity,
   forTenant,
   getOrInsert,
   type Entity,
+  type Work,
 } from "@plexus/core";
 import { z } from "zod";
 import type { CommandOptions } from "../entities/command-route.ts";
@@ -16,7 +16,7 @@ import { ThreadStore } from "../threads/threads.ts";
 import { agentOf, inputAt } from "./definition.ts";
 import { withInput } from "./large-input.ts";
 import type { Definition } from "./schedule.ts";
-import type { Work } from "./step.ts";
+import type { Firings } from "./step.ts";
 import { isFinal } from "../threads/record.ts";
 
 const TIMEOUT_MS = 5_000;
@@ -25,7 +25,7 @@ const FIRST_WAIT_MS = 20;
 const ANYTHING = { input: z.unknown(), output: z.unknown() };
 
 /** Starts and cancels the tasks and runs of schedules. Schedule name and firing time form a task's key, or a run's thread and id. */
-export class ScheduledWork implements Work {
+export class ScheduledWork implements Firings {
   readonly #session: Session;
   readonly #graphs = new Map<string, Entity>();
 
@@ -33,12 +33,13 @@ export class ScheduledWork implements Work {
     this.#session = session;
   }
 
-  async begin(schedule: Definition, due: number, manual = false): Promise<string> {
+  /** @param manual the work that has triggered the schedule by hand */
+  async begin(schedule: Definition, due: number, manual?: Work): Promise<string> {
     const { name, target, priority, deadlineMs, about } = schedule;
     const time = new Date(due).toISOString().replaceAll(/[-:]|\.000|\./g, "");
     const key = `${name}-${time}${manual ? "-manual" : ""}`;
     const input = inputAt(await withInput(this.#session, schedule), due);
-    const tenant = schedule.tenant ?? (manual ? owningTenant(currentWork()) : DEFAULT_TENANT);
+    const tenant = schedule.tenant ?? (manual ? owningTenant(manual) : DEFAULT_TENANT);
     if ("graph" in target) return forTenant(tenant, () => this.#run(schedule, key, input));
     // A leader of 0.9.0 fires without the tenant, and may have died before it noted this firing.
     const plainId = keyedId(target.agent, target.capability, `schedule:${key}`);

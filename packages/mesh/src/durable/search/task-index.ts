@@ -112,6 +112,7 @@ export class TaskIndex {
 
   async search(query: TaskQuery): Promise<FoundTasks> {
     const { agent, capability, limit = 100, offset = 0, within, onPartial } = query;
+    const { tenant } = currentWork();
     const matches = matcherOf(query);
     if (limit !== Infinity) checkListOptions({ limit });
     if (!Number.isInteger(offset) || offset < 0) {
@@ -124,7 +125,7 @@ export class TaskIndex {
       ...(onPartial && { onPartial }),
     };
     const places = await this.#everywhere(where, async (services) => [
-      await this.#read(services, query, untilMs),
+      await this.#read(services, query, tenant, untilMs),
     ]);
     const streams = places.flatMap(({ digest }) => streamsFor(digest, query));
     const reading = streams.some((one) => one.reading);
@@ -206,13 +207,17 @@ export class TaskIndex {
     return (await clearStatus(this.#keys, task)) as FoundTask;
   }
 
-  async #read(services: TaskServices, query: TaskQuery, untilMs: number): Promise<Place> {
+  async #read(
+    services: TaskServices,
+    query: TaskQuery,
+    tenant: string | undefined,
+    untilMs: number,
+  ): Promise<Place> {
     const { state, signal } = query;
     const place = this.#place(services);
     const { digest, inTurn } = place;
     await inTurn(() => (state === "dead" ? digest.catchUpLetters() : digest.catchUp()));
-    if (query.byKey)
-      await inTurn(() => digest.readResultsOf(query.text ?? "", currentWork().tenant));
+    if (query.byKey) await inTurn(() => digest.readResultsOf(query.text ?? "", tenant));
     const asked = state === "dead" ? undefined : digest.askHosts();
     const streams = streamsFor(digest, query);
     while (streams.some((one) => one.reading)) {

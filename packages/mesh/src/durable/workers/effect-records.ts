@@ -1,5 +1,4 @@
 import {
-  currentWork,
   MeshError,
   decodeRecorded,
   encodeEffectResult,
@@ -193,7 +192,6 @@ export class EffectRecords {
     const value = await effect.run(`${this.#task.id}:${id}${this.#suffix}`);
     // Fail now if the result cannot be recorded. Otherwise the effect would silently run again later.
     const origin = effect.finished?.();
-    if (effect.finished) currentWork().noteProgress(); // only the effects of users have it
     const encoded = encodeEffectResult(origin?.name ?? id, value, encodePayload);
     if (encoded.length > this.#services.runtime.link.maxPayload)
       return this.#storeLarge(effect, encoded, origin);

@@ -1,4 +1,4 @@
-import { journal, keepWaiting, sleep, topic } from "@plexus/core";
+import { journal, keepWaiting, sleep, topic, currentWork } from "@plexus/core";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { metric, useMeshes } from "../../../../../test/support/mesh.ts";
@@ -9,7 +9,7 @@ const Echo = topic("echo", { schema: z.number() });
 const Steps = journal("steps", { events: { taken: z.number() } });
 
 /** Waits as a model call does. */
-const think = (ms: number) => sleep(ms).finally(keepWaiting());
+const think = (ms: number) => sleep(ms).finally(keepWaiting(currentWork()));
 
 test("a wait for a model is no rest, so a loop ends at the maxHops that is set", async () => {
   const mesh = await meshes.join({ maxHops: 3 });
