@@ -122,7 +122,13 @@ export const FOLDERS: Record<string, Record<string, string[]>> = {
       "transport/diagnosis",
       ...MESH_BASE,
     ],
-    "durable/values": ["durable/tasks", "data/blobs", "transport/streams", ...MESH_BASE],
+    "durable/values": [
+      "durable/tasks",
+      "durable/threads",
+      "data/blobs",
+      "transport/streams",
+      ...MESH_BASE,
+    ],
     "durable/search": [
       "durable/outcomes",
       "messaging/topics",

@@ -98,6 +98,7 @@ export { encodeEffectResult } from "./effects/effect-result.ts";
 export {
   AwaitedResults,
   type AwaitedResult,
+  type RecordPlace,
   type ResultRecords,
 } from "./effects/awaited-results.ts";
 export type { IdOfSend, SendingNode } from "./effects/running-node.ts";

@@ -1,9 +1,12 @@
-import { MeshError, agent, topic } from "@plexus/core";
+import { jetstreamManager } from "@nats-io/jetstream";
+import { MeshError, agent, role, sleep, topic } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import { Command, END, START, StateGraph, hostGraph, remoteGraph } from "@plexus/workflow";
 import { expect, test } from "vitest";
 import { z } from "zod";
-import { useMeshes } from "../../support/mesh.ts";
+import { sessionOf } from "../../../packages/mesh/src/session-of.ts";
+import { silent, useMeshes } from "../../support/mesh.ts";
+import { startSecured } from "../../support/secured.ts";
 
 const meshes = useMeshes();
 const SOON = { timeout: 15_000 };
@@ -61,7 +64,15 @@ test("dead work gets the results of children that have ended after it, also afte
   expect(fired).toHaveLength(4);
 });
 
-test("children whose results nobody could keep run again only if an operator asks", async () => {
+/** Lists the markers and the copies in the shared queue. */
+async function copies(): Promise<string[]> {
+  const { streams } = await jetstreamManager(await meshes.nats());
+  const subjects_filter = `${meshes.name}.task.barrier.*`;
+  const { state } = await streams.info(`${meshes.name}-tasks`, { subjects_filter });
+  return Object.keys(state.subjects ?? {}).filter((one) => /wanted|copy/.test(one));
+}
+
+test("work without a host keeps the results of its children until it has ended", async () => {
   const [mesh, first] = [await meshes.join(), await meshes.join()];
   await openStudio(first, { isMended: false });
   const { id } = await mesh.submit(Studio, "make", "jug");
@@ -69,6 +80,28 @@ test("children whose results nobody could keep run again only if an operator ask
   await first.close();
   const fired = await fire(mesh, 2);
   await pruneResults(mesh);
+  await sleep(1_100); // the markers are old now, and only the dead letter keeps them
+  await pruneResults(mesh);
+  expect(await mesh.tasks.list({})).toEqual([]); // a search takes no copy for a task
+
+  const seen: string[] = [];
+  await openStudio(mesh, { isMended: true }, seen);
+  const retried = await mesh.tasks.deadLetters.retry(id, { dropFailures: true });
+  expect(await retried.result()).toBe("jug");
+  expect(seen).toEqual(["fired jug", "fired lid of jug"]);
+  expect(fired).toHaveLength(2);
+  await expect.poll(() => pruneResults(mesh).then(copies), SOON).toEqual([]);
+});
+
+test("children whose results nobody has copied run again only if an operator asks", async () => {
+  const [mesh, first] = [await meshes.join(), await meshes.join()];
+  await openStudio(first, { isMended: false });
+  const { id } = await mesh.submit(Studio, "make", "jug");
+  await expect.poll(() => letters(mesh), SOON).toHaveLength(1);
+  await first.close();
+  const fired = await fire(mesh, 2);
+  const { streams } = await jetstreamManager(await meshes.nats());
+  await streams.purge(`${meshes.name}-results`);
 
   await openStudio(mesh, { isMended: true });
   const { deadLetters } = mesh.tasks;
@@ -79,13 +112,13 @@ test("children whose results nobody could keep run again only if an operator ask
 });
 
 /** A graph whose node submits two children, asks a person, and then awaits them. */
-function glazing(mesh: Mesh) {
+function glazing(mesh: Mesh, show = (pot: string) => pot) {
   return new StateGraph({ fired: z.array(z.string()).optional() }, { name: "glaze" })
     .addNode("ask", async (_, context) => {
       const keyed = await mesh.submit(Kiln, "fire", "tile", { key: "tile" });
       const keyless = await mesh.submit(Kiln, "fire", "vase");
       context.interrupt("Which color?");
-      return { fired: [await keyed.result(), await keyless.result()] };
+      return { fired: [await keyed.result(), await keyless.result()].map(show) };
     })
     .addEdge(START, "ask")
     .addEdge("ask", END)
@@ -95,34 +128,64 @@ function glazing(mesh: Mesh) {
 const answer = (mesh: Mesh) =>
   remoteGraph(mesh, glazing(mesh)).invoke(new Command({ resume: "blue" }), { thread: "t" });
 
-test("a node gets the results of children that have ended while its run has waited", async () => {
-  const [mesh, first] = [await meshes.join(), await meshes.join()];
-  await hostGraph(first, glazing(first));
-  const remote = remoteGraph(mesh, glazing(mesh));
-  await remote.invoke({}, { thread: "t" });
-  const position = async () => (await remote.getState("t")).checkpoint;
-  const asked = await position();
-  const fired = await fire(mesh, 2);
-  await expect.poll(position, SOON).toBe(asked + 2);
-  await pruneResults(mesh);
-  await first.close();
+/** Begins a run, and stops its only host while the children are queued. */
+async function leaveRun(mesh: Mesh, host: Mesh): Promise<void> {
+  await hostGraph(host, glazing(host));
+  await remoteGraph(mesh, glazing(mesh)).invoke({}, { thread: "t" });
+  await host.close();
+}
 
-  await hostGraph(mesh, glazing(mesh));
-  expect(await answer(mesh)).toMatchObject({ output: { fired: ["fired tile", "fired vase"] } });
-  expect(fired).toHaveLength(2);
+test("a run without a host gets results that have expired while no host of them has run", async () => {
+  const tasks = { results: "2s" } as const;
+  const [mesh, kiln] = [await meshes.join({ tasks }), await meshes.join({ tasks })];
+  await leaveRun(mesh, await meshes.join({ tasks }));
+  const large = "x".repeat(1_500_000);
+  const { promise: fired, resolve } = Promise.withResolvers<void>();
+  let count = 0;
+  await kiln.host(Kiln, { fire: (pot) => (++count === 2 && resolve(), pot + large) });
+  await fired;
+  await kiln.close();
+  await expect.poll(() => mesh.tasks.list({}), SOON).toEqual([]);
+  await pruneResults(mesh);
+
+  await hostGraph(
+    mesh,
+    glazing(mesh, (pot) => `${pot.length}`),
+  );
+  expect(await answer(mesh)).toMatchObject({ output: { fired: ["1500004", "1500004"] } });
+  await expect.poll(() => pruneResults(mesh).then(copies), SOON).toEqual([]);
 });
 
-test("a node submits no child again whose result nobody could keep", async () => {
-  const [mesh, first] = [await meshes.join(), await meshes.join()];
-  await hostGraph(first, glazing(first));
-  await remoteGraph(mesh, glazing(mesh)).invoke({}, { thread: "t" });
-  await first.close();
-  const fired = await fire(mesh, 2);
-  await pruneResults(mesh);
+test("such a run learns that its child was canceled", async () => {
+  const mesh = await meshes.join();
+  await leaveRun(mesh, await meshes.join());
+  for (const { id } of await mesh.tasks.list({})) await mesh.tasks.get(id).cancel();
+  await (await jetstreamManager(await meshes.nats())).streams.purge(`${meshes.name}-results`);
 
   await hostGraph(mesh, glazing(mesh));
-  await expect(answer(mesh)).rejects.toMatchObject({ code: "NO_VALUE" });
-  expect(fired).toHaveLength(2);
+  await expect(answer(mesh)).rejects.toThrow("Canceled by");
+});
+
+test("the host of a child copies its results under its own role", async () => {
+  const roles = [
+    role("potter", { hosts: [Studio], submits: [Kiln] }),
+    role("stoker", { hosts: [Kiln] }),
+  ];
+  await using site = await startSecured(roles, { log: silent, protection: "confidential" });
+  const [state, seen] = [{ isMended: false }, [] as string[]];
+  const [first, stoker] = [await site.join("a", "potter"), await site.join("b", "stoker")];
+  await openStudio(first, state);
+  const { id } = await site.admin.submit(Studio, "make", "jug");
+  await expect.poll(() => letters(site.admin), SOON).toHaveLength(1);
+  await first.close();
+  await fire(stoker, 2);
+  await stoker.close();
+  const { js, store } = sessionOf(site.admin).tasks.services("kiln");
+  await js.purge(store.results, ">"); // as their age does, with no prune that would copy them
+
+  await openStudio(await site.join("c", "potter"), { isMended: true }, seen);
+  await (await site.admin.tasks.deadLetters.retry(id)).result();
+  expect(seen).toEqual(["fired jug", "fired lid of jug"]);
 });
 
 test("a handler that waits on another host gets results that have expired meanwhile", async () => {

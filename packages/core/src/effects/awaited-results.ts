@@ -4,6 +4,8 @@ import type { EffectRecord } from "./record.ts";
 import { failureFacts } from "../outages/failure-facts.ts";
 import { readName, writeName } from "./record-name.ts";
 
+export type RecordPlace = readonly [stream: string, subject: string];
+
 /** The records of the work whose handler awaits tasks. */
 export interface ResultRecords {
   earlier(): readonly EffectRecord[] | Promise<readonly EffectRecord[]>;
@@ -12,6 +14,8 @@ export interface ResultRecords {
   /** Stores a record, unless there is one of this name. */
   keepFirst(name: string, value: unknown): Promise<unknown>;
   warn(text: string): void;
+  /** The places in which the broker stores the work while it is open, if it does. */
+  home?(): Promise<readonly RecordPlace[] | undefined>;
 }
 
 /** A task's result that the handler has received. */
@@ -37,8 +41,6 @@ const LOOKUPS_AT_ONCE = 32;
  * task again. A handler that succeeds within the grace period writes nothing.
  */
 export class AwaitedResults {
-  /** Names the work in all its executions, if it takes copies also after an execution has ended. */
-  readonly work: string | undefined;
   readonly #records: ResultRecords;
   readonly #uncopied = new Map<string, AwaitedResult | Lookup>();
   readonly #writes = new Map<string, Promise<unknown>>();
@@ -51,9 +53,12 @@ export class AwaitedResults {
   #earlier: Promise<Map<string, EffectRecord>> | undefined;
   #hasNewCopies = false;
 
-  constructor(records: ResultRecords, work?: string) {
-    this.work = work;
+  constructor(records: ResultRecords) {
     this.#records = records;
+  }
+
+  async home(): Promise<readonly RecordPlace[] | undefined> {
+    return this.#records.home?.();
   }
 
   /** @param graceMs how long a running handler may leave the result uncopied. Default: no limit. */

@@ -1,8 +1,11 @@
 import { EffectSweep } from "../durable/values/effect-sweep.ts";
+import { keepWanted, keepWantedInTurn } from "../durable/values/result-keeper.ts";
+import type { Session } from "../session.ts";
 import { removeAge } from "../transport/tasks/task-retention.ts";
 import { belongsTo } from "../transport/streams/mesh-streams.ts";
 import { ageMsOf, giveAge, whoseAge } from "../transport/streams/stream-age.ts";
-import type { Pass, Tally } from "./pass.ts";
+import { allQueues } from "./needed-events.ts";
+import { Pass, type Tally } from "./pass.ts";
 
 const KINDS = { results: ["results", "effects"], deadLetters: ["dead"] } as const;
 
@@ -34,6 +37,10 @@ export async function limitAge(
     Object.assign(tally, await new EffectSweep(pass.js, stream, pass.runtime).run(ageMs, pass));
     return;
   }
+  const queue = (await pass.ask(() => allQueues(pass))).find(
+    ({ store }) => store.results === stream,
+  );
+  if (queue && !pass.dryRun) await pass.ask(() => keepWanted(queue, ageMs));
   if (ageMsOf(info) === ageMs && whoseAge(info) === "prune") return;
   const lastOld = await pass.lastOld(stream, aged);
   const old = Math.max(0, Math.min(lastOld - aged.first + 1, info.state.messages));
@@ -43,4 +50,10 @@ export async function limitAge(
   }
   tally.deleted = old;
   tally.bytes = old * aged.bytes;
+}
+
+/** Looks after the copies of results in all queues, which a role can do only for its own work. */
+export async function keepAllWanted(session: Session): Promise<void> {
+  using pass = new Pass(session, "prune", {});
+  for (const queue of await allQueues(pass)) await keepWantedInTurn(queue);
 }

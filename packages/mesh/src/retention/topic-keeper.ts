@@ -49,6 +49,17 @@ export class TopicKeeper implements Keeper {
     });
   }
 
+  /** Repeats further work as often as that, in a process that {@link start} has started. */
+  repeat(work: () => Promise<void>): void {
+    const { log } = this.#session.requireOpen();
+    const failed = (err: unknown) => log.debug({ err }, "copies are deleted later");
+    this.#later(LOOK_MS, () =>
+      work()
+        .catch(failed)
+        .then(() => LOOK_MS),
+    );
+  }
+
   readonly watch = (stream: string, limits: TopicLimits): void => {
     if (this.#watched.has(stream) || pauseFor(limits) === LOOK_MS) return;
     this.#watched.add(stream);

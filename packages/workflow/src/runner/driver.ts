@@ -343,7 +343,6 @@ export class Driver {
       now: () => this.#host.now(),
       stored: () => this.#log?.stored(),
       note: (record) => this.#note(id, record),
-      noteLate: this.#recorder.lateNotesOf(id),
       copy: (value) => this.#recorder.copy(value),
       tell: (mode, value) => {
         for (const listener of this.#recorder.listeners) listener.tell(mode, task.node, value);

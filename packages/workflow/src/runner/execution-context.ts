@@ -53,7 +53,6 @@ export interface ExecutionServices {
   stored(): Promise<void> | undefined;
   /** Records the result of an effect. Resolves to the recorded value once it is stored. */
   note(record: Noted): Promise<unknown>;
-  readonly noteLate?: ((record: Noted) => Promise<void>) | undefined;
   /** Passes the result of an effect that this process could not record to the thread's new owner. */
   offer(key: string, value: unknown): void;
   /** Called after one effect and before the next. Aborts the attempt if the run is being handed over to another process. */
@@ -269,8 +268,6 @@ export class ExecutionContext implements NodeContext {
     if (this.#left || this.#hasReturned) return undefined;
     return (this.#kept ??= new NodeRecords({
       task: this.#task,
-      execution: this.execution,
-      noteLate: this.#around.noteLate,
       around: this.#outerEffect,
       stop: (error) => this.#answers.effects.stop(error),
       hasLeft: () => this.#left,

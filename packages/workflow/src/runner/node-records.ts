@@ -10,9 +10,6 @@ import type { Task } from "../model/run.ts";
 interface RecordingNode
   extends Omit<ResultRecords, "earlier">, Pick<SendingNode, "around" | "stop"> {
   readonly task: Task;
-  readonly execution: string;
-  /** Stores a record after the attempt has ended. Only a hosted graph can do that. */
-  readonly noteLate: ((record: { name: string; value: unknown }) => Promise<void>) | undefined;
   hasLeft(): boolean;
 }
 
@@ -29,11 +26,7 @@ export class NodeRecords implements SendingNode {
     const { effects, attempt, before = 0 } = node.task;
     const earlier = () =>
       Object.keys(effects).map((name) => ({ name, value: () => effects[name] }));
-    const { noteLate } = node;
-    const keepResult = (name: string, value: unknown) =>
-      noteLate && node.hasLeft() ? noteLate({ name, value }) : node.keepFirst(name, value);
-    const copies = { ...node, earlier, keepFirst: keepResult };
-    this.results = new AwaitedResults(copies, noteLate && node.execution);
+    this.results = new AwaitedResults({ ...node, earlier });
     const keepFirst = async (name: string, value: unknown) =>
       node.hasLeft() || node.keepFirst(name, value);
     this.records = { ...node, earlier, keepFirst };

@@ -19,7 +19,6 @@ import { encodeSnapshot } from "../storage/record.ts";
 import type { RunLog } from "../threads/run-log.ts";
 import { graphEvent } from "../storage/thread.ts";
 import type { Host } from "./execute.ts";
-import type { ExecutionServices } from "./execution-context.ts";
 
 /** Receives the events, custom values and tokens of a run. */
 export interface Listener {
@@ -43,8 +42,6 @@ export interface RunSetting {
   readonly log: RunLog | undefined;
   /** Whether the checkpointer wakes a sleeping run when its timer is due. */
   readonly wakes: boolean;
-  /** Adds an event to the run with this id, also after this driver has ended. Never rejects. */
-  readonly takeLate?: ((run: string, event: RunEvent) => Promise<void>) | undefined;
 }
 
 /** An event to apply, with its encoded records if the run has a log. */
@@ -100,13 +97,6 @@ export class Recorder {
   /** Applies and records an event. Returns false if the event is stale. Throws `UNENCODABLE`. */
   take(event: RunEvent): boolean {
     return this.#apply(this.#encode(event));
-  }
-
-  /** Returns the function that stores a task's records once its attempt has ended. */
-  lateNotesOf(task: string): ExecutionServices["noteLate"] {
-    const { takeLate } = this.#setting;
-    const { run } = this.run;
-    return takeLate && ((record) => takeLate(run, { type: "effect", task, ...record }));
   }
 
   takeAll(events: readonly RunEvent[]): void {

@@ -10,7 +10,7 @@ import { OpenThreads } from "../threads/open-threads.ts";
 import type { CompileOptions, InvokeOptions } from "./graph-options.ts";
 import { deadlineOf, untimedWaits } from "./added-timeouts.ts";
 import { Driver } from "./driver.ts";
-import type { RunEvent, ThreadEvent } from "../model/event.ts";
+import type { ThreadEvent } from "../model/event.ts";
 import type { Host } from "./execute.ts";
 import { wakesAt } from "../model/task-lookup.ts";
 import { lostCompensations } from "./cancel.ts";
@@ -42,8 +42,6 @@ interface SessionOptions extends InvokeOptions {
   /** Set if the call retries a run that has failed. */
   readonly retries?: boolean;
   readonly undone?: string | undefined;
-  /** Set if other calls are to wait for the session that this call opens, and not to join it. */
-  readonly isAlone?: boolean;
   /** Set if the call will end the thread's run. Such a call may also acquire a thread that the graph cannot continue. */
   readonly ends?: "cancel" | "replace" | undefined;
 }
@@ -98,7 +96,7 @@ export class Sessions {
     }
     try {
       const work = (register: (driver: Driver) => void) =>
-        this.#drive(thread, options, begin, options.isAlone ? () => undefined : register);
+        this.#drive(thread, options, begin, register);
       const state = await this.threads.open(thread, work).ended;
       const { checkpointer } = this.#options;
       if (checkpointer && !checkpointer.wakes) this.#alarms.set(thread, wakesAt(state));
@@ -128,20 +126,6 @@ export class Sessions {
       this.run(thread, {}, (driver) => {
         resolve(driver.setDeadlines(deadlines));
       }).catch(reject);
-    });
-  }
-
-  /** Adds an event to a run that waits, or that this process executes. It starts no node. */
-  async #takeLate(thread: string, run: string, event: RunEvent): Promise<void> {
-    const { checkpointer, migrations = [] } = this.#options;
-    const waits = (state: RunState) => state.run === run && state.status === "waiting";
-    if (!this.threads.get(thread)?.session?.active) {
-      const found = continuationOf(await checkpointer!.read(thread), this.#plan, migrations);
-      if (found.run.run !== run || isOver(found.run)) return;
-    }
-    await this.run(thread, { isAlone: true }, (driver, fresh) => {
-      if (fresh ? waits(driver.run) : driver.run.run === run) driver.take(event);
-      return fresh ? "record" : "leave";
     });
   }
 
@@ -224,13 +208,10 @@ export class Sessions {
   ): Promise<RunState> {
     const { run, log, stuck } = await this.#acquire(thread, options);
     const wakes = this.#options.checkpointer?.wakes ?? false;
-    const { oversight } = this.#host;
-    // Only a host knows that nobody else executes the thread. It fails if the thread has moved.
-    const takeLate = (id: string, event: RunEvent) =>
-      this.#takeLate(thread, id, event).catch(() => undefined);
-    const setting = { thread, host: this.#host, log, wakes, takeLate: oversight && takeLate };
+    const setting = { thread, host: this.#host, log, wakes };
     const driver = new Driver(stuck?.plan ?? this.#plan, run, setting);
     const lost = stuck ? lostCompensations(stuck.plan, run) : [];
+    const { oversight } = this.#host;
     let reported = run.status === "failed" ? { run: run.run, error: run.error } : undefined;
     if (log && oversight) {
       log.beforeFailure = () => {

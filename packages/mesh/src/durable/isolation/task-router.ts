@@ -1,6 +1,7 @@
 import { hash } from "node:crypto";
 import {
   GRAPH_PREFIX,
+  noteId,
   MeshError,
   assistantOf,
   currentWork,
@@ -223,7 +224,8 @@ export class TaskRouter {
       throw noTask(id);
     };
     const seek = async (): Promise<Handle> => {
-      const copy = await findCopy(id, waitersOf(currentWork()));
+      const waiters = waitersOf(currentWork());
+      const copy = (await findCopy(id, waiters)) ?? (await findCopy(noteId("open", id), waiters));
       if (copy) return this.of(copy.agent).open(id);
       const tasks = await find();
       if (isLimited && !(await assertTaskWithinLimits(tasks.services, id))) throw noTask(id);

@@ -109,12 +109,12 @@ async function copiedFailures(services: TaskServices, letter: StoredMessage) {
   const { id, agent } = summarize(letter);
   const { current, dropped } = splitRecords(await storedRecords(services, id, Infinity));
   // A later copy of a task's result replaces an earlier one.
-  const latest = new Map<string | undefined, ReturnType<typeof failureIn>>();
+  const latest = new Map<string | undefined, Awaited<ReturnType<typeof failureIn>>>();
   for (const record of current) {
     if (!isAwaitedResult(record.name) || dropped.has(record)) continue;
     const content = await contentOf(services, agent, effectOwner(id, record.name), record.payload);
     const copy = decodeRecorded(content) as { readonly id: string };
-    latest.set(copy.id, failureIn(services, { value: () => copy }));
+    latest.set(copy.id, await failureIn(services, { value: () => copy }));
   }
   return [...latest.values()].filter((one) => one !== undefined);
 }

@@ -7,6 +7,7 @@ import {
   type Effects,
   type MeshError,
   type NewEffect,
+  type RecordPlace,
 } from "@plexus/core";
 import type { Sender } from "../../runtime/sends/kept-sends.ts";
 import type { EffectAttempt, EffectScope, ScopeEffects } from "../../runtime/sends/work-effects.ts";
@@ -115,6 +116,10 @@ export class AttemptEffects implements ScopeEffects {
   async keepFirst(name: string, value: unknown): Promise<unknown> {
     const records = await this.#open();
     return records ? records.keepFirst(name, value) : this.#remember(name, value);
+  }
+
+  async home(): Promise<RecordPlace[] | undefined> {
+    return (await this.#open())?.home();
   }
 
   warn(text: string): void {

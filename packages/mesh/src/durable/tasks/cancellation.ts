@@ -20,6 +20,7 @@ import { dropInput } from "./large-values.ts";
 import { ownedInput } from "./keyed-task.ts";
 import { EVENT, START, finalState, readResult, resultFields, headersOf } from "./message.ts";
 import type { TaskServices } from "./services.ts";
+import { copyIfWanted } from "./wanted-results.ts";
 import {
   isDetached,
   parentId,
@@ -226,7 +227,9 @@ export async function recordCanceled(
     const { payload } = readEnvelope(bytes);
     runtime.outbox.add(subjects.taskEvents(sender), { ...fields, payload });
   }
-  await store.dequeue(id);
+  // The task may have no host that would copy its result.
+  const copying = copyIfWanted(services, id).catch(() => undefined);
+  await Promise.all([store.dequeue(id), copying]);
   await dropInput(services, queued);
   return true;
 }

@@ -121,10 +121,10 @@ export class Handle implements TaskHandle {
 
   /** Makes the running work keep the task's result. Returns the task as a child of that work. */
   asChild(work: Work, isAwaited: boolean): Child {
-    const { services, watch } = this.#owner;
+    const { services } = this.#owner;
     const waiters = waitersOf(work);
-    const child = { id: this.id, submission: this.#submission, waiters, services, watch };
-    expectResult(child, isAwaited);
+    const child = { id: this.id, submission: this.#submission, waiters, services };
+    expectResult(work, child, isAwaited);
     return child;
   }
 

@@ -8,9 +8,10 @@ import {
   type AwaitedResults,
   type EffectRecord,
   type Envelope,
+  type RunningStep,
   type Work,
 } from "@plexus/core";
-import { ifReadable } from "../../base/expected-errors.ts";
+import { ifReadable, ignoring } from "../../base/expected-errors.ts";
 import { isEncrypted } from "../../base/personal-key.ts";
 import { readBlob } from "../../data/blobs/blob.ts";
 import { isReference } from "../../data/blobs/reference.ts";
@@ -22,8 +23,7 @@ import { addressOf } from "../../transport/tasks/task-lane.ts";
 import { resultOwner } from "./large-values.ts";
 import { INPUT, finalState, readResult, resultFields } from "./message.ts";
 import type { TaskServices } from "./services.ts";
-import { waiting } from "./status.ts";
-import type { TaskWatch } from "./watch.ts";
+import { placeOfThread, wantResult, wantedResult } from "./wanted-results.ts";
 import { scopeOf } from "../../runtime/handler-context.ts";
 
 /** The id that a submission's key leads to, and the fingerprint of its input. */
@@ -38,13 +38,14 @@ interface Copy {
   readonly input: string | undefined;
   readonly endedAt: number;
   readonly envelope: Uint8Array | Encrypted;
+  /** True if the task had not ended. The envelope then has the error for a lost result. */
+  readonly isPlaceholder?: boolean;
 }
 
 /** The longest time for which a result is lost with its waiter's process. */
 const GRACE_MS = 10_000;
 /** How long a running handler may ignore a child, before its work looks for the result. */
 const UNAWAITED_MS = 600_000;
-const FOLLOW_MS = 86_400_000;
 
 /** The awaited results of the running node and of the running handler. */
 export function waitersOf(work: Work): readonly AwaitedResults[] {
@@ -57,7 +58,6 @@ export interface Child {
   readonly submission: KeyedSubmission | undefined;
   readonly waiters: readonly AwaitedResults[];
   readonly services: TaskServices;
-  readonly watch: TaskWatch;
 }
 
 /** Gives a result, as it has come from the broker, to the work that has awaited it. */
@@ -67,24 +67,37 @@ export function keepResult(child: Child, result: Envelope): void {
 }
 
 /** Has the work look for a child's result if it is interrupted, or runs for long without that. */
-export function expectResult(child: Child, isAwaited: boolean): void {
+export function expectResult({ step }: Work, child: Child, isAwaited: boolean): void {
   const graceMs = graceOf(child, isAwaited ? GRACE_MS : UNAWAITED_MS);
-  for (const waiter of child.waiters)
-    waiter.add(child.id, () => lookUp({ ...child, waiters: [waiter] }, waiter.work), graceMs);
+  for (const waiter of child.waiters) {
+    const node = waiter === step?.results ? step.name : undefined;
+    waiter.add(child.id, () => lookUp(child, waiter, node), graceMs);
+  }
 }
 
 /**
- * For a task that has not ended, the work keeps a placeholder, and this process copies the result
- * when it comes. If the process is gone by then, the placeholder keeps the task from running again.
+ * For a task that has not ended, the work keeps a placeholder and asks for a copy of the result.
+ * If nobody makes that copy, the placeholder keeps the task from running again.
  */
-async function lookUp(child: Child, parent?: string): Promise<AwaitedResult | undefined> {
-  const { id, services, watch } = child;
+async function lookUp(child: Child, waiter: AwaitedResults, node: RunningStep | undefined) {
+  const { id, services } = child;
   const found = await services.retryUntilDecided(() => services.store.find(id));
   if (found === undefined) return undefined;
   if ("result" in found) return toKeep(child, readResult(found.result));
-  // Following a task that is due in weeks would keep its parent in memory, also after its end.
-  const isNear = (waiting(found.queued).dueAt ?? 0) < Date.now() + FOLLOW_MS;
-  if (parent && isNear) watch.followFor(parent, id, (result) => keepResult(child, result));
+  const home = node ? [placeOfThread(services.runtime, node)] : await waiter.home();
+  if (home) {
+    await services
+      .retryUntilDecided(() => wantResult(services, id, home))
+      .catch((err: unknown) =>
+        services.runtime.log.warn(
+          { err, task: id },
+          "this task's result may expire before its parent reads it",
+        ),
+      );
+    // The task may have ended, and its last host may have stopped, before the marker was stored.
+    const result = await services.retryUntilDecided(() => services.store.result(id));
+    if (result) return toKeep(child, readResult(result));
+  }
   const { agent, capability } = addressOf(found.queued.subject);
   const name = `${agent}.${capability}`;
   const text = `Task ${id} of ${name} has ended, and its result was deleted before this work could read it. To run that task again, give it another key, or retry the dead letter of a task or a listener with --drop-failures.`;
@@ -101,7 +114,10 @@ function toKeep(child: Child, result: Envelope, isOpen = false): AwaitedResult {
     ids: submission && submission.id !== id ? [named(id), named(submission.id)] : [named(id)],
     version: result.sentAt,
     isFailure: result.kind !== KINDS.response,
-    copy: () => copyOf(services, result, submission?.input),
+    copy: async () => ({
+      ...(await copyOf(services, result, submission?.input)),
+      ...(isOpen && { isPlaceholder: true }),
+    }),
   };
 }
 
@@ -151,17 +167,24 @@ export async function keptResult(
   const placeholder = await findCopy(noteId("open", id), waiters);
   if (placeholder === undefined) return undefined;
   const found = await services.retryUntilDecided(() => services.store.find(placeholder.id));
-  return found ? undefined : asStored(services, placeholder);
+  if (found) return undefined;
+  const result = await services.retryUntilDecided(() => wantedResult(services, placeholder));
+  return result ? { id: placeholder.id, result } : asStored(services, placeholder);
 }
 
 /** The task whose failure the record of a copy holds. Undefined for any other result. */
-export function failureIn(services: TaskServices, record: Pick<EffectRecord, "value">) {
-  return ifReadable(() => {
-    const kept = asStored(services, record.value() as Copy);
+export async function failureIn(services: TaskServices, record: Pick<EffectRecord, "value">) {
+  const copy = ifReadable(() => record.value() as Copy);
+  const failure = ifReadable(() => {
+    const kept = asStored(services, copy!);
     return kept && hasFailed(kept.result)
       ? { ...kept, name: readResult(kept.result).name }
       : undefined;
   });
+  if (!failure || !copy?.isPlaceholder) return failure;
+  const read = () => wantedResult(services, copy);
+  const late = await services.retryUntilDecided(read).catch(ignoring("UNAUTHORIZED"));
+  return late && !hasFailed(late) ? undefined : failure;
 }
 
 /** A cancellation is no failure here, because somebody has decided that the task shall not run. */

@@ -53,8 +53,6 @@ export class TaskWatch {
   readonly #onEnd: (id: string, result?: Envelope) => void;
   readonly #watched = new ChurnMap<string, Watched>();
   readonly #early = new EarlyResults();
-  /** Stops what {@link followFor} has begun, by parent and task. */
-  readonly #followed = new Map<string, () => void>();
   readonly #feeds = new Map<string, Feed>();
   readonly #cancels: LinkSubscription | undefined;
   /** The instances that report that they cannot fetch some tasks. */
@@ -162,18 +160,6 @@ export class TaskWatch {
       if (watched.listeners.size === 0 && this.#watched.get(id) === watched)
         this.#watched.delete(id);
     };
-  }
-
-  /** Passes a task's result to the latest execution of its parent that has asked for it. */
-  followFor(parent: string, id: string, take: (result: Envelope) => void): void {
-    const key = `${parent} ${id}`;
-    const forget = (): void => {
-      this.#followed.get(key)?.();
-      this.#followed.delete(key);
-    };
-    const ended = (result: Envelope): void => (forget(), take(result));
-    forget();
-    this.#followed.set(key, this.listen(id, { ended, unknown: forget, news() {} }, false));
   }
 
   /** Subscribes to the notifications that hosts send to the task's submitter, which may be another process. */

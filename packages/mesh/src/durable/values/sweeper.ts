@@ -1,12 +1,22 @@
-import { SCHEDULE_BUCKET, demandUnsealed, isMeshError, isToken } from "@plexus/core";
+import {
+  SCHEDULE_BUCKET,
+  demandUnsealed,
+  isMeshError,
+  isToken,
+  settledWithin,
+  type RecordPlace,
+} from "@plexus/core";
 import { readName } from "../../data/blobs/blob.ts";
 import { sweep } from "../../data/blobs/sweep.ts";
+import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import { HistoryEvidence } from "../../transport/jetstream/history-evidence.ts";
 import type { StoredObject } from "../../transport/stores/object-bucket.ts";
 import type { TaskServices } from "../tasks/services.ts";
+import { copySubject, placesOfTask } from "../tasks/wanted-results.ts";
 import { EffectSweep } from "./effect-sweep.ts";
+import { LOOK_MS, keepWanted, keepWantedInTurn } from "./result-keeper.ts";
 
-type Place = readonly [stream: string, subject: string];
+const LAST_LOOK_MS = 2_000; // how long a host that stops may copy results
 
 /** Deletes and returns the large values whose records are gone. */
 export function sweepValues(services: TaskServices): Promise<StoredObject[]> {
@@ -20,17 +30,38 @@ export class Sweeper {
   readonly #effects: EffectSweep;
   #hasWarned = false;
   #timer: NodeJS.Timeout | undefined;
+  #looking: NodeJS.Timeout | undefined;
 
   constructor(services: TaskServices) {
     const { js, store, runtime } = services;
     this.#services = services;
     this.#effects = new EffectSweep(js, store.effects, runtime);
     this.#later();
+    this.#lookLater();
   }
 
   close(): void {
     clearTimeout(this.#timer);
+    clearTimeout(this.#looking);
   }
+
+  /** Copies the wanted results now, because no other host may run before they expire. */
+  async beforeLeaving(): Promise<void> {
+    if (this.#services.runtime.link.connected)
+      await settledWithin(keepWanted(this.#services).catch(this.#notCopied), LAST_LOOK_MS);
+  }
+
+  #lookLater(): void {
+    const periodMs = Math.min(LOOK_MS, (this.#services.store.resultsMs || Infinity) / 4);
+    const look = async (): Promise<void> => {
+      await keepWantedInTurn(this.#services, periodMs).catch(this.#notCopied);
+      if (!this.#services.closed) this.#lookLater();
+    };
+    this.#looking = setTimeout(() => void look(), periodMs).unref();
+  }
+
+  readonly #notCopied = (err: unknown): void =>
+    logBackgroundFailure(this.#services.runtime.log, { err }, "results of children are not copied");
 
   #later(): void {
     const waitMs = this.#services.store.objects.leaseMs * (0.5 + Math.random() / 2);
@@ -87,29 +118,24 @@ async function isGone(services: TaskServices, blob: StoredObject): Promise<boole
 }
 
 /** Reads a record without stale answers. A marker write would count as a dead letter, so that stream's leader must prove its majority. */
-async function certainly({ js, store, runtime }: TaskServices, [stream, subject]: Place) {
+async function certainly({ js, store, runtime }: TaskServices, [stream, subject]: RecordPlace) {
   if (stream !== store.dead) return store.certainly(stream, subject);
   if (runtime.link.clustered) await new HistoryEvidence(js, stream).assertMajority();
   return js.last(stream, subject);
 }
 
 /** Returns the streams and subjects that may hold a blob's record. Empty for a kind of blob that only a later release knows. */
-function placesOf(
-  { runtime: { subjects }, store }: TaskServices,
-  id: string,
-  kind: string,
-  name: string,
-): Place[] {
-  const letter = subjects.dead("*", "*", id);
+function placesOf(services: TaskServices, id: string, kind: string, name: string): RecordPlace[] {
+  const { store } = services;
+  const { subjects } = services.runtime;
   switch (kind) {
     case "input":
-      return [
-        [store.tasks, subjects.task("*", "*", "*", "*", id)],
-        [store.dead, letter],
-        [store.dead, `${letter}.*`],
-      ];
+      return placesOfTask(services, id);
     case "result":
-      return [[store.results, subjects.done(id)]];
+      return [
+        [store.results, subjects.done(id)],
+        [store.tasks, copySubject(subjects.root, id)],
+      ];
     case "effect":
       return [[store.effects, subjects.effect(id, name)]];
     default:

@@ -13,6 +13,7 @@ import {
   type Envelope,
   type NewEffect,
   type RecordOrigin,
+  type RecordPlace,
 } from "@plexus/core";
 import { ifReadable, ignoring } from "../../base/expected-errors.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
@@ -26,6 +27,7 @@ import { isReference } from "../../data/blobs/reference.ts";
 import { effectOwner } from "../tasks/large-values.ts";
 import { NOTE } from "../tasks/negative-ack.ts";
 import type { TaskServices } from "../tasks/services.ts";
+import { placesOfTask } from "../tasks/wanted-results.ts";
 import { REPLACE, asFirstWritten, inWrittenOrder } from "../values/moved-effects.ts";
 import type { TaskRoom } from "./task-room.ts";
 import type { TaskOwnership } from "../ownership/task-ownership.ts";
@@ -141,6 +143,10 @@ export class EffectRecords {
 
   async write(name: string, value: unknown): Promise<void> {
     await this.#store(name, this.#encode(name, encodePayload(value)));
+  }
+
+  async home(): Promise<RecordPlace[]> {
+    return placesOfTask(this.#services, this.#task.id);
   }
 
   warn(text: string): void {
@@ -294,7 +300,9 @@ export class EffectRecords {
     const { current, retries, dropped } = splitRecords(records);
     if (retries.length === 0) return current;
     this.#reruns ??= new Reruns(current, retries);
-    return current.filter((one) => !(dropped.has(one) && failureIn(this.#services, one)));
+    const isDropped = (one: EffectRecord) => dropped.has(one) && failureIn(this.#services, one);
+    const failures = await Array.fromAsync(current, isDropped);
+    return current.filter((_, i) => !failures[i]);
   }
 
   #isLeftOver(record: StoredMessage): boolean {

@@ -170,6 +170,7 @@ export class Tasks {
         ignoreHalts();
         await worker.drain();
         this.#workers.delete(worker);
+        await this.#sweeper?.beforeLeaving();
       },
     };
   }

@@ -227,7 +227,7 @@ export class Scope implements Handler, Omit<TaskContext, "emit"> {
   /** Keeps the results that the handler awaits, while it runs and if its work has records. */
   awaited(): AwaitedResults | undefined {
     const records = this.hasOutcome ? undefined : this.resultRecords;
-    return records && (this.awaitedResults ??= new AwaitedResults(records, this.id));
+    return records && (this.awaitedResults ??= new AwaitedResults(records));
   }
 
   /** True while the handler's work may run again, and so has to know what it has sent. */
