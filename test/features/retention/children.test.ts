@@ -1,6 +1,7 @@
 import { jetstreamManager } from "@nats-io/jetstream";
 import { MeshError, agent, role, sleep, topic } from "@plexus/core";
-import type { Mesh } from "@plexus/mesh";
+import { connect, type Mesh } from "@plexus/mesh";
+import { startBroker } from "@plexus/testing";
 import { Command, END, START, StateGraph, hostGraph, remoteGraph } from "@plexus/workflow";
 import { expect, test } from "vitest";
 import { z } from "zod";
@@ -91,6 +92,23 @@ test("work without a host keeps the results of its children until it has ended",
   expect(seen).toEqual(["fired jug", "fired lid of jug"]);
   expect(fired).toHaveLength(2);
   await expect.poll(() => pruneResults(mesh).then(copies), SOON).toEqual([]);
+});
+
+test("a prune frees room also if the store is too full for a copy", async () => {
+  const login = { user: "a", password: "p" };
+  const account = { users: [login], jetstream: { max_mem: 1e9, max_file: 1e6 } };
+  await using broker = await startBroker({ config: { accounts: { A: account } } });
+  await using mesh = await connect({ servers: broker.url, ...login, http: false, log: silent });
+  await openStudio(mesh, { isMended: false });
+  await mesh.submit(Studio, "make", "jug");
+  await expect.poll(() => letters(mesh), SOON).toHaveLength(1);
+  await fire(mesh, 2);
+  const { connection } = sessionOf(mesh).requireOpen().link;
+  await (await jetstreamManager(connection)).streams.add({ name: "filler" });
+  const isFull = async (bytes: number) =>
+    "error" in (await connection.request("filler", new Uint8Array(bytes))).json<object>();
+  for (const bytes of [50_000, 1_000, 10]) while (!(await isFull(bytes)));
+  await pruneResults(mesh);
 });
 
 test("children whose results nobody has copied run again only if an operator asks", async () => {

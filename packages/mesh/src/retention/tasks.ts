@@ -1,3 +1,4 @@
+import { ignoring } from "../base/expected-errors.ts";
 import { EffectSweep } from "../durable/values/effect-sweep.ts";
 import { keepWanted, keepWantedInTurn } from "../durable/values/result-keeper.ts";
 import type { Session } from "../session.ts";
@@ -40,7 +41,9 @@ export async function limitAge(
   const queue = (await pass.ask(() => allQueues(pass))).find(
     ({ store }) => store.results === stream,
   );
-  if (queue && !pass.dryRun) await pass.ask(() => keepWanted(queue, ageMs));
+  // A full store has no room for a copy until this prune has freed some.
+  if (queue && !pass.dryRun)
+    await pass.ask(() => keepWanted(queue, ageMs)).catch(ignoring("LIMIT_EXCEEDED"));
   if (ageMsOf(info) === ageMs && whoseAge(info) === "prune") return;
   const lastOld = await pass.lastOld(stream, aged);
   const old = Math.max(0, Math.min(lastOld - aged.first + 1, info.state.messages));
