@@ -1,7 +1,7 @@
 import {
   canceledError,
+  currentWork,
   onAbort,
-  noteProgress,
   raceSignal,
   waitingFor,
   type ConversationEntry,
@@ -137,7 +137,7 @@ export class Effects implements TurnEffects {
     this.#resumable++;
     this.#endWaits();
     try {
-      return await waitingFor(wait());
+      return await waitingFor(currentWork(), wait());
     } finally {
       this.#resumable--;
     }
@@ -207,7 +207,7 @@ export class Effects implements TurnEffects {
       else if (this.#holdsCalls) this.notePause();
       await log.stored();
       this.#hasRecorded = true;
-      noteProgress();
+      currentWork().noteProgress();
       this.stopIfDue();
       return recorded;
     } catch (error) {

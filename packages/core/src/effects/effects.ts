@@ -2,14 +2,22 @@ import type { z } from "zod";
 import { currentWork } from "../base/ambient/work.ts";
 import type { MeshError } from "../base/errors.ts";
 import { allowUnhandled, paced } from "./abandoned-branches.ts";
-import { readCall, readKey, repeatedKey } from "./effect-key.ts";
-import type { EffectCall, EffectKey, EffectOptions, ReadKey } from "./effect-key.ts";
+import {
+  readCall,
+  readKey,
+  repeatedKey,
+  type EffectCall,
+  type EffectKey,
+  type EffectOptions,
+  type ReadKey,
+} from "./effect-key.ts";
 import { readRecord } from "./effect-schema.ts";
 import type { EnclosingEffect } from "./enclosing-effect.ts";
 import { KeyedEffects, type EffectValues } from "./keyed-effects.ts";
 import { KeyedRecords, type OtherRecords, type Slot } from "./keyed-records.ts";
 import type { EffectRecord, NewEffect } from "./record.ts";
 import { UsedKeys, type KeyUse } from "./used-keys.ts";
+import { asRecorded } from "../wire/recorded.ts";
 
 /** The records of one piece of work, as one of its executions sees them. */
 export interface EffectStore extends EffectValues, OtherRecords {
@@ -63,7 +71,8 @@ export class Effects {
     carryOut: CarryOut,
     options?: EffectOptions,
   ): Promise<T> {
-    const [parent, outer] = [this.enclosing(), currentWork().effect];
+    const outer = currentWork().effect;
+    const parent = outer?.owner === this ? outer : undefined;
     try {
       const call = readCall(key, options, parent);
       const loaded = this.#keyed ?? this.#load();
@@ -134,15 +143,24 @@ export class Effects {
 
   /** Carries out a new effect, so that the calls of its function know which effect encloses them. */
   #inside(running: EnclosingEffect, effect: NewEffect, carryOut: CarryOut): Promise<unknown> {
+    const work = currentWork();
     const run = async (key: string): Promise<unknown> => {
       this.#assertSound();
       running.key = key;
       const result = await effect.run(key);
       if (running.suspension) throw running.suspension;
+      work.noteProgress();
       return result;
     };
-    return currentWork()
-      .with({ effect: running })
-      .run(carryOut, { ...effect, run });
+    return work.with({ effect: running }).run(carryOut, { ...effect, run });
   }
+}
+
+/** Creates the effects of one execution of work that has records. */
+export function recordedEffects(store: Required<Pick<EffectStore, "earlier" | "write">>): Effects {
+  return new Effects({
+    earlier: () => store.earlier(),
+    write: (name, value) => store.write(name, value),
+    copy: asRecorded,
+  });
 }

@@ -2,13 +2,13 @@ import {
   MeshError,
   canceledError,
   giveTurn,
-  lastProgress,
   outageOf,
   sleep,
   turnKeepers,
   withFacts,
   type ServiceTurn,
   type TurnKeeper,
+  type Work,
 } from "@plexus/core";
 import { isBrokerTransient } from "../base/call-time.ts";
 import { newMember } from "../base/fleet.ts";
@@ -110,20 +110,20 @@ export class SharedService implements Service, TurnKeeper {
   }
 
   /** Gives the work that fails with this error a turn, if a pause or the breaker lasts long. */
-  postpone<Thrown>(error: Thrown, lane = checkingLane()): Thrown {
+  postpone<Thrown>(error: Thrown, lane: string | undefined): Thrown {
     const soonestMs = Math.max(this.gate.pausedMs, this.breaker.untilTrialMs);
     if (lane !== undefined) checkDuringPause(error, { service: this.name, lane }, soonestMs);
     return error;
   }
 
   /** Notes what the function has returned, which may be a response that refuses the request. */
-  answered(result: unknown): void {
-    if (result instanceof Response && !result.ok) this.heed(result);
+  answered(result: unknown, work: Work): void {
+    if (result instanceof Response && !result.ok) this.heed(result, work);
     else this.gate.answered();
   }
 
   /** Pauses all processes if an error or a response asks for that. True for a rate limit. */
-  heed(outcome: unknown): boolean {
+  heed(outcome: unknown, work: Work): boolean {
     const outage = outageOf(outcome);
     // Another agent has met this outage, at a service of its own.
     if (outage === undefined || outage.received) return false;
@@ -133,7 +133,7 @@ export class SharedService implements Service, TurnKeeper {
       if (this.gate.pausedMs === 0)
         this.#log.info({ service: this.id, reason: outage.text }, `${this.id} asks for a pause`);
       this.#health.coolDown(this, this.gate.pauseAfter(outage.afterMs));
-      this.postpone(outcome);
+      this.postpone(outcome, checkingLane(work));
     }
     return isLimit;
   }
@@ -197,11 +197,11 @@ export class SharedService implements Service, TurnKeeper {
   async #wait(caller: Caller, earlier?: Calls): Promise<void> {
     const { signal } = caller;
     for (let claim = caller.claim(earlier !== undefined); ; claim = caller.claim(true)) {
-      if (this.#limit.limit === undefined) return this.#passGate(claim, signal);
+      if (this.#limit.limit === undefined) return this.#passGate(caller, claim);
       // Another postponement would repeat a call that no effect has recorded, and so never end.
       const mustStay =
         caller.isReturning &&
-        (earlier?.sentAt ?? 0) > (lastProgress() ?? 0) &&
+        (earlier?.sentAt ?? 0) > (caller.work.attempt?.workEnd.progressedAt ?? 0) &&
         this.gate.pausedMs < PATIENCE_MS.stays;
       const booking = await this.#limit.ask(
         mustStay ? { ...claim, returns: false } : claim,
@@ -215,13 +215,13 @@ export class SharedService implements Service, TurnKeeper {
         // Ask again before the postponed work that is due at that place.
         const aheadMs = Math.max(waitMs - PATIENCE_MS.postponed, FIRST_CHECK_MS);
         await sleep(Math.min(aheadMs, CHECK_MS.most), signal);
-      } else throw this.#refuseUntil(booking.atMs, checkingLane(), claim.turnMs);
+      } else throw this.#refuseUntil(booking.atMs, checkingLane(caller.work), claim.turnMs);
     }
   }
 
-  async #passGate({ patienceMs }: Claim, signal: AbortSignal): Promise<void> {
-    if (!(await this.gate.pass(performance.now() + patienceMs, signal)))
-      throw this.#refuseForPause(checkingLane());
+  async #passGate(caller: Caller, { patienceMs }: Claim): Promise<void> {
+    if (!(await this.gate.pass(performance.now() + patienceMs, caller.signal)))
+      throw this.#refuseForPause(checkingLane(caller.work));
   }
 
   #refuseForPause(lane: string | undefined): MeshError {

@@ -2,7 +2,6 @@ import {
   MAX_TIMER_MS,
   MeshError,
   canceledError,
-  currentWork,
   onAbort,
   raceSignal,
   toMs,
@@ -11,7 +10,7 @@ import {
 } from "@plexus/core";
 import { nowMs } from "../base/clock.ts";
 import type { Quorum } from "../transport/jetstream/quorum.ts";
-import { scopeOf, type Scope } from "./handler-context.ts";
+import { scopeOf } from "./handler-context.ts";
 
 /** The timeout and abort signal of an operation. */
 export interface DeadlineOptions {
@@ -48,22 +47,25 @@ export class Deadline implements Disposable {
   #timer: NodeJS.Timeout | undefined;
 
   /**
-   * @param isRepeatable false if a write would count twice when its work runs again. Stored work
-   *   then outlasts an outage beyond the default timeout, to learn the outcome of that write.
+   * @param unrepeatableIn the work of a write that would count twice if that work ran again. Stored
+   *   work then outlasts an outage beyond the default timeout, to learn the outcome of that write.
    */
   constructor(
     what: string,
     { timeout, signal }: DeadlineOptions,
     quorum: Quorum,
-    isRepeatable = true,
+    unrepeatableIn?: Work,
   ) {
     const ms = timeout === undefined ? DEFAULT_MS : Math.min(toMs(timeout), MAX_TIMER_MS);
     this.#what = what;
     this.#quorum = quorum;
-    this.#isRepeatable = isRepeatable;
+    this.#isRepeatable = unrepeatableIn === undefined;
     this.#isStated = timeout !== undefined;
     this.untilMs = nowMs() + ms;
-    this.#start(ms, isRepeatable || timeout !== undefined ? undefined : storedWork(currentWork()));
+    this.#start(
+      ms,
+      unrepeatableIn && timeout === undefined ? storedWork(unrepeatableIn) : undefined,
+    );
     this.#ignoreCaller = onAbort(signal, () => {
       const text = `${what}: the caller gave up.`;
       this.#ended.abort(canceledError(text, { cause: signal?.reason }));
@@ -111,17 +113,5 @@ export class Deadline implements Disposable {
     clearTimeout(this.#timer);
     this.#watch?.[Symbol.dispose]();
     this.#ignoreCaller();
-  }
-}
-
-/** Ends with the result of a handler, or with the reason once its scope is canceled. */
-export async function orCanceled(scope: Scope, result: PromiseLike<unknown>): Promise<unknown> {
-  const { promise: canceled, reject } = Promise.withResolvers<never>();
-  if (scope.canceled) reject(scope.canceled);
-  const stop = scope.onCancel(reject);
-  try {
-    return await Promise.race([result, canceled]);
-  } finally {
-    stop();
   }
 }

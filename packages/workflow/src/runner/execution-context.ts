@@ -1,18 +1,17 @@
 import {
-  noteProgress,
   afterMicrotasks,
   Effects,
-  currentWork,
-  type MeshError,
   paced,
   parked,
   toMeshError,
+  type MeshError,
   type Duration,
   type EffectKey,
   type RecordOrigin,
   type NewEffect,
   type EffectOptions,
   type WorkEnd,
+  type Work,
 } from "@plexus/core";
 import type { z } from "zod";
 import type { NodeContext, NodeLog, QuestionOptions, WaitOptions } from "../model/context.ts";
@@ -54,7 +53,6 @@ export interface ExecutionServices {
   stored(): Promise<void> | undefined;
   /** Records the result of an effect. Resolves to the recorded value once it is stored. */
   note(record: Noted): Promise<unknown>;
-  readonly noteLate?: ((record: Noted) => Promise<void>) | undefined;
   /** Passes the result of an effect that this process could not record to the thread's new owner. */
   offer(key: string, value: unknown): void;
   /** Called after one effect and before the next. Aborts the attempt if the run is being handed over to another process. */
@@ -92,11 +90,12 @@ export class ExecutionContext implements NodeContext {
   #hasRecorded = false;
   #kept: NodeRecords | undefined;
   #hasReturned = false;
-  readonly #outerEffect = currentWork().effect;
+  readonly #outerEffect: Work["effect"];
   /** The conditions of `until` that are running. Each poll has to send anew. */
   polls = 0;
 
-  constructor(node: string, id: string, task: Task, around: ExecutionServices) {
+  constructor(node: string, id: string, task: Task, around: ExecutionServices, work: Work) {
+    this.#outerEffect = work.effect;
     this.node = node;
     this.workEnd = around.workEnd;
     this.#id = id;
@@ -229,7 +228,6 @@ export class ExecutionContext implements NodeContext {
       this.#begun++;
       try {
         const value = await this.#run(effect.id, key, () => effect.run(key));
-        noteProgress();
         return await this.#record(key, { name: effect.id, value, origin: effect.finished!() });
       } finally {
         this.#begun--;
@@ -270,8 +268,6 @@ export class ExecutionContext implements NodeContext {
     if (this.#left || this.#hasReturned) return undefined;
     return (this.#kept ??= new NodeRecords({
       task: this.#task,
-      execution: this.execution,
-      noteLate: this.#around.noteLate,
       around: this.#outerEffect,
       stop: (error) => this.#answers.effects.stop(error),
       hasLeft: () => this.#left,

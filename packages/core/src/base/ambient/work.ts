@@ -13,6 +13,8 @@ export const DEFAULT_TENANT = "default";
 const store = new AsyncLocalStorage<Work>();
 const NO_TIMEOUTS: readonly WorkTimeout[] = [];
 
+type Derived = "tenant" | "lineage" | "onWait" | "isInOutage" | "noteProgress" | "with" | "run";
+
 /**
  * The record of the running work. A handler starts from a new one, so it inherits only what its
  * message carries. A node, a turn, a job or a part of a handler derives one with {@link with}.
@@ -47,7 +49,7 @@ export class Work {
 
   constructor(handler?: Handler) {
     this.handler = this.request = handler;
-    this.attempt = handler?.work;
+    this.attempt = handler?.runningAttempt;
     this.repeat = handler?.repeat;
     if (this.attempt?.permit?.work.deaths) this.permit = this.attempt.permit;
   }
@@ -62,12 +64,23 @@ export class Work {
     return this.request?.lineage ?? 0;
   }
 
-  /** What happens if the work must wait. A node's answer changes when its run's caller leaves. */
+  /** The work's policy for waits. That of a node changes when its run's caller leaves. */
   get onWait(): OnWait {
     return (this.step ?? this.request)?.onWait ?? ON_WAIT.request;
   }
 
-  with(changes: Partial<Omit<Work, "tenant" | "lineage" | "onWait" | "with" | "run">>): Work {
+  /** True if the work has met a stated outage, which no later failure has ended. */
+  get isInOutage(): boolean {
+    return this.attempt?.last?.strays !== undefined;
+  }
+
+  /** Notes that the work has recorded an effect or got an answer, which ends its wait. */
+  noteProgress(at = Date.now()): void {
+    const { last, workEnd } = this.attempt ?? {};
+    if (last && workEnd) workEnd.progressedAt = Math.max(workEnd.progressedAt ?? at, at);
+  }
+
+  with(changes: Partial<Omit<Work, Derived>>): Work {
     return Object.assign(new Work(), this, changes);
   }
 
@@ -93,8 +106,8 @@ export function forTenant<T>(tenant: string | undefined, code: () => T): T {
 }
 
 /** Awaits the outcome of a task or a run. The handler of a task gives up its slot meanwhile. */
-export function waitingFor<T>(outcome: Promise<T>, task?: string): Promise<T> {
-  const { handler, permit } = currentWork();
+export function waitingFor<T>(work: Work, outcome: Promise<T>, task?: string): Promise<T> {
+  const { handler, permit } = work;
   const waited = handler?.waiting(outcome, task) ?? outcome;
   permit?.idleUntil(waited);
   return waited;

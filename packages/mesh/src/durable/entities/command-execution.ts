@@ -27,15 +27,15 @@ import {
   type EntityContext,
 } from "../../runtime/attempts/command-scope.ts";
 
-import type { Outcome } from "../../data/partitions/record.ts";
+import type { CommandRecord, Outcome } from "../../data/partitions/record.ts";
 import { isMoved, moved } from "../../data/partitions/partition-log.ts";
 import type { Execution } from "../../data/partitions/in-flight.ts";
 import { isUnknownField, parseInput } from "../../base/dropped-fields.ts";
 import { newId } from "../../runtime/runtime.ts";
-import { orCanceled } from "../../runtime/deadline.ts";
 import { sendersId, type CommandLetters } from "./command-letters.ts";
 import type { OpenCommand } from "./postponed-commands.ts";
-import { runHandler } from "../../runtime/attempts/run-handler.ts";
+import type { StatedCommands } from "./stated-commands.ts";
+import { runHandler, orCanceled } from "../../runtime/attempts/run-handler.ts";
 import { Postponed, StoredAttempts, type Admission } from "./stored-attempts.ts";
 
 /** A handler with its types erased. */
@@ -45,6 +45,7 @@ export type CommandHandler = (input: unknown, context: EntityContext) => unknown
 export interface ExecutionContext extends KeyContext {
   readonly handlers: ReadonlyMap<string, CommandHandler>;
   readonly letters: CommandLetters;
+  readonly stated: StatedCommands;
   /** The long-running commands, which continue here even if the partition moves. */
   readonly slow: Map<Execution, SlowCommand>;
   /** Set while the broker refuses to store the record of a durable command that has run. */
@@ -67,8 +68,10 @@ export async function executeOnce(
   admission?: Admission,
 ): Promise<Outcome> {
   const { command } = arrived;
-  if (active.remembers(command.id)) {
-    const known = await active.recorded(command.id);
+  let known: CommandRecord | undefined;
+  if (active.remembers(command.id)) known = await active.recorded(command.id);
+  else if (command.isStated || !command.input) known = await context.stated.find(active, command);
+  if (known) {
     if (isSameInput(known.print, command.print)) return known.outcome;
     const text = `Key ${quote(active.key)} of ${context.entity} has executed a command ${quote(command.id)} with another input. Give this input another id.`;
     const details = { id: command.id, key: active.key };
@@ -77,6 +80,11 @@ export async function executeOnce(
   if (command.input === undefined) {
     const text = `No command ${command.id} of ${context.entity} ${active.key} is remembered.`;
     return { error: new MeshError("NO_TASK", text).toJSON() };
+  }
+  if (command.isStated) {
+    // The lease may have lapsed, or a handover begun, while the id was being announced.
+    await context.confirmed();
+    context.stopping.throwIfAborted();
   }
   const inherited = active.takeHandoverOutcome(command.id, arrived.envelope.id);
   if (inherited && "record" in inherited) return answerOf(inherited);
@@ -155,7 +163,7 @@ class CommandRun {
         personalKey,
       });
     }
-    scope.work = work;
+    scope.runningAttempt = work;
     scope.renewable(renewal);
     const slow = (): void => {
       if (context.slow.has(execution)) return;

@@ -13,7 +13,6 @@ import type {
   TaskInput,
   TaskRules,
 } from "./task-protocol.ts";
-import { TaskStates, type TaskState, type Tracked } from "./task-states.ts";
 
 const OVERDUE_MS = 10_000;
 
@@ -33,6 +32,8 @@ export interface Step {
  * nothing can follow it. A failure may have been retried since, so it only leads to a read.
  */
 export class TaskMachine {
+  /** False until the first sweep has ended. The retries that it finds go before waiting events. */
+  mayStart = false;
   readonly #position: Position;
   readonly #rules: TaskRules;
   readonly #tasks = new TaskStates();
@@ -48,11 +49,6 @@ export class TaskMachine {
     this.#position = position;
     this.#rules = rules;
     for (const [entry, { task }] of position.keys) if (task) this.track(entry, task);
-  }
-
-  /** False until the first sweep has ended. The retries that it finds go before waiting events. */
-  get mayStart(): boolean {
-    return this.#sweeps.hasSwept;
   }
 
   /** The number of tasks that wait for a person or an operator. */
@@ -160,6 +156,7 @@ export class TaskMachine {
 
   #swept(findings: readonly Finding[], version: number, isWhole: boolean): void {
     this.#sweeps.end(this.#now);
+    this.mayStart = true;
     this.#succeeded.clear();
     for (const finding of findings) {
       const { id, leftover } = finding;
@@ -291,4 +288,46 @@ type Entry = Pick<Tracked, "entry">;
 function storedState(task: OpenTask): TaskState {
   if (!hasTurn(task)) return "waiting";
   return task.successor === undefined ? "running" : "held";
+}
+
+/**
+ * - `waiting`: a retried dead letter whose key is busy.
+ * - `running`: it has its key's turn, and is queued or at a host.
+ * - `postponed`: it waits at the broker for a later attempt.
+ * - `asking`: it waits for a person.
+ * - `held`: it is a dead letter, and its key waits for an operator.
+ */
+type TaskState = "waiting" | "running" | "postponed" | "asking" | "held";
+
+/** The machine's record of a task that the position lists. */
+interface Tracked {
+  readonly state: TaskState;
+  /** The task's entry in the position. */
+  readonly entry: number;
+  /** The machine's version when it last decided on the task. An earlier read is out of date. */
+  readonly version: number;
+  /** When a sweep is to look for a result even though the task is queued. */
+  readonly overdueAt: number;
+}
+
+/** The open tasks of a listener by their ids, with the number in each state. */
+class TaskStates {
+  readonly counts = { waiting: 0, running: 0, postponed: 0, asking: 0, held: 0 };
+  readonly #tasks = new Map<string, Tracked>();
+
+  get all(): ReadonlyMap<string, Tracked> {
+    return this.#tasks;
+  }
+
+  set(id: string, task: Tracked): void {
+    const before = this.#tasks.get(id);
+    if (before) this.counts[before.state]--;
+    this.counts[task.state]++;
+    this.#tasks.set(id, task);
+  }
+
+  delete(id: string): void {
+    this.counts[this.#tasks.get(id)!.state]--;
+    this.#tasks.delete(id);
+  }
 }

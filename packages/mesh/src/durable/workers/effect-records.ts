@@ -1,5 +1,4 @@
 import {
-  noteProgress,
   MeshError,
   decodeRecorded,
   encodeEffectResult,
@@ -14,6 +13,7 @@ import {
   type Envelope,
   type NewEffect,
   type RecordOrigin,
+  type RecordPlace,
 } from "@plexus/core";
 import { ifReadable, ignoring } from "../../base/expected-errors.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
@@ -27,6 +27,7 @@ import { isReference } from "../../data/blobs/reference.ts";
 import { effectOwner } from "../tasks/large-values.ts";
 import { NOTE } from "../tasks/negative-ack.ts";
 import type { TaskServices } from "../tasks/services.ts";
+import { placesOfTask } from "../tasks/wanted-results.ts";
 import { REPLACE, asFirstWritten, inWrittenOrder } from "../values/moved-effects.ts";
 import type { TaskRoom } from "./task-room.ts";
 import type { TaskOwnership } from "../ownership/task-ownership.ts";
@@ -144,6 +145,10 @@ export class EffectRecords {
     await this.#store(name, this.#encode(name, encodePayload(value)));
   }
 
+  async home(): Promise<RecordPlace[]> {
+    return placesOfTask(this.#services, this.#task.id);
+  }
+
   warn(text: string): void {
     this.#services.runtime.log.warn({ task: this.#task.id }, text);
   }
@@ -193,7 +198,6 @@ export class EffectRecords {
     const value = await effect.run(`${this.#task.id}:${id}${this.#suffix}`);
     // Fail now if the result cannot be recorded. Otherwise the effect would silently run again later.
     const origin = effect.finished?.();
-    if (effect.finished) noteProgress(); // only the effects of users have it
     const encoded = encodeEffectResult(origin?.name ?? id, value, encodePayload);
     if (encoded.length > this.#services.runtime.link.maxPayload)
       return this.#storeLarge(effect, encoded, origin);
@@ -296,7 +300,9 @@ export class EffectRecords {
     const { current, retries, dropped } = splitRecords(records);
     if (retries.length === 0) return current;
     this.#reruns ??= new Reruns(current, retries);
-    return current.filter((one) => !(dropped.has(one) && failureIn(this.#services, one)));
+    const isDropped = (one: EffectRecord) => dropped.has(one) && failureIn(this.#services, one);
+    const failures = await Array.fromAsync(current, isDropped);
+    return current.filter((_, i) => !failures[i]);
   }
 
   #isLeftOver(record: StoredMessage): boolean {

@@ -241,7 +241,7 @@ export class TaskRun implements AskingRun, AttemptedWork, Execution, GatedRun, H
     const handle = (input: unknown, part?: GroupPart): Promise<WorkOutcome> => {
       attempt = new Attempt(owner, this, this.served, envelope, part);
       this.scope = attempt.scope;
-      this.scope.work = running;
+      this.scope.runningAttempt = running;
       if (this.canceled) this.scope.cancel(this.canceled);
       return attempt.run(input);
     };
@@ -362,5 +362,29 @@ export class TaskRun implements AskingRun, AttemptedWork, Execution, GatedRun, H
       ...resultFields(task, this.instance, outcome, this.attempt),
       kind,
     });
+  }
+}
+
+const ANNOUNCE_MS = 10;
+
+/** Sends the `started` notification of the tasks that run for longer than a moment. */
+export class StartAnnouncer {
+  readonly #unannounced: TaskRun[] = [];
+  #timer: NodeJS.Timeout | undefined;
+
+  add(task: TaskRun): void {
+    this.#unannounced.push(task);
+    this.#timer ??= setTimeout(() => {
+      this.#timer = undefined;
+      const before = nowMs() - ANNOUNCE_MS;
+      for (const run of this.#unannounced.splice(0)) {
+        if (run.released) continue;
+        if (run.startedMs > before || !run.announce()) this.add(run);
+      }
+    }, ANNOUNCE_MS);
+  }
+
+  close(): void {
+    clearTimeout(this.#timer);
   }
 }

@@ -89,7 +89,7 @@ export class Scope implements Handler, Omit<TaskContext, "emit" | "sleep"> {
   /** A listener logs what it sends through this, and a replay answers from that log. */
   logged?<T>(send: Send, start: () => Promise<T>): Promise<T>;
   /** Set in the handler of a task, a stored event or a stored command. */
-  declare work?: RunningAttempt | undefined;
+  declare runningAttempt?: RunningAttempt | undefined;
   /** Set in a task with a `timeout`. Pauses it until the result is disposed. */
   declare pauseTimeout?: () => Disposable;
   /** Set if the handler records its effects although it executes no task. */
@@ -228,7 +228,7 @@ export class Scope implements Handler, Omit<TaskContext, "emit" | "sleep"> {
   /** Keeps the results that the handler awaits, while it runs and if its work has records. */
   awaited(): AwaitedResults | undefined {
     const records = this.hasOutcome ? undefined : this.resultRecords;
-    return records && (this.awaitedResults ??= new AwaitedResults(records, this.id));
+    return records && (this.awaitedResults ??= new AwaitedResults(records));
   }
 
   /** True while the handler's work may run again, and so has to know what it has sent. */
