@@ -1,9 +1,11 @@
-import { agent } from "@plexus/core";
+import { agent, sleep } from "@plexus/core";
 import { END, START, StateGraph, graphTask, hostGraph } from "@plexus/workflow";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { testKey, useGateways } from "../../support/gateway.ts";
 import { jsonOf } from "../../support/http.ts";
+import { gate } from "../../support/mesh.ts";
+import { nextQuestion } from "./support.ts";
 
 const meshes = useGateways();
 const patient = { timeout: 20_000 };
@@ -33,7 +35,10 @@ async function openAirline() {
   await host.host(Airline, {
     upgrade: graphTask(host, upgrade),
     rebook: graphTask(host, rebook),
-    waive: (_, { id }) => host.questions.ask("SECRET: waive the fee?", { key: id }),
+    async waive(_, { id }) {
+      await sleep(300); // the caller already waits when the question opens
+      return (await host.questions.ask("SECRET: waive the fee?", { key: id })).answer;
+    },
   });
   const callers = { keys: [guest.entry, purser.entry] };
   const gateway = await meshes.gateway({ questions: true, callers });
@@ -64,33 +69,61 @@ test("a caller answers its own question, and not the next one of the node, which
   expect(await mesh.tasks.get(id).result()).toEqual({ lounge: true, free: false });
 });
 
-test("no protocol shows a caller a question for staff, or takes its answer", async () => {
-  const { post, submit, read, open } = await openAirline();
-  const headers = {
-    ...guest.headers,
-    "a2a-version": "1.0",
-    accept: "application/json, text/event-stream",
-  };
-  const send = async (path: string, body: object) => (await post(path, body, headers)).text();
-  const { id } = await submit("rebook", guest);
-  const message = { messageId: "1", taskId: id, role: "ROLE_USER", parts: [{ text: "true" }] };
-  const params = { name: "airline_rebook", arguments: {} };
-  const seen = [
-    JSON.stringify(await read(id, guest)),
-    await send("/a2a/airline/message:send", { message }),
-    await send("/mcp", { jsonrpc: "2.0", id: 1, method: "tools/call", params }),
-  ];
-  const waiver = await jsonOf(
-    post("/agents/airline/waive", {}, { ...guest.headers, prefer: "respond-async" }),
-  );
-  await expect.poll(open, patient).toHaveLength(3);
-  seen.push(JSON.stringify(await read(waiver.id, guest)));
-  expect(seen).toEqual(
-    [/from staff/, /asks you nothing/, /from staff/, /working/].map((text) =>
-      expect.stringMatching(text),
-    ),
-  );
-  expect(seen.join()).not.toContain("SECRET");
+test.for(["rebook", "waive"])(
+  "each protocol tells a caller that %s waits for staff, hides the question and takes no answer",
+  async (capability) => {
+    const { url, post, submit, read, open } = await openAirline();
+    const headers = {
+      ...guest.headers,
+      "a2a-version": "1.0",
+      accept: "application/json, text/event-stream",
+    };
+    const send = async (path: string, body: object) => (await post(path, body, headers)).text();
+    const { id, state } = await submit(capability, guest);
+    expect(state).toBe("input_required");
+    const message = { messageId: "1", taskId: id, role: "ROLE_USER", parts: [{ text: "true" }] };
+    const params = { name: `airline_${capability}`, arguments: {} };
+    const seen = [
+      JSON.stringify(await read(id, guest)),
+      await (await fetch(`${url}/a2a/airline/tasks/${id}`, { headers })).text(),
+      await send("/a2a/airline/message:send", { message }),
+      await send("/mcp", { jsonrpc: "2.0", id: 1, method: "tools/call", params }),
+    ];
+    expect(seen).toEqual(
+      [/from staff/, /TASK_STATE_INPUT_REQUIRED/, /asks you nothing/, /from staff/].map((text) =>
+        expect.stringMatching(text),
+      ),
+    );
+    expect(seen.join()).not.toContain("SECRET");
+    expect((await post(`/tasks/${id}/answer`, { answer: true }, guest.headers)).status).toBe(409);
+    await expect.poll(open, patient).toHaveLength(2);
+  },
+);
+
+test("a handler's task is input_required from its question to its answer", async () => {
+  const mesh = await meshes.join();
+  const [asking, ending] = [gate(), gate()];
+  const Desk = agent("desk", { capabilities: { waive: job } });
+  await mesh.host(Desk, {
+    async waive(_, { id }) {
+      await asking.opened;
+      await mesh.questions.ask("Waive the fee?", { key: id });
+      await ending.opened;
+    },
+  });
+  const caller = await meshes.join();
+  const task = await caller.submit(Desk, "waive", {});
+  const state = async () => (await task.status()).state;
+  await using events = task.events();
+  expect((await events.next()).value).toMatchObject({ type: "started" });
+  asking.open();
+  expect((await events.next()).value).toMatchObject({ type: "asked" });
+  expect(await state()).toBe("input_required");
+  expect(await caller.tasks.list({ state: "input_required" })).toMatchObject([{ id: task.id }]);
+  await mesh.questions.answer((await nextQuestion(mesh)).id, true);
+  await expect.poll(state, patient).toBe("working");
+  ending.open();
+  await task.result();
 });
 
 test("a caller that may answer in the inbox answers all questions of its own task", async () => {

@@ -129,7 +129,7 @@ describe("a question", () => {
     const { id, task } = await nextQuestion(mesh, { from: "porter" });
     await expect
       .poll(() => mesh.tasks.get(task!).status())
-      .toMatchObject({ state: "input_required" });
+      .toMatchObject({ state: "input_required", dueAt: expect.any(Number) });
     await writeAgain(mesh);
     expect(await textsOf(mesh, id)).toEqual(["No suite after all."]);
   });

@@ -1,6 +1,6 @@
 import { agent, role, topic } from "@plexus/core";
 import { tool } from "@plexus/llm";
-import type { Mesh } from "@plexus/mesh";
+import type { Mesh, TaskStatus } from "@plexus/mesh";
 import { expect, test, vi } from "vitest";
 import { z } from "zod";
 import { waitingLimit } from "../../../packages/mesh/src/durable/workers/waiting-tasks.ts";
@@ -24,6 +24,9 @@ const Notices = topic("notices", { schema: z.string() });
 const Buyer = agent("buyer", { capabilities: { order: { on: Orders } } });
 const Bank = agent("bank", { capabilities: { hold: { input: z.void(), output: z.void() } } });
 
+/** True if a task waits for its answer at the broker, and not on a host. */
+const isParked = ({ state, dueAt }: TaskStatus) =>
+  state === "input_required" && dueAt !== undefined;
 const taskOf = (mesh: Mesh, id: string | undefined) => mesh.tasks.get(id!).status();
 
 test("surplus handlers wait at the broker, and lose nothing there", async () => {
@@ -117,7 +120,7 @@ test("surplus handlers wait at the broker, and lose nothing there", async () => 
   for (const shop of leaving) await admin.publish(Orders, { shop }, { id: shop });
   await admin.publish(Orders, { shop: "plain", note: "follows" });
   const isAtBroker = async (shop: string) =>
-    tasks.has(shop) && (await taskOf(admin, tasks.get(shop))).state === "input_required";
+    tasks.has(shop) && isParked(await taskOf(admin, tasks.get(shop)));
   const atBroker = (shop: string) => vi.waitUntil(() => isAtBroker(shop), patiently);
   const step = (text: string) => vi.waitUntil(() => steps.includes(text), patiently);
   for (const shop of leaving) await atBroker(shop);
@@ -154,7 +157,7 @@ test("surplus handlers wait at the broker, and lose nothing there", async () => 
   const staying = ["caller", "herald", "timer"];
   for (const shop of staying) await admin.publish(Orders, { shop });
   const postponed = async () =>
-    (await admin.tasks.list({ agent: "buyer", state: "input_required" })).length;
+    (await admin.tasks.list({ agent: "buyer", state: "input_required" })).filter(isParked).length;
   await expect.poll(postponed, { ...patiently, interval: 500 }).toBe(1 + staying.length);
   for (const shop of staying) await answer(shop);
   for (const shop of staying) await step(`${shop} true in attempt 1`);
@@ -186,7 +189,7 @@ test("a task at the broker is due when the time of its budget is over", async ()
   const endsAt = Date.now() + 600_000;
   await vi.waitUntil(() => tasks.has("hurried"), patiently);
   const status = () => taskOf(mesh, tasks.get("hurried"));
-  await expect.poll(status, patiently).toMatchObject({ state: "input_required" });
+  await expect.poll(status, patiently).toSatisfy(isParked);
   expect(Math.abs((await status()).dueAt! - endsAt)).toBeLessThan(60_000);
 });
 
@@ -203,7 +206,7 @@ test("a task at the broker asks for a host, and a sweep finds it if a notificati
   await expect.poll(open, patiently).toHaveLength(HELD);
   await mesh.publish(Orders, { shop: "last" });
   const id = await vi.waitUntil(() => tasks.get("last"), patiently);
-  await expect.poll(() => taskOf(mesh, id), patiently).toMatchObject({ state: "input_required" });
+  await expect.poll(() => taskOf(mesh, id), patiently).toSatisfy(isParked);
   const [last, ...held] = await open();
   for (const question of held) await mesh.questions.answer(question.id, true);
   const lag = async () => (await mesh.topics.lag(Orders))[0];

@@ -1,6 +1,7 @@
 import { fromWireError } from "@plexus/core";
 import type { TaskEvent } from "@plexus/mesh";
 import type { Command } from "commander";
+import { PLEXUS } from "../terminal/command-name.ts";
 import { exitCodeOf } from "../terminal/exit-codes.ts";
 import { meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
 import { oneLine, paint, print, printJson, write } from "../terminal/output.ts";
@@ -89,6 +90,7 @@ function describe(event: TaskEvent): string {
   if (event.type === "started") return `started ${who}`;
   if (event.type === "reassigned")
     return `reassigned ${who}: the previous instance was lost or hangs`;
+  if (event.type === "asked") return `asks a person: see ${PLEXUS} inbox`;
   if (event.type === "progress") {
     return `${Math.round(event.fraction * 100)} % ${oneLine(event.note ?? "")}`.trimEnd();
   }

@@ -17,7 +17,7 @@ export interface TaskView extends Omit<TaskRecord, "owner"> {
   readonly error?: PublicError;
   /** The first open question for the caller, while a workflow's task is `input_required`. */
   readonly question?: Question;
-  /** All open questions for the caller. Empty if the workflow waits only for staff. */
+  /** All open questions for the caller. Empty if the task waits only for staff. */
   readonly questions?: readonly Question[];
 }
 
@@ -41,7 +41,9 @@ export async function viewOf(authorizer: Authorizer, record: TaskRecord): Promis
   }
   // After an answer, the task keeps its waiting state while its workflow runs.
   if (state === "input_required")
-    return open ? { ...known, state: "working" } : { ...known, state, note: FOR_STAFF };
+    return open
+      ? { ...known, state: "working" }
+      : { ...known, state, note: FOR_STAFF, questions: [] };
   return {
     ...known,
     state: status.asked ? "working" : state,
@@ -99,14 +101,15 @@ export async function* viewsOf(
     const event = step?.value;
     if (event) next = listen();
     waitMs = event?.type === "retried" ? SOON_MS : Math.min(LOOK_MS, waitMs * 4);
-    if (event?.type === "progress") {
+    const isAsking = view.state === "input_required";
+    if (event?.type === "progress" && !isAsking) {
       view = {
         ...known,
         state: "working",
         progress: event.fraction,
         ...(event.note !== undefined && { note: event.note }),
       };
-    } else if (event?.type === "started" && view.state !== "input_required") {
+    } else if (event?.type === "started" && !isAsking) {
       view = { ...view, state: "working" };
     } else view = await viewOf(authorizer, record);
     if (!isDeepStrictEqual(view, before)) yield view;

@@ -199,7 +199,7 @@ export class MeshTasks {
     return effectsOf(this.#session.tasks.services(agent), agent, validateTaskId(id));
   }
 
-  /** Executes a task in state `input_required` again now. Resolves with false if the task is in another state. */
+  /** Executes a task that waits at the broker as `input_required` again now. Resolves with false for any other. */
   async wake(id: string): Promise<boolean> {
     return this.#session.tasks.wake(id);
   }

@@ -7,6 +7,8 @@ export type TaskEvent =
   | { readonly type: "started"; readonly attempt: number; readonly instance: string }
   /** The previous instance died or stopped responding, so `instance` now executes the same attempt again. */
   | { readonly type: "reassigned"; readonly attempt: number; readonly instance: string }
+  /** The handler has begun to wait for a person's answer. */
+  | { readonly type: "asked"; readonly attempt: number; readonly instance: string }
   | {
       readonly type: "progress";
       readonly attempt: number;

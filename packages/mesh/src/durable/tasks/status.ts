@@ -128,7 +128,7 @@ export function queuedStatus(message: StoredMessage, run: RunReport | undefined)
 /** Builds the status fields of a running task from its host's report. */
 export function workedOn({ attempt, instance, fraction, note, waitsFor }: RunReport) {
   return {
-    state: "working" as const,
+    state: waitsFor?.code === "INPUT_REQUIRED" ? ("input_required" as const) : ("working" as const),
     attempt,
     instance,
     ...(fraction === undefined ? {} : { progress: fraction }),

@@ -13,7 +13,7 @@ import { ifReadable } from "../../base/expected-errors.ts";
 import type { LinkSubscription } from "../../transport/connection/link.ts";
 import { nowMs } from "../../base/clock.ts";
 import type { TaskListener } from "./events.ts";
-import { UNRECORDED, measuredDeadlineOf, readResult } from "./message.ts";
+import { ASKED, UNRECORDED, measuredDeadlineOf, readResult } from "./message.ts";
 import { EarlyResults } from "../../runtime/sends/early-results.ts";
 import { readEnvelope, submitterOf } from "../../runtime/stored-envelope.ts";
 import { unwrapResult } from "./large-result.ts";
@@ -217,7 +217,7 @@ export class TaskWatch {
   #handleNotification(envelope: Envelope): void {
     const { id, kind } = envelope;
     const watched = this.#watched.get(id);
-    if (kind === KINDS.control) {
+    if (kind === KINDS.control || (kind === KINDS.event && envelope.name === ASKED)) {
       for (const listener of watched?.listeners ?? []) listener.news(envelope);
       return;
     }

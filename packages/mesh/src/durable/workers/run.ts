@@ -27,6 +27,7 @@ import { handleGroup, type GroupPart } from "./group-parts.ts";
 import { passOnMisfit, passToUntried } from "../outcomes/misfit-record.ts";
 import { TaskOutcome } from "../outcomes/outcome.ts";
 import {
+  ASKED,
   UNRECORDED,
   dueSince,
   resultFields,
@@ -217,6 +218,10 @@ export class TaskRun implements AskingRun, AttemptedWork, Execution, GatedRun, H
     this.#progressSentMs = now;
     this.announce();
     this.notify("progress", { fraction, ...(note === undefined ? {} : { note }) });
+  }
+
+  asked(): void {
+    this.#send(KINDS.event, ASKED, { value: null });
   }
 
   get released(): boolean {

@@ -52,6 +52,8 @@ export interface Execution extends Required<Recording> {
   records: EffectRecords | undefined;
   addCancelLink(link: CancelLink): Promise<void>;
   progress(fraction: number, note: string | undefined): void;
+  /** Tells the submitter that the handler has begun to wait for a person. */
+  asked(): void;
 }
 
 /** Flags for the work of a handler or an effect that another execution would repeat. */
@@ -211,6 +213,7 @@ export class TaskScope extends EmittingScope {
   override waitingForPerson<T>(answer: Promise<T>): Promise<T> {
     // A graph that runs inside the handler may have no record of its steps.
     if (currentWork().step) this.hasUnsafeWork = true;
+    this.#execution.asked();
     return this.#execution.slot.waitingForPerson(answer);
   }
 
