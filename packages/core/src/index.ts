@@ -212,7 +212,7 @@ export {
 } from "./wire/lineage.ts";
 export { checkBudget } from "./contracts/budget.ts";
 export type { Budget } from "./contracts/budget.ts";
-export type { Account, Cascade, Heritage, Limits, Lineage, Loop } from "./wire/lineage.ts";
+export type { Account, Cascade, Heritage, Limits, Lineage, Loop, Payer } from "./wire/lineage.ts";
 export { subjectMatches } from "./wire/subject-matches.ts";
 export { RPC_QUEUE, createSubjects, isIsolated, sharedForm } from "./wire/subjects.ts";
 export type { Isolation, Subjects } from "./wire/subjects.ts";

@@ -6,7 +6,7 @@ import { explain, type Explanation } from "@plexus/gateway/why";
 import { openModels } from "@plexus/llm";
 import { connect, type ConnectOptions, type Mesh } from "@plexus/mesh";
 import { startBroker, startModelServer } from "@plexus/testing";
-import { END, START, StateGraph, hostGraph, remoteGraph } from "@plexus/workflow";
+import { END, START, StateGraph, graphTask, hostGraph, remoteGraph } from "@plexus/workflow";
 import { afterAll, expect, test } from "vitest";
 import { z } from "zod";
 import { plexus } from "../../support/cli.ts";
@@ -387,12 +387,126 @@ test("a request's cost has the model calls of turns and followers, until it expi
   await expect.poll(pruned).toMatchObject({ request: { modelCalls: 0 } });
 });
 
-test("a role without tasks records its cost through the listener's host", async () => {
-  const Scale = agent("scale", { capabilities: { weigh: { input: schema, output: z.string() } } });
+const job = { input: z.string(), output: z.unknown(), durable: true } as const;
+const Office = agent("office", { capabilities: { file: job, wrap: job } });
+const Scale = agent("scale", { capabilities: { weigh: { input: schema, output: z.string() } } });
+
+test.each([false, true])(
+  "a request that begins with a task has the cost of all that it causes (isolated: %s)",
+  async (isolated) => {
+    await using mesh = await join({ isolated });
+    await using model = await centModel(mesh);
+    const ask = async () => void (await model.ask());
+    const Till = entity("till", {
+      partitions: 1,
+      state: z.number(),
+      initial: () => 0,
+      events: {},
+      fold: {},
+      commands: { ring: { input: schema, output: z.void() } },
+    });
+    const graph = new StateGraph({ item: z.string() }, { name: "wrapping" })
+      .addNode("wrap", async () => ({ item: await model.ask() }))
+      .addEdge(START, "wrap")
+      .addEdge("wrap", END)
+      .compile();
+    await hostGraph(mesh, graph);
+    await serve(mesh, assistant("clerk", {}), { llm: model.models });
+    await mesh.host(Printer, { label: () => model.ask() });
+    await mesh.host(Till, { ring: ask });
+    await mesh.host(Courier, { ship: ask });
+    await mesh.host(Scale, {
+      async weigh(order) {
+        await (await mesh.submit(Printer, "label", "heavy")).result();
+        await mesh.get(Till, "t").ring(order);
+        await mesh.publish(Packed, order);
+        return model.ask();
+      },
+    });
+    const wrap = graphTask(mesh, graph);
+    await mesh.host(Office, {
+      wrap: (item, context) => wrap({ item }, context),
+      async file(item, { id }) {
+        await ask();
+        await mesh.get(Scale).weigh(lamp); // four model calls
+        await mesh.get(Till, "u").ring.send(lamp, { id });
+        await (await mesh.submit(Office, "wrap", item)).result();
+        model.prepare();
+        await conversation(mesh, "clerk", id, { user: "ann" }).send(item, { id }).result;
+      },
+    });
+    const ids: string[] = [];
+    for (const item of ["box", "bag"]) {
+      const task = await mesh.submit(Office, "file", item);
+      await task.result();
+      ids.push(task.id);
+    }
+    await expect.poll(() => model.server.count).toBe(16);
+    for (const id of ids)
+      await expect
+        .poll(async () => (await explain(mesh, id)).request)
+        .toMatchObject({ modelCalls: 8, costUsd: 0.08, isPartial: false });
+  },
+);
+
+test("a request's heading says when its cost is only a part", async () => {
+  await using mesh = await join();
+  await using model = await centModel(mesh);
+  const [paid, ending] = [gate(), gate()];
+  await mesh.host(Scale, { weigh: () => model.ask() });
+  await mesh.host(Office, {
+    async file(_, context) {
+      await context.effect("weigh", () => mesh.get(Scale).weigh(lamp));
+      paid.open();
+      await ending.opened;
+    },
+    wrap: () => model.ask().then(() => mesh.publish(Packed, lamp)),
+  });
+  const heading = async (id: string) => {
+    const { stdout } = await plexus(["why", id, "--server", broker.url, "--mesh", mesh.mesh]);
+    return /The whole request.* s, (.*)/.exec(stdout)?.[1];
+  };
+  const task = await mesh.submit(Office, "file", "box");
+  await paid.opened;
+  await expect.poll(() => heading(task.id)).toBe("at least $0.01");
+  ending.open();
+  await task.result();
+  expect(await heading(task.id)).toBe("$0.01");
+
+  await mesh.subscribe(Packed, () => {}, { name: "audit" });
+  const subscribed = await mesh.submit(Office, "wrap", "box");
+  await subscribed.result();
+  expect(await heading(subscribed.id)).toBe("at least $0.01");
+});
+
+test("a dead letter's request says that the cost of its old calls has expired", async () => {
+  await using mesh = await join();
+  await using model = await centModel(mesh);
+  await mesh.host(Scale, { weigh: () => model.ask() });
+  const file = () =>
+    mesh
+      .get(Scale)
+      .weigh(lamp)
+      .then(() => Promise.reject(new Error("Full.")));
+  const once = { ...job, durable: { retry: { attempts: 1 } } };
+  const Archive = agent("archive", { capabilities: { file: once } });
+  await mesh.host(Archive, { file });
+  const { id } = await mesh.submit(Archive, "file", "box");
+  await expect.poll(() => mesh.tasks.deadLetters.list()).toHaveLength(1);
+  const pruned = () => mesh.prune({ results: "1s" }).then(() => explain(mesh, id));
+  await expect.poll(pruned).toMatchObject({ request: { modelCalls: 0, isPartial: true } });
+});
+
+test("a role without tasks records its cost through the host of the listener or task", async () => {
   const roles = [
-    role("packing", { hosts: [Packer], calls: [Scale], publishes: [Orders] }),
+    role("packing", {
+      hosts: [Packer, Printer],
+      submits: [Printer],
+      calls: [Scale],
+      publishes: [Orders],
+    }),
     role("weighing", { hosts: [Scale], models: true }),
-    role("reading", { reads: [Packer], subscribes: [Orders] }),
+    role("reading", { reads: [Packer, Printer], subscribes: [Orders] }),
   ];
   await using secured = await startSecured(roles, { protection: "confidential", log: silent });
   const [packing, weighing, reading] = [
@@ -405,6 +519,12 @@ test("a role without tasks records its cost through the listener's host", async 
   await packing.host(Packer, { pack: (order) => packing.get(Scale).weigh(order) });
   await packing.publish(Orders, lamp, { id: "o" });
   await expect.poll(async () => (await explain(reading, "o")).request?.costUsd).toBe(0.01);
+  await packing.host(Printer, { label: () => packing.get(Scale).weigh(lamp) });
+  const task = await packing.submit(Printer, "label", "box");
+  await task.result();
+  await expect.poll(async () => (await explain(packing, task.id)).request?.costUsd).toBe(0.01);
+  // `reads` does not cover the effects of an agent without a listener.
+  expect((await explain(reading, task.id)).request).toMatchObject({ costUsd: 0, isPartial: true });
 });
 
 test.each([1, 200_000])(

@@ -22,7 +22,8 @@ export function requestOfWakeUp({ job, work }: JobRecord): TurnRequest {
   const left = chain?.hopsLeft !== undefined && { hopsLeft: Math.max(0, chain.hopsLeft - 1) };
   if (job.status === "completed" && waitedMs >= LONG_WAIT_MS[job.kind]) {
     const fresh = { tree: `${work!.turn}-${job.id}`, wakeUps, quick: 0 };
-    const kept = chain?.cascade ? { ...left, cascade: afterPause(chain.cascade) } : left;
+    const paid = chain?.payer ? { ...left, payer: chain.payer } : left;
+    const kept = chain?.cascade ? { ...paid, cascade: afterPause(chain.cascade) } : paid;
     return { ...rest, ...(kept && { chain: { hops: 0, trail: [], ...kept } }), cycle: fresh };
   }
   const counted = { ...cycle, wakeUps, quick: cycle.quick + 1 };

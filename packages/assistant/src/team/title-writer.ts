@@ -107,7 +107,7 @@ export class TitleWriter {
     const { budgets = [], chain } = requestOf(turn) ?? {};
     const ask = () =>
       forTenant(conversationAt(thread).tenant, () => asStep(step, () => this.#ask(job)));
-    const title = await withinRequest(budgets, ask, undefined, chain?.cascade);
+    const title = await withinRequest(budgets, ask, undefined, chain);
     // This process usually still owns the conversation. A command over the broker needs the right `runs`, which a host may lack.
     try {
       await owner["entitle"]!({ title }, { thread, id, signal, owned: signal });

@@ -60,7 +60,7 @@ export async function runTurn(served: Served, context: TurnContext): Promise<Tur
     budgets,
     () => (span ? span.run(work) : work()),
     inherited && { ...inherited, cascade },
-    cascade,
+    { cascade, payer: chain?.payer },
   );
   if ("error" in outcome) span?.fail(outcome.error);
   else span?.end();

@@ -13,7 +13,7 @@ export function showRequest(request: Request): void {
   const sum = [
     `${tasks} ${tasks === 1 ? "task" : "tasks"}`,
     `${(ms / 1_000).toFixed(1)} s`,
-    cost(request),
+    request.isPartial && request.costUsd > 0 ? `at least ${cost(request)}` : cost(request),
   ];
   print(`\n${paint("bold", "The whole request")}  ${sum.filter(Boolean).join(", ")}`);
   const rails: string[] = [];

@@ -11,7 +11,7 @@ const LINE = 120;
 
 /** The tree of one event and all that it has caused. */
 export function RequestTree({ request }: { request: Request }) {
-  const { tasks, events, modelCalls, ms, costUsd, unpriced, steps, folded } = request;
+  const { tasks, events, modelCalls, ms, costUsd, unpriced, isPartial, steps, folded } = request;
   const first = steps[0]?.kind === "event" ? steps[0].id : undefined;
   return (
     <Card title="Causes and consequences">
@@ -20,7 +20,12 @@ export function RequestTree({ request }: { request: Request }) {
           {plural(events, "event")}, {plural(tasks, "task")} and {plural(modelCalls, "model call")}{" "}
           in {duration(ms)}
         </span>
-        {modelCalls > 0 && <strong>{usd(costUsd, unpriced)}</strong>}
+        {modelCalls > 0 && (
+          <strong>
+            {isPartial && costUsd > 0 && "at least "}
+            {usd(costUsd, unpriced)}
+          </strong>
+        )}
       </p>
       <ol class="request" aria-label="Steps of the request">
         {steps.map((step, at) => (

@@ -1,8 +1,8 @@
 import { decodePayload, encodePayload, lasting } from "./codec.ts";
-import type { Cascade, Loop } from "../base/ambient/inheritance.ts";
+import type { Cascade, Loop, Payer } from "../base/ambient/inheritance.ts";
 import { isSubject, isToken } from "../base/token.ts";
 
-export type { Cascade, Loop };
+export type { Cascade, Loop, Payer };
 
 /**
  * The data that a message inherits from the chain of messages that caused it. A number is the count of hops from the root request. Bytes
@@ -24,6 +24,8 @@ export interface Lineage {
   readonly cascade?: Cascade | undefined;
   /** @internal Releases before 0.10.0 do not pass it on. */
   readonly loop?: Loop | undefined;
+  /** @internal Set from a task's call or command on. Releases before 0.10.0 do not pass it on. */
+  readonly payer?: Payer | undefined;
 }
 
 /** The limits that the sender of a request sets for all messages that the request causes. */
@@ -108,8 +110,9 @@ function least(a: number | undefined, b: number | undefined): number | undefined
 
 /** Encodes a lineage for an envelope. */
 export function packLineage(lineage: Lineage): Uint8Array {
-  const { hops, trail, limits, tenant, rounds, cascade, loop } = lineage;
-  if ((limits ?? tenant ?? cascade ?? loop) === undefined && !rounds) return pack([hops, trail]);
+  const { hops, trail, limits, tenant, rounds, cascade, loop, payer } = lineage;
+  if ((limits ?? tenant ?? cascade ?? loop ?? payer) === undefined && !rounds)
+    return pack([hops, trail]);
   const accounts = (limits?.accounts ?? []).map(
     ({ id, calls = null, usd = null, tokens = null, counter = null, stored, repeat, retry }) =>
       [id, calls, usd, tokens, counter].concat(
@@ -122,7 +125,9 @@ export function packLineage(lineage: Lineage): Uint8Array {
   const fields = [hops, trail, left, until, accounts];
   const place = cascade ? cascadeFields(cascade) : null;
   const all = [...fields, tenant ?? null, rounds ?? 0, place];
-  if (loop) return pack([...all, [loop.id, loop.way, loop.returns, loop.counts, loop.slept]]);
+  const returns = loop ? [loop.id, loop.way, loop.returns, loop.counts, loop.slept] : null;
+  if (payer) return pack([...all, returns, payer]);
+  if (loop) return pack([...all, returns]);
   if (cascade) return pack(all);
   if (rounds) return pack([...fields, tenant ?? null, rounds]);
   return pack(tenant === undefined ? fields : [...fields, tenant]);
@@ -159,7 +164,9 @@ function decodeLineage(packed: Uint8Array): Lineage {
   } catch {
     value = undefined;
   }
-  const [hops, names, left, until, accounts, tenant, rounds, cascade, loop] = Array.isArray(value)
+  const [hops, names, left, until, accounts, tenant, rounds, cascade, loop, payer] = Array.isArray(
+    value,
+  )
     ? (value as unknown[])
     : [];
   const lineage: Writable<Lineage> = {
@@ -171,6 +178,8 @@ function decodeLineage(packed: Uint8Array): Lineage {
   if (count(rounds)) lineage.rounds = rounds as number;
   if (Array.isArray(cascade)) lineage.cascade = readCascade(cascade);
   if (Array.isArray(loop)) lineage.loop = readLoop(loop);
+  if (Array.isArray(payer) && isToken(payer[0]) && isToken(payer[1]))
+    lineage.payer = [payer[0], payer[1]];
   return lineage;
 }
 
@@ -214,11 +223,11 @@ export function isRequestLoop(id: unknown): id is `request:${string}` {
   return typeof id === "string" && /^request:\w{26}$/.test(id);
 }
 
-/** The hops of a lineage that has nothing else, apart from a cascade or a loop. Otherwise undefined. */
+/** The hops of a lineage that has nothing else, apart from a cascade, a loop or a payer. Otherwise undefined. */
 export function plainHops(heritage: Heritage = 0): number | undefined {
   if (typeof heritage === "number") return heritage;
-  const { hops, trail, limits, tenant, rounds, cascade, loop } = readLineage(heritage);
-  if ((cascade ?? loop) === undefined || trail.length > 0) return undefined;
+  const { hops, trail, limits, tenant, rounds, cascade, loop, payer } = readLineage(heritage);
+  if ((cascade ?? loop ?? payer) === undefined || trail.length > 0) return undefined;
   return (limits ?? tenant ?? rounds) === undefined ? hops : undefined;
 }
 

@@ -1,4 +1,4 @@
-import type { CallLimits, Cascade, ChainPlace, ModelBudgets } from "../base/ambient/inheritance.ts";
+import type { CallLimits, ChainPlace, ModelBudgets } from "../base/ambient/inheritance.ts";
 import { ON_WAIT, type OnWait } from "../base/ambient/on-wait.ts";
 import type { ServedRequest } from "../base/ambient/work-parts.ts";
 import { currentWork } from "../base/ambient/work.ts";
@@ -78,19 +78,19 @@ export class StoredRequest implements ServedRequest {
   }
 }
 
-/** Runs code under the model budgets, the place in a chain and the cascade that it has stored. */
+/** Runs code under the model budgets, the place in a chain, the cascade and the payer that it has stored. */
 export function withinRequest<T>(
   budgets: ModelBudgets,
   code: () => T,
   chain?: ChainPlace,
-  cascade: Cascade | undefined = chain?.cascade,
+  { cascade, payer }: Pick<ChainPlace, "cascade" | "payer"> = chain ?? {},
 ): T {
   const work = currentWork();
   const outer = work.request;
   const held = new Set(modelBudgetsOf(work).map(({ id }) => id));
   const accounts = budgets.filter(({ id }) => !held.has(id));
   const joinsCascade = cascade !== undefined && cascade.id !== cascadeOf(work.lineage)?.id;
-  const addsNothing = accounts.length === 0 && !chain && !joinsCascade;
+  const addsNothing = accounts.length === 0 && !chain && !joinsCascade && !payer;
   // While a handler is still running, the budget of its own request applies.
   if (addsNothing || outer?.ended === false) return code();
   const before = lineageOf(work);
@@ -100,6 +100,7 @@ export function withinRequest<T>(
     ...before,
     ...place,
     ...((chain ?? cascade) && { cascade }),
+    ...((chain ?? payer) && { payer }),
     limits,
   });
   const request = new StoredRequest(outer, lineage, joinsCascade && outer?.durable === true);

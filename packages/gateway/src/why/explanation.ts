@@ -74,6 +74,8 @@ export interface ExplainedRequest extends Spending {
   readonly tasks: number;
   readonly events: number;
   readonly ms: number;
+  /** True if the request may have cost more: it has not ended, or some of its records are missing. */
+  readonly isPartial: boolean;
   /** Depth first. A folded tree has only the steps around the one that is being explained. */
   readonly steps: readonly ExplainedStep[];
   /** All tasks by capability, if the tree is too large to show. */

@@ -18,7 +18,7 @@ export async function ofRequest(
   { most = MAX_STEPS, signal }: { most?: number; signal?: AbortSignal | undefined },
 ): Promise<ExplainedRequest | undefined> {
   const { focus, missing } = await mesh.tasks.requests.read(start, most, signal);
-  const request = focus && (await describe(mesh, focus, found));
+  const request = focus && (await describe(mesh, focus, found, missing.size > 0));
   for (const line of missing) found.missing.add(line);
   return request;
 }
@@ -27,6 +27,7 @@ async function describe(
   mesh: Mesh,
   focus: RequestStep,
   found: Findings,
+  lacksRecords: boolean,
 ): Promise<ExplainedRequest> {
   const path = [focus];
   for (let above = focus.parent; above; above = above.parent) path.unshift(above);
@@ -72,6 +73,7 @@ async function describe(
     events: all.filter(({ kind }) => kind === "event").length,
     ms: (times.at(-1) ?? 0) - (times[0] ?? 0),
     ...spendingOf(all),
+    isPartial: lacksRecords || all.some(mayHaveCostMore),
     steps,
     folded: isFolded ? capabilities : [],
   };
@@ -129,6 +131,12 @@ function spendingOf(steps: readonly RequestStep[]): Spending {
   return { modelCalls: sum("modelCalls"), costUsd: sum("nanoUsd") / 1e9, unpriced };
 }
 
+function mayHaveCostMore({ kind, id, at, state, ledger, group = [] }: RequestStep): boolean {
+  if (kind !== "task") return false;
+  const isOpenOrGone = id ? at === undefined : state !== "skipped" && state !== "debounced";
+  return isOpenOrGone || (ledger?.interrupted ?? state === "canceled") || group.length > 1;
+}
+
 /** Yields what the sum of a tree leaves out, and what it shares with other trees. */
 function* gapsIn(steps: readonly RequestStep[]): Generator<string> {
   const gaps: [(step: RequestStep) => unknown, string][] = [
@@ -159,5 +167,5 @@ function* gapsIn(steps: readonly RequestStep[]): Generator<string> {
     if (names.size > 0) yield `${[...names].join(", ")}: ${text}.`;
   }
   if (steps.length > 1)
-    yield "The cost covers the calls through openModels(), which needs fleet: mesh and 0.7.0 outside tasks. Other clients of models are not measured.";
+    yield "The cost covers the calls through openModels(), which needs fleet: mesh and 0.10.0 outside tasks. Other clients of models are not measured.";
 }

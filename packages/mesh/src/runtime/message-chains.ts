@@ -29,8 +29,9 @@ export interface Charge {
   readonly messages: number;
 }
 
-/** A model call of a cascade that `plexus why` may not find in the ledger of a task. */
+/** A model call that `plexus why` may not find in the ledger of a task. */
 export interface Expense {
+  /** The id of a cascade, or of the task that is the payer. Stored records have this name. */
   readonly cascade: string;
   readonly id: string;
   /** The agent, entity, graph or assistant that has asked the model. */
@@ -70,7 +71,7 @@ export interface Chains {
   readonly tally: {
     /** Returns the function that counts the returns of loops in the streams of an agent. */
     returns(agent: string): CountReturn;
-    /** Returns the function that records the cost of a handler's model call for its cascade. */
+    /** Returns the function that records the cost of a handler's model call for its request. */
     expenses(
       scope: Scope | undefined,
     ): ((cost: Pick<Expense, "nanoUsd" | "unpriced">) => void) | undefined;

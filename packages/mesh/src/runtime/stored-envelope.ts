@@ -37,12 +37,12 @@ export function submitterOf(task: Envelope): string | undefined {
 }
 
 /**
- * A retry keeps its tenant, its cascade and its budgets for models. Other limits may be used up.
+ * A retry keeps its tenant, cascade and payer, and its budgets for models. Other limits may be used up.
  * @param retry identifies the retry, whose tasks in one cascade share a new count of calls
  */
 export function lastingLineage({ lineage }: Envelope, retry?: string): Uint8Array | undefined {
   if (typeof lineage !== "object") return undefined;
-  const { trail, limits, tenant, cascade } = readLineage(lineage);
+  const { trail, limits, tenant, cascade, payer } = readLineage(lineage);
   const all = limits?.accounts ?? [];
   const accounts: Account[] = all.flatMap(({ id, usd, tokens }) =>
     (usd ?? tokens) === undefined ? [] : { id, usd, tokens },
@@ -53,7 +53,7 @@ export function lastingLineage({ lineage }: Envelope, retry?: string): Uint8Arra
     if (accounts.some((one) => one.id === id)) continue;
     accounts.push({ id, calls, counter, stored: stored && [stored[0], id], retry: "exempt" });
   }
-  if (accounts.length === 0 && (tenant ?? cascade) === undefined) return undefined;
+  if (accounts.length === 0 && (tenant ?? cascade ?? payer) === undefined) return undefined;
   const place = cascade && { ...cascade, loops: undefined };
-  return packLineage({ hops: 0, trail, limits: { accounts }, tenant, cascade: place });
+  return packLineage({ hops: 0, trail, limits: { accounts }, tenant, cascade: place, payer });
 }

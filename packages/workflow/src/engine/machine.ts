@@ -142,12 +142,14 @@ export class Machine {
   }
 
   #start(event: On<"start">): boolean {
-    const { run: id, writes, goto, breakpoints, input: print, trace, budgets, cascade } = event;
+    const { run: id, writes, goto, breakpoints, input: print, trace } = event;
+    const { budgets, cascade, payer } = event;
     const { run } = this;
     if (!isOver(run)) return false;
     renewRun(run, id, breakpoints);
     if (trace !== undefined) run.trace = { run: id, parent: trace };
-    if (budgets) run.spending = { run: id, budgets, ...(cascade && { cascade }) };
+    if (budgets)
+      run.spending = { run: id, budgets, ...(cascade && { cascade }), ...(payer && { payer }) };
     if (event.tenant !== undefined) run.tenant = { run: id, name: event.tenant };
     if (event.patient) run.patient = id;
     if (event.noWait) run.noWait = id;

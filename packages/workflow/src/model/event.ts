@@ -4,6 +4,7 @@ import {
   type RepeatCause,
   type WireError,
   type Cascade,
+  type Payer,
 } from "@plexus/core";
 import type { RecordedGraph } from "./recorded-graph.ts";
 import type {
@@ -49,6 +50,8 @@ export type RunEvent = (
       readonly budgets?: ModelBudgets;
       /** @internal */
       readonly cascade?: Cascade;
+      /** @internal */
+      readonly payer?: Payer;
       /** Set if the run's task waits out the outages of other services. */
       readonly patient?: true;
       /** Set if the run's task states `wait: 0`. */

@@ -7,6 +7,7 @@ import {
   type ServiceTurn,
   type WireError,
   type Cascade,
+  type Payer,
 } from "@plexus/core";
 import type { ChannelKind } from "./channel.ts";
 
@@ -278,6 +279,8 @@ export interface RunState {
     readonly budgets: ModelBudgets;
     /** @internal */
     readonly cascade?: Cascade;
+    /** @internal */
+    readonly payer?: Payer;
   };
   /** The id of the run, if its task waits out the outages of other services. */
   patient?: string;

@@ -1,6 +1,6 @@
 import {
   KeyedLock,
-  cascadeOf,
+  lineageOf,
   currentWork,
   fingerprint,
   modelBudgetsOf,
@@ -135,7 +135,7 @@ export class RunStarter {
     const work = currentWork();
     const trace = sampledTrace(work);
     const budgets = modelBudgetsOf(work);
-    const cascade = this.#options.oversight && cascadeOf(work.lineage);
+    const { cascade, payer } = this.#options.oversight ? lineageOf(work) : {};
     const tenant = work.tenant;
     const context = { thread, run, step: 0, visits: 0, signal };
     const begin = (goto: Awaited<ReturnType<typeof route>>): undefined => {
@@ -149,6 +149,7 @@ export class RunStarter {
         ...(trace && { trace }),
         ...(budgets.length > 0 && { budgets }),
         ...(cascade && { budgets, cascade }),
+        ...(payer && { budgets, payer }),
         ...(tenant !== undefined && { tenant }),
         ...(options.patient && { patient: options.patient }),
         ...(options.noWait && { noWait: options.noWait }),

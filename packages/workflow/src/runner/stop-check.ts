@@ -37,7 +37,7 @@ export function cancelingIfStopped(stops: Stops, driver: Cancelable) {
 export function forRequest<T>(stops: Stops, driver: Cancelable, task: Task, node: () => T): T {
   const request = requestOf(driver.run);
   if (request === undefined) return node();
-  const outcome = withinRequest(request.budgets, node, undefined, request.cascade);
+  const outcome = withinRequest(request.budgets, node, undefined, request);
   if (stops && request.cascade && !task.undoes && outcome instanceof Promise) {
     const ignore = stops.watch(() => {
       const stop = stops.stopOf(requestOf(driver.run)?.cascade);

@@ -53,6 +53,9 @@ export interface Loop {
   readonly slept?: boolean | undefined;
 }
 
+/** @internal A task outside any cascade. Its agent stores the cost of the calls that it has caused. */
+export type Payer = readonly [agent: string, task: string];
+
 /** @internal The place of stored work in the chain of messages that has caused it. */
 export interface ChainPlace {
   readonly hops: number;
@@ -62,4 +65,5 @@ export interface ChainPlace {
   readonly hopsLeft?: number | undefined;
   readonly cascade?: Cascade | undefined;
   readonly loop?: Loop | undefined;
+  readonly payer?: Payer | undefined;
 }

@@ -216,6 +216,19 @@ export class RequestRecords {
     return stored.flatMap(({ data }) => readExpense(data) ?? []);
   }
 
+  /** The model calls that name a task as their payer. */
+  async expensesOf({ services, status: { id, agent } }: StoredTask) {
+    const read = () => noneWithoutStream(storedEffects(services, expensesId(id), Infinity));
+    const stored = (await this.read(`The effects of ${agent}`, read)) ?? [];
+    return stored.flatMap(({ data }) => readExpense(data) ?? []);
+  }
+
+  /** True if the sweep may have deleted the expenses that a task has caused at this time. */
+  async hasSwept({ services: { store }, status: { agent } }: StoredTask, at: number) {
+    const read = () => this.read(`The results of ${agent}`, () => store.expiredUntil());
+    return at <= ((await this.#once(`age ${store.results}`, read)) ?? 0);
+  }
+
   /** The names of the subscriptions that select an event's subject. */
   async subscriptions({ topic: { name }, subject }: StoredEvent): Promise<string[]> {
     const what = `The subscriptions of ${name}`;

@@ -1,8 +1,9 @@
-import { DEFAULT_TENANT, getOrInsert, mapConcurrently, cascadeOf } from "@plexus/core";
+import { DEFAULT_TENANT, getOrInsert, lineageOf, mapConcurrently } from "@plexus/core";
 import { editedTaskId, givenEventId } from "../../base/event-task-id.ts";
 import { ifReadable } from "../../base/expected-errors.ts";
 import { EXTERNAL_ID, SOURCE, causeOf } from "../../messaging/topics/event-labels.ts";
 import { eventSubject, generatedId } from "../../messaging/topics/read-stored.ts";
+import type { Expense } from "../../runtime/message-chains.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
 import { isBeyondStops } from "../listeners/task-lineage.ts";
 import { TaskLedger } from "../../runtime/sends/task-ledger.ts";
@@ -32,6 +33,8 @@ export class RequestTree {
   readonly #steps = new Map<string, RequestStep>();
   readonly #links = new Map<RequestStep, Links>();
   readonly #unexplored: RequestStep[] = [];
+  /** The expenses of each first event, and of each task that no event has led to. */
+  readonly #expenses = new Map<RequestStep, Expense[]>();
 
   /** @param most the number of tasks and events after which the reading stops */
   constructor(records: RequestRecords, most: number) {
@@ -61,20 +64,26 @@ export class RequestTree {
     return focus;
   }
 
-  /** Adds the model calls that no task of the tree has in its ledger, below their first event. */
+  /** Adds the model calls that no task of the tree has in its ledger, below their payer or first event. */
   async #addExpenses(): Promise<void> {
     const firsts = new Map<string, RequestStep>();
     for (const step of this.#steps.values())
       if (step.cascade && !followsEvent(step)) firsts.set(step.cascade, step);
     await mapConcurrently([...firsts], AT_ONCE, async ([cascade, first]) => {
-      const all = await this.#records.expenses(cascade);
-      const others = all.filter(({ task = "" }) => !this.#steps.get(task)?.ledger);
+      this.#expenses.set(first, await this.#records.expenses(cascade));
+    });
+    const counted = new Set<string>(); // a payer and a cascade may both have an expense
+    for (const [owner, all] of this.#expenses) {
+      const others = all.filter(
+        ({ id, task = "" }) => !counted.has(id) && !this.#steps.get(task)?.ledger,
+      );
+      for (const { id } of others) counted.add(id);
       for (const [name, own] of Map.groupBy(others, (one) => one.name)) {
         const ledger = new TaskLedger();
         for (const { nanoUsd, unpriced } of own) ledger.charge(nanoUsd, unpriced);
-        link(first, { kind: "models", name, ledger: ledger.state, children: [] });
+        link(owner, { kind: "models", name, ledger: ledger.state, children: [] });
       }
-    });
+    }
   }
 
   async #start(start: RequestStart): Promise<RequestStep | undefined> {
@@ -188,9 +197,10 @@ export class RequestTree {
   }
 
   async #handlers(step: RequestStep, event: StoredEvent): Promise<void> {
+    const { cascade, payer } = lineageOf({ lineage: event.envelope?.lineage ?? 0 });
     for (const name of await this.#records.subscriptions(event)) {
       link(step, { kind: "subscription", name, children: [] });
-      if (!cascadeOf(event.envelope?.lineage))
+      if (!cascade && !payer)
         this.#records.missing.add(
           `${name}: no listener has led to its event, so its cost is not measured.`,
         );
@@ -254,11 +264,10 @@ export class RequestTree {
       child ? this.#namedTask(child, name) : calledBy(step, name),
     );
     for (const child of children) link(step, child);
+    if (!handles && !followsEvent(step)) this.#expenses.set(step, await records.expensesOf(task));
     if (calledAt === undefined) return;
-    if (!handles && !followsEvent(step))
-      records.missing.add(
-        `${step.name}: no event leads to it, so the cost of its commands, runs and calls is not measured.`,
-      );
+    if (await records.hasSwept(task, calledAt))
+      records.missing.add(`${step.name}: the cost of its commands, runs and calls has expired.`);
     for (const event of await records.publishedAfter(calledAt, (cause) => cause.task === id))
       link(calledBy(step, causeOf(event)!.name), this.#event(event));
   }

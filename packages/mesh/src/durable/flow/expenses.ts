@@ -4,7 +4,7 @@ import { ifReadable, unlessConflict } from "../../base/expected-errors.ts";
 import type { Expense } from "../../runtime/message-chains.ts";
 import type { TaskServices } from "../tasks/services.ts";
 
-/* A cascade's expenses are kept among the effects, whose sweep deletes them like its counts. */
+/* Expenses are kept among the effects, whose sweep deletes them like the counts of calls. */
 
 export const EXPENSE = z.object({
   cascade: z.string(),
@@ -15,7 +15,7 @@ export const EXPENSE = z.object({
   unpriced: z.boolean(),
 });
 
-/** The id under which the effects have a cascade's expenses. */
+/** The id under which the effects have the expenses of a cascade or a payer. */
 export function expensesId(cascade: string): string {
   return `calls_${hash("sha256", cascade, "hex").slice(0, 24)}`;
 }

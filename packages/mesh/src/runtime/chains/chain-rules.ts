@@ -19,6 +19,7 @@ import {
   type Limits,
   type Lineage,
   type Cascade,
+  type Payer,
   afterPause,
   type Work,
 } from "@plexus/core";
@@ -81,7 +82,8 @@ export class MessageChains implements Chains {
     const { budget, delayMs = 0, tenant: given, admitted, isDirect, isTask } = special;
     const scope = special.detached === true ? undefined : scopeOf(work);
     const tenant = given === undefined ? work.tenant : namedTenant(given);
-    if (budget === undefined && tenant === undefined) {
+    const isCall = capability !== undefined && !isTask;
+    if (budget === undefined && tenant === undefined && !(isCall && scope?.ledger)) {
       if (scope === undefined) return undefined;
       const { lineage } = scope;
       const isShort = !isTask && typeof lineage === "number" && lineage < this.#longHops;
@@ -96,13 +98,18 @@ export class MessageChains implements Chains {
     const next = this.#follow({ ...before, hops, rounds }, target, depth, scope);
     const loop = isTask ? loopAt(target, scope, before) : before.loop;
     const cascade = this.#continued(before, work, delayMs);
+    const payer = isCall ? payerOf(scope, before) : before.payer;
     if (!admitted && (next.limits?.until ?? Infinity) <= nowUs())
       throw this.#stop(next.trail, "its request's budget of time is used up");
-    if ((own ?? tenant ?? cascade ?? loop) === undefined && next.trail.length === 0 && rounds === 0)
+    if (
+      (own ?? tenant ?? cascade ?? loop ?? payer) === undefined &&
+      next.trail.length === 0 &&
+      rounds === 0
+    )
       return next.hops;
     const inherited = next.limits && this.#withRepeat(next.limits, isDirect ? work : undefined);
     const limits = own ? bothLimits(inherited, own) : inherited;
-    return packLineage({ ...next, limits, tenant, rounds, cascade, loop });
+    return packLineage({ ...next, limits, tenant, rounds, cascade, loop, payer });
   }
 
   appended(work: Work, journal: string): Uint8Array | undefined {
@@ -118,7 +125,8 @@ export class MessageChains implements Chains {
     // A follower may read the event much later, when the request's time is up and the process that counted its calls has gone.
     const limits = before.limits && { hops: before.limits.hops, accounts: allowancesOf(scope) };
     const trail = limits || this.#isLong(rounds) ? extendTrail(before.trail, journal) : [];
-    return packLineage({ hops: 0, trail, limits, rounds, cascade, loop: before.loop });
+    const payer = payerOf(scope, before);
+    return packLineage({ hops: 0, trail, limits, rounds, cascade, loop: before.loop, payer });
   }
 
   charge(heritage: Heritage | undefined, messages = 1): Promise<void> | undefined {
@@ -305,6 +313,12 @@ export class MessageChains implements Chains {
     if (logs) logged.set(loop, nowMs());
     return { loop, logs };
   }
+}
+
+/** A task that has neither a cascade nor a payer becomes the payer of work that has no ledger. */
+function payerOf({ ledger, agent, id }: Scope, { cascade, payer }: Lineage): Payer | undefined {
+  if (payer ?? cascade) return payer;
+  return ledger && agent ? [agent, id] : undefined;
 }
 
 /** True if a budget limits calls and names the process that counts them. The root request's own budget names none yet. */

@@ -10,7 +10,7 @@ import {
   isToken,
   type Envelope,
   type Account,
-  cascadeOf,
+  lineageOf,
 } from "@plexus/core";
 import { ignoring } from "../../base/expected-errors.ts";
 import { runsPlexus } from "../directory.ts";
@@ -90,32 +90,30 @@ export class MessageCounter {
   readonly returns: Chains["tally"]["returns"] = (agent) => async (key, calls) =>
     (await this.#stored(agent, { key, calls, messages: 1 })) <= calls;
 
-  /** An expense goes to the streams of the cascade's last listener, the same way as a count. */
+  /**
+   * An expense goes to the streams of the payer and of the cascade's last listener, the same way as
+   * a count. Work has both if a task's callee has published the event that began its cascade.
+   */
   readonly expenses: Chains["tally"]["expenses"] = (scope) => {
-    const cascade = cascadeOf(scope?.lineage);
-    const [agent] = cascade?.way.at(-1)?.split(".") ?? [];
-    if (!scope || !cascade || !agent) return undefined;
-    const task = scope.ledger && scope.id;
-    if (task && !cascade.unlisted) return undefined;
+    const { cascade, payer } = lineageOf(scope);
+    const [listener] = cascade?.way.at(-1)?.split(".") ?? [];
+    const task = scope?.ledger && scope.id;
+    const places = payer ? [payer] : [];
+    if (cascade && listener && (cascade.unlisted ?? !task)) places.push([listener, cascade.id]);
+    if (!scope || places.length === 0) return undefined;
     const name = scope.agent ?? currentWork().step?.name.graph ?? "subscribers, followers and jobs";
     return ({ nanoUsd, unpriced }) => {
       if (nanoUsd === 0 && !unpriced) return;
-      const expense = {
-        cascade: cascade.id,
-        id: newId(),
-        name,
-        ...(task && { task }),
-        nanoUsd,
-        unpriced,
-      };
-      const warn = (err?: unknown) =>
-        this.#runtime.log.warn(
-          { err, agent, ...expense },
-          "plexus why will lack the cost of a model call",
-        );
-      this.#addStored(agent, expense).then((stored) => stored ?? warn(), warn);
+      const call = { id: newId(), name, ...(task && { task }), nanoUsd, unpriced };
+      for (const [agent, owner] of places) this.#addExpense(agent, { ...call, cascade: owner });
     };
   };
+
+  #addExpense(agent: string, expense: Expense): void {
+    const text = "plexus why will lack the cost of a model call";
+    const warn = (err?: unknown) => this.#runtime.log.warn({ err, agent, ...expense }, text);
+    this.#addStored(agent, expense).then((stored) => stored ?? warn(), warn);
+  }
 
   /** In a secured mesh only an agent's hosts may write to its streams, so others ask one of them. */
   async #addStored(agent: string, charge: Charge | Expense): Promise<number | undefined> {

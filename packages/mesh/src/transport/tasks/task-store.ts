@@ -12,6 +12,7 @@ import type { StoredMessage } from "../jetstream/stored-message.ts";
 import type { Link } from "../connection/link.ts";
 import { GroupCommit, allowBatches } from "../streams/group-commit.ts";
 import { QueueCapacity, watermarksOf, type Queued } from "../streams/queue-capacity.ts";
+import { ageMsOf } from "../streams/stream-age.ts";
 import { tryUpdate } from "../streams/streams.ts";
 import { isPool, laneConfig, laneName, laneOf, type TaskLane } from "./task-lane.ts";
 import { FIRST_ONLY, queueConfig } from "./task-streams.ts";
@@ -213,6 +214,12 @@ export class TaskStore extends LazyStore {
   /** The write condition that keeps an isolated agent's task from getting a second result. Elsewhere a per-subject limit does that. */
   unended(task: string): { expect: Expectation } | undefined {
     return this.isolated ? { expect: { sequence: 0, subject: this.endOf(task) } } : undefined;
+  }
+
+  /** The time up to which results have expired, in ms since the epoch. 0 if they never expire. */
+  async expiredUntil(): Promise<number> {
+    const info = await this.#js.info(this.results);
+    return ageMsOf(info) && Date.parse(info.ts!) - ageMsOf(info);
   }
 
   /** A task's queued message, due now or later, read from the leader, which may be stale. */
