@@ -16,8 +16,9 @@ brokers: ""
 #   triage:
 #     module: agents/triage.ts
 #     graphs: false      # true: `plexus workflow serve` hosts the module
+#     service: true      # in place of a module: `plexus run` hosts the entry's command
 #     args: []
-#     imports: []        # modules that Node.js loads first, such as ./with-service.ts
+#     imports: []        # modules that Node.js loads first
 #     probes: true       # false for a process that hosts nothing, and so serves no HTTP
 #     image: ""          # another image than the one above
 #     pod: {}            # as `pod` below

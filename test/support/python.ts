@@ -12,7 +12,8 @@ const FETCHED = join(root, ".cache", "python-service", "bin", "python");
 export const PYTHON = process.env["PLEXUS_SERVICE_PYTHON"] || FETCHED;
 /** For `skipIf`. In CI the tests insist on Python. */
 export const noPython = PYTHON === FETCHED && !existsSync(FETCHED) && process.env["CI"] !== "true";
-const PACKAGE = join(root, "packages", "python");
+/** The folder from which Python imports the package `plexus`. */
+export const PACKAGE = join(root, "packages", "python");
 /** The variables under which `python3` is that Python, and writes no files beside its sources. */
 export const PYTHON_ENV = {
   PATH: `${dirname(PYTHON)}${delimiter}${process.env["PATH"]}`,
@@ -38,6 +39,11 @@ export async function startPython(
     await sleep(100);
   }
   return service;
+}
+
+/** The id of the process that a `plexus run` has started last. */
+export function pythonOf(host: { stderr(): string }): number {
+  return Number([...host.stderr().matchAll(/runs as process (\d+)/g)].at(-1)?.[1]);
 }
 
 async function listens(port: number): Promise<boolean> {

@@ -15,6 +15,9 @@ All Deployments of the release, as a JSON object by component. Beside its values
 {{- if $agent.graphs }}
 {{- $_ := set $own "command" (list $cli "workflow" "serve" $agent.module "--http-port" "8080") }}
 {{- end }}
+{{- if $agent.service }}
+{{- $_ := set $own "command" (list $cli "run" $entry "--mesh-file" $values.meshFile) }}
+{{- end }}
 {{- $_ := set $own "command" (concat $own.command ($agent.args | default list)) }}
 {{- if dig "probes" true $agent }}{{ $_ := set $own "ready" "/readyz" }}{{ end }}
 {{- $_ := set $all (include "plexus.agentComponent" $entry) (merge $own $agent) }}

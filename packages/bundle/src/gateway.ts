@@ -7,6 +7,7 @@ export {
   gatewayRole,
   importedAgent,
   serveMcp,
+  serviceContracts,
   startGateway,
 } from "@plexus/gateway";
 export type {
@@ -18,4 +19,5 @@ export type {
   McpContext,
   McpPipes,
   McpRegistry,
+  ServiceContracts,
 } from "@plexus/gateway";

@@ -14,6 +14,10 @@ export const GROUPS: Readonly<Record<string, Readonly<Record<string, Entry>>>> =
       "run your project: a broker and its agents, reloaded as you edit",
       async () => (await import("./dev/dev.ts")).devCommand(),
     ],
+    run: [
+      "run a service in Python or another language, with its host",
+      async () => (await import("./dev/run.ts")).runCommand(),
+    ],
     crew: [
       "have coding agents work on your git repository",
       async () => (await import("./crew/crew.ts")).crewCommand(),

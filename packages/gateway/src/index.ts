@@ -1,6 +1,8 @@
 export { a2aAgent } from "./a2a-import/contract.ts";
 export { createApiKey } from "./callers/api-key.ts";
 export { consoleRole, type ConsoleRoleOptions } from "./console/role.ts";
+export { readDescription, serviceContracts } from "./forward/description.ts";
+export type { ServiceContracts } from "./forward/description.ts";
 export { forward } from "./forward/forward.ts";
 export type { ForwardOptions } from "./forward/options.ts";
 export { startGateway, type Gateway } from "./gateway.ts";

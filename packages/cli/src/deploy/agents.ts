@@ -28,16 +28,16 @@ export function agentValues(draft: Draft, scaler: Scaler): Record<string, object
     draft.notes.push(
       `No role says what these host: ${unknown.join(", ")}. One that hosts nothing answers no probe, and needs agents.<name>.probes: false.`,
     );
-  for (const [name] of entries.filter(([, { command }]) => command))
+  for (const [name] of entries.filter(([, { command, module }]) => command && module))
     draft.notes.push(
-      `${name}: the chart does not run its command. Start that service with agents.${name}.imports, as production/values.yaml of the template python does.`,
+      `${name}: the chart does not run its command. Start that service with agents.${name}.imports, or let it declare its contracts and leave out the module.`,
     );
   return Object.fromEntries(
     entries.map(([name, entry]) => {
       const { module, graphs, args, scale, replicas } = entry;
       noteVariables(draft, name, entry);
       const values = {
-        module: inImage(draft, module),
+        ...(module === undefined ? { service: true } : { module: inImage(draft, module) }),
         ...(graphs && { graphs }),
         ...(args.length > 0 && { args }),
         ...(!hosts(entry) && { probes: false }),

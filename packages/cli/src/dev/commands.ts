@@ -1,27 +1,24 @@
 import { statSync } from "node:fs";
 import { resolve } from "node:path";
-import type { ProcessSpec } from "@plexus/local";
-import { CONNECTION_VARIABLES } from "@plexus/mesh";
+import { SERVICE_ENV } from "../services/command.ts";
 import type { LoadedMesh } from "./mesh-file.ts";
 
-/** Removes the login of `plexus dev` itself, which is that of `admin` in a secured mesh. */
-const NO_LOGIN = Object.fromEntries(CONNECTION_VARIABLES.map((name) => [name, undefined]));
-
-/** One process for each entry that has a `command`. No entry can have its name, as in `desk.command`. */
+/** One process for each entry that has a `command` beside a `module`. No entry can have its name, as in `desk.command`. */
 export function commandSpecs(agents: LoadedMesh["agents"]) {
-  return Object.entries(agents).flatMap(([agent, { command = [], env }]) => {
+  return Object.entries(agents).flatMap(([agent, { module, command = [], env }]) => {
     const [script, ...args] = command;
-    if (script === undefined) return [];
+    if (script === undefined || module === undefined) return [];
     const name = `${agent}.command`;
-    // Python holds back what it prints to a pipe.
-    const variables = { ...NO_LOGIN, PYTHONUNBUFFERED: "1", ...env };
-    return [{ name, entry: name, module: name, script, args, env: variables, isService: true }];
+    const variables = { ...SERVICE_ENV, ...env };
+    return [
+      { name, entry: name, module: name, command, script, args, env: variables, isService: true },
+    ];
   });
 }
 
 /** The files that a command's words name, relative to its folder. */
-export function namedFiles({ script, args = [] }: ProcessSpec, folder: string): string[] {
-  return [script, ...args].map((word) => resolve(folder, word)).filter(isFile);
+export function namedFiles(command: readonly string[], folder: string): string[] {
+  return command.map((word) => resolve(folder, word)).filter(isFile);
 }
 
 function isFile(path: string): boolean {

@@ -36,6 +36,11 @@ test.each([
   ],
   [`{ agents: { a: { module: "./greeter.mjs", env: { A: 1 } } } }`, /agents\.a\.env\.A: Invalid/],
   [`{ agents: { a: { module: "./greeter.mjs", graphs: 1 } } }`, /agents\.a\.graphs: Invalid/],
+  [
+    `{ agents: { a: { command: ["x"], args: ["y"] } } }`,
+    /agents\.a: graphs and args need a module/,
+  ],
+  [`{ agents: { a: { module: "./greeter.mjs", host: {} } } }`, /agents\.a: host has no effect/],
   [`{ agents: { "a b": { module: "./greeter.mjs" } } }`, /agents\.a b/],
   [`{ mesh: "a.b", agents: { a: { module: "./greeter.mjs" } } }`, /mesh: must be 1 to 60/],
   [

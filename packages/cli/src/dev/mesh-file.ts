@@ -1,11 +1,12 @@
 import { existsSync, readFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
-import { cronWarnings, isRole, type Role } from "@plexus/core";
+import { cronWarnings, isPlainObject, isRole, type Role } from "@plexus/core";
 import type { GatewayOptions } from "@plexus/gateway";
 import { checkRetention, type Retention } from "@plexus/mesh";
 import { shortfall, planOf, policySchema, type ScalePolicy } from "@plexus/ops";
 import { z } from "zod";
 import { foldersOfProject } from "../arguments/env-file.ts";
+import type { StockHostOptions } from "../services/stock-host.ts";
 import { UsageError } from "../terminal/exit-codes.ts";
 import { note, oneLine } from "../terminal/output.ts";
 import { loadAfresh } from "./load-afresh.ts";
@@ -13,12 +14,15 @@ import { loadAfresh } from "./load-afresh.ts";
 /** One agent of a mesh file. */
 export interface AgentEntry {
   /** Path of the script that hosts the agent, relative to the mesh file. The script calls `connect()` without `servers` and `mesh`. */
-  readonly module: string;
+  readonly module?: string;
   /**
-   * The program and arguments of the service to which the module forwards its handlers, such as `["python3", "desk.py"]`. `plexus dev`
-   * runs it once for all replicas, in the mesh file's folder and with `env`, and restarts it when a file that it names changes.
+   * The program and arguments of a service that has the handlers, such as `["python3", "desk.py"]`. It runs in the mesh file's folder
+   * and with `env`, and `plexus dev` restarts it when a file that it names changes. Without a `module`, each replica is a `plexus run`
+   * with a service of its own, which declares the contracts. With a `module`, one service serves all replicas.
    */
   readonly command?: readonly string[];
+  /** The options of the host of an agent that has no `module`. */
+  readonly host?: StockHostOptions;
   /** True if the module exports graphs, which `plexus workflow serve` then hosts. */
   readonly graphs?: boolean;
   /** The permissions of the agent's processes under `plexus dev --secure`. */
@@ -81,19 +85,30 @@ const schema = z
     defaults: z.never("this option no longer exists. Delete the line.").optional(),
     agents: z.record(
       name,
-      z.strictObject({
-        module: z.string("Invalid input: expected the script that hosts the agent").min(1),
-        command: z
-          .array(z.string(), 'must be a list, such as ["python3", "desk.py"]')
-          .refine(([program]) => Boolean(program), "must begin with a program")
-          .optional(),
-        graphs: z.boolean().optional(),
-        role: z.custom<Role>(isRole, 'must be made by role("name", { … })').optional(),
-        replicas: z.int().min(1).max(MAX_REPLICAS).default(1),
-        scale: policySchema.optional(),
-        env: z.record(z.string(), z.string()).default({}),
-        args: z.array(z.string()).default([]),
-      }),
+      z
+        .strictObject({
+          module: z.string().min(1).optional(),
+          command: z
+            .array(z.string(), 'must be a list, such as ["python3", "desk.py"]')
+            .refine(([program]) => Boolean(program), "must begin with a program")
+            .optional(),
+          host: z.custom<StockHostOptions>(isPlainObject, "must be options").optional(),
+          graphs: z.boolean().optional(),
+          role: z.custom<Role>(isRole, 'must be made by role("name", { … })').optional(),
+          replicas: z.int().min(1).max(MAX_REPLICAS).default(1),
+          scale: policySchema.optional(),
+          env: z.record(z.string(), z.string()).default({}),
+          args: z.array(z.string()).default([]),
+        })
+        .refine(({ module, command }) => module ?? command, {
+          path: ["module"],
+          error: "Invalid input: expected the script that hosts the agent, or else a command",
+        })
+        .refine(
+          ({ module, graphs, args }) => module ?? (!graphs && args.length === 0),
+          "graphs and args need a module",
+        )
+        .refine(({ module, host }) => !(module && host), "host has no effect beside a module"),
     ),
     autoscale: z.strictObject({ budget: z.number().positive().optional() }).optional(),
     retention: z
@@ -154,6 +169,7 @@ export async function loadMeshFile(
 ): Promise<LoadedMesh> {
   const definition = await readMeshFile(path, stamps);
   for (const [agent, entry] of Object.entries(definition.agents)) {
+    if (entry.module === undefined) continue;
     entry.module = resolve(dirname(path), entry.module);
     // Only the first missing module is reported.
     if (!existsSync(entry.module)) {

@@ -1,5 +1,5 @@
 import { hostname } from "node:os";
-import { dirname, extname } from "node:path";
+import { dirname, extname, resolve as resolvePath } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { settledWithin, type Role } from "@plexus/core";
 import { Supervisor, type ProcessEvent, type ProcessSpec } from "@plexus/local";
@@ -31,6 +31,8 @@ const ANSWER_MS = 500;
 interface ModuleProcess extends ProcessSpec {
   readonly module: string;
   readonly entry: string;
+  /** The command of the service that the process is, or that it runs. */
+  readonly command?: readonly string[] | undefined;
   /** A change of role restarts the process, because its startup may have failed on a refused operation. */
   readonly role?: Role | undefined;
 }
@@ -185,7 +187,9 @@ export class Project implements Driver, AsyncDisposable {
     const spec = this.#specs.get(name);
     this.#imports?.forget(name);
     if (spec === undefined) return;
-    const files = spec.isService ? namedFiles(spec, dirname(this.#options.file)) : [spec.module];
+    const files = spec.command
+      ? namedFiles(spec.command, dirname(this.#options.file))
+      : [spec.module];
     this.#imports?.begin(name, ...files);
   }
 
@@ -299,8 +303,10 @@ export class Project implements Driver, AsyncDisposable {
     if (this.#imports) execArgv.unshift(this.#imports.optionFor(name));
     const loader = new URL(`./bundler-imports${extname(import.meta.url)}`, import.meta.url);
     execArgv.unshift(`--import=${loader.href}`);
+    const file = resolvePath(this.#options.file);
     this.#supervisor.start({
       ...spec,
+      ...(spec.command && { args: ["run", spec.entry, "--mesh-file", file], cwd: dirname(file) }),
       execArgv,
       env: { ...spec.env, ...this.#options.env, PLEXUS_NAME: name },
     });
@@ -319,21 +325,22 @@ export function processSpecs(
   scaled?: ReadonlyMap<string, readonly string[]>,
 ): Map<string, ModuleProcess> {
   const specs = Object.entries(agents).flatMap(
-    ([agent, { module, graphs, replicas, scale, env, args, role }]) => {
+    ([agent, { module, command, graphs, replicas, scale, env, args, role }]) => {
       const fixed = replicas === 1 ? [agent] : numbered(agent, replicas);
       return (scale ? (scaled?.get(agent) ?? numbered(agent, 1)) : fixed).map((name) => ({
         entry: agent,
         name,
-        module,
-        script: graphs ? process.argv[1]! : module,
+        module: module ?? agent,
+        command: module === undefined ? command : undefined,
+        script: graphs || module === undefined ? process.argv[1]! : module,
         env: {
           ...(scale && REPLICA_ENV),
           ...env,
           ...(security && { PLEXUS_CREDS: security.fileOf(agent) }),
         },
         role: security && role,
-        args: graphs ? ["workflow", "serve", module, ...args] : args,
-        cwd: dirname(module),
+        args: graphs ? ["workflow", "serve", module!, ...args] : args,
+        cwd: dirname(module ?? "."),
       }));
     },
   );

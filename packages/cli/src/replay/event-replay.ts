@@ -1,10 +1,8 @@
 import { relative } from "node:path";
-import { jsonDigest, raceSignal } from "@plexus/core";
+import { jsonDigest } from "@plexus/core";
 import { interception } from "@plexus/llm";
 import { ListenerReplay } from "@plexus/mesh";
-import { loadModule } from "../arguments/load-module.ts";
 import { connectOptions } from "../arguments/mesh-options.ts";
-import { assertFile } from "../arguments/read-text.ts";
 import { findMeshFile, loadMeshFile } from "../dev/mesh-file.ts";
 import { withProgress } from "../llm/compare/cap.ts";
 import { dollars } from "../terminal/dollars.ts";
@@ -19,6 +17,7 @@ import { cappedCalls } from "./model-calls.ts";
 import { ReplayModels } from "./models.ts";
 import type { ReplayOptions } from "./options.ts";
 import { PaidAnswers } from "./paid-answers.ts";
+import { Program } from "./program.ts";
 import { conclude, printJsonReport } from "./report.ts";
 import { runSteps } from "./run.ts";
 import { Spending } from "./spending.ts";
@@ -29,8 +28,10 @@ export async function replayEvents(
   options: ReplayOptions,
   signal: AbortSignal,
 ): Promise<number> {
-  const { module, env } = await programOf(name.slice(0, name.indexOf(".")), options);
-  await assertFile(module);
+  const { meshFile = findMeshFile() } = options;
+  const entry = await programOf(name.slice(0, name.indexOf(".")), options.definition, meshFile);
+  const connecting = connectOptions(options, undefined, () => undefined); // creates no mesh
+  await using program = await Program.open(entry, meshFile, signal);
   using paid = await PaidAnswers.open(name, options);
   const spending = new Spending(options, signal);
   const { spent } = spending;
@@ -43,15 +44,12 @@ export async function replayEvents(
     note(
       `These effects really run, with all that is in them: ${run.join(", ")}. Plexus holds back the tools of llm.run and languageModel(llm). It cannot see another client's tools or cost.`,
     );
-  const start = () => {
-    // The invalid address keeps child processes and earlier releases from finding the broker.
-    Object.assign(process.env, env, { PLEXUS_SERVERS: "replay://" });
-    return raceSignal(loadModule(module), signal);
-  };
-  const connecting = connectOptions(options, undefined, () => undefined); // creates no mesh
-  await using listener = await ListenerReplay.open(connecting, name, start, timeout).catch(
-    rethrowInvalid,
-  );
+  await using listener = await ListenerReplay.open(
+    connecting,
+    name,
+    () => program.load(),
+    timeout,
+  ).catch(rethrowInvalid);
   using findings = new EventFindings();
   const trials = new EventTrials(listener, options, judge);
   const progress = () =>
@@ -76,7 +74,7 @@ export async function replayEvents(
   const ran = run.filter((one) => !trials.unused.has(one));
   const report: EventReport = {
     listener: name,
-    candidate: relative(".", module),
+    candidate: relative(".", entry.module ?? meshFile!),
     ran,
     unmeasured: ran.filter((one) => !trials.measured.has(one)),
     recordsSince: listener.past.recordsSince?.toISOString() ?? null,
@@ -92,7 +90,7 @@ export async function replayEvents(
   return conclude(report, paid);
 }
 
-async function programOf(agent: string, { definition, meshFile = findMeshFile() }: ReplayOptions) {
+async function programOf(agent: string, definition?: string, meshFile?: string) {
   if (definition !== undefined) return { module: definition, env: {} };
   const entry = meshFile && (await loadMeshFile(meshFile)).agents[agent];
   if (entry) return entry;

@@ -1,14 +1,13 @@
 import { execFile } from "node:child_process";
 import { resolve } from "node:path";
-import { MeshError, raceSignal } from "@plexus/core";
+import { MeshError, defined } from "@plexus/core";
 import { replayOpenWork, type OpenFinding, type OpenTrial } from "@plexus/mesh";
-import { loadModule } from "../arguments/load-module.ts";
 import { connectOptions } from "../arguments/mesh-options.ts";
-import { assertFile } from "../arguments/read-text.ts";
 import { findMeshFile, loadMeshFile, type LoadedMesh } from "../dev/mesh-file.ts";
 import { EXIT, UsageError, rethrowInvalid } from "../terminal/exit-codes.ts";
 import { escapeControls, note, print, printJson } from "../terminal/output.ts";
 import type { ReplayOptions } from "./options.ts";
+import { Program } from "./program.ts";
 
 /** The output of `plexus replay --open --json`. */
 export interface OpenReport extends Omit<OpenTrial, "stoppedAt"> {
@@ -37,7 +36,7 @@ export async function replayOpen(
   const isWhole = name === undefined && options.definition === undefined;
   const trial = await (isWhole
     ? tryProject(project, signal)
-    : tryProgram(name, project, options, signal));
+    : tryProgram(name, project, { ...options, ...defined({ meshFile }) }, signal));
   const report = { verdict: verdictOf(trial), ...trial };
   if (options.json) printJson(report);
   else printReport(report);
@@ -50,26 +49,26 @@ async function tryProgram(
   options: ReplayOptions,
   signal: AbortSignal,
 ): Promise<Trial> {
-  const { definition, limit = Infinity, timeout = "5m" } = options;
+  const { definition, meshFile, limit = Infinity, timeout = "5m" } = options;
   const [first, capability] = name?.split(".") ?? [];
-  const { module, env } = programOf(first, project, definition);
-  await assertFile(module);
-  const start = () => {
-    // The invalid address keeps child processes and earlier releases from finding the broker.
-    Object.assign(process.env, env, { PLEXUS_SERVERS: "replay://" });
-    return raceSignal(loadModule(module), signal);
-  };
-  // A process of the mesh file may host agents of any name.
-  const agent = definition === undefined && capability === undefined ? undefined : first;
-  const others = Object.keys(project?.agents ?? {}).filter(
-    (one) => project?.agents[one]?.module !== resolve(module),
-  );
+  const entry = programOf(first, project, definition);
+  const { module } = entry;
   let meant: readonly string[] = [];
   const connecting = connectOptions(options, undefined, (meshes) => (meant = meshes));
-  const terms = { agent, capability, limit, timeout, others, signal };
-  const { stoppedAt, ...trial } = await replayOpenWork(connecting, start, terms).catch(
-    rethrowInvalid,
+  await using program = await Program.open(entry, meshFile, signal);
+  // A process of the mesh file may host agents of any name.
+  const agent = definition === undefined && capability === undefined ? undefined : first;
+  const others = Object.keys(project?.agents ?? {}).filter((one) =>
+    module === undefined ? one !== first : project?.agents[one]?.module !== resolve(module),
   );
+  const terms = { agent, capability, limit, timeout, others, signal };
+  let why: string | undefined;
+  const afterLoad = async () => void (why = await program.startCommand(timeout));
+  const { stoppedAt, ...trial } = await replayOpenWork(
+    connecting,
+    () => program.load({ withCommand: true }),
+    { ...terms, afterLoad },
+  ).catch(rethrowInvalid);
   // A misspelled mesh has no open work, and must not pass for one whose work continues.
   if (meant.length > 0)
     throw new MeshError(
@@ -80,6 +79,13 @@ async function tryProgram(
     note(
       `The program ${stoppedAt}, where a replay stops. It has not checked the agents that are hosted after that.`,
     );
+  if (why !== undefined && trial.tried > 0)
+    trial.findings.push({
+      verdict: "unjudged",
+      why,
+      queue: trial.agents.join(", "),
+      id: "command",
+    });
   return trial;
 }
 
@@ -99,7 +105,7 @@ function programOf(
   const entry = Object.values(project?.agents ?? {}).find(
     ({ module }) => module === resolve(definition),
   );
-  return { module: definition, env: { ...entry?.env, ...process.env } };
+  return { ...entry, module: definition, env: { ...entry?.env, ...process.env } };
 }
 
 /** Tries each program in a process of its own, because programs share modules and variables. */

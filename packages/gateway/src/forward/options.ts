@@ -1,3 +1,4 @@
+import { channel } from "node:diagnostics_channel";
 import { MeshError, isObject, type Agent, type Entity, type State, type Topic } from "@plexus/core";
 import type { Models } from "@plexus/llm";
 import { z } from "zod";
@@ -70,6 +71,7 @@ export function checkForward(url: string, options: ForwardOptions): void {
       "forward(): options.secret is undefined. Set its variable, or leave the option out to send no secret.";
     throw new MeshError("INVALID_CONTRACT", text);
   }
+  channel("plexus:forward").publish(url); // tells `plexus replay --open` where the service must run
 }
 
 /** The issues of a failed parse, on one line. */

@@ -14,13 +14,24 @@ const SUMMARIES = new Set([
 
 /** Describes why a value fails a JSON Schema. Returns undefined if the value is valid. */
 export function problemOf(schema: unknown, value: unknown): string | undefined {
-  const json: unknown = JSON.parse(JSON.stringify(toJson(value)));
-  let errors: OutputUnit[];
-  try {
-    ({ errors } = new Validator(structuredClone(schema) as Schema, "2020-12").validate(json));
-  } catch {
-    return undefined; // a pattern that only zod can read; the receiver validates the value too
-  }
+  return problemFinder(schema)(value);
+}
+
+/** @internal Like {@link problemOf}, for many values of one schema. */
+export function problemFinder(schema: unknown): (value: unknown) => string | undefined {
+  let validator: Validator | undefined;
+  return (value) => {
+    const json: unknown = JSON.parse(JSON.stringify(toJson(value)));
+    try {
+      validator ??= new Validator(structuredClone(schema) as Schema, "2020-12");
+      return describe(validator.validate(json).errors);
+    } catch {
+      return undefined; // a pattern that only zod can read; the receiver validates the value too
+    }
+  };
+}
+
+function describe(errors: readonly OutputUnit[]): string | undefined {
   if (errors.length === 0) return undefined;
   const specific = errors.filter(({ keyword }) => !SUMMARIES.has(keyword));
   const lines = (specific.length > 0 ? specific : errors)

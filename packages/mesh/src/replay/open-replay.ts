@@ -63,6 +63,8 @@ interface TrialOptions {
   /** The agents that other programs of the same release host. */
   readonly others: readonly string[];
   readonly signal: AbortSignal;
+  /** Awaited after the program has loaded, and before its first handler runs. */
+  readonly afterLoad?: () => Promise<void>;
 }
 
 type Taker = Pick<Served, "name" | "capability" | "handler">;
@@ -87,6 +89,7 @@ export async function replayOpenWork(
   try {
     const hostings = await mesh.loadAll(start, toMs(options.timeout));
     mesh.assertSamePlace();
+    await options.afterLoad?.();
     const agents = hostings.map(({ contract }) => contract.name);
     const trials = new Trials(mesh, { ...options, others: [...options.others, ...agents] });
     await trials.readInbox();
