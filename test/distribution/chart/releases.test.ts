@@ -5,7 +5,6 @@ import { delimiter, join } from "node:path";
 import { startCluster, type BrokerConfig } from "@plexus/testing";
 import type { IConfigMap, IPersistentVolumeClaim, IPod, ISecret } from "kubernetes-models/v1";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
-import { freePort } from "../../support/free-port.ts";
 import { startProcess } from "../../support/processes.ts";
 import { PYTHON_ENV, noPython } from "../../support/python.ts";
 import { Project, env } from "../install/project.ts";
@@ -90,7 +89,7 @@ async function release(stack: AsyncDisposableStack, template: string, name: stri
     secrets.set(metadata!.name!, { "plexus.creds": file });
   }
   const manifests = await plane.list<Manifest>("deployments", name);
-  const image = { ...PYTHON_ENV, NODE_ENV: "production", SERVICE_PORT: String(await freePort()) };
+  const image = { ...PYTHON_ENV, NODE_ENV: "production" };
   const pods = new Map<string, Pod>();
   for (const one of namesOf(manifests, "Deployment")) {
     const { envFrom } = podOf(manifests, one).container;

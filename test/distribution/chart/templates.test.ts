@@ -35,8 +35,8 @@ describe.skipIf(noHelm)("a template's values for the chart", () => {
     for (const name of agents) {
       const { command, deploy } = services[name]!;
       const { container } = podOf(all, `shop-agent-${name}`);
-      const imports = template === "python" ? ["--import=./with-service.ts"] : [];
-      expect(container.args).toEqual([...imports, ...command]);
+      const meshFile = template === "python" ? ["--mesh-file", "mesh.ts"] : [];
+      expect(container.args).toEqual([...command, ...meshFile]);
       expect(container.env!.map((one) => one.name)).not.toContain("SERVICE_SECRET");
       expect(container.envFrom !== undefined).toBe(name === withModel);
       const { spec } = find<IDeployment>(all, "Deployment", `shop-agent-${name}`);

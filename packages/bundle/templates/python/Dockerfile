@@ -1,4 +1,4 @@
-# One image with Node.js and Python. with-service.ts runs the host and its service in one container.
+# One image with Node.js and Python. `plexus run` runs the host and its service in one container.
 ARG BUILDER=node:24
 ARG BASE=node:24-slim
 

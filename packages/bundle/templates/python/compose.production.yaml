@@ -68,8 +68,7 @@ x-keys: &keys
 services:
   desk: # each container is a host with its Python service, so the two scale together
     <<: *agent
-    entrypoint: [node, --import, /app/first-process.mjs, --import, /app/with-service.ts]
-    command: [agents/desk.ts]
+    command: [node_modules/.bin/plexus, run, desk]
     environment: { <<: *login, ALLOW_STAND_IN: "${ALLOW_STAND_IN:-}" }
     volumes: ["desk-creds:/run/plexus:ro"]
     deploy: { replicas: 2 }

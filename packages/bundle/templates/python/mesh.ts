@@ -1,18 +1,15 @@
-import { randomUUID } from "node:crypto";
 import { defineMesh } from "plexus/cli";
 import * as roles from "./roles.ts";
+import { standIn } from "./stand-in.ts";
 
 export { monitor, operator } from "./roles.ts";
 
-const { SERVICE_PORT = "8000", SERVICE_SECRET = randomUUID() } = process.env;
-
-// `plexus dev` runs the host of the agent, and the Python service to which it forwards.
+// The Python service declares the agent. Plexus starts it, and hosts what it has declared.
 export default defineMesh({
   agents: {
     desk: {
-      module: "./agents/desk.ts",
       command: ["sh", "service/python.sh", "service/desk.py"],
-      env: { SERVICE_PORT, SERVICE_SECRET },
+      host: { models: { model: standIn() } },
       role: roles.desk,
     },
   },

@@ -1,8 +1,14 @@
 // The rights of each agent. With `plexus dev --secure`, the broker refuses all else.
 import { role } from "plexus";
-import { Desk, Replies, Tickets } from "./contracts.ts";
+import { serviceContracts } from "plexus/gateway";
+// After a change of the contracts in Python: npx plexus run desk --describe service/desk.json
+import description from "./service/desk.json" with { type: "json" };
 
-/** The Python service acts through its host, and so within this role. */
+export const { agent: Desk, topics } = serviceContracts(description);
+export const Tickets = topics["tickets.{customer}"];
+export const Replies = topics["replies.{customer}"];
+
+/** The Python service acts through its host, and so within this role, whatever it declares. */
 export const desk = role("desk", {
   hosts: [Desk], // includes the right to read the topic in its contract
   publishes: [Replies],

@@ -6,6 +6,7 @@ type Request = { prompt: { role: string; content: unknown }[] };
 const usage = { inputTokens: { total: 0 }, outputTokens: { total: 0 } };
 
 function answer({ prompt }: Request) {
+  console.log("a stand-in answers, not a language model: set PLEXUS_LLM_MODEL in .env");
   const { role, content } = prompt.at(-1)!;
   const last = JSON.stringify(content);
   const order = /refund/i.test(last) && role === "user" && /\b[A-Z]\d+\b/.exec(last)?.[0];
@@ -23,7 +24,6 @@ function answer({ prompt }: Request) {
 export function standIn() {
   const { PLEXUS_LLM_MODEL, NODE_ENV, ALLOW_STAND_IN } = process.env;
   if (PLEXUS_LLM_MODEL || (NODE_ENV === "production" && ALLOW_STAND_IN !== "1")) return undefined;
-  console.log("a stand-in answers, not a language model: set PLEXUS_LLM_MODEL in .env");
   return {
     specificationVersion: "v4" as const,
     provider: "rules",

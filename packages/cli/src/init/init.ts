@@ -69,8 +69,9 @@ function init(given: string, { template, install, json }: InitOptions): void {
   if (hasPage(files)) print("\nOpen the chat at the address that it prints. It needs no key.");
   print(`\nThen, in a second terminal in that folder:\n  ${firstCommands(files).join("\n  ")}`);
   const first = files.has("assistant.ts") ? "assistant.ts" : "contracts.ts";
-  const next = template === "python" ? "service/desk.py" : "agents/";
-  print(`\nRead ${first} first, then ${next}. \`${test}\` runs them on a broker of their own.`);
+  const order =
+    template === "python" ? "service/desk.py first, then mesh.ts" : `${first} first, then agents/`;
+  print(`\nRead ${order}. \`${test}\` runs them on a broker of their own.`);
 }
 
 /** Whether a dependency is a local path. Bun and Yarn write the path of a tarball without `file:`. */

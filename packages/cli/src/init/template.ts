@@ -1,4 +1,3 @@
-import { randomUUID } from "node:crypto";
 import { readFileSync, readdirSync } from "node:fs";
 import { basename, dirname, join, relative } from "node:path";
 
@@ -38,6 +37,9 @@ export function hasPage(files: ReadonlyMap<string, string>): boolean {
 const NEEDS_MODEL = "profiles: [chat] # the assistant needs PLEXUS_LLM_MODEL and a key";
 const NOT_SCRAPED = "networks: [default] # it hosts nothing, so it serves no metrics";
 
+const PYTHON_RULE =
+  "- The agent and its contracts are in `service/desk.py`: read `node_modules/plexus/docs/guides/outside-events.md` first. After a change of a contract, write `service/desk.json` again as `README.md` says, and extend the role in `roles.ts`.";
+
 /** Extra lines for some agents' services in compose.yaml, by `agent` or `template/agent`. */
 const SETTINGS: Readonly<Record<string, readonly string[]>> = {
   support: [NEEDS_MODEL],
@@ -50,7 +52,6 @@ const SETTINGS: Readonly<Record<string, readonly string[]>> = {
   ],
   "pipeline/feed": [NOT_SCRAPED],
   "python/desk": [
-    "entrypoint: [node, --import, /app/first-process.mjs, --import, /app/with-service.ts]",
     'environment: { <<: *environment, ALLOW_STAND_IN: "1" } # remove this line in production',
   ],
   "tickets/customer": ["deploy: { replicas: 2 }"],
@@ -72,7 +73,7 @@ export function templateFiles(own: string, name: string): Map<string, string> {
   files.set("first-process.mjs", readFileSync(join(own, "deploy/image/first-process.mjs"), "utf8"));
   files.set("plexus-rules.yml", readFileSync(join(own, "deploy/monitoring/rules.yml"), "utf8"));
   const agents = [...files.keys()].filter((path) => dirname(path) === "agents").toSorted();
-  const services = agents.map((path) => serviceOf(name, basename(path)));
+  const services = agents.map((path) => serviceOf(name, basename(path, ".ts"), path));
   return files.set("compose.yaml", files.get("compose.yaml") + services.join(""));
 }
 
@@ -89,18 +90,19 @@ function chatOfDesk(templates: string): [string, string][] {
     ]);
 }
 
-/** Adds what the template `python` shares with `tickets`, and the secret between its two sides. */
+/** Adds what the template `python` shares with `tickets`, and its agent, which has no module. */
 function completePython(files: Map<string, string>, templates: string): void {
   for (const [path, text] of read(join(templates, "tickets")))
     if (dirname(path) === "production" && !files.has(path)) files.set(path, text);
   files.delete(join("test", "start-mesh.ts")); // it starts no command
-  files.set(".env", `${files.get(".env")}SERVICE_SECRET=${randomUUID()}\n`);
+  const desk = serviceOf("python", "desk", "node_modules/.bin/plexus, run, desk");
+  files.set("compose.yaml", files.get("compose.yaml") + desk);
+  files.set("AGENTS.md", files.get("AGENTS.md")!.replace(/^- To add an agent.*/m, PYTHON_RULE));
 }
 
-function serviceOf(template: string, file: string): string {
-  const name = file.replace(".ts", "");
+function serviceOf(template: string, name: string, command: string): string {
   const settings = SETTINGS[`${template}/${name}`] ?? SETTINGS[name] ?? [];
-  const lines = ["<<: *agent", `command: [agents/${file}]`, ...settings];
+  const lines = ["<<: *agent", `command: [${command}]`, ...settings];
   return `\n  ${name}:\n${lines.map((line) => `    ${line}\n`).join("")}`;
 }
 

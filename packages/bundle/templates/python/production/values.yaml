@@ -5,10 +5,8 @@
 
 agents:
   desk: # each pod is a host with its Python service, so the two scale together
-    imports: [./with-service.ts]
     replicas: 2
     pod:
-      # with-service.ts sets SERVICE_PORT, and makes a SERVICE_SECRET for each pod.
       envFromSecrets: [model-keys] # PLEXUS_LLM_MODEL and the key of its provider
 
 # With the Prometheus operator, `true` scrapes the pods and installs the alerts.

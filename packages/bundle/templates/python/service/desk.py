@@ -1,15 +1,24 @@
-import os
 from functools import partial
 from typing import Any
 
-import uvicorn
-from fastapi import FastAPI
-from openai import AsyncOpenAI, pydantic_function_tool
-
 import plexus
-from models import Refund, Reply, Ticket
+from openai import pydantic_function_tool
+from pydantic import BaseModel
 
-app = FastAPI()
+
+class Message(BaseModel):
+    customer: str
+    text: str
+
+
+class Refund(BaseModel):
+    order: str
+
+
+# The broker stores each ticket. A customer's tickets run in order, and customers side by side.
+Tickets = plexus.Topic("tickets.{customer}", Message)
+Replies = plexus.Topic("replies.{customer}", Message)
+desk = plexus.Agent("desk", uses=[Replies])
 tools = [pydantic_function_tool(Refund, name="refund", description="Refunds an order")]
 
 
@@ -18,23 +27,24 @@ async def refund(order: str, key: str) -> str:
     return f"Order {order} is refunded."
 
 
-@plexus.handler(app, "/answer")  # runs again after a crash or a wait, but no recorded step does
-async def answer(ticket: Ticket, context: plexus.Context) -> None:
-    client = AsyncOpenAI(base_url=context.models, api_key=context.token, http_client=plexus.http)
+# The handler runs again after a crash or a wait. A step whose key has a record does not.
+@desk.on(Tickets, from_="all", budget={"calls": 100})
+async def answer(ticket: Message, context: plexus.Context) -> None:
     messages: list[Any] = [{"role": "user", "content": ticket.text}]
     for step in range(10):
+        client = context.openai(key=["think", step])  # keeps its record if you reword the prompt
         reply = await client.chat.completions.create(model="desk", messages=messages, tools=tools)
         messages.append(said := reply.choices[0].message)
         if not said.tool_calls:
-            value = Reply(customer=ticket.customer, text=said.content or "")
-            return context.emit("replies.{customer}", value)
+            return context.emit(Replies, Message(customer=ticket.customer, text=said.content or ""))
         for call in (one for one in said.tool_calls if one.type == "function"):
             order = Refund.model_validate_json(call.function.arguments).order
             result = "A person has refused the refund."
             if await context.ask(["approve", step, call.id], f"Refund order {order}?"):
                 result = await context.effect(["refund", step, call.id], partial(refund, order))
             messages.append({"role": "tool", "tool_call_id": call.id, "content": result})
-    raise RuntimeError("The model has not answered in ten steps.")
+    raise plexus.FinalError("The model has not answered in ten steps.")
 
 
-uvicorn.run(app, port=int(os.environ["SERVICE_PORT"]), log_level="warning")
+if __name__ == "__main__":
+    desk.run()

@@ -51,11 +51,13 @@ trap 'exit 1' HUP INT PIPE TERM
 
 $compose build $agents $tools
 for service in $agents; do
-  program="agents/$service.ts"
-  if [ "${CHECK:-yes}" = no ] || [ ! -f "$program" ]; then
+  program=
+  [ ! -f "service/$service.json" ] || program=$service # a command in mesh.ts, without a module
+  [ ! -f "agents/$service.ts" ] || program="--definition agents/$service.ts"
+  if [ "${CHECK:-yes}" = no ] || [ -z "$program" ]; then
     echo "The open work of $service is not checked." >&2
   else # The service's own role may read its work, and its variables are those of production.
-    once "$service" $plexus replay --open --definition "$program" ||
+    once "$service" $plexus replay --open $program ||
       fail "The new code of $service may harm open work. To deploy it anyway, set CHECK=no."
   fi
 done
