@@ -13,7 +13,8 @@ import { jobCampaign } from "./job-trees/campaign.ts";
 import { linearizabilityCampaign } from "./linearizability.ts";
 import { livingHostCampaign } from "./living-hosts.ts";
 import { outageCampaign } from "./outage.ts";
-import { pythonCampaign } from "./python/campaign.ts";
+import { invoiceCampaign } from "./python/invoices.ts";
+import { ticketCampaign } from "./python/tickets.ts";
 import { rateLimitCampaign } from "./rate-limit.ts";
 import { recoveryCampaign } from "./recovery.ts";
 import { simulatedReplicas } from "./replica-schedules.ts";
@@ -57,8 +58,9 @@ const campaigns: Record<string, Campaign> = {
   graphs: graphCampaign,
   keys: keysCampaign,
   agents: agentCampaign,
-  python: pythonCampaign("stub"),
-  "python-llama": pythonCampaign("llama"),
+  python: invoiceCampaign,
+  "python-tickets": ticketCampaign("stub"),
+  "python-llama": ticketCampaign("llama"),
   jobs: jobCampaign,
   rules: ruleCampaign,
   outage: outageCampaign,

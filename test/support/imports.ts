@@ -16,10 +16,8 @@ function foldersIn(folder: string): [string, string][] {
 export function packageFolders(
   root: string = join(import.meta.dirname, "..", ".."),
 ): Map<string, string> {
-  const packages = new Map(foldersIn(join(root, PACKAGES)));
-  packages.delete(EXAMPLES);
-  packages.delete("python"); // it has no TypeScript
-  return new Map([...packages, ...foldersIn(join(root, PACKAGES, EXAMPLES))]);
+  const all = [...foldersIn(join(root, PACKAGES)), ...foldersIn(join(root, PACKAGES, EXAMPLES))];
+  return new Map(all.filter(([, folder]) => existsSync(join(folder, "package.json"))));
 }
 
 const FOLDERS = packageFolders();

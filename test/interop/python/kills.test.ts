@@ -1,12 +1,12 @@
 import { expect, test } from "vitest";
-import { pythonCampaign } from "../../chaos/python/campaign.ts";
+import { invoiceCampaign } from "../../chaos/python/invoices.ts";
 import { noPython } from "../../support/python.ts";
 
 test.skipIf(noPython)(
-  "tickets in Python keep their order, and pay for nothing twice, through three kills and an outage",
+  "invoices in Python are paid once, with exact totals and costs, through three kills and a release",
   { timeout: 400_000 },
   async () => {
-    const { ok, lines } = await pythonCampaign("stub").run({ seed: 1, scale: 0.1, log: () => {} });
+    const { ok, lines } = await invoiceCampaign.run({ seed: 1, scale: 0.05, log: () => {} });
     expect({ ok, lines }).toEqual({ ok: true, lines });
   },
 );

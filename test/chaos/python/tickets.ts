@@ -15,7 +15,7 @@ const PATIENCE_MS = 180_000;
 const FAULTS = ["python", "host", "broker", "outage"] as const;
 
 /** A forwarded handler in real Python, with a stub or llama-server as its provider. */
-export function pythonCampaign(provider: "stub" | "llama"): Campaign {
+export function ticketCampaign(provider: "stub" | "llama"): Campaign {
   return {
     summary: `200 tickets of 20 customers in Python, with ${provider}: kills of Python, the host and the broker, and outages`,
     run: (options) => run(provider, options),

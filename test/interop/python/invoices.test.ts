@@ -1,0 +1,53 @@
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { startBroker } from "@plexus/testing";
+import { expect, test } from "vitest";
+import { EXAMPLE, LINES, amountOf, invoiceOf, openOffice } from "../../chaos/python/office.ts";
+import { startProcess } from "../../support/processes.ts";
+import { PYTHON, noPython } from "../../support/python.ts";
+
+const PATIENTLY = { timeout: 90_000, interval: 100 };
+const read = (file: string) => readFileSync(join(EXAMPLE, file), "utf8");
+
+test("the invoice example has at most 70 lines of Python", () => {
+  expect(read("desk.py").trimEnd().split("\n").length).toBeLessThanOrEqual(70);
+});
+
+test.skipIf(noPython)(
+  "the invoice example pays what a person has approved, and keeps the tenants apart",
+  { timeout: 240_000 },
+  async () => {
+    await using stack = new AsyncDisposableStack();
+    const office = await openOffice(stack.use(await startBroker()).url, stack);
+    const { mesh, payments } = office;
+    office.startHost("one");
+    const [first, ofGlobex, second, refused] = [
+      invoiceOf(0),
+      invoiceOf(5),
+      invoiceOf(10),
+      invoiceOf(20),
+    ];
+    for (const invoice of [first, first, ofGlobex, second, refused])
+      expect(await office.post(invoice)).toBeLessThan(300);
+    expect(await office.post(invoiceOf(30), "globex")).toBe(403);
+
+    const open = async () => (await mesh.questions.list({ state: "open" })).questions;
+    await expect.poll(open, PATIENTLY).toHaveLength(4);
+    const questions = await open();
+    expect(questions.find(({ tenant }) => tenant === "globex")).toMatchObject({
+      value: "Pay 150.48 to s0 for R5 (paper, paper, paper)?",
+    });
+    for (const { id, value } of questions)
+      await mesh.questions.answer(id, !String(value).includes(refused.number));
+
+    const totals = () => Promise.all([office.totalOf("acme/s0"), office.totalOf("globex/s0")]);
+    await expect.poll(totals, PATIENTLY).toEqual([amountOf(first.cents + second.cents), "150.48"]);
+    expect(payments.size).toBe(3);
+    expect([...payments.values()]).toContainEqual({ from: "globex", to: "s0", amount: "150.48" });
+    expect(office.model.count).toBe(4 * (1 + LINES));
+
+    const env = { ...process.env, ...office.env, SERVICE_DESCRIBE: "1" };
+    const { stdout } = await startProcess([PYTHON, join(EXAMPLE, "desk.py")], { env }).result;
+    expect(JSON.parse(read("desk.json"))).toEqual(JSON.parse(stdout));
+  },
+);
