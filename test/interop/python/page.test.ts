@@ -4,10 +4,12 @@ import { topic } from "@plexus/core";
 import { spawnNode } from "@plexus/testing";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { z } from "zod";
+import { startPlexus } from "../../support/cli.ts";
 import { freePort } from "../../support/free-port.ts";
 import { useMeshes } from "../../support/mesh.ts";
 import { useModels } from "../../support/models.ts";
-import { noPython, startPython } from "../../support/python.ts";
+import { startProcess } from "../../support/processes.ts";
+import { PACKAGE, PYTHON, PYTHON_ENV, noPython, startPython } from "../../support/python.ts";
 
 const root = join(import.meta.dirname, "..", "..", "..");
 const page = readFileSync(join(root, "docs", "guides", "outside-events.md"), "utf8");
@@ -17,29 +19,41 @@ const Replies = topic("replies.{customer}", { schema: Reply, durable: true });
 const schema = Reply.extend({ order: z.string() });
 const Tickets = topic("tickets.{customer}", { schema, durable: true });
 
+/** Writes the programs of the page into a folder, each under the name in its first line. */
+function writePage(): string {
+  const folder = mkdtempSync(join(root, "test", ".page-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  for (const [, code, name] of page.matchAll(/```\w+\n((?:\/\/|#) (\w+\.\w+)\n.*?)```/gs))
+    writeFileSync(join(folder, name!), code!);
+  return folder;
+}
+
 describe.skipIf(noPython)("the manual's page on Python", { timeout: 240_000 }, () => {
   const t = useMeshes();
   const stubs = useModels();
 
   test.each([
-    ["service.py", 1, "refunding A7\n"],
-    ["graph.py", 2, ""],
+    ["desk.py", 1, "refunding A7"],
+    ["service.py", 1, "refunding A7"],
+    ["graph.py", 2, "hosting"],
   ])("%s replies after an approval, and pays for %i model calls", async (file, calls, said) => {
-    const folder = mkdtempSync(join(root, "test", ".page-"));
-    onTestFinished(() => rmSync(folder, { recursive: true }));
-    for (const [, code, name] of page.matchAll(/```\w+\n((?:\/\/|#) (\w+\.\w+)\n.*?)```/gs))
-      writeFileSync(join(folder, name!), code!);
+    const folder = writePage();
     const [mesh, provider, port] = await Promise.all([t.join(), stubs.server(), freePort()]);
     provider.always(({ tools, messages }) =>
       tools.length > 0 && messages.length === 1
         ? { kind: "reply", toolCalls: [{ name: "lookup", input: { order: "A7" } }] }
         : { kind: "reply", text: "We are sorry." },
     );
-    const shared = { PORT: String(port), SECRET: "page", SERVICE_SECRET: "page" };
     const model = { PLEXUS_LLM_BASE_URL: provider.url, PLEXUS_LLM_MODEL: "stub-model" };
-    const env = { ...shared, ...model, PLEXUS_SERVERS: t.broker.url, PLEXUS_MESH: t.name };
-    await using host = spawnNode(join(folder, "host.ts"), { env });
-    await using service = await startPython(join(folder, file), port, shared);
+    const where = { PLEXUS_SERVERS: t.broker.url, PLEXUS_MESH: t.name, SERVICE_PORT: String(port) };
+    const env = { ...PYTHON_ENV, PYTHONPATH: PACKAGE, SECRET: "page", ...model, ...where };
+    const meshFile = join(folder, "mesh.ts");
+    writeFileSync(meshFile, readFileSync(meshFile, "utf8").replace("desk.py", file));
+    const isPlain = file === "service.py";
+    await using host = isPlain
+      ? spawnNode(join(folder, "host.ts"), { env })
+      : startPlexus(["run", "desk"], env, folder);
+    await using service = isPlain ? await startPython(join(folder, file), port, env) : undefined;
     const replies: unknown[] = [];
     await mesh.subscribe(Replies, (reply) => void replies.push(reply));
 
@@ -52,7 +66,16 @@ describe.skipIf(noPython)("the manual's page on Python", { timeout: 240_000 }, (
       .poll(() => replies, PATIENTLY)
       .toEqual([{ customer: "ada", text: "We are sorry." }]);
     expect(provider.count).toBe(calls);
-    expect(service.output.stdout).toContain(said);
+    await (service ?? host).waitForLine(said);
     expect(host.stderr()).not.toContain("Plexus-Key");
+  });
+
+  test("its test passes", async () => {
+    const options = {
+      cwd: writePage(),
+      env: { ...process.env, ...PYTHON_ENV, PYTHONPATH: PACKAGE },
+    };
+    const { stdout } = await startProcess([PYTHON, "-m", "pytest", "-q"], options).result;
+    expect(stdout).toContain("1 passed");
   });
 });
