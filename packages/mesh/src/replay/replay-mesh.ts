@@ -222,7 +222,7 @@ export class ReplayMesh extends Mesh {
       set: refused("set"),
       compareAndSwap: refused("compareAndSwap"),
       update(key, change, options) {
-        const records = currentScope()?.loadedRecords ?? [];
+        const records = scopeOf(currentWork())?.loadedRecords ?? [];
         const id = options?.id;
         const isDone = id !== undefined && wasUpdated(records, { state: contract.name, key, id });
         return isDone ? state.update(key, change, options) : refused("update")();

@@ -162,7 +162,8 @@ export class StateAccess implements SharedState<z.ZodType> {
     { id, ...options }: WriteStateOptions & { readonly id?: string } = {},
   ): Promise<StateEntry<unknown> | undefined> {
     const [contract, parts, personal] = [this.#contract, this.#parts, this.#personal];
-    const records = id === undefined ? undefined : currentScope()?.resultRecords;
+    const work = currentWork();
+    const records = id === undefined ? undefined : scopeOf(work)?.resultRecords;
     const cipher = records && cipherOfUpdate({ contract, parts, personal })?.();
     const recorded =
       records &&
@@ -172,7 +173,7 @@ export class StateAccess implements SharedState<z.ZodType> {
     const entry = (found: StoredState) => this.entry(found);
     const updated = await (options.isHarmless || recorded
       ? write()
-      : updateOnce(currentWork(), { contract, parts, personal, key, change, entry, write }));
+      : updateOnce(work, { contract, parts, personal, key, change, entry, write }));
     return updated?.after.record.value === undefined ? undefined : entry(updated.after);
   }
 

@@ -192,7 +192,7 @@ export class Asking {
     const signal = AbortSignal.any([this.#session.ended, ...(given ? [given] : [])]);
     const effects = scopeOf(work)?.effectKeys ?? [];
     const wait: PersonWait = { question: id, ...terms, effects, isKept: false };
-    const read = this.#readerOf(askerOf(work), wait);
+    const read = this.#readerOf(askerOf(work), id, wait);
     // A replay finds its answer at once, and must not count as a wait.
     const known = await raceSignal(read(), signal).catch(unlessOutage);
     const answer = known && isClosed(known) && (await this.#take(work, known, schema));
@@ -201,8 +201,7 @@ export class Asking {
   }
 
   /** Returns a function that reads a question, and keeps its record until the running work ends. */
-  #readerOf(asker: Asker | undefined, wait: PersonWait): () => Promise<Sources> {
-    const { question: id } = wait;
+  #readerOf(asker: Asker | undefined, id: string, wait: PersonWait): () => Promise<Sources> {
     const { notes } = this.#reader;
     const failed = (err: unknown): void =>
       this.#session.log.debug({ err, question: id }, "a question's readers stay as they are");

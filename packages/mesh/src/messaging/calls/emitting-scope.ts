@@ -2,7 +2,6 @@ import {
   MeshError,
   currentWork,
   keyOption,
-  noteProgress,
   readKey,
   toMs,
   type Duration,
@@ -55,12 +54,12 @@ export class EmittingScope extends Scope implements TaskContext {
     const dueAt = await this.effect([name, ...ids], () => Date.now() + ms);
     if (dueAt > Date.now()) await this.sleepUntil(dueAt, onWait);
     this.slept(ms);
-    noteProgress(dueAt);
+    currentWork().noteProgress(dueAt);
   }
 
   protected sleepUntil(dueAt: number, onWait?: () => void): Promise<void> {
     onWait?.();
-    return sleepUntil(this, dueAt);
+    return sleepUntil(currentWork(), this, dueAt);
   }
 
   /** Refuses further events, and returns those so far. Undefined if there are none. */

@@ -1,9 +1,9 @@
-import { MAX_TIMER_MS, allowUnhandled, raceSignal } from "@plexus/core";
+import { MAX_TIMER_MS, allowUnhandled, raceSignal, type Work } from "@plexus/core";
 import type { Scope } from "../handler-context.ts";
 import { awaitPerson } from "./person-waits.ts";
 
 /** Waits until a time in ms since the epoch, on the terms of a wait for a person. */
-export async function sleepUntil(scope: Scope, dueAt: number): Promise<void> {
+export async function sleepUntil(work: Work, scope: Scope, dueAt: number): Promise<void> {
   const due = Promise.withResolvers<void>();
   let timer: NodeJS.Timeout | undefined;
   const look = (): void => {
@@ -12,10 +12,10 @@ export async function sleepUntil(scope: Scope, dueAt: number): Promise<void> {
     else timer = setTimeout(look, Math.min(leftMs, MAX_TIMER_MS)).unref();
   };
   look();
-  const unlisten = scope.work?.workEnd.listen(() => clearTimeout(timer));
+  const unlisten = scope.runningAttempt?.workEnd.listen(() => clearTimeout(timer));
   const wait = { dueAt, hasOwnSignal: false, effects: scope.effectKeys, isKept: true };
   try {
-    await awaitPerson(wait, () => raceSignal(due.promise, scope.signal));
+    await awaitPerson(work, wait, () => raceSignal(due.promise, scope.signal));
   } catch (error) {
     allowUnhandled(error as Error); // the interrupted work may not have awaited this call yet
     throw error;
