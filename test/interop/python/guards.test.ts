@@ -115,12 +115,12 @@ describe.skipIf(noPython)("a service with the Python package", () => {
   test("a task that ends the service is isolated, and its neighbours use no attempt", async () => {
     const port = await freePort();
     let scanner = await start(port);
-    let isOver = false;
+    const over = new AbortController();
     const supervising = (async () => {
-      while ((await scanner.result) && !isOver) scanner = await start(port);
+      while ((await scanner.result) && !over.signal.aborted) scanner = await start(port);
     })();
     onTestFinished(async () => {
-      isOver = true;
+      over.abort();
       const killing = setInterval(() => void scanner.kill(), 100);
       await supervising.finally(() => clearInterval(killing));
     });

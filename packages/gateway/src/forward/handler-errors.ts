@@ -47,9 +47,9 @@ export function errorOf({ error }: z.output<typeof Failed>, service: string): Er
   const message = truncate(error.message, MAX_MESSAGE);
   if (code) return fromWireError({ code, message, retryable: final ? false : retryable });
   if (final) return new MeshError("AGENT_FAILED", message, { retryable: false });
-  const errors = causes.map(({ retryAfter, ...fields }) => {
-    return { ...fields, headers: defined({ "retry-after": retryAfter }) };
-  });
+  const errors = causes.map(({ retryAfter, ...fields }) =>
+    Object.assign(fields, { headers: defined({ "retry-after": retryAfter }) }),
+  );
   return Object.assign(new Error(`${service} has failed: ${message}`), { errors });
 }
 
