@@ -30,13 +30,15 @@ def report(error: BaseException) -> dict[str, Any]:
         error = error.exceptions[0]
     causes = [_facts(one) for one in _chain(error, "__cause__", "__context__", "reason")]
     found: dict[str, Any] = {"message": "{name}: {message}".format(**causes[0]), "causes": causes}
-    if isinstance(error, Error | FinalError):
+    if isinstance(error, FinalError):
         found["message"] = causes[0]["message"]
     # An error in `__context__` has been handled, so it does not say how the work ends.
     for one in reversed(_chain(error, "__cause__")):
         if isinstance(one, FinalError):
             found["final"] = True
-        elif isinstance(one, Error):
+        elif isinstance(one, Error) and not isinstance(error, FinalError):
+            # Outside callers may read the message of a code, so it must not be a wrapper's text.
+            found["message"] = str(one)[:MAX_MESSAGE]
             found["code"] = one.code
             if one.retryable is not None:
                 found["retryable"] = one.retryable

@@ -50,6 +50,15 @@ def test_a_wrapped_error_stays_final_and_keeps_its_code(wrap):
     assert report(wrap(plexus.Error("NO_AGENT", "No.")))["code"] == "NO_AGENT"
 
 
+def test_a_code_never_comes_with_the_text_of_an_exception_around_it():
+    refusal = plexus.Error("INVALID_INPUT", "No such line.")
+    assert report(behind(refusal))["message"] == "No such line."
+    final = plexus.FinalError("The ledger refuses it.")
+    final.__cause__ = refusal
+    assert report(final)["message"] == "The ledger refuses it."
+    assert "code" not in report(final)
+
+
 def test_an_error_that_was_handled_does_not_end_the_work():
     assert "final" not in report(behind(plexus.FinalError("No."), "__context__"))
 
