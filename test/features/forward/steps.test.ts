@@ -110,6 +110,22 @@ describe("tasks", () => {
     expect(codes).toEqual(["UNAUTHORIZED", "UNAUTHORIZED", "UNAUTHORIZED", "CONFLICT"]);
   });
 
+  test("a refusal that the service passes on keeps the details that hide it from outsiders", async () => {
+    const { mesh } = await hosted(async ({ post, response }) => {
+      const request = { key: "box", agent: "packer", capability: "pack", input: "" };
+      const refused = await post("/tasks", request);
+      response.writeHead(refused.status).end(await refused.text());
+    });
+    const details = { model: "private-model", kind: "request" };
+    const refusal = new MeshError("CONFLICT", "The provider's words.", {
+      details,
+      retryable: false,
+    });
+    await mesh.host(Packer, { pack: () => Promise.reject(refusal) });
+    const result = (await mesh.submit(Shop, "run", "")).result();
+    await expect(result).rejects.toMatchObject({ code: "CONFLICT", details });
+  });
+
   test("a call of a durable capability is a task, whose effects are recorded", async () => {
     const { mesh } = await hosted(({ host }) =>
       host("/calls", { agent: "packer", capability: "pack", input: "" }),
@@ -176,6 +192,15 @@ describe("waits", () => {
     expect(await task.result()).toBeGreaterThanOrEqual(begun + 2_000);
     const effects = await mesh.tasks.effects(task.id, "shop");
     expect(effects.map(({ name }) => name)).toEqual(["sleep:nap"]);
+  });
+
+  test("a sleep is no question to the task's submitter", async () => {
+    const { mesh } = await hosted(async (work) => {
+      await step(work, "/sleep", ["nap"], { duration: 300 });
+      return {};
+    });
+    const events = await Array.fromAsync((await mesh.submit(Shop, "run", "")).events());
+    expect(events.map(({ type }) => type)).not.toContain("asked");
   });
 
   test("a branch goes on after its sleep, while a question with a reminder is open", async () => {

@@ -52,7 +52,7 @@ export async function serveModel(parts: Parts, asked: ModelRequest): Promise<voi
   const { path, body, request, response } = asked;
   const dialect = DIALECTS.get(path);
   const told = (error: unknown) =>
-    disclosed((parts.round.lastError = requestFault(error) ?? toMeshError(error)));
+    disclosed(parts.round.telling(requestFault(error) ?? toMeshError(error)));
   try {
     const recorded = recorderOf(parts, asked);
     if (dialect)

@@ -64,7 +64,7 @@ export class Requests {
       const text = stringify(await this.#answer(path, body, response));
       response.setHeader("content-type", "application/json").end(text);
     } catch (error) {
-      writeError(response, disclosed((round.lastError = toMeshError(error))));
+      writeError(response, disclosed(round.telling(toMeshError(error))));
     }
   }
 

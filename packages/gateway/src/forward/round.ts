@@ -47,8 +47,8 @@ export function concernsHost(error: unknown): boolean {
  */
 export class Round {
   readonly execution: Execution;
-  /** The last error that the service was told, which may explain why it has failed. */
-  lastError: Error | undefined;
+  /** The errors that the service was told, which may explain why it has failed. */
+  readonly #told: Error[] = [];
   /** Resolves when the service's request has ended. */
   readonly over: Promise<void>;
   readonly #end: () => void;
@@ -182,6 +182,12 @@ export class Round {
     throw this.#explained((response as PromiseRejectedResult).reason as Error);
   }
 
+  /** Notes an error that the service is about to be told, and returns it. */
+  telling<E extends Error>(error: E): E {
+    this.#told.push(error);
+    return error;
+  }
+
   #interrupt(why: string): Refusal {
     this.#interrupted.resolve();
     return (this.#refusal ??= ended(why));
@@ -206,10 +212,18 @@ export class Round {
 
   #explained(failure: Error): Error {
     if (failureFacts(failure).service && this.execution.host.isTask) return postponed(failure);
-    if (statusOf(failure) < 500) return failure; // a refusal's message reaches outside callers
-    const told = this.lastError?.message;
+    // A refusal's message reaches outside callers, unless the details of its original forbid that.
+    if (statusOf(failure) < 500)
+      return this.#told.findLast((one) => isEchoOf(one, failure)) ?? failure;
+    const told = this.#told.at(-1)?.message;
     if (told !== undefined && !failure.message.includes(told))
       failure.message += ` (Before that, the host had refused a request of it: ${told})`;
     return failure;
   }
+}
+
+/** True if a service has passed on this error, whose message it may have cut. */
+function isEchoOf(told: Error, failure: Error): boolean {
+  if (!isMeshError(told) || !isMeshError(failure, told.code)) return false;
+  return told.message.startsWith(failure.message);
 }

@@ -210,10 +210,10 @@ export class TaskScope extends EmittingScope {
     return () => void this.#sends--;
   }
 
-  override waitingForPerson<T>(answer: Promise<T>): Promise<T> {
+  override waitingForPerson<T>(answer: Promise<T>, isQuestion: boolean): Promise<T> {
     // A graph that runs inside the handler may have no record of its steps.
     if (currentWork().step) this.hasUnsafeWork = true;
-    this.#execution.asked();
+    if (isQuestion) this.#execution.asked();
     return this.#execution.slot.waitingForPerson(answer);
   }
 

@@ -59,7 +59,7 @@ export async function awaitPerson<T>(
   paused.use((scope?.runningAttempt?.permit ?? permit)?.excuseDeaths());
   const open = scope && getOrInsert(openWaits, scope, () => new Set<PersonWait>()).add(wait);
   const answered = answer().finally(() => open?.delete(wait));
-  const waited = scope?.waitingForPerson(answered) ?? answered;
+  const waited = scope?.waitingForPerson(answered, wait.question !== undefined) ?? answered;
   permit?.idleUntil(waited);
   return await waited;
 }

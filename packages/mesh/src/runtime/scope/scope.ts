@@ -310,7 +310,7 @@ export class Scope implements Handler, Omit<TaskContext, "emit" | "sleep"> {
   }
 
   /** Like {@link waiting}, for a person's answer. */
-  waitingForPerson<T>(answer: Promise<T>): Promise<T> {
+  waitingForPerson<T>(answer: Promise<T>, _isQuestion: boolean): Promise<T> {
     return answer;
   }
 
