@@ -137,6 +137,29 @@ def test_a_named_model_call_may_change_its_prompt_and_equal_calls_are_counted():
     assert once(steady, models=["a", "b", "c"]).output == ["a", "b", "c"]
 
 
+@pytest.mark.parametrize(
+    "step",
+    [
+        lambda context, text: chat(context, text, "same"),
+        lambda context, text: context.call("clock", "set", text, key="same"),
+    ],
+)
+def test_a_key_for_two_calls_fails_the_test_as_it_would_fail_the_work(step):
+    async def thrifty(_, context):
+        await step(context, "One")
+        await step(context, "Two")
+
+    with pytest.raises(AssertionError, match="used the key 'same' twice"):
+        once(thrifty, children={"clock.set": None}, models=["a", "b"])
+
+
+def test_calls_of_two_capabilities_may_share_a_key():
+    async def both(_, context):
+        return [await context.call("clock", name, key="same") for name in ("day", "hour")]
+
+    assert once(both, children={"clock.day": 5, "clock.hour": 22}).output == [5, 22]
+
+
 def test_a_reply_can_be_streamed():
     async def listen(_, context):
         create = context.openai().chat.completions.create

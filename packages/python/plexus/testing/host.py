@@ -27,6 +27,7 @@ class Host(httpx.AsyncBaseTransport):
         self.capability = capability
         self.records: dict[str, httpx.Response] = {}
         self.counts: Counter[str] = Counter()
+        self.contents: dict[str, Any] = {}
         self.failed: list[Any] = []
         self.read: dict[str, Any] = {}
         self.is_repeating = False
@@ -36,6 +37,7 @@ class Host(httpx.AsyncBaseTransport):
         answer = await self._execute(value, attempt=1)
         self.is_repeating = True
         self.counts.clear()
+        self.contents.clear()
         await self._execute(value, attempt=2)
         for event in answer["emit"]:
             topic = self._used(event["topic"], Topic)
@@ -75,6 +77,10 @@ class Host(httpx.AsyncBaseTransport):
             name = encode([route, body, headers.get("plexus-within")])
             self.counts[name] += 1
             name += str(self.counts[name])
+        elif route == "/calls" or named:
+            name = encode([body.get("agent"), body.get("capability"), key])
+            if self.contents.setdefault(name, body) != body:
+                raise AssertionError(f"{self.capability.name} has used the key {key[0]!r} twice.")
         if record := self.records.get(name):
             return httpx.Response(
                 record.status_code, headers=record.headers, content=record.content
