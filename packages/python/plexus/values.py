@@ -5,9 +5,9 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from datetime import timedelta
 from functools import cache
-from typing import Any
+from typing import Any, NewType
 
-from pydantic import TypeAdapter
+from pydantic import ConfigDict, TypeAdapter
 from pydantic_core import to_jsonable_python
 
 from .errors import FinalError
@@ -18,7 +18,10 @@ Duration = timedelta | str
 """A `timedelta`, or a text such as `"4h"`."""
 
 # Python counts these in seconds and the host in milliseconds, so a bare number is refused.
-DURATIONS = {"timeout", "expires", "remind", "duration", "keep", "dedupe", "ttl", "ack_wait"}
+DURATIONS = {
+    *("timeout", "expires", "remind", "duration", "keep", "dedupe", "delete_unhandled_after"),
+    *("ttl", "ack_wait", "wait", "first", "max", "per", "debounce", "quiet", "at_most", "time"),
+}
 
 encode = json.JSONEncoder(allow_nan=False, separators=(",", ":")).encode
 adapter: Callable[[Any], TypeAdapter[Any]] = cache(TypeAdapter)
@@ -36,7 +39,14 @@ def to_json(value: Any, what: str) -> Any:
 
 def from_json(kind: Any, plain: Any) -> Any:
     """Validates as JSON, in which a strict model also takes a text for a date."""
-    return plain if kind is Any else adapter(kind).validate_json(encode(plain))
+    return plain if kind is Any else _reader(kind).validate_json(encode(plain))
+
+
+@cache
+def _reader(kind: Any) -> TypeAdapter[Any]:
+    """Reads bytes as `to_json` writes them: in base64, except in a model, which has its own way."""
+    # An adapter takes no config for a model or a dataclass, but does for another name of it.
+    return TypeAdapter(NewType("Value", kind), config=ConfigDict(val_json_bytes="base64"))
 
 
 def key_of(key: Key) -> list[Any]:
@@ -57,6 +67,7 @@ def _option(name: str, value: Any) -> Any:
         return round(value / timedelta(milliseconds=1))
     if name in DURATIONS and isinstance(value, int | float):
         raise FinalError(f"The number in {name} has no unit. Write timedelta(seconds={value}).")
-    if isinstance(value, Mapping) and name != "where":  # `where` has the names of the user's fields
+    # `where` has the names of the user's fields, and the `time` of `from_` is no duration.
+    if isinstance(value, Mapping) and name not in ("where", "from_"):
         return options_of(value)
     return to_json(value, f"the option {name}")
