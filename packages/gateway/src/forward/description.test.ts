@@ -20,6 +20,7 @@ const Order = {
         at: { type: "string", format: "date-time" },
         format: { type: "string", default: "pdf" },
         by: { oneOf: [{ $ref: "#/$defs/Card" }, { $ref: "#/$defs/Cash" }] },
+        rest: { oneOf: [{ $ref: "#/$defs/Cash" }, { $ref: "#/$defs/Order" }] },
         parts: { type: "array", items: { $ref: "#/$defs/Order" } },
       },
       required: ["shop"],
@@ -43,6 +44,7 @@ const { schema } = topics["orders.{shop}"];
 
 test.each([
   { shop: "café" },
+  { shop: "a", rest: { kind: "cash" } },
   { shop: "a", sum: "1E+2", at: "2026-03-01T10:00:00" },
   { shop: "a", at: new Date(0), by: { kind: "card", last: 7 }, parts: [{ shop: "b" }] },
 ])("a value that pydantic takes passes unchanged: %j", (order) => {

@@ -139,12 +139,20 @@ function withoutReferences({ $defs = {}, ...root }: Node): Node {
     if (Array.isArray(part)) return part.map((one) => expand(one, outer));
     if (!isPlainObject(part)) return part;
     const { $ref, ...rest } = part;
-    if (typeof $ref !== "string") return mapValues(part, (one) => expand(one, outer));
+    if (typeof $ref !== "string") {
+      const node = mapValues(part, (one) => expand(one, outer));
+      return hasOpenMember(node) ? {} : node;
+    }
     if (outer.includes($ref)) return {};
     const definition = named($defs as Record<string, Node>, $ref.replace("#/$defs/", ""));
     return expand({ ...definition, ...rest }, [...outer, $ref]);
   };
   return expand(root, []) as Node;
+}
+
+/** `oneOf` refuses a value that matches two members, as each does if one member is `{}`. */
+function hasOpenMember({ oneOf }: Node): boolean {
+  return Array.isArray(oneOf) && oneOf.some((one) => JSON.stringify(one) === "{}");
 }
 
 function mapValues<A, B>(all: Record<string, A>, make: (one: A, key: string) => B) {
