@@ -5,7 +5,7 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from datetime import timedelta
 from functools import cache
-from typing import Any, NewType
+from typing import Any, NewType, cast
 
 from pydantic import ConfigDict, TypeAdapter
 from pydantic_core import to_jsonable_python
@@ -46,7 +46,7 @@ def from_json(kind: Any, plain: Any) -> Any:
 def _reader(kind: Any) -> TypeAdapter[Any]:
     """Reads bytes as `to_json` writes them: in base64, except in a model, which has its own way."""
     # An adapter takes no config for a model or a dataclass, but does for another name of it.
-    return TypeAdapter(NewType("Value", kind), config=ConfigDict(val_json_bytes="base64"))
+    return TypeAdapter(cast(Any, NewType("Value", kind)), config=ConfigDict(val_json_bytes="base64"))
 
 
 def key_of(key: Key) -> list[Any]:
