@@ -61,7 +61,7 @@ const letters = (mesh: Mesh) => mesh.tasks.deadLetters.list();
 
 test("every kind of work keeps an awaited result while it is a dead letter", async () => {
   const log = warningLog();
-  const mesh = await meshes.join({ tasks, log });
+  const mesh = await meshes.join({ log });
   const printer = await startPrinter(mesh);
   const Posters = topic("posters", { schema: z.string(), durable: true });
   const Shop = agent("shop", { capabilities: { take: { on: Posters, durable: once } } });
@@ -102,6 +102,7 @@ test("every kind of work keeps an awaited result while it is a dead letter", asy
   await mesh.get(Till, "one").order.send(null);
   await expect(remoteGraph(mesh, graph).invoke({}, { thread: "t" })).rejects.toThrow("a bug");
   await expect.poll(() => letters(mesh), { timeout: 30_000 }).toHaveLength(4);
+  await mesh.prune(tasks); // not earlier, because a busy machine needs longer to read a large result
   await printer.expired();
 
   isMended = true;
@@ -155,7 +156,7 @@ test("a result stays through a node's question, a host's end, and a refused outp
 }, 60_000);
 
 test("a caught failure stays, a passed-on one is tried anew, and a forgotten result is gone", async () => {
-  const mesh = await meshes.join({ tasks });
+  const mesh = await meshes.join();
   const printer = await startPrinter(mesh);
   let isMended = false;
   await mesh.host(Desk, {
@@ -172,6 +173,7 @@ test("a caught failure stays, a passed-on one is tried anew, and a forgotten res
   const texts = ["jam, caught", "jam, passed on", "for ada", "large for ada"];
   const parents = await Promise.all(texts.map((text) => mesh.submit(Desk, "work", text)));
   await Promise.allSettled(parents.map((task) => task.result()));
+  await mesh.prune(tasks);
   await printer.expired();
 
   isMended = true;
