@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { startBroker } from "@plexus/testing";
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { EXAMPLE, LINES, amountOf, invoiceOf, openOffice } from "../../chaos/python/office.ts";
 import { startProcess } from "../../support/processes.ts";
 import { PYTHON, noPython } from "../../support/python.ts";
@@ -37,6 +37,10 @@ test.skipIf(noPython)(
     expect(questions.find(({ tenant }) => tenant === "globex")).toMatchObject({
       value: "Pay 150.48 to s0 for R5 (paper, paper, paper)?",
     });
+    expect(questions.map(({ reminders }) => reminders)).toEqual([0, 0, 0, 0]);
+    vi.useFakeTimers({ toFake: ["Date"], now: Date.now() + 9 * 3_600_000 });
+    const later = await open().finally(() => vi.useRealTimers());
+    expect(later.map(({ reminders }) => reminders)).toEqual([2, 2, 2, 2]);
     for (const { id, value } of questions)
       await mesh.questions.answer(id, !String(value).includes(refused.number));
 

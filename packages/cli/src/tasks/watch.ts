@@ -95,6 +95,7 @@ function describe(event: TaskEvent): string {
     return `${Math.round(event.fraction * 100)} % ${oneLine(event.note ?? "")}`.trimEnd();
   }
   if (event.error?.code === "INPUT_REQUIRED") return `asks: ${question(event.error)}`;
+  if (event.error?.code === "WAITING") return oneLine(event.error.message);
   const why =
     event.error === undefined ? "" : `: ${event.error.code}: ${oneLine(event.error.message)}`;
   if (event.type === "retried") return `failed ${who}${why}; tried again in ${event.delayMs} ms`;

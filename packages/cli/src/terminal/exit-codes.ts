@@ -42,6 +42,7 @@ const EXIT_OF: Record<ErrorCode, ExitCode> = {
   INVALID_CONTRACT: EXIT.failed,
   CANCELED: EXIT.failed,
   INPUT_REQUIRED: EXIT.waiting,
+  WAITING: EXIT.waiting,
   HALTED: EXIT.failed,
   OVERLOADED: EXIT.failed,
   AGENT_FAILED: EXIT.failed,

@@ -228,7 +228,8 @@ function TaskInput({ task: { id, input, dead, about, endedAt } }: Of) {
 function Outcome({
   task: { state, result, unreadable, error, waitsFor, history, stack, causes },
 }: Of) {
-  const onlyWaits = state === "input_required" || (!error && history.length === 0);
+  const isIdle = state === "input_required" || waitsFor?.code === "WAITING";
+  const onlyWaits = isIdle || (!error && history.length === 0);
   const why =
     onlyWaits || state === "completed" ? undefined : (error ?? waitsFor ?? history.at(-1));
   return why ? (

@@ -51,6 +51,7 @@ export const ERROR_CODES = {
     meaning: "An operator has halted the work; nothing runs until it is resumed.",
   },
   INPUT_REQUIRED: { retryable: true, meaning: "A task waits for a person's answer." },
+  WAITING: { retryable: true, meaning: "A task sleeps or waits for a child; nothing has failed." },
   OVERLOADED: { retryable: true, meaning: "Every slot and queue place is taken; nothing has run." },
   AGENT_FAILED: { retryable: false, meaning: "The handler threw an error of its own." },
   AGENT_LOST: { retryable: false, meaning: "The instance vanished with the request in flight." },

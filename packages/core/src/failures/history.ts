@@ -51,6 +51,7 @@ export function countWait(failure: PassingFailure, work: History, now: number): 
   const last = work.history.at(-1) ?? {};
   const continues =
     !hasProgressed(work) &&
+    last.code !== "WAITING" &&
     step?.subject === last.subject &&
     (kind === "question") === (last.code === "INPUT_REQUIRED") &&
     (kind === "budget") === (last.renewsAt !== undefined);

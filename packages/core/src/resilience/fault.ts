@@ -28,6 +28,7 @@ const NEUTRAL = new Set<ErrorCode>([
   "OVERLOADED",
   "RATE_LIMITED",
   "UNAUTHORIZED",
+  "WAITING",
 ]);
 
 /** Classifies an error that an instance answered. A refusal for business reasons counts as `sound`. */

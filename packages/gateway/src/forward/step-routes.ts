@@ -97,8 +97,9 @@ function task(body: unknown, execution: Execution): Plan {
     const value = valueFor(capability.input, asked.input);
     const options = { key: idOf(execution, asked.key) };
     const child = await meshOf(execution).submit(agent, asked.capability, value, options);
-    if (!(await child.hasEnded!())) onWait(`task ${child.id}`);
-    return { output: toJson(await child.result()) ?? null };
+    if (await child.hasEnded!()) return { output: toJson(await child.result()) ?? null };
+    onWait(`task ${child.id}`);
+    return { output: toJson(await execution.host.awaitChild(child)) ?? null };
   };
   const request = pick(body, "agent", "capability", "input");
   return { key: asked.key, request, isNoted: !meshOf(execution).agents.isSecret!(agent), start };

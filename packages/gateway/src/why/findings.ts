@@ -64,7 +64,7 @@ export class Findings {
 
   attempts(history: TaskReport["history"]): void {
     for (const { attempt, code, message, at, postponed } of history) {
-      if (code === "INPUT_REQUIRED") continue;
+      if (code === "INPUT_REQUIRED" || code === "WAITING") continue;
       const text = `Attempt ${attempt} ${postponed ? "was postponed" : "failed"}, ${code}: ${message}`;
       this.add("steps", { text, tone: "bad", at });
     }

@@ -7,6 +7,7 @@ import {
   type EffectRecord,
 } from "@plexus/core";
 import type { Context } from "../base/context.ts";
+import type { TaskHandle } from "../durable/tasks/handle.ts";
 import type { TaskScope } from "../durable/workers/scope.ts";
 import type { Mesh } from "../mesh.ts";
 import type { ReplayScope } from "./replay-scope.ts";
@@ -35,6 +36,8 @@ export interface HandlerHost {
   keep(name: string, value: unknown): Promise<unknown> | undefined;
   /** Keeps the handler on its host, although it waits, until the returned function is called. */
   beginWork(): (() => void) | undefined;
+  /** Like `child.result()`, but the handler may wait at the broker, and its timeout is paused. */
+  awaitChild<T>(child: TaskHandle<T>): Promise<T>;
   /** Like `context.sleep`. Calls `onWait` if the time is not over yet. */
   sleep(key: EffectKey, duration: Duration, onWait: () => void): Promise<void>;
 }
@@ -56,6 +59,7 @@ export function hostOf(context: Context): HandlerHost {
     loaded: scope.loadedRecords ?? [],
     keep: (name, value) => scope.resultRecords?.keepFirst(name, value),
     beginWork: () => scope.beginSend?.(),
+    awaitChild: (child) => scope.awaitChild?.(child) ?? child.result(),
     sleep(...given) {
       if (scope.sleep) return scope.sleep(...given);
       throw new MeshError("INVALID_INPUT", "Only a durable capability can sleep.");

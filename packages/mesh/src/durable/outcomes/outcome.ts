@@ -107,9 +107,9 @@ export class TaskOutcome {
     const { capability } = this.#run.address;
     this.#run.ownership.yieldToRetry();
     const isStored = await queueAttempt(this.#run, error, envelope, following);
-    if (error.code !== "INPUT_REQUIRED")
-      services.runtime.metrics.taskRetries.with({ agent, capability }).value++;
-    this.#count(error.code !== "INPUT_REQUIRED", 0);
+    const hasFailed = error.code !== "INPUT_REQUIRED" && error.code !== "WAITING";
+    if (hasFailed) services.runtime.metrics.taskRetries.with({ agent, capability }).value++;
+    this.#count(hasFailed, 0);
     this.#run.announce();
     const { code, message } = error; // omit details, so that the notification stays small and cannot fail
     const encodable = { code, message: oneLine(message), retryable: true };

@@ -3,6 +3,7 @@ import {
   DEFAULT_TENANT,
   MeshError,
   canceledError,
+  currentWork,
   escapeKey,
   fingerprint,
   fromJson,
@@ -25,6 +26,7 @@ import {
   askerOf,
   type PersonWait,
   type Asker,
+  type WaitEnd,
 } from "../../runtime/attempts/person-waits.ts";
 import type { Session } from "../../session.ts";
 import { checkName, checkPeople, checkSize, invalid } from "./checks.ts";
@@ -191,13 +193,23 @@ export class Asking {
   ): Promise<QuestionAnswer<A>> {
     const signal = AbortSignal.any([this.#session.ended, ...(given ? [given] : [])]);
     const effects = scopeOf(work)?.effectKeys ?? [];
-    const wait: PersonWait = { question: id, ...terms, effects, isKept: false };
+    const wait: PersonWait = {
+      question: id,
+      end: this.#endOf(id),
+      ...terms,
+      effects,
+      isKept: false,
+    };
     const read = this.#readerOf(askerOf(work), id, wait);
     // A replay finds its answer at once, and must not count as a wait.
     const known = await raceSignal(read(), signal).catch(unlessOutage);
     const answer = known && isClosed(known) && (await this.#take(work, known, schema));
     if (!answer) onWait?.(id);
     return answer || awaitPerson(work, wait, () => this.#watch(work, id, read, schema, signal));
+  }
+
+  #endOf(id: string): WaitEnd {
+    return (signal) => this.wait(currentWork(), id, { signal }, { hasOwnSignal: true });
   }
 
   /** Returns a function that reads a question, and keeps its record until the running work ends. */

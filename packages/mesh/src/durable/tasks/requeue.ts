@@ -71,12 +71,16 @@ export async function supersede(
   }
 }
 
-/** Makes a task in state `input_required` due now. Returns false if the task is in another state. */
-export async function wake(services: TaskServices, id: string): Promise<boolean> {
+/** Makes a postponed task due now, by default one in state `input_required`. Returns false for any other. */
+export async function wake(
+  services: TaskServices,
+  id: string,
+  isMeant = awaitsInput,
+): Promise<boolean> {
   const { js, store, runtime } = services;
   const patience = { untilMs: nowMs() + WAKE_MS };
   const queued = await services.retryUntilDecided(() => store.queued(id), patience);
-  if (queued === undefined || !awaitsInput(queued)) return false;
+  if (queued === undefined || !isMeant(queued)) return false;
   assertCanServe(runtime, addressOf(queued.subject).agent);
   // Use the message's storage time, which is in the past for the broker regardless of this process's clock.
   const due = brokerTime(queued.storedAt);

@@ -92,6 +92,11 @@ export function awaitsInput(message: StoredMessage): boolean {
   return waiting(message).waitsFor?.code === "INPUT_REQUIRED";
 }
 
+/** True if a queued task is postponed until a person answers, a child ends or a sleep is over. */
+export function hasDeparted(message: StoredMessage): boolean {
+  return awaitsInput(message) || waiting(message).waitsFor?.code === "WAITING";
+}
+
 /** The questions of a task that only its dispatcher wakes. A graph's task has none. */
 export function awaitedQuestions(message: StoredMessage): readonly string[] {
   const last = awaitsInput(message) ? parseHistory(message.header(HISTORY)).at(-1) : undefined;

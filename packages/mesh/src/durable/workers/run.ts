@@ -48,12 +48,12 @@ import { keepResults } from "../../runtime/attempts/run-handler.ts";
 import { QUARANTINED } from "../../runtime/suspects/quarantine.ts";
 import { addressOf, type TaskAddress } from "../../transport/tasks/task-lane.ts";
 import { TASK_GATES, type GatedRun, type GateOwner } from "./gates.ts";
-import type { AskingRun, Departure } from "./surplus-askers.ts";
+import type { AskingRun, Departure, SurplusAskers } from "./surplus-askers.ts";
 import { LEDGER, TaskLedger } from "../../runtime/sends/task-ledger.ts";
 
 /** The parts of the worker that a `TaskRun` uses. */
 export interface RunOwner extends GateOwner, OwningWorker, LinkedWorkOwner {
-  readonly slots: Slots;
+  readonly slots: Slots & { readonly surplus: SurplusAskers };
   readonly pullBreaker: PullBreaker;
   readonly chains: Execution["owner"]["chains"];
   /** Called when the handler has ended. `error` is undefined if the handler returned valid output. */
@@ -267,12 +267,14 @@ export class TaskRun implements AskingRun, AttemptedWork, Execution, GatedRun, H
     return error ? { ...outcome, error: await ownError(this, error) } : outcome;
   }
 
-  /** Requeues a task that sleeps, or whose error this host's code or settings have caused. */
+  /** Requeues a task that sleeps or awaits a child, or whose error this host's code or settings have caused. */
   async #passOn(error: MeshError): Promise<boolean> {
     if (this.canceled || this.released) return false;
-    // A sleep is no failure, so no retry policy limits it.
-    if (this.departure?.isSleep(error)) {
-      const refusals = { postponed: 1, since: Date.now() };
+    // Such a wait is no failure, so no retry policy limits it.
+    if (error === this.departure?.error && error.code === "WAITING") {
+      const last = this.lastFailure();
+      const before = last?.code === "WAITING" ? (last.postponed ?? 0) : 0;
+      const refusals = { postponed: before + 1, since: Date.now() };
       await this.postpone(error, { delayMs: 0, attempt: this.attempt, refusals });
       return true;
     }
@@ -313,7 +315,9 @@ export class TaskRun implements AskingRun, AttemptedWork, Execution, GatedRun, H
 
   async postpone(error: MeshError, decided: NextAttempt): Promise<void> {
     const next = this.departure?.nextOf(error, decided) ?? decided;
-    return this.ending.retry(error, this.envelope, next);
+    await this.ending.retry(error, this.envelope, next);
+    if (error === this.departure?.error)
+      this.owner.slots.surplus.departed(this.id, this.departure, next.delayMs);
   }
 
   async giveUp(error: MeshError): Promise<void> {

@@ -1,4 +1,5 @@
 import {
+  MAX_TIMER_MS,
   RECORDS,
   allowUnhandled,
   currentWork,
@@ -17,7 +18,12 @@ import {
 } from "@plexus/core";
 import { EmittingScope } from "../../messaging/calls/emitting-scope.ts";
 import { mobilityOf, type Mobility } from "../../runtime/attempts/leaving.ts";
-import { personWaits, type PersonWait } from "../../runtime/attempts/person-waits.ts";
+import {
+  awaitPerson,
+  personWaits,
+  type PersonWait,
+  type WaitEnd,
+} from "../../runtime/attempts/person-waits.ts";
 import { newId } from "../../runtime/runtime.ts";
 import type { Once, Send } from "../../runtime/sends/follow-up.ts";
 import type { Sender } from "../../runtime/sends/kept-sends.ts";
@@ -25,6 +31,7 @@ import { StatedAttempts } from "../../runtime/sends/stated-attempts.ts";
 import { SendLog } from "../../runtime/sends/send-log.ts";
 import type { Logger } from "../../base/log.ts";
 import type { CancelLink } from "../tasks/cancel-links.ts";
+import type { TaskHandle } from "../tasks/handle.ts";
 import { EffectRecords, type Recording } from "./effect-records.ts";
 import type { HandledEvent } from "../../messaging/calls/listener-context.ts";
 import type { Delivery } from "../../transport/pulling/delivery.ts";
@@ -70,6 +77,10 @@ function repeatsCalls(
   return attempt > 1 && hasCountedCalls(lineage);
 }
 
+function endOf(child: TaskHandle): WaitEnd {
+  return (signal) => child.result({ signal, timeout: MAX_TIMER_MS });
+}
+
 /** The scope of a handler that executes a task. */
 export class TaskScope extends EmittingScope {
   readonly #services: TaskServices;
@@ -88,6 +99,8 @@ export class TaskScope extends EmittingScope {
   hasUnsafeWork = false;
   /** Set while a service executes the handler, which neither a cancel nor a timeout ends at once. */
   forwarded: Promise<void> | undefined;
+  /** True if a service executes the handler, which runs it from its first line after each wait. */
+  isForwarded = false;
   /** The effects that have begun and are not recorded yet, by their idempotency keys. */
   #unfinished: Map<string, Deeds> | undefined;
   #sends = 0;
@@ -217,7 +230,15 @@ export class TaskScope extends EmittingScope {
     return this.#execution.slot.waitingForPerson(answer);
   }
 
+  /** Awaits a child on the terms of a wait for a person, because no execution runs meanwhile. */
+  awaitChild<T>(child: TaskHandle<T>): Promise<T> {
+    const terms = { hasOwnSignal: false, effects: this.effectKeys, isKept: true };
+    const wait = { child: child.id, end: endOf(child), ...terms };
+    return awaitPerson(currentWork(), wait, () => child.result());
+  }
+
   keepUntil(ended: Promise<void>): void {
+    this.isForwarded = true;
     const forget = (): void => {
       if (this.forwarded === all) this.forwarded = undefined;
     };

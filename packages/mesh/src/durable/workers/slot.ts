@@ -7,7 +7,7 @@ export interface Slots {
   /** Called when the handler begins to wait for one more task. */
   awaits(slot: Slot): void;
   /** Notes that a capability's handlers wait for people. */
-  asksPeople(capability: string): void;
+  asksPeople(slot: Slot): void;
   /** Notes that a capability's tasks execute workflow runs. */
   followsRuns(capability: string): void;
   /** Called when the execution is over. @param held whether the execution still holds a slot */
@@ -90,7 +90,7 @@ export class Slot {
   }
 
   waitingForPerson<T>(answer: Promise<T>): Promise<T> {
-    this.#slots.asksPeople(this.capability);
+    this.#slots.asksPeople(this);
     return this.waiting(answer, undefined);
   }
 

@@ -1,9 +1,10 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { MeshError, canceledError, type NextAttempt, type WorkOutcome } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
-import { personWaits } from "../../runtime/attempts/person-waits.ts";
+import { personWaits, type PersonWait, type WaitEnd } from "../../runtime/attempts/person-waits.ts";
 import type { TaskOwnership } from "../ownership/task-ownership.ts";
 import type { TaskServices } from "../tasks/services.ts";
+import { DepartedTasks } from "./departed-tasks.ts";
 import type { TaskScope } from "./scope.ts";
 import type { Slot } from "./slot.ts";
 
@@ -12,6 +13,8 @@ const LOOK_MS = 250;
 const MAX_QUESTIONS = 100;
 /** The dispatcher wakes a task. It also returns after one to two of these, if a wake-up is lost. */
 const UNWOKEN_MS = 2 * 3_600_000;
+/** A task that its host wakes returns after one to two of these, in case that host has died. */
+const WATCHED_MS = 300_000;
 const PAST_MS = 50; // return just after the deadline, so that the task fails at once
 
 /** The parts of a task's execution that {@link SurplusAskers} uses. */
@@ -28,9 +31,11 @@ export interface AskingWorker {
   readonly runs: { values(): Iterable<AskingRun> };
 }
 
-/** The end of an execution whose task waits at the broker for an answer, or for time. */
+/** The end of an execution whose task waits at the broker for an answer, a child or time. */
 export class Departure {
   readonly questions: readonly string[];
+  /** The waits that the host must watch. A listener's dispatcher watches its questions. */
+  readonly ends: readonly WaitEnd[];
   /** Postpones the task. The handler itself sees the same error as in a deploy. */
   readonly error: MeshError;
   readonly #interruption = canceledError("The task waits for its answer at the broker.");
@@ -42,18 +47,12 @@ export class Departure {
     const waits = personWaits(scope);
     this.questions = waits.flatMap(({ question }) => question ?? []);
     this.#dueAt = Math.min(...waits.map(({ dueAt = Infinity }) => dueAt));
-    this.error =
-      this.questions.length > 0
-        ? new MeshError("INPUT_REQUIRED", `Question ${this.questions[0]} has no answer yet.`)
-        : new MeshError("RATE_LIMITED", `The task sleeps until ${new Date(this.#dueAt).toJSON()}.`);
+    const watched = scope.event === undefined ? waits : waits.filter(({ child }) => child);
+    this.ends = watched.flatMap(({ end }) => end ?? []);
+    this.error = errorOf(waits, this.#dueAt);
     this.#deadlineMs = scope.deadlineMs;
     run.ownership.yieldToRetry();
     scope.leave(this.#interruption);
-  }
-
-  /** True for the error of a departure that waits only for time. */
-  isSleep(error: MeshError): boolean {
-    return error === this.error && this.questions.length === 0;
   }
 
   outcomeOf(handled: WorkOutcome): WorkOutcome {
@@ -66,16 +65,26 @@ export class Departure {
     if (error !== this.error) return next;
     const leftMs =
       Math.max(0, Math.min(this.#deadlineMs - nowMs(), this.#dueAt - Date.now())) + PAST_MS;
-    return { ...next, delayMs: Math.ceil(Math.min(UNWOKEN_MS * (1 + Math.random()), leftMs)) };
+    const unwokenMs = this.ends.length > 0 ? WATCHED_MS : UNWOKEN_MS;
+    return { ...next, delayMs: Math.ceil(Math.min(unwokenMs * (1 + Math.random()), leftMs)) };
   }
 }
 
-/** Sends the newest handlers that wait for a person or sleep to the broker, while a capability has too many. */
+function errorOf(waits: readonly PersonWait[], dueAt: number): MeshError {
+  const question = waits.find((wait) => wait.question)?.question;
+  if (question) return new MeshError("INPUT_REQUIRED", `Question ${question} has no answer yet.`);
+  const child = waits.find((wait) => wait.child)?.child;
+  if (child) return new MeshError("WAITING", `The task waits for its child ${child}.`);
+  return new MeshError("WAITING", `The task sleeps until ${new Date(dueAt).toJSON()}.`);
+}
+
+/** Sends the newest waiting handlers to the broker, while a capability has too many. */
 export class SurplusAskers {
   readonly #worker: AskingWorker;
   readonly #most: number;
   readonly #counts: ReadonlyMap<string, number>;
   readonly #crowded: ReadonlySet<string>;
+  readonly #departed: DepartedTasks;
   readonly #warned = new Set<string>();
   /** Keeps the timer out of the scope of the handler that happens to start it. */
   readonly #outside = AsyncLocalStorage.snapshot();
@@ -96,6 +105,7 @@ export class SurplusAskers {
     this.#most = most;
     this.#counts = counts;
     this.#crowded = crowded;
+    this.#departed = new DepartedTasks(worker.services);
   }
 
   lookSoon(): void {
@@ -103,9 +113,15 @@ export class SurplusAskers {
     this.#timer ??= this.#outside(() => setTimeout(() => this.#look(), LOOK_MS).unref());
   }
 
-  close(): void {
+  /** Call it once the broker has the task of a departure. */
+  departed(id: string, { ends }: Departure, dueInMs: number): void {
+    if (ends.length > 0) this.#outside(() => this.#departed.watch(id, ends, dueInMs));
+  }
+
+  close(): Promise<void> {
     this.#isClosed = true;
     clearTimeout(this.#timer);
+    return this.#departed.close();
   }
 
   #look(): void {
@@ -134,11 +150,16 @@ export class SurplusAskers {
   }
 }
 
-/** True if a handler may leave its host, and only time or an event's answer can end its wait. */
+/** True if a handler may leave its host, and will return from the broker when a wait ends. */
 function canPark({ scope, slot }: AskingRun): boolean {
   if (scope?.mobility !== "asking") return false;
   const waits = personWaits(scope);
-  if (scope.event === undefined && waits.some(({ question }) => question)) return false;
-  if (waits.length > MAX_QUESTIONS || slot.waits.tasks > 0) return false;
+  const questions = waits.filter(({ question }) => question).length;
+  const children = waits.filter(({ child }) => child).length;
+  if (questions > 0 && scope.event === undefined && !scope.isForwarded) return false;
+  if (questions > MAX_QUESTIONS || slot.waits.tasks > children) return false;
+  // Only a parent in memory can lend a descendant its place, or an ancestor's, in another limit.
+  const ownLimit = `${scope.agent}.${slot.capability}@`;
+  if (children > 0 && scope.heldLimits().some((one) => !one.startsWith(ownLimit))) return false;
   return waits.every((wait) => wait.isKept && !wait.hasOwnSignal);
 }

@@ -98,8 +98,9 @@ export class WaitingTasks implements Slots {
     this.#countOpen(capability, 1);
   }
 
-  asksPeople(capability: string): void {
-    this.#asking.add(capability);
+  asksPeople(slot: Slot): void {
+    this.#asking.add(slot.capability);
+    this.#count(slot, 0); // the handler may be counted already, for its wait for a task
   }
 
   followsRuns(capability: string): void {

@@ -298,7 +298,7 @@ export class TaskWorker implements RunOwner {
     this.pullBreaker.close();
     this.tenants.close();
     this.slots.lending.close();
-    this.slots.surplus.close();
+    const waking = this.slots.surplus.close();
     await this.#puller.stop();
     const stoppedMs = nowMs();
     const { workMs, effectsMs } = this.#host.drainLimits;
@@ -316,6 +316,7 @@ export class TaskWorker implements RunOwner {
     for (const run of this.runs.values()) run.ownership.handBack(reason, "drain_timeout");
     await this.#settled(HAND_BACK_MS);
     await settledWithin(this.flow.close(), HAND_BACK_MS);
+    await waking;
     this.#acks.close();
     this.requestedCancels.close();
     clearInterval(this.#beats);

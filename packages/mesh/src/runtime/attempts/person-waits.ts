@@ -12,9 +12,14 @@ export interface Asker {
   readonly scope?: Scope;
 }
 
-/** One wait for an answer, or a sleep, which has the same terms. */
+/** Settles when a wait is over, or when the signal fires. It holds nothing of the handler. */
+export type WaitEnd = (signal: AbortSignal) => Promise<unknown>;
+
+/** One wait for an answer. A sleep has the same terms, and so has a forwarded handler's child. */
 export interface PersonWait {
   readonly question?: string;
+  readonly child?: string;
+  readonly end?: WaitEnd;
   /** When a sleep ends, in ms since the epoch. */
   readonly dueAt?: number;
   /** True if the caller has given a signal, which cannot reach a task at the broker. */
