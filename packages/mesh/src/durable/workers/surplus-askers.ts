@@ -133,8 +133,11 @@ export class SurplusAskers {
       const staying = [...this.#worker.runs.values()].filter(
         ({ slot, departure }) => slot.capability === capability && slot.vacated && !departure,
       );
-      const able = staying.filter(canPark);
-      const leaving = able.toReversed().slice(0, Math.max(0, staying.length - this.#most));
+      // Parents leave last, because most children end sooner than a person answers.
+      const able = staying.filter(canPark).toReversed();
+      const parents = able.filter(({ slot }) => slot.waits.tasks > 0);
+      const others = able.filter(({ slot }) => slot.waits.tasks === 0);
+      const leaving = [...others, ...parents].slice(0, Math.max(0, staying.length - this.#most));
       for (const run of leaving) run.departure = new Departure(run, run.scope!);
       const isStuck = leaving.length === 0 && staying.length === count;
       if (isStuck && this.#crowded.has(capability)) this.#warn(capability, count);
