@@ -91,8 +91,9 @@ class Agent:
 
         If SERVICE_DESCRIBE is set, it prints the description instead.
         """
+        description = self.describe()  # raises for a contract that would lose a value
         if os.environ.get("SERVICE_DESCRIBE"):
-            print(encode(self.describe()))
+            print(encode(description))
             return
         import uvicorn
 

@@ -3,8 +3,11 @@
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from functools import partial
 from typing import TYPE_CHECKING, Any, Generic, NamedTuple, overload
 from urllib.parse import quote
+
+from pydantic import ValidationError
 
 from .contracts import Capability, Input, Output, State, Topic, Value
 from .effects import run_effect
@@ -12,7 +15,7 @@ from .errors import FinalError
 from .execution import Execution, within
 from .keys import Keys
 from .model_client import http
-from .values import Duration, Key, adapter, from_json, key_of, options_of, to_json
+from .values import Duration, Key, adapter, encode, from_json, key_of, options_of, to_json
 
 if TYPE_CHECKING:
     from openai import AsyncOpenAI
@@ -101,6 +104,7 @@ class Context:
 
         Returns the result as JSON data, or as the type in `returns`, in every execution alike.
         """
+        adapter(returns)  # refuses a type that would lose a value, before the effect runs
         return from_json(returns, await run_effect(self._execution, self._keys, key_of(key), run))
 
     @overload
@@ -127,7 +131,10 @@ class Context:
         request, returns = _request_for(*target, **named)
         if key is not None:
             request["key"] = key_of(key)
-        return from_json(returns, (await self._post("/calls", request)).get("output"))
+        turn = self._execution.turns.turn(encode(request | {"input": None} if key else request))
+        response = await self._execution.step(self._execution.post("/calls", request), turn)
+        await self._execution.take(turn)
+        return from_json(returns, response.get("output"))
 
     async def command(
         self, entity: str, id: str, command: str, value: Any = None, *, key: Key
@@ -144,18 +151,25 @@ class Context:
 
         `change` gets `None` if there is no value yet. It runs again if another writer comes first.
         """
-        request = {"state": state.name, "id": id}
-        found = await self._keyed("/updates/start", key, request)
-        while not found["done"]:
-            old = None if found["value"] is None else from_json(state.model, found["value"])
-            new = {"key": key_of(key), "value": to_json(change(old), f"the value of {state.name}")}
-            found = await self._post("/updates/finish", request | new)
+
+        async def perform(request: dict[str, Any]) -> Any:
+            found = await self._execution.post("/updates/start", request)
+            while not found["done"]:
+                old = None if found["value"] is None else from_json(state.model, found["value"])
+                new = to_json(change(old), f"the value of {state.name}")
+                found = await self._execution.post("/updates/finish", request | {"value": new})
+            return found
+
+        parts = key_of(key)
+        request = {"state": state.name, "id": id, "key": parts}
+        found = await self._keys.once("/updates/start", parts, request, perform)
         updated: Value = from_json(state.model, found["value"])
         return updated
 
     async def progress(self, value: float | str, note: str | None = None) -> None:
         """Tells those who follow the task how far it is, as a fraction from 0 to 1 or as a text."""
-        await self._post("/progress", options_of({"value": value, "note": note}))
+        report = self._execution.post("/progress", options_of({"value": value, "note": note}))
+        await self._execution.step(report, self._execution.turns.turn("/progress"))
 
     async def sleep(self, key: Key, duration: timedelta) -> None:
         """Waits, also across restarts. This handler holds nothing meanwhile."""
@@ -192,7 +206,15 @@ class Context:
         request["schema"] = adapter(returns).json_schema()
         if otherwise is not None:
             request["otherwise"] = to_json(otherwise, "otherwise")
-        given = await self._keyed("/questions", key, request)
+
+        def problem_of(given: dict[str, Any]) -> str | None:
+            try:
+                from_json(returns, given["answer"])
+            except ValidationError as error:
+                return "; ".join(" ".join((*map(str, e["loc"]), e["msg"])) for e in error.errors())
+            return None
+
+        given = await self._keyed("/questions", key, request, problem_of)
         value = from_json(returns, given["answer"])
         return Answer(value, given.get("by"), given.get("expired", False))
 
@@ -209,13 +231,9 @@ class Context:
             base_url=self.models, api_key=self.token, http_client=http, default_headers=headers
         )
 
-    async def _post(self, route: str, body: dict[str, Any]) -> Any:
-        return await self._execution.step(self._execution.post(route, body))
-
-    async def _keyed(self, route: str, key: Key, request: dict[str, Any]) -> Any:
-        parts = key_of(key)
-        body = {**request, "key": parts}
-        return await self._keys.once(route, parts, body, lambda: self._execution.post(route, body))
+    async def _keyed(self, route: str, key: Key, request: dict[str, Any], *check: Any) -> Any:
+        parts, post = key_of(key), partial(self._execution.post, route)
+        return await self._keys.once(route, parts, {**request, "key": parts}, post, *check)
 
 
 def _request_for(agent: Any, capability: Any = None, value: Any = None) -> tuple[Any, Any]:

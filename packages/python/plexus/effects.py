@@ -27,7 +27,7 @@ async def run_effect(
         with contextlib.suppress(Ended, Error, httpx.TransportError):
             await execution.post(FINISH, {"key": key, "error": repr(error), **more})
 
-    async def perform() -> Any:
+    async def perform(_: object) -> Any:
         started = await execution.post(START, {"key": key})
         if started["done"]:
             return started

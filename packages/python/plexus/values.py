@@ -11,6 +11,7 @@ from pydantic import ConfigDict, TypeAdapter
 from pydantic_core import to_jsonable_python
 
 from .errors import FinalError
+from .losses import check_schema, check_value
 
 Key = str | Sequence[Any]
 """Names a step: a name, or a name and ids, such as `["refund", order]`."""
@@ -24,14 +25,23 @@ DURATIONS = {
 }
 
 encode = json.JSONEncoder(allow_nan=False, separators=(",", ":")).encode
-adapter: Callable[[Any], TypeAdapter[Any]] = cache(TypeAdapter)
+
+
+def _checked(kind: Any) -> TypeAdapter[Any]:
+    """Raises `FinalError` for a type that cannot read what it writes."""
+    found: TypeAdapter[Any] = TypeAdapter(kind)
+    check_schema(found.core_schema)
+    return found
+
+
+adapter: Callable[[Any], TypeAdapter[Any]] = cache(_checked)
 
 
 def to_json(value: Any, what: str) -> Any:
     """Returns plain JSON data. Raises `FinalError` for NaN and whatever else JSON cannot hold."""
     try:
         plain = to_jsonable_python(value, bytes_mode="base64")
-        encode(plain)
+        check_value(value, encode(plain))
     except Exception as error:
         raise FinalError(f"JSON cannot hold {what}: {error}") from error
     return plain
@@ -45,8 +55,11 @@ def from_json(kind: Any, plain: Any) -> Any:
 @cache
 def _reader(kind: Any) -> TypeAdapter[Any]:
     """Reads bytes as `to_json` writes them: in base64, except in a model, which has its own way."""
+    adapter(kind)
     # An adapter takes no config for a model or a dataclass, but does for another name of it.
-    return TypeAdapter(cast(Any, NewType("Value", kind)), config=ConfigDict(val_json_bytes="base64"))
+    return TypeAdapter(
+        cast(Any, NewType("Value", kind)), config=ConfigDict(val_json_bytes="base64")
+    )
 
 
 def key_of(key: Key) -> list[Any]:

@@ -3,7 +3,7 @@ import itertools
 from datetime import timedelta
 
 import pytest
-from pydantic import BaseModel
+from pydantic import BaseModel, PositiveInt
 
 import plexus
 from plexus.testing import run
@@ -167,3 +167,55 @@ def test_a_reply_can_be_streamed():
         return [chunk.choices[0].delta.content async for chunk in stream]
 
     assert once(listen, models=["Hello"]).output == ["Hello"]
+
+
+async def first(**branches):
+    tasks = {asyncio.ensure_future(branch): name for name, branch in branches.items()}
+    done, pending = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+    for task in pending:
+        task.cancel()
+    return "+".join(tasks[task] for task in done)
+
+
+@pytest.mark.parametrize(
+    ("options", "answers", "winner"),
+    [
+        ({}, {"go": True}, "ask"),
+        ({}, {}, "sleep"),
+        ({"expires": "2d", "otherwise": False}, {}, "sleep"),
+        ({"expires": "30m", "otherwise": False}, {}, "ask"),
+    ],
+)
+def test_a_race_goes_to_what_comes_first_in_skipped_time(options, answers, winner):
+    async def race(_, context):
+        nap = context.sleep("nap", timedelta(hours=1))
+        await context.effect(await first(sleep=nap, ask=context.ask("go", "Go?", **options)), str)
+
+    result = once(race, answers=answers)
+    assert (result.effects, result.questions) == ([winner], ["Go?"])
+    assert result.slept == timedelta(hours=winner == "sleep")
+
+
+@pytest.mark.parametrize("fast", ["effect", "model"])
+def test_a_race_keeps_its_winner_when_both_sides_have_records(fast):
+    async def race(_, context):
+        async def deep(levels):
+            if levels > 0:
+                return await asyncio.gather(deep(levels - 1))
+            return await (chat(context, "Hi") if fast == "model" else context.effect("fast", str))
+
+        decided = asyncio.Event()
+        slow = context.effect("slow", lambda key: decided.wait())
+        winner = await first(slow=slow, fast=deep(20))
+        decided.set()
+        await context.effect(["after", winner], str)
+
+    assert ("after", "fast") in once(race, models=["Hello"]).effects
+
+
+def test_an_answer_that_the_model_refuses_fails_the_test():
+    async def count(_, context):
+        await context.ask("many", "How many?", returns=PositiveInt)
+
+    with pytest.raises(AssertionError, match="answer to 'many' is refused"):
+        once(count, answers={"many": 0})

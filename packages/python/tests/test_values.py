@@ -1,9 +1,20 @@
 import asyncio
 from dataclasses import dataclass
 from datetime import timedelta
+from typing import Annotated
 
 import pytest
-from pydantic import Base64Bytes, BaseModel
+from pydantic import (
+    AliasChoices,
+    Base64Bytes,
+    BaseModel,
+    Field,
+    PlainSerializer,
+    SecretBytes,
+    SecretStr,
+    create_model,
+)
+from pydantic.dataclasses import dataclass as checked
 
 import plexus
 from plexus.testing import run
@@ -63,3 +74,59 @@ def test_the_start_of_a_listener_is_no_duration():
         pass
 
     assert count.describe()["on"]["from"] == {"time": 1_800_000_000_000}
+
+
+def model(kind, field=..., **config):
+    return create_model("Login", __config__=config, user=(kind, field))
+
+
+@checked
+class Renamed:
+    user: str = Field("", serialization_alias="userName")
+
+
+@pytest.mark.parametrize(
+    ("kind", "said"),
+    [
+        (SecretStr, "asterisks"),
+        (list[model(SecretBytes | None)], "Login cannot travel"),
+        (model(str, Field("", validation_alias="userName")), "user of Login is written as 'user'"),
+        (dict[str, model(str, Field("", serialization_alias="userName"))], "lose its value"),
+        (Renamed, "lose its value"),
+    ],
+)
+def test_a_type_that_would_lose_a_value_is_refused_before_anything_runs(kind, said):
+    async def fetch(_, context):
+        await context.effect("fetch", lambda key: 1 / 0, returns=kind)
+
+    with pytest.raises(plexus.FinalError, match=said):
+        plexus.Agent("a", uses=[plexus.State("logins", kind)]).describe()
+    with pytest.raises(plexus.FinalError, match=said):
+        asyncio.run(run(fetch, None))
+
+
+@pytest.mark.parametrize(
+    "kind",
+    [
+        model(str, Field(alias="userName")),
+        model(str, Field(validation_alias=AliasChoices("userName", "user"))),
+        model(str, Field(validation_alias="userName"), populate_by_name=True),
+        model(Annotated[SecretStr, PlainSerializer(lambda one: one.get_secret_value())]),
+    ],
+)
+def test_a_model_that_reads_what_it_writes_arrives_whole(kind):
+    value = kind(user="ada", userName="ada")
+
+    async def fetch(_, context):
+        return await context.effect("fetch", lambda key: value, returns=kind) == value
+
+    assert asyncio.run(run(fetch, None)).output
+
+
+def test_a_secret_in_an_untyped_value_is_refused_but_asterisks_are_not():
+    async def leak(masked, context):
+        return {"logins": ["*" * 10 if masked else model(SecretStr)(user="ada")]}
+
+    assert asyncio.run(run(leak, True)).output
+    with pytest.raises(plexus.FinalError, match="asterisks"):
+        asyncio.run(run(leak, False))

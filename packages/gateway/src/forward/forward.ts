@@ -59,7 +59,9 @@ async function execute(input: unknown, execution: Execution, service: Service): 
   };
   const addresses = await Addresses.on(options.listen);
   const steps = new Steps(execution);
-  if (host.loaded.length > 0) await raceSignal(steps.restore(), context.signal);
+  // The records are read again if their preload has failed, because they say who has won a race.
+  const earlier = host.loaded.length > 0 ? host.loaded : await host.earlier();
+  if (earlier.length > 0) await raceSignal(steps.restore(earlier), context.signal);
   for (;;) {
     context.signal.throwIfAborted();
     const round = new Round(execution);
@@ -73,7 +75,7 @@ async function execute(input: unknown, execution: Execution, service: Service): 
     const body = {
       ...work,
       deadline,
-      records: steps.records,
+      ...steps.beginRound(),
       url: address.url,
       models: `${address.url}/v1`,
       token: address.token,

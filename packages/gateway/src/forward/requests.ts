@@ -22,6 +22,8 @@ const Progress = z.strictObject({
   value: z.union([z.number(), z.string()], "expected a fraction from 0 to 1, or a text"),
   note: optional(z.string()),
 });
+const Wait = z.strictObject({ idle: z.boolean() });
+const Order = z.strictObject({ labels: z.array(z.string()) });
 const Call = z.strictObject({
   agent: z.string(),
   capability: z.string(),
@@ -29,6 +31,8 @@ const Call = z.strictObject({
   key: optional(key),
 });
 
+/** With this header `Prefer` (RFC 7240), an open wait does not interrupt the round. */
+const ASYNC = "respond-async";
 const FINISH = "/effects/finish";
 /** A wait in one branch of the handler must not keep the other branches from starting theirs. */
 const WAITS = new Set(["/questions", "/sleep", "/tasks"]);
@@ -90,7 +94,16 @@ export class Requests {
       case "/tasks":
       case "/commands":
       case "/updates/start":
-        return this.#steps.answer(this.round, path, body);
+        return this.#steps.answer(this.round, path, body, response.req.headers["prefer"] === ASYNC);
+      case "/wait":
+        return { ended: await this.#steps.waits.ended(this.round, read(Wait, body).idle) };
+      case "/order":
+        await this.round
+          .awaits(this.#steps.addOrder(read(Order, body).labels))
+          .catch((error: unknown) => {
+            throw this.round.fail(error);
+          });
+        return {};
       case "/updates/finish":
         return this.#steps.answer(this.round, "/updates/start", body);
       case "/progress": {
@@ -103,7 +116,7 @@ export class Requests {
       case "/calls":
         return { output: await this.#call(read(Call, body), response) };
       default: {
-        const text = `There is no route ${quote(path)}, only /effects/start, /effects/finish, /questions, /sleep, /calls, /tasks, /commands, /updates/start, /updates/finish, /progress and the models at /v1.`;
+        const text = `There is no route ${quote(path)}, only /effects/start, /effects/finish, /questions, /sleep, /calls, /tasks, /commands, /updates/start, /updates/finish, /wait, /order, /progress and the models at /v1.`;
         throw new Refusal(404, "NO_CAPABILITY", text);
       }
     }

@@ -1,4 +1,5 @@
 // Maps each keyed request of a service onto what a TypeScript handler would call.
+import { isDeepStrictEqual } from "node:util";
 import {
   MeshError,
   canonicalJson,
@@ -30,6 +31,8 @@ export interface Plan {
   start(onWait: (what: string) => void): Promise<unknown>;
   /** True if the response has asked the service to go on with the step. */
   isOpen?(): boolean;
+  /** Set if the service refuses the step's response. Returns the plan that gets another. */
+  readonly refusing?: (response: unknown) => Plan;
 }
 
 const input = z.unknown().optional();
@@ -43,6 +46,7 @@ const Ask = z.strictObject({
   expires: optional(duration),
   otherwise: optional(anyJson),
   remind: optional(duration),
+  problem: optional(z.string()),
 });
 const Sleep = z.strictObject({ key, duration });
 const Task = z.strictObject({ key, agent: z.string(), capability: z.string(), input });
@@ -66,8 +70,8 @@ export const STEP_ROUTES = {
 export type StepRoute = keyof typeof STEP_ROUTES;
 
 function question(body: unknown, execution: Execution): Plan {
-  const { key: own, question: text, schema, ...options } = read(Ask, body);
-  return {
+  const { key: own, question: text, schema, problem, ...options } = read(Ask, body);
+  const planOf = (check: z.ZodType): Plan => ({
     key: own,
     request: pick(body, "question", "schema", "to"),
     isNoted: true,
@@ -75,10 +79,16 @@ function question(body: unknown, execution: Execution): Plan {
       meshOf(execution).questions.ask(text, {
         ...options,
         key: idOf(execution, own),
-        schema: z.unknown().meta(schema),
+        schema: check.meta(schema),
         onWait: (id) => onWait(`a person: plexus inbox answer ${id} <answer>`),
       }),
+  });
+  // The inbox reopens a question whose answer fails a check, and shows the problem.
+  const refusing = (response: unknown) => {
+    const { answer } = response as { answer: unknown };
+    return planOf(z.unknown().refine((one) => !isDeepStrictEqual(one, answer), problem));
   };
+  return { ...planOf(z.unknown()), ...(problem && { refusing }) };
 }
 
 function sleep(body: unknown, { host }: Execution): Plan {

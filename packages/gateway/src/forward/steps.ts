@@ -11,8 +11,10 @@ import {
   toJson,
   writeName,
   type EffectKey,
+  type EffectRecord,
 } from "@plexus/core";
 import { parseBody, stringify, withBigints } from "./bodies.ts";
+import { OpenWaits } from "./open-waits.ts";
 import { usedTwice } from "./recorded-calls.ts";
 import { concernsHost, type Execution, type Round } from "./round.ts";
 import { STEP_ROUTES, type Plan, type StepRoute } from "./step-routes.ts";
@@ -21,6 +23,9 @@ import { STEP_ROUTES, type Plan, type StepRoute } from "./step-routes.ts";
 const MAX_RECORD_CHARS = 4_096;
 /** For each open wait, how long the next round waits for the others after one has ended. */
 const GATHER_MS = 20;
+/** Begins the id of a stored part of the order. */
+const ORDER = "order-";
+const WAITING = { waiting: true };
 
 /** A finished step, with which the service answers its own request. */
 interface StepRecord {
@@ -34,6 +39,7 @@ interface StepRecord {
 type Noted = readonly [route: StepRoute, body: string];
 
 interface Step {
+  readonly asked: Omit<StepRecord, "response">;
   readonly content: string;
   readonly response: Promise<unknown>;
   /** Resolves once the step has ended or has begun to wait. */
@@ -50,12 +56,16 @@ interface Step {
  * TypeScript handler would, so that it has `records` too. No response is stored here.
  */
 export class Steps {
-  /** The small steps that have succeeded. */
-  readonly records: StepRecord[] = [];
+  /** Each round has its own. */
+  waits = new OpenWaits();
   /** For each open update, the value that the service was last shown. */
   readonly shown = new Map<string, string>();
   readonly #execution: Execution;
   readonly #steps = new Map<string, Step>();
+  /** The small steps that have succeeded, by their ids. */
+  readonly #records = new Map<string, StepRecord>();
+  /** The service's labels for its results, in the order in which its handler has got them. */
+  #order: string[] = [];
   #unstored: Noted[] = [];
   /** Set while the service runs or is about to, so that the handler does not leave its host. */
   #endWork: (() => void) | undefined;
@@ -65,12 +75,18 @@ export class Steps {
   }
 
   /** Makes the stored requests of earlier executions again. A replay must see the service's own. */
-  async restore(): Promise<void> {
+  async restore(earlier: readonly EffectRecord[]): Promise<void> {
     const { host } = this.#execution;
+    const stored = (isOrder: boolean) =>
+      earlier.flatMap((record) => {
+        const name = readName(record.name);
+        return name.kind === "steps" && name.id.startsWith(ORDER) === isOrder
+          ? [record.value()]
+          : [];
+      });
+    this.#order = stored(true).flat() as string[];
     if (host.abandoned) return;
-    const lists = host.loaded
-      .filter(({ name }) => readName(name).kind === "steps")
-      .map((record) => record.value() as Noted[] | null);
+    const lists = stored(false) as (Noted[] | null)[];
     const noted = lists.slice(lists.lastIndexOf(null) + 1).flatMap((list) => list!);
     const redo = async ([route, text]: Noted) => {
       const body = parseBody(Buffer.from(text));
@@ -80,10 +96,34 @@ export class Steps {
     await Promise.allSettled(noted.map(redo));
   }
 
-  /** Resolves with a step's response. If the step has to wait, interrupts the round and rejects. */
-  async answer(round: Round, route: StepRoute, body: unknown): Promise<unknown> {
+  /** Returns what a new round's request says about the steps so far. */
+  beginRound() {
+    this.waits = new OpenWaits();
+    const open: StepRecord[] = [];
+    for (const { asked, response, waitsFor } of this.#steps.values()) {
+      if (waitsFor === undefined) continue;
+      this.waits.add(asked, response);
+      const record = { ...asked, response: WAITING };
+      if (isSmall(record)) open.push(record);
+    }
+    return { records: [...this.#records.values()], open, order: this.#order };
+  }
+
+  /** Resolves once every later round and execution will get these labels in `order`. */
+  async addOrder(labels: readonly string[]): Promise<void> {
+    const id = ORDER + randomUUID();
+    await this.#execution.host.keep(writeName({ kind: "steps", id }), labels);
+    this.#order = this.#order.concat(labels);
+  }
+
+  /**
+   * Resolves with a step's response. If the step has to wait, interrupts the round and rejects.
+   * @param goesOn true if the service can go on beside a wait, and is only told of it
+   */
+  async answer(round: Round, route: StepRoute, body: unknown, goesOn = false): Promise<unknown> {
     const plan = STEP_ROUTES[route](body, this.#execution, this);
-    const step = this.#open(route, plan, body);
+    const { waits } = this;
+    let step = this.#open(route, plan, body);
     if (step.content !== contentOf(plan)) {
       if (step.round === round) throw round.fail(usedTwice(plan.key));
       void round.awaits(this.#store(null));
@@ -91,7 +131,19 @@ export class Steps {
     }
     step.round = round;
     await round.awaits(step.known);
-    if (step.waitsFor !== undefined) throw round.waitFor(step.waitsFor, step.response);
+    if (plan.refusing && step.waitsFor === undefined) {
+      const again = plan.refusing(await step.response);
+      waits.delete(step.response);
+      for (const known of [this.#steps, this.#records]) known.delete(idOf(route, plan));
+      step = Object.assign(this.#open(route, again, body), { round });
+      await round.awaits(step.known);
+    }
+    if (step.waitsFor !== undefined) {
+      if (!goesOn) throw round.waitFor(step.waitsFor, step.response);
+      waits.add(step.asked, step.response);
+      return WAITING;
+    }
+    waits.delete(step.response);
     return step.response.catch((error: unknown) => {
       const isOfChild = failureFacts(error).failedTask !== undefined;
       throw !isOfChild && concernsHost(error) ? round.fail(error) : error;
@@ -118,8 +170,9 @@ export class Steps {
   #open(route: StepRoute, plan: Plan, body: unknown): Step {
     this.#endWork ??= this.#execution.host.beginWork();
     const { key, request, isNoted } = plan;
-    const id = `${route} ${readKey(key).id}`;
+    const id = idOf(route, plan);
     return getOrInsert(this.#steps, id, () => {
+      const asked = { route, key, request: withBigints(request) };
       const known = Promise.withResolvers<void>();
       const onWait = (what: string): void => {
         step.waitsFor = what;
@@ -127,9 +180,9 @@ export class Steps {
       };
       const succeeded = (response: unknown): void => {
         if (plan.isOpen?.()) return void this.#steps.delete(id);
-        const record = { route, key, request: withBigints(request), response };
-        if (stringify(record).length > MAX_RECORD_CHARS) return;
-        this.records.push(record);
+        const record = { ...asked, response };
+        if (!isSmall(record)) return;
+        this.#records.set(id, record);
         if (isNoted) this.#unstored.push([route, stringify(withBigints(plan.noted ?? body))]);
       };
       // The service has not asked for a restored step yet, and may do so with other content.
@@ -139,7 +192,7 @@ export class Steps {
         step.waitsFor = undefined;
         known.resolve();
       });
-      const step: Step = { content: contentOf(plan), response, known: known.promise };
+      const step: Step = { asked, content: contentOf(plan), response, known: known.promise };
       return step;
     });
   }
@@ -148,6 +201,14 @@ export class Steps {
   async #store(noted: Noted[] | null): Promise<void> {
     await this.#execution.host.keep(writeName({ kind: "steps", id: randomUUID() }), noted);
   }
+}
+
+function idOf(route: StepRoute, { key }: Plan): string {
+  return `${route} ${readKey(key).id}`;
+}
+
+function isSmall(record: StepRecord): boolean {
+  return stringify(record).length <= MAX_RECORD_CHARS;
 }
 
 function contentOf({ request }: Plan): string {

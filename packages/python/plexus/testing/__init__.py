@@ -26,7 +26,8 @@ async def run(
     Raises the handler's own error, or `AssertionError` if something is not supplied, or if the
     second execution would repeat an effect, a question, a child or a model call. No time passes.
 
-    - `answers` has a value or an `Answer` for each question. One that is left out expires.
+    - `answers` has a value or an `Answer` for each question. It comes before any sleep ends.
+      A question that is left out stays open while shorter sleeps end, and then expires.
     - `children` has the output or the `plexus.Error` of a capability, or of a name such as
       "account.debit". A capability in Python that is left out really runs.
     - `models` has the replies by their keys, or in a list. A reply is a text, a pydantic model,

@@ -1,6 +1,8 @@
 """Stands in for the host of one piece of work. It speaks the protocol, but has no network."""
 
+import asyncio
 import json
+import math
 from collections import Counter
 from datetime import timedelta
 from typing import Any
@@ -30,6 +32,10 @@ class Host(httpx.AsyncBaseTransport):
         self.contents: dict[str, Any] = {}
         self.failed: list[Any] = []
         self.read: dict[str, Any] = {}
+        self.order: list[str] = []
+        self.now: float = 0
+        self.due: dict[str, tuple[float, dict[str, Any]]] = {}
+        self.ended: set[str] = set()
         self.is_repeating = False
         self.mistake: Exception | None = None
 
@@ -46,11 +52,12 @@ class Host(httpx.AsyncBaseTransport):
 
     async def _execute(self, value: Any, attempt: int) -> dict[str, Any]:
         work = {"id": self.id, "attempt": attempt, "input": value, "tenant": self.world.tenant}
-        work |= {"url": URL, "models": f"{URL}/v1", "token": "test"}
+        work |= {"url": URL, "models": f"{URL}/v1", "token": "test", "order": self.order}
         if self.capability.topic:
             work["event"] = {"id": self.id, "sequence": 1}
         execution = Execution(work, self)
         answer = await execution.run(invoke(self.capability, execution))
+        self.order += execution.turns.unstored
         if self.mistake:
             raise self.mistake
         return answer
@@ -66,6 +73,11 @@ class Host(httpx.AsyncBaseTransport):
         if route == "/progress":
             self.world.run.progress += [] if self.is_repeating else [body["value"]]
             return _ok({})
+        if route == "/order":
+            self.order += body["labels"]
+            return _ok({})
+        if route == "/wait":
+            return self._skip_time() if body["idle"] else await asyncio.Future()
         if route == "/effects/finish":
             return self._finish_effect(body)
         if route == "/updates/finish":
@@ -81,11 +93,15 @@ class Host(httpx.AsyncBaseTransport):
             name = encode([body.get("agent"), body.get("capability"), key])
             if self.contents.setdefault(name, body) != body:
                 raise AssertionError(f"{self.capability.name} has used the key {key[0]!r} twice.")
+        if "problem" in body:
+            raise AssertionError(f"The answer to {key[0]!r} is refused: {body['problem']}")
         if record := self.records.get(name):
             return httpx.Response(
                 record.status_code, headers=record.headers, content=record.content
             )
-        if self.is_repeating and key not in self.failed:
+        if name in self.due:
+            return _ok({"waiting": True})
+        if self.is_repeating and key not in self.failed and name not in self.ended:
             raise AssertionError(
                 f"After a crash or a wait, {self.capability.name} would repeat {route} with "
                 f"{encode(body)}. Keys and questions must be the same in every execution, "
@@ -95,8 +111,22 @@ class Host(httpx.AsyncBaseTransport):
             return _ok({"done": False, "idempotencyKey": f"{self.id}:{encode(key)}"})
         if route == "/updates/start":
             return self._start_update(body)
+        if name not in self.ended:
+            self.world.run.questions += [body["question"]] if route == "/questions" else []
+            delay = None if "plexus-within" in headers else self.world.delay(route, body)
+            if delay is not None:
+                self.due[name] = (self.now + delay, {"route": route, "key": key})
+                return _ok({"waiting": True})
         self.records[name] = await self._perform(route, key, body)
         return self.records[name]
+
+    def _skip_time(self) -> httpx.Response:
+        """Ends the wait that is due first."""
+        name = min(self.due, key=lambda one: self.due[one][0])
+        at, wait = self.due.pop(name)
+        self.now = at if at < math.inf else self.now
+        self.ended.add(name)
+        return _ok({"ended": [wait]})
 
     async def _perform(self, route: str, key: list[Any], body: Any) -> httpx.Response:
         if route == "/questions":

@@ -1,9 +1,11 @@
 """What a test supplies to a handler, and what it gets to see."""
 
+import math
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import timedelta
-from typing import Any, Generic
+from typing import Any, Generic, cast
 
 import httpx
 from pydantic import BaseModel
@@ -11,6 +13,8 @@ from pydantic import BaseModel
 from ..context import Answer
 from ..contracts import Output, State
 from ..values import encode, to_json
+
+UNITS_MS = {"ms": 1, "s": 1_000, "m": 60_000, "h": 3_600_000, "d": 86_400_000}
 
 
 @dataclass
@@ -41,8 +45,17 @@ class World:
     tenant: str | None
     started: int = 0
 
+    def delay(self, route: str, asked: dict[str, Any]) -> float | None:
+        """For how many ms a step waits. A supplied answer comes at once, as other results do."""
+        if route == "/questions" and _supplied("answers", self.answers, asked["key"], ...) is ...:
+            delay = asked.get("expires", math.inf)
+        else:
+            delay = asked["duration"] if route == "/sleep" else None
+        if isinstance(delay, str):
+            return sum(float(n) * UNITS_MS[u] for n, u in re.findall(r"([\d.]+)(ms|[smhd])", delay))
+        return cast(float | None, delay)
+
     def answer(self, asked: dict[str, Any]) -> dict[str, Any]:
-        self.run.questions.append(asked["question"])
         expired = Answer(asked["otherwise"], expired=True) if "otherwise" in asked else None
         given = _supplied("answers", self.answers, asked["key"], expired)
         given = given(asked["question"]) if callable(given) else given
