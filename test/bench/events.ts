@@ -102,7 +102,7 @@ export const disks: Bench<Contender> = {
       of: (value) => value("plexus, quick, 4 ms", SUSTAINED) / value("restate, quick, 4 ms", RATE),
     },
     { ...toRestate("slow, 4 ms", RATE), is: "at least", bar: 1 },
-    toRestate("steady, 4 ms", LATENCY),
+    { ...toRestate("steady, 4 ms", LATENCY), is: "at most", bar: 0.7 },
   ],
   brokers,
   sample: (contender, site) => sample(SETUPS[contender], site),
@@ -125,8 +125,8 @@ export const events: Bench<Contender> = {
   bars: [
     ...disks.bars,
     toRestate("quick", CPU),
-    { ...toRestate("chain", RATE), is: "at least", bar: 2.1 },
-    { ...toRestate("steady", LATENCY), is: "at most", bar: 1.15 },
+    { ...toRestate("chain", RATE), is: "at least", bar: 2.2 },
+    { ...toRestate("steady", LATENCY), is: "at most", bar: 0.7 },
     {
       name: "slow handlers ÷ the limit that the longest key sets",
       of: (value) => value("plexus, slow", RATE) / LIMIT,

@@ -19,6 +19,7 @@ import { fleet } from "./fleet.ts";
 import { forwarded } from "./forward.ts";
 import { gateway } from "./gateway.ts";
 import { growth } from "./growth.ts";
+import { WORKLOAD_NAMES } from "./growth/sizes.ts";
 import { heap } from "./heap.ts";
 import { headroom } from "./headroom.ts";
 import { quiet } from "./quiet.ts";
@@ -33,6 +34,7 @@ import { runs } from "./runs.ts";
 import { scaleOut } from "./scale-out.ts";
 import { start } from "./start.ts";
 import { takeover } from "./takeover.ts";
+import { tenfold } from "./tenfold.ts";
 import { trading } from "./trading.ts";
 import { lists } from "./lists.ts";
 import { live } from "./live.ts";
@@ -67,7 +69,7 @@ const benches: Record<string, Bench> = {
   gateway,
   forward: forwarded,
   console: consolePages,
-  growth,
+  tenfold,
   replay,
   retention,
   "long-run": longRun,
@@ -81,6 +83,7 @@ const chatContenders = Object.keys(CHAT_CONTENDERS) as ChatContender[];
 const usage = `Usage: npm run bench -- chat [<conversations> [<turns>]] [--with <contenders>] [--defaults] [options]
        npm run bench -- durable [--with <contenders>] [options]
        npm run bench -- conversations [<idle> [<turns>]] [options]
+       npm run bench -- growth [<workload>…] [options]
        npm run bench -- lists [<conversations>] [options]
        npm run bench -- ${Object.keys(benches).join("|")} [options]
        npm run bench -- charts
@@ -94,6 +97,9 @@ const usage = `Usage: npm run bench -- chat [<conversations> [<turns>]] [--with 
   --with      only these contenders, with commas between them, in one round
               chat: ${chatContenders.join(", ")}
               durable: ${DURABLE_CONTENDERS.join(", ")}
+
+The workloads of growth: ${WORKLOAD_NAMES.join(", ")}.
+It is recorded only with all of them.
 
 Exits 1 when a bar is missed or a contender is missing. PLEXUS_NATS_SERVER names the broker to measure on.`;
 
@@ -129,6 +135,11 @@ function readArguments():
     if (!/^[1-9]\d*$/.test(values.rounds ?? "1")) return undefined;
     const [name = "", ...rest] = positionals;
     if (name === "charts" && rest.length === 0) return name;
+    if (name === "growth" && !values.defaults && values.with === undefined) {
+      if (rest.length === 0) return { name, bench: growth(WORKLOAD_NAMES), ...values };
+      if (values.record) return undefined;
+      return { name, bench: growth(picked(rest.join(), WORKLOAD_NAMES)!), ...values };
+    }
     const sizes = rest.map(Number);
     if (sizes.length > 2 || !sizes.every((n) => Number.isInteger(n) && n > 0)) return undefined;
     const [count, turns] = sizes;

@@ -4,10 +4,15 @@ import { readFileSync, readdirSync } from "node:fs";
 const TICKS_PER_SECOND = 100;
 
 /** CPU time of a process, user and system (Linux). */
-export function cpuSeconds(pid: number): number {
+export const cpuSeconds = (pid: number): number => secondsAt(pid, 11);
+
+/** The same for the children of a process that have ended. */
+export const childrenCpuSeconds = (pid: number): number => secondsAt(pid, 13);
+
+function secondsAt(pid: number, field: number): number {
   const stat = readFileSync(`/proc/${pid}/stat`, "utf8");
   const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" "); // the name before it may hold spaces
-  return (Number(fields[11]) + Number(fields[12])) / TICKS_PER_SECOND;
+  return (Number(fields[field]) + Number(fields[field + 1])) / TICKS_PER_SECOND;
 }
 
 /** CPU time of a process's living threads, exact enough for work of a millisecond (Linux). */
