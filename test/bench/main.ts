@@ -40,6 +40,7 @@ import { lists } from "./lists.ts";
 import { live } from "./live.ts";
 import { longRun } from "./long-run.ts";
 import { workspace } from "./workspace.ts";
+import { writes } from "./writes.ts";
 import { youngHeap } from "./young-heap.ts";
 
 const benches: Record<string, Bench> = {
@@ -53,6 +54,7 @@ const benches: Record<string, Bench> = {
   files,
   fleet,
   quiet,
+  writes,
   agents,
   ceiling,
   "scale-out": scaleOut,

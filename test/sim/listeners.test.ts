@@ -70,6 +70,9 @@ class World {
       ],
       [3, () => this.#queue.crash(this.#upTo(5), this.#random() < 0.5)],
       [2, () => this.#takeOver()],
+      [2, () => (this.#dispatcher.dies = "before the task")],
+      [2, () => (this.#dispatcher.dies = "after the task")],
+      [8, () => this.#dispatcher.isDead && this.#takeOver()],
     ];
   }
 
@@ -89,6 +92,8 @@ class World {
 
   /** Ends the faults. Every key must then drain, although no further notification arrives. */
   async drain(): Promise<void> {
+    this.#dispatcher.dies = undefined;
+    if (this.#dispatcher.isDead) this.#takeOver();
     const [queue, dispatcher] = [this.#queue, this.#dispatcher];
     const { position, driver } = dispatcher;
     const finishRetries = () => this.#retries.forEach((_, id) => this.#continueRetry(id, Infinity));

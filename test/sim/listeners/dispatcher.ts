@@ -13,6 +13,12 @@ import type {
   Retry,
   TaskInput,
 } from "../../../packages/mesh/src/durable/listeners/task-protocol.ts";
+import {
+  confirm,
+  mayBeUnconfirmed,
+  unconfirm,
+  unconfirmedTasks,
+} from "../../../packages/mesh/src/durable/listeners/unconfirmed-tasks.ts";
 import { Broker, type Queued } from "./broker.ts";
 import type { Message, Queue } from "./queue.ts";
 import type { Referee } from "./referee.ts";
@@ -30,6 +36,9 @@ export class Dispatcher {
   readonly inputs: TaskInput[] = [];
   /** How often the driver has announced an input. */
   wakes = 0;
+  /** If set, the dispatcher dies at its next lone task, before it has confirmed that. */
+  dies: "before the task" | "after the task" | undefined;
+  isDead = false;
   readonly #log: Change[];
   readonly #queue: Queue;
   readonly #referee: Referee;
@@ -47,6 +56,8 @@ export class Dispatcher {
     this.#queue = queue;
     this.#referee = referee;
     this.position = Position.of(log)!;
+    const missing = [...unconfirmedTasks(this.position)].filter(([, id]) => !queue.knows(id));
+    log.push(...confirm(this.position, new Set(missing.map(([key]) => key))));
     const broker = (this.broker = new Broker(queue, waitsForLetters));
     broker.onList = () => (this.#aside = queue.open.filter(({ place }) => place === "aside"));
     const retries: Pick<Retries, "read" | "release"> = {
@@ -72,13 +83,13 @@ export class Dispatcher {
    * none begins before the moves of the previous one have ended.
    */
   async step(count: number, most: number): Promise<void> {
-    if (this.#isMoving) return;
+    if (this.#isMoving || this.isDead) return;
     const step = this.driver.step();
     this.#log.push(...step.changes);
     const { read } = this.position.progress;
     for (const key of this.#referee.topic.slice(read, read + count)) this.#read(key);
     if (this.driver.machine.mayStart) for (const key of this.position.ready) this.#start(key, most);
-    if (step.moves.length + step.reads.length === 0) return;
+    if (this.isDead || step.moves.length + step.reads.length === 0) return;
     this.#isMoving = true;
     // A rejection would end the product's dispatcher. Here, it keeps the keys from draining.
     this.driver.carryOut(step).then(
@@ -112,16 +123,22 @@ export class Dispatcher {
   }
 
   #start(key: number, most: number): void {
+    if (this.isDead) return;
     const { keys, progress } = this.position;
     const events = keys.get(key)!.events.slice(0, most);
     const id = taskIdOf(this.broker.subscription.name, progress.epoch, events[0]!, 0);
     const open = { id, storedAt: 0 };
     const task = { id, key, events, rewoundTo: Infinity };
-    this.#referee.started(task, this.#queue);
     this.#apply(...this.position.start(key, open, events.length));
     assert.deepEqual(spanOf(keys.get(key)!), [events[0], events.at(-1), events.length]);
     this.driver.machine.track(key, open);
+    const isLone = events.length === 1 && mayBeUnconfirmed(this.position, key);
+    if (isLone) this.#apply(...unconfirm(this.position, key));
+    this.isDead = isLone && this.dies !== undefined;
+    if (this.isDead && this.dies === "before the task") return;
+    this.#referee.started(task, this.#queue);
     this.#queue.add(task, "due", true);
+    if (!this.isDead) this.#log.push(...confirm(this.position));
   }
 
   #release(id: string, cancels: boolean): void {

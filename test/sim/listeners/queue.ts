@@ -55,6 +55,11 @@ export class Queue {
     return last;
   }
 
+  /** False for a task that was never stored. */
+  knows(id: string): boolean {
+    return this.last(id) !== undefined || this.results.has(id) || this.copies.has(id);
+  }
+
   add(task: Task, place: Place, hasTurn: boolean): void {
     this.messages.add({ task, place, hasTurn, sequence: ++this.#sequence, state: "new" });
   }

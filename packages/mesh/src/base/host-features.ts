@@ -21,6 +21,7 @@ export const HOST_FEATURES = [
   "later-events", // counts the later events of a key for an inbox that may not read the topic
   "retry-steps", // keeps the first steps of a loop that a retry asks again, and drops kept failures if a retry says so
   "exact-effects", // parks the work whose records only a host of 0.9.0 can match to its calls
+  "unconfirmed-tasks", // finds out whether the task exists that a listener's last dispatcher was about to store
 ] as const;
 
 /** The name of something that a host announces that it can do. */

@@ -24,14 +24,16 @@ import {
   type Position,
 } from "./position.ts";
 import { Retries } from "./retries.ts";
-import type { ListenerSubscription } from "./subscription.ts";
+import { allHostsConfirm, type ListenerSubscription } from "./subscription.ts";
 import { TaskDriver } from "./task-driver.ts";
+import { confirm, mayBeUnconfirmed, unconfirm } from "./unconfirmed-tasks.ts";
 import { taskId } from "../../transport/tasks/task-lane.ts";
 
 /** The limits at which a dispatcher stops reading, and leaves further events in the topic. Parked, postponed and quiet keys are not active. */
 const MOST = { activeKeys: 10_000, keys: 100_000, events: 1_000_000 };
 const MAX_BATCH = 256;
 const MAX_BATCH_BYTES = 2 * 1024 * 1024;
+const MAX_SINGLY = 3; // with their entry, so many tasks take the four flushes of one batch
 const TASK_BYTES = 1_024; // an upper bound for what a task adds to its event
 const COMMITS_AT_ONCE = 8;
 const commitSlots = new WeakMap<ListenerSubscription["tasks"], Semaphore>();
@@ -39,6 +41,10 @@ const LINGER_MS = 20;
 const MAY_LINGER = new Set<Change[0]>(["add", "end", "progress"]);
 const TICK_MS = 1_000;
 const onTick = ticker(TICK_MS);
+
+/** The new tasks of one step, by their keys. */
+type Batch = ReadonlyMap<number, Outgoing>;
+const NO_TASKS: Batch = new Map();
 
 /**
  * Turns a topic's events into tasks, one for each key at a time. Of a waiting event it keeps only the sequence, so the topic stays the
@@ -57,6 +63,8 @@ export class Dispatcher {
   /** The cursor's deliveries that the position does not list yet. */
   readonly #unread = new Fifo<Delivery>();
   #changes: Change[] = [];
+  /** The number of changes at the start that only confirm stored tasks. */
+  #confirming = 0;
   /** Events up to this sequence may have results that a restore or a power cut has left ahead of the position. */
   #recheckUpTo = 0;
   #failure: MeshError | undefined;
@@ -118,7 +126,7 @@ export class Dispatcher {
         const step = this.#driver.step();
         for (const change of step.changes) this.#changes.push(change);
         await this.#read();
-        const tasks = this.#driver.machine.mayStart ? await this.#start() : [];
+        const tasks = this.#driver.machine.mayStart ? await this.#start() : NO_TASKS;
         // Drop this step if the topic has lost its end, because the step may have mixed lost and new events of the same sequences.
         const { lostAfter } = this.#reader;
         if (lostAfter !== undefined)
@@ -126,8 +134,6 @@ export class Dispatcher {
         const isIdle = this.#changes.length === known;
         if (this.#mustCommit()) {
           await this.#commit(tasks, signal);
-          for (const { subject } of tasks) announceQueued(this.#subscription.tasks, subject);
-          await this.#log.compact(this.#position);
           progressed();
         }
         await this.#driver.carryOut(step);
@@ -153,7 +159,7 @@ export class Dispatcher {
     if (this.#changes.length === 0) return false;
     const leftMs = this.#committedMs + LINGER_MS - nowMs();
     if (leftMs <= 0 || this.#changes.length >= MAX_BATCH) return true;
-    if (this.#changes.some(([kind]) => !MAY_LINGER.has(kind))) return true;
+    if (this.#changes.slice(this.#confirming).some(([kind]) => !MAY_LINGER.has(kind))) return true;
     clearTimeout(this.#lingering);
     this.#lingering = setTimeout(() => this.#woken.resolve(), Math.ceil(leftMs)).unref();
     return false;
@@ -163,15 +169,42 @@ export class Dispatcher {
    * Stores a step, in turns with this process's other dispatchers on the stream. One event may wake
    * hundreds of them, whose batches would otherwise queue at the broker until they time out.
    */
-  async #commit(batch: readonly Outgoing[], signal: AbortSignal): Promise<void> {
+  async #commit(batch: Batch, signal: AbortSignal): Promise<void> {
     const { tasks } = this.#subscription;
     const slots = getOrInsert(commitSlots, tasks, () => new Semaphore(COMMITS_AT_ONCE));
     await slots.acquire(signal);
     const after = this.#log.revision;
-    await this.#log.commit(this.#changes.splice(0), batch).finally(() => slots.release());
-    this.#driver.stored(batch.map(taskId), after, this.#log.revision);
+    const upTo = await this.#store(batch).finally(() => slots.release());
+    this.#driver.stored(Array.from(batch.values(), taskId), after, upTo);
     this.#committedMs = nowMs();
     clearTimeout(this.#lingering);
+    for (const { subject } of batch.values()) announceQueued(tasks, subject);
+    // A snapshot must not contain changes that are stored again after it, so confirm last.
+    await this.#log.compact(this.#position);
+    this.#changes = confirm(this.#position);
+    this.#confirming = this.#changes.length;
+  }
+
+  /** Returns the sequence of the last message that it has stored. */
+  async #store(batch: Batch): Promise<number> {
+    const tasks = [...batch.values()];
+    if (!this.#goesSingly(batch)) {
+      await this.#log.commit(this.#changes, tasks);
+      return this.#log.revision;
+    }
+    for (const key of batch.keys())
+      for (const change of unconfirm(this.#position, key)) this.#apply(change);
+    return this.#log.commitSingly(this.#changes, tasks);
+  }
+
+  #goesSingly(batch: Batch): boolean {
+    if (batch.size === 0 || batch.size > MAX_SINGLY || this.#groups.quiet) return false;
+    const position = this.#position;
+    // An event of a former dispatcher goes in a batch, so a task that is always refused adds no entries.
+    const isNew = (key: number) => position.keys.get(key)!.events[0]! > this.#recheckUpTo;
+    if (![...batch.keys()].every((key) => isNew(key) && mayBeUnconfirmed(position, key)))
+      return false;
+    return this.#log.takesSingleTasks && allHostsConfirm(this.#subscription);
   }
 
   #apply(change: Change): void {
@@ -255,10 +288,10 @@ export class Dispatcher {
   }
 
   /** Builds a batch of tasks for the keys that have none. */
-  async #start(): Promise<Outgoing[]> {
+  async #start(): Promise<Batch> {
     const { keys, started } = this.#position;
     const { js, store } = this.#subscription.tasks;
-    const batch: Outgoing[] = [];
+    const batch = new Map<number, Outgoing>();
     const now = this.#groups.quiet && this.#position.ready.size > 0 ? await store.clock.now() : 0;
     const most = Math.min(MAX_BATCH, Math.ceil(js.mostInBatch / 2)); // leave room for the log's entries
     const due = this.#due(now, most);
@@ -286,8 +319,8 @@ export class Dispatcher {
           continue;
         }
         room -= group.events.reduce((sum, { message }) => sum + message.data.length, TASK_BYTES);
-        if (room < 0 && batch.length > 0) break;
-        batch.push(await this.#build(key, group));
+        if (room < 0 && batch.size > 0) break;
+        batch.set(key, await this.#build(key, group));
       }
     }
     return batch;

@@ -1,15 +1,20 @@
-import { decodePayload, encodePayload } from "@plexus/core";
+import { decodePayload, encodePayload, isMeshError } from "@plexus/core";
+import { ignoring } from "../../base/expected-errors.ts";
 import { newId } from "../../runtime/runtime.ts";
 import { withExpectation } from "../../transport/jetstream/conditions.ts";
 import type { Outgoing } from "../../transport/jetstream/jetstream.ts";
+import { BrokerDisk } from "../../transport/streams/broker-disk.ts";
+import { findLetter } from "../dead-letters/dead-letters.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { Position, type Change, type Progress } from "./position.ts";
+import { confirm, unconfirmedTasks } from "./unconfirmed-tasks.ts";
 
 /** The header with the facts from which the ids of a listener's tasks follow. */
 const NAMING = "Plexus-Naming";
 export type Naming = Pick<Progress, "epoch" | "stream" | "subject">;
 
 const PAGE = 256;
+const MIN_RESULTS_MS = 3_600_000; // far longer than the takeover of a listener takes
 const HEADER_BYTES = 512; // an upper bound for the subject and headers of an entry
 const SLACK_BYTES = 128 * 1024; // a log may exceed twice the size of its snapshot by this much
 const KEY_BYTES = 90; // the sizes of a key and of an event in a snapshot
@@ -21,7 +26,8 @@ const QUEUE_SHARE = 1 / 16; // the share of a sized queue that a snapshot may ta
 /**
  * The stored form of a position: a log of changes on one subject of the agent's task stream. Changes and the tasks that they start are
  * stored in one atomic batch, which the broker refuses if the log has changed since it was read. So an event gets exactly one task, even
- * if two hosts dispatch at once, and a task that the log names and the queue lacks has ended.
+ * if two hosts dispatch at once, and a task that the log names and the queue lacks has ended. A lone task follows its entry
+ * instead, and that rule holds for it once it is confirmed (`unconfirmed-tasks.ts`).
  */
 export class PositionLog {
   readonly #services: TaskServices;
@@ -49,6 +55,31 @@ export class PositionLog {
 
   /** Reads the position. Returns undefined if the subscription does not exist. */
   async read(): Promise<Position | undefined> {
+    const { store } = this.#services;
+    const position = await this.#read();
+    // For a role that may not read results, the event counts as waiting until its task is confirmed.
+    if (position) await settle(position, (id) => store.find(id).catch(ignoring("UNAUTHORIZED")));
+    return position;
+  }
+
+  /** Like {@link read}, for a process that will dispatch. It stores which of the unconfirmed tasks exist. */
+  async takeOver(): Promise<Position | undefined> {
+    const services = this.#services;
+    const position = await this.#read();
+    if (position === undefined) return undefined;
+    // After this entry, the broker refuses a task that is still on its way.
+    if (unconfirmedTasks(position).size > 0) await this.commit([]);
+    // A retry removes a task's result, queues the task, and then removes its dead letter's copy.
+    const find = async (id: string) =>
+      (await services.store.find(id)) ??
+      (await findLetter(services, id)) ??
+      services.store.find(id);
+    const changes = await settle(position, find);
+    if (changes.length > 0) await this.commit(changes);
+    return position;
+  }
+
+  async #read(): Promise<Position | undefined> {
     const { js, store } = this.#services;
     const entries: Change[][] = [];
     [this.#revision, this.#bytes] = [0, 0];
@@ -114,15 +145,36 @@ export class PositionLog {
     const { js, store } = this.#services;
     const copy = this.#copy;
     const entries = this.#entries(changes);
-    for (const { data } of entries) this.#bytes += data.length + HEADER_BYTES;
+    this.#bytes += bytesOf(entries);
     const copies = copy ? copy.log.#entries([...changes, ["copy", copy.name]]) : [];
     const all = [...tasks, ...copies, ...entries];
-    const bytes = all.reduce((sum, { data }) => sum + data.length + HEADER_BYTES, 0);
-    await store.assertCapacity(0, bytes);
+    await store.assertCapacity(0, bytesOf(all));
     this.#revision = await (all.length === 1
       ? js.publish(this.#subject, all[0]!.data, { headers: all[0]!.headers })
       : js.publishBatch(newId(), all));
     if (copy) copy.log.#revision = this.#revision - entries.length; // a batch has consecutive sequences
+  }
+
+  /** True if it is both quicker and safe to store tasks with {@link commitSingly}. */
+  get takesSingleTasks(): boolean {
+    const { runtime, store } = this.#services;
+    // A successor knows a finished task only by its result.
+    const keepsResults = store.resultsMs === 0 || store.resultsMs >= MIN_RESULTS_MS;
+    return keepsResults && !this.#copy && BrokerDisk.ofSingle(runtime.link) !== undefined;
+  }
+
+  /**
+   * Stores changes that mark tasks as unconfirmed, and then those tasks. Rejects like {@link commit}, but may have stored the changes.
+   * @returns the sequence of the last task
+   */
+  async commitSingly(changes: readonly Change[], tasks: readonly Outgoing[]): Promise<number> {
+    const { js, store } = this.#services;
+    await store.assertCapacity(0, bytesOf(tasks));
+    await this.commit(changes);
+    const expect = { sequence: this.#revision, subject: this.#subject };
+    const write = ({ subject, data, headers }: Outgoing) =>
+      js.publish(subject, data, { headers, expect });
+    return Math.max(...(await Promise.all(tasks.map(write))));
   }
 
   #entries(changes: readonly Change[]): Outgoing[] {
@@ -188,6 +240,23 @@ export class PositionLog {
     const half = changes.length >> 1;
     return [...this.#encode(changes.slice(0, half)), ...this.#encode(changes.slice(half))];
   }
+}
+
+/** Confirms the unconfirmed tasks of which `find` gives any record, and lets the events of the others wait. */
+async function settle(position: Position, find: (id: string) => Promise<object | undefined>) {
+  const missing = new Set<number>();
+  for (const [key, id] of unconfirmedTasks(position)) {
+    try {
+      if ((await find(id)) === undefined) missing.add(key);
+    } catch (error) {
+      if (!isMeshError(error, "UNTRUSTED")) throw error; // a record that cannot be opened exists
+    }
+  }
+  return confirm(position, missing);
+}
+
+function bytesOf(messages: readonly Outgoing[]): number {
+  return messages.reduce((sum, { data }) => sum + data.length + HEADER_BYTES, 0);
 }
 
 function snapshotBytes({ keys, open }: Position): number {

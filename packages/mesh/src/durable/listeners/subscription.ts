@@ -73,6 +73,12 @@ export function announcements({ tasks, contract, capability, on }: ListenerSubsc
   return hosts.map(({ info }) => info.listens![capability]!);
 }
 
+/** False while a host of release 0.9.0 is alive, which could become the dispatcher. */
+export function allHostsConfirm({ tasks, contract, capability, on }: ListenerSubscription) {
+  const hosts = listeningHosts(tasks.runtime, contract.name, capability, on.topic.name);
+  return hosts.every(({ info }) => info.features?.includes("unconfirmed-tasks"));
+}
+
 /** The agent and the capability of a listener's name. Undefined for the name of a named subscription. */
 export function listenerNamed(name = ""): { agent: string; capability: string } | undefined {
   const [agent = "", capability] = name.split(".");

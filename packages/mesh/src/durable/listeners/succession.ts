@@ -56,9 +56,9 @@ export async function readOrInherit(
   signal?: AbortSignal,
 ): Promise<Position | undefined> {
   const { tasks, name, on } = subscription;
-  const own = await log.read();
+  const own = await log.takeOver();
   const other = formerLog(subscription);
-  const former = await other?.read();
+  const former = await other?.takeOver();
   if (other === undefined || former === undefined) return own;
   if (own && own.progress.renamedFrom !== on.replaces) {
     const text = `${name} has a position of its own, so it does not take over that of ${on.replaces}. To take it over, stop these hosts and remove ${name} with plexus topic remove. It then repeats the events that it has handled so far`;

@@ -1,0 +1,107 @@
+import { jetstreamManager } from "@nats-io/jetstream";
+import { agent, topic } from "@plexus/core";
+import { connect } from "@plexus/mesh";
+import { describe, expect, test } from "vitest";
+import { z } from "zod";
+import { startWire } from "../chaos/sweep/wire.ts";
+import { gate, silent, useMeshes } from "../support/mesh.ts";
+import { start } from "./processes.ts";
+import { NINTH_RELEASE, hasRelease } from "./released-build.ts";
+
+const meshes = useMeshes();
+const Entry = z.object({ account: z.string(), n: z.number() });
+const Entries = topic("entries.{account}", { schema: Entry, durable: true });
+const Ledger = agent("ledger", { capabilities: { book: { on: Entries } } });
+const patient = { timeout: 30_000 };
+const STATES = ["never stored", "queued", "finished"] as const;
+const isTask = (subject: string) => subject.startsWith(`${meshes.name}.task.ledger.book.normal.`);
+
+/** Kills a dispatcher before it has confirmed the task of event 1, and publishes event 2. */
+async function leaveUnconfirmed(state: (typeof STATES)[number]) {
+  const [mesh, handled, sent] = [await meshes.join(), [] as number[], gate()];
+  const { streams } = await jetstreamManager(await meshes.nats());
+  const [queue, log] = [`${meshes.name}-tasks`, `${meshes.name}.task.ledger.book.on.`];
+  const queued = async () => {
+    const { subjects = {} } = (await streams.info(queue, { subjects_filter: ">" })).state;
+    return Object.keys(subjects).filter(isTask).length;
+  };
+  let tasks = 0;
+  using wire = await startWire(meshes.broker.url, (direction, subject) => {
+    if (direction === "gets") return undefined;
+    if (isTask(subject) && ++tasks === 2) sent.open();
+    const isLost = subject.startsWith(log) || (isTask(subject) && state === "never stored");
+    return tasks >= 2 && isLost ? Promise.resolve("drop") : undefined;
+  });
+  await using doomed = await connect({ servers: wire.url, mesh: meshes.name, log: silent });
+  await doomed.host(Ledger, { book: ({ n }) => void handled.push(n) }, { drainTimeout: "10ms" });
+  await mesh.publish(Entries, { account: "b", n: 0 });
+  await expect.poll(async () => [handled, await queued()], patient).toEqual([[0], 0]);
+  if (state === "queued") await mesh.topics.pause(Entries, "ledger.book");
+  await mesh.publish(Entries, { account: "a", n: 1 });
+  await sent.opened;
+  if (state === "finished") await expect.poll(() => handled, patient).toEqual([0, 1]);
+  await expect.poll(queued, patient).toBe(state === "queued" ? 1 : 0);
+  wire.close();
+  const open = {
+    pending: Number(state === "never stored"),
+    ackPending: Number(state === "queued"),
+  };
+  expect(await mesh.topics.lag(Entries)).toMatchObject([open]);
+  await mesh.publish(Entries, { account: "a", n: 2 });
+
+  const revision = async () => (await streams.getMessage(queue, { last_by_subj: `${log}>` }))!.seq;
+  const left = await revision();
+  let isFenced: boolean | undefined;
+  let hasReadLog = false;
+  const successor = await startWire(meshes.broker.url, (direction, subject) => {
+    hasReadLog ||= subject.endsWith(`DIRECT.GET.${queue}`);
+    const isLookup = direction === "sends" && subject.endsWith(`MSG.GET.${meshes.name}-results`);
+    if (!hasReadLog || !isLookup) return undefined;
+    return revision().then((now) => ((isFenced ??= now > left), "pass"));
+  });
+  return {
+    mesh,
+    handled,
+    url: successor.url,
+    async expectEachOnce() {
+      if (state === "queued") {
+        await expect.poll(revision, patient).toBeGreaterThan(left);
+        await mesh.topics.resume(Entries, "ledger.book");
+      }
+      const lag = () => mesh.topics.lag(Entries);
+      await expect.poll(lag, patient).toMatchObject([{ ackPending: 0, pending: 0, expired: 0 }]);
+      await expect.poll(() => handled, patient).toEqual([0, 1, 2]);
+      // Otherwise a task that is still on its way could be stored after the successor has missed it.
+      expect(isFenced).toBe(true);
+    },
+    [Symbol.dispose]: () => successor[Symbol.dispose](),
+  };
+}
+
+describe.each(STATES)(
+  "the event of an unconfirmed task that was %s",
+  { timeout: 120_000 },
+  (state) => {
+    test("is handled once, also after a rewind behind it and by a host that gathers", async () => {
+      using left = await leaveUnconfirmed(state);
+      await left.mesh.topics.rewind(Entries, "ledger.book", { sequence: 3 });
+      await using mesh = await connect({ servers: left.url, mesh: meshes.name, log: silent });
+      const on = { topic: Entries, gather: true } as const;
+      await mesh.host(agent("ledger", { capabilities: { book: { on } } }), {
+        book: (entries) => void left.handled.push(...entries.map(({ n }) => n)),
+      });
+      await left.expectEachOnce();
+    });
+
+    test.skipIf(!hasRelease)("is handled once after a rollback to 0.9.0", async () => {
+      using left = await leaveUnconfirmed(state);
+      const place = { broker: { url: left.url }, name: meshes.name };
+      await using old = start(place, NINTH_RELEASE, "listener");
+      void (async () => {
+        for await (const line of old.lines())
+          if (line.startsWith("handled ")) left.handled.push(Number(line.split(" ")[1]));
+      })();
+      await left.expectEachOnce();
+    });
+  },
+);
