@@ -50,14 +50,15 @@ async function leaveUnconfirmed(state: (typeof STATES)[number]) {
   await mesh.publish(Entries, { account: "a", n: 2 });
 
   const revision = async () => (await streams.getMessage(queue, { last_by_subj: `${log}>` }))!.seq;
-  const left = await revision();
   let isFenced: boolean | undefined;
-  let hasReadLog = false;
+  /** The revision of the log when the successor has first read it. */
+  let read = Infinity;
   const successor = await startWire(meshes.broker.url, (direction, subject) => {
-    hasReadLog ||= subject.endsWith(`DIRECT.GET.${queue}`);
+    if (read === Infinity && subject.endsWith(`DIRECT.GET.${queue}`))
+      return revision().then((now) => ((read = now), "pass"));
     const isLookup = direction === "sends" && subject.endsWith(`MSG.GET.${meshes.name}-results`);
-    if (!hasReadLog || !isLookup) return undefined;
-    return revision().then((now) => ((isFenced ??= now > left), "pass"));
+    if (read === Infinity || !isLookup) return undefined;
+    return revision().then((now) => ((isFenced ??= now > read), "pass"));
   });
   return {
     mesh,
@@ -65,7 +66,7 @@ async function leaveUnconfirmed(state: (typeof STATES)[number]) {
     url: successor.url,
     async expectEachOnce() {
       if (state === "queued") {
-        await expect.poll(revision, patient).toBeGreaterThan(left);
+        await expect.poll(async () => (await revision()) > read, patient).toBe(true);
         await mesh.topics.resume(Entries, "ledger.book");
       }
       const lag = () => mesh.topics.lag(Entries);

@@ -10,7 +10,7 @@ function chosen<Name extends string>(names: Name[], choice: readonly string[] = 
 }
 
 export const sweepCampaign: Campaign = {
-  summary: "six short scenarios, each once for every message and every fault",
+  summary: "seven short scenarios, each once for every message and every fault",
   faults: [...SCENARIO_NAMES, ...FAULT_NAMES],
   async run({ seed, scale, faults, only, log }) {
     await using sweep = new Sweep();

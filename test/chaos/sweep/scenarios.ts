@@ -172,6 +172,21 @@ async function retry(run: Run, auditor: Mesh): Promise<void> {
 const Notes = topic("notes", { schema: z.string(), durable: true });
 const host = (process: Process) => process.mesh.host(Shop, { sell: selling(process) }, HOSTING);
 
+/** Each event finds the listener idle, so its task is stored after its entry, and not in a batch. */
+async function lone(run: Run): Promise<void> {
+  await run.start("host", host);
+  await run.start("host", host);
+  const client = await run.start("client");
+  const order = async (item: string) => {
+    await placeOrders(run, client, item);
+    await run.until("a receipt", () => run.ledger.open.length === 0);
+  };
+  await order("b1"); // a dispatcher that has just begun uses a batch
+  run.begin();
+  await order("a1");
+  await order("a2");
+}
+
 /** An operator prunes all topics. Nobody needs the notes, but the shop has yet to see its orders. */
 async function prune(run: Run, auditor: Mesh): Promise<void> {
   const first = await run.start("host", host);
@@ -197,6 +212,7 @@ async function prune(run: Run, auditor: Mesh): Promise<void> {
 
 export const SCENARIOS = {
   event: { outage: 16, play: event },
+  lone: { play: lone },
   approval: { play: approval },
   retry: { play: retry },
   prune: { play: prune },
