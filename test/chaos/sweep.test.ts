@@ -4,12 +4,11 @@ import { SCENARIO_NAMES } from "./sweep/scenarios.ts";
 import { Sweep } from "./sweep/sweep.ts";
 
 const SEED = 1;
-/** Races that Plexus once lost, and a task that arrives after another host has taken over. */
+/** Races that Plexus once lost. */
 const PINNED = [
   "event/recover/service:gets:request:4",
   "retry/expire/operator:sends:STREAM.PURGE.results:1",
   "retry/cut/operator:sends:STREAM.PURGE.dead:2",
-  "lone/stall/host:sends:task.shop.sell.normal.default._:1",
 ] as const;
 
 test("each scenario keeps its promises under each fault, at one point of the sweep", async () => {

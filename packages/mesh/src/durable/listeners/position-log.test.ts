@@ -1,11 +1,14 @@
 import { startBroker, startCluster } from "@plexus/testing";
 import { expect, test } from "vitest";
-import { silent, upTo } from "../../../../../test/support/mesh.ts";
+import { startWire } from "../../../../../test/chaos/sweep/wire.ts";
+import { gate, silent, upTo } from "../../../../../test/support/mesh.ts";
 import { connect } from "../../mesh.ts";
 import { sessions } from "../../session-of.ts";
 import { PositionLog } from "./position-log.ts";
+import type { Change } from "./position.ts";
 import { positionSubject } from "./subscription.ts";
 import { queuedTasks } from "./task-lists.ts";
+import { unconfirm } from "./unconfirmed-tasks.ts";
 
 const progress = {
   stream: "s",
@@ -51,3 +54,31 @@ test.each([
     expect([...(await queuedTasks(tasks, "triage", "sort")).keys()].toSorted()).toEqual(named);
   },
 );
+
+test("a lone task is refused if it arrives after another dispatcher has taken over", async () => {
+  await using broker = await startBroker();
+  const [held, release] = [gate(), gate()];
+  using wire = await startWire(broker.url, (_, subject) => {
+    if (!subject.endsWith(".late")) return undefined;
+    held.open();
+    return release.opened.then(() => "pass");
+  });
+  await using stalled = await connect({ servers: wire.url, log: silent });
+  await using mesh = await connect({ servers: broker.url, log: silent });
+  const [own, tasks] = [stalled, mesh].map((one) => sessions.get(one)!.tasks.services("triage"));
+  await tasks!.store.open();
+  const at = positionSubject(tasks!, "triage", "sort", "tickets");
+  const [former, successor] = [new PositionLog(own!, at), new PositionLog(tasks!, at)];
+  await former.append(["begin", progress]);
+  const position = (await former.takeOver())!;
+  const changes: Change[] = [["add", 7, [1]], ...position.start(7, { id: "late", storedAt: 1 })];
+  for (const change of changes) position.apply(change);
+  const subject = tasks!.runtime.subjects.task("triage", "sort", "normal", "default", "late");
+  const task = { subject, data: Buffer.from("late"), headers: {} };
+  const storing = former.commitSingly([...changes, ...unconfirm(position, 7)], [task]);
+  await held.opened;
+  expect((await successor.takeOver())!.keys.get(7)).toEqual({ events: [1], task: undefined });
+  release.open();
+  await expect(storing).rejects.toMatchObject({ code: "CONFLICT" });
+  expect((await queuedTasks(tasks!, "triage", "sort")).size).toBe(0);
+});
