@@ -4,6 +4,7 @@ import {
   type Mesh,
   type RequestStart,
   type SpanRecord,
+  type TaskQuery,
   type TaskReport,
 } from "@plexus/mesh";
 import { graphContract, knownGraphs, readCourse, taskOf, taskThread } from "@plexus/workflow";
@@ -39,6 +40,8 @@ interface Subject {
 const PART = /^[0-9A-HJKMNP-TV-Z]{4,26}$/;
 /** How many of the newest threads are searched for a run's id, for which there is no index. */
 const NEWEST = 200;
+/** Begins the id of a loop to which no listener has led. Only the status of its paused tasks names it. */
+const LOOP = "request:";
 const MOST_GROUPED = 1_000;
 const CHOICES = 5;
 const HOUR_MS = 3_600_000;
@@ -67,15 +70,19 @@ export async function findSubject(
 
   let place = await placeOf(id);
   let task = await taskWith(taskOf(id) ?? id);
-  if (!task) {
-    const all = (await found.read("Tasks", () => searchTasks(mesh, id, place !== undefined))) ?? [];
-    if (all.length === 1) task = await taskWith(all[0]!.task);
-    else if (all.length > 1 && !place) {
-      const start = await onlyRequest(mesh, id, all);
-      if ("topic" in start) return { task, place, event: start };
-      task = await taskWith(start.task);
-    }
-  }
+  /** Sets `task`, or returns the first event that several matches have in common. */
+  const search = async (reach: TaskQuery["reach"]): Promise<RequestStart | undefined> => {
+    const read = () => searchTasks(mesh, id, reach, place !== undefined);
+    const all = (await found.read("Tasks", read)) ?? [];
+    const start = all.length > 1 && !place ? await onlyRequest(mesh, id, all) : undefined;
+    if (start && "topic" in start) return start;
+    task = await taskWith(start?.task ?? (all.length === 1 ? all[0]!.task : undefined));
+    return undefined;
+  };
+  let event = task ? undefined : await search(id.startsWith(LOOP) ? "open" : "keyed");
+  const mayBePart = !task && !event && PART.test(id) && id.length < 26;
+  if (mayBePart && !(await mesh.tasks.requests.isInSubject(id))) event = await search(undefined);
+  if (event) return { task, place, event };
   let ofKey: RequestStart[] = [];
   const findRun = async (): Promise<Subject> => {
     const traced = await found.read("Traces", () => inTrace(mesh, id));
@@ -89,10 +96,13 @@ export async function findSubject(
     const events = await found.read("Topics", () => findEvents(mesh, id, found, signal));
     if (events?.length === 1) return { task, place, event: events[0]! };
     ofKey = events ?? [];
-    if (!graph) ({ task, place } = await findRun());
+    if (!graph && (ofKey.length === 0 || PART.test(id))) ({ task, place } = await findRun());
   }
+  // Only a scan finds another tenant's task, or one whose capability has no queue any more.
+  if (!task && !place && ofKey.length === 0) event = await search("open");
+  if (event) return { task, place, event };
   if (task) place ??= await placeOf(taskThread(task.id));
-  if (task) place ??= await found.read("Runs", () => threadOfKey(mesh, graphs, task));
+  if (task) place ??= await found.read("Runs", () => threadOfKey(mesh, graphs, task!));
   if (task ?? place) return { task, place };
   if (ofKey.length > 0) return { task, place, event: await onlyRequest(mesh, id, ofKey) };
   const text = `Mesh ${mesh.mesh} keeps no task or run ${quote(id)}, and no such event. Give a task's id or key (plexus task ls), an event's id, or a run's thread (plexus workflow ls).`;
@@ -146,18 +156,17 @@ function nameOf(start: RequestStart): string {
 }
 
 /** Finds tasks by key, oldest first. A part of an id counts only if the text is no key. */
-async function searchTasks(mesh: Mesh, text: string, briefly: boolean) {
+async function searchTasks(mesh: Mesh, text: string, reach: TaskQuery["reach"], briefly: boolean) {
   const { tasks } = await mesh.tasks.search({
     text,
     limit: 10_000,
     within: briefly ? 200 : undefined,
     onlyTasks: true,
-    byKey: !PART.test(text) || text.length === 26,
+    reach,
   });
   const keyed = tasks.filter((task) => hasTaskKey(task, text));
   const isKey = keyed.length > 0 || tasks.some(({ handles }) => handles?.key === text);
-  // No listener has led to such a loop, so only the status of its paused tasks names it.
-  const isLoop = text.startsWith("request:");
+  const isLoop = text.startsWith(LOOP);
   const matches = isKey
     ? keyed
     : tasks.filter(({ id, waitsFor }) => (isLoop ? waitsFor?.code === "HALTED" : isPart(text, id)));

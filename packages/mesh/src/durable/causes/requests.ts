@@ -45,6 +45,20 @@ export class Requests {
     return { events, incomplete };
   }
 
+  /** True if a topic that this role may read has events with the text as the key in their subject. */
+  async isInSubject(text: string): Promise<boolean> {
+    const has = (name: string) => this.#search.hasKey(name, text).catch(() => false); // `find` reports it
+    return (
+      await mapConcurrently(
+        await this.#records()
+          .topicNames()
+          .catch(() => []),
+        AT_ONCE,
+        has,
+      )
+    ).includes(true);
+  }
+
   /**
    * The id of the cascade that a task or an event belongs to. A key names no event here.
    * @param topic if given, the text is only the id of an event of this topic

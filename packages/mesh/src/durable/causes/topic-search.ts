@@ -3,6 +3,7 @@ import {
   MeshError,
   getOrInsert,
   oneAtATime,
+  parameterPattern,
   subjectMatches,
   toMeshError,
   type Topic,
@@ -12,7 +13,7 @@ import { ifReadable } from "../../base/expected-errors.ts";
 import { EXTERNAL_HASH, KEY_HASH, causeOf, hashKey } from "../../messaging/topics/event-labels.ts";
 import { readHeads, widened, type EventHead } from "../../messaging/topics/header-scan.ts";
 import { ifAllowed } from "../../messaging/topics/if-allowed.ts";
-import { eventSubject, generatedId } from "../../messaging/topics/read-stored.ts";
+import { eventSubject, generatedId, valuesInSubject } from "../../messaging/topics/read-stored.ts";
 import type { Topics } from "../../messaging/topics/topics.ts";
 import { MOST_ENTRIES } from "../search/stream-digest.ts";
 
@@ -38,6 +39,8 @@ export interface TopicMatches {
   /** The newest event without the hash of its key, such as one that another program has stored. */
   lastUnlabeled: number;
   read(first: number, last: number): Promise<void>;
+  /** The newest sequence, up to this one, that may match. */
+  latest(sequence: number): number;
 }
 
 const FIRST_SPAN = 500;
@@ -108,14 +111,17 @@ export class TopicSearch {
     const topic = await readableTopic(this.#topics, name);
     if (topic === undefined)
       throw new MeshError("UNAUTHORIZED", "This role needs it in subscribes.");
-    const source = onlyIds
-      ? { ...services.store.source(topic), isOfKey: false }
-      : await this.#sourceOf(topic, text);
-    const { created, state } = await services.js.info(source.stream);
+    const all = services.store.source(topic);
+    const { created, state } = await services.js.info(all.stream);
+    const own = onlyIds ? undefined : await this.#ownEvents(topic, text);
+    const source = own?.source ?? all;
+    // Up to this sequence, the broker selects the events by their subject.
+    const border = own ? state.last_seq - (own.isSubject ? 0 : NEWEST) : 0;
     const history = services.js.history(source.stream);
     await history.checking;
     history.sawEnd(state);
-    const isOfKey = (subject: string) => source.isOfKey && subjectMatches(source.subject, subject);
+    const isOfKey = (subject: string) =>
+      own !== undefined && subjectMatches(source.subject, subject);
     const key = JSON.stringify([name, source, created, history.era, text, onlyIds]);
     const search: TopicMatches = getOrInsert(this.#searches, key, () => ({
       topic,
@@ -126,12 +132,11 @@ export class TopicSearch {
       span: FIRST_SPAN,
       lastUnlabeled: 0,
       async read(first: number, last: number) {
-        const border = source.isOfKey ? state.last_seq - NEWEST : 0;
-        const all = services.store.source(topic);
         const older = await readHeads(services, source, first, Math.min(last, border));
         const newer = await readHeads(services, all, Math.max(first, border + 1), last);
         addMatches(search, text, onlyIds ? undefined : isOfKey, older.concat(newer));
       },
+      latest: (sequence) => (own && sequence <= border ? Math.min(sequence, own.last) : sequence),
     }));
     search.first = Math.max(1, state.first_seq);
     while (search.high < state.last_seq) {
@@ -142,22 +147,32 @@ export class TopicSearch {
     return search;
   }
 
-  /** The subjects whose parameters are the text, if they have events. Otherwise all subjects. */
-  async #sourceOf(topic: Topic, text: string) {
+  async hasKey(name: string, text: string): Promise<boolean> {
+    const topic = await readableTopic(this.#topics, name);
+    return topic !== undefined && (await this.#ownEvents(topic, text)) !== undefined;
+  }
+
+  /** Finds the last event whose subject, or whose key in the subject, is the text. */
+  async #ownEvents(topic: Topic, text: string) {
     const { js, store } = this.#topics.services;
-    const values = topic.parameters.length === 1 ? [text] : text.split("/");
-    if (values.length === topic.parameters.length) {
-      const where = Object.fromEntries(topic.parameters.map((name, at) => [name, values[at]]));
-      const own = ifReadable(() => store.source(topic, where));
-      if (own && (await js.last(own.stream, own.subject))) return { ...own, isOfKey: true };
-    }
-    return { ...store.source(topic), isOfKey: false };
+    const { parameters } = topic;
+    const lastWith = async (values: string[], isSubject: boolean) => {
+      if (values.length !== parameters.length) return undefined;
+      const where = Object.fromEntries(parameters.map((name, at) => [name, values[at]]));
+      const source = ifReadable(() => store.source(topic, where));
+      const last = source && (await js.last(source.stream, source.subject));
+      return last && { source, isSubject, last: last.sequence };
+    };
+    const fitsTopic = parameters.length > 0 && subjectMatches(parameterPattern(topic), text);
+    const ofSubject = fitsTopic ? await lastWith(valuesInSubject(topic, text), true) : undefined;
+    return ofSubject ?? lastWith(parameters.length === 1 ? [text] : text.split("/"), false);
   }
 }
 
 async function readOlder(search: TopicMatches): Promise<void> {
-  const from = Math.max(search.first, search.low - search.span);
-  await search.read(from, search.low - 1);
+  const last = search.latest(search.low - 1);
+  const from = Math.max(search.first, last + 1 - search.span);
+  await search.read(from, last);
   [search.low, search.span] = [from, widened(search.span)];
 }
 

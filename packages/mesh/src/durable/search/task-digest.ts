@@ -76,15 +76,21 @@ export class TaskDigest {
     return [this.#queued, this.#dead];
   }
 
-  /** Reads the results of the tasks that have a key: its first task, and the tenant's own. */
-  async readResultsOf(key: string, tenant: string | undefined): Promise<void> {
-    const { js, store } = this.#services;
+  /** Reads the tasks that have a key, by their subjects: its first task, and the tenant's own. */
+  async readKeyed(key: string, tenant: string | undefined): Promise<void> {
+    const { js, store, runtime } = this.#services;
     const lanes = (await noneWithoutStream(store.lanes())) ?? [];
-    const subjects = lanes
-      .flatMap(({ agent, capability }) => [agent, "*"].map((one) => keyedId(one, capability, key)))
-      .flatMap((id) => [store.endOf(id), store.endOf(tenantsId(id, tenant))]);
-    for await (const page of js.lastPages(store.results, [...new Set(subjects)]))
-      this.#ended.add(page);
+    const plain = lanes.flatMap(({ agent, capability }) =>
+      [agent, "*"].map((one) => keyedId(one, capability, key)),
+    );
+    const ids = [...new Set(plain.flatMap((id) => [id, tenantsId(id, tenant)]))];
+    const places = [
+      [this.#queued, store.tasks, (id: string) => runtime.subjects.task("*", "*", "*", "*", id)],
+      [this.#ended, store.results, (id: string) => store.endOf(id)],
+      [this.#dead, store.dead, (id: string) => runtime.subjects.dead("*", "*", id)],
+    ] as const;
+    for (const [digest, stream, subjectOf] of places.filter(([one]) => one.extent.messages > 0))
+      for await (const page of js.lastPages(stream, ids.map(subjectOf))) digest.add(page);
   }
 
   async catchUp(): Promise<void> {

@@ -31,8 +31,8 @@ export interface TaskQuery extends TaskFilter, Pick<ListOptions, "signal" | "onP
   readonly within?: Duration | undefined;
   /** @internal True to read no topics. */
   readonly onlyTasks?: boolean;
-  /** @internal True to read no earlier results, except those of the tasks with the key `text`. */
-  readonly byKey?: boolean;
+  /** @internal Reads only the tasks with the key `text`. `"open"` adds the queue and the dead letters. */
+  readonly reach?: "keyed" | "open" | undefined;
   /** @internal True to put the tasks whose key is `text` before the other matches. */
   readonly keysFirst?: boolean;
 }
@@ -213,12 +213,12 @@ export class TaskIndex {
     tenant: string | undefined,
     untilMs: number,
   ): Promise<Place> {
-    const { state, signal } = query;
+    const { state, signal, reach } = query;
     const place = this.#place(services);
     const { digest, inTurn } = place;
     await inTurn(() => (state === "dead" ? digest.catchUpLetters() : digest.catchUp()));
-    if (query.byKey) await inTurn(() => digest.readResultsOf(query.text ?? "", tenant));
-    const asked = state === "dead" ? undefined : digest.askHosts();
+    if (reach) await inTurn(() => digest.readKeyed(query.text ?? "", tenant));
+    const asked = state === "dead" || reach === "keyed" ? undefined : digest.askHosts();
     const streams = streamsFor(digest, query);
     while (streams.some((one) => one.reading)) {
       if (signal?.aborted) throw canceledSearch(signal);
@@ -252,8 +252,8 @@ export function canceledSearch({ reason }: AbortSignal): MeshError {
   return canceledError("No longer searching tasks.", { cause: reason });
 }
 
-function streamsFor(digest: TaskDigest, { state, byKey }: TaskQuery): TaskDigest["streams"] {
-  if (byKey) return digest.withoutResults;
+function streamsFor(digest: TaskDigest, { state, reach }: TaskQuery): TaskDigest["streams"] {
+  if (reach) return reach === "open" ? digest.withoutResults : [];
   return state === "dead" ? [digest.letters] : digest.streams;
 }
 

@@ -69,10 +69,14 @@ export function keyOfEvent(
 /** The key of an event that has none from its publisher or from a function. */
 export function keyInSubject(topic: Topic, stored: string): string {
   const subject = eventSubject(topic, stored);
-  if (topic.parameters.length === 0) return subject;
+  return topic.parameters.length === 0 ? subject : valuesInSubject(topic, subject).join("/");
+}
+
+/** The values of a topic's parameters in a subject as its handler sees it. */
+export function valuesInSubject(topic: Topic, subject: string): string[] {
   const [parts, tokens] = [(topic.subject ?? topic.name).split("."), subject.split(".")];
   const values = topic.parameters.map((name) => tokens[parts.indexOf(`{${name}}`)] ?? "");
-  return values.map((token) => unescapeKey(token) ?? token).join("/");
+  return values.map((token) => unescapeKey(token) ?? token);
 }
 
 /** The subject of an event as its handler sees it: without `<mesh>.evt.`. */
