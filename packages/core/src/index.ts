@@ -84,7 +84,13 @@ export type {
 export { decodeCopy, decodePayload, decodeRecorded, encodePayload, lasting } from "./wire/codec.ts";
 export { asArriving, asRecorded, encodeChecked } from "./wire/recorded.ts";
 export type { LiveContext } from "./loop/live-context.ts";
-export { approvalIn, approvalSchema, approvalDecisionOn, checkCall } from "./loop/approval.ts";
+export {
+  approvalIn,
+  approvalSchema,
+  approvalDecisionOn,
+  checkCall,
+  refusalText,
+} from "./loop/approval.ts";
 export type {
   ApprovalAnswer,
   ApprovalRequest,

@@ -10,6 +10,7 @@ import {
   isMeshError,
   quote,
   raceSignal,
+  refusalText,
   readKey,
   toJson,
   toolPostponement,
@@ -243,8 +244,7 @@ export class EffectScope {
           throw new MeshError("INVALID_CONTRACT", text);
         }));
     if (approvalIn(answer) === true) return { approved: true };
-    const why = typeof answer === "object" && answer.reason ? `: ${answer.reason}` : ".";
-    return { approved: false, reason: `A person has refused this call${why}` };
+    return { approved: false, reason: refusalText(answer) };
   }
 
   /** Ends the execution with an error that the framework must not handle. The framework only sees an abort error. */

@@ -86,11 +86,18 @@ export async function refusalOf(
   if (ruling.is === "run") return undefined;
   const request = { tool: tool.name, input, approve: "yes or no" } as const;
   const record = gateName(name, "approval");
-  const answer = read(tool.name, await site.ask(request, approvalSchema, record));
-  if (answer === true || answer === "yes") return undefined;
-  if (typeof answer !== "object") return "A person has refused this call.";
-  if (answer.approved) return undefined;
-  return `A person has refused this call${answer.reason ? `: ${answer.reason}` : "."}`;
+  const answer = await site.ask(request, approvalSchema, record);
+  const approved = approvalIn(answer);
+  if (approved !== undefined) return approved ? undefined : refusalText(answer);
+  const text = `Whether tool ${quote(tool.name)} may run was answered with ${quote(answer)}. ${WANTED}`;
+  throw new MeshError("INVALID_OUTPUT", text);
+}
+
+/** Words a refusal for the model. The inbox's approver sets `unasked` if it could ask nobody. */
+export function refusalText(answer: unknown): string {
+  const { reason, unasked } = Object(answer) as { reason?: string; unasked?: true };
+  const what = unasked ? "This call has not run" : "A person has refused this call";
+  return reason ? `${what}: ${reason}` : `${what}.`;
 }
 
 /** The decision of a tool's `approve` about one call. `why` is a text for the model. `status` is set if the policy has decided. */
@@ -126,13 +133,6 @@ export function approvalIn(answer: unknown): boolean | undefined {
   const { data } = approvalSchema.safeParse(answer);
   if (typeof data === "object") return data.approved;
   return typeof data === "string" ? data === "yes" : data;
-}
-
-function read(tool: string, answer: unknown): ApprovalAnswer {
-  const parsed = approvalSchema.safeParse(answer);
-  if (parsed.success) return parsed.data;
-  const text = `Whether tool ${quote(tool)} may run was answered with ${quote(answer)}. ${WANTED}`;
-  throw new MeshError("INVALID_OUTPUT", text);
 }
 
 async function decide(

@@ -3,6 +3,7 @@ import {
   approvalSchema,
   currentWork,
   fingerprint,
+  isMeshError,
   onAbort,
   raceSignal,
   type ApprovalAnswer,
@@ -11,6 +12,7 @@ import {
   type Work,
 } from "@plexus/core";
 import type { GraphMesh } from "@plexus/workflow/questions";
+import { MAX_BYTES } from "../durable/questions/checks.ts";
 import type { Dependent } from "../durable/questions/notes.ts";
 import type { QuestionInbox } from "../durable/questions/inbox.ts";
 import type {
@@ -33,6 +35,11 @@ type Abortable = Pick<AskOptions, "signal">;
 type Terms = Pick<PersonWait, "hasOwnSignal">;
 
 const ASK = "ask a person";
+const TOO_LONG = {
+  approved: false,
+  unasked: true,
+  reason: `It needs a person's approval, and a request for that may have ${MAX_BYTES} bytes. Shorten the input, or split it into several calls.`,
+};
 const NOT_AWAITED =
   "work has failed before its questions.ask(), which now never settles. Await it, or use " +
   "questions.post() and questions.wait() for a question that must outlive its work";
@@ -172,7 +179,10 @@ export class MeshQuestions {
     });
   }
 
-  /** Returns an `onApproval` callback for tool loops outside workflows. Denies the tool call after `expires` (default: one day). */
+  /**
+   * Returns an `onApproval` callback for tool loops outside workflows. Denies the tool call after
+   * `expires` (default: one day), and at once if its input is too long for a question.
+   */
   approver(
     options: Pick<AskOptions, "to" | "from" | "tenant" | "expires"> = {},
   ): (request: ApprovalRequest & Abortable & { readonly key: string }) => Promise<ApprovalAnswer> {
@@ -190,8 +200,15 @@ export class MeshQuestions {
       // A tool loop calls this in an effect that has this key, and always passes a signal.
       const isWholeEffect = scopeOf(work)?.effectKey === key;
       const terms = isWholeEffect ? { hasOwnSignal: false } : termsOf(work, keyed);
-      return (await logged(work, ASK, request, keyed, () => this.#ask(work, request, keyed, terms)))
-        .answer;
+      try {
+        const ask = () => this.#ask(work, request, keyed, terms);
+        return (await logged(work, ASK, request, keyed, ask)).answer;
+      } catch (err) {
+        if (!isMeshError(err, "MESSAGE_TOO_LARGE")) throw err;
+        // A person who saw only a part of the input would approve something other than what runs.
+        this.#session.log.warn({ err, tool: request.tool }, "a call is too long for an approval");
+        return TOO_LONG;
+      }
     };
   }
 

@@ -203,7 +203,8 @@ class TestScope extends EmittingScope implements TestContext {
         const payload = asStored(topic, value, options.key, log);
         const read = topic.schema.parse(decodeCopy(payload));
         events.push({ topic: topic.name, value: read, ...options });
-        return { topic, subject: topic.name, payload };
+        const { schema: _schema, key: _key, ...stored } = topic;
+        return { topic: stored, subject: topic.name, payload };
       },
     });
     this.event = event;

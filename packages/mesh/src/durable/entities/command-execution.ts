@@ -150,6 +150,7 @@ class CommandRun {
       envelope,
       execution.deadlineMs,
       context.log,
+      context.journal.maxPayload,
     );
     scope.agent = context.entity;
     if (durable) {

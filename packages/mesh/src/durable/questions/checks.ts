@@ -1,7 +1,7 @@
 import { MeshError, encodePayload, quote } from "@plexus/core";
 import type { Question } from "./question.ts";
 
-const MAX_BYTES = 32_768;
+export const MAX_BYTES = 32_768;
 const MAX_PEOPLE = 32;
 
 export const invalid = (text: string): MeshError => new MeshError("INVALID_INPUT", text);

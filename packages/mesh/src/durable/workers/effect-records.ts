@@ -1,5 +1,6 @@
 import {
   MeshError,
+  RECORDS,
   decodeRecorded,
   encodeEffectResult,
   encodePayload,
@@ -59,6 +60,8 @@ interface Task {
 }
 
 const BATCH = 256;
+/** A record's envelope holds 21,845 characters, and a part's suffix takes some. */
+const MAX_NAME = 21_000;
 const LEDGER_BYTES = 1_024;
 /** An effect that predates the submission by this share of the results' retention time is stale. The margin allows for clock skew. */
 const EXPIRED_SHARE = 0.9;
@@ -186,6 +189,10 @@ export class EffectRecords {
   async #carryOut(effect: NewEffect): Promise<unknown> {
     const { js, store } = this.#services;
     const { id } = effect;
+    if (id.length > MAX_NAME) {
+      const text = `The name of an effect may have ${MAX_NAME} characters, and ${quote(id)} has ${id.length}. Make the long part an id, as in ["ask", text].`;
+      throw new MeshError("INVALID_INPUT", text);
+    }
     if (this.#execution.repeated) {
       // An execution that is still running elsewhere may have recorded the effect since this execution started.
       const last = (subject: string) =>
@@ -223,7 +230,8 @@ export class EffectRecords {
     const execution = this.#execution;
     const owner = effectOwner(this.#task.id, id + this.#suffix);
     execution.room?.add(encoded.length);
-    const blob = new NewBlob(this.#services, owner, encoded, `The effect ${quote(id)}`);
+    const what = id === RECORDS.outbox ? "The output with its events" : `The effect ${quote(id)}`;
+    const blob = new NewBlob(this.#services, owner, encoded, what);
     const bytes = this.#encode(id, blob.reference, origin);
     await execution.record(this.#services.store.objects.stream, () => blob.keep());
     const first = await this.#store(id, bytes, blob);

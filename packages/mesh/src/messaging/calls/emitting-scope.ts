@@ -1,6 +1,8 @@
 import {
+  MAX_VALUE_BYTES,
   MeshError,
   currentWork,
+  encodePayload,
   keyOption,
   readKey,
   toMs,
@@ -14,10 +16,15 @@ import type { Logger } from "../../base/log.ts";
 import type { EmitOptions } from "../../base/context.ts";
 import type { EmittedEvent, EmittedEvents } from "../../runtime/sends/emitted-event.ts";
 
+/** A task stores its events and its output as one value. This much of it is kept for the output. */
+const OUTPUT_ROOM = 1024 * 1024;
+const PAYLOAD_FIELD = 16; // an upper bound for the bytes of that field's name and length
+
 /** The scope of a durable capability's handler, in a task or in a direct call. It collects what the handler emits. */
 export class EmittingScope extends Scope implements TaskContext {
   readonly #publisher: Pick<EmittedEvents, "prepare">;
   #emitted: EmittedEvent[] | undefined;
+  #emittedBytes = 0;
   #collecting = true;
 
   constructor(
@@ -41,6 +48,13 @@ export class EmittingScope extends Scope implements TaskContext {
       throw new MeshError("INVALID_INPUT", text);
     }
     const event = this.#publisher.prepare(topic, value, options);
+    const { payload, ...rest } = event;
+    const bytes = this.#emittedBytes + payload.length + encodePayload(rest).length + PAYLOAD_FIELD;
+    if (bytes > MAX_VALUE_BYTES - OUTPUT_ROOM) {
+      const text = `The events that one handler emits may have 127 MiB together, and this event of ${topic.name} exceeds that. Divide the work, or use mesh.publish() with an id for each event.`;
+      throw new MeshError("MESSAGE_TOO_LARGE", text);
+    }
+    this.#emittedBytes = bytes;
     (this.#emitted ??= []).push(event);
   }
 

@@ -2,11 +2,13 @@ import { hash } from "node:crypto";
 import {
   MeshError,
   asRecorded,
+  encodePayload,
   foldRecorded,
   isInterruption,
   isMeshError,
   isUnclear,
   outageOf,
+  packEvent,
   type AttemptFailure,
   type Entity,
   type RecordedEvent,
@@ -26,7 +28,8 @@ export interface EntityContext<E extends Entity = Entity>
   readonly version: number;
   /**
    * Adds an event, which changes `state` at once. The events of a command are recorded together when its handler returns,
-   * and none of them if it throws. Throws `INVALID_INPUT` for data outside its schema.
+   * and none of them if it throws. Throws `INVALID_INPUT` for data outside its schema, and `MESSAGE_TOO_LARGE`
+   * if the events together exceed the broker's `max_payload`.
    */
   emit<K extends keyof E["events"] & string>(event: K, data: z.input<E["events"][K]>): void;
 }
@@ -46,7 +49,10 @@ export class CommandScope extends Scope implements EntityContext {
   readonly events: RecordedEvent[] = [];
   state: unknown;
   readonly #contract: Entity;
+  readonly #maxBytes: number;
+  #bytes = 0;
 
+  /** @param maxBytes the size of the one message that records the command */
   constructor(
     contract: Entity,
     active: Pick<EntityContext, "key" | "version" | "state">,
@@ -54,10 +60,12 @@ export class CommandScope extends Scope implements EntityContext {
     envelope: Handled,
     deadlineMs: number,
     log: Context["log"],
+    maxBytes = Infinity,
   ) {
     super(envelope, deadlineMs, log);
     this.id = id;
     this.#contract = contract;
+    this.#maxBytes = maxBytes;
     this.key = active.key;
     this.version = active.version;
     this.state = active.state;
@@ -82,6 +90,11 @@ export class CommandScope extends Scope implements EntityContext {
     const [type, kept, version = 1] = this.#contract.types.record(name, data, true);
     // Fold the event as the next owner will decode it, so that both owners reach the same state.
     const event: RecordedEvent = [type, asRecorded(kept, true), version];
+    const bytes = this.#bytes + encodePayload(packEvent(event)).length;
+    if (bytes > this.#maxBytes) {
+      const text = `${this.#contract.name}: the events and the result of one command may have ${this.#maxBytes} bytes together, and event ${name} exceeds that. Use several commands, or raise the broker's max_payload.`;
+      throw new MeshError("MESSAGE_TOO_LARGE", text);
+    }
     try {
       this.state = foldRecorded(this.#contract, this.state, [event]);
     } catch (cause) {
@@ -90,5 +103,6 @@ export class CommandScope extends Scope implements EntityContext {
       throw new MeshError("INVALID_INPUT", text, { cause });
     }
     this.events.push(event);
+    this.#bytes = bytes;
   }
 }
