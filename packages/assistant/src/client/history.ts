@@ -44,6 +44,7 @@ interface StoredConversation {
   readonly store: Checkpointer & {
     summary(thread: string): Promise<{ readonly position: number } | undefined>;
     restores?(): Promise<readonly Restore[]>;
+    tail?(thread: string, position: number): Promise<readonly StoredRecord[] | undefined>;
     readOnwards(thread: string, position: number): AsyncIterable<readonly StoredRecord[]>;
   };
 }
@@ -69,7 +70,10 @@ export async function* readAfter(
 ): AsyncGenerator<EntryBatch, void> {
   if (last - after <= AT_ONCE) {
     const range = after === 0 ? { whole: true } : { behind: after + 1 };
-    const { records, snapshot } = await store.read(thread, range);
+    const tail = after === 0 ? undefined : await store.tail?.(thread, after);
+    const { records, snapshot } = tail
+      ? { records: tail, snapshot: undefined }
+      : await store.read(thread, range);
     yield entryBatchOf(records, after, snapshot?.position ?? 0);
     return;
   }

@@ -20,12 +20,14 @@ const STRETCH = 128;
  * Returns the records after `after` up to `last`, in order, by following each record's link to the previous one. Scanning by subject makes
  * the broker look at every message in between, so that is done only where the records are dense. Returns an empty list if the chain is too
  * long or broken: a link is missing, a record was deleted, or the answering replica lags.
+ * @param expected how many records the caller expects at most, which limits the size of a batch
  */
 export async function readTrail<T extends Linked>(
   { js, stream, subject, ask }: SubjectSource,
   last: StoredMessage,
   after: number,
   read: (message: StoredMessage) => T,
+  expected = STRETCH,
 ): Promise<{ sequence: number; record: T }[]> {
   const trail: { sequence: number; record: T }[] = [];
   let bytes = 0;
@@ -40,8 +42,9 @@ export async function readTrail<T extends Linked>(
     if (trail.length === MAX_RECORDS || bytes > MAX_BYTES) return [];
     const gap = Math.ceil((last.sequence - previous) / trail.length);
     if (trail.length > SAMPLE && gap <= DENSE_GAP && previous < stretch.from) {
-      const from = Math.max(after + 1, previous - gap * STRETCH);
-      stretch = { from, messages: await ask(() => js.batch(stream, subject, from, 2 * STRETCH)) };
+      const count = Math.min(STRETCH, Math.max(1, expected));
+      const from = Math.max(after + 1, previous - gap * count);
+      stretch = { from, messages: await ask(() => js.batch(stream, subject, from, 2 * count)) };
     }
     const found =
       stretch.messages.find(({ sequence }) => sequence === previous) ??

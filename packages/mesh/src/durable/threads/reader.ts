@@ -58,6 +58,30 @@ export async function* readOnwards(
   if (source.uncopied.length > 0) yield await page(source.uncopied);
 }
 
+/**
+ * Reads the writes that end after `position`, backwards along their links. The first write may begin before `position`. Undefined if the
+ * links do not lead that far, as after a deletion.
+ */
+export async function readTail(
+  source: ThreadSource,
+  position: number,
+): Promise<StoredRecord[] | undefined> {
+  const { records, lastRecord, uncopied } = source;
+  if (lastRecord === undefined) return undefined;
+  const isFirst = ({ index, base }: ThreadMessage): boolean => index === 0 && base <= position;
+  const linked = (stored: StoredMessage): ThreadMessage => {
+    const message = readThreadMessage(stored);
+    return isFirst(message) ? { ...message, previous: 0 } : message;
+  };
+  const expected = readThreadMessage(lastRecord).base - position;
+  const trail = await readTrail(records, lastRecord, 0, linked, expected);
+  if (!trail[0] || !isFirst(trail[0].record)) return undefined;
+  const messages = [...trail.map(({ record }) => record), ...uncopied];
+  const key = messages.some((one) => one.encrypted) ? await source.key() : undefined;
+  const found = clearRecords(messages, key);
+  return found.length > 0 ? found : undefined;
+}
+
 function clearRecords(messages: readonly ThreadMessage[], key?: PersonalKey): StoredRecord[] {
   const clear = (message: ThreadMessage): ThreadMessage =>
     key && message.encrypted

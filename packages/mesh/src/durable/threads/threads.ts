@@ -26,7 +26,7 @@ import {
   type ThreadJournal,
 } from "./journal.ts";
 import { readListing, type ThreadListing, type ThreadQuery } from "./listing.ts";
-import { readOnwards, readStored, type ThreadSource } from "./reader.ts";
+import { readOnwards, readStored, readTail, type ThreadSource } from "./reader.ts";
 import {
   handoverSuffix,
   handoverOf,
@@ -125,8 +125,8 @@ export class ThreadStore implements Checkpointer {
     yield* readOnwards(await this.#source(thread), position);
   }
 
-  async #source(thread: string): Promise<ThreadSource> {
-    const [lastRecord, lastSnapshot, lastHandover] = await this.#last(thread);
+  async #source(thread: string, withSnapshot = true): Promise<ThreadSource> {
+    const [lastRecord, lastSnapshot, lastHandover] = await this.#last(thread, withSnapshot);
     const records = this.#at(this.#subject(thread, recordsSuffix(thread)));
     const snapshots = this.#at(this.#subject(thread, snapshotsSuffix(thread)));
     const writes = await uncopiedWrites(lastRecord, lastHandover, (subject) => this.#at(subject));
@@ -134,6 +134,11 @@ export class ThreadStore implements Checkpointer {
     const key = () =>
       this.#services.runtime.personalKeys.getOrThrow(this.#bucket, recordsSuffix(thread));
     return { records, snapshots, lastRecord, lastSnapshot, uncopied, key };
+  }
+
+  /** @internal Reads only the writes that end after `position`. Undefined if they cannot be found without a snapshot. */
+  async tail(thread: string, position: number): Promise<StoredRecord[] | undefined> {
+    return readTail(await this.#source(thread, false), position);
   }
 
   async *list(): AsyncIterable<string> {
