@@ -33,7 +33,7 @@ export async function* followTask(
   yield taskEvent(known);
   // End the stream for a finished task, except in A2A 0.3, where only a status update can mark the last event.
   if (known.endedAt !== undefined && !context.legacy) return;
-  for await (const view of watchUntil(context.caller, known.id, endsOf(context))) {
+  for await (const view of watchUntil(context.caller, known, endsOf(context))) {
     yield* updatesOf(view);
     if (view.endedAt !== undefined || (upTo === "question" && view.state === "input_required"))
       return;

@@ -142,8 +142,8 @@ export class Caller {
     if (key !== undefined && offer.agent) {
       const { durable, idempotent } = offer.described.capabilities[capability]!;
       if (durable) {
-        const { id } = await this.tasks.submit(agent, capability, input, { key });
-        return this.tasks.result(id, this.#bounded(options));
+        const task = await this.tasks.submit(agent, capability, input, { key });
+        return this.tasks.result(task, this.#bounded(options));
       }
       if (!idempotent) {
         const text = `${target} is neither durable nor idempotent, so a repeated call would run twice. Call it without an idempotency key.`;
@@ -237,7 +237,7 @@ export class Caller {
     const signal = AbortSignal.any(options.signal ? [options.signal, late] : [late]);
     const task = await this.tasks.submit(agent, capability, input);
     try {
-      for await (const { state, result } of this.tasks.watch(task.id, { signal })) {
+      for await (const { state, result } of this.tasks.watch(task, { signal })) {
         if (state === "completed") return result;
         if (state !== "input_required") continue;
         const text = `${agent}.${capability} asks a person, and only a task can wait for that. Submit it instead of calling it.`;

@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 import { MAX_TIMER_MS, fromWireError, settledWithin, toJson, type TaskState } from "@plexus/core";
+import type { TaskHandle } from "@plexus/mesh";
 import { publicError, type PublicError } from "../base/errors.ts";
 import type { Authorizer } from "./authorizer.ts";
 import { questionsOf, type Question } from "./questions.ts";
@@ -28,8 +29,7 @@ const FOR_STAFF = "The task waits for an answer from staff.";
 
 export async function viewOf(authorizer: Authorizer, record: TaskRecord): Promise<TaskView> {
   const { owner: _, ...known } = record;
-  const handle = authorizer.shared.mesh.tasks.get(known.id, known);
-  const status = await handle.status();
+  const { status, output } = await authorizer.shared.mesh.tasks.get(known.id, known).outcome!();
   const { state, endedAt, progress, note, error } = status;
   // A task that has woken only to check for an answer is still waiting for input.
   const hasAsked = state === "input_required" || status.asked !== undefined;
@@ -51,7 +51,7 @@ export async function viewOf(authorizer: Authorizer, record: TaskRecord): Promis
     ...(progress !== undefined && { progress }),
     ...(note !== undefined && { note }),
     ...(error && { error: publicError(fromWireError(error), known.id) }),
-    ...(state === "completed" && { result: toJson(await handle.result()) ?? null }),
+    ...(state === "completed" && { result: toJson(output) ?? null }),
   };
 }
 
@@ -75,23 +75,31 @@ async function firstView(authorizer: Authorizer, record: TaskRecord): Promise<Ta
   }
 }
 
-/** Yields the task's current view, then each change until the task ends. */
+/**
+ * Yields the task's current view, then each change until the task ends.
+ * @param submitted the handle of a task that this request has just submitted, which gets its events without a read
+ */
 export async function* viewsOf(
   authorizer: Authorizer,
   record: TaskRecord,
   signal: AbortSignal | undefined,
+  submitted?: TaskHandle,
 ): AsyncGenerator<TaskView, void, void> {
   const { owner: _, ...known } = record;
-  await using events = authorizer.shared.mesh.tasks
-    .get(record.id, record)
-    .events({ timeout: MAX_TIMER_MS, ...(signal && { signal }) });
+  const handle = submitted ?? authorizer.shared.mesh.tasks.get(record.id, record);
+  await using events = handle.events({ timeout: MAX_TIMER_MS, ...(signal && { signal }) });
   const listen = () => {
     const heard = events.next();
     heard.catch(() => undefined); // the rejection is thrown later, if the loop awaits this promise
     return heard;
   };
   let next = listen();
-  let view = await firstView(authorizer, record);
+  // If a new task's first event is its start or its end, no event that matters was missed.
+  const first = submitted && (await settledWithin(next, SOON_MS)) ? (await next).value : undefined;
+  let view: TaskView =
+    first?.type === "started" || first?.type === "finished"
+      ? { ...known, state: "submitted" }
+      : await firstView(authorizer, record);
   let waitMs = LOOK_MS;
   yield view;
   while (view.endedAt === undefined) {

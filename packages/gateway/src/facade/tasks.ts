@@ -1,8 +1,9 @@
 import { MeshError, ignoring, quote, toJson, type Duration } from "@plexus/core";
+import type { TaskHandle } from "@plexus/mesh";
 import { withId } from "../base/errors.ts";
 import { revocation, type Authorizer } from "./authorizer.ts";
 import { answerQuestion } from "./questions.ts";
-import { TaskRecords, newestRecords, type TaskRecord } from "./task-records.ts";
+import { TaskRecords, type TaskRecord } from "./task-records.ts";
 import { viewOf, viewsOf, type TaskView } from "./task-view.ts";
 
 export interface SubmitOptions {
@@ -24,11 +25,16 @@ interface Abortable {
   readonly signal?: AbortSignal | undefined;
 }
 
+/** A task's record and, if the request has just submitted it, the handle from that submission. */
+type Owned = readonly [record: TaskRecord, submitted?: TaskHandle];
+
 const MAX_LISTED = 200;
 
 /** The tasks of one caller, submitted through any gateway. Another caller's task gives `NO_TASK`. */
 export class CallerTasks {
   readonly #authorizer: Authorizer;
+  /** By the view that `submit` has returned. The first wait for that view uses the entry up. */
+  readonly #submitted = new WeakMap<TaskView, Owned>();
 
   constructor(authorizer: Authorizer) {
     this.#authorizer = authorizer;
@@ -51,7 +57,7 @@ export class CallerTasks {
         `${agent}.${capability} is not durable, so it takes no tasks. Call it.`,
       );
     }
-    const { id } = await target
+    const handle = await target
       .submit(capability, input, {
         detached: true,
         ...(key !== undefined && { key: authorizer.ownKey(key) }),
@@ -61,12 +67,16 @@ export class CallerTasks {
       .catch((error: unknown) => {
         throw authorizer.inTermsOf(key, error);
       });
+    const { id } = handle;
     authorizer.audit("submit", `${agent}.${capability}`, "ok", { id });
     const earlier = key === undefined ? undefined : await this.#find(id);
-    if (earlier) return viewOf(authorizer, earlier);
+    if (earlier) return viewOf(authorizer, earlier.value);
     const known = { id, agent, capability, createdAt: Date.now(), meta };
-    await mesh.publish(TaskRecords, { ...known, owner: authorizer.owner });
-    return { ...known, state: "submitted" };
+    const record = { ...known, owner: authorizer.owner };
+    await mesh.publish(TaskRecords, record);
+    const view: TaskView = { ...known, state: "submitted" };
+    if (!handle.found) this.#submitted.set(view, [record, handle]);
+    return view;
   }
 
   async get(id: string): Promise<TaskView> {
@@ -75,10 +85,14 @@ export class CallerTasks {
   }
 
   /** Yields the task's current view, then each change until the task ends. The signal aborts the watch with `CANCELED`. */
-  async *watch(id: string, { signal }: Abortable = {}): AsyncGenerator<TaskView, void, void> {
+  async *watch(
+    which: string | TaskView,
+    { signal }: Abortable = {},
+  ): AsyncGenerator<TaskView, void, void> {
     const release = this.#authorizer.shared.quotas.hold(this.#authorizer.owner);
     try {
-      for await (const task of viewsOf(this.#authorizer, await this.#own(id), signal)) {
+      const [record, submitted] = await this.#awaited(which);
+      for await (const task of viewsOf(this.#authorizer, record, signal, submitted)) {
         await this.#assertSession();
         yield task;
       }
@@ -89,13 +103,13 @@ export class CallerTasks {
 
   /** Waits for a task's result. Rejects with the task's error, or with `TIMEOUT`, in which case the task keeps running. */
   async result(
-    id: string,
+    which: string | TaskView,
     { signal, timeout }: Abortable & { readonly timeout?: Duration | undefined } = {},
   ): Promise<unknown> {
     const { mesh, quotas, settings } = this.#authorizer.shared;
     const release = quotas.hold(this.#authorizer.owner);
     try {
-      const handle = mesh.tasks.get(id, await this.#own(id));
+      const [record, handle = mesh.tasks.get(record.id, record)] = await this.#awaited(which);
       const result = handle.result({
         timeout: timeout ?? settings.limits.call,
         ...(signal && { signal }),
@@ -103,7 +117,9 @@ export class CallerTasks {
       await Promise.allSettled([result]);
       await this.#assertSession();
       // Log nothing here: the task's record has the whole error, and is erased with its person.
-      return toJson(await result.catch((error) => Promise.reject(withId(error, id)))) ?? null;
+      return (
+        toJson(await result.catch((error) => Promise.reject(withId(error, record.id)))) ?? null
+      );
     } finally {
       release();
     }
@@ -144,12 +160,20 @@ export class CallerTasks {
       const before = cursor === undefined ? undefined : await this.#find(cursor);
       if (cursor !== undefined && !before)
         throw new MeshError("INVALID_INPUT", `${quote(cursor)} names no page of your tasks.`);
-      const wanted = (one: TaskRecord) =>
-        authorizer.mayCall(one.agent, one.capability) && (matches?.(one) ?? true);
-      const records = await newestRecords(mesh, authorizer.owner, limit + 1, before, wanted);
-      const views = records
-        .slice(0, limit)
-        .map((record) => viewOf(authorizer, record).catch(ignoring("NO_TASK", "FORGOTTEN")));
+      const records = await mesh.topics.newest(TaskRecords, {
+        where: { owner: authorizer.owner },
+        before: before?.sequence,
+        limit: limit + 1,
+        matches: (one) =>
+          one.id !== cursor &&
+          authorizer.mayCall(one.agent, one.capability) &&
+          (matches?.(one) ?? true),
+      });
+      // Two requests with the same key may each have stored a record of their task.
+      const page = new Map(records.slice(0, limit).map((record) => [record.id, record]));
+      const views = Array.from(page.values(), (record) =>
+        viewOf(authorizer, record).catch(ignoring("NO_TASK", "FORGOTTEN")),
+      );
       return {
         tasks: (await Promise.all(views)).filter((view) => view !== undefined),
         next: records[limit] && records[limit - 1]!.id,
@@ -164,15 +188,22 @@ export class CallerTasks {
     if (await this.#authorizer.isRevoked()) throw revocation();
   }
 
-  async #find(id: string): Promise<TaskRecord | undefined> {
+  async #awaited(which: string | TaskView): Promise<Owned> {
+    if (typeof which !== "object") return [await this.#own(which)];
+    const submitted = this.#submitted.get(which);
+    this.#submitted.delete(which);
+    return submitted ?? [await this.#own(which.id)];
+  }
+
+  async #find(id: string) {
     // Validate the id, because the broker would match any task for a missing id.
     if (typeof id !== "string" || !/^[0-9A-Z]{26}$/.test(id)) return undefined;
     const { owner, shared } = this.#authorizer;
-    return (await shared.mesh.topics.last(TaskRecords, { where: { owner, id } }))?.value;
+    return shared.mesh.topics.last(TaskRecords, { where: { owner, id } });
   }
 
   async #own(id: string): Promise<TaskRecord> {
-    const record = await this.#find(id);
+    const record = (await this.#find(id))?.value;
     if (record && this.#authorizer.mayCall(record.agent, record.capability)) return record;
     throw new MeshError("NO_TASK", `You have no task ${quote(id)}.`);
   }

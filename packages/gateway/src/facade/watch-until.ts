@@ -7,11 +7,11 @@ export type Signals = readonly (AbortSignal | undefined)[];
 /** Watches a task. Returns without an error when one of the signals fires or after `ms`. */
 export function watchUntil(
   caller: Caller,
-  id: string,
+  task: string | TaskView,
   signals: Signals,
   ms?: number,
 ): AsyncGenerator<TaskView> {
-  return readUntil((signal) => caller.tasks.watch(id, { signal }), signals, ms);
+  return readUntil((signal) => caller.tasks.watch(task, { signal }), signals, ms);
 }
 
 /** Waits until a task ends or asks a question. If a signal fires or `ms` passes first, returns the task as it is then. */
@@ -22,7 +22,7 @@ export async function waitForTask(
   ms: number,
 ): Promise<TaskView> {
   let view = known;
-  for await (view of watchUntil(caller, known.id, signals, ms)) {
+  for await (view of watchUntil(caller, known, signals, ms)) {
     if (view.state === "input_required") break;
   }
   return view;

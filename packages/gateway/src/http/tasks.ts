@@ -64,7 +64,7 @@ export async function sendTask(
   if (wantsEvents(c)) {
     if (stopsReader(c)) return SENT;
     const frames = async function* () {
-      for await (const task of watchUntil(caller, known.id, ends)) {
+      for await (const task of watchUntil(caller, known, ends)) {
         const id = task.endedAt === undefined ? undefined : LAST_EVENT;
         yield frame(JSON.stringify(shownTask(task)), "task", id);
       }

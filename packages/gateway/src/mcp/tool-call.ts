@@ -151,7 +151,7 @@ export class ToolCall {
     const late = new AbortController();
     const timer = setTimeout(() => late.abort(), this.#service.facade.settings.limits.call);
     try {
-      return await this.#outcome(task.id, AbortSignal.any([signal, late.signal]));
+      return await this.#outcome(task, AbortSignal.any([signal, late.signal]));
     } catch (error) {
       if (late.signal.aborted)
         throw new Disclosed("TIMEOUT", `Task ${task.id} has not ended yet, and goes on.`, {
@@ -175,9 +175,9 @@ export class ToolCall {
     );
   }
 
-  async #outcome(id: string, signal: AbortSignal): Promise<Result> {
+  async #outcome(known: TaskView, signal: AbortSignal): Promise<Result> {
     for (;;) {
-      for await (const task of this.#peer.caller.tasks.watch(id, { signal })) {
+      for await (const task of this.#peer.caller.tasks.watch(known, { signal })) {
         if (task.state === "completed") return this.#result(task.result);
         if (task.endedAt !== undefined) return failureOf(errorOf(task));
         if (task.progress !== undefined)
@@ -189,7 +189,7 @@ export class ToolCall {
         if (this.#peer.era === "modern")
           return inputRequired({
             inputRequests: elicitationsOf(task),
-            requestState: `${task.question.id}.${id}`,
+            requestState: `${task.question.id}.${known.id}`,
           });
         await this.#ask(task, signal);
         break; // watch again, because a rejected answer may leave the task unchanged

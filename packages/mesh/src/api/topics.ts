@@ -11,7 +11,7 @@ import type { z } from "zod";
 import type { TopicInfo, TopicLag } from "../transport/stores/topic-status.ts";
 import { nameOf as targetName } from "../runtime/halts/requests.ts";
 import type { Session } from "../session.ts";
-import type { StoredEventValue } from "../messaging/topics/stored-event.ts";
+import type { NewestEvents, StoredEventValue } from "../messaging/topics/stored-event.ts";
 import type {
   SkipCount,
   SkipSelection,
@@ -38,6 +38,11 @@ export interface MeshTopics {
     topic: T,
     options?: { readonly where?: { readonly [P in T["parameters"][number]]?: string | number } },
   ): Promise<StoredEventValue<z.output<T["schema"]>> | undefined>;
+  /** @internal Returns the values of the newest stored events that match, the newest first. */
+  newest<T extends Topic>(
+    topic: T,
+    selection: NewestEvents<z.output<T["schema"]>>,
+  ): Promise<z.output<T["schema"]>[]>;
   /** @internal Lists the times that a durable topic was restored from a backup. */
   restores(topic: Topic): Promise<readonly Restore[]>;
   /** @internal Rejects with `MESSAGE_TOO_LARGE` if `publish` would. */
@@ -126,6 +131,7 @@ export function createTopics(session: Session): MeshTopics {
     list,
     get: (name: string) => topics.find(name),
     last: (async (topic, { where = {} } = {}) => topics.last(topic, where)) as MeshTopics["last"],
+    newest: topics.newest.bind(topics) as MeshTopics["newest"],
     restores: (topic: Topic) => topics.restores(topic),
     assertFits: (topic: Topic, value: unknown) => assertEventFits(topics.services, topic, value),
     lag,

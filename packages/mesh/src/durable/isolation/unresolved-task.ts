@@ -34,6 +34,10 @@ export class UnresolvedTask implements TaskHandle {
     return (await this.#handle()).status();
   }
 
+  async outcome() {
+    return (await this.#handle()).outcome();
+  }
+
   async cancel(): Promise<boolean> {
     const right = needing(
       { right: "submits", kind: "agent", name: this.#agent },

@@ -26,6 +26,7 @@ import { notifyAwaitedByRun, notifyHeldLimits } from "./awaited-by.ts";
 import type { Cancellation } from "./cancellation.ts";
 import { readBlob } from "../../data/blobs/blob.ts";
 import { isReference } from "../../data/blobs/reference.ts";
+import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { isLargeLane, addressOf } from "../../transport/tasks/task-lane.ts";
 import { resultOwner, noHostForLarge } from "./large-values.ts";
 import {
@@ -62,6 +63,8 @@ export interface TaskHandle<Output = unknown> {
    */
   readonly found?: "open" | TaskState | undefined;
   status(): Promise<TaskStatus>;
+  /** @internal The status and, if the task has completed, its output. Both come from one read. */
+  outcome?(): Promise<{ status: TaskStatus; output?: unknown }>;
   /** @internal False if `result` would have to wait. Unlike `status`, it asks no host. */
   hasEnded?(): Promise<boolean>;
   /** Waits for the recorded result. Rejects with the recorded error, `TIMEOUT`, `CANCELED`, or `NO_TASK` for an unknown id. */
@@ -131,10 +134,21 @@ export class Handle implements TaskHandle {
   }
 
   async status(): Promise<TaskStatus> {
-    return clearStatus(
-      this.#owner.services.runtime.personalKeys,
-      await this.#status(currentWork()),
-    );
+    const [status] = await this.#status(currentWork());
+    return clearStatus(this.#owner.services.runtime.personalKeys, status);
+  }
+
+  async outcome(): Promise<{ status: TaskStatus; output?: unknown }> {
+    const { personalKeys } = this.#owner.services.runtime;
+    const [status, stored] = await this.#status(currentWork());
+    if (!stored || status.state !== "completed")
+      return { status: await clearStatus(personalKeys, status) };
+    const recorded = readResult(stored);
+    const result = (await clearResult(personalKeys, recorded)) ?? recorded;
+    const output = isReference(result.payload)
+      ? this.#fetch(result, {})
+      : this.#parse(result.value);
+    return { status, output: await output };
   }
 
   async hasEnded(): Promise<boolean> {
@@ -144,15 +158,15 @@ export class Handle implements TaskHandle {
     return found === undefined || "result" in found;
   }
 
-  async #status(work: Work): Promise<TaskStatus> {
+  async #status(work: Work): Promise<[TaskStatus, result?: StoredMessage]> {
     const { id } = this;
     const { store, runtime } = this.#owner.services;
     const found =
       (await store.find(id)) ?? (await keptResult(this.#owner.services, id, waitersOf(work)));
     if (found === undefined) throw noTask(id);
-    if ("result" in found) return endedStatus(found.result);
+    if ("result" in found) return [endedStatus(found.result), found.result];
     const { queued } = found;
-    if (isDueLater(queued)) return queuedStatus(queued, undefined);
+    if (isDueLater(queued)) return [queuedStatus(queued, undefined)];
     const { agent, capability, priority } = addressOf(queued.subject);
     const unreadable = isLargeLane(priority)
       ? noHostForLarge(runtime, agent, capability)
@@ -164,10 +178,10 @@ export class Handle implements TaskHandle {
         .then((why) => why ?? unreadable ?? this.#owner.stalled.unfetched(id, queued.subject)),
     ]);
     const result = run === undefined ? await store.result(id) : undefined;
-    if (result) return endedStatus(result); // the task ended while the hosts were being asked
+    if (result) return [endedStatus(result), result]; // the task ended while the hosts were being asked
     const status = queuedStatus(queued, run);
-    if (run !== undefined || stalled === undefined) return status;
-    return { ...status, waitsFor: { code: stalled.code, message: stalled.message } };
+    if (run !== undefined || stalled === undefined) return [status];
+    return [{ ...status, waitsFor: { code: stalled.code, message: stalled.message } }];
   }
 
   cancel(): Promise<boolean> {

@@ -70,6 +70,15 @@ export interface ReplayOptions<Parameter extends string = string> extends Pick<
   readonly showsStopped?: boolean;
 }
 
+/** @internal Selects the newest events of a topic. */
+export interface NewestEvents<Value> {
+  readonly where: Readonly<Record<string, string>>;
+  /** Selects only events with a lower sequence. */
+  readonly before: number | undefined;
+  readonly limit: number;
+  readonly matches: (value: Value) => boolean;
+}
+
 /** A stored event's value and metadata. */
 export interface StoredEventValue<Value = unknown> {
   readonly value: Value;

@@ -8,6 +8,8 @@ import {
   type Topic,
 } from "@plexus/core";
 import { givenEventId } from "../../base/event-task-id.ts";
+import { ifReadable } from "../../base/expected-errors.ts";
+import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { restoresOf } from "../../transport/stores/stream-restores.ts";
 import { z } from "zod";
 import { eventValue, type Subscription } from "./subscriber.ts";
@@ -24,6 +26,7 @@ import type { Runtime } from "../../runtime/runtime.ts";
 import {
   isNamed,
   type NamedSubscribeOptions,
+  type NewestEvents,
   type ReplayOptions,
   type NamedEventHandler,
   type StoredEventHandler,
@@ -157,6 +160,23 @@ export class Topics {
       sequence: found.sequence,
       storedAt: found.storedAt,
     };
+  }
+
+  /** The values of the newest stored events that match, the newest first. Unreadable events are left out. */
+  newest(contract: Topic, { where, matches, ...range }: NewestEvents<unknown>): Promise<unknown[]> {
+    this.#declare(contract);
+    const { store, js } = this.#services;
+    const { stream, subject } = store.source(contract, where);
+    const pick = (message: StoredMessage): unknown => {
+      const value = ifReadable(() => eventValue(contract, readStored(contract, message).value));
+      return value !== undefined && matches(value) ? value : undefined;
+    };
+    return this.#services.retryUntilDecided(async () => {
+      await store.open(contract);
+      const read = (singly: boolean) => newest(js, stream, { ...range, subject, pick, singly });
+      const inPages = await ifAllowed(this.#services, `DIRECT.GET.${stream}`, () => read(false));
+      return (inPages ?? (await read(true))).toReversed();
+    });
   }
 
   /** The connections that have published a topic's events, among at most `count` events from a sequence on. */

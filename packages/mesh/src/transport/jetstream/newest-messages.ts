@@ -9,6 +9,8 @@ export interface Selection<T> {
   readonly subject: string;
   /** The maximum number of results. */
   readonly limit: number;
+  /** Selects only messages with a lower sequence. */
+  readonly before?: number | undefined;
   /** Converts a message into a result, or returns undefined to skip it. */
   readonly pick: (message: StoredMessage) => T | undefined;
   /** True for a stream that may allow no direct reads, which pages need. */
@@ -32,7 +34,8 @@ export async function newest<T>(
 ): Promise<T[]> {
   const info = await noneWithoutStream(js.info(stream));
   if (info === undefined) return [];
-  const { first_seq: first, last_seq: last } = info.state;
+  const first = info.state.first_seq;
+  const last = Math.min(info.state.last_seq, (selection.before ?? Infinity) - 1);
   const found: T[] = [];
   let end = last + 1;
   for (let span = FIRST_SPAN; end > first && found.length < selection.limit;) {
