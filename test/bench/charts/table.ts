@@ -1,6 +1,7 @@
-import { readdirSync, readFileSync, writeFileSync } from "node:fs";
-import { basename, join } from "node:path";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { rateOf } from "../durable/work.ts";
+import { atSize, COSTS, SIZES, type WorkloadName } from "../growth/sizes.ts";
 import { HEADROOM } from "../headroom/figures.ts";
 import { type Medians, readRecord, RECORDS, rounded } from "../records.ts";
 import { SCALE_OUT } from "../scale-out/figures.ts";
@@ -8,6 +9,9 @@ import { SCALE_OUT } from "../scale-out/figures.ts";
 export const PAGE = join(RECORDS, "..", "benchmarks.md");
 export const CAPACITY_PAGE = join(RECORDS, "..", "operating", "capacity.md");
 export const README = join(RECORDS, "..", "..", "README.md");
+
+const SOURCE = "Measured on Plexus";
+const LATENCY = "latency, p50";
 
 /** The first row is the head. */
 type Rows = string[][];
@@ -19,57 +23,61 @@ const TABLES: Record<string, readonly [bench: string, rows: (record: Medians) =>
   "## Take-over after a crash": ["takeover", takeover],
   "## Idle conversations": ["conversations", idle],
   "## Long conversations": ["conversations", long],
-  "## The trading demo": ["trading", trading],
-  "### Cold runs": ["headroom", coldRuns],
+  "## The trading demo": ["headroom", coldRuns],
+  "## A lone event": ["events", lone],
+  "## Long work": ["growth", growth],
+  "## Answers to waiting handlers": ["approvals", approvals],
   "## Events by key": ["events", events],
   "## Slow disks": ["events", disks],
   "## Calls": ["rpc", calls],
 };
 
-/** The page, with its tables made of the records. */
+/** The page, with its tables made of the records. A bench without a record has no table. */
 export function withTables(page: string, folder = RECORDS): string {
-  const tables = Object.entries(TABLES).map(([heading, [bench, rowsOf]]) => {
+  return Object.entries(TABLES).reduce((text, [heading, [bench, rowsOf]]) => {
     const record = readRecord(bench, folder);
-    return [heading, record ? rowsOf(record) : unrecorded(bench)] as const;
-  });
-  return replaceTables(page, [...tables, ["## Recorded runs", runs(folder)]]);
+    return record ? withTable(text, heading, rowsOf(record), sourceOf(record)) : text;
+  }, page);
+}
+
+function sourceOf({ bench, quick, rounds, release, cores }: Medians): string {
+  const command = `\`npm run bench -- ${bench}${quick ? " --quick" : ""}\``;
+  const times =
+    rounds === undefined ? "" : ` in ${rounds === 1 ? "one round" : `${rounds} rounds`}`;
+  return `${SOURCE} ${release} and ${cores} cores, by ${command}${times} ([record](measured/${bench}.json)).`;
 }
 
 /** The page on capacity, with its tables made of the record of `scale-out`. */
 export function withCapacity(page: string): string {
-  const scaleOut = readRecord("scale-out", RECORDS);
-  return replaceTables(page, [
-    ["## More brokers", scaleOut ? clusters(scaleOut) : unrecorded("scale-out")],
-    ["## One listener", scaleOut ? oneListener(scaleOut) : unrecorded("scale-out")],
-  ]);
+  const record = readRecord("scale-out", RECORDS)!;
+  const withClusters = withTable(page, "## More brokers", clusters(record));
+  return withTable(withClusters, "## One listener", oneListener(record));
 }
 
-/** The README, with its table of speed made of the records of `events` and `headroom`. */
+/** The README, with its table of speed made of the records. */
 export function withHeadlines(page: string): string {
-  const ofEvents = readRecord("events", RECORDS)!;
-  const besideRestate = (title: string, work: string) => [
+  const [ofEvents, demo] = [readRecord("events", RECORDS)!, readRecord("headroom", RECORDS)!];
+  const besideRestate = (title: string, work: string, name = "events", unit = "/s") => [
     title,
-    spread(ofEvents, "events", `plexus, ${work}`, "/s"),
-    `Restate: ${spread(ofEvents, "events", `restate, ${work}`, "/s")}`,
-    ofEvents.release,
+    spread(ofEvents, name, `plexus, ${work}`, unit),
+    `Restate: ${spread(ofEvents, name, `restate, ${work}`, unit)}`,
   ];
   const rows = [
-    ["measure", "Plexus", "for comparison", "release"],
+    ["measure", "Plexus", "for comparison"],
     besideRestate("a listener's events, on a local disk", "quick"),
     besideRestate("the same with 4 ms a flush, as on a network volume", "quick, 4 ms"),
-    ...demoHeadlines(),
+    besideRestate("a lone event, until its step has ended", "steady", LATENCY, " ms"),
+    ...demoHeadlines(demo),
   ];
-  return replaceTables(page, [["## Speed", rows]]);
+  const source = `${SOURCE} ${ofEvents.release} by \`npm run bench -- events\`, and the demo on ${demo.release} by \`npm run bench -- headroom\`.`;
+  return withTable(page, "## Speed", rows, source);
 }
 
-function demoHeadlines(): Rows {
-  const demo = readRecord("headroom", RECORDS);
-  if (demo === undefined) return [["the trading demo", "not recorded"]];
+function demoHeadlines(demo: Medians): Rows {
   const row = (title: string, figure: string, target?: string) => [
     title,
     figure,
     target === undefined ? "" : `target: ${target}`,
-    demo.release,
   ];
   const { saturation, cpu, decision, order } = HEADROOM;
   const flooded = spread(demo, saturation, "today, flooded", "/s");
@@ -82,22 +90,25 @@ function demoHeadlines(): Rows {
   ];
 }
 
-function replaceTables(page: string, tables: readonly (readonly [string, Rows])[]): string {
-  return tables.reduce((text, [heading, rows]) => {
-    const at = text.indexOf(`\n${heading}\n`);
-    if (at === -1) throw new Error(`The page lacks the heading "${heading}".`);
-    return text.slice(0, at) + text.slice(at).replace(/(?:^\|.*\n)+/m, () => table(rows));
-  }, page);
+/** Replaces the table of a section, and the line about its source. A section without a table gets it after its first paragraph. */
+function withTable(page: string, heading: string, rows: Rows, source?: string): string {
+  const at = page.indexOf(`\n${heading}\n`);
+  if (at === -1) throw new Error(`The page lacks the heading "${heading}".`);
+  const next = page.indexOf("\n## ", at + 1);
+  const end = next === -1 ? page.length : next;
+  const section = page.slice(at, end);
+  const block = table(rows) + (source === undefined ? "" : `\n${source}\n`);
+  const old = new RegExp(`(?:^\\|.*\\n)+(?:\\n${SOURCE}.*\\n)?`, "m");
+  const changed = old.test(section)
+    ? section.replace(old, () => block)
+    : section.replace(/\n\n.+\n/, (paragraph) => `${paragraph}\n${block}`);
+  return page.slice(0, at) + changed + page.slice(end);
 }
 
 export function writeTables(): void {
   writeFileSync(PAGE, withTables(readFileSync(PAGE, "utf8")));
   writeFileSync(CAPACITY_PAGE, withCapacity(readFileSync(CAPACITY_PAGE, "utf8")));
   writeFileSync(README, withHeadlines(readFileSync(README, "utf8")));
-}
-
-function unrecorded(bench: string): Rows {
-  return [["result"], [`\`${commandOf(bench)}\` has not been recorded.`]];
 }
 
 function clusters(record: Medians): Rows {
@@ -125,10 +136,6 @@ function oneListener(record: Medians): Rows {
       `${rounded(1_000 / ms, 2)}/s`,
     ],
   ];
-}
-
-function commandOf(bench: string): string {
-  return bench.replace(/-(?=\d)/, " ");
 }
 
 const CHATTERS = {
@@ -214,7 +221,6 @@ function events(record: Medians): Rows {
     row("quick, CPU for an event", "quick", "CPU for an event", " ms"),
     row("quick, with `gather`", "gather"),
     row("two, chained by `emit`", "chain"),
-    row("latency at 100/s, p50", "steady", "latency, p50", " ms"),
     row("slow", "slow"),
     ["slow, on one host with 16 slots", spread(record, "events", "one host", "/s")],
     ["slow, on four such hosts", spread(record, "events", "four hosts", "/s")],
@@ -232,12 +238,10 @@ function disks(record: Medians): Rows {
   ];
   return [
     ["handlers, and the delay of a flush", "Plexus", "Restate", "Plexus on three brokers"],
-    row("quick, none", "quick"),
     row("quick, 1 ms", "quick, 1 ms"),
     row("quick, 4 ms", "quick, 4 ms"),
     row("the same, until the queue is empty", "quick, 4 ms", "events, until the queue is empty"),
     row("slow, 4 ms", "slow, 4 ms"),
-    row("latency at 100/s, p50, 4 ms", "steady, 4 ms", "latency, p50", " ms"),
   ];
 }
 
@@ -308,32 +312,57 @@ function long({ median, ratios }: Medians): Rows {
   return [["near turn", "messages in the prompt", ...head], ...rows];
 }
 
-function trading(record: Medians): Rows {
-  const row = (who: string, contender: string) => [
-    who,
-    spread(record, "saturation", contender, " signals/s"),
-    spread(record, "mean at half of the demo's saturation", contender, " ms"),
-  ];
-  const cold = spread(record, "the same in the first ten seconds", "plexus", " ms");
-  const target = spread(record, "mean at 10,000 signals/s, from a cold start", "plexus", " ms");
+function coldRuns(record: Medians): Rows {
   return [
-    ["program", "saturation", "mean latency", "in the first ten seconds", "at 10,000 signals/s"],
-    [...row("the trading demo", "plexus"), cold, target],
-    row("five hops of raw nats.js", "nats"),
+    ["measure", "the demo"],
+    ["CPU time of all processes, of one core", spread(record, HEADROOM.cpu, "today", " %")],
+    ["a decision's mean latency", spread(record, HEADROOM.decision, "today", " ms")],
+    ["an order's mean latency", spread(record, HEADROOM.order, "today", " ms")],
+    ["saturation", spread(record, HEADROOM.saturation, "today, flooded", " signals/s")],
   ];
 }
 
-function coldRuns(record: Medians): Rows {
-  const row = (title: string, name: string, unit: string, load = "") => [
+function lone(record: Medians): Rows {
+  const row = (title: string, work: string) => [
     title,
-    ...["today", "previous"].map((build) => spread(record, name, `${build}${load}`, unit)),
+    ...["plexus", "restate", "nats", "three brokers"]
+      .map((engine) => `${engine}, ${work}`)
+      .map((one) => (record.contenders.includes(one) ? spread(record, LATENCY, one, " ms") : "")),
   ];
   return [
-    ["measure", record.release, "the release before"],
-    row("CPU time of all processes, of one core", HEADROOM.cpu, " %"),
-    row("a decision's mean latency", HEADROOM.decision, " ms"),
-    row("an order's mean latency", HEADROOM.order, " ms"),
-    row("saturation", HEADROOM.saturation, " signals/s", ", flooded"),
+    ["the delay of a flush", "Plexus", "Restate", "raw nats.js", "Plexus on three brokers"],
+    row("none", "steady"),
+    row("4 ms", "steady, 4 ms"),
+  ];
+}
+
+function growth({ median, contenders }: Medians): Rows {
+  const rows = contenders.map((workload) => {
+    const size = SIZES[workload as WorkloadName];
+    const cells = (cost: string, unit: string, per: number) => {
+      const [usual, large] = [
+        median(atSize(cost, 1), workload),
+        median(atSize(cost, 10), workload),
+      ];
+      const both = `${rounded(usual / per)} → ${rounded(large / per)} ${unit}`;
+      return [both, (large / (10 * usual)).toFixed(2)];
+    };
+    return [`\`${workload}\``, `${rounded(size)} → ${rounded(10 * size)}`].concat(
+      cells(COSTS.cpu, "ms", 1),
+      cells(COSTS.bytes, "MB", 1e6),
+    );
+  });
+  return [["workload", "size", COSTS.cpu, "ratio", COSTS.bytes, "ratio"], ...rows];
+}
+
+function approvals(record: Medians): Rows {
+  const row = (name: string, unit: string) => [name, spread(record, name, "container", unit)];
+  return [
+    ["measure", "one host"],
+    row("answers worked off", "/s"),
+    row("from an answer to its payout", " ms"),
+    row("another customer's event", " ms"),
+    row("the host's peak memory", " MB"),
   ];
 }
 
@@ -353,20 +382,6 @@ function calls({ median }: Medians): Rows {
     `${rounded(median("p99, 1 outstanding", contender))} ms`,
   ]);
   return [["library", "64 calls open", "one call open, p50", "one call open, p99"], ...rows];
-}
-
-function runs(folder: string): Rows {
-  const shown = new Set(["scale-out", ...Object.values(TABLES).map(([bench]) => bench)]);
-  const files = readdirSync(folder).filter((file) => shown.has(basename(file, ".json")));
-  const rows = files.toSorted().map((file) => {
-    const { bench, quick, release, date, cores, node, broker } = readRecord(
-      basename(file, ".json"),
-      folder,
-    )!;
-    const command = `[\`${commandOf(bench)}${quick ? " --quick" : ""}\`](measured/${file})`;
-    return [command, release, date, String(cores), node, broker];
-  });
-  return [["bench", "release", "date", "cores", "Node.js", "nats-server"], ...rows];
 }
 
 /** Aligned as the formatter would do it. A short row ends with empty cells. */
