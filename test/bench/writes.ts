@@ -43,8 +43,13 @@ export const writes: Bench<Kind> = {
     await host.ask("host", site);
     await host.ask("one", kind); // creates the streams and consumers
     await using strace = startProcess([
-      ...["strace", "--follow-forks", "--decode-fds=path", "--timestamps=unix,us"],
-      ...["--trace=fsync,fdatasync,openat", `--output=${log}`, `--attach=${site.brokerPid}`],
+      "strace",
+      "--follow-forks",
+      "--decode-fds=path",
+      "--timestamps=unix,us",
+      "--trace=fsync,fdatasync,openat",
+      `--output=${log}`,
+      `--attach=${site.brokerPid}`,
     ]);
     await sleep(1_000);
     const times = [];

@@ -1,7 +1,7 @@
 import { jetstreamManager } from "@nats-io/jetstream";
 import { agent, topic } from "@plexus/core";
 import { connect } from "@plexus/mesh";
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import { z } from "zod";
 import { startWire } from "../chaos/sweep/wire.ts";
 import { gate, silent, useMeshes } from "../support/mesh.ts";
@@ -39,7 +39,7 @@ async function leaveUnconfirmed(state: (typeof STATES)[number]) {
   if (state === "queued") await mesh.topics.pause(Entries, "ledger.book");
   await mesh.publish(Entries, { account: "a", n: 1 });
   await sent.opened;
-  if (state === "finished") await expect.poll(() => handled, patient).toEqual([0, 1]);
+  await expect.poll(() => handled, patient).toEqual(state === "finished" ? [0, 1] : [0]);
   await expect.poll(queued, patient).toBe(state === "queued" ? 1 : 0);
   wire.close();
   const open = {
@@ -64,14 +64,14 @@ async function leaveUnconfirmed(state: (typeof STATES)[number]) {
     mesh,
     handled,
     url: successor.url,
-    async expectEachOnce() {
+    /** Resolves when the listener has no open event. */
+    async settle() {
       if (state === "queued") {
-        await expect.poll(async () => (await revision()) > read, patient).toBe(true);
+        await vi.waitUntil(async () => (await revision()) > read, patient);
         await mesh.topics.resume(Entries, "ledger.book");
       }
-      const lag = () => mesh.topics.lag(Entries);
-      await expect.poll(lag, patient).toMatchObject([{ ackPending: 0, pending: 0, expired: 0 }]);
-      await expect.poll(() => handled, patient).toEqual([0, 1, 2]);
+      const none = { ackPending: 0, pending: 0, expired: 0 };
+      await expect.poll(() => mesh.topics.lag(Entries), patient).toMatchObject([none]);
       // Otherwise a task that is still on its way could be stored after the successor has missed it.
       expect(isFenced).toBe(true);
     },
@@ -91,7 +91,8 @@ describe.each(STATES)(
       await mesh.host(agent("ledger", { capabilities: { book: { on } } }), {
         book: (entries) => void left.handled.push(...entries.map(({ n }) => n)),
       });
-      await left.expectEachOnce();
+      await left.settle();
+      await expect.poll(() => left.handled, patient).toEqual([0, 1, 2]);
     });
 
     test.skipIf(!hasRelease)("is handled once after a rollback to 0.9.0", async () => {
@@ -102,7 +103,8 @@ describe.each(STATES)(
         for await (const line of old.lines())
           if (line.startsWith("handled ")) left.handled.push(Number(line.split(" ")[1]));
       })();
-      await left.expectEachOnce();
+      await left.settle();
+      await expect.poll(() => left.handled, patient).toEqual([0, 1, 2]);
     });
   },
 );

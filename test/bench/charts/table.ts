@@ -73,20 +73,21 @@ export function withHeadlines(page: string): string {
   return withTable(page, "## Speed", rows, source);
 }
 
+const headline = (title: string, figure: string, target?: string) => [
+  title,
+  figure,
+  target === undefined ? "" : `target: ${target}`,
+];
+
 function demoHeadlines(demo: Medians): Rows {
-  const row = (title: string, figure: string, target?: string) => [
-    title,
-    figure,
-    target === undefined ? "" : `target: ${target}`,
-  ];
   const { saturation, cpu, decision, order } = HEADROOM;
   const flooded = spread(demo, saturation, "today, flooded", "/s");
   const paced = (name: string, unit: string) => spread(demo, name, "today", unit);
   return [
-    row("the trading demo's signals, sent in batches", flooded, "10,000/s"),
-    row("its mean decision at 10,000/s, from a cold start", paced(decision, " ms"), "50 ms"),
-    row("its mean order in those runs, until it is booked", paced(order, " ms")),
-    row("its CPU time in those runs, of one core", paced(cpu, " %")),
+    headline("the trading demo's signals, sent in batches", flooded, "10,000/s"),
+    headline("its mean decision at 10,000/s, from a cold start", paced(decision, " ms"), "50 ms"),
+    headline("its mean order in those runs, until it is booked", paced(order, " ms")),
+    headline("its CPU time in those runs, of one core", paced(cpu, " %")),
   ];
 }
 

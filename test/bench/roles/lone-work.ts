@@ -35,11 +35,12 @@ const graph = new StateGraph({ isDone: z.boolean() }, { name: "one-step" })
 export type Kind = "event" | "task" | "direct command" | "durable command" | "run";
 let send: Record<Kind, () => Promise<unknown>>;
 
+const step = async () => "done";
+
 const loneWork = {
   /** The handlers of the event and the task record one effect. */
   async host({ servers, namespace }: Place) {
     const mesh = await connect({ servers, mesh: namespace, http: false });
-    const step = async () => "done";
     await mesh.host(Desk, {
       sort: async (_, context) => void (noteStart(), await context.effect(["step"], step)),
       answer: async (_, context) => void (noteStart(), await context.effect(["step"], step)),
