@@ -3,8 +3,8 @@
 #   node scripts/setup.mjs                           # installs and builds what is copied below
 #   docker build -f deploy/Dockerfile -t plexus .    # in the root of the repository
 #
-# Nothing is fetched during the build. BASE may be any image with Node.js 24 on its PATH, even one without a shell.
-ARG BASE=node:24-bookworm-slim
+# Nothing is fetched during the build. BASE may be any image with Node.js 26 on its PATH, even one without a shell.
+ARG BASE=node:26-bookworm-slim
 
 FROM ${BASE} AS workspace
 LABEL plexus.stage=workspace

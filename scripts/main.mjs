@@ -11,6 +11,8 @@ export async function main(work) {
         "on Windows, work inside WSL: run `wsl --install`, and clone the repository there.",
       );
     }
+    if (Number.parseInt(process.versions.node) < 26)
+      throw new Failure(`Node.js 26 or newer is needed; this is ${process.version}.`);
     process.exitCode = await work();
   } catch (error) {
     if (error instanceof Interrupted) process.exitCode = error.code;

@@ -2,7 +2,7 @@ import { existsSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { Interrupted, dieWithParent, root, run } from "./child.mjs";
-import { currentNode, install } from "./install.mjs";
+import { install } from "./install.mjs";
 import { locked } from "./lock.mjs";
 import { Failure, say, seconds } from "./say.mjs";
 import { isBuilt, noteBuilt, sourceStamp } from "./stamp.mjs";
@@ -11,7 +11,7 @@ const bin = join(root, "node_modules", ".bin");
 
 /**
  * Installs, builds and finds the broker, as far as that is missing: everything that a clone needs before something can run.
- * Runs on Node 20 and without any package; costs about a second when there is nothing to do.
+ * Runs without any package; costs about a second when there is nothing to do.
  * @returns {Promise<{ node: string, env: NodeJS.ProcessEnv }>} the Node to run things on, and their environment
  */
 export function prepare() {
@@ -28,9 +28,6 @@ export function prepareSources() {
 
 /** Installs, then does `more`, while no other process sets anything up. */
 async function installed(more) {
-  if (Number(process.versions.node.split(".")[0]) < 20) {
-    throw new Failure(`Node.js 20 or newer is needed to begin with; this is ${process.version}.`);
-  }
   return locked(join(root, ".cache", "setup.lock"), async () => {
     await install();
     const found = tools();
@@ -41,13 +38,15 @@ async function installed(more) {
 
 /** {@link prepare} for the command line, which finds a broker by itself: no program is started if nothing has changed. */
 export async function prepareCommand() {
-  const node = join(bin, "node");
-  return existsSync(node) && isBuilt() ? tools(node) : prepare();
+  return isBuilt() ? tools() : prepare();
 }
 
 /** The Node to run things on, and their environment. */
-export function tools(node = currentNode()) {
-  return { node, env: { ...process.env, PATH: `${bin}${delimiter}${process.env.PATH ?? ""}` } };
+export function tools() {
+  return {
+    node: process.execPath,
+    env: { ...process.env, PATH: `${bin}${delimiter}${process.env.PATH ?? ""}` },
+  };
 }
 
 /** Compiles the packages in one run, which reads the declarations of their libraries once, then bundles them. */

@@ -1,14 +1,6 @@
-import {
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from "node:fs";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { delimiter, join, relative, resolve } from "node:path";
+import { delimiter, join, relative } from "node:path";
 import { parseArgs } from "node:util";
 import { PROGRAMS } from "../test/distribution/install/programs.ts";
 import { root, run } from "./child.mjs";
@@ -18,9 +10,8 @@ import { isVersion, otherVersions, setVersion } from "./version.mjs";
 
 /* `npm run release`: builds the site, packs the package, and tries the tarball as a user would. It publishes nothing. */
 
-const usage = `usage: npm run release -- [--node <path>] [--tag]
+const usage = `usage: npm run release -- [--tag]
        npm run release -- --set-version <version>
-  --node           try the package on this Node.js instead of the repository's
   --tag            if all is well, tag the commit as v<version>; nothing is pushed
   --set-version    only write the version wherever it stands`;
 
@@ -32,7 +23,7 @@ const STRAY = /(^|\/)(\.env[^/]*|\.npmrc|node_modules|[^/]*\.(creds|pem|key|tsbu
 function readOptions() {
   try {
     const [text, flag] = [{ type: "string" }, { type: "boolean" }];
-    return parseArgs({ options: { node: text, tag: flag, "set-version": text } }).values;
+    return parseArgs({ options: { tag: flag, "set-version": text } }).values;
   } catch (error) {
     throw new Failure(`${error.message}\n${usage}`);
   }
@@ -99,11 +90,10 @@ async function pack() {
   return tarball;
 }
 
-/** Installs the tarball outside of the repository, where `node` is the given one and no tool of the repository is on PATH. */
-async function tryPackage(tarball, node, scratch) {
-  const [bin, cwd] = [join(scratch, "bin"), join(scratch, "user")];
-  for (const folder of [bin, cwd]) mkdirSync(folder);
-  symlinkSync(node, join(bin, "node"));
+/** Installs the tarball outside of the repository, where no tool of the repository is on PATH. */
+async function tryPackage(tarball, scratch) {
+  const cwd = join(scratch, "user");
+  mkdirSync(cwd);
   const others = process.env.PATH.split(delimiter).filter(
     (folder) => !folder.includes("node_modules"),
   );
@@ -113,7 +103,7 @@ async function tryPackage(tarball, node, scratch) {
   );
   const env = {
     ...Object.fromEntries(inherited),
-    PATH: [bin, ...others].join(delimiter),
+    PATH: others.join(delimiter),
     NO_COLOR: "1",
   };
   const user = (program, ...args) => output(program, args, { cwd, env });
@@ -134,7 +124,6 @@ async function tryPackage(tarball, node, scratch) {
   );
   await step("a project of plexus init passes its test", async () => {
     await plexus("init", "../project", "--no-install");
-    // Its own Node.js, which init adds below 24, stays out: the given one is to run the test.
     await user("npm", "install", "--prefix", "../project", "--omit=dev");
     await expect(user("npm", "test", "--prefix", "../project"), /pass 2\b/);
   });
@@ -142,14 +131,13 @@ async function tryPackage(tarball, node, scratch) {
 
 await main(async () => {
   const options = readOptions();
-  const { node = process.execPath, tag, "set-version": next } = options;
+  const { tag, "set-version": next } = options;
   if (next !== undefined) {
     if (!isVersion(next)) throw new Failure(`"${next}" is no version such as 1.2.3 or 1.2.3-rc.1.`);
     setVersion(next);
     console.log(`The version is ${next}. Give CHANGELOG.md a section "## ${next}", and commit.`);
     return 0;
   }
-  if (!existsSync(node)) throw new Failure(`--node: there is no file ${node}.`);
   await step(`version ${version} stands everywhere, and in the changelog`, () => checkSources(tag));
   await step("the site builds, and has no dead link", () =>
     output(process.execPath, [join(root, "site", "main.ts")]),
@@ -157,7 +145,7 @@ await main(async () => {
   const tarball = await step("the package has what it names, and nothing stray", pack);
   const scratch = mkdtempSync(join(tmpdir(), "plexus-release-"));
   try {
-    await tryPackage(tarball, resolve(node), scratch);
+    await tryPackage(tarball, scratch);
   } finally {
     rmSync(scratch, { recursive: true, force: true, maxRetries: 3 });
   }

@@ -4,7 +4,7 @@ import { main } from "./main.mjs";
 import { prepare, prepareCommand, prepareSources } from "./prepare.mjs";
 import { say } from "./say.mjs";
 
-/* `node scripts/run.mjs <command> ARGS`: sets up what is missing, then runs the command on the repository's Node. */
+/* `node scripts/run.mjs <command> ARGS`: sets up what is missing, then runs the command. */
 
 const cli = join(root, "dist", "lib", "plexus.js");
 const chaos = join(root, "test", "chaos", "main.ts");

@@ -10,7 +10,7 @@ import {
 import { tmpdir } from "node:os";
 import { join, relative } from "node:path";
 import { stripVTControlCharacters } from "node:util";
-import { Interrupted, dieWithParent, root, run } from "./child.mjs";
+import { dieWithParent, root, run } from "./child.mjs";
 import {
   provideHelm,
   provideLlama,
@@ -79,14 +79,8 @@ export async function test(given) {
 /** Builds only if these arguments of vitest may choose a test that starts a process. */
 async function prepareFor(args) {
   const tools = await prepareSources();
-  // In a process of its own, because this one may be too old a Node for TypeScript.
-  const script = `
-    import { choosesOnlyUnits } from "./test/suite/without-broker.ts";
-    process.exitCode = choosesOnlyUnits(".", ${JSON.stringify(args)}) ? 0 : 1;`;
-  const asked = [...dieWithParent, "--input-type=module", "--eval", script];
-  const { code } = await run(tools.node, asked, { cwd: root, env: tools.env });
-  if (code > 128) throw new Interrupted(code);
-  return code === 0 ? tools : prepare();
+  const { choosesOnlyUnits } = await import("../test/suite/without-broker.ts");
+  return choosesOnlyUnits(root, args) ? tools : prepare();
 }
 
 /**

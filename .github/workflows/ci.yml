@@ -14,9 +14,8 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
-  # The tests run the sources, whose `await using` needs Node.js 24.
   suite:
-    name: All tests on Node.js 24
+    name: All tests
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     env:
@@ -28,7 +27,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 24
+          node-version: 26
           cache: npm
       # The runner has Docker, Helm and Chrome. It is not root, so .ci/run cannot add the rest.
       - name: Install bubblewrap, and allow it user namespaces
@@ -39,22 +38,18 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2 # with which .ci/run fetches llama-server
       - run: bash .ci/run
 
-  # What users get: the tarball is installed and run on the Node.js of the matrix, not on the repository's own.
+  # What users get: the tarball is installed and run.
   # The command also builds the site of the manual, and fails for a dead link.
   package:
-    name: The package on Node.js ${{ matrix.node }}
+    name: The package
     runs-on: ubuntu-24.04
     timeout-minutes: 20
-    strategy:
-      fail-fast: false
-      matrix:
-        node: [22, 24]
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: ${{ matrix.node }}
+          node-version: 26
           cache: npm
-      - run: npm run release -- --node "$(command -v node)"
+      - run: npm run release

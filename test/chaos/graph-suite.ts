@@ -34,8 +34,8 @@ export interface Suite {
  * Two are hosted as they are, and all of them as subgraphs of a third one, whose input says which, as each graph that is hosted
  * costs leases.
  */
-export function drawSuite(seed: number, count: number): Suite {
-  const drawn = draw(seed, count).map((blocks, n) => ({
+export async function drawSuite(seed: number, count: number): Promise<Suite> {
+  const drawn = (await draw(seed, count)).map((blocks, n) => ({
     blocks,
     fails: endsInFailure(n),
     name: `g${n}`,
@@ -82,9 +82,8 @@ function endsInFailure(n: number): boolean {
   return n % 2 === 1;
 }
 
-function draw(seed: number, count: number): Block[][] {
-  const left = fc
-    .sample(someBlocks, { seed, numRuns: DRAWN })
+async function draw(seed: number, count: number): Promise<Block[][]> {
+  const left = (await fc.sample(someBlocks, { seed, numRuns: DRAWN }))
     .map((blocks) => ({ blocks, constructs: constructsOf(blocks) }))
     .filter(({ constructs }) => constructs.length <= MOST_CONSTRUCTS);
   const had = new Set<string>();

@@ -88,7 +88,7 @@ export async function runGraphCampaign(
   log: (line: string) => void,
 ): Promise<GraphReport> {
   const { seed, graphs, built, hosts: count, leaseMs } = plan;
-  const suite = drawSuite(seed, graphs);
+  const suite = await drawSuite(seed, graphs);
   await using broker = await startBroker();
   const lease = `${leaseMs}ms`;
   await using hosts = new GraphHosts({

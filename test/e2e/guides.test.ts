@@ -108,7 +108,7 @@ const textOf = (path: string): string => readFileSync(join(root, path), "utf8");
 
 test("each command of the page of patterns runs a program that a test runs too", () => {
   const page = textOf("docs/patterns.md");
-  const printing = /^show\(\) \{[^]*?^\}/m.exec(page)![0].replace(/npx node .*/, "cat");
+  const printing = /^show\(\) \{[^]*?^\}/m.exec(page)![0].replace(/node --input-type.*/, "cat");
   const rows = [...page.matchAll(/^\| \[.+?\]\((.*?)(?:#.*?)?\).*`(show (\S+) .*)`/gm)];
   expect(rows.length).toBe(page.match(/`show /g)!.length);
   for (const [, link, command, name] of rows) {

@@ -4,9 +4,8 @@ import module from "node:module";
 const LEFT_OVER_MS = 250;
 
 // Check the version before importing anything else: an old Node would fail on syntax, without saying what is wrong.
-const [major = 0, minor = 0] = process.versions.node.split(".").map(Number);
-if (major < 22 || (major === 22 && minor < 22)) {
-  process.stderr.write(`plexus: needs Node.js 22.22 or newer; this is ${process.version}.\n`);
+if (Number.parseInt(process.versions.node) < 26) {
+  process.stderr.write(`plexus: needs Node.js 26 or newer; this is ${process.version}.\n`);
   process.exitCode = 1;
 } else {
   module.enableCompileCache(); // halves the startup time

@@ -67,7 +67,7 @@ export { mapConcurrently } from "./resilience/concurrently.ts";
 export { Fifo } from "./resilience/fifo.ts";
 export { Semaphore, type WaitQueue, type Waiting } from "./resilience/semaphore.ts";
 export { KeyedLock } from "./resilience/keyed-lock.ts";
-export { defined, getOrInsert, isObject, isPlainObject, isThenable } from "./base/objects.ts";
+export { defined, isObject, isPlainObject, isThenable } from "./base/objects.ts";
 export { truncate, truncateMiddle } from "./base/truncate.ts";
 export { oneAtATime, type InTurn } from "./base/one-at-a-time.ts";
 export type { Random } from "./base/clock.ts";

@@ -6,7 +6,6 @@ import {
   approvalIn,
   approvalSchema,
   currentWork,
-  getOrInsert,
   isMeshError,
   quote,
   raceSignal,
@@ -134,7 +133,7 @@ export class EffectScope {
         ? context.effect([agent, key, nextUse(context, name)], newId)
         : numberedEffect(context, agent, newId),
     );
-    const runs = getOrInsert(agentRuns.of(context), name, () => ({ agent, calls: [] }));
+    const runs = agentRuns.of(context).getOrInsertComputed(name, () => ({ agent, calls: [] }));
     return new EffectScope(this.recording, id, this, { namesakes: runs });
   }
 

@@ -1,6 +1,6 @@
 import type { MastraMemory } from "@mastra/core/memory";
 import type { Processor } from "@mastra/core/processors";
-import { MeshError, getOrInsert } from "@plexus/core";
+import { MeshError } from "@plexus/core";
 import { recordingPlace, type EffectScope } from "./effect-scope.ts";
 import type { Step } from "./mastra-tools.ts";
 
@@ -24,7 +24,7 @@ function turnIn(context: Step["requestContext"]): Turn | undefined {
 /** Tells the memory which scope records this run. A sub-agent may inherit its parent's entry. */
 export function recordTurnIn(scope: EffectScope, { requestContext }: Step): void {
   const turn = turnIn(requestContext);
-  if (turn) getOrInsert(scopes, turn, () => scope);
+  if (turn) scopes.getOrInsertComputed(turn, () => scope);
 }
 
 /** Patches a memory in place, because Mastra compares memories by identity. */

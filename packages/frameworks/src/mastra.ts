@@ -91,9 +91,7 @@ async function optionsIn(scope: EffectScope, agent: Agent, options: Options): Pr
     async prepareStep(step) {
       recordTurnIn(scope, step);
       const own = (await prepareStep?.(step)) || {};
-      const model = own.model
-        ? await agent.getModel({ modelConfig: own.model as never })
-        : step.model;
+      const model = own.model ? await agent.getModel({ modelConfig: own.model }) : step.model;
       return {
         ...own,
         model: modelIn(scope, model as unknown as StepModel) as never,

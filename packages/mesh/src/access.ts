@@ -1,4 +1,4 @@
-import { getOrInsert, needing, token, type Agent, type Topic, withRight } from "@plexus/core";
+import { needing, token, type Agent, type Topic, withRight } from "@plexus/core";
 import { z } from "zod";
 import { createClient, createRoute, type ClientOptions } from "./messaging/calls/client.ts";
 import {
@@ -33,13 +33,13 @@ export class Access {
   client(contract: Agent, options: ClientOptions | undefined): Record<string, unknown> {
     const runtime = this.#session.requireOpen();
     if (options !== undefined) return createClient(runtime, contract, options ?? {});
-    return getOrInsert(this.#clients, contract, () => createClient(runtime, contract, {}));
+    return this.#clients.getOrInsertComputed(contract, () => createClient(runtime, contract, {}));
   }
 
   /** Returns the route for calling a capability by name, when this process does not have the contract. */
   route(agent: string, capability: string): Route {
     const key = `${token("Agent", agent)}.${token("Capability", capability)}`;
-    return getOrInsert(this.#routes, key, () => {
+    return this.#routes.getOrInsertComputed(key, () => {
       const spec = { input: z.unknown(), output: z.unknown(), stream: z.unknown() };
       return createRoute(this.#session.requireOpen(), agent, capability, spec, {});
     });

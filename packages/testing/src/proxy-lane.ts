@@ -27,7 +27,7 @@ export class ProxyLane {
     this.#from = from;
     this.#to = to;
     this.#conditions = conditions;
-    from.on("data", (chunk) => this.#push(chunk));
+    from.on("data", (chunk: Buffer) => this.#push(chunk));
     from.once("end", () => this.#push("end"));
     from.on("error", () => this.#push("reset")); // reset by its peer, or the target refused
     to.on("drain", () => {

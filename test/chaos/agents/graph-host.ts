@@ -24,7 +24,7 @@ const [seed, count, lease] = process.argv.slice(2);
 await using mesh = await connect({ name: "graph-host", http: false });
 const world = new ToldWorld();
 await Promise.all(
-  drawSuite(Number(seed), Number(count)).graphs.map((graph) =>
+  (await drawSuite(Number(seed), Number(count))).graphs.map((graph) =>
     hostGraph(mesh, graph.compile(world), { lease: lease as Duration }),
   ),
 );

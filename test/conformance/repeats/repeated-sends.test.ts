@@ -184,10 +184,11 @@ const FIXED = sized<Partial<Cell>[]>(
   [{}],
   WORKS.map((work) => ({ work })),
 );
-const cells = Object.keys(CAUSES).flatMap((cause, row): Cell[] => {
-  const drawn = fc.sample(anyCell, { seed: seed + row, numRuns: FIXED.length });
-  return drawn.map((cell, n) => Object.assign({}, cell, { cause }, FIXED[n]));
-});
+const cells: Cell[] = [];
+for (const [row, cause] of Object.keys(CAUSES).entries()) {
+  const drawn = await fc.sample(anyCell, { seed: seed + row, numRuns: FIXED.length });
+  cells.push(...drawn.map((cell, n) => Object.assign({}, cell, { cause }, FIXED[n])));
+}
 
 test.each(cells)(
   "after $cause $at effects, each send of a $work is made once",

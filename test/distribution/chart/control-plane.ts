@@ -31,7 +31,7 @@ export async function startControlPlane(stack: AsyncDisposableStack) {
 
   const [port, token] = [await freePort(), randomUUID()];
   const { privateKey } = generateKeyPairSync("rsa", { modulusLength: 2048 });
-  const key = write("key.pem", String(privateKey.export({ type: "pkcs1", format: "pem" })));
+  const key = write("key.pem", privateKey.export({ type: "pkcs1", format: "pem" }));
   start("kube-apiserver", {
     "etcd-servers": etcd,
     "bind-address": "127.0.0.1",

@@ -30,8 +30,7 @@ export async function followGettingStarted(
   expect([start, monitor, ...unknown]).toEqual(["npm run dev", "npx plexus monitor"]);
   const project = await create(/plexus init --template (\w+)$/.exec(init!)![1]!);
   // npx would fetch a Node.js that the project lacks.
-  const type = (command: string) =>
-    project.run("sh", "-c", command.replace(/^npx node/, "node").replace(/^npx/, "npx --no --"));
+  const type = (command: string) => project.run("sh", "-c", command.replace(/^npx/, "npx --no --"));
   const serve = (command: string) =>
     spawnNode(bin, {
       cwd: project.folder,

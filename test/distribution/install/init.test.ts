@@ -1,9 +1,8 @@
-import { chmodSync, existsSync, readFileSync, readdirSync, rmSync, symlinkSync } from "node:fs";
+import { existsSync, readFileSync, readdirSync, rmSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { spawnNode, startBroker, startModelServer } from "@plexus/testing";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { freePort } from "../../support/free-port.ts";
-import { sized } from "../../support/size.ts";
 import { openChat } from "./chat-page.ts";
 import { followGettingStarted } from "./getting-started.ts";
 import { Project, root } from "./project.ts";
@@ -259,22 +258,6 @@ describe("plexus init", { timeout: SLOW }, () => {
       "pnpm-lock.yaml",
     ]);
     expect(await pnpm("run", "test")).toContain("pass 2");
-  });
-
-  test("where the machine's Node.js is older than 24, the project gets its own", async () => {
-    using old = new Project();
-    using project = new Project();
-    const script = `[ "$1" = --version ] && echo v22.22.0 || exec "${process.execPath}" "$@"`;
-    old.write("node", `#!/bin/sh\n${script}\n`);
-    chmodSync(old.path("node"), 0o755);
-    const installs = sized(false, true); // to unpack it is more work than all other packages
-    const init = `PATH="${old.folder}:$PATH" "${process.execPath}" "${bin}" init`;
-    await project.run("sh", "-c", installs ? init : `${init} --no-install`);
-    expect(JSON.parse(readFileSync(project.path("package.json"), "utf8"))).toMatchObject({
-      devDependencies: { node: "^24" },
-      allowScripts: { node: true },
-    });
-    expect(existsSync(project.path("node_modules/.bin/node"))).toBe(installs);
   });
 
   test("keeps what a new repository has", async () => {

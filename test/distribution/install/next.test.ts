@@ -52,7 +52,7 @@ async function build(project: Project): Promise<void> {
     >;
     return `${name}@${version}`;
   });
-  const types = ["typescript@5.9", "@types/node@24", "@types/react@19"];
+  const types = ["typescript@5.9", "@types/node@26", "@types/react@19"];
   await project.run("npm", "install", await tools.pack(), `next@${NEXT}`, ...ours, ...types);
   project.write(".env", `PLEXUS_SERVERS=nats://127.0.0.1:${await freePort()}`);
   await project.run("node", "node_modules/next/dist/bin/next", "build");

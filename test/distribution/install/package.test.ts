@@ -7,7 +7,7 @@ import { Project, root } from "./project.ts";
 
 const SLOW = 600_000;
 const OLDEST_ZOD = "4.1.8";
-const OLDEST_NODE = "22.22.0";
+const OLDEST_NODE = "26.0.0";
 const tools = new Project();
 afterAll(() => tools[Symbol.dispose]());
 

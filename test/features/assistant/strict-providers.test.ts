@@ -109,37 +109,32 @@ it(
     });
     const histories = fc.array(turns, { minLength: 1, maxLength: 7 });
 
-    const property = fc.asyncProperty(
-      histories,
-      providers,
-      fc.nat(7),
-      async (history, strict, from) => {
-        const chat = conversation(mesh, "support", `chat-${chats++}`);
-        rules = undefined;
-        for (const [n, { by, what }] of history.entries()) {
-          if (n >= from) rules = strict;
-          await take(chat, by, what, n);
-        }
-        rules = strict;
-        const extraRequests = async (text: string) => {
-          asked = [];
-          expect(await chat.send(text).result).toMatchObject({
-            status: "completed",
-            text: "Fine.",
-          });
-          expect(lastOf(asked.at(-1)!)).toContain(text);
-          return asked.length - 1;
-        };
+    const property = fc.property(histories, providers, fc.nat(7), async (history, strict, from) => {
+      const chat = conversation(mesh, "support", `chat-${chats++}`);
+      rules = undefined;
+      for (const [n, { by, what }] of history.entries()) {
+        if (n >= from) rules = strict;
+        await take(chat, by, what, n);
+      }
+      rules = strict;
+      const extraRequests = async (text: string) => {
+        asked = [];
+        expect(await chat.send(text).result).toMatchObject({
+          status: "completed",
+          text: "Fine.",
+        });
+        expect(lastOf(asked.at(-1)!)).toContain(text);
+        return asked.length - 1;
+      };
 
-        const first = await extraRequests("A harmless message.");
-        expect(first).toBeLessThanOrEqual(MAX_GUESSES + (strict.context ? MAX_HALVINGS : 0));
-        // A doubtful guess is checked once more, and the new messages may fill the context.
-        const second = await extraRequests("Another harmless message.");
-        expect(second).toBeLessThanOrEqual(strict.context ? 3 : 1);
-        const third = await extraRequests("A third harmless message.");
-        expect(third).toBeLessThanOrEqual(strict.context ? 1 : 0);
-      },
-    );
+      const first = await extraRequests("A harmless message.");
+      expect(first).toBeLessThanOrEqual(MAX_GUESSES + (strict.context ? MAX_HALVINGS : 0));
+      // A doubtful guess is checked once more, and the new messages may fill the context.
+      const second = await extraRequests("Another harmless message.");
+      expect(second).toBeLessThanOrEqual(strict.context ? 3 : 1);
+      const third = await extraRequests("A third harmless message.");
+      expect(third).toBeLessThanOrEqual(strict.context ? 1 : 0);
+    });
     await fc.assert(property, { numRuns: sized(30, 600) });
   },
 );

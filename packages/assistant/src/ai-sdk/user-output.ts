@@ -39,9 +39,9 @@ async function readingOf(given: unknown): Promise<UserOutput> {
   };
 }
 
-async function validatorOf(schema: JsonSchema) {
+async function validatorOf({ $schema: _dialect, ...schema }: JsonSchema) {
   const { Validator } = await import("@cfworker/json-schema");
-  const validator = new Validator(structuredClone(schema), "7", false);
+  const validator = new Validator(schema, { defaultDraft: "7", shortCircuit: false });
   return (value: unknown) => {
     const { valid, errors } = validator.validate(value);
     if (valid) return { success: true, value } as const;

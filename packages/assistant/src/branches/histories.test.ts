@@ -284,12 +284,12 @@ it(
   async () => {
     const histories = fc.array(anyPassage, { maxLength: 8, size: "max" }).map((all) => all.flat());
     await fc.assert(
-      fc.asyncProperty(histories, async (steps) => {
+      fc.property(histories, async (steps) => {
         expect(await play(steps)).toEqual([]);
       }),
       {
         numRuns: sized(40, 500),
-        unbiased: true,
+        plugins: [fc.unbiased()],
       },
     );
   },

@@ -39,7 +39,7 @@ function having(text: string): Cursor[] {
 }
 
 describe("a reader that resumes", () => {
-  it("at any event gets exactly the rest of the reply", () => {
+  it("at any event gets exactly the rest of the reply", async () => {
     const property = fc.property(anyText, fc.boolean(), (text, seesDraft) => {
       const first = new Cursor();
       const events = [...write(first, text), ...read(first, reply(text))];
@@ -51,10 +51,10 @@ describe("a reader that resumes", () => {
         expect(cursor.position).toBe("1");
       }
     });
-    fc.assert(property, runs);
+    await fc.assert(property, runs);
   });
 
-  it("gets a retraction exactly if the reply does not begin with the text that it has seen", () => {
+  it("gets a retraction exactly if the reply does not begin with the text that it has seen", async () => {
     const property = fc.property(anyText, anyText, (seen, text) => {
       for (const cursor of having(seen)) {
         const events = read(cursor, reply(text));
@@ -63,7 +63,7 @@ describe("a reader that resumes", () => {
         expect(shown(events)).toBe(continues ? text.slice(seen.length) : text);
       }
     });
-    fc.assert(property, runs);
+    await fc.assert(property, runs);
   });
 
   it("tells another text of the same length by its hash", () => {
@@ -82,7 +82,7 @@ describe("a reader that resumes", () => {
   });
 });
 
-it("the pieces add up to the reply, however often the model begins anew and the reader reconnects", () => {
+it("the pieces add up to the reply, however often the model begins anew and the reader reconnects", async () => {
   const attempts = fc.array(fc.tuple(anyText, fc.boolean()), { maxLength: 4 });
   const property = fc.property(attempts, anyText, (drafts, text) => {
     let cursor = new Cursor();
@@ -95,7 +95,7 @@ it("the pieces add up to the reply, however often the model begins anew and the 
     const pieces = events.flatMap((one) => (one.type === "text" ? one.text : []));
     expect(pieces.filter((piece) => piece === "" || !piece.isWellFormed())).toEqual([]);
   });
-  fc.assert(property, runs);
+  await fc.assert(property, runs);
 });
 
 it("a repeated draft gives no event until it goes further, and is retracted as soon as it differs", () => {

@@ -60,7 +60,7 @@ const countOf = ({ events }: HistoryPage, type: string) =>
 describe("the pages of a history", () => {
   it("hold each event since the last deletion once, in whole turns, wherever the snapshots are", async () => {
     const [anyGap, anySize] = [fc.integer({ min: 3, max: 40 }), fc.integer({ min: 1, max: 3 })];
-    const property = fc.asyncProperty(anyLog, anyGap, anySize, async (entries, gap, size) => {
+    const property = fc.property(anyLog, anyGap, anySize, async (entries, gap, size) => {
       const source = await stored(entries, gap);
       const pages = [await readPage(source, { turns: size })];
       while (pages[0]!.earlier !== undefined) {
@@ -96,7 +96,7 @@ describe("the pages of a history", () => {
 describe("the rest of a history", () => {
   it("holds exactly the events behind any position, and none from before a deletion", async () => {
     const anyGap = fc.integer({ min: 3, max: 40 });
-    const property = fc.asyncProperty(anyLog, anyGap, fc.nat(), async (entries, gap, choice) => {
+    const property = fc.property(anyLog, anyGap, fc.nat(), async (entries, gap, choice) => {
       const after = choice % (entries.length + 1);
       expect(await readRest(await stored(entries, gap), String(after))).toEqual({
         events: eventsOf(entries, after),

@@ -10,18 +10,16 @@ const DIRECTIVE = /@(?=[a-z]+-|jsx)|(?<=import)\.(?=meta)|(?<=source(?:Mapping)?
  * comment or a directive. Recognizable secrets are hidden, because the file is meant for git.
  */
 export function literal(value: unknown, indent = 0): string {
-  return (
-    JSON.stringify(
-      value,
-      (_, one: unknown) => (typeof one === "string" ? withoutSecrets(one) : one),
-      2,
-    )
-      .replaceAll(INVISIBLE, escaped)
-      .replaceAll(DIRECTIVE, escaped)
-      // In an object literal, this key would set the prototype.
-      .replaceAll(/^( +)"__proto__":/gm, '$1["__proto__"]:')
-      .replaceAll("\n", `\n${" ".repeat(indent)}`)
-  );
+  return JSON.stringify(
+    value,
+    (_, one: unknown) => (typeof one === "string" ? withoutSecrets(one) : one),
+    2,
+  )
+    .replaceAll(INVISIBLE, escaped)
+    .replaceAll(DIRECTIVE, escaped)
+    // In an object literal, this key would set the prototype.
+    .replaceAll(/^( +)"__proto__":/gm, '$1["__proto__"]:')
+    .replaceAll("\n", `\n${" ".repeat(indent)}`);
 }
 
 function escaped(character: string): string {

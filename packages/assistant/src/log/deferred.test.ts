@@ -28,7 +28,7 @@ it("a stop waits for the release of a held reply, but not for the answer to a he
   expect(isEnding(turnAfter(true, [STOP], heldMessage))).toBe(true);
 });
 
-it("writing off gives each owed call one failed result, and leaves no debt", () => {
+it("writing off gives each owed call one failed result, and leaves no debt", async () => {
   let debts = 0;
   const property = fc.property(anyLog, (whole) => {
     const answers = new Set(whole.flatMap((one) => (one.type === "answer" ? one.id : [])));
@@ -43,7 +43,7 @@ it("writing off gives each owed call one failed result, and leaves no debt", () 
     );
     expect(owedCalls(fold([...entries, ...results]).turn!)).toEqual([]);
   });
-  fc.assert(property);
+  await fc.assert(property);
   expect(debts).toBeGreaterThan(0);
 });
 

@@ -28,7 +28,7 @@ function textsOf(entries: readonly ConversationEntry[]): unknown[] {
 }
 
 describe("the fold of any log", () => {
-  it("is the same from a snapshot at any position", () => {
+  it("is the same from a snapshot at any position", async () => {
     const property = fc.property(anyLog, fc.nat(), (entries, choice) => {
       const position = choice % (entries.length + 1);
       const parts = encodeParts([fold(entries.slice(0, position))], 512);
@@ -36,27 +36,27 @@ describe("the fold of any log", () => {
       for (const one of log.numbered(entries).slice(position)) apply(state, one, one.position - 1);
       expect(state).toEqual(fold(entries));
     });
-    fc.assert(property, runs);
+    await fc.assert(property, runs);
   });
 
-  it("has the results of each call right behind it, and no other result", () => {
+  it("has the results of each call right behind it, and no other result", async () => {
     const property = fc.property(anyLog, (entries) => {
       const { messages } = fold(entries);
       const calls = messages.map((one) => (one.role === "assistant" && one.toolCalls) || []);
       const results = messages.map((one) => (one.role === "tool" ? one.results : []));
       expect(ids([...results, []])).toEqual(ids([[], ...calls]));
     });
-    fc.assert(property, runs);
+    await fc.assert(property, runs);
   });
 
-  it("gives the model no message that checks have not passed, and no reply that they hold back", () => {
+  it("gives the model no message that checks have not passed, and no reply that they hold back", async () => {
     const property = fc.property(anyLog, (entries) => {
       expect(JSON.stringify(fold(entries).messages)).not.toMatch(/unchecked|private/);
     });
-    fc.assert(property, runs);
+    await fc.assert(property, runs);
   });
 
-  it("keeps nothing from before a deletion", () => {
+  it("keeps nothing from before a deletion", async () => {
     const property = fc.property(anyLog, (entries) => {
       expect(fold([...entries, { type: "deleted", id: "d" }])).toEqual({
         ...fold([]),
@@ -64,16 +64,16 @@ describe("the fold of any log", () => {
         receipts: new Map([["d", [entries.length]]]),
       });
     });
-    fc.assert(property, runs);
+    await fc.assert(property, runs);
   });
 
-  it("leaves its entries unchanged, because readers get the same objects", () => {
+  it("leaves its entries unchanged, because readers get the same objects", async () => {
     const property = fc.property(anyLog, (entries) => {
       const copy = structuredClone(entries);
       fold(copy);
       expect(copy).toEqual(entries);
     });
-    fc.assert(property, runs);
+    await fc.assert(property, runs);
   });
 });
 

@@ -141,7 +141,7 @@ describe("a prompt", () => {
     expect(leftOut.map(({ what }) => what)).toEqual(["file", "result", "message"]);
   });
 
-  it("fits any room that holds the new message, keeps each call with its result, and tells each loss", () => {
+  it("fits any room that holds the new message, keeps each call with its result, and tells each loss", async () => {
     const size = fc.constantFrom(3, 300, 3_000);
     const exchange = fc.tuple(size, size, fc.option(size), fc.boolean());
     const property = fc.property(
@@ -167,7 +167,7 @@ describe("a prompt", () => {
         expect(results.map(({ id }) => id)).toEqual(calls.map(({ id }) => id));
       },
     );
-    fc.assert(property, { numRuns: 300 });
+    await fc.assert(property, { numRuns: 300 });
   });
 });
 

@@ -1,7 +1,7 @@
 // TypeDoc and API Extractor need the JavaScript compiler API, which TypeScript 7 lacks. This uses its API to the native compiler.
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { API, type Project } from "typescript/unstable/sync";
+import { API, type Project } from "typescript/sync";
 import { root } from "../build/layout.ts";
 
 /** A running compiler, and the folder of the files that it was given. */
@@ -34,7 +34,7 @@ export function compile(files: Record<string, string>, from: "sources" | "build"
   const api = new API({ cwd: root });
   return {
     folder,
-    project: api.updateSnapshot({ openProjects: [config] }).getProjects()[0]!,
+    project: api.createSnapshot({ openProjects: [config] }).getProjects()[0]!,
     [Symbol.dispose]() {
       api.close();
       rmSync(folder, { recursive: true, force: true });

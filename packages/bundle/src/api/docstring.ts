@@ -1,4 +1,4 @@
-import type { Node } from "typescript/unstable/ast";
+import type { Node } from "typescript/ast";
 
 /** A parsed docstring. */
 export interface Docstring {

@@ -1,6 +1,6 @@
 // Extracts a declaration's source without its implementation. Inferred types come from the compiler.
-import * as ast from "typescript/unstable/ast";
-import { NodeBuilderFlags, SymbolFlags, type Checker, type Type } from "typescript/unstable/sync";
+import * as ast from "typescript/ast";
+import { NodeBuilderFlags, SymbolFlags, type Checker, type Type } from "typescript/sync";
 import { commentOf } from "./docstring.ts";
 
 /** One member of a class or an interface, or one of its overloads. */
@@ -55,7 +55,7 @@ export function signaturesOf(nodes: readonly ast.Node[], checker: Checker): Sign
     if (ast.isConstructorDeclaration(node) || ast.isSetAccessorDeclaration(node))
       return `${start};`;
     const inferred = () =>
-      show(checker.getReturnTypeOfSignature(checker.getSignatureFromDeclaration(node)!));
+      show(checker.getReturnTypeOfSignature(checker.getSignatureFromDeclaration(node)));
     return `${start}: ${node.type?.getText() ?? inferred()};`;
   }
 
@@ -75,7 +75,7 @@ export function signaturesOf(nodes: readonly ast.Node[], checker: Checker): Sign
   /** Expands a type alias that is derived from a value, such as a schema, because `typeof …` tells a reader nothing. */
   function alias(node: ast.TypeAliasDeclaration): string {
     if (node.typeParameters || !/\btypeof /.test(node.type.getText())) return textUpTo(node);
-    const type = checker.getTypeFromTypeNode(node.type)!;
+    const type = checker.getTypeFromTypeNode(node.type);
     const properties = type.isObjectType() ? checker.getPropertiesOfType(type) : [];
     if (properties.length === 0 || checker.isArrayLikeType(type))
       return `type ${node.name.text} = ${show(type, NodeBuilderFlags.InTypeAlias)};`;

@@ -1,6 +1,6 @@
 import { join } from "node:path";
-import * as ast from "typescript/unstable/ast";
-import { SymbolFlags, type Symbol as Named } from "typescript/unstable/sync";
+import * as ast from "typescript/ast";
+import { SymbolFlags, type Symbol as Named } from "typescript/sync";
 import { ENTRIES, root } from "../build/layout.ts";
 import { compile } from "./compiler.ts";
 import { isInternal, parseDocstring, type Docstring } from "./docstring.ts";

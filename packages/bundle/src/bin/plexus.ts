@@ -1,4 +1,2 @@
 #!/usr/bin/env node
-import { start } from "./start.ts";
-
-await start();
+await import("@plexus/cli/main");

@@ -7,7 +7,6 @@ import { LIBRARIES, PROGRAMS, isExternal, root } from "./layout.ts";
 import { RUNTIME_CHUNKS } from "./runtime-chunks.ts";
 
 const entries: Record<string, string> = { ...LIBRARIES, ...PROGRAMS };
-const STACK = join(import.meta.dirname, "..", "disposable-stack.js");
 const REQUIRE = "bundled-require.js";
 /** The entry point for browsers. It omits the `require` shim, because browser bundlers reject the Node.js module that the shim names. */
 const FOR_BROWSERS = "assistant-browser";
@@ -66,14 +65,10 @@ export async function bundleCode(dir: string): Promise<string[]> {
   const pages = await site();
   const { output } = await build({
     cwd: root,
-    input: {
-      ...Object.fromEntries(files),
-      "orphan-guard": join(root, "scripts", "die-with-parent.mjs"),
-    },
+    input: Object.fromEntries(files),
     platform: "node",
     tsconfig: false,
     external: (specifier, importer = "") => isExternal(specifier) && !IN_BROWSERS.test(importer),
-    transform: { inject: { AsyncDisposableStack: [STACK, "Stack"] } },
     plugins: [prebuilt(pages.files), relocate, requiredBuiltins],
     // A dependency is loaded only by the chunks that use it.
     treeshake: { moduleSideEffects: [{ external: true, sideEffects: false }] },

@@ -1,6 +1,6 @@
 import type { ChunkingContext, CodeSplittingGroup } from "rolldown";
 
-const CORE = /packages\/(?:core\/dist\/index|bundle\/dist\/disposable-stack)\.js$/;
+const CORE = /packages\/core\/dist\/index\.js$/;
 const MESH = /packages\/mesh\/dist\//;
 const MESH_INDEX = /packages\/mesh\/dist\/index\.js$/;
 

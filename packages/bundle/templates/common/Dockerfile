@@ -1,6 +1,6 @@
 # One image for all agents; compose.yaml names the script that each container runs.
-ARG BUILDER=node:24
-ARG BASE=node:24-slim
+ARG BUILDER=node:26
+ARG BASE=node:26-slim
 
 FROM ${BUILDER} AS build
 WORKDIR /app

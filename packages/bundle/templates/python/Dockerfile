@@ -1,6 +1,6 @@
 # One image with Node.js and Python. `plexus run` runs the host and its service in one container.
-ARG BUILDER=node:24
-ARG BASE=node:24-slim
+ARG BUILDER=node:26
+ARG BASE=node:26-slim
 
 FROM ${BUILDER} AS build
 WORKDIR /app

@@ -29,7 +29,7 @@ x-login: &login
 x-image: &image
   build:
     context: .
-    args: { BUILDER: "${NODE_BUILDER:-node:24}", BASE: "${NODE_IMAGE:-node:24-slim}" }
+    args: { BUILDER: "${NODE_BUILDER:-node:26}", BASE: "${NODE_IMAGE:-node:26-slim}" }
   read_only: true
   tmpfs: [/tmp]
   cap_drop: [ALL]

@@ -4,7 +4,7 @@ import { Outage } from "./stand-in.ts";
 
 const position = process.argv[2];
 if (position !== "on" && position !== "off") {
-  console.error("Usage: npx node outage.ts on|off");
+  console.error("Usage: node outage.ts on|off");
   process.exit(2);
 }
 

@@ -6,7 +6,7 @@ const TEXTS = ["Please refund order", "I need to change order", "Can I book a se
 
 const count = Number(process.argv[2]);
 if (!Number.isInteger(count) || count < 1) {
-  console.error("Usage: npx node publish.ts <number of tickets>");
+  console.error("Usage: node publish.ts <number of tickets>");
   process.exit(2);
 }
 

@@ -19,8 +19,8 @@ export function compiled(
 ): Compiled {
   if (file.endsWith(".js")) return { isModule: !isCommonJs(text) };
   const mayHaveJsx = file.endsWith("x");
-  const stripped = withoutTypes(text, "strip"); // keeps the lines and columns for stack traces
-  const code = stripped ?? withoutTypes(text, "transform");
+  const stripped = withoutTypes(text); // keeps the lines and columns for stack traces
+  const code = stripped ?? transformed(text);
   if (code === undefined)
     return { isModule: true, ...(mayHaveJsx && { source: withoutJsx(file, text) }) };
   if (!mayHaveJsx && isCommonJs(code)) return { isModule: false };
@@ -49,16 +49,26 @@ function isCommonJs(code: string): boolean {
 }
 
 /** Returns undefined if the text does not parse. */
-function withoutTypes(text: string, mode: "strip" | "transform"): string | undefined {
+function withoutTypes(text: string): string | undefined {
   // Node warns that this function is experimental, which a user can do nothing about.
   const emitWarning = Object.getOwnPropertyDescriptor(process, "emitWarning")!;
   process.emitWarning = () => undefined;
   try {
-    return module.stripTypeScriptTypes(text, { mode });
+    return module.stripTypeScriptTypes(text);
   } catch {
     return undefined;
   } finally {
     Object.defineProperty(process, "emitWarning", emitWarning);
+  }
+}
+
+/** Compiles with the library that Node strips types with, which takes long to load. Returns undefined if the text does not parse. */
+function transformed(text: string): string | undefined {
+  const amaro = module.createRequire(import.meta.url)("amaro") as typeof import("amaro");
+  try {
+    return amaro.transformSync(text, { mode: "transform" }).code;
+  } catch {
+    return undefined;
   }
 }
 
@@ -94,7 +104,7 @@ function usesVariable(code: string, name: string): boolean {
 }
 
 function parses(code: string): boolean {
-  return withoutTypes(code, "strip") !== undefined;
+  return withoutTypes(code) !== undefined;
 }
 
 function withoutJsx(file: string, text: string): string {

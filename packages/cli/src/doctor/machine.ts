@@ -10,20 +10,9 @@ const FEW_PROCESSES = 1_024;
 
 /** Checks Node.js, the build, and the limits of this machine. */
 export async function machineChecks(): Promise<Check[]> {
-  return [nodeCheck(), buildCheck(), ...(await limitChecks())];
-}
-
-function nodeCheck(): Check {
-  const version = process.versions.node;
-  const [major = 0] = version.split(".").map(Number); // main.ts has already refused versions that are too old
-  return major % 2 === 0
-    ? { check: "Node.js", status: "ok", detail: `${version} (22.22 or newer is needed)` }
-    : {
-        check: "Node.js",
-        status: "warn",
-        detail: `${version} is no long-term release`,
-        remedy: "Run agents on Node.js 24.",
-      };
+  // main.ts has already refused a Node.js that is too old.
+  const node: Check = { check: "Node.js", status: "ok", detail: process.versions.node };
+  return [node, buildCheck(), ...(await limitChecks())];
 }
 
 /** Warns if the build is older than its sources, and so runs stale code. */

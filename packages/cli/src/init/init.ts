@@ -1,6 +1,6 @@
 import { spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
-import { delimiter, join, resolve } from "node:path";
+import { join, resolve } from "node:path";
 import { assertPosix } from "@plexus/local";
 import { Command, Option } from "commander";
 import { NotInstalled } from "../terminal/exit-codes.ts";
@@ -42,7 +42,7 @@ function init(given: string, { template, install, json }: InitOptions): void {
   const [folder, own] = [resolve(given), ownPackage()];
   const texts = templateFiles(own, template);
   assertNoOverwrite(folder, texts);
-  const manager = managerFor(folder, !hasCurrentNode());
+  const manager = managerFor(folder);
   const files = new Map([
     ...[...texts].map(([path, text]) => [path, adaptToManager(manager, text)] as const),
     ...Object.entries(manager.files ?? {}),
@@ -54,7 +54,7 @@ function init(given: string, { template, install, json }: InitOptions): void {
     zod: readManifest(own).peerDependencies!["zod"]!,
     others: hasPage(files) ? PAGE_PACKAGES : {},
   };
-  const manifest = projectManifest(folder, found, needs, manager);
+  const manifest = projectManifest(folder, found, needs, manager.tsc);
   const written = writeProject(folder, files);
   writeFileSync(join(folder, "package.json"), `${JSON.stringify(manifest, null, 2)}\n`);
   if (install) installIn(folder, manager);
@@ -93,15 +93,4 @@ function installIn(folder: string, { name, install }: Manager): void {
   throw new NotInstalled(
     `The project is written, but \`${name} install\` has failed. Run it again in ${folder}.`,
   );
-}
-
-/** True if the machine's own Node.js runs the programs of the manual, which use `await using`. */
-function hasCurrentNode(): boolean {
-  const folders = (process.env["PATH"] ?? "").split(delimiter);
-  const PATH = folders.filter((folder) => !folder.includes("node_modules")).join(delimiter);
-  const { stdout } = spawnSync("node", ["--version"], {
-    env: { ...process.env, PATH },
-    encoding: "utf8",
-  });
-  return Number(/\d+/.exec(stdout)?.[0]) >= 24;
 }

@@ -16,7 +16,7 @@ afterEach(() => {
 
 function calledBy(agent: string | undefined) {
   vi.stubEnv("npm_config_user_agent", agent);
-  return managerFor(folder, true);
+  return managerFor(folder);
 }
 
 test.each([

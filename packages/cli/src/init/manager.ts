@@ -3,7 +3,6 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { NotInstalled } from "../terminal/exit-codes.ts";
 import { EXEC, callingManager, type ManagerName } from "../terminal/package-manager.ts";
-import type { Manifest } from "./manifest.ts";
 
 /** The commands and settings with which a new project uses its package manager. */
 export interface Manager {
@@ -16,8 +15,6 @@ export interface Manager {
   readonly tsc: string;
   /** The manager's configuration files, by path. */
   readonly files?: Readonly<Record<string, string>>;
-  /** Set if the project gets the package `node`. Returns the package.json fields that allow that package's install script to run. */
-  readonly allowNode?: (found: Manifest) => Manifest;
 }
 
 const LOCK_FILES = [
@@ -32,20 +29,19 @@ const NPX_TSC = "npx --yes --package typescript tsc";
 
 /**
  * Picks the package manager that has called this command. With npm or `npx`, another manager's lock file in the folder takes precedence.
- * @param bringsNode whether the project should get its own Node.js; ignored for Yarn, which runs scripts on the machine's anyway
  * @throws NotInstalled if the manager of the lock file does not run
  */
-export function managerFor(folder: string, bringsNode: boolean): Manager {
+export function managerFor(folder: string): Manager {
   const caller = callingManager();
-  if (caller && caller.name !== "npm") return describe(caller.name, caller.version, bringsNode);
+  if (caller && caller.name !== "npm") return describe(caller.name, caller.version);
   const [name, file] = LOCK_FILES.find(([, one]) => existsSync(join(folder, one))) ?? ["npm"];
-  if (name === "npm") return describe(name, "", bringsNode);
+  if (name === "npm") return describe(name, "");
   const { status, stdout } = spawnSync(name, ["--version"], { cwd: folder, encoding: "utf8" });
-  if (status === 0) return describe(name, stdout.trim(), bringsNode);
+  if (status === 0) return describe(name, stdout.trim());
   throw new NotInstalled(`Nothing was written: ${folder} has ${file}, and ${name} does not run.`);
 }
 
-function describe(name: ManagerName, version: string, bringsNode: boolean): Manager {
+function describe(name: ManagerName, version: string): Manager {
   const fetched = ["npx", "--yes", `${name}@${version}`, "install", "--frozen-lockfile"];
   switch (name) {
     case "npm":
@@ -54,9 +50,6 @@ function describe(name: ManagerName, version: string, bringsNode: boolean): Mana
         install: ["install", "--prefix", ".", "--no-audit", "--no-fund", "--loglevel=error"],
         installInImage: ["npm", "ci", "--omit=dev"],
         tsc: NPX_TSC,
-        ...(bringsNode && {
-          allowNode: ({ allowScripts }) => ({ allowScripts: { node: true, ...allowScripts } }),
-        }),
       };
     case "pnpm":
       return {
@@ -64,13 +57,6 @@ function describe(name: ManagerName, version: string, bringsNode: boolean): Mana
         install: ["install", "--no-frozen-lockfile"],
         installInImage: [...fetched, "--prod"],
         tsc: "pnpm --package=typescript dlx tsc",
-        ...(bringsNode && {
-          allowNode: () => ({}),
-          // Older versions of pnpm know only `onlyBuiltDependencies`.
-          files: {
-            "pnpm-workspace.yaml": "allowBuilds:\n  node: true\nonlyBuiltDependencies:\n  - node\n",
-          },
-        }),
       };
     case "bun":
       return {
@@ -78,11 +64,6 @@ function describe(name: ManagerName, version: string, bringsNode: boolean): Mana
         install: ["install"],
         installInImage: [...fetched, "--production"],
         tsc: "bunx --package typescript tsc",
-        ...(bringsNode && {
-          allowNode: ({ trustedDependencies = [] }) => ({
-            trustedDependencies: [...new Set([...trustedDependencies, "node"])],
-          }),
-        }),
       };
     default: // yarn
       if (version.startsWith("1.")) {
@@ -113,13 +94,12 @@ function describe(name: ManagerName, version: string, bringsNode: boolean): Mana
 }
 
 /** Rewrites the npm commands in a template's text for another package manager. */
-export function adaptToManager({ name, installInImage, allowNode }: Manager, text: string): string {
+export function adaptToManager({ name, installInImage }: Manager, text: string): string {
   if (name === "npm") return text;
   return text
     .replace(/^RUN \["npm".*/m, `RUN ${JSON.stringify(installInImage).replaceAll('","', '", "')}`)
     .replaceAll("npm run dev -- ", "npm run dev ")
     .replace(/\bnpm test( {4}(?= +#))?/g, "npm run test") // `bun test` is Bun's own runner
     .replace(/\bnpm (run|install)\b/g, `${name} $1`)
-    .replaceAll("npx plexus", `${EXEC[name]} plexus`)
-    .replaceAll("npx node", allowNode ? "node_modules/.bin/node" : "node");
+    .replaceAll("npx plexus", `${EXEC[name]} plexus`);
 }

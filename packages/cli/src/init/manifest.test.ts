@@ -17,7 +17,7 @@ test("a package that the project has already keeps its version and its list", ()
     devDependencies: { react: "19.2.0" },
   };
   const needs = { plexus: "*", zod: "*", others: PAGE_PACKAGES };
-  const { dependencies, devDependencies } = projectManifest("shop", found, needs, { tsc: "tsc" });
+  const { dependencies, devDependencies } = projectManifest("shop", found, needs, "tsc");
   expect(dependencies).toMatchObject({
     "@types/react": "19.0.0",
     ai: PAGE_PACKAGES.dependencies.ai,

@@ -13,8 +13,6 @@ const Manifest = z.looseObject({
   dependencies: texts,
   devDependencies: texts,
   peerDependencies: texts,
-  allowScripts: z.record(z.string(), z.unknown()).optional(),
-  trustedDependencies: z.array(z.string()).optional(),
 });
 
 /** A package.json. */
@@ -54,7 +52,7 @@ export function projectManifest(
   folder: string,
   found: Manifest,
   { plexus, zod, others }: { plexus: string; zod: string; others: Manifest },
-  manager: { tsc: string; allowNode?: (found: Manifest) => Manifest },
+  tsc: string,
 ): Manifest {
   const { plexus: _moved, ...development } = found.devDependencies ?? {};
   const listed = { ...development, ...found.dependencies };
@@ -66,16 +64,15 @@ export function projectManifest(
   return {
     name: words.join("-").replace(/^plexus$/, "my-plexus"),
     private: true,
+    engines: { node: ">=26" },
     ...found,
     type: "module",
-    scripts: { ...SCRIPTS, check: manager.tsc, ...ownScripts(found) },
+    scripts: { ...SCRIPTS, check: tsc, ...ownScripts(found) },
     dependencies: { zod, ...missing(others.dependencies), ...found.dependencies, plexus },
     devDependencies: {
-      ...(!found.dependencies?.["@types/node"] && { "@types/node": "^24" }),
-      ...(manager.allowNode && { node: "^24" }),
+      ...(!found.dependencies?.["@types/node"] && { "@types/node": "^26" }),
       ...missing(others.devDependencies),
       ...development,
     },
-    ...manager.allowNode?.(found),
   };
 }

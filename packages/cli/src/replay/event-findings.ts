@@ -1,4 +1,4 @@
-import { getOrInsert, toJson } from "@plexus/core";
+import { toJson } from "@plexus/core";
 import type { HandledEvent, PastTask } from "@plexus/mesh";
 import { isChange } from "./comparing/difference.ts";
 import { EVENT_KINDS, type EventAspect, type EventKind } from "./comparing/event-difference.ts";
@@ -118,7 +118,7 @@ export class EventFindings implements Disposable {
 
   #changeOf({ kind, of }: EventAspect): Change {
     if (this.#changes.size >= MAX_CHANGES && !this.#changes.has(`${kind} ${of}`)) of = "others";
-    return getOrInsert(this.#changes, `${kind} ${of}`, () => ({
+    return this.#changes.getOrInsertComputed(`${kind} ${of}`, () => ({
       kind,
       of,
       count: 0,

@@ -1,4 +1,4 @@
-import { getOrInsert, toJson, truncate } from "@plexus/core";
+import { toJson, truncate } from "@plexus/core";
 import { askJudge, type JudgeVerdict, type Models } from "@plexus/llm";
 import {
   recordedExecution,
@@ -95,7 +95,7 @@ export class EventTrials {
       else if (!judge) weighed.push({ kind: this.#options.noise ? "value" : kind, of });
       else {
         // A handler often sends the text that an effect has returned.
-        const { pass, reason } = await getOrInsert(verdicts, JSON.stringify(texts), () =>
+        const { pass, reason } = await verdicts.getOrInsertComputed(JSON.stringify(texts), () =>
           running.run({ sample, effect: "#judge" }, () => this.#ask(judge, task, texts)),
         );
         if (!pass) weighed.push({ kind: "answer", of, reason });

@@ -322,7 +322,7 @@ async function saveDataset(steps: Steps, path: string, { json }: ReplayOptions) 
   async function* lines() {
     for await (const step of steps) {
       if (step.is !== "ready") unasked.addUnasked(step);
-      else yield ((rows++, jsonOf(datasetRow(step))));
+      else yield (rows++, jsonOf(datasetRow(step)));
     }
   }
   await saveLines(lines(), path, "--braintrust");

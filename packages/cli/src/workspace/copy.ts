@@ -1,6 +1,6 @@
 import { mkdir, readdir } from "node:fs/promises";
 import { resolve } from "node:path";
-import { checkoutTree, exportToGit, importTree, type StrategyOption } from "@plexus/mesh";
+import { checkoutTree, exportToGit, importTree } from "@plexus/mesh";
 import { MeshError, STRATEGIES, toMs, type Duration, type StrategyName } from "@plexus/core";
 import { Option, type Command } from "commander";
 import { UsageError } from "../terminal/exit-codes.ts";
@@ -112,7 +112,7 @@ export function importCommand(): Command {
           },
           prune: prune === true,
           ...(message === undefined ? {} : { message }),
-          ...(strategy === undefined ? {} : { resolve: strategy as StrategyOption }),
+          ...(strategy === undefined ? {} : { resolve: strategy }),
         }).catch((error: unknown) => {
           throw signal.aborted || !ended.aborted ? error : ended.reason;
         });

@@ -10,6 +10,13 @@ test("a full map evicts the key that was set longest ago", () => {
   ]);
 });
 
+test("a map keeps its limit when a lookup inserts", () => {
+  const map = new BoundedMap<string, number>(2);
+  for (const key of ["a", "b", "c"]) map.getOrInsertComputed(key, () => 1);
+  expect([map.getOrInsert("c", 2), map.getOrInsert("d", 2)]).toEqual([1, 2]);
+  expect([...map.keys()]).toEqual(["c", "d"]);
+});
+
 test("a full set evicts the member that was added longest ago", () => {
   const set = new BoundedSet<string>(2);
   set.add("a").add("b").add("a").add("c");

@@ -12,6 +12,17 @@ export class BoundedMap<K, V> extends Map<K, V> {
     if (super.set(key, value).size > this.#limit) dropOldest(this);
     return this;
   }
+
+  // The inherited methods insert without calling `set`, and so would pass the limit.
+  override getOrInsertComputed(key: K, create: (key: K) => V): V {
+    const value = super.getOrInsertComputed(key, create);
+    if (this.size > this.#limit) dropOldest(this);
+    return value;
+  }
+
+  override getOrInsert(key: K, value: V): V {
+    return this.getOrInsertComputed(key, () => value);
+  }
 }
 
 /** A Set like {@link BoundedMap}. */

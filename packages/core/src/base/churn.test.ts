@@ -3,9 +3,9 @@ import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { ChurnMap, ChurnSet } from "./churn.ts";
 
-test("it holds what a Map holds, in the same order", () => {
+test("it holds what a Map holds, in the same order", async () => {
   const steps = fc.array(fc.tuple(fc.boolean(), fc.nat(5)), { minLength: 300, maxLength: 600 });
-  fc.assert(
+  await fc.assert(
     fc.property(steps, (all) => {
       const [churn, map] = [new ChurnMap<number, number>(), new Map<number, number>()];
       const told = [churn, map].map((one) =>

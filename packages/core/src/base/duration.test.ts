@@ -67,13 +67,13 @@ test("everything else is INVALID_CONTRACT, by a message that shows it", () => {
   }
 });
 
-test("the result is never negative, NaN or infinite", () => {
+test("the result is never negative, NaN or infinite", async () => {
   const anything = fc.oneof(
     fc.string(),
     fc.double(),
     fc.stringMatching(/^\d{1,320}(\.\d{1,3})?(ms|s|m|h|d)$/),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(anything, (duration) => {
       const ms = msOrCode(duration);
       expect(ms === "INVALID_CONTRACT" || (ms >= 0 && ms < Infinity)).toBe(true);

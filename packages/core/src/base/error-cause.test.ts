@@ -117,8 +117,8 @@ describe("causes of every kind are harmless", () => {
     expect(causeLines(overTheWire(error)).join("").length).toBeLessThan(6_000);
   });
 
-  test("whatever a peer sends as a cause", () => {
-    fc.assert(
+  test("whatever a peer sends as a cause", async () => {
+    await fc.assert(
       fc.property(fc.anything({ withBigInt: true, withMap: true }), (cause) => {
         const error = fromWireError({ code: "TIMEOUT", message: "m", retryable: false, cause });
         expect(error.cause === undefined || error.cause instanceof Error).toBe(true);

@@ -176,12 +176,12 @@ describe("fromWireError", () => {
     },
   );
 
-  test("whatever arrives, it is an error with a text of bounded length", () => {
+  test("whatever arrives, it is an error with a text of bounded length", async () => {
     const part = fc.oneof(
       fc.anything({ withBigInt: true, withMap: true, withNullPrototype: true }),
       fc.constantFrom(...CODES),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.oneof(
           fc.record(

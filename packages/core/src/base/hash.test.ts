@@ -70,8 +70,8 @@ describe("hash32", () => {
     expect(hash32(utf16(...bytes), seed)).toBe(expected);
   });
 
-  test("is MurmurHash3 of a text's UTF-16LE bytes, for any text and seed", () => {
-    fc.assert(
+  test("is MurmurHash3 of a text's UTF-16LE bytes, for any text and seed", async () => {
+    await fc.assert(
       fc.property(utf16Text, fc.nat(0xffff_ffff), (text, seed) => {
         expect(hash32(text, seed)).toBe(murmur3(Buffer.from(text, "utf16le"), seed));
       }),

@@ -17,20 +17,6 @@ export function defined<T extends object>(fields: T): Defined<T> {
   ) as Defined<T>;
 }
 
-/**
- * Returns the map's value for `key`, after storing the result of `create` if there is none. This is `Map.prototype.getOrInsertComputed`,
- * which Node 24 lacks.
- */
-export function getOrInsert<K, V>(
-  map: { get(key: K): V | undefined; set(key: K, value: V): unknown },
-  key: K,
-  create: () => NoInfer<V>,
-): V {
-  let value = map.get(key);
-  if (value === undefined) map.set(key, (value = create()));
-  return value;
-}
-
 /** True for a promise or anything else with a `then` method. */
 export function isThenable(value: unknown): value is PromiseLike<unknown> {
   return typeof (value as { then?: unknown } | null | undefined)?.then === "function";

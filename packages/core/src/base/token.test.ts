@@ -38,8 +38,8 @@ const anyKey = fc.oneof(
 );
 
 describe("escapeKey", () => {
-  test("makes one token that NATS takes as subject token and as KV key, of any key", () => {
-    fc.assert(
+  test("makes one token that NATS takes as subject token and as KV key, of any key", async () => {
+    await fc.assert(
       fc.property(anyKey, (key) => {
         const escaped = escapeKey(key);
         expect(escaped).toMatch(/^[A-Za-z0-9_=-]+$/);
@@ -49,8 +49,8 @@ describe("escapeKey", () => {
     );
   });
 
-  test("makes different tokens of different keys", () => {
-    fc.assert(
+  test("makes different tokens of different keys", async () => {
+    await fc.assert(
       fc.property(anyKey, anyKey, (a, b) => {
         expect(escapeKey(a) === escapeKey(b)).toBe(a === b);
       }),
@@ -58,8 +58,8 @@ describe("escapeKey", () => {
     );
   });
 
-  test("makes different tokens of keys that look like tokens it makes", () => {
-    fc.assert(
+  test("makes different tokens of keys that look like tokens it makes", async () => {
+    await fc.assert(
       fc.property(anyKey, (key) => {
         const once = escapeKey(key);
         expect(escapeKey(once) === once).toBe(once === key);
@@ -68,8 +68,8 @@ describe("escapeKey", () => {
     );
   });
 
-  test("is undone by unescapeKey, except for keys too long or no valid Unicode", () => {
-    fc.assert(
+  test("is undone by unescapeKey, except for keys too long or no valid Unicode", async () => {
+    await fc.assert(
       fc.property(anyKey, (key) => {
         const escaped = escapeKey(key);
         expect(unescapeKey(escaped)).toBe(escaped.startsWith("=h") ? undefined : key);
@@ -131,8 +131,8 @@ describe("unescapeKey", () => {
     expect(unescapeKey(text)).toBeUndefined();
   });
 
-  test("never throws and never gives two tokens the same key", () => {
-    fc.assert(
+  test("never throws and never gives two tokens the same key", async () => {
+    await fc.assert(
       fc.property(
         fc.string({ unit: fc.constantFrom("=", "0", "h", "4", "1", "C", "3", "A", "9", "a", ".") }),
         (text) => {

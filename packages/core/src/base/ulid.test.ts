@@ -40,7 +40,7 @@ describe("createUlid", () => {
     expect(createUlid(() => 2 ** 48 - 1, Math.random)().slice(0, 10)).toBe("7ZZZZZZZZZ");
   });
 
-  test("each is greater than the one before, whatever the clock does", () => {
+  test("each is greater than the one before, whatever the clock does", async () => {
     const clock = fc.array(
       fc.oneof(
         fc.integer({ min: -3, max: 3 }),
@@ -49,10 +49,12 @@ describe("createUlid", () => {
       ),
       { minLength: 50 },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(
         clock,
-        fc.infiniteStream(fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true })),
+        fc.iterator(fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true }), {
+          minLength: Infinity,
+        }),
         (steps, draws) => {
           let now = 1.7e12;
           const random = (): number => draws.next().value as number;
@@ -133,8 +135,8 @@ describe("ulidToHex", () => {
     expect(ids.map(ulidToHex).toSorted()).toStrictEqual(ids.map(ulidToHex));
   });
 
-  test("always has the shape of a trace id, whatever text it is given", () => {
-    fc.assert(
+  test("always has the shape of a trace id, whatever text it is given", async () => {
+    await fc.assert(
       fc.property(utf16Text, (text) => {
         expect(ulidToHex(text)).toMatch(/^[0-9a-f]{32}$/);
         const [trace, span] = [ulidToHex(text), ulidToHex(text).slice(16)];

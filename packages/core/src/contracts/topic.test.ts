@@ -176,13 +176,13 @@ describe("topicSubject", () => {
     expect(topicPattern(named)).toBe("x.*");
   });
 
-  test("no value can add a token or a wildcard, and different values never share a subject", () => {
+  test("no value can add a token or a wildcard, and different values never share a subject", async () => {
     const two = topic("t.{a}.{b}", { schema: z.object({ a: z.string(), b: z.string() }) });
     const text = fc.oneof(
       utf16Text,
       fc.string({ unit: fc.constantFrom("*", ">", ".", " ", "=", "a", "\n") }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(text, text, text, text, (a, b, c, d) => {
         const subject = topicSubject(two, { a, b });
         expect(subject).toMatch(/^t\.[A-Za-z0-9_=-]+\.[A-Za-z0-9_=-]+$/);

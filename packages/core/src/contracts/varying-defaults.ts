@@ -1,6 +1,6 @@
 import { inspect, isDeepStrictEqual } from "node:util";
 import { z } from "zod";
-import { getOrInsert, isObject } from "../base/objects.ts";
+import { isObject } from "../base/objects.ts";
 import { asRecorded } from "../wire/recorded.ts";
 import { mapParts, type FieldPath } from "./schema-fields.ts";
 
@@ -38,7 +38,7 @@ const examined = new WeakMap<Schema, Examined>();
 
 /** Examines a schema at the first call. A default that changes only later counts from then on. */
 export function variationOf(schema: Schema): Variation {
-  const found = getOrInsert(examined, schema, () => examine(schema));
+  const found = examined.getOrInsertComputed(schema, () => examine(schema));
   if (found.constants.size === 0 || performance.now() < found.checkedMs + RECHECK_MS) return found;
   found.checkedMs = performance.now();
   for (const [def, first] of found.constants) {

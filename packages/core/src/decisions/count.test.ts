@@ -54,7 +54,7 @@ test("a tie goes to the first choice, the first voter, or by lot", () => {
 
 test.each(VOTING_RULES)(
   "a result that %s calls certain stays, whatever the missing voters do",
-  (rule) => {
+  async (rule) => {
     const lists = "a b c ab ac ba bc ca cb abc acb bac bca cab cba"
       .split(" ")
       .map((word) => word.split(""));
@@ -71,7 +71,7 @@ test.each(VOTING_RULES)(
       choices: fc.constantFrom(choices, takesLists(rule) ? choices : undefined),
     });
     let early = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(cases, ({ votes, missing, ...terms }) => {
         const { certain, value } = countVotes({ rule, ...terms }, votes, missing);
         if (!certain) return true;

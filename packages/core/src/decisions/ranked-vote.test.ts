@@ -33,9 +33,9 @@ test.each(methods)("with %s a tie, and no ballots at all, go to the first candid
 
 test.each(methods)(
   "with %s the order of the ballots does not matter, nor do strangers",
-  (method) => {
+  async (method) => {
     const ballot = fc.shuffledSubarray([...candidates, "stranger"]);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(ballot, { maxLength: 9 }), fc.nat(), (ballots, by) => {
         const turned = ballots.map((_, n) => ballots[(n + by) % ballots.length]!);
         const known = ballots.map((one) => one.filter((name) => name !== "stranger"));
@@ -48,8 +48,8 @@ test.each(methods)(
   },
 );
 
-test.each(methods)("with %s whom all ballots put first wins", (method) => {
-  fc.assert(
+test.each(methods)("with %s whom all ballots put first wins", async (method) => {
+  await fc.assert(
     fc.property(fc.constantFrom(...candidates), fc.integer({ min: 1, max: 9 }), (first, count) => {
       const rest = candidates.filter((one) => one !== first);
       const ballots = Array.from({ length: count }, () => [first, ...rest]);

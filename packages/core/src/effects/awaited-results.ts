@@ -1,4 +1,3 @@
-import { getOrInsert } from "../base/objects.ts";
 import { mapConcurrently } from "../resilience/concurrently.ts";
 import type { EffectRecord } from "./record.ts";
 import { failureFacts } from "../outages/failure-facts.ts";
@@ -121,7 +120,7 @@ export class AwaitedResults {
       const result = typeof given === "function" ? await given() : given;
       if (result === undefined || (result.isFailure && !this.#keepsFailures)) return;
       const name = writeName({ kind: "result", version: result.version, ids: result.ids });
-      await getOrInsert(this.#writes, name, async () => {
+      await this.#writes.getOrInsertComputed(name, async () => {
         if ((await this.#index()).get(result.ids[0])?.name === name) return;
         await this.#records.keepFirst(name, await result.copy());
         this.#hasNewCopies = true;

@@ -2,7 +2,6 @@
 // `charge#2`. Work that has such records continues by that count where the count is exact, and is
 // parked otherwise.
 import { MeshError, quote } from "../base/errors.ts";
-import { getOrInsert } from "../base/objects.ts";
 import { isNumberedName, ranInARow } from "./counted-adapters.ts";
 import { keyOf, placeOf, storedEffects } from "./record.ts";
 import type { EffectRecord, RecordOrigin, StoredEffect } from "./record.ts";
@@ -68,7 +67,7 @@ export class CountedRecords {
 
   #add(effect: StoredEffect, origin: RecordOrigin): void {
     const { repeat, ...key } = keyOf(effect);
-    const series = getOrInsert(this.#series, placeOf(key), () => ({
+    const series = this.#series.getOrInsertComputed(placeOf(key), () => ({
       name: key.name,
       repeats: new Map<number, StoredEffect>(),
       isRepeated: false,

@@ -1,5 +1,4 @@
 import { currentWork } from "../base/ambient/work.ts";
-import { getOrInsert } from "../base/objects.ts";
 
 /**
  * A map of which each handler has its own, and so has each run of an effect's function. Keys and
@@ -10,7 +9,7 @@ export class EffectLocal<Value> {
 
   /** Returns the map of the innermost running effect, or else that of the handler. */
   of(context: object): Map<string, Value> {
-    const byEffect = getOrInsert(this.#byContext, context, () => new WeakMap());
-    return getOrInsert(byEffect, currentWork().effect ?? context, () => new Map());
+    const byEffect = this.#byContext.getOrInsertComputed(context, () => new WeakMap());
+    return byEffect.getOrInsertComputed(currentWork().effect ?? context, () => new Map());
   }
 }

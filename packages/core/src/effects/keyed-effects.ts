@@ -1,4 +1,3 @@
-import { getOrInsert } from "../base/objects.ts";
 import type { EffectCall } from "./effect-key.ts";
 import type { KeyedRecords, Slot } from "./keyed-records.ts";
 import { writeName } from "./record-name.ts";
@@ -61,9 +60,9 @@ export class KeyedEffects {
     }
     const { within } = found.call;
     if (within === undefined) return this.#execute(found);
-    const siblings = getOrInsert(this.#nested, within, () => new Map());
+    const siblings = this.#nested.getOrInsertComputed(within, () => new Map());
     try {
-      return this.#values.copy(await getOrInsert(siblings, id, () => this.#execute(found)));
+      return this.#values.copy(await siblings.getOrInsertComputed(id, () => this.#execute(found)));
     } catch (error) {
       siblings.delete(id);
       throw error;

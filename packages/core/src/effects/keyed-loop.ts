@@ -1,6 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
 import { quote } from "../base/errors.ts";
-import { getOrInsert } from "../base/objects.ts";
 import { asInTask } from "./direct-effects.ts";
 import { readKey, type EffectKey, type EffectOptions } from "./effect-key.ts";
 import { EffectLocal } from "./effect-local.ts";
@@ -59,7 +58,9 @@ export class KeyedLoop {
 
   async effect<T>(step: string, run: (key: string) => T | Promise<T>): Promise<T> {
     try {
-      return asInTask(await getOrInsert(this.#steps, step, () => this.#start(step, run))) as T;
+      return asInTask(
+        await this.#steps.getOrInsertComputed(step, () => this.#start(step, run)),
+      ) as T;
     } catch (error) {
       this.#steps.delete(step);
       throw error;
@@ -72,7 +73,9 @@ export class KeyedLoop {
    */
   question<T>(step: string, ask: (options: { key: EffectKey } | { name: string }) => T): T {
     const key = this.#keyOf(step);
-    return getOrInsert(this.#steps, `#${step}`, () => ask(key ? { key } : { name: step })) as T;
+    return this.#steps.getOrInsertComputed(`#${step}`, () =>
+      ask(key ? { key } : { name: step }),
+    ) as T;
   }
 
   /** Call it when the loop has thrown. */

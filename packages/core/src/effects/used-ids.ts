@@ -1,5 +1,4 @@
 import { BoundedMap } from "../base/bounded.ts";
-import { getOrInsert } from "../base/objects.ts";
 import { decodeCopy, encodePayload } from "../wire/codec.ts";
 import { fingerprint } from "../wire/fingerprint.ts";
 import { warnOnce } from "./warn-once.ts";
@@ -38,9 +37,9 @@ export function watchId<T>(
   // Most executions send once, and a copy costs a fraction of a fingerprint. Later values are
   // hashed at once, which bounds the memory.
   const sent = executions.has(execution) ? fingerprint(value) : copyOf(value);
-  const used = getOrInsert(executions, execution, () => new BoundedMap(REMEMBERED));
+  const used = executions.getOrInsertComputed(execution, () => new BoundedMap(REMEMBERED));
   return sending.then((result) => {
-    const first = getOrInsert(used, JSON.stringify([name, target, id]), () => sent);
+    const first = used.getOrInsertComputed(JSON.stringify([name, target, id]), () => sent);
     if (first !== sent && fingerprintOf(first) !== fingerprintOf(sent)) {
       const text = `A handler has used one id for two values of "${name}", so only the first takes effect. Add what tells them apart: { id: \`\${context.id}:name:\${item.id}\` }.`;
       warnOnce({ owner: log, warn: (line) => log.warn({}, line) }, text);

@@ -1,5 +1,3 @@
-import { getOrInsert } from "../base/objects.ts";
-
 /** Where the warnings about a handler go. */
 export interface WarningLog {
   /** The agent, graph or subscription. Each gets a warning once. */
@@ -13,7 +11,7 @@ const MAX_WARNINGS = 100;
 
 /** @param topic the same text for all warnings that have one cure */
 export function warnOnce(log: WarningLog, text: string, topic = text): void {
-  const topics = getOrInsert(warned, log.owner, () => new Set<string>());
+  const topics = warned.getOrInsertComputed(log.owner, () => new Set<string>());
   if (topics.has(topic) || topics.size >= MAX_WARNINGS) return;
   topics.add(topic);
   log.warn(text);

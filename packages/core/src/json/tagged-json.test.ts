@@ -26,7 +26,7 @@ test.each([
   expect(over(value)).toStrictEqual(value);
 });
 
-test("whatever the codec carries survives JSON", () => {
+test("whatever the codec carries survives JSON", async () => {
   const values = anything({
     withBigInt: true,
     withDate: true,
@@ -34,7 +34,7 @@ test("whatever the codec carries survives JSON", () => {
     withSet: true,
     withTypedArray: false,
   });
-  assert(
+  await assert(
     property(values, (value) => {
       let carried: unknown;
       try {

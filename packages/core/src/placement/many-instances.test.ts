@@ -63,11 +63,11 @@ test("a hot key stays within the bound on many instances, too", () => {
   expect(Math.max(...all.map(({ outstanding }) => outstanding))).toBe(1.25 * 4);
 });
 
-test("a ring made from an earlier one is the ring of its members", () => {
+test("a ring made from an earlier one is the ring of its members", async () => {
   const members = fc
     .uniqueArray(fc.tuple(fc.nat(8), fc.constantFrom(0.05, 0.1)), { selector: ([n]) => n })
     .map((some) => some.map(([n, weight]) => instance(n, weight)));
-  fc.assert(
+  await fc.assert(
     fc.property(members, members, (before, after) => {
       const [derived, built] = [buildRing(after, buildRing(before)), buildRing(after)];
       const orders = (ring: typeof built): string[] =>

@@ -72,7 +72,7 @@ describe("every placement", () => {
 
   test.each(PLACEMENTS)(
     "%s always picks one of the candidates, whatever their figures and weights",
-    (name) => {
+    async (name) => {
       const figure = fc.oneof(fc.nat(5), fc.constantFrom(0, -1, Number.NaN, Infinity));
       const anyCandidates = fc.uniqueArray(
         fc.record({
@@ -84,7 +84,7 @@ describe("every placement", () => {
         }),
         { selector: ({ id }) => id, minLength: 1, maxLength: 5 },
       );
-      fc.assert(
+      await fc.assert(
         fc.property(
           fc.array(anyCandidates, { minLength: 1, maxLength: 3 }),
           fc.string(),
@@ -149,8 +149,8 @@ describe("weightedRoundRobin", () => {
     );
   });
 
-  test("gives each exactly its share in every round, whatever the weights", () => {
-    fc.assert(
+  test("gives each exactly its share in every round, whatever the weights", async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.integer({ min: 1, max: 9 }), { minLength: 1, maxLength: 6 }),
         (weights) => {
@@ -228,9 +228,9 @@ describe("the moving average of peakEwma", () => {
     expect(peakEwma(80, 5, 1e9)).toBe(5);
   });
 
-  test("stays between what it was and what is observed, also when the clock steps back", () => {
+  test("stays between what it was and what is observed, also when the clock steps back", async () => {
     const ms = fc.double({ min: 0, max: 1e6, noNaN: true });
-    fc.assert(
+    await fc.assert(
       fc.property(
         ms,
         ms,
@@ -272,9 +272,9 @@ describe("consistentHash", () => {
     }
   });
 
-  test("no instance ever takes more than loadFactor times the mean, even if every call has the same key", () => {
+  test("no instance ever takes more than loadFactor times the mean, even if every call has the same key", async () => {
     const member = fc.record({ weight: fc.constantFrom(0.5, 1, 1, 2), calls: fc.nat(20) });
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(member, { minLength: 1, maxLength: 8 }),
         fc.constantFrom(1, 1.25, 2),

@@ -64,8 +64,8 @@ describe("a ring", () => {
     for (const key of moved(before, after)) expect(before.owner(key)).toBe(all[0]);
   });
 
-  test("of the same members in another order is the same ring", () => {
-    fc.assert(
+  test("of the same members in another order is the same ring", async () => {
+    await fc.assert(
       fc.property(
         someMembers.chain((members) =>
           fc.tuple(
@@ -84,8 +84,8 @@ describe("a ring", () => {
     );
   });
 
-  test("names every member once as a successor, the owner first", () => {
-    fc.assert(
+  test("names every member once as a successor, the owner first", async () => {
+    await fc.assert(
       fc.property(someMembers, fc.string(), (members, key) => {
         const ring = buildRing(members);
         const order = [...ring.successors(key)];

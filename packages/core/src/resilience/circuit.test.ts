@@ -111,22 +111,26 @@ test("trials come one at a time, with growing pauses of two seconds at most", ()
   expect(Math.max(...pauses)).toBeLessThanOrEqual(CIRCUIT.maxMs);
 });
 
-test("whatever has happened before: what works again is back in use within one pause", () => {
+test("whatever has happened before: what works again is back in use within one pause", async () => {
   const history = fc.array(fc.record({ failed: fc.boolean(), afterMs: fc.nat(3_000) }));
-  fc.assert(
-    fc.property(history, fc.infiniteStream(fc.double({ min: 0, max: 0.999 })), (calls, draws) => {
-      const circuit = new Circuit(() => draws.next().value);
-      let now = 0;
-      for (const { failed, afterMs } of calls) {
-        now += afterMs;
-        if (!circuit.open || circuit.tryNow(now)) circuit.note(failed, now, now);
-      }
-      const recoveredMs = now;
-      while (circuit.open) {
-        now += 10;
-        if (circuit.tryNow(now)) circuit.note(false, now, now);
-      }
-      expect(now - recoveredMs).toBeLessThanOrEqual(CIRCUIT.maxMs + 40);
-    }),
+  await fc.assert(
+    fc.property(
+      history,
+      fc.iterator(fc.double({ min: 0, max: 0.999 }), { minLength: Infinity }),
+      (calls, draws) => {
+        const circuit = new Circuit(() => draws.next().value!);
+        let now = 0;
+        for (const { failed, afterMs } of calls) {
+          now += afterMs;
+          if (!circuit.open || circuit.tryNow(now)) circuit.note(failed, now, now);
+        }
+        const recoveredMs = now;
+        while (circuit.open) {
+          now += 10;
+          if (circuit.tryNow(now)) circuit.note(false, now, now);
+        }
+        expect(now - recoveredMs).toBeLessThanOrEqual(CIRCUIT.maxMs + 40);
+      },
+    ),
   );
 });

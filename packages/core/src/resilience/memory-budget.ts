@@ -1,5 +1,3 @@
-import { getOrInsert } from "../base/objects.ts";
-
 /** The purpose of a reservation: a large request, the files of a prompt, the state of a conversation or run, or the values of a task. */
 type MemoryUse = "request" | "files" | "thread" | "task";
 
@@ -186,7 +184,7 @@ export class MemoryBudget {
 
   #queue(use: MemoryUse, queueName: string, options: QueueOptions): Queue {
     const name = `${use} ${queueName}`;
-    return getOrInsert(this.#queues, name, () => ({
+    return this.#queues.getOrInsertComputed(name, () => ({
       name,
       use: this.uses[use],
       waiting: new Set<Reservation>(),

@@ -9,9 +9,9 @@ test("the ceiling of the back-off doubles from 20 ms up to two seconds", () => {
   expect(ceilings).toStrictEqual([20, 40, 80, 1_280, 2_000, 2_000]);
 });
 
-test("a wait is anywhere between nothing and the ceiling, also for attempts beyond counting", () => {
+test("a wait is anywhere between nothing and the ceiling, also for attempts beyond counting", async () => {
   const draw = fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 1e9 }), draw, (attempt, random) => {
       const wait = backoffMs(DEFAULT_BACKOFF, attempt, () => random);
       expect(wait).toBeGreaterThanOrEqual(0);

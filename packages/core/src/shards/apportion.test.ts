@@ -42,8 +42,8 @@ describe("quotas", () => {
     expect(apportion([], 64, 1.25).size).toBe(0);
   });
 
-  test("never exceed the capacity factor times the fair share, rounded up", () => {
-    fc.assert(
+  test("never exceed the capacity factor times the fair share, rounded up", async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.double({ min: 0, max: 100, noNaN: true }), { minLength: 1, maxLength: 100 }),
         fc.constantFrom(1, 64, 200),
@@ -64,8 +64,8 @@ describe("quotas", () => {
     );
   });
 
-  test("of the others never rise when one joins, nor fall when one leaves", () => {
-    fc.assert(
+  test("of the others never rise when one joins, nor fall when one leaves", async () => {
+    await fc.assert(
       fc.property(someMembers, fc.constantFrom(64, 1_024), (members, partitions) => {
         const all = apportion(members, partitions, 1.25);
         const without = apportion(members.slice(1), partitions, 1.25);
@@ -76,8 +76,8 @@ describe("quotas", () => {
     );
   });
 
-  test("do not depend on the order of the members", () => {
-    fc.assert(
+  test("do not depend on the order of the members", async () => {
+    await fc.assert(
       fc.property(someMembers, (members) => {
         const reversed = apportion(members.toReversed(), 64, 1.25);
         expect([...apportion(members, 64, 1.25)]).toStrictEqual([...reversed]);

@@ -82,8 +82,8 @@ describe("an assignment", () => {
     },
   );
 
-  test("keeps these bounds, of moves and of load, through any history of joins and leaves", () => {
-    fc.assert(
+  test("keeps these bounds, of moves and of load, through any history of joins and leaves", async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.tuple(fc.nat(), fc.constantFrom(0.5, 1, 2)), { minLength: 1, maxLength: 30 }),
         (changes) => {
@@ -110,8 +110,8 @@ describe("an assignment", () => {
     );
   });
 
-  test("of the same members and owners is the same, whatever the order of the members", () => {
-    fc.assert(
+  test("of the same members and owners is the same, whatever the order of the members", async () => {
+    await fc.assert(
       fc.property(
         someMembers,
         fc.array(fc.option(fc.nat(12), { nil: undefined }), { maxLength: 64 }),
@@ -125,8 +125,8 @@ describe("an assignment", () => {
     );
   });
 
-  test("does not change while it is carried out, in whatever order", () => {
-    fc.assert(
+  test("does not change while it is carried out, in whatever order", async () => {
+    await fc.assert(
       fc.property(
         someMembers,
         fc.array(fc.nat(12), { minLength: 64, maxLength: 64 }),

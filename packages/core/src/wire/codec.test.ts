@@ -76,8 +76,8 @@ function nested(levels: number, wrap: (inner: unknown) => unknown): unknown {
 }
 
 describe("what arrives", () => {
-  test("every value arrives as what it was, however Dates, bigints, bytes, Maps and Sets are nested", () => {
-    fc.assert(
+  test("every value arrives as what it was, however Dates, bigints, bytes, Maps and Sets are nested", async () => {
+    await fc.assert(
       fc.property(anyValue, (value) => {
         expect(sent(value)).toStrictEqual(value);
       }),
@@ -170,8 +170,8 @@ describe("what changes on the way", () => {
     expect(Object.is(sent(-0), 0)).toBe(true);
   });
 
-  test("half of a surrogate pair may become U+FFFD, and nothing beside it changes", () => {
-    fc.assert(
+  test("half of a surrogate pair may become U+FFFD, and nothing beside it changes", async () => {
+    await fc.assert(
       fc.property(utf16Text, fc.string({ unit: "grapheme" }), (odd, sound) => {
         const [gotOdd, gotSound] = sent([odd, sound]) as [string, string];
         expect(gotSound).toBe(sound);
@@ -207,8 +207,8 @@ describe("what an execution goes by is what a later one will read", () => {
     ),
   );
 
-  test("recording it again changes nothing, whatever it is", () => {
-    fc.assert(
+  test("recording it again changes nothing, whatever it is", async () => {
+    await fc.assert(
       fc.property(odd, fc.boolean(), (value, asSent) => {
         const first = asRecorded(value, asSent);
         expect(asRecorded(first, asSent)).toStrictEqual(first);
@@ -335,8 +335,8 @@ describe("what cannot travel is UNENCODABLE and the message names the path", () 
 });
 
 describe("the encoder's state", () => {
-  test("a failure leaves nothing behind, wherever it happened", () => {
-    fc.assert(
+  test("a failure leaves nothing behind, wherever it happened", async () => {
+    await fc.assert(
       fc.property(
         anyValue,
         fc.constantFrom(Symbol("s"), () => 1, new Position(), mapLoop),
@@ -386,8 +386,8 @@ describe("the bytes", () => {
     expect(decodePayload(plainEncode(value))).toStrictEqual(value);
   });
 
-  test("what JSON can hold is plain MessagePack, and so is a Date", () => {
-    fc.assert(
+  test("what JSON can hold is plain MessagePack, and so is a Date", async () => {
+    await fc.assert(
       fc.property(
         fc.json().filter((json) => !json.includes('"__proto__"')),
         fc.date({ noInvalidDate: true }),

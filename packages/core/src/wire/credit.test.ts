@@ -17,8 +17,8 @@ describe("ChunkSequence", () => {
     expect(sequence.received).toBe(4);
   });
 
-  test("hands on every chunk exactly once, whatever is repeated", () => {
-    fc.assert(
+  test("hands on every chunk exactly once, whatever is repeated", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat(3), { maxLength: 50 }), (repeats) => {
         const sequence = new ChunkSequence();
         const taken: number[] = [];
@@ -41,11 +41,11 @@ describe("ChunkSequence", () => {
 });
 
 describe("CreditWindow", () => {
-  test("the writer is never more than the window ahead and never stuck", () => {
-    fc.assert(
+  test("the writer is never more than the window ahead and never stuck", async () => {
+    await fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 200 }),
-        fc.infiniteStream(fc.boolean()),
+        fc.iterator(fc.boolean(), { minLength: Infinity }),
         (window, coin) => {
           const credit = new CreditWindow(window);
           let granted = window;

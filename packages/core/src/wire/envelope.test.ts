@@ -118,8 +118,8 @@ const anyFields: fc.Arbitrary<Required<EnvelopeFields>> = fc
   .map(([fields, heritage]) => Object.assign(fields, heritage));
 
 describe("a frame", () => {
-  test("of any envelopes is read as it was written", () => {
-    fc.assert(
+  test("of any envelopes is read as it was written", async () => {
+    await fc.assert(
       fc.property(fc.array(anyFields, { minLength: 1, maxLength: 8 }), (envelopes) => {
         expect(read(write(...envelopes)).map(fieldsOf)).toStrictEqual(envelopes);
       }),
@@ -228,8 +228,8 @@ describe("a frame", () => {
     expect(next.slice(15)).toEqual([7, 0]);
   });
 
-  test("may hold fields that a newer version appended, of any type and number", () => {
-    fc.assert(
+  test("may hold fields that a newer version appended, of any type and number", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.jsonValue({ maxDepth: 2 }), { maxLength: 30 }), (extra) => {
         const array = [
           1,
@@ -432,8 +432,8 @@ describe("bytes that are no envelope", () => {
     },
   );
 
-  test("no getter of an envelope that was visited ever throws", () => {
-    fc.assert(
+  test("no getter of an envelope that was visited ever throws", async () => {
+    await fc.assert(
       fc.property(
         fc.nat(14),
         fc.anything({ withDate: true }),

@@ -25,7 +25,7 @@ test("a key that differs from the guess in one character, at any place and lengt
   }
 });
 
-test("objects that share some keys are read and written alike, in any order", () => {
+test("objects that share some keys are read and written alike, in any order", async () => {
   const key = fc.constantFrom(
     "",
     "a",
@@ -40,7 +40,7 @@ test("objects that share some keys are read and written alike, in any order", ()
   );
   const of = (value: fc.Arbitrary<unknown>) => fc.dictionary(key, value, { noNullPrototype: true });
   const value = of(fc.oneof(fc.nat(), fc.array(of(fc.string()), { maxLength: 3 })));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(value), (values) => {
       for (const one of values) expect(compared(one)).toEqual(AS_REFERENCE);
     }),

@@ -31,9 +31,9 @@ describe("a trail", () => {
     expect(packLineage({ hops: 5_000, trail }).length).toBeLessThan(2_200);
   });
 
-  test("shows a loop of up to twelve names, whatever was before it", () => {
+  test("shows a loop of up to twelve names, whatever was before it", async () => {
     const anyLoop = fc.uniqueArray(fc.constantFrom(...LETTERS), { minLength: 1 });
-    fc.assert(
+    await fc.assert(
       fc.property(anyLoop, fc.integer({ min: 2, max: 9 }), fc.nat(20), (names, times, before) => {
         const way = Array.from({ length: before }, (_, n) => `way-${n}`);
         expect(loopOf(trailOf([...way, ...repeat(names, times)]))).toEqual(names);
@@ -54,14 +54,16 @@ describe("a lineage", () => {
     expect(readLineage(packLineage(lineage))).toEqual(lineage);
   });
 
-  test("of a stranger is read as far as it makes sense, and shows nothing that cannot be printed", () => {
+  test("of a stranger is read as far as it makes sense, and shows nothing that cannot be printed", async () => {
     const root = { hops: 0, trail: [] };
     expect(readLineage(Uint8Array.of(0xc1))).toEqual(root);
     expect(readLineage(encodePayload([-1, 2]).slice())).toEqual(root);
     const odd = readLineage(encodePayload([3, ["\u001b[2J", 7, "a.b"], "more"]).slice());
     expect(odd).toEqual({ hops: 3, trail: ["?", "?", "a.b"] });
-    fc.assert(fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => void readLineage(bytes)));
-    fc.assert(
+    await fc.assert(
+      fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => void readLineage(bytes)),
+    );
+    await fc.assert(
       fc.property(fc.array(fc.jsonValue({ maxDepth: 2 }), { maxLength: 5 }), (values) => {
         fc.pre(!JSON.stringify(values).includes("__proto__")); // which cannot be encoded
         const { trail } = readLineage(encodePayload([1, ...values]).slice());

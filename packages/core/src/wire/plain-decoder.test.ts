@@ -37,8 +37,8 @@ function both(bytes: Uint8Array): { plain: unknown; reference: unknown } {
 const view: Cut = (buffer, offset, length) => new Uint8Array(buffer, offset, length);
 
 describe("decodePlain", () => {
-  it("gives what the reference decoder gives, or leaves the bytes to it", () => {
-    fc.assert(
+  it("gives what the reference decoder gives, or leaves the bytes to it", async () => {
+    await fc.assert(
       fc.property(plainValue, (value) => {
         const { plain, reference } = both(encode(value));
         expect(plain).toStrictEqual(reference);
@@ -59,9 +59,9 @@ describe("decodePlain", () => {
     expect(decodePlain(encode(value))).toStrictEqual(value);
   });
 
-  it("never accepts what the reference decoder refuses, nor reads it differently", () => {
+  it("never accepts what the reference decoder refuses, nor reads it differently", async () => {
     const flips = fc.array(fc.tuple(fc.nat(), fc.nat(255)), { maxLength: 4 });
-    fc.assert(
+    await fc.assert(
       fc.property(plainValue, flips, fc.nat(), (value, damage, cut) => {
         const bytes = encode(value);
         for (const [position, byte] of damage) bytes[position % bytes.length] = byte;

@@ -36,8 +36,8 @@ const { plain } = fc.letrec((tie) => ({
 }));
 
 describe("encodePlain", () => {
-  test("writes what the reference encoder writes", () => {
-    fc.assert(
+  test("writes what the reference encoder writes", async () => {
+    await fc.assert(
       fc.property(plain, (value) => {
         expect(written(value)).toBeDefined();
       }),

@@ -51,9 +51,9 @@ const exactly = (value: unknown): string =>
 
 const numRuns = sized(90, 300);
 
-test("each message of a series is written and read as @msgpack/msgpack does it", () => {
+test("each message of a series is written and read as @msgpack/msgpack does it", async () => {
   let plain = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(series, fc.uint8Array({ maxLength: 5 }), (values, beside) => {
       for (const value of values) {
         const bytes = reference(value);
@@ -69,9 +69,9 @@ test("each message of a series is written and read as @msgpack/msgpack does it",
   expect(plain).toBeGreaterThan((numRuns * 5) / 3);
 });
 
-test("a damaged message of a series is read as @msgpack/msgpack reads it, or left to it", () => {
+test("a damaged message of a series is read as @msgpack/msgpack reads it, or left to it", async () => {
   let compared = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(series, fc.nat(), fc.nat(255), (values, position, byte) => {
       for (const bytes of values.map(reference)) {
         decodePlain(bytes);

@@ -68,8 +68,8 @@ const samplePayload = Uint8Array.from(
 const samples = [samplePayload, sampleFrame(samplePayload), sampleFrame(new Uint8Array())];
 
 describe("skim and the decoder", () => {
-  test("agree on where every valid value ends", () => {
-    fc.assert(
+  test("agree on where every valid value ends", async () => {
+    await fc.assert(
       fc.property(
         fc.anything({ withBigInt: false, withDate: true }),
         fc.uint8Array(),
@@ -87,8 +87,8 @@ describe("skim and the decoder", () => {
     );
   });
 
-  test("agree on random bytes: what the decoder reads, skim walks to the same end", () => {
-    fc.assert(
+  test("agree on random bytes: what the decoder reads, skim walks to the same end", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ minLength: 1, maxLength: 64 }), (bytes) => {
         let readable = true;
         try {
@@ -115,8 +115,8 @@ describe("skim and the decoder", () => {
 describe("hostile bytes", () => {
   test.each(Object.entries(READERS))(
     "%s throws nothing but BAD_MESSAGE on random messages",
-    (_, read) => {
-      fc.assert(
+    async (_, read) => {
+      await fc.assert(
         fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
           expect(outcome(read, bytes)).toMatch(READ_OR_REFUSED);
         }),
@@ -156,24 +156,27 @@ describe("hostile bytes", () => {
     }
   });
 
-  test.each(Object.entries(READERS))("%s survives spliced and overwritten messages", (_, read) => {
-    fc.assert(
-      fc.property(
-        fc.constantFrom(...samples),
-        fc.array(fc.tuple(fc.nat(2_000), fc.nat(255)), { minLength: 1, maxLength: 20 }),
-        fc.uint8Array({ maxLength: 20 }),
-        fc.nat(2_000),
-        (sample, overwrites, splice, at) => {
-          const bytes = Uint8Array.from(sample);
-          for (const [where, byte] of overwrites) bytes[where % bytes.length] = byte;
-          const cut = at % bytes.length;
-          const spliced = Buffer.concat([bytes.subarray(0, cut), splice, bytes.subarray(cut)]);
-          expect(outcome(read, spliced)).toMatch(READ_OR_REFUSED);
-        },
-      ),
-      { numRuns: sized(1_000, 10_000) },
-    );
-  });
+  test.each(Object.entries(READERS))(
+    "%s survives spliced and overwritten messages",
+    async (_, read) => {
+      await fc.assert(
+        fc.property(
+          fc.constantFrom(...samples),
+          fc.array(fc.tuple(fc.nat(2_000), fc.nat(255)), { minLength: 1, maxLength: 20 }),
+          fc.uint8Array({ maxLength: 20 }),
+          fc.nat(2_000),
+          (sample, overwrites, splice, at) => {
+            const bytes = Uint8Array.from(sample);
+            for (const [where, byte] of overwrites) bytes[where % bytes.length] = byte;
+            const cut = at % bytes.length;
+            const spliced = Buffer.concat([bytes.subarray(0, cut), splice, bytes.subarray(cut)]);
+            expect(outcome(read, spliced)).toMatch(READ_OR_REFUSED);
+          },
+        ),
+        { numRuns: sized(1_000, 10_000) },
+      );
+    },
+  );
 
   const array32 = [0xdd, 0xff, 0xff, 0xff, 0xff];
   const map32 = [0xdf, 0xff, 0xff, 0xff, 0xff];

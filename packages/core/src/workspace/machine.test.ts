@@ -295,8 +295,8 @@ test("a refusal of very much names a part of it, and how much more there is", ()
   expect(JSON.stringify(events).length).toBeLessThan(150_000);
 });
 
-test("ids of conflicts lead back to their records", () => {
-  fc.assert(
+test("ids of conflicts lead back to their records", async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 0, max: 2 ** 52 }), (at) => {
       expect(conflictAt(conflictId(at))).toBe(at);
     }),
@@ -316,8 +316,8 @@ const step = fc.record({
   remove: fc.boolean(),
 });
 
-test("whatever agents do, accepted commits are as if made one after the other: each has read what stood there", () => {
-  fc.assert(
+test("whatever agents do, accepted commits are as if made one after the other: each has read what stood there", async () => {
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 5, maxLength: 60 }), (steps) => {
       const desk = new Desk();
       const seen = new Map<number, number>();

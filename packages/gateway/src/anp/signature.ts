@@ -63,12 +63,9 @@ export function signatureOf(
     );
   }
   const now = Date.now() / 1_000;
-  if (
-    !(
-      Number(created) <= now + SKEW_S &&
-      now <= Math.min(Number(created) + MAX_AGE_S, Number(expires))
-    )
-  ) {
+  if (!(
+    Number(created) <= now + SKEW_S && now <= Math.min(Number(created) + MAX_AGE_S, Number(expires))
+  )) {
     throw challenge(
       "invalid_timestamp",
       `The signature has expired, or was not created within the last ${MAX_AGE_S} s.`,

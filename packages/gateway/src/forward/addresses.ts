@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { hostname } from "node:os";
-import { MeshError, getOrInsert } from "@plexus/core";
+import { MeshError } from "@plexus/core";
 import { Refusal } from "../base/errors.ts";
 import { writeError } from "../server/exchange.ts";
 import type { ForwardOptions } from "./options.ts";
@@ -65,7 +65,7 @@ export class Addresses {
       server.on("request", (request, response) => addresses.#take(request, response));
       return addresses;
     };
-    return getOrInsert(Addresses.#ports, name, () => outsideHandlers(listen));
+    return Addresses.#ports.getOrInsertComputed(name, () => outsideHandlers(listen));
   }
 
   private constructor(url: string) {

@@ -1,13 +1,6 @@
 // The JSON that a host and its service exchange.
 import type { IncomingMessage } from "node:http";
-import {
-  LongInteger,
-  fromJson,
-  getOrInsert,
-  isPlainObject,
-  parseJsonBody,
-  toJsonSchema,
-} from "@plexus/core";
+import { LongInteger, fromJson, isPlainObject, parseJsonBody, toJsonSchema } from "@plexus/core";
 import type { z } from "zod";
 import { Refusal } from "../base/errors.ts";
 
@@ -43,7 +36,7 @@ export function valueFor(schema: z.ZodType, json: unknown): unknown {
   // Most languages have only null for the absence of a value.
   if (json === null || json === undefined) return schema.safeParse(null).success ? null : undefined;
   return fromJson(
-    getOrInsert(described, schema, () => toJsonSchema(schema, "input")),
+    described.getOrInsertComputed(schema, () => toJsonSchema(schema, "input")),
     json,
   );
 }

@@ -5,7 +5,6 @@ import {
   decodeRecorded,
   encodePayload,
   fingerprint,
-  getOrInsert,
   quote,
   readEffectId,
   readKey,
@@ -92,14 +91,14 @@ export class RecordedCalls {
     // A later round skips the calls of a recorded effect, so each effect counts its own.
     const outer = this.enclosing(response);
     const digest = fingerprint([name, content, outer?.id ?? null]);
-    const taken = getOrInsert(this.#taken, digest, () => new Set<number>());
+    const taken = this.#taken.getOrInsertComputed(digest, () => new Set<number>());
     let count = 0;
     while (taken.has(count)) count++;
     // The prefix keeps a call apart from an effect of the service that has the same key.
     const [own, ...ids] = given ?? [];
     const key: EffectKey = given ? [`${name}:${own}`, ...ids] : [name, digest, count];
     const { id } = readKey(key);
-    if (getOrInsert(this.#contents, id, () => digest) !== digest)
+    if (this.#contents.getOrInsertComputed(id, () => digest) !== digest)
       throw this.#round.fail(usedTwice(key));
     // A client that has timed out repeats its request, and must get the call that is under way.
     let isTaken = given === undefined;
@@ -151,7 +150,7 @@ export class RecordedCalls {
   async #assertNoRepeat(name: string, id: string): Promise<void> {
     const { results } = this.#round.execution;
     const earlier = await this.#earlierIds();
-    const group = getOrInsert(this.#groups, name, () => {
+    const group = this.#groups.getOrInsertComputed(name, () => {
       const made = new SendGroup();
       for (const one of earlier)
         if (one.startsWith(`${name}@`) && !this.#skipped.has(one))

@@ -1,5 +1,5 @@
 import type { ServerResponse } from "node:http";
-import { getOrInsert, quote, readKey, type EffectKey } from "@plexus/core";
+import { quote, readKey, type EffectKey } from "@plexus/core";
 import { Refusal } from "../base/errors.ts";
 import {
   ifUnanswered,
@@ -45,7 +45,7 @@ export class ServiceEffects {
   /** Returns the recorded result, or else the idempotency key with which to run the effect. */
   start(key: EffectKey, response: ServerResponse): Promise<Started> {
     const outer = this.#calls.enclosing(response);
-    const effect = getOrInsert(this.#effects, readKey(key).id, () => this.#open(key, outer));
+    const effect = this.#effects.getOrInsertComputed(readKey(key).id, () => this.#open(key, outer));
     if (effect.isTaken) throw this.#round.fail(usedTwice(key));
     effect.isTaken = true;
     ifUnanswered(response, () => (effect.isTaken = false));

@@ -3,7 +3,6 @@ import {
   MeshError,
   canonicalJson,
   failureFacts,
-  getOrInsert,
   raceSignal,
   readKey,
   readName,
@@ -171,7 +170,7 @@ export class Steps {
     this.#endWork ??= this.#execution.host.beginWork();
     const { key, request, isNoted } = plan;
     const id = idOf(route, plan);
-    return getOrInsert(this.#steps, id, () => {
+    return this.#steps.getOrInsertComputed(id, () => {
       const asked = { route, key, request: withBigints(request) };
       const known = Promise.withResolvers<void>();
       const onWait = (what: string): void => {

@@ -1,7 +1,7 @@
 import { spawn, type ChildProcessWithoutNullStreams } from "node:child_process";
 import { once } from "node:events";
 import { existsSync } from "node:fs";
-import { PassThrough } from "node:stream";
+import { type Stream, PassThrough } from "node:stream";
 import {
   ReadBuffer,
   serializeMessage,
@@ -42,7 +42,8 @@ export function childTransport(server: McpServer, onStderr: (text: string) => vo
   const transport = existsSync(SHELL)
     ? new TetheredChild(program)
     : new StdioClientTransport({ ...program, stderr: "pipe" });
-  transport.stderr!.on("data", (chunk: Buffer) => onStderr(chunk.toString()));
+  const stderr: Stream = transport.stderr!;
+  stderr.on("data", (chunk: Buffer) => onStderr(chunk.toString()));
   return transport;
 }
 

@@ -217,7 +217,8 @@ test("keys that clients add to a history are ignored on every route", async () =
 test("the AI SDK gets objects, and the errors of a stream, by both of its providers", async () => {
   const { baseURL, apiKey } = await start();
   for (const create of [createOpenAI, createAnthropic]) {
-    const ask = { model: create({ baseURL, apiKey })(model), prompt: "Where?", maxRetries: 0 };
+    const provider: (id: string) => ai.LanguageModel = create({ baseURL, apiKey });
+    const ask = { model: provider(model), prompt: "Where?", maxRetries: 0 };
     const json = { city: "Oslo" };
     stub.next(({ tools: [forced] }) =>
       forced

@@ -52,9 +52,10 @@ export class AnswerConstraints {
   }
 }
 
-function validatorOf(param: string, schema: JsonSchema): Validator {
+/** Reads every schema as draft 2020-12, because the validator refuses a dialect that it does not know. */
+function validatorOf(param: string, { $schema: _dialect, ...schema }: JsonSchema): Validator {
   try {
-    const validator = new Validator(structuredClone(schema), "2020-12");
+    const validator = new Validator(schema);
     errorsOf(validator, {});
     return validator;
   } catch (error) {

@@ -1,4 +1,4 @@
-import { getOrInsert, toMeshError, validate, type Topic } from "@plexus/core";
+import { toMeshError, validate, type Topic } from "@plexus/core";
 import { z } from "zod";
 import { inputOf, type PostedEvent } from "../facade/topics.ts";
 
@@ -25,7 +25,7 @@ export function asInvalid(topic: Topic, event: PostedEvent): InvalidEvent | unde
   } catch (error) {
     reason = toMeshError(error).message;
   }
-  const any = getOrInsert(lenient, topic, () => takingAnything(topic));
+  const any = lenient.getOrInsertComputed(topic, () => takingAnything(topic));
   return { topic: any, value: value ?? inputOf(any, event), reason };
 }
 

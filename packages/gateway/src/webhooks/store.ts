@@ -1,5 +1,5 @@
 import { hash } from "node:crypto";
-import { BatchQueue, backoffMs, getOrInsert, isMeshError, sleep } from "@plexus/core";
+import { BatchQueue, backoffMs, isMeshError, sleep } from "@plexus/core";
 import type { Bucket } from "@plexus/mesh";
 import { Disclosed } from "../base/errors.ts";
 import { decrypt, encrypt } from "../base/cipher.ts";
@@ -60,7 +60,7 @@ export class WebhookStore {
     const mine = { ...Promise.withResolvers<void>(), change };
     const write = (waiting: Waiting[]) => this.#writeAll(owner, waiting);
     const onIdle = () => this.#queues.delete(owner);
-    getOrInsert(this.#queues, owner, () => new BatchQueue(write, { onIdle })).add(mine);
+    this.#queues.getOrInsertComputed(owner, () => new BatchQueue(write, { onIdle })).add(mine);
     return mine.promise;
   }
 

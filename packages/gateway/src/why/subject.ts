@@ -1,4 +1,4 @@
-import { MeshError, getOrInsert, ignoring, quote, ulidToHex } from "@plexus/core";
+import { MeshError, ignoring, quote, ulidToHex } from "@plexus/core";
 import {
   hasTaskKey,
   type Mesh,
@@ -136,7 +136,7 @@ async function onlyRequest(mesh: Mesh, text: string, matches: readonly RequestSt
   const groups = new Map<string, RequestStart>();
   for (const [at, match] of read.entries()) {
     const first = firsts[at];
-    getOrInsert(groups, first?.name ?? nameOf(match), () => first?.start ?? match);
+    groups.getOrInsertComputed(first?.name ?? nameOf(match), () => first?.start ?? match);
   }
   const starts = [...groups.values()];
   if (starts.length === 1) return starts[0]!;

@@ -1,4 +1,4 @@
-import { getOrInsert, tryParseJson } from "@plexus/core";
+import { tryParseJson } from "@plexus/core";
 import {
   APICallError,
   type LanguageModelV4CallOptions,
@@ -76,7 +76,7 @@ export function providerModel(spec: DeploymentSpec): Model {
   const loaded = new Map<string, Promise<OpenModel>>();
   let bill: Billing | undefined;
   const load = (wire = apis.usual, { maxTokens, streamUsage } = rules): Promise<OpenModel> =>
-    getOrInsert(loaded, `${wire} ${maxTokens} ${streamUsage}`, async () => {
+    loaded.getOrInsertComputed(`${wire} ${maxTokens} ${streamUsage}`, async () => {
       bill ??= await billing(spec);
       return openModel(spec, wire, { maxTokens, streamUsage }, secrets);
     });

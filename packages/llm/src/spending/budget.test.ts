@@ -47,13 +47,13 @@ describe("a budget", () => {
     expect(used(newBudget({ nanoUsd: Infinity, tokens: Infinity }))).toBe(0);
   });
 
-  test("is never granted beyond its limit, for any requests in any order", () => {
+  test("is never granted beyond its limit, for any requests in any order", async () => {
     const step = fc.record({
       holder: fc.constantFrom("a", "b", "c", "d"),
       what: fc.constantFrom("grant", "grant", "keep", "fold"),
       amount: fc.nat(300),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(2_000), fc.array(step, { maxLength: 60 }), (limit, steps) => {
         let record = dollars(limit);
         const spent: Record<string, Amount> = {};

@@ -7,11 +7,11 @@ test("a rate allows two percent of a minute at once, and one at least", () => {
   expect(perMinute(6).burst).toBe(1);
 });
 
-test("no minute has more than 102 % of the rate, however greedy its takers", () => {
-  fc.assert(
+test("no minute has more than 102 % of the rate, however greedy its takers", async () => {
+  await fc.assert(
     fc.property(
       fc.integer({ min: 60, max: 6_000 }),
-      fc.infiniteStream(fc.nat(500)),
+      fc.iterator(fc.nat(500), { minLength: Infinity }),
       (count, gaps) => {
         const rate = perMinute(count);
         const taken: number[] = [];

@@ -1,5 +1,5 @@
 import { hash } from "node:crypto";
-import { BoundedMap, escapeKey, getOrInsert, hexToUlid } from "@plexus/core";
+import { BoundedMap, escapeKey, hexToUlid } from "@plexus/core";
 
 // The id of an event's task has a mark, so that a backup can recognize the task by its subject even if the message is encrypted.
 const MARK = "EVENT0";
@@ -41,5 +41,8 @@ export function isEventTask(id: string): boolean {
 /** The client id that gets the notifications of a capability's event tasks. The host that dispatches the events subscribes to it. */
 export function dispatcherOf(agent: string, capability: string): string {
   const name = `${agent}.${capability}`;
-  return getOrInsert(dispatchers, name, () => `events-${hash("sha256", name, "hex").slice(0, 16)}`);
+  return dispatchers.getOrInsertComputed(
+    name,
+    () => `events-${hash("sha256", name, "hex").slice(0, 16)}`,
+  );
 }

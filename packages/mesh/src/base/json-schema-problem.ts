@@ -23,7 +23,7 @@ export function problemFinder(schema: unknown): (value: unknown) => string | und
   return (value) => {
     const json: unknown = JSON.parse(JSON.stringify(toJson(value)));
     try {
-      validator ??= new Validator(structuredClone(schema) as Schema, "2020-12");
+      validator ??= new Validator(schema as Schema);
       return describe(validator.validate(json).errors);
     } catch {
       return undefined; // a pattern that only zod can read; the receiver validates the value too

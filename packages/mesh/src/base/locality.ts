@@ -1,4 +1,4 @@
-import { MeshError, Nearness, getOrInsert, quote, type Locality } from "@plexus/core";
+import { MeshError, Nearness, quote, type Locality } from "@plexus/core";
 import { fromEnvironment, wrongVariable } from "./environment.ts";
 
 // Allows 253 characters, the longest name of a Kubernetes node.
@@ -39,6 +39,6 @@ export class LocalityStats {
   /** Returns two trackers of calls to near and far instances: for the canary and for other versions. A capability's clients share them. */
   nearness(agent: string, capability: string): readonly Nearness[] {
     const create = () => [new Nearness(this.here), new Nearness(this.here)];
-    return getOrInsert(this.#nearness, `${agent}.${capability}`, create);
+    return this.#nearness.getOrInsertComputed(`${agent}.${capability}`, create);
   }
 }

@@ -1,7 +1,6 @@
 import {
   fillDefaults,
   fingerprint,
-  getOrInsert,
   isObject,
   passMillisecond,
   validate,
@@ -58,7 +57,7 @@ export function variationIn(
   if (defaults.size === 0 && !transforms) return undefined;
   const missing = defaults.size > 0 && fillDefaults(schema, copy());
   if (missing) return words.missing(fieldNames(missing.fields));
-  const counts = getOrInsert(compared, log, () => new WeakMap());
+  const counts = compared.getOrInsertComputed(log, () => new WeakMap());
   const count = counts.get(schema) ?? 0;
   if (count >= COMPARED) return undefined;
   counts.set(schema, count + 1);

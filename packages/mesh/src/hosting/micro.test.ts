@@ -36,7 +36,7 @@ async function all<T>(found: Promise<AsyncIterable<T>>): Promise<T[]> {
 /** A standard client of the NATS service protocol, and what it finds of this mesh. */
 async function standardClient() {
   const nats = await meshes.nats();
-  const client = new Svcm(nats).client({ maxWait: 500, strategy: "timer" as never });
+  const client = new Svcm(nats).client({ maxWait: 500, strategy: "timer" });
   const mine = <T extends ServiceIdentity>(list: T[]) =>
     list
       .filter(({ name }) => name.startsWith(meshes.name))

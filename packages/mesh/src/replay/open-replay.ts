@@ -4,7 +4,6 @@ import {
   RECORDS,
   allowedUntil,
   didYouMean,
-  getOrInsert,
   isParked,
   isTransient,
   settledWithin,
@@ -125,7 +124,8 @@ class Trials {
       return;
     await questionNotes.refresh();
     for (const { id, readers = [] } of questionNotes.all)
-      for (const task of readers) getOrInsert(this.#awaited, task, () => []).push(`question-${id}`);
+      for (const task of readers)
+        this.#awaited.getOrInsertComputed(task, () => []).push(`question-${id}`);
   }
 
   async tryAgent({ contract, handlers }: Hosting): Promise<void> {

@@ -7,7 +7,6 @@ import {
   encodePayload,
   fingerprint,
   fromWireError,
-  getOrInsert,
   loopEffectOf,
   quote,
   readCall,
@@ -173,7 +172,7 @@ export class ReplayScope extends EmittingScope {
 
   #loop(name: string, origin: RecordOrigin): LoopRecords {
     const id = resultId(name, origin);
-    return getOrInsert(this.#loops, id, () => {
+    return this.#loops.getOrInsertComputed(id, () => {
       const own = effectsOf(this.#task).filter((one) => resultId(name, one.origin ?? {}) === id);
       return new LoopRecords(name, new Map(own.map((one) => [effectName(one), one])));
     });

@@ -1,4 +1,4 @@
-import { gateName, getOrInsert, loopEffectOf, toJson, type RecordOrigin } from "@plexus/core";
+import { gateName, loopEffectOf, toJson, type RecordOrigin } from "@plexus/core";
 import { type LoopTurn } from "../durable/dead-letters/loop-records.ts";
 
 /** The result of an effect or a durable loop that `--run` names, as plain JSON. */
@@ -30,7 +30,7 @@ export class Results {
       return void this.#effects.push({ name, id: resultId(name, origin), value: toJson(value) });
     const id = `${resultId(part.loop, origin)} loop`;
     const begin = () => ({ name: part.loop, id, turns: [], approvals: [] });
-    const { turns, approvals } = getOrInsert(this.#loops, id, begin);
+    const { turns, approvals } = this.#loops.getOrInsertComputed(id, begin);
     if (part.phase === "model") {
       const { text, toolCalls, finishReason } = value as LoopTurn;
       turns.push(toJson({ text, toolCalls, finishReason }) as LoopTurn);

@@ -1,4 +1,4 @@
-import { getOrInsert, mapConcurrently, unescapeKey } from "@plexus/core";
+import { mapConcurrently, unescapeKey } from "@plexus/core";
 import { allowExpiry, expireKey } from "./expiring-keys.ts";
 import { neededBudgets } from "./letter-needs.ts";
 import { CONCURRENCY, type Pass, type Tally } from "./pass.ts";
@@ -33,7 +33,7 @@ export async function pruneBudgets(pass: Pass, ageMs: number, tally: Tally): Pro
     const name = (unescapeKey(subject.slice(prefix.length).split(".")[0]!) ?? "").split("~")[0]!;
     const isRemoved = message.header("KV-Operation") !== undefined;
     const key = { subject, sequence, storedAt, isOld: storedAt <= aged.cutoff, isRemoved };
-    getOrInsert(budgets, name, () => []).push(key);
+    budgets.getOrInsertComputed(name, () => []).push(key);
   }
   const isNeeded = await neededBudgets(pass, ageMs);
   const due = [...budgets].flatMap(([name, keys]) => {

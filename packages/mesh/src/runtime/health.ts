@@ -1,4 +1,4 @@
-import { ERROR_CODES, Leeway, conductOf, getOrInsert, type ErrorCode } from "@plexus/core";
+import { ERROR_CODES, Leeway, conductOf, type ErrorCode } from "@plexus/core";
 import { nowMs } from "../base/clock.ts";
 import type { Directory, InstanceInfo, Peer } from "./directory.ts";
 import { CapabilityBreakers } from "./capability-breakers.ts";
@@ -174,7 +174,7 @@ export class Health {
 
 function breakersOf(peer: Peer, capability: string): CapabilityBreakers {
   const suspicions = (peer.suspicions ??= new Map<string, CapabilityBreakers>());
-  return getOrInsert(suspicions, capability, () => new CapabilityBreakers());
+  return suspicions.getOrInsertComputed(capability, () => new CapabilityBreakers());
 }
 
 function forget(peer: Peer, capability: string): void {

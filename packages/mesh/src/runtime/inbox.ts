@@ -4,7 +4,6 @@ import {
   MAX_TIMER_MS,
   KINDS,
   MeshError,
-  getOrInsert,
   readFrame,
   type Envelope,
   type Kind,
@@ -177,7 +176,8 @@ export class Inbox {
   requests(): Map<string, string[]> {
     const requests = new Map<string, string[]>();
     for (const { id, target, traceable } of this.#pending.values()) {
-      if (target !== undefined && traceable) getOrInsert(requests, target, () => []).push(id);
+      if (target !== undefined && traceable)
+        requests.getOrInsertComputed(target, () => []).push(id);
     }
     return requests;
   }

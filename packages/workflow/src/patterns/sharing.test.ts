@@ -30,8 +30,8 @@ const someTurns = fc
   .array(fc.constantFrom<Kind>("user", "system", "answer", "call", "calls"), { maxLength: 12 })
   .map((kinds) => talk((["user"] as Kind[]).concat(kinds)));
 
-test("whatever the cap, what is left is a conversation that providers accept, and the newest of it", () => {
-  fc.assert(
+test("whatever the cap, what is left is a conversation that providers accept, and the newest of it", async () => {
+  await fc.assert(
     fc.property(someTurns, fc.integer({ min: 1, max: 400 }), (messages, cap) => {
       const kept = fitTokens(messages, cap);
       const next = { id: "next", role: "user" as const, text: "" };
@@ -52,8 +52,8 @@ function tokens(list: readonly ChatMessage[]): number {
   return list.reduce((sum, message) => sum + estimateTokens(message), 0);
 }
 
-test("a cap is kept, but for what always stays", () => {
-  fc.assert(
+test("a cap is kept, but for what always stays", async () => {
+  await fc.assert(
     fc.property(someTurns, fc.integer({ min: 1, max: 400 }), (messages, cap) => {
       const spoken = messages.filter(({ role }) => role !== "system");
       const last = spoken.at(-1)!;

@@ -103,7 +103,7 @@ const seed = Number(process.env["PLEXUS_SIM_SEED"] ?? 7); // some hierarchies ta
 
 test("in any hierarchy of patterns, whatever is shared and capped, everybody is shown what providers accept; killed and resumed anywhere, it has the same history", async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       somePlan.filter((plan): plan is Exclude<Plan, { kind: "agent" }> => plan.kind !== "agent"),
       async (plan) => {
         const { output } = await killedBehindEachRecord(

@@ -3,7 +3,6 @@ import {
   MeshError,
   currentWork,
   followers,
-  getOrInsert,
   isMeshError,
   parked,
   retrying,
@@ -166,7 +165,7 @@ type Reported = (checkpoint: number) => Promise<boolean>;
 const reportedIn = new WeakMap<TaskContext, Map<number, boolean>>();
 
 function reportedBefore(context: TaskContext): Reported {
-  const known = getOrInsert(reportedIn, context, () => new Map<number, boolean>());
+  const known = reportedIn.getOrInsertComputed(context, () => new Map<number, boolean>());
   return async (checkpoint) => {
     if (!known.has(checkpoint)) {
       let reported = true;

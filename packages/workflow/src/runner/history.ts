@@ -134,7 +134,7 @@ export class History {
     modes: readonly M[],
     upTo = Infinity,
   ): AsyncGenerator<StreamItem<M>> {
-    const wanted: ReadonlySet<StreamMode> = new Set(modes);
+    const wanted = new Set<StreamMode>(modes);
     const stored = await this.#kept.read(thread, { whole: true, upTo });
     assertRecorded(thread, stored);
     const reader = new ThreadReader(this.#plan, stored.snapshot);

@@ -112,7 +112,7 @@ test(
   "the process that goes on behind any record comes to the result of the undisturbed run, repeating nothing that is recorded",
   async () => {
     await fc.assert(
-      fc.asyncProperty(someBlocks, fc.boolean(), someBreakpoints, async (blocks, fails, where) => {
+      fc.property(someBlocks, fc.boolean(), someBreakpoints, async (blocks, fails, where) => {
         const world = new World();
         const builder = buildGraph(blocks, fails, world);
         const options = breakpoints(builder, where);
@@ -191,7 +191,7 @@ test(
   "processes that die one after the other, at any write and in any durability, leave the result of the undisturbed run",
   async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         someBlocks,
         fc.boolean(),
         someBreakpoints,

@@ -1,11 +1,4 @@
-import {
-  MeshError,
-  getOrInsert,
-  parked,
-  quote,
-  type Effects,
-  type EnclosingEffect,
-} from "@plexus/core";
+import { MeshError, parked, quote, type Effects, type EnclosingEffect } from "@plexus/core";
 import { defaultKey, labelOf, ranBesideOthers, type RecordedWait } from "./recorded-waits.ts";
 
 /** The calls of one kind of wait, in the node's function or in one run of an effect's. */
@@ -51,8 +44,8 @@ export class KeyedWaits {
 
   add(recorded: RecordedWait): void {
     const { key, what } = recorded.to;
-    if (key !== undefined) getOrInsert(this.#byKey, `${what}\n${key}`, () => recorded);
-    else getOrInsert(this.#byDefaultKey, defaultKey(recorded.to), () => []).push(recorded);
+    if (key !== undefined) this.#byKey.getOrInsertComputed(`${what}\n${key}`, () => recorded);
+    else this.#byDefaultKey.getOrInsertComputed(defaultKey(recorded.to), () => []).push(recorded);
   }
 
   find(key: string, what: string): RecordedWait | undefined {
@@ -113,8 +106,8 @@ export class KeyedWaits {
   }
 
   #callsOf(what: string): Calls {
-    const byKind = getOrInsert(this.#calls, this.#effects.enclosing(), () => new Map());
-    return getOrInsert(byKind, what, () => ({ count: 0, isOpen: false }));
+    const byKind = this.#calls.getOrInsertComputed(this.#effects.enclosing(), () => new Map());
+    return byKind.getOrInsertComputed(what, () => ({ count: 0, isOpen: false }));
   }
 
   #park(what: string): never {

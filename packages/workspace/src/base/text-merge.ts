@@ -40,7 +40,7 @@ export function regionsOf(base: string, ours: string, theirs: string): Region[] 
   return diff3Merge(a, o, b, { excludeFalseConflicts: true }).map(({ ok, conflict }) =>
     conflict
       ? { base: conflict.o.join(""), ours: conflict.a.join(""), theirs: conflict.b.join("") }
-      : ok!.join(""),
+      : ok.join(""),
   );
 }
 

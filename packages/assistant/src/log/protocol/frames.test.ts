@@ -10,14 +10,14 @@ const viewOf = (...entries: ConversationEntry[]) =>
     .flatMap(visible)
     .map(({ event }) => event);
 
-it("readers of any log get no held text, no summary and no name of an effect", () => {
+it("readers of any log get no held text, no summary and no name of an effect", async () => {
   const property = fc.property(anyLog, (entries) => {
     expect(JSON.stringify(viewOf(...entries))).not.toMatch(/private|"effect"|"guard|"retries"/);
   });
-  fc.assert(property);
+  await fc.assert(property);
 });
 
-it("readers of any log get all entries but the hosts' own, at their positions, and the log keeps its fields", () => {
+it("readers of any log get all entries but the hosts' own, at their positions, and the log keeps its fields", async () => {
   const property = fc.property(anyLog, (entries) => {
     const copy = numbered(structuredClone(entries));
     const shown = copy.filter(({ event }) => !["note", "stop", "takeover"].includes(event.type));
@@ -26,7 +26,7 @@ it("readers of any log get all entries but the hosts' own, at their positions, a
     );
     expect(copy).toEqual(numbered(entries));
   });
-  fc.assert(property);
+  await fc.assert(property);
 });
 
 it("readers get nothing of seats and attempts", () => {

@@ -1,4 +1,4 @@
-import { BoundedMap, getOrInsert } from "@plexus/core";
+import { BoundedMap } from "@plexus/core";
 import { tsPlugin } from "@sveltejs/acorn-typescript";
 import { type Node, Parser } from "acorn";
 
@@ -38,7 +38,7 @@ export function parse(text: string): Syntax {
 function know(text: string): Known {
   // The TypeScript plugin requires `locations`.
   const options = { sourceType: "module", ecmaVersion: "latest", locations: true } as const;
-  return getOrInsert(known, text, () => ({
+  return known.getOrInsertComputed(text, () => ({
     tree: TypeScript.parse(text, options) as unknown as Syntax,
   }));
 }
@@ -99,7 +99,7 @@ function allNames(tree: Syntax): ReadonlyMap<string, readonly NamePlace[]> {
   walk(tree, (node, parent) => {
     if (node.type !== "Identifier" || isProperty(node, parent)) return;
     const name = node["name"] as string;
-    const places = getOrInsert(names, name, () => []);
+    const places = names.getOrInsertComputed(name, () => []);
     // `import { a }` and `{ a }` yield two identifier nodes at the same offset.
     if (!places.some((place) => place.node.start === node.start)) places.push({ node, parent });
   });

@@ -122,6 +122,6 @@ function historyRows({ plan, commits }: CrewOutcome): string[] {
   return [
     `Commits ${commits.length}: ${authors}`,
     `Git     ${plan.out} (\`git log --format='%an: %s'\` there tells the same)`,
-    "        its tests: `npm test` there, with Node.js 22.18 or newer",
+    "        its tests: `npm test` there",
   ];
 }

@@ -1,4 +1,3 @@
-import { getOrInsert } from "@plexus/core";
 import * as z from "zod";
 import { sampleProject } from "../sample-project/sample-project.ts";
 import { shuffled, uniform } from "../code/random.ts";
@@ -60,7 +59,9 @@ const SHARED: readonly RuleName[] = [
  * with those contested renames. Every other job is assigned to exactly one agent.
  */
 export function backlog(plan: Pick<CrewPlan, "agents" | "seed" | "jobs">): readonly Assignment[] {
-  return getOrInsert(known, [plan.seed, plan.agents, plan.jobs].join(), () => findWork(plan));
+  return known.getOrInsertComputed([plan.seed, plan.agents, plan.jobs].join(), () =>
+    findWork(plan),
+  );
 }
 
 /** Returns the agents that have jobs in the backlog. */

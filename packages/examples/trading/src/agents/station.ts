@@ -1,4 +1,3 @@
-import { getOrInsert } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import { Phase, type SeatStatus, type Trouble } from "../contracts/desk-topics.ts";
 import { Latency } from "../base/latency.ts";
@@ -95,7 +94,7 @@ export class Station {
   }
 
   latency(hop: string): Latency {
-    return getOrInsert(this.#latencies, hop, () => new Latency());
+    return this.#latencies.getOrInsertComputed(hop, () => new Latency());
   }
 
   /** Advances to `phase`. Moving back to an earlier phase is ignored. */
@@ -156,7 +155,7 @@ export function since(stampUs: number): number {
 }
 
 function counter(counters: Map<string, Counter>, name: string, first = 0): Counter {
-  return getOrInsert(counters, name, () => ({ value: first }));
+  return counters.getOrInsertComputed(name, () => ({ value: first }));
 }
 
 function totals(

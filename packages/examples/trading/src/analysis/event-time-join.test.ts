@@ -79,7 +79,7 @@ test("a signal never overtakes an earlier one of its symbol, though its own view
   ]);
 });
 
-test("every interleaving yields the same inputs per symbol, in order", () => {
+test("every interleaving yields the same inputs per symbol, in order", async () => {
   const views = [0, 1, 2, 3, 4].flatMap((seq): Arrival[] => [
     { kind: "fundamental", seq },
     { kind: "sentiment", seq },
@@ -90,8 +90,8 @@ test("every interleaving yields the same inputs per symbol, in order", () => {
   const order = fc.shuffledSubarray([...views.keys(), ...signals.flat().map(() => -1)], {
     minLength: views.length + 45,
   });
-  fc.assert(
-    fc.property(order, fc.infiniteStream(fc.nat(2)), (slots, picks) => {
+  await fc.assert(
+    fc.property(order, fc.iterator(fc.nat(2), { minLength: Infinity }), (slots, picks) => {
       const queues = signals.map((own) => [...own]);
       const join = new EventTimeJoin();
       const ready = slots.flatMap((slot) => {

@@ -1,4 +1,3 @@
-import { getOrInsert } from "@plexus/core";
 import { monthIndex } from "../base/calendar.ts";
 import type { FundamentalView } from "./fundamental-view.ts";
 import { MonthlyViews, neededMonth, type Views } from "./monthly-views.ts";
@@ -162,6 +161,6 @@ export class EventTimeJoin<Signal extends TechnicalSignal = TechnicalSignal> {
   }
 
   #wait(symbol: string, month: number): void {
-    getOrInsert(this.#waiting, month, () => new Set()).add(symbol);
+    this.#waiting.getOrInsertComputed(month, () => new Set()).add(symbol);
   }
 }

@@ -1,4 +1,3 @@
-import { getOrInsert } from "@plexus/core";
 import { AverageTrueRange, RelativeStrength } from "./indicators.ts";
 import type { Bar, Interval } from "../market/bar.ts";
 import { RollingMean } from "../base/rolling-mean.ts";
@@ -36,8 +35,7 @@ export function createTechnical(windows = defaultWindows): Technical {
   return {
     stats,
     update(bar) {
-      const indicators = getOrInsert(
-        symbols,
+      const indicators = symbols.getOrInsertComputed(
         bar.symbol,
         () => new Indicators(windows[bar.interval]),
       );

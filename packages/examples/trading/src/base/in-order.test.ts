@@ -2,13 +2,13 @@ import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { InOrder } from "./in-order.ts";
 
-test("any arrival order with any repetitions comes out once, in order", () => {
+test("any arrival order with any repetitions comes out once, in order", async () => {
   const arrivals = fc
     .nat(40)
     .chain((count) =>
       fc.shuffledSubarray([...numbers(count), ...numbers(count)], { minLength: 2 * count }),
     );
-  fc.assert(
+  await fc.assert(
     fc.property(arrivals, (numbered) => {
       const order = new InOrder<number>();
       const released = numbered.flatMap((number) => order.push(number, number));

@@ -7,8 +7,8 @@ const durations = fc.array(fc.integer({ min: 0, max: 60_000_000 }), {
   maxLength: 300,
 });
 
-test("quantiles are within the width of a bucket of the exact ones", () => {
-  fc.assert(
+test("quantiles are within the width of a bucket of the exact ones", async () => {
+  await fc.assert(
     fc.property(durations, (values) => {
       const latency = new Latency();
       for (const value of values) latency.observe(value);
@@ -28,8 +28,8 @@ test("quantiles are within the width of a bucket of the exact ones", () => {
   );
 });
 
-test("histograms of several processes add up to that of one", () => {
-  fc.assert(
+test("histograms of several processes add up to that of one", async () => {
+  await fc.assert(
     fc.property(durations, durations, (one, other) => {
       const whole = new Latency();
       const parts = [one, other].map((values) => {

@@ -19,8 +19,8 @@ test.each(["", "-1", "1.", ".5", "1e3", "1,5", " 1", "NaN", "12345678901234"])(
   },
 );
 
-test("every amount in cents survives its own decimal text", () => {
-  fc.assert(
+test("every amount in cents survives its own decimal text", async () => {
+  await fc.assert(
     fc.property(fc.nat(2 ** 31), (cents) => {
       const text = `${Math.floor(cents / 100)}.${String(cents % 100).padStart(2, "0")}`;
       expect(decimalToCents(text)).toBe(cents);
@@ -28,11 +28,11 @@ test("every amount in cents survives its own decimal text", () => {
   );
 });
 
-test("mulDiv is exact where the product exceeds the safe integers", () => {
+test("mulDiv is exact where the product exceeds the safe integers", async () => {
   expect(mulDiv(100, 1, 3, "down")).toBe(33);
   expect(mulDiv(100, 1, 3, "up")).toBe(34);
   const amount = fc.nat(2 ** 40);
-  fc.assert(
+  await fc.assert(
     fc.property(amount, fc.integer({ min: 1, max: 2 ** 40 }), fc.nat(100), (a, c, percent) => {
       const b = Math.floor((c * percent) / 100);
       const wide = (BigInt(a) * BigInt(b)) / BigInt(c);

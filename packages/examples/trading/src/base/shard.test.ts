@@ -4,8 +4,8 @@ import { shardOf, shardsFor, shardsOf } from "./shard.ts";
 
 const counts = fc.array(fc.integer({ min: 1, max: 8 }), { minLength: 1, maxLength: 6 });
 
-test("replicas share the shards out evenly and without overlap", () => {
-  fc.assert(
+test("replicas share the shards out evenly and without overlap", async () => {
+  await fc.assert(
     fc.property(counts, (replicas) => {
       const shards = shardsFor(replicas);
       for (const of of replicas) {

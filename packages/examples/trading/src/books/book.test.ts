@@ -69,8 +69,8 @@ const trades = fc.array(
   { maxLength: 60 },
 );
 
-test("no cent appears or vanishes, whatever is traded", () => {
-  fc.assert(
+test("no cent appears or vanishes, whatever is traded", async () => {
+  await fc.assert(
     fc.property(trades, fc.integer({ min: 1, max: 500_000 }), (wanted, close) => {
       let book = openBook(CAPITAL);
       let cash = BigInt(CAPITAL);

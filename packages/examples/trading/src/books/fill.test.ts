@@ -50,8 +50,8 @@ test("executing twice gives the same fill", () => {
   expect(fill(order)).toEqual(fill(order));
 });
 
-test("affordable shares cost no more than the cash, and one more would", () => {
-  fc.assert(
+test("affordable shares cost no more than the cash, and one more would", async () => {
+  await fc.assert(
     fc.property(fc.nat(1_000_000_000), fc.integer({ min: 1, max: 500_000 }), (cash, close) => {
       const shares = affordableShares(cash, close, defaultFillRules);
       expect(shares === 0 || buyingCost(shares, close, defaultFillRules) <= cash).toBe(true);

@@ -5,17 +5,17 @@ import { simulate } from "../desk/simulate.ts";
 
 const { fills, closing } = simulate({ bars: 800 });
 
-test("the hash does not depend on the order of the fills", () => {
+test("the hash does not depend on the order of the fills", async () => {
   expect(fills.length).toBeGreaterThan(20);
   expect(ledgerHash(fills)).toBe(closing.ledgerHash);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.shuffledSubarray([...fills], { minLength: fills.length }), (shuffled) => {
       expect(ledgerHash(shuffled)).toBe(closing.ledgerHash);
     }),
   );
 });
 
-test("changing anything of any fill changes the hash, and so does losing one", () => {
+test("changing anything of any fill changes the hash, and so does losing one", async () => {
   const change = fc.constantFrom(
     { shares: 1 },
     { priceCents: 1 },
@@ -25,7 +25,7 @@ test("changing anything of any fill changes the hash, and so does losing one", (
     { orderId: "x" },
     { symbol: "OTHER" },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(fills.length - 1), change, (index, changed) => {
       const forged = fills.map((fill, at) =>
         at === index ? Object.assign({}, fill, changed) : fill,

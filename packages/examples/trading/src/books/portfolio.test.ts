@@ -122,7 +122,7 @@ const history = fc
     return { marks, fills };
   });
 
-test("fills in any order, with duplicates, before or after the marks, give one report", () => {
+test("fills in any order, with duplicates, before or after the marks, give one report", async () => {
   const runs = history.chain(({ marks, fills }) =>
     fc.record({
       marks: fc.constant(marks),
@@ -131,7 +131,7 @@ test("fills in any order, with duplicates, before or after the marks, give one r
       marksFirst: fc.boolean(),
     }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(runs, ({ marks, fills, arrivals, marksFirst }) => {
       const reference = createPortfolio({ capitalCents: CAPITAL });
       for (const own of marks) for (const each of own) reference.mark(each);

@@ -1,4 +1,3 @@
-import { getOrInsert } from "@plexus/core";
 import { applyFill, type Book, equity, openBook } from "./book.ts";
 import { monthAt } from "../base/calendar.ts";
 import { bookKey, StrategyName } from "../strategies/decision.ts";
@@ -56,7 +55,7 @@ export function createPortfolio({
   let lateFills = 0;
 
   function accountsOf(symbol: string): Account[] {
-    return getOrInsert(symbols, symbol, () =>
+    return symbols.getOrInsertComputed(symbol, () =>
       StrategyName.options.map((strategy) => openAccount(strategy, symbol, capitalCents)),
     );
   }

@@ -1,7 +1,6 @@
 import { readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { getOrInsert } from "@plexus/core";
 import { type Bar, isConsistent } from "./bar.ts";
 import { IsoDate, monthIndex, monthOf } from "../base/calendar.ts";
 import { parseCsv } from "./csv.ts";
@@ -71,7 +70,7 @@ export function parseStockBars(text: string, file = "stocks.csv"): Map<string, B
     );
     const date = row.parse("date", '"Mon 1 yyyy"', firstOfMonth);
     const cents = row.parse("price", "a price above zero", positiveCents);
-    const bars = getOrInsert(bySymbol, symbol, () => []);
+    const bars = bySymbol.getOrInsertComputed(symbol, () => []);
     const last = bars.at(-1);
     if (last !== undefined && monthIndex(date) !== monthIndex(last.date) + 1) {
       row.fail("date", `${monthOf(date)} does not follow ${monthOf(last.date)} of ${symbol}`);

@@ -19,8 +19,8 @@ test("asking for more symbols does not change the first ones", () => {
   expect(new Set(many.map((instrument) => instrument.symbol)).size).toBe(20);
 });
 
-test("any bar of any symbol is valid, however far beyond the data", () => {
-  fc.assert(
+test("any bar of any symbol is valid, however far beyond the data", async () => {
+  await fc.assert(
     fc.property(fc.nat(500), fc.nat(), fc.nat(1_000_000), (count, seed, seq) => {
       const instrument = syntheticSymbols(count + 1, seed, index)[count];
       expect(Bar.safeParse(instrument?.bar(seq)).error).toBeUndefined();

@@ -1,4 +1,3 @@
-import { getOrInsert } from "@plexus/core";
 import type { Decision, StrategyName } from "./decision.ts";
 import type { JoinedInput } from "../analysis/event-time-join.ts";
 import type { TechnicalSignal } from "../analysis/technical-signal.ts";
@@ -38,7 +37,7 @@ export function createStrategy(spec: StrategySpec, capitalCents: number): Strate
     name: spec.name,
     decide(input) {
       const { symbol, seq, date, closeCents: priceCents } = input.signal;
-      const state = getOrInsert(symbols, symbol, open);
+      const state = symbols.getOrInsertComputed(symbol, open);
       const { targetShares = state.targetShares, reason } = state.rule(input);
       const strategy = spec.name;
       if (targetShares === state.targetShares) {

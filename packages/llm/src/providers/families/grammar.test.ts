@@ -19,7 +19,7 @@ test.each(
   expect(grammarPattern(pattern)).toBeUndefined();
 });
 
-test("a rewritten pattern matches the same texts", () => {
+test("a rewritten pattern matches the same texts", async () => {
   const atom = fc.constantFrom(
     ...String.raw`a 1 - ä \d \w \. \- \x5e \] [a-c] [\d.] [\w-] [a\-c] [--1] [.-\d] (?:a|1) (a\d?)`.split(
       " ",
@@ -30,7 +30,7 @@ test("a rewritten pattern matches the same texts", () => {
     .array(fc.tuple(atom, quantifier), { maxLength: 3 })
     .map((parts) => `^${parts.flat().join("")}$`);
   const text = fc.string({ unit: fc.constantFrom(..."ab1-._^]/ä".split("")), maxLength: 3 });
-  fc.assert(
+  await fc.assert(
     fc.property(pattern, fc.array(text, { minLength: 50, maxLength: 50 }), (source, texts) => {
       const matches = (one: string) => texts.filter((sample) => new RegExp(one).test(sample));
       expect(matches(grammarPattern(source) ?? "no grammar")).toEqual(matches(source));

@@ -55,8 +55,8 @@ describe("the price of a call", () => {
   });
 });
 
-test("what a request can be counted as is more than its bytes, whatever is in it", () => {
-  fc.assert(
+test("what a request can be counted as is more than its bytes, whatever is in it", async () => {
+  await fc.assert(
     fc.property(fc.string({ unit: "grapheme" }), fc.string(), (text, name) => {
       const request: ModelRequest = {
         messages: [

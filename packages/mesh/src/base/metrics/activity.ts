@@ -1,4 +1,4 @@
-import { getOrInsert, isToken, principalNameOf, type Envelope } from "@plexus/core";
+import { isToken, principalNameOf, type Envelope } from "@plexus/core";
 import { nowMs } from "../clock.ts";
 import { Tally, type Counts, type FigurePeriod } from "./tally.ts";
 
@@ -82,7 +82,7 @@ export class Activity {
   #minutes: Minute[] = [];
 
   of(kind: WorkKind): Work {
-    return getOrInsert(this.#kinds, kind, () => new Work());
+    return this.#kinds.getOrInsertComputed(kind, () => new Work());
   }
 
   turn(): void {

@@ -1,4 +1,3 @@
-import { getOrInsert } from "@plexus/core";
 import type { Registry } from "prom-client";
 import {
   fastCounter,
@@ -25,7 +24,7 @@ export interface Meter {
 /** Returns a meter that registers each metric name only once. */
 export function createMeter(registry: Registry): Meter {
   const made = new Map<string, unknown>();
-  const once = <T>(name: string, make: () => T): T => getOrInsert(made, name, make) as T;
+  const once = <T>(name: string, make: () => T): T => made.getOrInsertComputed(name, make) as T;
   return {
     counter: (name, help, labels) =>
       once(name, () => fastCounter(registry, name, help, [...labels])),

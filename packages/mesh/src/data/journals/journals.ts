@@ -1,11 +1,4 @@
-import {
-  MeshError,
-  getOrInsert,
-  type Journal,
-  fingerprint,
-  type Entity,
-  needing,
-} from "@plexus/core";
+import { MeshError, type Journal, fingerprint, type Entity, needing } from "@plexus/core";
 import type { StoredBucket } from "../state/bucket.ts";
 import {
   assertSource,
@@ -66,9 +59,13 @@ export class Journals implements JournalContext {
     if (journal?.kind !== "journal") {
       throw new MeshError("INVALID_CONTRACT", "mesh.journal() takes a contract made by journal().");
     }
-    return getOrInsert(this.#clients, journal, () => {
+    return this.#clients.getOrInsertComputed(journal, () => {
       const create = () => new JournalWriter(this.services, journal);
-      return new OpenJournal(this, journal, getOrInsert(this.#writers, journal.name, create));
+      return new OpenJournal(
+        this,
+        journal,
+        this.#writers.getOrInsertComputed(journal.name, create),
+      );
     });
   }
 

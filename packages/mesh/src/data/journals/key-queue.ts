@@ -1,4 +1,4 @@
-import { BatchQueue, getOrInsert } from "@plexus/core";
+import { BatchQueue } from "@plexus/core";
 
 /** A barrier in a key's write queue: `reached` resolves when all earlier writes are done, and later writes wait for `opened`. */
 class Gate {
@@ -51,7 +51,7 @@ export class KeyedQueue<T> {
     const onIdle = () => this.#lanes.delete(key);
     const open = () =>
       new BatchQueue<T | Gate>((queue) => this.#next(queue), { defer: true, onIdle });
-    getOrInsert(this.#lanes, key, open).add(item);
+    this.#lanes.getOrInsertComputed(key, open).add(item);
   }
 
   #next(queue: (T | Gate)[]): Promise<void> {

@@ -1,4 +1,4 @@
-import { getOrInsert, onAbort } from "@plexus/core";
+import { onAbort } from "@plexus/core";
 import type { Entry, StoredBucket } from "../state/bucket.ts";
 import { nowMs } from "../../base/clock.ts";
 import { LockWaiters, type SeenWaiter } from "./lock-waiters.ts";
@@ -100,7 +100,7 @@ export class LockQueues {
   }
 
   #line(lock: string): LockWaiters {
-    return getOrInsert(this.#lines, lock, () => new LockWaiters());
+    return this.#lines.getOrInsertComputed(lock, () => new LockWaiters());
   }
 
   #handleEntry({ key, value, revision }: Entry): void {
@@ -259,7 +259,7 @@ export async function lockWaiters(bucket: StoredBucket): Promise<Map<string, Loc
   const waiters = new Map<string, LockWaiter[]>();
   for (const { waiter } of sorted) {
     const { lock, client, intent, since } = waiter;
-    getOrInsert(waiters, lock, () => []).push({ client, intent, since });
+    waiters.getOrInsertComputed(lock, () => []).push({ client, intent, since });
   }
   return waiters;
 }

@@ -1,4 +1,4 @@
-import { getOrInsert, isMeshError, onAbort, type Entity } from "@plexus/core";
+import { isMeshError, onAbort, type Entity } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { sendControl } from "../../runtime/control/control-message.ts";
 import { ask } from "../../runtime/control/control-request.ts";
@@ -118,7 +118,7 @@ export class FormerOwners {
   }
 
   #formerOf(instance: string): Former {
-    return getOrInsert(this.#formers, instance, () => ({
+    return this.#formers.getOrInsertComputed(instance, () => ({
       waiters: new Set(),
       leftMs: this.#patienceMs,
       askedMs: 0,

@@ -1,4 +1,4 @@
-import { Semaphore, getOrInsert, type ShardConfig, type ShardInput } from "@plexus/core";
+import { Semaphore, type ShardConfig, type ShardInput } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import type { Heartbeat } from "../../runtime/membership/heartbeats.ts";
 import type { Registry } from "../../runtime/membership/registry.ts";
@@ -124,7 +124,9 @@ export class HostRenewal {
       this.#absences.delete(owner);
     }
     for (const owner of owners) {
-      const absence = getOrInsert(this.#absences, owner, (): Absence => ({ sentMs: -Infinity }));
+      const absence = this.#absences.getOrInsertComputed(owner, (): Absence => ({
+        sentMs: -Infinity,
+      }));
       if (absence.reply || nowMs() < absence.sentMs + PROBE_MS) continue;
       const to = (absence.sentMs = nowMs());
       absence.reply = inbox.probe(() => {

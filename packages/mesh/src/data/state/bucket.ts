@@ -4,7 +4,6 @@ import {
   decodePayload,
   dropOldest,
   encodePayload,
-  getOrInsert,
   isMeshError,
   toMs,
   escapeKey,
@@ -97,7 +96,7 @@ export class Buckets {
   /** Like {@link open}, for the mesh's internal buckets, which users cannot open. */
   own(name: string, options: BucketOptions): StoredBucket {
     const create = () => new StoredBucket(this.#runtime, this.#js, name, settings(options));
-    return getOrInsert(this.#buckets, name, create);
+    return this.#buckets.getOrInsertComputed(name, create);
   }
 
   connectionLost(): void {

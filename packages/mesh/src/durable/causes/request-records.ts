@@ -1,11 +1,4 @@
-import {
-  MeshError,
-  getOrInsert,
-  isMeshError,
-  needing,
-  subjectMatches,
-  type Topic,
-} from "@plexus/core";
+import { MeshError, isMeshError, needing, subjectMatches, type Topic } from "@plexus/core";
 import { ifReadable } from "../../base/expected-errors.ts";
 import { KEY_HASH, causeOf, type Cause } from "../../messaging/topics/event-labels.ts";
 import {
@@ -274,7 +267,7 @@ export class RequestRecords {
   }
 
   #once<T>(key: string, read: () => Promise<T>): Promise<T> {
-    return getOrInsert(this.#cache, key, read) as Promise<T>;
+    return this.#cache.getOrInsertComputed(key, read) as Promise<T>;
   }
 }
 

@@ -1,4 +1,4 @@
-import { DEFAULT_TENANT, getOrInsert, lineageOf, mapConcurrently } from "@plexus/core";
+import { DEFAULT_TENANT, lineageOf, mapConcurrently } from "@plexus/core";
 import { editedTaskId, givenEventId } from "../../base/event-task-id.ts";
 import { ifReadable } from "../../base/expected-errors.ts";
 import { EXTERNAL_ID, SOURCE, causeOf } from "../../messaging/topics/event-labels.ts";
@@ -96,7 +96,7 @@ export class RequestTree {
   }
 
   #add(fields: Omit<RequestStep, "children"> & { id: string }, links: Links): RequestStep {
-    return getOrInsert(this.#steps, fields.id, () => {
+    return this.#steps.getOrInsertComputed(fields.id, () => {
       const step = { ...fields, children: [] };
       this.#links.set(step, links);
       this.#unexplored.push(step);

@@ -3,7 +3,6 @@ import {
   MeshError,
   cascadeOf,
   eventOfCascade,
-  getOrInsert,
   isCascadeId,
   mapConcurrently,
   quote,
@@ -147,7 +146,7 @@ export class Requests {
           : (await records.event(one.topic, one.sequence))?.cascade;
       if (cascade === undefined) return undefined;
       const { topic, sequence, storedAt } = eventOfCascade(cascade);
-      const event = await getOrInsert(stored, cascade, () => records.event(topic, sequence));
+      const event = await stored.getOrInsertComputed(cascade, () => records.event(topic, sequence));
       const start = event?.cascade === cascade ? { topic, sequence } : undefined;
       return { name: `${topic}#${sequence}`, storedAt, start };
     });

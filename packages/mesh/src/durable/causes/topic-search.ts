@@ -1,7 +1,6 @@
 import {
   BoundedMap,
   MeshError,
-  getOrInsert,
   oneAtATime,
   parameterPattern,
   subjectMatches,
@@ -123,7 +122,7 @@ export class TopicSearch {
     const isOfKey = (subject: string) =>
       own !== undefined && subjectMatches(source.subject, subject);
     const key = JSON.stringify([name, source, created, history.era, text, onlyIds]);
-    const search: TopicMatches = getOrInsert(this.#searches, key, () => ({
+    const search: TopicMatches = this.#searches.getOrInsertComputed(key, () => ({
       topic,
       events: [],
       first: 1,

@@ -6,7 +6,6 @@ import {
   escapeKey,
   foldRecorded,
   sleep,
-  getOrInsert,
   type Entity,
 } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
@@ -222,7 +221,7 @@ export class ActiveKey {
 
   get #print(): string {
     const [contract, key] = [this.#contract, this.key];
-    return getOrInsert(prints, contract, () => snapshotPrints(contract, key))(key);
+    return prints.getOrInsertComputed(contract, () => snapshotPrints(contract, key))(key);
   }
 
   async #load(): Promise<void> {

@@ -1,4 +1,4 @@
-import { MeshError, getOrInsert, onAbort, type Entity } from "@plexus/core";
+import { MeshError, onAbort, type Entity } from "@plexus/core";
 import type { PartitionMaker } from "../../data/partitions/hosted-partition.ts";
 import type { InstanceInfo } from "../../runtime/directory.ts";
 import { nowMs } from "../../base/clock.ts";
@@ -52,7 +52,7 @@ export class Entities {
   /** Returns the stream client of an entity, or of anything else built on partitions, such as a graph. */
   servicesOf(name: string): EntityServices {
     const owner = ownerOf(this.#runtime, name);
-    return getOrInsert(this.#services, owner, () => {
+    return this.#services.getOrInsertComputed(owner, () => {
       const runtime = runtimeOf(this.#runtime, owner);
       const store = new EntityStore(runtime.link, runtime.subjects);
       return new StoreClient(runtime, this.#js, store, { reopen: () => store.reopen() });
@@ -97,7 +97,7 @@ export class Entities {
   /** Returns the client of one key. */
   client(contract: Entity, key: string): Record<string, unknown> {
     const create = () => new EntityCaller(this.servicesOf(contract.name), contract);
-    return getOrInsert(this.#callers, contract, create).of(key);
+    return this.#callers.getOrInsertComputed(contract, create).of(key);
   }
 
   shards(entity?: string): Promise<ShardInfo[]> {

@@ -1,7 +1,6 @@
 import {
   Fifo,
   MAX_TIMER_MS,
-  getOrInsert,
   type MeshError,
   type NextAttempt,
   type WaitReason,
@@ -68,7 +67,7 @@ export class PostponedCommands {
   add(command: OpenCommand): void {
     if (this.#all.has(command)) return;
     this.#all.add(command);
-    getOrInsert(this.#byKey, command.key, () => new Fifo<OpenCommand>()).push(command);
+    this.#byKey.getOrInsertComputed(command.key, () => new Fifo<OpenCommand>()).push(command);
     this.#bytes += command.data.length + BYTES_PER_COMMAND;
   }
 

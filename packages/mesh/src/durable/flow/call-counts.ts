@@ -1,4 +1,4 @@
-import { MeshError, getOrInsert } from "@plexus/core";
+import { MeshError } from "@plexus/core";
 import { z } from "zod";
 import { nowMs } from "../../base/clock.ts";
 import { unlessConflict } from "../../base/expected-errors.ts";
@@ -35,7 +35,7 @@ export class CallCounts {
     const { data: charge } = CHARGE.safeParse(given); // another process may have sent it
     if (charge === undefined) throw new MeshError("BAD_MESSAGE", "Nothing to count.");
     const one = { ...charge, ...Promise.withResolvers<number>() };
-    const queue = getOrInsert(this.#waiting, charge.key, () => []);
+    const queue = this.#waiting.getOrInsertComputed(charge.key, () => []);
     if (queue.push(one) === 1) void this.#drain(charge.key, queue);
     return one.promise;
   }

@@ -1,4 +1,4 @@
-import { getOrInsert, type ResolvedDurability } from "@plexus/core";
+import { type ResolvedDurability } from "@plexus/core";
 import { unlessConflict } from "../../base/expected-errors.ts";
 import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
@@ -43,7 +43,7 @@ export class Keys {
   /** Returns a key's record. Use it at once and do not keep it, because idle records are discarded. */
   record(address: KeyAddress): KeyRecord {
     const name = `${address.capability}.${address.key}`;
-    return getOrInsert(this.#records, name, () => {
+    return this.#records.getOrInsertComputed(name, () => {
       const rule = this.rule(address.capability);
       return new KeyRecord(this.owner.services, address, rule, {
         follow: ({ called, replaced }) => {

@@ -5,7 +5,6 @@ import {
   MeshError,
   assistantOf,
   currentWork,
-  getOrInsert,
   isMeshError,
   toMs,
   type Agent,
@@ -117,7 +116,7 @@ export class TaskRouter {
   /** Returns the `Tasks` of an agent, or of the shared streams. The object stays cached and subscribed until the connection closes. */
   of(agent: Owner): Tasks {
     const owner = agent === undefined ? undefined : ownerOf(this.#runtime, agent);
-    return getOrInsert(this.#tasks, owner, () => {
+    return this.#tasks.getOrInsertComputed(owner, () => {
       if (this.#closed) throw closedError();
       return new Tasks(runtimeOf(this.#runtime, owner), this.#options, this.#cancellation);
     });

@@ -1,4 +1,4 @@
-import { Fifo, Semaphore, getOrInsert, onAbort, type MeshError } from "@plexus/core";
+import { Fifo, Semaphore, onAbort, type MeshError } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { HandledRanges } from "../../messaging/topics/handled-ranges.ts";
 import { isExpiryMarker } from "../../messaging/topics/read-stored.ts";
@@ -171,7 +171,7 @@ export class Dispatcher {
    */
   async #commit(batch: Batch, signal: AbortSignal): Promise<void> {
     const { tasks } = this.#subscription;
-    const slots = getOrInsert(commitSlots, tasks, () => new Semaphore(COMMITS_AT_ONCE));
+    const slots = commitSlots.getOrInsertComputed(tasks, () => new Semaphore(COMMITS_AT_ONCE));
     await slots.acquire(signal);
     const after = this.#log.revision;
     const upTo = await this.#store(batch).finally(() => slots.release());
@@ -255,9 +255,9 @@ export class Dispatcher {
       const decoded = this.#reader.decode(event);
       const key = this.#reader.keyOf(decoded);
       if (this.#position.isSkipped(key, sequence))
-        getOrInsert(skipped, key, () => []).push(sequence);
+        skipped.getOrInsertComputed(key, () => []).push(sequence);
       else {
-        getOrInsert(added, key, () => []).push(sequence);
+        added.getOrInsertComputed(key, () => []).push(sequence);
         this.#reader.remember(decoded);
       }
     }

@@ -1,4 +1,3 @@
-import { getOrInsert } from "@plexus/core";
 import { coalesced } from "../../base/single-flight.ts";
 import { getMessage } from "../../transport/jetstream/broker-api.ts";
 import { sharedInfo } from "../../transport/jetstream/shared-info.ts";
@@ -23,7 +22,7 @@ export class PositionWatch {
   readonly #catchUp = coalesced(() => this.#readWrites());
 
   static of(services: TaskServices): PositionWatch {
-    return getOrInsert(this.#all, services, () => new PositionWatch(services));
+    return this.#all.getOrInsertComputed(services, () => new PositionWatch(services));
   }
 
   constructor(services: TaskServices) {

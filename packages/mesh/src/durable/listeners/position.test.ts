@@ -26,7 +26,7 @@ test("a rewind keeps running and earlier events, never skips, and counts once if
   expect(position.progress.read).toBe(4);
 });
 
-test("a snapshot folds to the same position, whatever is left of the log before it", () => {
+test("a snapshot folds to the same position, whatever is left of the log before it", async () => {
   const key = fc.nat(4);
   const change: fc.Arbitrary<Change> = fc.oneof(
     fc.tuple(
@@ -42,7 +42,7 @@ test("a snapshot folds to the same position, whatever is left of the log before 
     const position = Position.of([BEGIN, ...changes])!;
     expect(Position.of([...changes, ...position.snapshot()])).toEqual(position);
   });
-  fc.assert(holds, { numRuns: 40 });
+  await fc.assert(holds, { numRuns: 40 });
 });
 
 test("deleted messages count against a filtered subscription only if it is behind", () => {

@@ -1,4 +1,3 @@
-import { getOrInsert } from "@plexus/core";
 import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import { BrokerDisk } from "../../transport/streams/broker-disk.ts";
 import type { ListenerSubscription } from "./subscription.ts";
@@ -57,7 +56,7 @@ export class FinishedTasks {
       const id = subject.slice(at);
       // A task that another process has queued may be anywhere in its lane.
       const task = this.#tasks.get(id) ?? { after: 0, upTo: Infinity, hasSucceeded: false };
-      getOrInsert(lanes, `${subject.slice(0, at)}*`, () => []).push(task);
+      lanes.getOrInsertComputed(`${subject.slice(0, at)}*`, () => []).push(task);
       queued.add(id);
     }
     this.#changes = 0;

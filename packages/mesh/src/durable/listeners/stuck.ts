@@ -1,4 +1,4 @@
-import { getOrInsert, mapConcurrently, quote, type Topic } from "@plexus/core";
+import { mapConcurrently, quote, type Topic } from "@plexus/core";
 import { ifReadable } from "../../base/expected-errors.ts";
 import { ifAllowed } from "../../messaging/topics/if-allowed.ts";
 import { isExpiryMarker } from "../../messaging/topics/read-stored.ts";
@@ -139,7 +139,7 @@ async function withoutTask(
     last = sequence;
     if (isExpiryMarker(message) || !isSelected(position.progress, message)) continue;
     if (busy.has(hash) || position.isSkipped(hash, sequence)) continue;
-    getOrInsert(found, hash, () => ({ key, sequence, storedAt, waiting: -1 })).waiting++;
+    found.getOrInsertComputed(hash, () => ({ key, sequence, storedAt, waiting: -1 })).waiting++;
   }
   return [...found.values()];
 }
@@ -164,7 +164,7 @@ async function causeOf(
   if (code === undefined) return { key, state: "slow" };
   const flowKey = parkedAt(queued.subject)?.key;
   const read = () => waitingHolders(tasks, { ...addressOf(queued.subject), key: flowKey! });
-  const held = flowKey === undefined ? "" : await getOrInsert(holders, flowKey, read);
+  const held = flowKey === undefined ? "" : await holders.getOrInsertComputed(flowKey, read);
   const reason = { code, message: text + held };
   if (code === "INPUT_REQUIRED") return { key, state: "input_required", reason };
   return { key, state: last && !last.postponed ? "retrying" : "postponed", reason };

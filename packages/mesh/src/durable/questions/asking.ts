@@ -7,7 +7,6 @@ import {
   escapeKey,
   fingerprint,
   fromJson,
-  getOrInsert,
   isTransient,
   quote,
   raceSignal,
@@ -140,13 +139,12 @@ export class Asking {
   /** Only a later execution may change a question. Within one, another question is a key's mistake. */
   #changerOf(asker: Asker | undefined, key: string, value: unknown): Request["changer"] {
     if (asker === undefined) return undefined;
-    const asked = getOrInsert(
-      this.#asked,
+    const asked = this.#asked.getOrInsertComputed(
       asker.execution.workEnd,
       () => new Map<string, string>(),
     );
     const print = fingerprint(value);
-    if (getOrInsert(asked, key, () => print) !== print) return undefined;
+    if (asked.getOrInsertComputed(key, () => print) !== print) return undefined;
     return asker.id;
   }
 

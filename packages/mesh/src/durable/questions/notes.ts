@@ -4,7 +4,6 @@ import {
   backoffMs,
   decodePayload,
   encodePayload,
-  getOrInsert,
   mapConcurrently,
   overloaded,
   sleep,
@@ -167,7 +166,7 @@ export class Notes {
   watch(id: string, listener: () => void): Promise<() => void> {
     const shard = placeOf(id);
     const open = () => new ShardWatch(this.#bucket, shard, () => this.#watches.delete(shard));
-    return getOrInsert(this.#watches, shard, open).add(id, listener);
+    return this.#watches.getOrInsertComputed(shard, open).add(id, listener);
   }
 
   async #write<T>(

@@ -1,5 +1,5 @@
 import { randomUUID } from "node:crypto";
-import { ByteCache, approvalIn, bytesInMemory, getOrInsert, toMeshError } from "@plexus/core";
+import { ByteCache, approvalIn, bytesInMemory, toMeshError } from "@plexus/core";
 import {
   ThreadClient,
   boundsOf,
@@ -162,7 +162,7 @@ export class Runs {
   #stored(asker: Asker): KnownThreads {
     const { contract } = asker;
     const { name } = contract;
-    return getOrInsert(this.#stores, name, () => {
+    return this.#stores.getOrInsertComputed(name, () => {
       const store = new ThreadStore(this.#session.entities.servicesOf(name), contract);
       return new KnownThreads(asker, store);
     });

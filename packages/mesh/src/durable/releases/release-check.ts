@@ -1,4 +1,3 @@
-import { getOrInsert } from "@plexus/core";
 import { singleFlight } from "../../base/single-flight.ts";
 import { listenerNamed } from "../listeners/subscription.ts";
 import { OpenWorkReader, isAbandoned, type Release } from "./open-work.ts";
@@ -29,11 +28,11 @@ async function checkRelease(release: Release): Promise<ReleaseCheck> {
     if (work.is === "unreadable") unreadable++;
     else checked++;
     if (work.is === "refused")
-      getOrInsert(refused, work.queue, () => ({ why: work.why, ids: [] })).ids.push(work.id);
+      refused.getOrInsertComputed(work.queue, () => ({ why: work.why, ids: [] })).ids.push(work.id);
     // The hosts of one agent may offer different capabilities, so only a former agent counts.
     const isOfFormer = work.is === "left" && !work.queue.startsWith(`${contract.name}.`);
     if (isOfFormer && isAbandoned(release, work.queue))
-      getOrInsert(left, work.queue, () => []).push(work.id);
+      left.getOrInsertComputed(work.queue, () => []).push(work.id);
   }
   const open = checked + unreadable + reader.skipped;
   const among = `of ${checked} open tasks and events${open > checked ? ` (${open} are open in all)` : ""}`;

@@ -3,7 +3,6 @@ import {
   MeshError,
   awsCronAdvice,
   didYouMean,
-  getOrInsert,
   parseTime,
   quote,
   toMs,
@@ -76,7 +75,7 @@ export function inWords(when: Timing): string {
 
 function cronOf(cron: string, timezone: string): Cron {
   const parse = () => new Cron(cron, timezone === "UTC" ? { utcOffset: 0 } : { timezone });
-  return getOrInsert(parsed, `${timezone} ${cron}`, parse);
+  return parsed.getOrInsertComputed(`${timezone} ${cron}`, parse);
 }
 
 function expression(given: string): string {

@@ -1,12 +1,4 @@
-import {
-  DEFAULT_TENANT,
-  MeshError,
-  entity,
-  forTenant,
-  getOrInsert,
-  type Entity,
-  type Work,
-} from "@plexus/core";
+import { DEFAULT_TENANT, MeshError, entity, forTenant, type Entity, type Work } from "@plexus/core";
 import { z } from "zod";
 import type { CommandOptions } from "../entities/command-route.ts";
 import type { Session } from "../../session.ts";
@@ -110,7 +102,7 @@ export class ScheduledWork implements Firings {
   #contract(schedule: Definition): Entity {
     const name = agentOf(schedule);
     const commands = { invoke: ANYTHING, cancel: ANYTHING };
-    return getOrInsert(this.#graphs, name, () =>
+    return this.#graphs.getOrInsertComputed(name, () =>
       entity(name, { state: z.null(), initial: null, events: {}, fold: {}, commands }),
     );
   }

@@ -1,4 +1,4 @@
-import { MeshError, getOrInsert, token, type TaskState } from "@plexus/core";
+import { MeshError, token, type TaskState } from "@plexus/core";
 import { storedEventId } from "../../base/event-task-id.ts";
 import { isOfKey, keyedId } from "../tasks/keyed-task.ts";
 import type { FoundTask } from "./task-digest.ts";
@@ -64,8 +64,8 @@ function keyMatcher(text: string): (task: FoundTask) => boolean {
   // Keys are not stored, so derive the task id from the text and compare ids.
   const keyed = new Map<string, Map<string, string[]>>();
   const idsOfKey = ({ agent, capability }: FoundTask): string[] => {
-    const known = getOrInsert(keyed, agent, () => new Map<string, string[]>());
-    return getOrInsert(known, capability, () => [
+    const known = keyed.getOrInsertComputed(agent, () => new Map<string, string[]>());
+    return known.getOrInsertComputed(capability, () => [
       keyedId(agent, capability, text),
       keyedId("*", capability, text),
     ]);

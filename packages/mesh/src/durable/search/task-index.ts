@@ -2,7 +2,6 @@ import {
   MeshError,
   canceledError,
   currentWork,
-  getOrInsert,
   oneAtATime,
   toMs,
   type Duration,
@@ -232,7 +231,7 @@ export class TaskIndex {
 
   #place(services: TaskServices): Place {
     const name = services.store.results;
-    const place = getOrInsert(this.#places, name, () => {
+    const place = this.#places.getOrInsertComputed(name, () => {
       const expiry = setTimeout(() => this.#places.delete(name), KEEP_MS).unref();
       const { runtime } = services;
       return {

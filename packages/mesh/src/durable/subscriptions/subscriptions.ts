@@ -1,4 +1,4 @@
-import { failedWorkAgent, getOrInsert, scopeOf, token, topicAgent } from "@plexus/core";
+import { failedWorkAgent, scopeOf, token, topicAgent } from "@plexus/core";
 import type { FailedWork, WorkOwner } from "../../base/failed-work.ts";
 import type { NamedSubscriptions } from "../../messaging/topics/services.ts";
 import { ownerOf, runtimeOf } from "../../runtime/isolation.ts";
@@ -48,7 +48,7 @@ export class Subscriptions implements NamedSubscriptions {
   workEffects(work: EffectOwner): WorkEffects {
     const { kind, owner, source, key, name, partition, isStored, isInherited } = work;
     const title = `A ${kind} of ${owner}`;
-    const records = getOrInsert(this.#workRecords, title, () =>
+    const records = this.#workRecords.getOrInsertComputed(title, () =>
       this.#recordsOf({ agent: failedWorkAgent(kind, owner), capability: kind, title, source }),
     );
     return new PinnedEffects(records, {
@@ -66,7 +66,8 @@ export class Subscriptions implements NamedSubscriptions {
 
   #recordsOf(owner: RecordOwner): EventRecords {
     const services = this.#servicesOf(owner.agent);
-    const sweep = () => void getOrInsert(this.#sweepers, services, () => new Sweeper(services));
+    const sweep = () =>
+      void this.#sweepers.getOrInsertComputed(services, () => new Sweeper(services));
     return new EventRecords(services, owner, sweep);
   }
 
@@ -78,7 +79,7 @@ export class Subscriptions implements NamedSubscriptions {
     const { link, subjects, client } = this.#runtime;
     const js = (this.#js ??= new JetStream(link, `${subjects.inbox(client)}.subjs`));
     const owner = ownerOf(this.#runtime, agent);
-    return getOrInsert(this.#services, owner, () =>
+    return this.#services.getOrInsertComputed(owner, () =>
       taskServices(runtimeOf(this.#runtime, owner), js, this.#options),
     );
   }

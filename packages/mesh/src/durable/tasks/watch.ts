@@ -4,7 +4,6 @@ import {
   MeshError,
   canceledError,
   fromWireError,
-  getOrInsert,
   ofOperation,
   type Envelope,
   isMeshError,
@@ -188,7 +187,7 @@ export class TaskWatch {
   }
 
   #follow(client: string): Feed {
-    const feed = getOrInsert(this.#feeds, client, () => {
+    const feed = this.#feeds.getOrInsertComputed(client, () => {
       const news = new TaskNotificationFeed(this.#services.runtime, client, {
         received: (envelope) => this.#handleNotification(unwrapResult(envelope)),
         refused: (id) => this.#doubt(id),

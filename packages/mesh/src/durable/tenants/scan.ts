@@ -1,4 +1,3 @@
-import { getOrInsert } from "@plexus/core";
 import {
   LANE_PRIORITIES,
   addressOf,
@@ -49,5 +48,5 @@ function count(scan: Scan, subject: string): void {
   scan.hasTenants = true;
   if (!LANE_PRIORITIES.includes(priority)) return;
   const lane = { agent, capability, priority, tenant: poolAt(subject) ?? tenant } as TaskLane;
-  getOrInsert(scan.queues, laneName(lane), () => ({ lane, tasks: 0 })).tasks++;
+  scan.queues.getOrInsertComputed(laneName(lane), () => ({ lane, tasks: 0 })).tasks++;
 }

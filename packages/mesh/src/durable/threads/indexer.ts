@@ -1,5 +1,4 @@
 import {
-  getOrInsert,
   sleep,
   type Checkpointer,
   type ThreadClassifier,
@@ -186,6 +185,7 @@ function chainsOf(postings: readonly (Posting & ThreadTerms)[]): Map<string, Pos
     lasts.delete(previous);
   }
   for (const last of lasts.values())
-    for (const place of flagChains(last.flags)) getOrInsert(chains, place, () => []).push(last);
+    for (const place of flagChains(last.flags))
+      chains.getOrInsertComputed(place, () => []).push(last);
   return chains;
 }

@@ -1,7 +1,6 @@
 import {
   ChurnMap,
   MeshError,
-  getOrInsert,
   memoryBudget,
   raceSignal,
   settledWithin,
@@ -93,7 +92,7 @@ export class ThreadRooms {
     room: Room,
     wait: (room: Promise<void>) => Promise<void>,
   ): Promise<void> {
-    const { rooms, admitted } = getOrInsert(this.#waiting, thread, () => ({
+    const { rooms, admitted } = this.#waiting.getOrInsertComputed(thread, () => ({
       rooms: new Set<Room>(),
       admitted: Promise.withResolvers<void>(),
     }));

@@ -6,7 +6,6 @@ import {
   decodePayload,
   encodePayload,
   fingerprint,
-  getOrInsert,
   isMeshError,
   writeName,
   type Intent,
@@ -166,7 +165,7 @@ export class FollowUps {
     };
     const store = async () =>
       (this.#known.get(name)?.value() ?? (await this.#records().keepFirst(name, own))) as Intent;
-    const intent = await getOrInsert(this.#intents, name, store);
+    const intent = await this.#intents.getOrInsertComputed(name, store);
     const entry = { name, intent, isNew: intent.id === own.id };
     if (intent.suffix === owner?.suffix) return this.#resume(call, id, entry);
     if (intent.suffix === undefined) return this.#resume(plain(), id, entry);
@@ -285,7 +284,7 @@ export class FollowUps {
       }
       return results;
     };
-    const result = (await getOrInsert(this.#rivals, this.#ownership.stalls, read)).get(id);
+    const result = (await this.#rivals.getOrInsertComputed(this.#ownership.stalls, read)).get(id);
     return result && { result: result() };
   }
 

@@ -1,4 +1,4 @@
-import { BoundedMap, canceledError, getOrInsert, isMeshError, type MeshError } from "@plexus/core";
+import { BoundedMap, canceledError, isMeshError, type MeshError } from "@plexus/core";
 import { z } from "zod";
 import {
   ALL_TASKS,
@@ -96,8 +96,7 @@ export class RequestedCancels {
   }
 
   #note(role: string, digest: string, at: number): void {
-    const ofRole = getOrInsert(
-      this.#requests,
+    const ofRole = this.#requests.getOrInsertComputed(
       role,
       () => new BoundedMap<string, number>(MAX_CANCELS),
     );

@@ -2,7 +2,6 @@ import {
   ChurnMap,
   MeshError,
   canceledError,
-  getOrInsert,
   resolveDurability,
   settledWithin,
   type Agent,
@@ -237,7 +236,7 @@ export class TaskWorker implements RunOwner {
   }
 
   metrics(capability: string): TaskMetrics {
-    return getOrInsert(this.#metrics, capability, () =>
+    return this.#metrics.getOrInsertComputed(capability, () =>
       this.services.runtime.metrics.tasksOf(this.agent, capability),
     );
   }

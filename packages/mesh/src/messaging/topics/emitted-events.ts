@@ -1,4 +1,4 @@
-import { MeshError, getOrInsert, quote, topicKey, type Topic, type Work } from "@plexus/core";
+import { MeshError, quote, topicKey, type Topic, type Work } from "@plexus/core";
 import { z } from "zod";
 import type { EmitOptions } from "../../base/context.ts";
 import type {
@@ -44,7 +44,7 @@ export class EmittedEventPublisher implements EmittedEvents {
 
   prepare(topic: Topic, value: unknown, options: EmitOptions = {}): EmittedEvent {
     assertEmittable(topic, options);
-    const { publisher, stored } = getOrInsert(this.#prepared, topic, () => {
+    const { publisher, stored } = this.#prepared.getOrInsertComputed(topic, () => {
       const { schema: _schema, key: _key, ...plain } = topic;
       return { publisher: this.#publisher(topic), stored: { ...plain, description: "" } };
     });
@@ -73,13 +73,13 @@ export class EmittedEventPublisher implements EmittedEvents {
     const subjects = new Map<string, Checked>();
     const unchecked = (): Checked => ({ at, ids: new Set(), stored: new Set() });
     for (const [index, { subject }] of events.entries())
-      getOrInsert(subjects, subject, unchecked).ids.add(`${prefix}:${index}`);
+      subjects.getOrInsertComputed(subject, unchecked).ids.add(`${prefix}:${index}`);
 
     for (const [index, event] of events.entries()) {
       if (index < from) continue;
       const id = `${prefix}:${index}`;
       const publisher = this.#publisher({ ...event.topic, schema: ANY });
-      const checked = getOrInsert(subjects, event.subject, unchecked);
+      const checked = subjects.getOrInsertComputed(event.subject, unchecked);
       await check(work, publisher, event.subject, checked);
       // In a batch, the broker could refuse one event and store the next. So each event waits for the one before.
       if (!checked.stored.has(id)) await publisher.publishEmitted(work, event, id, lineages[index]);

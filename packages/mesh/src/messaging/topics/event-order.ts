@@ -1,4 +1,4 @@
-import { getOrInsert, type Envelope } from "@plexus/core";
+import { type Envelope } from "@plexus/core";
 
 type Numbered = Pick<Envelope, "sender" | "seq" | "sentAt" | "isFrom">;
 
@@ -135,7 +135,7 @@ export class EventOrder<Event extends Numbered> {
       this.flush();
       map.clear();
     }
-    return getOrInsert(map, key, create);
+    return map.getOrInsertComputed(key, create);
   }
 }
 

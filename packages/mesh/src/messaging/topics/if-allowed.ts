@@ -1,4 +1,4 @@
-import { getOrInsert, isMeshError } from "@plexus/core";
+import { isMeshError } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 
@@ -11,7 +11,10 @@ export async function ifAllowed<T>(
   name: string,
   request: () => Promise<T>,
 ): Promise<T | undefined> {
-  const refusedUntil = getOrInsert(refused, services.runtime, () => new Map<string, number>());
+  const refusedUntil = refused.getOrInsertComputed(
+    services.runtime,
+    () => new Map<string, number>(),
+  );
   if (nowMs() < (refusedUntil.get(name) ?? 0)) return undefined;
   const { refusals, api } = services.runtime.link;
   const subject = `${api}.${name}`;

@@ -1,12 +1,4 @@
-import {
-  MeshError,
-  defined,
-  getOrInsert,
-  statedLimits,
-  topic,
-  type Restore,
-  type Topic,
-} from "@plexus/core";
+import { MeshError, defined, statedLimits, topic, type Restore, type Topic } from "@plexus/core";
 import { givenEventId } from "../../base/event-task-id.ts";
 import { ifReadable } from "../../base/expected-errors.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
@@ -83,8 +75,7 @@ export class Topics {
   publisher(contract: Topic): DurablePublisher {
     const { name, durable } = contract;
     const key = `${name} ${durable?.partitions} ${contract.subject} ${contract.stream}`; // so that a contract with the wrong partitions or place does not block the right one
-    const writer = getOrInsert(
-      this.#writers,
+    const writer = this.#writers.getOrInsertComputed(
       key,
       () => new TopicWriter(this.#services, contract, this.#keeper),
     );

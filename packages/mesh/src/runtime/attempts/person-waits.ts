@@ -1,4 +1,4 @@
-import { fingerprint, getOrInsert, type WorkExecution, type Work } from "@plexus/core";
+import { fingerprint, type WorkExecution, type Work } from "@plexus/core";
 import { scopeOf, type Scope } from "../handler-context.ts";
 
 /** The stored work that asks a question, or waits for its answer. */
@@ -62,7 +62,7 @@ export async function awaitPerson<T>(
   }
   paused.use(scope?.pauseTimeout?.());
   paused.use((scope?.runningAttempt?.permit ?? permit)?.excuseDeaths());
-  const open = scope && getOrInsert(openWaits, scope, () => new Set<PersonWait>()).add(wait);
+  const open = scope && openWaits.getOrInsertComputed(scope, () => new Set<PersonWait>()).add(wait);
   const answered = answer().finally(() => open?.delete(wait));
   const waited = scope?.waitingForPerson(answered, wait.question !== undefined) ?? answered;
   permit?.idleUntil(waited);

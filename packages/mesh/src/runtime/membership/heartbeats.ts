@@ -1,4 +1,3 @@
-import { getOrInsert } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import type { RegistryChange } from "../../transport/stores/registry-store.ts";
 import { USUAL_TTL_S } from "./neighbour-watch.ts";
@@ -91,7 +90,7 @@ export class Heartbeats {
   }
 
   #anchor(key: string): Anchor {
-    return getOrInsert(this.#anchors, key, () => {
+    return this.#anchors.getOrInsertComputed(key, () => {
       this.#missing.add(key);
       return { dependents: new Map(), isLive: false, untilMs: nowMs() + USUAL_TTL_S * 1_000 };
     });

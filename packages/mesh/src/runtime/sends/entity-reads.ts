@@ -3,7 +3,6 @@ import {
   asRecorded,
   decodeRecorded,
   encodePayload,
-  getOrInsert,
   isMeshError,
   readName,
   type EffectRecord,
@@ -79,7 +78,8 @@ export class EntityReads {
       }
       if (!unchanged.has(command.intent)) changedKeys.add(command.key);
       if (!changedKeys.has(command.key)) continue;
-      for (const read of entry.reads) getOrInsert(this.#kept, read.intent, () => []).push(read);
+      for (const read of entry.reads)
+        this.#kept.getOrInsertComputed(read.intent, () => []).push(read);
     }
   }
 
@@ -94,7 +94,7 @@ export class EntityReads {
     const inputs = new Set([command.input, command.input + ENCRYPTED]);
     const kept = this.#kept.get(command.intent)?.find(({ input }) => inputs.has(input));
     if (kept) {
-      getOrInsert(this.#readKeys, key, () => []);
+      this.#readKeys.getOrInsertComputed(key, () => []);
       followUp.markAsRead?.();
       await turn(); // the replay of effects expects I/O wherever the first execution had it
       if (kept.input === command.input) return kept.answer;
@@ -115,7 +115,7 @@ export class EntityReads {
       const read = cipher
         ? { input: command.input + ENCRYPTED, answer: cipher.encrypt(encodePayload(answer)) }
         : { answer: asRecorded(answer) };
-      getOrInsert(this.#readKeys, key, () => []).push({ ...command, ...read });
+      this.#readKeys.getOrInsertComputed(key, () => []).push({ ...command, ...read });
       await free();
     } else {
       const logging = this.#logLateReads(command);

@@ -5,7 +5,6 @@ import {
   decodeCopy,
   encodePayload,
   fingerprint,
-  getOrInsert,
   lasting,
   settledWithin,
   type EffectRecord,
@@ -149,7 +148,7 @@ export class KeptSends {
    */
   async #start(send: KeptSend<unknown>, origin: Origin, own: KeptEntry, waited: boolean) {
     const { place } = origin;
-    const group = getOrInsert(this.#groups, own.key, () => this.#group(own.key));
+    const group = this.#groups.getOrInsertComputed(own.key, () => this.#group(own.key));
     if (!group.enter(place)) {
       this.#refusal = this.#sender.stop(new MeshError("CONFLICT", OUTGROWN, { retryable: true }));
       throw this.#refusal;

@@ -1,12 +1,5 @@
 import { setImmediate as turn } from "node:timers/promises";
-import {
-  decodeCopy,
-  fingerprint,
-  getOrInsert,
-  settledWithin,
-  type Intent,
-  type Work,
-} from "@plexus/core";
+import { decodeCopy, fingerprint, settledWithin, type Intent, type Work } from "@plexus/core";
 import { branchesMs } from "./refused-send.ts";
 
 /** Two sends to one target are equal if these fields are. */
@@ -102,7 +95,9 @@ export class SendGroup<E extends SendEntry> {
 
   hold(entry: E, place: Place | undefined): E {
     if (place)
-      getOrInsert(this.#held, place.name, () => ({ place, entries: [] })).entries.push(entry);
+      this.#held
+        .getOrInsertComputed(place.name, () => ({ place, entries: [] }))
+        .entries.push(entry);
     return entry;
   }
 
@@ -168,7 +163,7 @@ export class SendGroup<E extends SendEntry> {
   }
 
   #equalTo({ intent }: E): E[] {
-    return getOrInsert(this.#unused, printOf(intent), () => []);
+    return this.#unused.getOrInsertComputed(printOf(intent), () => []);
   }
 }
 

@@ -1,11 +1,4 @@
-import {
-  RECORDS,
-  getOrInsert,
-  readName,
-  writeName,
-  type EffectRecord,
-  type Intent,
-} from "@plexus/core";
+import { RECORDS, readName, writeName, type EffectRecord, type Intent } from "@plexus/core";
 import { SendGroup, type Search, type SendEntry } from "./send-group.ts";
 
 /** A send without an id that the handler has requested. */
@@ -62,7 +55,7 @@ export class SendRecords {
     this.#waived = new Set(names.slice(0, names.lastIndexOf(RECORDS.waived) + 1));
     for (const name of names.map(readName))
       if (name.kind === "intent")
-        getOrInsert(this.#numbers, name.group, () => []).push(name.number);
+        this.#numbers.getOrInsertComputed(name.group, () => []).push(name.number);
   }
 
   /** Resolves with the record of a send, or with undefined if the send must not be made. */
@@ -132,7 +125,7 @@ export class SendRecords {
   }
 
   #group(key: string): Group {
-    return getOrInsert(this.#groups, key, () => this.#load(key));
+    return this.#groups.getOrInsertComputed(key, () => this.#load(key));
   }
 
   #load(key: string): Group {

@@ -1,5 +1,4 @@
 import { RequestError } from "@nats-io/transport-node";
-import { getOrInsert } from "@plexus/core";
 import type { Link } from "./link.ts";
 
 const PROBE_MS = 500;
@@ -22,8 +21,8 @@ const ofLinks = new WeakMap<Link, Map<string, Set<Reader>>>();
  * so a connection probes one consumer on each broker, and the others only when that one is gone.
  */
 export function watchConsumer(link: Link, broker: string, reader: Reader): () => void {
-  const brokers = getOrInsert(ofLinks, link, () => new Map<string, Set<Reader>>());
-  const readers = getOrInsert(brokers, broker, () => {
+  const brokers = ofLinks.getOrInsertComputed(link, () => new Map<string, Set<Reader>>());
+  const readers = brokers.getOrInsertComputed(broker, () => {
     const timer = setInterval(() => {
       if (readers.size > 0 && !link.closed) {
         void probeBroker(link, readers);

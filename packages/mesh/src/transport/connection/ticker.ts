@@ -1,5 +1,3 @@
-import { getOrInsert } from "@plexus/core";
-
 /** Calls `listener` at each tick, until the returned function is called. */
 type OnTick = (connection: object, listener: () => void) => () => void;
 
@@ -11,7 +9,7 @@ type OnTick = (connection: object, listener: () => void) => () => void;
 export function ticker(everyMs: number, options: { readonly ref?: boolean } = {}): OnTick {
   const timers = new WeakMap<object, { listeners: Set<() => void>; timer: NodeJS.Timeout }>();
   return (connection, listener) => {
-    const shared = getOrInsert(timers, connection, () => {
+    const shared = timers.getOrInsertComputed(connection, () => {
       const listeners = new Set<() => void>();
       const timer = setInterval(() => {
         for (const one of listeners) one();

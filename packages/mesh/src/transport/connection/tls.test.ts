@@ -68,7 +68,7 @@ async function eavesdrop(
   const chunks: Buffer[] = [];
   const listener = createServer((near) => {
     const far = dial(target.port, "127.0.0.1");
-    near.on("data", (data) => void chunks.push(data)).on("error", () => far.destroy());
+    near.on("data", (data: Buffer) => void chunks.push(data)).on("error", () => far.destroy());
     far.on("error", () => near.destroy());
     near.pipe(far).pipe(near);
   });

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { BoundedMap, backoffMs, getOrInsert, isTransient } from "@plexus/core";
+import { BoundedMap, backoffMs, isTransient } from "@plexus/core";
 import type { BrokerApi } from "./broker-api.ts";
 import { nowMs } from "../../base/clock.ts";
 import type { Logger } from "../../base/log.ts";
@@ -28,11 +28,11 @@ export class Histories {
   }
 
   static of(link: Link): Histories {
-    return getOrInsert(ofLink, link, () => new Histories(link));
+    return ofLink.getOrInsertComputed(link, () => new Histories(link));
   }
 
   stream(name: string): StreamHistory {
-    return getOrInsert(this.#streams, name, () => new StreamHistory(this, name));
+    return this.#streams.getOrInsertComputed(name, () => new StreamHistory(this, name));
   }
 
   connectionLost(): void {

@@ -1,5 +1,5 @@
 import type { StreamInfo } from "@nats-io/jetstream";
-import { getOrInsert, subjectMatches } from "@plexus/core";
+import { subjectMatches } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import type { Link } from "../connection/link.ts";
 
@@ -41,7 +41,7 @@ export class LeaderChanges {
   }
 
   static of(link: Link): LeaderChanges {
-    return getOrInsert(ofLinks, link, () => new LeaderChanges(link));
+    return ofLinks.getOrInsertComputed(link, () => new LeaderChanges(link));
   }
 
   /** Registers a stream whose info this user may read. */
@@ -57,8 +57,7 @@ export class LeaderChanges {
   hasLost(request: { readonly subject: string }, sentMs: number): boolean {
     const now = nowMs();
     if (now - sentMs < SLOW_MS) return false;
-    const stream = getOrInsert(
-      this.#targets,
+    const stream = this.#targets.getOrInsertComputed(
       request,
       () => this.#streamOf(request.subject) ?? null,
     );

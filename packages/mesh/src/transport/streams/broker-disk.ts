@@ -1,4 +1,3 @@
-import { getOrInsert } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import type { Link } from "../connection/link.ts";
 import { unusedStorage } from "./account.ts";
@@ -25,7 +24,7 @@ export class BrokerDisk {
   static of(link: Link): BrokerDisk | undefined {
     const { info } = link.connection;
     if (info === undefined) return undefined;
-    return getOrInsert(DISKS, info, () => new BrokerDisk(link));
+    return DISKS.getOrInsertComputed(info, () => new BrokerDisk(link));
   }
 
   /** Like {@link of}, but only for a single broker. In a cluster, Raft shares flushes already. */
@@ -36,7 +35,7 @@ export class BrokerDisk {
 
   /** A topic has a pace of its own, because its ordered writes prove nothing about other writes. */
   paceOf(topic: string): WritePace {
-    return getOrInsert(this.#topics, topic, () => new WritePace());
+    return this.#topics.getOrInsertComputed(topic, () => new WritePace());
   }
 
   /** False if the account may fill up within a batch, of which the broker would store a part. */

@@ -1,4 +1,4 @@
-import { getOrInsert, lineOf, type Grant } from "@plexus/core";
+import { lineOf, type Grant } from "@plexus/core";
 import type { Session } from "../../session.ts";
 import { exampleOf, trySubjects } from "../../transport/diagnosis/permission-probe.ts";
 
@@ -30,7 +30,7 @@ async function warnIfRefused(
   const { link, log } = session.requireOpen();
   const role = link.refusals.role?.name;
   if (role === undefined) return;
-  const known = getOrInsert(tried, session, () => new Set<string>());
+  const known = tried.getOrInsertComputed(session, () => new Set<string>());
   if (known.has(pattern)) return;
   known.add(pattern);
   const subject = pattern.startsWith("$KV.") ? link.toBucket(pattern) : pattern;
