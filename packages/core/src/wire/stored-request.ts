@@ -90,7 +90,8 @@ export function withinRequest<T>(
   const held = new Set(modelBudgetsOf(work).map(({ id }) => id));
   const accounts = budgets.filter(({ id }) => !held.has(id));
   const joinsCascade = cascade !== undefined && cascade.id !== cascadeOf(work.lineage)?.id;
-  const addsNothing = accounts.length === 0 && !chain && !joinsCascade && !payer;
+  const changesPayer = payer !== undefined && payer.join() !== lineageOf(work).payer?.join();
+  const addsNothing = accounts.length === 0 && !chain && !joinsCascade && !changesPayer;
   // While a handler is still running, the budget of its own request applies.
   if (addsNothing || outer?.ended === false) return code();
   const before = lineageOf(work);

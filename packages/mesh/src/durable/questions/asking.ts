@@ -3,7 +3,7 @@ import {
   DEFAULT_TENANT,
   MeshError,
   canceledError,
-  currentWork,
+  NO_WORK,
   escapeKey,
   fingerprint,
   fromJson,
@@ -207,7 +207,7 @@ export class Asking {
   }
 
   #endOf(id: string): WaitEnd {
-    return (signal) => this.wait(currentWork(), id, { signal }, { hasOwnSignal: true });
+    return (signal) => this.wait(NO_WORK, id, { signal }, { hasOwnSignal: true });
   }
 
   /** Returns a function that reads a question, and keeps its record until the running work ends. */
