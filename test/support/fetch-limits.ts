@@ -1,6 +1,6 @@
 import { onTestFinished } from "vitest";
 
-const GLOBAL = Symbol.for("undici.globalDispatcher.1");
+const GLOBAL = Symbol.for("undici.globalDispatcher.2");
 
 /** Until the test ends, `fetch` gives up after so many milliseconds of silence. They stand for its five minutes. */
 export function limitFetch(ms: number): void {

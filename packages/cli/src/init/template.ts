@@ -14,17 +14,17 @@ export const TEMPLATES = {
 /** The packages of the chat page. Its server bundles it when it starts, so production needs them too. */
 export const PAGE_PACKAGES = {
   dependencies: {
-    "@ai-sdk/react": "^4.0.192",
-    ai: "^7.1.5",
+    "@ai-sdk/react": "^4.0.217",
+    ai: "^7.1.27",
     react: "^19.3.1",
     "react-dom": "^19.3.1",
-    "react-markdown": "^10.1.0",
+    "react-markdown": "^10.1.1",
     "remark-gfm": "^4.0.1",
-    rolldown: "^1.2.19",
+    rolldown: "^1.6.0",
     "use-stick-to-bottom": "^1.1.6",
   },
   devDependencies: {
-    "@types/react": "^19.3.4",
+    "@types/react": "^19.3.5",
     "@types/react-dom": "^19.3.0",
   },
 };

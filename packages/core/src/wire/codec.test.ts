@@ -451,3 +451,8 @@ describe("the bytes", () => {
     expect(sent(new Set([new Set([1])]))).toStrictEqual(new Set([new Set([1])]));
   });
 });
+
+test("properties named constructor and prototype are read, also beside a Map", () => {
+  const value = { constructor: "Acme", prototype: true, parts: new Map([["a", { prototype: 1 }]]) };
+  expect(decodePayload(encodePayload(value))).toEqual(value);
+});

@@ -120,7 +120,7 @@ describe("what a caller is told of a failure", () => {
 });
 
 describe("an answer that takes longer than fetch's own limits", () => {
-  const GLOBAL = Symbol.for("undici.globalDispatcher.1");
+  const GLOBAL = Symbol.for("undici.globalDispatcher.2");
   const globals = globalThis as unknown as Record<
     symbol,
     { constructor: new (o: object) => object }

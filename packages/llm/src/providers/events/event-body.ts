@@ -1,5 +1,6 @@
 import type { EventSourceMessage } from "eventsource-parser";
 import type { Listener } from "../../base/silence-watch.ts";
+import { arrivals } from "./arrivals.ts";
 import { CallArguments } from "./call-arguments.ts";
 import { joinDeltas } from "./deltas.ts";
 import { EventParser, eventText, isEndMarker } from "./event-parser.ts";
@@ -28,6 +29,7 @@ export function eventBody(
   signal: AbortSignal | null | undefined,
 ): ReadableStream<Uint8Array> {
   const reader = body.getReader();
+  const read = arrivals(reader);
   const parser = new EventParser();
   const calls = new CallArguments();
   const longestPauseMs = (listener?.patienceMs ?? Infinity) * OF_PATIENCE;
@@ -54,7 +56,7 @@ export function eventBody(
       async pull(controller) {
         for (;;) {
           await restUntil(nextReadMs);
-          const { done, value } = await reader.read();
+          const { done, value } = await read(pauseMs() > 0 ? FULL_BYTES : 0);
           if (!done) listener?.heard();
           const events = done ? parser.end() : gathered(parser.read(value), value.length);
           if (!done && events.length === 0) continue;

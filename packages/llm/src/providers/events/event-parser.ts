@@ -15,6 +15,8 @@ export class EventParser {
   readonly #events: EventSourceMessage[] = [];
   /** The lines of bare JSON since the last event or comment. */
   #bare = "";
+  /** The line that has not ended yet. The library would drop it, unless it begins as a field does. */
+  #unended = "";
   #hasEnded = false;
   readonly #parser = createParser({
     maxBufferSize: MAX_EVENT,
@@ -31,14 +33,20 @@ export class EventParser {
 
   /** Returns the events that these bytes complete. */
   read(bytes: Uint8Array): EventSourceMessage[] {
-    this.#parser.feed(this.#decoder.decode(bytes, { stream: true }));
+    const text = this.#decoder.decode(bytes, { stream: true });
+    const end = text.endsWith("\n") ? text.length : lastLineStart(text);
+    if (end > 0) {
+      this.#parser.feed(this.#unended + text.slice(0, end));
+      this.#unended = "";
+    }
+    this.#unended += text.slice(end);
     return this.#events.splice(0);
   }
 
   /** Ends the stream. A last event without its blank line may be cut off, so it is dropped. `[DONE]` and a bare error still count. */
   end(): EventSourceMessage[] {
     this.#hasEnded = true;
-    this.#parser.feed(`${this.#decoder.decode()}\n\n`);
+    this.#parser.feed(`${this.#unended}${this.#decoder.decode()}\n\n`);
     return this.#events;
   }
 
@@ -51,6 +59,10 @@ export class EventParser {
     const error: unknown = [body].flat().find(holdsError);
     if (error !== undefined) this.#events.push({ data: JSON.stringify(error) });
   }
+}
+
+function lastLineStart(text: string): number {
+  return Math.max(text.lastIndexOf("\n"), text.lastIndexOf("\r")) + 1;
 }
 
 export function isEndMarker({ data }: EventSourceMessage): boolean {
