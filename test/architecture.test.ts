@@ -271,9 +271,9 @@ it("the package plexus depends on each library of its packages, with a range tha
   const listed = dependenciesOf("package.json");
   expect(new Set(listed.map(String))).toEqual(new Set(libraries.map(String)));
   // The NATS packages of different minor versions would each bring their own core.
-  const wrong = listed.filter(
-    ([name, [sign]]) => sign !== (name.startsWith("@nats-io/") ? "~" : "^"),
-  );
+  const wrong = listed
+    .filter(([name]) => name !== "@msgpack/msgpack") // CONTRIBUTING.md says why
+    .filter(([name, [sign]]) => sign !== (name.startsWith("@nats-io/") ? "~" : "^"));
   expect(wrong).toEqual([]);
 });
 
