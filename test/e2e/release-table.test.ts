@@ -19,6 +19,7 @@ const FIRST = {
   listener: "check",
   replaces: undefined as string | undefined,
   keep: "7d" as Duration,
+  key: ({ shop }: { shop: string }) => shop,
   input: Order as z.ZodObject,
   effects: ["reserve"],
   result: "id",
@@ -92,6 +93,7 @@ const ROWS: Record<
     { task: "waits" },
     { task: "waits" },
   ],
+  "change a topic's function `key`": [{ key: ({ shop }) => `shop ${shop}` }, {}, {}],
   "shorten a topic's `keep`": [{ keep: SHORT_MS }, {}, {}],
 };
 
@@ -105,6 +107,7 @@ async function host(code: Code, trace: Trace) {
   const mesh = await meshes.join();
   const Orders = topic("orders.{shop}", {
     schema: code.input as typeof Order,
+    key: code.key,
     durable: { keep: code.keep },
   });
   const on = { topic: Orders, ...(code.replaces && { replaces: code.replaces }) };
