@@ -241,7 +241,7 @@ test("a request on a pipe that is nested too deep is refused by name, and the ne
   const open = "[".repeat(100_000);
   input.end(listing(1, open + "]".repeat(100_000)) + listing(2, open) + listing(3, "1"));
   await serveMcp(await t.join(), {}, { input, output });
-  const lines = String(output.read()).trim().split("\n");
+  const lines = String(output.read(output.readableLength)).trim().split("\n");
   expect(lines.map((line): unknown => JSON.parse(line))).toMatchObject([
     { id: 1, error: { message: "The message is nested more than 100 levels deep." } },
     { id: 3, result: { tools: expect.any(Array) } },

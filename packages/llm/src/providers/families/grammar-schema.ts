@@ -133,6 +133,8 @@ function withOneKindOfItems(schema: Node): Node {
   const { prefixItems, items, ...rest } = schema;
   const none = isObject(items) && Array.isArray(items["anyOf"]) && items["anyOf"].length === 0;
   if (none) return { ...rest, items: { type: "null" } };
+  if (items === false && prefixItems === undefined)
+    return { ...rest, items: { type: "null" }, maxItems: 0 };
   if (!Array.isArray(prefixItems) || items === undefined) return schema;
   if (items === false) return { maxItems: prefixItems.length, ...rest, prefixItems };
   return { ...rest, items: { anyOf: [...(prefixItems as unknown[]), items] } };
