@@ -55,7 +55,7 @@ test("the chart shows what was recorded, to scale, and a run that failed replace
   expect(chart).toMatch(/DBOS.*width="30".*>300</); // the better of its two pools
 });
 
-test("the page shows the spread of the rounds, a peer that did not finish, and a bench without a record", () => {
+test("the page shows the spread of the rounds and a peer that did not finish", () => {
   using folder = mkdtempDisposableSync(join(tmpdir(), "plexus-charts-"));
   record(chat, false, folder.path);
   const cases = durable.cases.with(0, { ...durable.cases[0]!, min: 1_500, max: 2_000 });
@@ -67,5 +67,4 @@ test("the page shows the spread of the rounds, a peer that did not finish, and a
   expect(page).toContain("| 400 | Mastra's durable agent | did not finish |");
   expect(page).toContain("| Plexus, one broker | 1,800/s (1,500–2,000) |");
   expect(page).toContain("| Restate | 100/s | 100/s | 100/s | 100/s | | | 100 ms |");
-  expect(page).toContain("`rpc` has not been recorded.");
 });

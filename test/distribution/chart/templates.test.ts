@@ -12,9 +12,9 @@ type Services = Record<string, { command: string[]; deploy?: { replicas: number 
 async function rendered(template: string) {
   using project = new Project();
   const files = templateFiles(root, template);
-  mkdirSync(project.path("agents"));
+  for (const folder of ["agents", "service"]) mkdirSync(project.path(folder));
   for (const [path, text] of files)
-    if (/^(agents\/)?[\w-]+\.ts$/.test(path)) project.write(path, text);
+    if (/^(agents\/)?[\w-]+\.ts$|^service\/.*\.json$/.test(path)) project.write(path, text);
   await project.plexus("auth", "init", "mesh.ts");
   const { chart } = await project.render("--secure", "--release", "shop");
   const all = await project.template(chart, parse(files.get("production/values.yaml")!) as object);
