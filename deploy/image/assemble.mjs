@@ -28,7 +28,11 @@ const notForNode =
 
 /** Builds for a browser's script tag, sources beside their build, and the catalogue of the data sets. */
 const spare =
-  /node_modules\/(?:(?:diff|opossum)\/dist|minisearch\/(?:src|dist\/umd)|bowser\/bundled\.js|@msgpack\/msgpack\/dist\.umd|vega-datasets\/datapackage\.json)$|\.umd\.js$/;
+  /node_modules\/(?:(?:diff|opossum)\/dist|@ai-sdk\/[^/]+\/src|minisearch\/(?:src|dist\/umd)|bowser\/bundled\.js|@msgpack\/msgpack\/dist\.umd|vega-datasets\/datapackage\.json)$|\.umd\.js$/;
+
+/** CommonJS builds of libraries that Plexus only imports. */
+const second =
+  /node_modules\/(?:acorn\/dist\/acorn\.js|diff\/libcjs|minisearch\/dist\/cjs|@cfworker\/json-schema\/dist\/commonjs)$/;
 
 const commands = {
   plexus: "packages/cli/dist/main.js",
@@ -109,7 +113,7 @@ function keepTokens(file) {
 }
 
 function isUsed(path) {
-  if (notForNode.test(path) || spare.test(path)) return false;
+  if (notForNode.test(path) || spare.test(path) || second.test(path)) return false;
   if (lstatSync(path).isDirectory()) return basename(path) !== "node_modules";
   return !neverRuns.test(path);
 }

@@ -2,6 +2,8 @@ import module from "node:module";
 import { compileFunction } from "node:vm";
 
 const IMPORT = /^import\s+(?:([\w$]+)\s*,?\s*)?(?:\{([^}]*)\}\s*)?from\s*(["'][^"'\n]+["'])/gm;
+/** Valid TypeScript that is more than types, such as an enum. */
+const UNSUPPORTED = Symbol("unsupported");
 
 /** How a file is loaded. */
 export interface Compiled {
@@ -20,9 +22,9 @@ export function compiled(
   if (file.endsWith(".js")) return { isModule: !isCommonJs(text) };
   const mayHaveJsx = file.endsWith("x");
   const stripped = withoutTypes(text); // keeps the lines and columns for stack traces
-  const code = stripped ?? transformed(text);
+  const code = stripped === UNSUPPORTED ? withEsbuild(file, text, "ts") : stripped;
   if (code === undefined)
-    return { isModule: true, ...(mayHaveJsx && { source: withoutJsx(file, text) }) };
+    return { isModule: true, ...(mayHaveJsx && { source: withEsbuild(file, text, "tsx") }) };
   if (!mayHaveJsx && isCommonJs(code)) return { isModule: false };
   // Such an import may have been written for Node, which runs the module for its side effects.
   const isForNode = (specifier: string) =>
@@ -49,26 +51,17 @@ function isCommonJs(code: string): boolean {
 }
 
 /** Returns undefined if the text does not parse. */
-function withoutTypes(text: string): string | undefined {
+function withoutTypes(text: string): string | typeof UNSUPPORTED | undefined {
   // Node warns that this function is experimental, which a user can do nothing about.
   const emitWarning = Object.getOwnPropertyDescriptor(process, "emitWarning")!;
   process.emitWarning = () => undefined;
   try {
     return module.stripTypeScriptTypes(text);
-  } catch {
-    return undefined;
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException;
+    return code === "ERR_UNSUPPORTED_TYPESCRIPT_SYNTAX" ? UNSUPPORTED : undefined;
   } finally {
     Object.defineProperty(process, "emitWarning", emitWarning);
-  }
-}
-
-/** Compiles with the library that Node strips types with, which takes long to load. Returns undefined if the text does not parse. */
-function transformed(text: string): string | undefined {
-  const amaro = module.createRequire(import.meta.url)("amaro") as typeof import("amaro");
-  try {
-    return amaro.transformSync(text, { mode: "transform" }).code;
-  } catch {
-    return undefined;
   }
 }
 
@@ -107,15 +100,19 @@ function parses(code: string): boolean {
   return withoutTypes(code) !== undefined;
 }
 
-function withoutJsx(file: string, text: string): string {
+function withEsbuild(file: string, text: string, loader: "ts" | "tsx"): string {
   const require = module.createRequire(file);
   let esbuild: { transformSync(text: string, options: object): { code: string } };
   try {
     esbuild = require("esbuild") as typeof esbuild;
   } catch (cause) {
-    throw new Error(`The JSX in ${file} needs a compiler. Run: npm install --save-dev esbuild`, {
+    const what = loader === "tsx" ? "The JSX" : "An enum, namespace or parameter property";
+    throw new Error(`${what} in ${file} needs a compiler. Run: npm install --save-dev esbuild`, {
       cause,
     });
   }
-  return esbuild.transformSync(text, { loader: "tsx", jsx: "automatic", sourcefile: file }).code;
+  // The caller decides which imports of a file without JSX are kept.
+  const tsconfigRaw = { compilerOptions: { verbatimModuleSyntax: loader === "ts" } };
+  return esbuild.transformSync(text, { loader, jsx: "automatic", sourcefile: file, tsconfigRaw })
+    .code;
 }
