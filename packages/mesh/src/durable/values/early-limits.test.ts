@@ -21,18 +21,29 @@ test("emit throws at the event that takes a handler's events beyond their limit"
   const running = run((context) => {
     for (; emitted < 140; emitted++) context.emit(Scans, new Uint8Array(1_000_000));
   });
-  await expect(running).rejects.toThrow("The events that one handler emits may have 127 MiB");
-  expect(emitted).toBe(133);
+  await expect(running).rejects.toThrow("The events that one handler emits may have 128 MiB");
+  expect(emitted).toBe(134);
+});
+
+test("a direct call stores no outbox, so it may emit more", async () => {
+  const mesh = await meshes.join();
+  await mesh.host(Clerk, {
+    work(_, context) {
+      for (let n = 0; n < 140; n++) context.emit(Scans, new Uint8Array(1_000_000));
+      throw new Error("All are taken."); // spares the broker the events
+    },
+  });
+  await expect(mesh.get(Clerk).work(null)).rejects.toThrow("All are taken.");
 });
 
 test("an effect whose name no record can hold does not run", async () => {
   const ran: number[] = [];
   const running = run(async (context) => {
-    for (const length of [21_000, 22_000])
+    for (const length of [21_845, 21_846])
       await context.effect(["é".repeat(length)], () => ran.push(length));
   });
-  await expect(running).rejects.toThrow("The name of an effect may have 21000 characters");
-  expect(ran).toEqual([21_000]);
+  await expect(running).rejects.toThrow("The name of an effect may have 21845 characters");
+  expect(ran).toEqual([21_845]);
 });
 
 test("emit throws at the event that a command's record cannot hold, and the command is kept", async () => {

@@ -60,8 +60,8 @@ interface Task {
 }
 
 const BATCH = 256;
-/** A record's envelope holds 21,845 characters, and a part's suffix takes some. */
-const MAX_NAME = 21_000;
+/** The characters that a record's envelope holds. */
+const MAX_NAME = 21_845;
 const LEDGER_BYTES = 1_024;
 /** An effect that predates the submission by this share of the results' retention time is stale. The margin allows for clock skew. */
 const EXPIRED_SHARE = 0.9;
@@ -189,8 +189,9 @@ export class EffectRecords {
   async #carryOut(effect: NewEffect): Promise<unknown> {
     const { js, store } = this.#services;
     const { id } = effect;
-    if (id.length > MAX_NAME) {
-      const text = `The name of an effect may have ${MAX_NAME} characters, and ${quote(id)} has ${id.length}. Make the long part an id, as in ["ask", text].`;
+    const most = MAX_NAME - this.#suffix.length;
+    if (id.length > most) {
+      const text = `The name of an effect may have ${most} characters, and ${quote(id)} has ${id.length}. Make the long part an id, as in ["ask", text].`;
       throw new MeshError("INVALID_INPUT", text);
     }
     if (this.#execution.repeated) {

@@ -16,25 +16,25 @@ import type { Logger } from "../../base/log.ts";
 import type { EmitOptions } from "../../base/context.ts";
 import type { EmittedEvent, EmittedEvents } from "../../runtime/sends/emitted-event.ts";
 
-/** A task stores its events and its output as one value. This much of it is kept for the output. */
-const OUTPUT_ROOM = 1024 * 1024;
-const PAYLOAD_FIELD = 16; // an upper bound for the bytes of that field's name and length
-
 /** The scope of a durable capability's handler, in a task or in a direct call. It collects what the handler emits. */
 export class EmittingScope extends Scope implements TaskContext {
   readonly #publisher: Pick<EmittedEvents, "prepare">;
+  readonly #maxBytes: number;
   #emitted: EmittedEvent[] | undefined;
   #emittedBytes = 0;
   #collecting = true;
 
+  /** @param maxBytes the size of the one value in which a task stores its events and its output */
   constructor(
     envelope: Handled,
     deadlineMs: number,
     log: Logger,
     publisher: Pick<EmittedEvents, "prepare">,
+    maxBytes = MAX_VALUE_BYTES,
   ) {
     super(envelope, deadlineMs, log);
     this.#publisher = publisher;
+    this.#maxBytes = maxBytes;
   }
 
   emit(topic: Topic, value: unknown, options?: EmitOptions): void {
@@ -49,9 +49,9 @@ export class EmittingScope extends Scope implements TaskContext {
     }
     const event = this.#publisher.prepare(topic, value, options);
     const { payload, ...rest } = event;
-    const bytes = this.#emittedBytes + payload.length + encodePayload(rest).length + PAYLOAD_FIELD;
-    if (bytes > MAX_VALUE_BYTES - OUTPUT_ROOM) {
-      const text = `The events that one handler emits may have 127 MiB together, and this event of ${topic.name} exceeds that. Divide the work, or use mesh.publish() with an id for each event.`;
+    const bytes = this.#emittedBytes + payload.length + encodePayload(rest).length;
+    if (bytes > this.#maxBytes) {
+      const text = `The events that one handler emits may have 128 MiB together with its output, and this event of ${topic.name} exceeds that. Divide the work, or use mesh.publish() with an id for each event.`;
       throw new MeshError("MESSAGE_TOO_LARGE", text);
     }
     this.#emittedBytes = bytes;

@@ -239,7 +239,7 @@ export class ServedCall implements WaitingCall {
     const parsing = { owner, name: this.name, schema: capability.input, given };
     const input = parseInput(runtime.log, parsing, contentType);
     const scope = capability.durable
-      ? new EmittingScope(this.#envelope, this.deadlineMs, runtime.log, runtime.emitted)
+      ? new EmittingScope(this.#envelope, this.deadlineMs, runtime.log, runtime.emitted, Infinity)
       : new Scope(this.#envelope, this.deadlineMs, runtime.log);
     this.#scope = scope;
     scope.agent = owner;
