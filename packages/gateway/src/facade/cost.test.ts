@@ -60,6 +60,22 @@ test("a page of tasks costs the same, however many come before and after it", as
   expect(await cost(page(record(1_000).id, 995))).toBeLessThan(500_000);
 });
 
+test("the pages list a task once, although two requests have each stored its record", async () => {
+  const { mesh, caller } = await openDesk();
+  const submit = async () => (await caller.tasks.submit("desk", "write", 0)).id;
+  const ids = [await submit(), await submit(), await submit()];
+  const twice = await mesh.topics.last(TaskRecords, { where: { id: ids[1]! } });
+  await mesh.publish(TaskRecords, twice!.value);
+  const listed: string[] = [];
+  let cursor: string | undefined;
+  do {
+    const { tasks, next } = await caller.tasks.list({ limit: 1, cursor });
+    listed.push(...tasks.map(({ id }) => id));
+    cursor = next;
+  } while (cursor !== undefined && listed.length < 6);
+  expect(listed).toEqual([ids[1], ids[2], ids[0]]);
+});
+
 test("a message by A2A reads none of the earlier turns of its conversation", async () => {
   rig.provider.always({ kind: "reply", text: "Noted." });
   await rig.host(assistant("support", {}));

@@ -154,26 +154,19 @@ export class CallerTasks {
       throw new MeshError("INVALID_INPUT", `A page has 1 to ${MAX_LISTED} tasks.`);
     }
     const authorizer = this.#authorizer;
-    const { mesh } = authorizer.shared;
     const release = authorizer.hold();
     try {
       const before = cursor === undefined ? undefined : await this.#find(cursor);
       if (cursor !== undefined && !before)
         throw new MeshError("INVALID_INPUT", `${quote(cursor)} names no page of your tasks.`);
-      const records = await mesh.topics.newest(TaskRecords, {
-        where: { owner: authorizer.owner },
-        before: before?.sequence,
-        limit: limit + 1,
-        matches: (one) =>
-          one.id !== cursor &&
-          authorizer.mayCall(one.agent, one.capability) &&
-          (matches?.(one) ?? true),
-      });
-      // Two requests with the same key may each have stored a record of their task.
-      const page = new Map(records.slice(0, limit).map((record) => [record.id, record]));
-      const views = Array.from(page.values(), (record) =>
-        viewOf(authorizer, record).catch(ignoring("NO_TASK", "FORGOTTEN")),
+      const records = await this.#newest(
+        limit + 1,
+        before?.sequence,
+        (one) => authorizer.mayCall(one.agent, one.capability) && (matches?.(one) ?? true),
       );
+      const views = records
+        .slice(0, limit)
+        .map((record) => viewOf(authorizer, record).catch(ignoring("NO_TASK", "FORGOTTEN")));
       return {
         tasks: (await Promise.all(views)).filter((view) => view !== undefined),
         next: records[limit] && records[limit - 1]!.id,
@@ -181,6 +174,24 @@ export class CallerTasks {
     } finally {
       release();
     }
+  }
+
+  /** Two requests with the same key may each have stored a record of their task. Only the last counts, because a cursor leads to that one. */
+  async #newest(
+    limit: number,
+    before: number | undefined,
+    matches: (record: TaskRecord) => boolean,
+  ): Promise<TaskRecord[]> {
+    const { owner, shared } = this.#authorizer;
+    const selection = { where: { owner }, before, limit, matches };
+    const stored = await shared.mesh.topics.newest(TaskRecords, selection);
+    const lasts = await Promise.all(stored.map(({ value }) => this.#find(value.id)));
+    const records = stored
+      .filter(({ sequence }, at) => sequence === lasts[at]?.sequence)
+      .map(({ value }) => value);
+    if (stored.length < limit || records.length === limit) return records;
+    const older = await this.#newest(limit - records.length, stored.at(-1)!.sequence, matches);
+    return [...records, ...older];
   }
 
   /** Throws if the token was revoked, so that a waiting caller learns nothing that happened after the revocation. */

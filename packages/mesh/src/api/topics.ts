@@ -38,11 +38,11 @@ export interface MeshTopics {
     topic: T,
     options?: { readonly where?: { readonly [P in T["parameters"][number]]?: string | number } },
   ): Promise<StoredEventValue<z.output<T["schema"]>> | undefined>;
-  /** @internal Returns the values of the newest stored events that match, the newest first. */
+  /** @internal Returns the newest stored events that match, the newest first. */
   newest<T extends Topic>(
     topic: T,
     selection: NewestEvents<z.output<T["schema"]>>,
-  ): Promise<z.output<T["schema"]>[]>;
+  ): Promise<Pick<StoredEventValue<z.output<T["schema"]>>, "value" | "sequence">[]>;
   /** @internal Lists the times that a durable topic was restored from a backup. */
   restores(topic: Topic): Promise<readonly Restore[]>;
   /** @internal Rejects with `MESSAGE_TOO_LARGE` if `publish` would. */

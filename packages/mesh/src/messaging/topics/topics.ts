@@ -153,14 +153,15 @@ export class Topics {
     };
   }
 
-  /** The values of the newest stored events that match, the newest first. Unreadable events are left out. */
-  newest(contract: Topic, { where, matches, ...range }: NewestEvents<unknown>): Promise<unknown[]> {
+  /** The newest stored events that match, the newest first. Unreadable events are left out. */
+  newest(contract: Topic, { where, matches, ...range }: NewestEvents<unknown>) {
     this.#declare(contract);
     const { store, js } = this.#services;
     const { stream, subject } = store.source(contract, where);
-    const pick = (message: StoredMessage): unknown => {
+    const pick = (message: StoredMessage) => {
       const value = ifReadable(() => eventValue(contract, readStored(contract, message).value));
-      return value !== undefined && matches(value) ? value : undefined;
+      const { sequence } = message;
+      return value !== undefined && matches(value) ? { value, sequence } : undefined;
     };
     return this.#services.retryUntilDecided(async () => {
       await store.open(contract);
