@@ -28,7 +28,7 @@ const LAYERS: Record<string, { internal: string[]; external: RegExp }> = {
   workflow: { internal: ["core"], external: /^zod$/ },
   assistant: {
     internal: ["core", "mesh", "llm", "testing", "workflow"],
-    external: /^(zod|yaml|eventsource-parser|@ai-sdk\/provider-utils|@cfworker\/json-schema)$/,
+    external: /^(zod|yaml|eventsource-parser|@ai-sdk\/provider-utils)$/,
   },
   frameworks: {
     internal: ["core", "mesh", "llm", "workflow"],
@@ -36,8 +36,7 @@ const LAYERS: Record<string, { internal: string[]; external: RegExp }> = {
   },
   gateway: {
     internal: ["assistant", "core", "mesh", "llm", "workflow"],
-    external:
-      /^(zod|hono|jose|@(hono|modelcontextprotocol|a2a-js|grpc|bufbuild|cfworker)\/[\w-]+)$/,
+    external: /^(zod|hono|jose|@(hono|modelcontextprotocol|a2a-js|grpc|bufbuild)\/[\w-]+)$/,
   },
   console: {
     internal: ["gateway"],

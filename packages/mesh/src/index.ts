@@ -62,6 +62,7 @@ export type { Activity, Permission, PermissionScope } from "./transport/permissi
 export { orphanedBytes } from "./transport/streams/orphans.ts";
 export { shortStreams } from "./transport/streams/short-streams.ts";
 export type { ShortStream } from "./transport/streams/replicas.ts";
+export { errorFinder } from "./base/json-schema-errors.ts";
 export { problemFinder } from "./base/json-schema-problem.ts";
 export { shutdownSignal } from "./hosting/shutdown-signal.ts";
 export type { Call, Client, ClientOptions } from "./messaging/calls/client.ts";

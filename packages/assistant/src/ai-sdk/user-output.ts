@@ -1,5 +1,6 @@
 import { MeshError, errorText } from "@plexus/core";
 import type { JsonSchema, UserOutput } from "@plexus/llm";
+import { errorFinder } from "@plexus/mesh";
 import { z } from "zod";
 import type { SdkToolFields } from "./definition.ts";
 import { outputForModel } from "./output.ts";
@@ -26,7 +27,7 @@ async function readingOf(given: unknown): Promise<UserOutput> {
   const sdk = asSchema(given as never);
   const schema = (await sdk.jsonSchema) as JsonSchema;
   // The SDK's `jsonSchema()` validates nothing unless it is given a function.
-  const validate = sdk.validate ?? (await validatorOf(schema));
+  const validate = sdk.validate ?? validatorOf(schema);
   return {
     schema,
     async check(value) {
@@ -39,12 +40,11 @@ async function readingOf(given: unknown): Promise<UserOutput> {
   };
 }
 
-async function validatorOf({ $schema: _dialect, ...schema }: JsonSchema) {
-  const { Validator } = await import("@cfworker/json-schema");
-  const validator = new Validator(schema, { defaultDraft: "7", shortCircuit: false });
+function validatorOf(schema: JsonSchema) {
+  const errorsIn = errorFinder(schema, { defaultDraft: "7", shortCircuit: false });
   return (value: unknown) => {
-    const { valid, errors } = validator.validate(value);
-    if (valid) return { success: true, value } as const;
+    const errors = errorsIn(value);
+    if (errors.length === 0) return { success: true, value } as const;
     const problems = errors.map(({ instanceLocation, error }) => `${instanceLocation}: ${error}`);
     return { success: false, error: new Error(problems.join(" ")) } as const;
   };

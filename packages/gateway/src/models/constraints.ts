@@ -1,9 +1,10 @@
 import { Script, createContext } from "node:vm";
-import { Validator } from "@cfworker/json-schema";
 import { parseModelJson, type Answer, type JsonSchema } from "@plexus/llm";
+import { errorFinder } from "@plexus/mesh";
 import type { Chat } from "./dialect.ts";
 import { BadParameter } from "./wire.ts";
 
+type Validator = ReturnType<typeof errorFinder>;
 type CheckedAnswer = Pick<Answer, "text" | "toolCalls" | "finishReason">;
 
 // Validation runs in a script with this timeout: a caller's pattern may never finish, and only a script can be interrupted.
@@ -52,10 +53,9 @@ export class AnswerConstraints {
   }
 }
 
-/** Reads every schema as draft 2020-12, because the validator refuses a dialect that it does not know. */
-function validatorOf(param: string, { $schema: _dialect, ...schema }: JsonSchema): Validator {
+function validatorOf(param: string, schema: JsonSchema): Validator {
   try {
-    const validator = new Validator(schema);
+    const validator = errorFinder(schema);
     errorsOf(validator, {});
     return validator;
   } catch (error) {
@@ -72,7 +72,7 @@ function assertValid(validator: Validator | undefined, value: unknown): void {
 }
 
 function errorsOf(validator: Validator, value: unknown): string[] {
-  context["work"] = () => validator.validate(value).errors.map(({ error }) => error);
+  context["work"] = () => validator(value).map(({ error }) => error);
   try {
     return script.runInContext(context, { timeout: LIMIT_MS }) as string[];
   } finally {

@@ -1,5 +1,5 @@
-import { Validator, type OutputUnit, type Schema } from "@cfworker/json-schema";
 import { toJson } from "@plexus/core";
+import { errorFinder, type SchemaError } from "./json-schema-errors.ts";
 
 /** JSON Schema keywords whose errors only say that a nested value is invalid. */
 const SUMMARIES = new Set([
@@ -19,19 +19,19 @@ export function problemOf(schema: unknown, value: unknown): string | undefined {
 
 /** @internal Like {@link problemOf}, for many values of one schema. */
 export function problemFinder(schema: unknown): (value: unknown) => string | undefined {
-  let validator: Validator | undefined;
+  let errorsIn: ReturnType<typeof errorFinder> | undefined;
   return (value) => {
     const json: unknown = JSON.parse(JSON.stringify(toJson(value)));
     try {
-      validator ??= new Validator(schema as Schema);
-      return describe(validator.validate(json).errors);
+      errorsIn ??= errorFinder(schema);
+      return describe(errorsIn(json));
     } catch {
       return undefined; // a pattern that only zod can read; the receiver validates the value too
     }
   };
 }
 
-function describe(errors: readonly OutputUnit[]): string | undefined {
+function describe(errors: readonly SchemaError[]): string | undefined {
   if (errors.length === 0) return undefined;
   const specific = errors.filter(({ keyword }) => !SUMMARIES.has(keyword));
   const lines = (specific.length > 0 ? specific : errors)
