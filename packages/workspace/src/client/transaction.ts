@@ -1,4 +1,4 @@
-import { applyPatch } from "diff";
+import { applyPatch, parsePatch } from "diff";
 import {
   MAX_PATHS,
   MeshError,
@@ -292,6 +292,9 @@ export class TransactionRun implements WorkspaceTransaction {
 export function patched({ path, text, version }: WorkspaceContent, diff: string): string {
   let result: string | false;
   try {
+    // The library would apply any other text as a patch that changes nothing.
+    if (!parsePatch(diff).some((file) => file.hunks.length > 0 || file.oldFileName !== undefined))
+      throw new Error("It has neither a file's name nor a hunk.");
     result = applyPatch(text, diff);
   } catch (cause) {
     throw new MeshError("INVALID_INPUT", `The patch of ${path} is no unified diff.`, { cause });

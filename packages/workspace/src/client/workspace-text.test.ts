@@ -38,3 +38,15 @@ test("files that are too large are named, and nothing else is imported", async (
     await rm(folder, { recursive: true });
   }
 });
+
+test("a patch that is empty, or no unified diff, is refused", async () => {
+  const mesh = await meshes.join();
+  await mesh.hostWorkspaces();
+  const repo = mesh.workspace("prices", { agent: "ada" });
+  await repo.write("a.txt", "old\n");
+  for (const diff of ["", "-old\n+new\n"])
+    await expect(repo.patch("a.txt", diff)).rejects.toThrow("is no unified diff");
+  await repo.patch("a.txt", "--- a/a.txt\n+++ b/a.txt\n"); // the diff of two equal files
+  await repo.patch("a.txt", "@@ -1 +1 @@\n-old\n+new\n");
+  expect((await repo.read("a.txt")).text).toBe("new\n");
+});
