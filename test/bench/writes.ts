@@ -22,7 +22,9 @@ interface Write {
 /** The flushes in a log of strace, and the files that were opened for a synchronous write. */
 function writesIn(log: string): Write[] {
   const calls = log.matchAll(/^\d+ +([\d.]+) (?:f(?:data)?sync\(|openat\(.*O_D?SYNC).*$/gm);
-  return Array.from(calls, ([line, seconds]) => ({
+  // The host claims and renews its leases whether it has work or not.
+  const ofWork = calls.filter(([line]) => !line.includes("-leases/"));
+  return Array.from(ofWork, ([line, seconds]) => ({
     at: Number(seconds) * 1_000,
     isOfConsumer: line.includes("/obs/"),
   }));
