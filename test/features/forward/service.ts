@@ -29,7 +29,11 @@ export interface Work extends Posted {
   readonly response: ServerResponse;
   readonly client: OpenAI;
   /** Posts JSON, or a text as it is, to the execution's address. */
-  readonly post: (path: string, body: unknown) => Promise<Response>;
+  readonly post: (
+    path: string,
+    body: unknown,
+    headers?: Record<string, string>,
+  ) => Promise<Response>;
   /** The same, but resolves with the body, and rejects with a refusal's. */
   readonly host: (path: string, body: unknown) => Promise<Record<string, unknown>>;
   readonly say: (text: string, options?: OpenAI.RequestOptions) => Promise<string | null>;
@@ -58,10 +62,10 @@ export async function startService(handle: (work: Work) => unknown, port = 0) {
 
 function workOf(posted: Posted, request: IncomingMessage, response: ServerResponse): Work {
   const client = new OpenAI({ baseURL: posted.models, apiKey: posted.token });
-  const post: Work["post"] = (path, body) =>
+  const post: Work["post"] = (path, body, headers) =>
     fetch(posted.url + path, {
       method: "POST",
-      headers: { authorization: `Bearer ${posted.token}` },
+      headers: { authorization: `Bearer ${posted.token}`, ...headers },
       body: typeof body === "string" ? body : JSON.stringify(body),
     });
   return {

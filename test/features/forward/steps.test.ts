@@ -249,6 +249,44 @@ describe("waits", () => {
   });
 });
 
+/** Asks as a service that goes on beside an open question. */
+async function ask({ post }: Work, key: string) {
+  const response = await post("/questions", { key, question: key }, { prefer: "respond-async" });
+  return (await response.json()) as { answer?: unknown };
+}
+
+async function approve(mesh: Mesh, text: string) {
+  const find = async () => (await mesh.questions.list()).questions.find((one) => one.text === text);
+  await expect.poll(find, PATIENTLY).toBeDefined();
+  await mesh.questions.answer((await find())!.id, true);
+}
+
+describe("branches beside a wait", () => {
+  test("a wait that starts after the service was idle also wakes it", async () => {
+    const { mesh } = await hosted(async (work) => {
+      await ask(work, "never");
+      if (work.records.length === 0) await work.post("/wait", { idle: true });
+      return { output: (await ask(work, "late")).answer };
+    });
+    const task = await mesh.submit(Shop, "run", "");
+    await approve(mesh, "late");
+    expect(await task.result({ timeout: "20s" })).toBe(true);
+  });
+
+  test("an idle request that a woken branch has overtaken does not end the execution", async () => {
+    const { mesh } = await hosted(async (work) => {
+      for (const key of ["never", "soon"]) await ask(work, key);
+      await approve(mesh, "soon");
+      await work.host("/wait", { idle: false });
+      await ask(work, "soon");
+      return { output: await work.host("/wait", { idle: true }) };
+    });
+    const task = await mesh.submit(Shop, "run", "");
+    const ended = [{ route: "/questions", key: ["soon"] }];
+    expect(await task.result({ timeout: "20s" })).toEqual({ ended });
+  });
+});
+
 describe("records", () => {
   test("events that have submitted and updated wait at the broker for their answers", async () => {
     const { handlers } = waitingLimit;

@@ -155,11 +155,12 @@ export class Steps {
     this.#open(route, STEP_ROUTES[route](body, this.#execution), body);
   }
 
-  /** Resolves when a new round can get further, because one of these waits has ended. */
+  /** Resolves when a new round can get further, because one of these or an open wait has ended. */
   async wait(waits: readonly Promise<unknown>[]): Promise<void> {
     const { context, host } = this.#execution;
     if (this.#unstored.length > 0) await this.#store(this.#unstored.splice(0));
-    const ends = waits.map((one) => one.catch(() => undefined));
+    const all = new Set(waits).union(this.waits.responses);
+    const ends = Array.from(all, (one) => one.catch(() => undefined));
     this.#endWork?.();
     await raceSignal(Promise.race(ends), context.signal);
     this.#endWork = host.beginWork();
