@@ -44,11 +44,13 @@ class Turns:
         self._threads = threads
         self._at_rest = at_rest
         self._has_moved = self._is_looking = False
+        # At its end, `asyncio.run` cancels the tasks that are left while no loop is running.
+        self._loop = asyncio.get_running_loop()
 
     def watch(self) -> None:
         """Notices each callback of the current task, and of the tasks that it goes on to start."""
         _watching.set(self)
-        loop = asyncio.get_running_loop()
+        loop = self._loop
         if not isinstance(loop.call_soon, _Noticer):
             loop.call_soon = _Noticer(loop.call_soon)  # type: ignore[assignment,method-assign]
 
@@ -76,12 +78,12 @@ class Turns:
         self._has_moved = True
         if not self._is_looking:
             self._is_looking = True
-            asyncio.get_running_loop().call_soon(self._look, 0, context=Context())
+            self._loop.call_soon(self._look, 0, context=Context())
 
     def _look(self, ticks: int) -> None:
         if self._has_moved and ticks < MAX_TICKS:
             self._has_moved = False
-            asyncio.get_running_loop().call_soon(self._look, ticks + 1)
+            self._loop.call_soon(self._look, ticks + 1)
             return
         self._is_looking = False
         while self._ready and self._ready[0][-1].done():  # its branch is canceled

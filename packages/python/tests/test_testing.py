@@ -213,6 +213,16 @@ def test_a_race_keeps_its_winner_when_both_sides_have_records(fast):
     assert ("after", "fast") in once(race, models=["Hello"]).effects
 
 
+def test_a_task_that_a_handler_leaves_running_ends_with_the_loop():
+    left = []
+
+    async def leave(_, context):
+        left.append(asyncio.create_task(asyncio.Event().wait()))
+
+    once(leave)
+    assert [task.cancelled() for task in left] == [True, True]
+
+
 def test_an_answer_that_the_model_refuses_fails_the_test():
     async def count(_, context):
         await context.ask("many", "How many?", returns=PositiveInt)
