@@ -95,12 +95,13 @@ class Turns:
             self._next_place = max(self._next_place, place + 1)
         elif len(self.held) > 1 or self.is_busy():
             self.unstored.append(turn.label)
+            self._next_place = place  # changed code may never ask for the remaining results
         self._given[turn.name] += 1
         future.set_result(None)
 
     def _is_held(self, place: int) -> bool:
-        # The branch that has come first may be in a thread before its step, as OpenAI's client is.
-        if place > self._next_place and self._threads.are_working():
+        # The winner may first repeat what has no record: a thread, progress, or a step that fails.
+        if place > self._next_place and self.is_busy():
             return True
         return any(one.place < place for one in self._fetching)
 

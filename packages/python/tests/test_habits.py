@@ -250,3 +250,15 @@ async def test_a_record_saves_its_request_unless_the_question_has_changed(host):
     assert (await host.execute(ask, "Ok?", records=records))["output"] == "ada"
     assert host.requests == []
     assert "error" in await host.execute(ask, "Really?", records=records)
+
+
+async def test_branches_go_on_side_by_side_if_the_order_names_a_step_that_is_gone(host):
+    async def changed(_, context):
+        await asyncio.gather(context.effect("a", str), context.effect("b", str))
+        has_ended = asyncio.Event()
+        slow = asyncio.create_task(context.effect("slow", lambda key: has_ended.wait()))
+        await context.effect("fast", str)
+        has_ended.set()
+        return await slow
+
+    assert (await host.execute(changed, order=["gone"]))["output"] is True

@@ -1,4 +1,5 @@
 import asyncio
+import contextlib
 import itertools
 from datetime import timedelta
 
@@ -211,6 +212,26 @@ def test_a_race_keeps_its_winner_when_both_sides_have_records(fast):
         await context.effect(["after", winner], str)
 
     assert ("after", "fast") in once(race, models=["Hello"]).effects
+
+
+def test_a_race_keeps_a_winner_that_first_repeats_a_failed_effect():
+    async def race(_, context):
+        async def fail(_key):
+            await asyncio.sleep(0.01)
+            raise ConnectionError
+
+        async def fall_back():
+            with contextlib.suppress(ConnectionError):
+                await context.effect("usual", fail)
+            await context.effect("other", str)
+
+        decided = asyncio.Event()
+        slow = context.effect("slow", lambda key: decided.wait())
+        winner = await first(slow=slow, fast=fall_back())
+        decided.set()
+        await context.effect(["after", winner], str)
+
+    assert ("after", "fast") in once(race).effects
 
 
 def test_a_task_that_a_handler_leaves_running_ends_with_the_loop():

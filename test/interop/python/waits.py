@@ -12,8 +12,12 @@ desk = plexus.Agent("desk")
 
 @desk.task()
 async def escalate(name: str, context: plexus.Context) -> list[object]:
+    async def wait() -> None:
+        await context.progress("Waiting")  # has no record, so each execution sends it again
+        await context.sleep("nap", timedelta(milliseconds=300))
+
     ask = asyncio.create_task(context.ask("approve", "Approve?"))
-    nap = asyncio.create_task(context.sleep("nap", timedelta(milliseconds=300)))
+    nap = asyncio.create_task(wait())
     done, _ = await asyncio.wait({ask, nap}, return_when=asyncio.FIRST_COMPLETED)
     ask.cancel()
     winner = "person" if ask in done else "time"
