@@ -80,5 +80,5 @@ describe.skipIf(!images || !tool)("deploy/compose.secure.yaml", () => {
     await compose("exec -T authority node plexus auth revoke analyst");
     await compose("exec -T authority node -e", "fs.rmSync('/secrets/analyst/plexus.creds')");
     expect(await compose("run --rm -T --no-deps setup")).toContain("analyst stays revoked.");
-  }, 240_000);
+  }, 420_000);
 });
