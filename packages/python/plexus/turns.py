@@ -43,16 +43,13 @@ class Turns:
         self._arrivals = itertools.count()
         self._threads = threads
         self._at_rest = at_rest
-        self._has_moved = self._is_looking = False
+        self.is_watched = self._has_moved = self._is_looking = False
         # At its end, `asyncio.run` cancels the tasks that are left while no loop is running.
         self._loop = asyncio.get_running_loop()
 
     def watch(self) -> None:
-        """Notices each callback of the current task, and of the tasks that it goes on to start."""
+        """After the first `notice`, notices each callback of this task and of those it starts."""
         _watching.set(self)
-        loop = self._loop
-        if not isinstance(loop.call_soon, _Noticer):
-            loop.call_soon = _Noticer(loop.call_soon)  # type: ignore[assignment,method-assign]
 
     def turn(self, name: str) -> Turn:
         """The label is a hash, because a key may be personal. Equal calls differ in their count."""
@@ -75,6 +72,11 @@ class Turns:
         await self.hold(future)
 
     def notice(self) -> None:
+        if not self.is_watched:  # a handler without a step or a wait pays nothing for this
+            self.is_watched = True
+            loop = self._loop
+            if not isinstance(loop.call_soon, _Noticer):
+                loop.call_soon = _Noticer(loop.call_soon)  # type: ignore[assignment,method-assign]
         self._has_moved = True
         if not self._is_looking:
             self._is_looking = True
@@ -127,6 +129,7 @@ class _Noticer:
 
     def __call__(self, *call: Any, context: Context | None = None) -> asyncio.Handle:
         handle = self.original(*call, context=context)
-        if turns := _watching.get() if context is None else context.get(_watching):
+        turns = _watching.get() if context is None else context.get(_watching)
+        if turns and turns.is_watched:
             turns.notice()
         return handle
