@@ -275,9 +275,13 @@ describe("the execution's address", () => {
       return { output: answers.join() };
     });
     const task = await submit();
-    await mesh.questions.answer((await openQuestion(mesh)).id, true);
+    // A further wait may start after the first, so the second question may be open already.
+    const first = async () =>
+      (await mesh.questions.list()).questions.find(({ text }) => text === "ok");
+    await expect.poll(first, PATIENTLY).toBeDefined();
+    await mesh.questions.answer((await first())!.id, true);
+    await expect.poll(() => [seen.length, open.size], PATIENTLY).toEqual([2, 0]);
     const { id } = await openQuestion(mesh);
-    await expect.poll(() => open.size, PATIENTLY).toBe(0);
     await instance.drain();
     await expect(mesh.questions.answer(id, "many")).rejects.toThrow("integer");
     await mesh.questions.answer(id, 40);
