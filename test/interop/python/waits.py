@@ -67,10 +67,13 @@ async def count(_: str, context: plexus.Context) -> None:
 
 
 @desk.task()
-async def survey(plan: tuple[int, bool], context: plexus.Context) -> int:
-    size, at_once = plan
+async def survey(size: int, context: plexus.Context) -> int:
     asks = (context.ask(["item", n], f"Item {n}?") for n in range(size))
-    answers = await asyncio.gather(*asks) if at_once else [await one for one in asks]
+    try:
+        answers = await asyncio.gather(*asks)
+    except asyncio.CancelledError:
+        print("waits")
+        raise
     return sum(one.value for one in answers)
 
 

@@ -1,4 +1,5 @@
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
+import type { IncomingMessage } from "node:http";
 import { join } from "node:path";
 import { agent, topic } from "@plexus/core";
 import { forward } from "@plexus/gateway";
@@ -86,20 +87,29 @@ describe.skipIf(noPython)("the waits of a Python handler", { timeout: 120_000 },
     await expect.poll(printed, PATIENTLY).toEqual(["socks 4"]);
   });
 
-  test("the requests for each question do not grow with their number", async () => {
-    const { mesh, answer } = await start();
+  test("the requests for each question do not grow with the number that are open at once", async () => {
+    const { mesh, answer, printed } = await start();
     let requests = 0;
-    const note = () => void requests++;
+    // A slow machine adds up to one of each to an execution, so the executions are counted instead.
+    const timed = /\/(watch|wait)$/;
+    const note = (message: unknown) => {
+      if (!timed.test((message as { request: IncomingMessage }).request.url!)) requests++;
+    };
     subscribe("http.server.request.start", note);
     onTestFinished(() => void unsubscribe("http.server.request.start", note));
-    const each = async (size: number, atOnce: boolean) => {
+    const executions = () => printed().filter((line) => line === "waits").length;
+    const each = async (size: number) => {
+      const earlier = executions();
       requests = 0;
-      const task = await mesh.submit(Desk, "survey", [size, atOnce]);
-      for (let n = 0; n < size; n++) await answer(`Item ${n}?`);
+      const task = await mesh.submit(Desk, "survey", size);
+      // Answers that come together share an execution. Each of these gets its own, which costs most.
+      for (let n = 0; n < size; n++) {
+        await expect.poll(executions, PATIENTLY).toBeGreaterThan(earlier + n);
+        await answer(`Item ${n}?`);
+      }
       expect(await task.result()).toBe(size);
-      return requests / size;
+      return (requests + executions() - earlier) / size;
     };
-    for (const atOnce of [false, true])
-      expect(await each(50, atOnce)).toBeLessThanOrEqual(1.5 * (await each(5, atOnce)));
+    expect(await each(20)).toBeLessThanOrEqual(1.5 * (await each(4)));
   });
 });
