@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from "node:util";
 import type { SharedV4Warning } from "@ai-sdk/provider";
 import { Failure } from "../base/failure.ts";
 import type { ModelRequest } from "../base/model.ts";
-import type { Setting } from "./families/family.ts";
+import type { RequestRules, Setting } from "./families/family.ts";
 
 /** Each setting's field names in the wire formats, with OpenAI's name first. */
 const FIELDS: Readonly<Record<Setting, readonly string[]>> = {
@@ -16,13 +16,13 @@ const FIELDS: Readonly<Record<Setting, readonly string[]>> = {
 };
 
 /** Requests with `exact`, keyed by the attempt's abort signal, which is the only object of ours that the SDK passes to `fetch`. */
-export const exactRequests = new WeakMap<AbortSignal, ModelRequest>();
+export const exactRequests = new WeakMap<AbortSignal, readonly [ModelRequest, RequestRules]>();
 
 /** Wraps `fetch` to reject a request that lost a setting. The AI SDK drops and clamps settings, and warns only after the paid call. */
 export function withExactSettings(send: typeof fetch): typeof fetch {
   return (url, init) => {
-    const request = init?.signal && exactRequests.get(init.signal);
-    const lost = request ? lostSettings(request, init.body as string) : [];
+    const exact = init?.signal && exactRequests.get(init.signal);
+    const lost = exact ? lostSettings(...exact, init.body as string) : [];
     return lost.length === 0 ? send(url, init) : Promise.reject(notTaken(lost));
   };
 }
@@ -53,6 +53,7 @@ interface Body {
   readonly thinking?: { readonly type?: string; readonly budget_tokens?: number };
   readonly output_config?: { readonly effort?: string };
   readonly reasoning?: { readonly effort?: string };
+  readonly reasoningConfig?: { readonly maxReasoningEffort?: string };
   readonly inferenceConfig?: object;
   readonly additionalModelRequestFields?: Body;
   readonly tool_choice?: { readonly type?: string };
@@ -64,14 +65,16 @@ function effortIn(body: Body, wanted: string | undefined): string | undefined {
   const budget = body.thinking?.budget_tokens ?? google?.thinkingBudget;
   if (body.thinking?.type === "disabled" || budget === 0) return "none";
   if (budget !== undefined && wanted !== "none") return wanted;
-  return body.output_config?.effort ?? google?.thinkingLevel ?? body.reasoning?.effort;
+  const nova = body.reasoningConfig?.maxReasoningEffort;
+  return body.output_config?.effort ?? google?.thinkingLevel ?? body.reasoning?.effort ?? nova;
 }
 
-function lostSettings(request: ModelRequest, json: string): string[] {
+function lostSettings(request: ModelRequest, rules: RequestRules, json: string): string[] {
   const body = JSON.parse(json) as Body;
+  const effort = effortIn(body.additionalModelRequestFields ?? body, request.reasoningEffort);
   const sent: Record<string, unknown> = {
     temperature: 1,
-    reasoning_effort: effortIn(body.additionalModelRequestFields ?? body, request.reasoningEffort),
+    reasoning_effort: effort ?? (rules.reasonsOnlyIfAsked && "none"),
     ...body,
     ...body.generationConfig,
     ...body.inferenceConfig,

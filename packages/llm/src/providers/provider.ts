@@ -88,7 +88,7 @@ export function providerModel(spec: DeploymentSpec): Model {
     call: (model: OpenModel, options: LanguageModelV4CallOptions) => PromiseLike<T>,
   ): Promise<T & { wire: Wire; asked?: RequestDetails }> => {
     const tried = [apis.first(request, rules)];
-    if (request.exact) exactRequests.set(options.signal, request);
+    if (request.exact) exactRequests.set(options.signal, [request, rules]);
     let mine = rules;
     let forAll: RequestRules | undefined;
     /** Whether every adjustment so far would also suit other callers' requests. */

@@ -64,6 +64,8 @@ export interface RequestRules {
   readonly efforts?: readonly string[];
   /** Whether this is an OpenAI reasoning model, whose reasoning only the Responses API returns. Undefined if the name does not tell. */
   readonly reasons?: boolean;
+  /** True if the model does not reason unless a request asks for it, so that leaving the effort out means `none`. */
+  readonly reasonsOnlyIfAsked?: boolean;
   /** Whether unsigned reasoning is sent back with its tool calls: the model's `own` reasoning, or `always` some text in every turn. */
   readonly returnReasoning: "never" | "own" | "always";
   /** Settings that have no effect, and no error, unless `reasoningEffort` is `none`: they are left out. */

@@ -23,13 +23,13 @@ const openAiModels: readonly (readonly [RegExp, Partial<RequestRules>])[] = [
  */
 const claudeModels: readonly (readonly [RegExp, Partial<RequestRules>])[] = [
   [/claude-(?:[a-z]+-(?:4-[6-9]|[5-9])|mythos)/, { thinkingBudget: false }],
-  [/claude-3-(?!7)/, { without: ["reasoningEffort"] }],
+  [/claude-3-(?!7)/, { without: ["reasoningEffort"], reasonsOnlyIfAsked: true }],
 ];
 
 /** Request rules for Gemini models, as https://ai.google.dev/gemini-api/docs/thinking states them. */
 const geminiModels: readonly (readonly [RegExp, Partial<RequestRules>])[] = [
   [/gemini-2\.5/, { thinkingBudget: true }],
-  [/gemini-(?:1|2\.0)|gemma-[1-3]/, { without: ["reasoningEffort"] }],
+  [/gemini-(?:1|2\.0)|gemma-[1-3]/, { without: ["reasoningEffort"], reasonsOnlyIfAsked: true }],
 ];
 
 /**
@@ -167,7 +167,11 @@ export const PROVIDERS: readonly ProviderFamily[] = [
     spanName: "aws.bedrock",
     keyVariables: ["AWS_BEARER_TOKEN_BEDROCK"],
     request: { strictSchema: false },
-    models: [[/claude/, { thinkingBudget: true }], ...claudeModels],
+    models: [
+      [/claude/, { thinkingBudget: true }],
+      ...claudeModels,
+      [/amazon\.nova/, { reasonsOnlyIfAsked: true }],
+    ],
     codes: {
       auth: [
         "ExpiredToken",

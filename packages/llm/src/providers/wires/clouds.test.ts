@@ -298,6 +298,28 @@ describe("Bedrock", () => {
     expect(server.calls.slice(1).map(({ maxTokens }) => maxTokens)).toEqual([10_000, 10_000]);
   });
 
+  test.for([
+    ["eu.amazon.nova-2-lite-v1:0", "none", undefined],
+    ["eu.amazon.nova-2-lite-v1:0", "medium", { type: "enabled", maxReasoningEffort: "medium" }],
+    ["eu.amazon.nova-micro-v1:0", "none", undefined],
+    ["eu.anthropic.claude-3-haiku-20240307-v1:0", "none", undefined],
+  ] as const)("asks %s for the exact effort %s", async ([model, reasoningEffort, config]) => {
+    const llm = await open({ provider: "bedrock", model, apiKey: "key" });
+    await llm.generate("a", { prompt: "Hi", reasoningEffort, exact: true });
+    const fields = server.calls[0]!.body["additionalModelRequestFields"];
+    expect(fields).toEqual(config && { reasoningConfig: config });
+  });
+
+  test.for([
+    ["eu.amazon.nova-micro-v1:0", "low"],
+    ["us.deepseek.r1-v1:0", "none"],
+  ] as const)("refuses to ask %s for the exact effort %s", async ([model, reasoningEffort]) => {
+    const llm = await open({ provider: "bedrock", model, apiKey: "key" });
+    const asked = llm.generate("a", { prompt: "Hi", reasoningEffort, exact: true });
+    await expect(asked).rejects.toThrow("does not take reasoning_effort");
+    expect(server.count).toBe(0);
+  });
+
   test("refuses exact settings that Converse does not have, before it is paid", async () => {
     const llm = await open({ provider: "bedrock", model: SONNET, apiKey: "key" });
     await llm.generate("a", { prompt: "Hi", temperature: 0.2, stop: ["x"], exact: true });
