@@ -76,8 +76,12 @@ const MIN_WINDOW_MS = 100;
  * ```ts
  * import { breaker } from "plexus/llm";
  *
- * const lookUp = breaker((city: string) => fetch(`https://weather.example/${city}`));
- * const response = await lookUp("oslo");
+ * const lookUp = breaker(async (city: string) => {
+ *   const response = await fetch(`https://weather.example/${city}`);
+ *   if (!response.ok) throw new Error("The weather service has refused.", { cause: response });
+ *   return response.json();
+ * });
+ * const weather = await lookUp("oslo");
  * ```
  */
 export function breaker<A extends unknown[], R>(
