@@ -50,7 +50,7 @@ function isCommonJs(code: string): boolean {
   }
 }
 
-/** Returns undefined if the text does not parse. */
+/** Returns undefined if the text does not parse, and `UNSUPPORTED` if it needs a compiler. */
 function withoutTypes(text: string): string | typeof UNSUPPORTED | undefined {
   // Node warns that this function is experimental, which a user can do nothing about.
   const emitWarning = Object.getOwnPropertyDescriptor(process, "emitWarning")!;
