@@ -7,25 +7,38 @@ set -eu
 compose="${COMPOSE:-docker compose} -f compose.production.yaml"
 plexus=node_modules/.bin/plexus
 tools="setup authority prune monitor"
+surplus=.plexus/surplus-containers # lists the containers to remove, in case this script is cut off
 
 fail() { echo "$1" >&2; exit 1; }
 among() { case " $2 " in *" $1 "*) ;; *) return 1 ;; esac; }
 containers() { $compose ps --all -q "$@"; }
 added() { containers $agents | grep -vF "$old" || true; }
 once() { $compose run --rm --no-deps -T "$@"; }
+remove_surplus() {
+  [ -f $surplus ] || return 0
+  all=$(containers) || return 1
+  ids=$(echo "$all" | grep -xFf $surplus) || true
+  [ -z "$ids" ] || { docker stop $ids && docker rm $ids; } || return 1 # each drains first
+  rm $surplus
+}
 
 agents=
 for service; do among "$service" "$tools cli $agents" || agents="$agents $service"; done
 [ -n "$agents" ] || fail "Name at least one agent. Each deploy also updates: $tools."
+mkdir -p .plexus
+remove_surplus || fail "Docker has not removed what the last deploy has left. Run this command again."
 
 # A build moves the names of the images, from which Compose starts every later container. So each
-# running image gets a second name, by which `undo` finds it.
+# running image gets a second name, by which `undo` finds it. Docker's containerd store drops a
+# running image when it is built again, and then the image that has its name stands in for it.
 images=
 for service in $agents $tools; do
   one=$(containers "$service" | head -n 1)
   [ -n "$one" ] || fail "$service has no container. Start it with: $compose up -d --no-deps $service"
   image=$(docker inspect -f '{{.Config.Image}}' "$one")
-  docker tag "$(docker inspect -f '{{.Image}}' "$one")" "$image-previous"
+  docker tag "$(docker inspect -f '{{.Image}}' "$one")" "$image-previous" 2>/dev/null ||
+    docker tag "$image" "$image-previous" ||
+    fail "The image of $service is gone. Build it with: $compose build $service"
   images="$images $image"
   [ "$service" != authority ] || authority=$image
 done
@@ -40,8 +53,8 @@ undo() {
   trap '' HUP INT PIPE TERM
   for image in $images; do docker tag "$image-previous" "$image"; done
   if [ $started = yes ]; then
-    new=$(added)
-    [ -z "$new" ] || { docker stop $new; docker rm $new; } >/dev/null
+    added >$surplus
+    remove_surplus >/dev/null
     once setup >/dev/null # puts the previous roles back
   fi
   echo "Nothing is released. Production keeps its previous release." >&2
@@ -71,6 +84,7 @@ for service in $agents; do
   $compose up -d --no-deps --no-recreate --scale "$service=$((count * 2))" "$service"
 done
 new=$(added)
+echo "$new" >$surplus
 seconds=0
 while docker inspect -f '{{.State.Health.Status}}' $new 2>&1 | grep -qv '^healthy'; do
   if [ $((seconds += 3)) -gt 120 ]; then
@@ -81,9 +95,10 @@ while docker inspect -f '{{.State.Health.Status}}' $new 2>&1 | grep -qv '^health
 done
 
 trap 'echo "The release is only partly in place. Run this command again." >&2' EXIT
+echo "$old" >$surplus
 docker tag "$authority" "$cli"
 $compose up -d --no-deps $tools
-docker stop $old && docker rm $old || exit 1 # each drains first
+remove_surplus
 trap - EXIT
 
 left=
