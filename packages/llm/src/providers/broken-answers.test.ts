@@ -160,3 +160,24 @@ test("an answer whose connection breaks is charged by an estimate, unlike one th
   const cut = await inputTokens(`http://127.0.0.1:${(cutting.address() as AddressInfo).port}/v1`);
   expect(cut - unanswered).toBeGreaterThanOrEqual(1_000);
 });
+
+test("a line without an end is refused at 256 MiB, and its connection is closed", async () => {
+  const closed = Promise.withResolvers<void>();
+  const chunk = Buffer.alloc(2 ** 20, "x");
+  const server = createServer((_, response) => {
+    response.writeHead(200, { "content-type": "text/event-stream" }).write("data: ");
+    response.on("drain", () => response.write(chunk)).write(chunk);
+    response.on("close", closed.resolve);
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  onTestFinished(() => void server.close().closeAllConnections());
+  const baseUrl = `http://127.0.0.1:${(server.address() as AddressInfo).port}/v1`;
+  const llm = await models.open({
+    groups: { desk: { deployments: [deployment(main, { baseUrl, timeout: "60s" })], attempts: 1 } },
+  });
+  await expect(Array.fromAsync(llm.stream("desk", "Hello"))).rejects.toMatchObject({
+    code: "MODEL_FAILED",
+    message: expect.stringContaining("an event of the answer is larger than 256 MiB"),
+  });
+  await closed.promise;
+}, 120_000);

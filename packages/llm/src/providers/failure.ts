@@ -126,6 +126,7 @@ export function failureOfErrorObject(
 }
 
 function ofCall(error: APICallError, context: FailureContext): Failure {
+  if (error.cause instanceof Failure) return error.cause; // the parser of events has refused the stream
   const { statusCode: status, responseHeaders: headers, responseBody } = error;
   // For a Responses API error sent with status 200, the SDK invents a status and leaves the body parsed.
   const answer: unknown = responseBody;

@@ -1,9 +1,10 @@
 import { tryParseJson } from "@plexus/core";
 import { createParser, type EventSourceMessage } from "eventsource-parser";
 import { holdsError } from "../../base/error-body.ts";
+import { Failure } from "../../base/failure.ts";
 
-/** The largest event that a provider's library accepts, in characters. The last event of the Responses API repeats all generated images. */
-const MAX_EVENT = 512 * 1024 * 1024;
+/** The largest event, in characters: half of V8's longest string. The last event of the Responses API repeats all generated images. */
+const MAX_EVENT = 256 * 1024 * 1024;
 const MAX_BARE = 64 * 1024;
 
 /**
@@ -26,12 +27,12 @@ export class EventParser {
     },
     onComment: () => (this.#bare = ""),
     onError: (error) => {
-      if (error.type === "max-buffer-size-exceeded") throw error;
+      if (error.type === "max-buffer-size-exceeded") throw tooLarge();
       if (error.type === "unknown-field") this.#addBare(error.line!);
     },
   });
 
-  /** Returns the events that these bytes complete. */
+  /** Returns the events that these bytes complete. Throws a `Failure` if a line or an event grows too long. */
   read(bytes: Uint8Array): EventSourceMessage[] {
     const text = this.#decoder.decode(bytes, { stream: true });
     const end = text.endsWith("\n") ? text.length : lastLineStart(text);
@@ -40,6 +41,7 @@ export class EventParser {
       this.#unended = "";
     }
     this.#unended += text.slice(end);
+    if (this.#unended.length > MAX_EVENT) throw tooLarge();
     return this.#events.splice(0);
   }
 
@@ -61,7 +63,12 @@ export class EventParser {
   }
 }
 
+function tooLarge(): Failure {
+  return new Failure("stream", `an event of the answer is larger than ${MAX_EVENT / 2 ** 20} MiB.`);
+}
+
 function lastLineStart(text: string): number {
+  if (!text.includes("\n") && !text.includes("\r")) return 0; // V8 searches forward much faster
   return Math.max(text.lastIndexOf("\n"), text.lastIndexOf("\r")) + 1;
 }
 
