@@ -29,7 +29,8 @@ async function leaveUnconfirmed(state: (typeof STATES)[number]) {
   using wire = await startWire(meshes.broker.url, (direction, subject) => {
     if (direction === "gets") return undefined;
     if (isTask(subject) && ++tasks === 2) sent.open();
-    const isLost = subject.startsWith(log) || (isTask(subject) && state === "never stored");
+    const isEntry = subject.startsWith(log) && !subject.includes(".receipt.");
+    const isLost = isEntry || (isTask(subject) && state === "never stored");
     return tasks >= 2 && isLost ? Promise.resolve("drop") : undefined;
   });
   await using doomed = await connect({ servers: wire.url, mesh: meshes.name, log: silent });
@@ -49,7 +50,7 @@ async function leaveUnconfirmed(state: (typeof STATES)[number]) {
   expect(await mesh.topics.lag(Entries)).toMatchObject([open]);
   await mesh.publish(Entries, { account: "a", n: 2 });
 
-  const revision = async () => (await streams.getMessage(queue, { last_by_subj: `${log}>` }))!.seq;
+  const revision = async () => (await streams.getMessage(queue, { last_by_subj: `${log}*` }))!.seq;
   let isFenced: boolean | undefined;
   /** The revision of the log when the successor has first read it. */
   let read = Infinity;

@@ -36,6 +36,8 @@ export class Queue {
   /** The notifications that are on their way. */
   readonly news: { readonly id: string; readonly news: News }[] = [];
   readonly #onResult: (task: Task, result: Result) => void;
+  /** The tasks that have left the queue. The product needs a receipt only for unconfirmed ones. */
+  readonly #receipts = new Set<string>();
   #removed: Message[] = [];
   #sequence = 0;
 
@@ -57,7 +59,7 @@ export class Queue {
 
   /** False for a task that was never stored. */
   knows(id: string): boolean {
-    return this.last(id) !== undefined || this.results.has(id) || this.copies.has(id);
+    return this.last(id) !== undefined || this.#receipts.has(id);
   }
 
   add(task: Task, place: Place, hasTurn: boolean): void {
@@ -138,6 +140,7 @@ export class Queue {
   }
 
   #remove(message: Message): void {
+    this.#receipts.add(message.task.id);
     this.messages.delete(message);
     this.#removed.push(message);
   }

@@ -31,6 +31,7 @@ import {
 import { NOTE } from "../tasks/negative-ack.ts";
 import { OWN_LANE } from "../tasks/placement.ts";
 import { detach, isDetached } from "../tasks/cancel-links.ts";
+import { receiptSubject } from "../tasks/receipts.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { LEDGER } from "../../runtime/sends/task-ledger.ts";
 
@@ -117,15 +118,17 @@ export class Move {
     }
   }
 
-  /** Moves the logs of an agent's listeners. Each is deleted only when it is copied whole, and its first entry overrides an earlier copy. */
+  /** Moves the receipts and logs of an agent's listeners. A log is deleted only when it is copied whole, and its first entry overrides an earlier copy. */
   async #positions(agent: string): Promise<void> {
     const { js, store, runtime } = this.#shared;
-    const all = runtime.subjects.position(agent, "*", "*");
-    await this.#ask(async () => {
-      for await (const { subject, data } of this.#each("tasks", all))
-        await js.publish(this.#own(agent, subject), data);
-    });
-    await this.#ask(() => js.purge(store.tasks, all));
+    const logs = runtime.subjects.position(agent, "*", "*");
+    for (const all of [receiptSubject(logs, "*"), logs]) {
+      await this.#ask(async () => {
+        for await (const { subject, data } of this.#each("tasks", all))
+          await js.publish(this.#own(agent, subject), data);
+      });
+      await this.#ask(() => js.purge(store.tasks, all));
+    }
   }
 
   async #task(agent: string, own: TaskServices, task: StoredMessage): Promise<void> {

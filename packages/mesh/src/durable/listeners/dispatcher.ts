@@ -26,6 +26,7 @@ import {
 import { Retries } from "./retries.ts";
 import { allHostsConfirm, type ListenerSubscription } from "./subscription.ts";
 import { TaskDriver } from "./task-driver.ts";
+import type { Step } from "./task-machine.ts";
 import { confirm, mayBeUnconfirmed, unconfirm } from "./unconfirmed-tasks.ts";
 import { taskId } from "../../transport/tasks/task-lane.ts";
 
@@ -132,7 +133,7 @@ export class Dispatcher {
         if (lostAfter !== undefined)
           return await this.#log.commit([["rewind", lostAfter, newId(), "lost"]]);
         const isIdle = this.#changes.length === known;
-        if (this.#mustCommit()) {
+        if (this.#mustCommit(step)) {
           await this.#commit(tasks, signal);
           progressed();
         }
@@ -155,8 +156,9 @@ export class Dispatcher {
    * False if the changes can go with the next task. A successor finds read and ended events again,
    * so those wait briefly, and a busy listener writes to the queue once for an event.
    */
-  #mustCommit(): boolean {
+  #mustCommit({ moves }: Step): boolean {
     if (this.#changes.length === 0) return false;
+    if (moves.length > 0) return true; // a move may remove a task, which must be confirmed first
     const leftMs = this.#committedMs + LINGER_MS - nowMs();
     if (leftMs <= 0 || this.#changes.length >= MAX_BATCH) return true;
     if (this.#changes.slice(this.#confirming).some(([kind]) => !MAY_LINGER.has(kind))) return true;
@@ -174,8 +176,9 @@ export class Dispatcher {
     const slots = commitSlots.getOrInsertComputed(tasks, () => new Semaphore(COMMITS_AT_ONCE));
     await slots.acquire(signal);
     const after = this.#log.revision;
-    const upTo = await this.#store(batch).finally(() => slots.release());
-    this.#driver.stored(Array.from(batch.values(), taskId), after, upTo);
+    await this.#store(batch).finally(() => slots.release());
+    // A lone task lies behind its entry, so no purge reaches it before the next entry confirms it.
+    this.#driver.stored(Array.from(batch.values(), taskId), after, this.#log.revision);
     this.#committedMs = nowMs();
     clearTimeout(this.#lingering);
     for (const { subject } of batch.values()) announceQueued(tasks, subject);
@@ -185,13 +188,9 @@ export class Dispatcher {
     this.#confirming = this.#changes.length;
   }
 
-  /** Returns the sequence of the last message that it has stored. */
-  async #store(batch: Batch): Promise<number> {
+  async #store(batch: Batch): Promise<void> {
     const tasks = [...batch.values()];
-    if (!this.#goesSingly(batch)) {
-      await this.#log.commit(this.#changes, tasks);
-      return this.#log.revision;
-    }
+    if (!this.#goesSingly(batch)) return this.#log.commit(this.#changes, tasks);
     for (const key of batch.keys())
       for (const change of unconfirm(this.#position, key)) this.#apply(change);
     return this.#log.commitSingly(this.#changes, tasks);

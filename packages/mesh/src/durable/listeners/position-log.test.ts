@@ -4,11 +4,12 @@ import { startWire } from "../../../../../test/chaos/sweep/wire.ts";
 import { gate, silent, upTo } from "../../../../../test/support/mesh.ts";
 import { connect } from "../../mesh.ts";
 import { sessions } from "../../session-of.ts";
+import { ensureReceipt, receiptSubject } from "../tasks/receipts.ts";
 import { PositionLog } from "./position-log.ts";
 import type { Change } from "./position.ts";
 import { positionSubject } from "./subscription.ts";
 import { queuedTasks } from "./task-lists.ts";
-import { unconfirm } from "./unconfirmed-tasks.ts";
+import { confirm, unconfirm } from "./unconfirmed-tasks.ts";
 
 const progress = {
   stream: "s",
@@ -81,4 +82,45 @@ test("a lone task is refused if it arrives after another dispatcher has taken ov
   release.open();
   await expect(storing).rejects.toMatchObject({ code: "CONFLICT" });
   expect((await queuedTasks(tasks!, "triage", "sort")).size).toBe(0);
+});
+
+test("only an unconfirmed task gets a receipt, which stays until a snapshot follows its confirmation", async () => {
+  await using broker = await startBroker();
+  await using mesh = await connect({ servers: broker.url, log: silent });
+  const tasks = sessions.get(mesh)!.tasks.services("triage");
+  await tasks.store.open();
+  const at = positionSubject(tasks, "triage", "sort", "tickets");
+  const log = new PositionLog(tasks, at);
+  await log.append(["begin", progress]);
+  const position = (await log.takeOver())!;
+  const receipts = () => tasks.js.subjects(tasks.store.tasks, receiptSubject(at, "*"));
+  const leave = async (id: string) => ensureReceipt(tasks, (await tasks.store.queued(id))!);
+  async function store(key: number, id: string) {
+    const confirming = confirm(position);
+    const changes: Change[] = [["add", key, [key]], ...position.start(key, { id, storedAt: 1 })];
+    for (const change of changes) position.apply(change);
+    const marks = unconfirm(position, key);
+    for (const change of marks) position.apply(change);
+    const subject = tasks.runtime.subjects.task("triage", "sort", "normal", "default", id);
+    const task = { subject, data: Buffer.from(id), headers: {} };
+    await log.commitSingly([...confirming, ...changes, ...marks], [task]);
+  }
+
+  await store(1, "first");
+  await store(2, "second");
+  await Promise.all(["first", "second"].map(leave));
+  expect(await receipts()).toEqual([receiptSubject(at, "second")]);
+  await log.replace(position);
+  expect(await receipts()).toHaveLength(1);
+  await log.commit(confirm(position));
+  await log.replace(position);
+  await leave("second");
+  expect(await receipts()).toEqual([]);
+
+  await store(3, "third");
+  await log.append(["skip", { upTo: 1 }]);
+  await leave("third");
+  expect(await receipts()).toEqual([receiptSubject(at, "third")]);
+  await log.remove();
+  expect(await receipts()).toEqual([]);
 });

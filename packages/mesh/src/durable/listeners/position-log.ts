@@ -4,9 +4,10 @@ import { newId } from "../../runtime/runtime.ts";
 import { withExpectation } from "../../transport/jetstream/conditions.ts";
 import type { Outgoing } from "../../transport/jetstream/jetstream.ts";
 import { BrokerDisk } from "../../transport/streams/broker-disk.ts";
-import { findLetter } from "../dead-letters/dead-letters.ts";
+import { LONE } from "../tasks/message.ts";
+import { UNCONFIRMED, receiptSubject } from "../tasks/receipts.ts";
 import type { TaskServices } from "../tasks/services.ts";
-import { Position, type Change, type Progress } from "./position.ts";
+import { Position, type Change, type Progress, type Skip } from "./position.ts";
 import { confirm, unconfirmedTasks } from "./unconfirmed-tasks.ts";
 
 /** The header with the facts from which the ids of a listener's tasks follow. */
@@ -14,7 +15,6 @@ const NAMING = "Plexus-Naming";
 export type Naming = Pick<Progress, "epoch" | "stream" | "subject">;
 
 const PAGE = 256;
-const MIN_RESULTS_MS = 3_600_000; // far longer than the takeover of a listener takes
 const HEADER_BYTES = 512; // an upper bound for the subject and headers of an entry
 const SLACK_BYTES = 128 * 1024; // a log may exceed twice the size of its snapshot by this much
 const KEY_BYTES = 90; // the sizes of a key and of an event in a snapshot
@@ -36,6 +36,8 @@ export class PositionLog {
   #bytes = 0;
   /** Undefined if the listener was rewound or renamed, so that a reader needs the whole log. */
   #naming: string | undefined;
+  /** The requests to skip after the last entry, which name the unconfirmed tasks. */
+  #skips: readonly Skip[] = [];
   /** When the last entry that `read` has seen was stored. */
   changedAt: number | undefined;
   /** The listener that has written the last entry as a copy of its own, if any. */
@@ -55,28 +57,27 @@ export class PositionLog {
 
   /** Reads the position. Returns undefined if the subscription does not exist. */
   async read(): Promise<Position | undefined> {
-    const { store } = this.#services;
     const position = await this.#read();
     // For a role that may not read results, the event counts as waiting until its task is confirmed.
-    if (position) await settle(position, (id) => store.find(id).catch(ignoring("UNAUTHORIZED")));
+    if (position) await settle(position, (id) => this.#find(id).catch(ignoring("UNAUTHORIZED")));
     return position;
   }
 
   /** Like {@link read}, for a process that will dispatch. It stores which of the unconfirmed tasks exist. */
   async takeOver(): Promise<Position | undefined> {
-    const services = this.#services;
     const position = await this.#read();
     if (position === undefined) return undefined;
     // After this entry, the broker refuses a task that is still on its way.
     if (unconfirmedTasks(position).size > 0) await this.commit([]);
-    // A retry removes a task's result, queues the task, and then removes its dead letter's copy.
-    const find = async (id: string) =>
-      (await services.store.find(id)) ??
-      (await findLetter(services, id)) ??
-      services.store.find(id);
-    const changes = await settle(position, find);
+    const changes = await settle(position, (id) => this.#find(id));
     if (changes.length > 0) await this.commit(changes);
     return position;
+  }
+
+  /** Finds a record of an unconfirmed task. Its receipt is stored before it leaves the queue, so that is read last. */
+  async #find(id: string): Promise<object | undefined> {
+    const { js, store } = this.#services;
+    return (await store.find(id)) ?? js.last(store.tasks, receiptSubject(this.#subject, id));
   }
 
   async #read(): Promise<Position | undefined> {
@@ -113,7 +114,10 @@ export class PositionLog {
 
   #follow(changes: readonly Change[]): void {
     for (const [kind, progress] of changes) {
+      if (kind === "skip") this.#skips = [...this.#skips, progress];
+      if (kind === "progress") this.#skips = progress.skips ?? this.#skips;
       if (kind === "begin") {
+        this.#skips = progress.skips ?? [];
         const { epoch, stream, subject, rewound, renamedFrom } = progress;
         this.#naming =
           (rewound ?? renamedFrom) ? undefined : JSON.stringify({ epoch, stream, subject });
@@ -157,24 +161,19 @@ export class PositionLog {
 
   /** True if it is both quicker and safe to store tasks with {@link commitSingly}. */
   get takesSingleTasks(): boolean {
-    const { runtime, store } = this.#services;
-    // A successor knows a finished task only by its result.
-    const keepsResults = store.resultsMs === 0 || store.resultsMs >= MIN_RESULTS_MS;
-    return keepsResults && !this.#copy && BrokerDisk.ofSingle(runtime.link) !== undefined;
+    return !this.#copy && BrokerDisk.ofSingle(this.#services.runtime.link) !== undefined;
   }
 
-  /**
-   * Stores changes that mark tasks as unconfirmed, and then those tasks. Rejects like {@link commit}, but may have stored the changes.
-   * @returns the sequence of the last task
-   */
-  async commitSingly(changes: readonly Change[], tasks: readonly Outgoing[]): Promise<number> {
+  /** Stores changes that mark tasks as unconfirmed, and then those tasks. Rejects like {@link commit}, but may have stored the changes. */
+  async commitSingly(changes: readonly Change[], tasks: readonly Outgoing[]): Promise<void> {
     const { js, store } = this.#services;
     await store.assertCapacity(0, bytesOf(tasks));
     await this.commit(changes);
     const expect = { sequence: this.#revision, subject: this.#subject };
+    const topic = this.#subject.split(".").at(-1)!;
     const write = ({ subject, data, headers }: Outgoing) =>
-      js.publish(subject, data, { headers, expect });
-    return Math.max(...(await Promise.all(tasks.map(write))));
+      js.publish(subject, data, { headers: { ...headers, [LONE]: topic }, expect });
+    await Promise.all(tasks.map(write));
   }
 
   #entries(changes: readonly Change[]): Outgoing[] {
@@ -182,10 +181,11 @@ export class PositionLog {
     const naming =
       this.#naming && this.#naming.length < HEADER_BYTES / 2 ? { [NAMING]: this.#naming } : {};
     const condition = withExpectation(naming, { sequence: this.#revision })!;
-    return this.#encode(changes).map((data, at) => ({
+    const ids = JSON.stringify(this.#skips.flatMap(({ unconfirmed }) => unconfirmed ?? []));
+    return this.#encode(changes).map((data, at, { length }) => ({
       subject: this.#subject,
       data,
-      headers: at === 0 ? condition : {},
+      headers: { ...(at === 0 && condition), ...(at === length - 1 && { [UNCONFIRMED]: ids }) },
     }));
   }
 
@@ -208,16 +208,20 @@ export class PositionLog {
     return Math.min(DROPPED_BYTES, this.#services.store.capacity * DROPPED_SHARE);
   }
 
-  /** Stores a snapshot, and deletes the entries before it. */
+  /** Stores a snapshot, and deletes the entries before it with their receipts. */
   async replace(position: Position): Promise<void> {
-    const { js, store } = this.#services;
     const logs = this.#copy ? [this, this.#copy.log] : [this];
     const replaced = logs.map((log) => [log.#subject, log.#revision] as const);
     this.#bytes = 0;
     position.dropped.trim(this.#maxDroppedBytes);
     await this.commit([...position.snapshot()]);
-    for (const [subject, upTo] of replaced)
-      if (upTo > 0) await js.purge(store.tasks, subject, upTo);
+    for (const [subject, upTo] of replaced) if (upTo > 0) await this.#purge(subject, upTo);
+  }
+
+  async #purge(subject: string, upTo?: number): Promise<void> {
+    const { js, store } = this.#services;
+    for (const one of [subject, receiptSubject(subject, "*")])
+      await js.purge(store.tasks, one, upTo);
   }
 
   /** Stores an operator's change without a condition. The dispatcher's next write then fails, and it reads the log again. */
@@ -229,7 +233,7 @@ export class PositionLog {
   }
 
   async remove(): Promise<void> {
-    await this.#services.js.purge(this.#services.store.tasks, this.#subject);
+    await this.#purge(this.#subject);
   }
 
   /** Encodes changes as entries that each fit into a message. */

@@ -24,8 +24,8 @@ export interface Origin {
 export interface Skip {
   readonly upTo: number;
   readonly key?: number;
-  /** Marks the key's task as unconfirmed, and skips nothing: see `unconfirmed-tasks.ts`. */
-  readonly isUnconfirmed?: true;
+  /** The id of the key's unconfirmed task. Such a request skips nothing: see `unconfirmed-tasks.ts`. */
+  readonly unconfirmed?: string;
 }
 
 /** The part of a position that does not depend on keys. */

@@ -73,9 +73,9 @@ export function announcements({ tasks, contract, capability, on }: ListenerSubsc
   return hosts.map(({ info }) => info.listens![capability]!);
 }
 
-/** False while a host of release 0.9.0 is alive, which could become the dispatcher. */
-export function allHostsConfirm({ tasks, contract, capability, on }: ListenerSubscription) {
-  const hosts = listeningHosts(tasks.runtime, contract.name, capability, on.topic.name);
+/** False while a host is alive that knows nothing of unconfirmed tasks, such as one of release 0.9.0. */
+export function allHostsConfirm({ tasks, contract, capability }: ListenerSubscription) {
+  const hosts = tasks.runtime.directory.candidates(contract.name, capability);
   return hosts.every(({ info }) => info.features?.includes("unconfirmed-tasks"));
 }
 

@@ -4,6 +4,7 @@ import type { Change, Position } from "./position.ts";
  * A single broker stages an atomic batch in files, which costs six writes to its disk. So a lone
  * task is stored after the entry that names it, on the condition that this entry is still the log's
  * last. Until a later entry confirms the task, a reader cannot tell from the log whether it exists.
+ * It looks for the task in the queue, and then for its receipt (`tasks/receipts.ts`).
  *
  * Release 0.9.0 knows nothing of this, so the entry says it in changes that are safe there too:
  * - The key lists its event twice. When the task has ended or is missing, that release queues it
@@ -19,17 +20,18 @@ export function mayBeUnconfirmed({ keys }: Position, key: number): boolean {
 
 /** The changes that mark a key's new task as unconfirmed. */
 export function unconfirm({ keys }: Position, key: number): Change[] {
+  const { events, task } = keys.get(key)!;
   return [
-    ["add", key, [keys.get(key)!.events[0]!]],
-    ["skip", { upTo: 0, key, isUnconfirmed: true }],
+    ["add", key, [events[0]!]],
+    ["skip", { upTo: 0, key, unconfirmed: task!.id }],
   ];
 }
 
 /** The id of each unconfirmed task, by its key. */
 export function unconfirmedTasks({ keys, progress: { skips = [] } }: Position) {
   const ids = new Map<number, string>();
-  for (const { key, isUnconfirmed } of skips) {
-    const open = isUnconfirmed ? keys.get(key!) : undefined;
+  for (const { key, unconfirmed } of skips) {
+    const open = unconfirmed ? keys.get(key!) : undefined;
     // After a rewind over the event, it is listed once, and is read again in any case.
     if (open?.task && open.events[0] === open.events[1]) ids.set(key!, open.task.id);
   }
@@ -42,7 +44,7 @@ export function unconfirmedTasks({ keys, progress: { skips = [] } }: Position) {
  */
 export function confirm(position: Position, missing: ReadonlySet<number> = new Set()): Change[] {
   const { skips = [] } = position.progress;
-  const others = skips.filter(({ isUnconfirmed }) => !isUnconfirmed);
+  const others = skips.filter(({ unconfirmed }) => !unconfirmed);
   if (others.length === skips.length) return [];
   const changes: Change[] = [];
   for (const key of unconfirmedTasks(position).keys()) {

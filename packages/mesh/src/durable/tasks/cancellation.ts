@@ -19,6 +19,7 @@ import type { Runtime } from "../../runtime/runtime.ts";
 import { dropInput } from "./large-values.ts";
 import { ownedInput } from "./keyed-task.ts";
 import { EVENT, START, finalState, readResult, resultFields, headersOf } from "./message.ts";
+import { ensureReceipt } from "./receipts.ts";
 import type { TaskServices } from "./services.ts";
 import { copyIfWanted } from "./wanted-results.ts";
 import {
@@ -211,10 +212,10 @@ export async function recordCanceled(
   const { subjects } = runtime;
   const subject = store.isolated ? subjects.canceled(id) : subjects.done(id);
   const options = { ...store.unended(id), ...(Object.keys(headers).length > 0 && { headers }) };
+  const patience = { untilMs: nowMs() + CANCEL_MS };
+  await services.retryUntilDecided(() => ensureReceipt(services, queued), patience);
   try {
-    await services.retryUntilDecided(() => js.publish(subject, bytes, options), {
-      untilMs: nowMs() + CANCEL_MS,
-    });
+    await services.retryUntilDecided(() => js.publish(subject, bytes, options), patience);
   } catch (error) {
     if (!isMeshError(error, "CONFLICT")) throw error;
     const recorded = await store.certainResult(id); // undefined if the conflict was with a write that was never stored

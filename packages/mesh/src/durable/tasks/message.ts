@@ -38,6 +38,7 @@ export const QUEUED = "Plexus-Queued"; // on an event's result: when its task wa
 export const UNREADABLE = "Plexus-Unreadable"; // why the task's event cannot be read; dropped once the event or a corrected input can be read
 export const TURN = "Plexus-Turn"; // present if a dispatcher has given the task its key's turn; a dead letter does not keep it
 export const DEBOUNCED = "debounced"; // the value of that header if the dispatcher has also applied the flow's debounce
+export const LONE = "Plexus-Lone"; // the last token of the log's subject, if a dispatcher has stored the task without a batch
 export const UNATTENDED = "Plexus-Unattended"; // present if a schedule has submitted the task
 export const BY_PARENT = "parent"; // the value of that header if other unattended work has
 export const DUE = "Plexus-Due"; // when a task in a pool became due, in ms since the epoch
@@ -55,6 +56,7 @@ export const KEPT_HEADERS = [
   ON_BEHALF_OF,
   LEDGER,
   LINKS,
+  LONE,
   RERUN,
 ];
 export { RECHECK };

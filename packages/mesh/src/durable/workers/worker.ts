@@ -13,7 +13,7 @@ import { NAK_LATER, giveBack } from "../tasks/negative-ack.ts";
 import { LateAck } from "./delayed-ack.ts";
 import { taskReport, type InstanceReport } from "../../runtime/membership/instance-report.ts";
 import type { TaskMetrics } from "../../base/metrics/metrics.ts";
-import { ACK, type Delivery } from "../../transport/pulling/delivery.ts";
+import type { Delivery } from "../../transport/pulling/delivery.ts";
 import { ticker } from "../../transport/connection/ticker.ts";
 import { Puller } from "../../transport/pulling/puller.ts";
 import type { LocalFaults } from "../../runtime/membership/local-faults.ts";
@@ -106,7 +106,7 @@ export class TaskWorker implements RunOwner {
     this.instance = host.info.instance;
     this.#host = host;
     this.work = host.activity.of("task");
-    this.#acks = new LateAck(services.runtime.link);
+    this.#acks = new LateAck(services);
     let ackWaitMs = Infinity;
     for (const [name, served] of host.served) {
       const { durable } = served.capability;
@@ -256,14 +256,13 @@ export class TaskWorker implements RunOwner {
 
   acknowledge(run: TaskRun): void {
     const { address, delivered } = run;
-    const { link } = this.services.runtime;
     // Free the task's slot in its flow key's limit first, because the ack may make the broker deliver a task that needs the slot.
     const leaving = this.flow.leave(run);
-    if (leaving) return void leaving.then(() => link.publish(delivered.ack, ACK));
+    if (leaving) return void leaving.then(() => this.#acks.send(delivered));
     const durability = this.#durable.get(address.capability)?.durability;
     // An unacknowledged task still counts against the limits, so ack at once if another task may be waiting for the capacity.
     const full = this.#puller.used >= this.#host.slots;
-    if (full || durability?.tenantConcurrency !== Infinity) link.publish(delivered.ack, ACK);
+    if (full || durability?.tenantConcurrency !== Infinity) this.#acks.send(delivered);
     else this.#acks.acknowledge(delivered);
   }
 
@@ -316,7 +315,7 @@ export class TaskWorker implements RunOwner {
     await this.#settled(HAND_BACK_MS);
     await settledWithin(this.flow.close(), HAND_BACK_MS);
     await waking;
-    this.#acks.close();
+    await settledWithin(this.#acks.close(), HAND_BACK_MS);
     this.requestedCancels.close();
     clearInterval(this.#beats);
     this.#stopRefreshing?.();
