@@ -1,5 +1,12 @@
 import { spawnSync } from "node:child_process";
-import { mkdirSync, mkdtempDisposableSync, readdirSync, writeFileSync } from "node:fs";
+import {
+  mkdirSync,
+  mkdtempDisposableSync,
+  globSync,
+  readdirSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
@@ -36,6 +43,8 @@ function project() {
     writeFileSync(join(path, "running", name), "");
   const PATH = `${path}${delimiter}${process.env["PATH"]}`;
   return {
+    removeByHand: (release: string) =>
+      globSync(join(path, "running", `desk-${release}-*`)).forEach((file) => rmSync(file)),
     deploy: (RELEASE: string, FAILS = "") =>
       spawnSync("sh", [SCRIPT, "desk"], {
         cwd: path,
@@ -56,6 +65,14 @@ test.for(["stop *", "rm *", "* up -d --no-deps setup *"])(
     expect(releases()).toEqual(["3", "3"]);
   },
 );
+
+test("a deploy keeps the old containers of an unfinished one whose new containers are gone", () => {
+  const { deploy, releases, removeByHand } = project();
+  deploy("2", "stop *");
+  removeByHand("2");
+  expect(deploy("3").status).toBe(0);
+  expect(releases()).toEqual(["3", "3"]);
+});
 
 test("a deploy goes through although Docker has dropped the image of the running containers", () => {
   const { deploy, releases } = project();

@@ -7,17 +7,23 @@ set -eu
 compose="${COMPOSE:-docker compose} -f compose.production.yaml"
 plexus=node_modules/.bin/plexus
 tools="setup authority prune monitor"
-surplus=.plexus/surplus-containers # lists the containers to remove, in case this script is cut off
+surplus=.plexus/surplus-containers
 
 fail() { echo "$1" >&2; exit 1; }
 among() { case " $2 " in *" $1 "*) ;; *) return 1 ;; esac; }
 containers() { $compose ps --all -q "$@"; }
 added() { containers $agents | grep -vF "$old" || true; }
 once() { $compose run --rm --no-deps -T "$@"; }
+# Notes which containers go and which stay, so that a later run can finish if this one is cut off.
+note_surplus() { { echo $1; echo $2; } >$surplus; }
 remove_surplus() {
   [ -f $surplus ] || return 0
   all=$(containers) || return 1
-  ids=$(echo "$all" | grep -xFf $surplus) || true
+  { read -r going; read -r staying; } <$surplus
+  ids=
+  for one in $all; do ! among "$one" "$going" || ids="$ids $one"; done
+  # If one that should stay is gone, somebody has decided otherwise by hand.
+  for one in $staying; do among "$one" "$(echo $all)" || ids=; done
   [ -z "$ids" ] || { docker stop $ids && docker rm $ids; } || return 1 # each drains first
   rm $surplus
 }
@@ -53,7 +59,7 @@ undo() {
   trap '' HUP INT PIPE TERM
   for image in $images; do docker tag "$image-previous" "$image"; done
   if [ $started = yes ]; then
-    added >$surplus
+    note_surplus "$(added)" "$old"
     remove_surplus >/dev/null
     once setup >/dev/null # puts the previous roles back
   fi
@@ -84,7 +90,7 @@ for service in $agents; do
   $compose up -d --no-deps --no-recreate --scale "$service=$((count * 2))" "$service"
 done
 new=$(added)
-echo "$new" >$surplus
+note_surplus "$new" "$old"
 seconds=0
 while docker inspect -f '{{.State.Health.Status}}' $new 2>&1 | grep -qv '^healthy'; do
   if [ $((seconds += 3)) -gt 120 ]; then
@@ -95,7 +101,7 @@ while docker inspect -f '{{.State.Health.Status}}' $new 2>&1 | grep -qv '^health
 done
 
 trap 'echo "The release is only partly in place. Run this command again." >&2' EXIT
-echo "$old" >$surplus
+note_surplus "$old" "$new"
 docker tag "$authority" "$cli"
 $compose up -d --no-deps $tools
 remove_surplus
