@@ -253,19 +253,19 @@ describe("the files", () => {
 
 const REPOSITORY = join(import.meta.dirname, "..");
 
-function dependenciesOf(manifest: string): [name: string, range: string][] {
-  const { dependencies = {} } = JSON.parse(readFileSync(join(REPOSITORY, manifest), "utf8")) as {
-    dependencies?: Record<string, string>;
-  };
-  return Object.entries(dependencies);
+function dependenciesOf(manifest: string, field = "dependencies"): [name: string, range: string][] {
+  const text = readFileSync(join(REPOSITORY, manifest), "utf8");
+  const fields = JSON.parse(text) as Partial<Record<string, Record<string, string>>>;
+  return Object.entries(fields[field] ?? {});
 }
 
 // The build would bundle a library that the root does not list, where users can neither audit nor update it.
 it("the package plexus depends on each library of its packages, with a range that admits updates", () => {
+  const peers = dependenciesOf("package.json", "peerDependencies").map(([name]) => name);
   const libraries = globSync("packages/*/package.json", { cwd: REPOSITORY })
     .filter((manifest) => !manifest.includes("console")) // its libraries run in the browser
-    .flatMap(dependenciesOf)
-    .filter(([name]) => !name.startsWith("@plexus/") && name !== "zod") // which is a peer
+    .flatMap((manifest) => dependenciesOf(manifest))
+    .filter(([name]) => !name.startsWith("@plexus/") && !peers.includes(name))
     .filter(([name]) => !/^@(?:a2a-js|bufbuild|grpc)\//.test(name)); // docs/internals/decisions.md says why
   const listed = dependenciesOf("package.json");
   expect(new Set(listed.map(String))).toEqual(new Set(libraries.map(String)));

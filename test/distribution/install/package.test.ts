@@ -1,13 +1,18 @@
-import { cpSync, existsSync, mkdirSync, rmSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
+import { build } from "esbuild";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { sized } from "../../support/size.ts";
-import { PROGRAMS, WRONG } from "./programs.ts";
+import { CLOUDS, PROGRAMS, WRONG } from "./programs.ts";
 import { Project, root } from "./project.ts";
 
 const SLOW = 600_000;
 const OLDEST_ZOD = "4.1.8";
 const OLDEST_NODE = "26.0.0";
+const PROVIDERS_PAGE = readFileSync(join(root, "docs", "guides", "providers.md"), "utf8");
+/** The manual's commands that install the packages of Bedrock and of Vertex. */
+const CLOUD_COMMANDS = PROVIDERS_PAGE.match(/^npm install .*/gm)!;
+const CLOUD_PACKAGES = CLOUD_COMMANDS.join(" ").match(/\S+(?=@\d)/g)!;
 const tools = new Project();
 afterAll(() => tools[Symbol.dispose]());
 
@@ -85,7 +90,11 @@ describe.each(sized([USUAL], [USUAL, UNUSUAL]))(
     afterAll(() => project[Symbol.dispose]());
     beforeAll(async () => {
       await project.run("npm", "install", "--prefix", ".", await SOURCES[source](), ...beside);
-      for (const [name, text] of Object.entries({ ...PROGRAMS, "wrong.mts": WRONG }))
+      for (const [name, text] of Object.entries({
+        ...PROGRAMS,
+        "wrong.mts": WRONG,
+        "clouds.mjs": CLOUDS,
+      }))
         project.write(name, text);
     }, SLOW);
 
@@ -143,6 +152,34 @@ describe.each(sized([USUAL], [USUAL, UNUSUAL]))(
         expect.stringContaining("Cannot find package 'ai'"),
         expect.stringContaining("Cannot find package '@openai/agents'"),
       ]);
+    });
+
+    const printed = async (file: string) => (await project.run("node", file)).trim().split("\n");
+    const refusals = (reason: string) =>
+      CLOUD_COMMANDS.map((command) =>
+        expect.stringMatching(`^INVALID_CONTRACT .*${reason}\\. Run: ${command}$`),
+      );
+
+    test("no cloud's package comes with it, and a program or its bundle prints the command at its start", async () => {
+      expect(
+        CLOUD_PACKAGES.filter((name) => existsSync(project.path("node_modules", name))),
+      ).toEqual([]);
+      const [input, outfile] = [project.path("clouds.mjs"), project.path("bundled.mjs")];
+      await build({ entryPoints: [input], bundle: true, platform: "node", format: "esm", outfile });
+      expect(await printed(input)).toEqual(refusals("not installed"));
+      expect(await printed(outfile)).toEqual(refusals("not installed"));
+    });
+
+    test("the clouds' packages are found in the project, and those of an older AI SDK are refused", async () => {
+      for (const name of CLOUD_PACKAGES)
+        project.write(`node_modules/${name}/index.js`, 'exports.VERSION = "3.0.1";');
+      expect(await printed("clouds.mjs")).toEqual(refusals("3.0.1 is installed"));
+
+      for (const name of CLOUD_PACKAGES) {
+        rmSync(project.path("node_modules", name), { recursive: true });
+        symlinkSync(join(root, "node_modules", name), project.path("node_modules", name));
+      }
+      expect(await printed("clouds.mjs")).toEqual(["opened", "opened"]);
     });
 
     test.each(compilers)(

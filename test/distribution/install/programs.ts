@@ -58,3 +58,19 @@ export const PROGRAMS = {
 
 /** Its handler misspells a property. */
 export const WRONG = typed.replace("({ total: all", "({ totl: all");
+
+/** Opens a model at Bedrock, and one at Vertex that is only a fallback, and calls neither. With keys, no library looks for credentials. */
+export const CLOUDS = `
+import { openModels } from "plexus/llm";
+
+Object.assign(process.env, { AWS_REGION: "us-east-1", AWS_BEARER_TOKEN_BEDROCK: "none", GOOGLE_VERTEX_API_KEY: "none" });
+const fallingBack = { deployments: ["ollama/qwen3"], fallback: ["vertex/gemini-2.5-pro"] };
+for (const group of ["bedrock/amazon.nova-lite-v1:0", fallingBack]) {
+  try {
+    await using llm = await openModels({ groups: { default: group } });
+    console.log("opened");
+  } catch (error) {
+    console.log(error.code, error.message);
+  }
+}
+`;

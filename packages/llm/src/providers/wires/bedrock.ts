@@ -1,4 +1,5 @@
 import type { DeploymentSpec } from "../families/deployment-spec.ts";
+import { askToInstall, checkVersion } from "./cloud-packages.ts";
 import { renewing, type Secrets } from "./credentials.ts";
 import { modelAt, type OpenModel } from "./open-model.ts";
 
@@ -11,7 +12,9 @@ export async function openBedrock(
   send: typeof fetch,
   secrets: Secrets,
 ): Promise<OpenModel> {
-  const { createAmazonBedrock } = await import("@ai-sdk/amazon-bedrock");
+  const missing = askToInstall("bedrock");
+  const { createAmazonBedrock, VERSION } = await import("@ai-sdk/amazon-bedrock").catch(missing);
+  checkVersion("bedrock", VERSION);
   const settings = {
     region,
     fetch: send,
@@ -19,7 +22,7 @@ export async function openBedrock(
     ...(baseUrl !== undefined && { baseURL: baseUrl }),
   };
   if (apiKey) return modelAt(createAmazonBedrock({ ...settings, apiKey }), model);
-  const { defaultProvider } = await import("@aws-sdk/credential-provider-node");
+  const { defaultProvider } = await import("@aws-sdk/credential-provider-node").catch(missing);
   const open = async () => {
     // Without ignoreCache, a replaced credentials file would never be read.
     const chain = defaultProvider({ ignoreCache: true, parentClientConfig: { region } });

@@ -1,6 +1,7 @@
 import { Failure } from "../../base/failure.ts";
 import type { DeploymentSpec } from "../families/deployment-spec.ts";
 import type { Wire } from "../families/family.ts";
+import { askToInstall, checkVersion } from "./cloud-packages.ts";
 import { renewing, type Secrets } from "./credentials.ts";
 import { modelAt, type OpenModel } from "./open-model.ts";
 
@@ -18,21 +19,25 @@ export async function openVertex(
   send: typeof fetch,
   secrets: Secrets,
 ): Promise<OpenModel> {
+  const missing = askToInstall("vertex");
+  const { createGoogleVertex, VERSION } = await import("@ai-sdk/google-vertex").catch(missing);
+  checkVersion("vertex", VERSION);
   const { model, apiKey, headers, region: location = "global" } = spec;
   const base = spec.baseUrl?.replace(/\/(?:models(?:\/[^/?]+)?)?\/?$/, "");
   const settings = { location, fetch: send, ...(headers && { headers }) };
   const claude = async (token: () => Promise<string | null>, project?: string) => {
-    const { createGoogleVertexAnthropic } = await import("@ai-sdk/google-vertex/anthropic");
+    const { createGoogleVertexAnthropic } = await import("@ai-sdk/google-vertex/anthropic").catch(
+      missing,
+    );
     const at = { ...(project && { project }), ...(base && { baseURL: `${base}/models` }) };
     const provider = createGoogleVertexAnthropic({ ...settings, ...at, generateAuthToken: token });
     return modelAt(provider, model);
   };
-  const { createGoogleVertex } = await import("@ai-sdk/google-vertex");
   const gemini = { ...settings, ...(base && { baseURL: base }) };
   if (apiKey && wire === "anthropic") return claude(() => Promise.resolve(apiKey), spec.project);
   if (apiKey) return modelAt(createGoogleVertex({ ...gemini, apiKey }), model);
 
-  const { GoogleAuth } = await import("google-auth-library");
+  const { GoogleAuth } = await import("google-auth-library").catch(missing);
   const open = async () => {
     const auth = new GoogleAuth({
       scopes: SCOPES,
