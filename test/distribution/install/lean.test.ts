@@ -4,9 +4,9 @@ import { expect, test } from "vitest";
 import { freePort } from "../../support/free-port.ts";
 import { Project, root } from "./project.ts";
 
-/** Dependencies for models, the gateway, schedules and the command line. */
+/** Dependencies for models, the gateway, schedules, JSON Schema and the command line. */
 const ON_DEMAND =
-  /node_modules\/(?:@(?:ai-sdk|a2a-js|grpc|hono|modelcontextprotocol|pydantic)|commander|croner|hono|jose|minisearch|opossum|yaml)\//;
+  /node_modules\/(?:@(?:ai-sdk|a2a-js|cfworker|grpc|hono|modelcontextprotocol|pydantic)|commander|croner|hono|jose|minisearch|opossum|yaml)\//;
 
 const PATHS = ["dist/lib/index.js", "node_modules/zod/index.js"].map((path) => join(root, path));
 const RECORD_URLS = `import { registerHooks } from "node:module";
@@ -73,7 +73,7 @@ test("an agent of the built package logs and serves metrics, and loads only what
   ) as { urls: string[]; builtins: string; metrics: string };
 
   expect(metrics).toMatch(/^plexus_.*^process_cpu_seconds_total/ms);
-  expect(builtins).not.toMatch(/NativeModule sqlite\b|undici/);
+  expect(builtins).not.toMatch(/NativeModule (?:sqlite|child_process)\b|undici/);
   expect(urls.join()).toContain("node_modules/@nats-io/transport-node/");
   expect(urls.filter((url) => ON_DEMAND.test(url))).toEqual([]);
 });

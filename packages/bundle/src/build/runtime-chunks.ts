@@ -2,20 +2,25 @@ import type { ChunkingContext, CodeSplittingGroup } from "rolldown";
 
 const CORE = /packages\/core\/dist\/index\.js$/;
 const MESH = /packages\/mesh\/dist\//;
-const MESH_INDEX = /packages\/mesh\/dist\/index\.js$/;
+/**
+ * The files of the mesh whose values `plexus` exports. The mesh's index would also bring what only
+ * other entries use. A file that is missing here becomes a chunk of its own.
+ */
+const EXPORTED =
+  /packages\/mesh\/dist\/(?:.+\/)?(?:mesh|check-role|offline|permissions-of|provision|shutdown-signal)\.js$/;
 
-/** True if the mesh's index needs the module, and so does a part that the mesh loads on demand. */
+/** True if `plexus` needs the module, and so does a part that the mesh loads on demand. */
 function isShared(id: string, graph: ChunkingContext): boolean {
   const dependents = new Set([id]);
-  let byIndex = false;
+  let byEntry = false;
   let onDemand = false;
   for (const dependent of dependents) {
     const { importers, dynamicImporters } = graph.getModuleInfo(dependent)!;
-    if (MESH_INDEX.test(dependent)) byIndex = true;
+    if (EXPORTED.test(dependent)) byEntry = true;
     else for (const importer of importers) dependents.add(importer);
     if (dynamicImporters.some((importer) => MESH.test(importer))) onDemand = true;
   }
-  return byIndex && onDemand;
+  return byEntry && onDemand;
 }
 
 /**
@@ -27,5 +32,5 @@ export const RUNTIME_CHUNKS: CodeSplittingGroup[] = [
   // Rolldown cannot bundle an application into one file if an unused `import()` is part of a cycle.
   // So a part that loads on demand must not import the chunk that loads it.
   { name: (id, graph) => (isShared(id, graph) ? "mesh-shared" : null), test: MESH },
-  { name: "mesh", test: MESH_INDEX },
+  { name: "mesh", test: EXPORTED },
 ];
