@@ -261,11 +261,11 @@ function dependenciesOf(manifest: string, field = "dependencies"): [name: string
 
 // The build would bundle a library that the root does not list, where users can neither audit nor update it.
 it("the package plexus depends on each library of its packages, with a range that admits updates", () => {
-  const peers = dependenciesOf("package.json", "peerDependencies").map(([name]) => name);
+  const peers = new Map(dependenciesOf("package.json", "peerDependencies"));
   const libraries = globSync("packages/*/package.json", { cwd: REPOSITORY })
     .filter((manifest) => !manifest.includes("console")) // its libraries run in the browser
     .flatMap((manifest) => dependenciesOf(manifest))
-    .filter(([name]) => !name.startsWith("@plexus/") && !peers.includes(name))
+    .filter(([name]) => !name.startsWith("@plexus/") && !peers.has(name))
     .filter(([name]) => !/^@(?:a2a-js|bufbuild|grpc)\//.test(name)); // docs/internals/decisions.md says why
   const listed = dependenciesOf("package.json");
   expect(new Set(listed.map(String))).toEqual(new Set(libraries.map(String)));

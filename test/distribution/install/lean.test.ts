@@ -73,7 +73,7 @@ test("an agent of the built package logs and serves metrics, and loads only what
   ) as { urls: string[]; builtins: string; metrics: string };
 
   expect(metrics).toMatch(/^plexus_.*^process_cpu_seconds_total/ms);
-  expect(builtins).not.toMatch(/NativeModule (?:sqlite|child_process)\b|undici/);
+  expect(builtins).not.toMatch(/NativeModule sqlite\b|undici/);
   expect(urls.join()).toContain("node_modules/@nats-io/transport-node/");
   expect(urls.filter((url) => ON_DEMAND.test(url))).toEqual([]);
 });

@@ -13,6 +13,10 @@ const PROVIDERS_PAGE = readFileSync(join(root, "docs", "guides", "providers.md")
 /** The manual's commands that install the packages of Bedrock and of Vertex. */
 const CLOUD_COMMANDS = PROVIDERS_PAGE.match(/^npm install .*/gm)!;
 const CLOUD_PACKAGES = CLOUD_COMMANDS.join(" ").match(/\S+(?=@\d)/g)!;
+const refusals = (reason: string) =>
+  CLOUD_COMMANDS.map((command) =>
+    expect.stringMatching(`^INVALID_CONTRACT .*${reason}\\. Run: ${command}$`),
+  );
 const tools = new Project();
 afterAll(() => tools[Symbol.dispose]());
 
@@ -155,10 +159,6 @@ describe.each(sized([USUAL], [USUAL, UNUSUAL]))(
     });
 
     const printed = async (file: string) => (await project.run("node", file)).trim().split("\n");
-    const refusals = (reason: string) =>
-      CLOUD_COMMANDS.map((command) =>
-        expect.stringMatching(`^INVALID_CONTRACT .*${reason}\\. Run: ${command}$`),
-      );
 
     test("no cloud's package comes with it, and a program or its bundle prints the command at its start", async () => {
       expect(
