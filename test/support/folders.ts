@@ -531,7 +531,7 @@ export const FOLDERS: Record<string, Record<string, string[]>> = {
     "a2a-import": ["imports", ...EDGE],
     http: ["models", "webhooks", ...EDGE],
     senders: ["http", ...EDGE],
-    forward: ["models", ...EDGE],
+    forward: ["models", "senders", ...EDGE],
     models: EDGE,
     webhooks: EDGE,
     anp: EDGE,

@@ -24,10 +24,11 @@ class Lines(BaseModel):
     lines: list[Line]
 
 
-# Each invoice has a key of its own, so one that waits for its approval holds up no other.
 Invoices = plexus.Topic("invoices.{company}.{supplier}.{number}", Invoice)
 Totals = plexus.State("totals", Decimal)
 desk = plexus.Agent("desk", uses=[Totals])
+desk.sender("acme", Invoices, secret_env="ACME_SECRET", tenant="acme", per_tenant="company")
+desk.sender("globex", Invoices, secret_env="GLOBEX_SECRET", tenant="globex", per_tenant="company")
 bank = httpx.AsyncClient(base_url=os.environ.get("BANK_URL", "http://127.0.0.1:8100"))
 
 
@@ -52,18 +53,17 @@ async def process(invoice: Invoice, context: plexus.Context) -> None:
     jobs = (context.submit(book, line, key=["line", at]) for at, line in enumerate(lines))
     accounts = await asyncio.gather(*jobs)
     amount = Decimal(sum(line.cents for line in lines)).scaleb(-2)
-    question = f"Pay {amount} to {invoice.supplier} for {invoice.number} ({', '.join(accounts)})?"
-    if not await context.ask("approve", question, remind=timedelta(hours=4)):
-        return
 
     async def pay(key: str) -> None:
         order = {"from": context.tenant, "to": invoice.supplier, "amount": str(amount)}
         response = await bank.post("/payments", json=order, headers={"Idempotency-Key": key})
         response.raise_for_status()
 
-    await context.effect("pay", pay)
-    account = f"{invoice.company}/{invoice.supplier}"
-    await context.update(Totals, account, lambda old: (old or 0) + amount, key="total")
+    question = f"Pay {amount} to {invoice.supplier} for {invoice.number} ({', '.join(accounts)})?"
+    if await context.ask("approve", question, remind=timedelta(hours=4)):
+        await context.effect("pay", pay)
+        account = f"{invoice.company}/{invoice.supplier}"
+        await context.update(Totals, account, lambda old: (old or 0) + amount, key="total")
 
 
 if __name__ == "__main__":

@@ -1,8 +1,8 @@
 """An agent: its capabilities, its description, and the ASGI app that serves both."""
 
 import os
-from collections.abc import Iterable
-from typing import Any, Protocol
+from collections.abc import Iterable, Mapping
+from typing import Any, Literal, Protocol
 
 from .contracts import Capability, Handler, Input, Output, Remote, State, Topic
 from .serving import NO_SECRET, Receive, Scope, Send, admits, execute, respond
@@ -34,6 +34,8 @@ class Agent:
         self.uses = list(uses)
         self.options = options_of(options)
         self.capabilities: dict[str, Capability[Any, Any]] = {}
+        self._senders: dict[str, dict[str, Any]] = {}
+        self._posted: list[Topic[Any]] = []
         for used in self.uses:
             if not isinstance(used, Topic | State | Agent | Remote):
                 raise TypeError(f"uses takes a Topic, a State, an Agent or a Remote, not {used!r}.")
@@ -51,6 +53,34 @@ class Agent:
         own = options_of(options)
         listening = {name: own.pop(name) for name in LISTENING if name in own}
         return self._declare({**own, "on": {"topic": topic.name, **listening}}, topic)
+
+    def sender(
+        self,
+        name: str,
+        events: Topic[Any] | Mapping[str, Topic[Any]],
+        *,
+        secret_env: str,
+        signature: Literal["standard", "github", "stripe", "slack"] = "standard",
+        tenant: str | None = None,
+        per_tenant: str | None = None,
+    ) -> None:
+        """Declares who may post signed webhooks to the gateway's `/senders/<name>`.
+
+        `events` is the topic of all events, or a topic for each kind. `secret_env` names the
+        variable with the secret. `per_tenant` is the topics' parameter that must be the `tenant`.
+        The sender takes effect through the mesh file that `plexus run --describe` generates.
+        """
+        kinds = events if isinstance(events, Mapping) else {"*": events}
+        if not all(isinstance(one, Topic) for one in kinds.values()):
+            raise TypeError(f"The sender {name} takes a Topic, or a Topic for each kind of event.")
+        if name in self._senders:
+            raise ValueError(f"The agent {self.name} has two senders named {name}.")
+        options = {"signature": signature, "secret_env": secret_env}
+        self._senders[name] = {
+            **options_of({**options, "tenant": tenant, "per_tenant": per_tenant}),
+            "events": {kind: one.name for kind, one in kinds.items()},
+        }
+        self._posted.extend(kinds.values())
 
     def _declare(self, options: dict[str, Any], topic: Topic[Any] | None = None) -> Decorator:
         def register(function: Handler[Input, Output]) -> Capability[Input, Output]:
@@ -71,7 +101,8 @@ class Agent:
             "protocol": 2,
             "agent": self.name,
             **self._contract(),
-            "topics": {one.name: one.describe() for one in (*heard, *topics) if one},
+            "topics": {one.name: one.describe() for one in (*self._posted, *heard, *topics) if one},
+            **({"senders": self._senders} if self._senders else {}),
             "states": {one.name: one.describe() for one in states},
             "agents": {one.name: one._contract() for one in agents},
             "uses": {

@@ -104,3 +104,18 @@ def test_a_blocking_handler_and_a_second_of_one_name_are_refused():
         site.task()(lambda value, context: None)
     with pytest.raises(ValueError, match="two handlers named count"):
         site.task()(count.function)
+
+
+def test_a_sender_is_described_with_its_topics_and_refused_a_second_time():
+    shop, returns = plexus.Agent("shop"), plexus.Topic("returns", str)
+    shop.sender("web", {"order_returned": returns}, secret_env="KEY", signature="stripe")
+    described = shop.describe()
+    events = {"order_returned": returns.name}
+    assert described["senders"] == {
+        "web": {"signature": "stripe", "secretEnv": "KEY", "events": events}
+    }
+    assert (list(described["topics"]), described["uses"]["topics"]) == ([returns.name], [])
+    with pytest.raises(ValueError, match="two senders named web"):
+        shop.sender("web", returns, secret_env="KEY")
+    with pytest.raises(TypeError, match="takes a Topic"):
+        shop.sender("app", "returns", secret_env="KEY")

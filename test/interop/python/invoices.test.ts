@@ -1,10 +1,11 @@
-import { readFileSync } from "node:fs";
+import { cpSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { startBroker } from "@plexus/testing";
-import { expect, test, vi } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { EXAMPLE, LINES, amountOf, invoiceOf, openOffice } from "../../chaos/python/office.ts";
-import { startProcess } from "../../support/processes.ts";
-import { PYTHON, noPython } from "../../support/python.ts";
+import { plexus } from "../../support/cli.ts";
+import { PACKAGE, PYTHON_ENV, noPython } from "../../support/python.ts";
 
 const PATIENTLY = { timeout: 90_000, interval: 100 };
 const read = (file: string) => readFileSync(join(EXAMPLE, file), "utf8");
@@ -12,6 +13,20 @@ const read = (file: string) => readFileSync(join(EXAMPLE, file), "utf8");
 test("the invoice example has at most 70 lines of Python", () => {
   expect(read("desk.py").trimEnd().split("\n").length).toBeLessThanOrEqual(70);
 });
+
+test.skipIf(noPython)(
+  "the invoice example's mesh file is the generated one",
+  { timeout: 240_000 },
+  async () => {
+    const cwd = mkdtempSync(join(tmpdir(), "plexus-invoices-"));
+    onTestFinished(() => rmSync(cwd, { recursive: true }));
+    cpSync(join(EXAMPLE, "desk.py"), join(cwd, "desk.py"));
+    const env = { ...PYTHON_ENV, PYTHONPATH: PACKAGE, ACME_SECRET: "whsec_c2VjcmV0" };
+    const words = "run desk --describe mesh.ts -- python3 desk.py".split(" ");
+    expect(await plexus(words, { cwd, env, alone: true })).toMatchObject({ code: 0 });
+    expect(readFileSync(join(cwd, "mesh.ts"), "utf8")).toBe(read("mesh.ts"));
+  },
+);
 
 test.skipIf(noPython)(
   "the invoice example pays what a person has approved, and keeps the tenants apart",
@@ -49,9 +64,5 @@ test.skipIf(noPython)(
     expect(payments.size).toBe(3);
     expect([...payments.values()]).toContainEqual({ from: "globex", to: "s0", amount: "150.48" });
     expect(office.model.count).toBe(4 * (1 + LINES));
-
-    const env = { ...process.env, ...office.env, SERVICE_DESCRIBE: "1" };
-    const { stdout } = await startProcess([PYTHON, join(EXAMPLE, "desk.py")], { env }).result;
-    expect(JSON.parse(read("desk.json"))).toEqual(JSON.parse(stdout));
   },
 );

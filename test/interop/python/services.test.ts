@@ -36,6 +36,11 @@ async def ship(order: str, context: plexus.Context) -> None:
 
 ${start}
 `;
+const declared = (name: string) =>
+  service(
+    "a",
+    `shop.sender("${name}", plexus.Topic("orders", Order), secret_env="KEY"); shop.run()`,
+  );
 const MOUNTED = `
 import fastapi, uvicorn
 app = fastapi.FastAPI()
@@ -127,6 +132,24 @@ describe.skipIf(noPython)("an entry with a command", { timeout: 240_000 }, () =>
       code: 1,
       stdout: expect.stringContaining("and not the command") as string,
     });
+  });
+
+  test("is generated over no file of the user's, and a changed sender gets a warning", async () => {
+    const generate = () => run("run", "shop", "--describe", "mesh.ts", "--", "python3", "shop.py");
+    const meshFile = join(cwd, "mesh.ts");
+    project(declared("web"));
+    const byHand = readFileSync(meshFile, "utf8");
+    expect((await generate()).stderr).toContain("written or changed by hand");
+    expect((await run("run", "shop", "--describe", "mesh.ts")).stderr).toContain("-- python3");
+    expect(readFileSync(meshFile, "utf8")).toBe(byHand);
+
+    rmSync(meshFile);
+    expect(await generate()).toMatchObject({ code: 0 });
+    writeFileSync(join(cwd, "shop.py"), declared("app"));
+    await using running = startPlexus(["run", "shop"], env(), cwd);
+    await expect
+      .poll(() => running.stderr(), PATIENTLY)
+      .toContain("Run: plexus run shop --describe mesh.ts -- python3 shop.py");
   });
 
   test.each([

@@ -3,6 +3,7 @@ import { MeshError, agent, isPlainObject, quote, state, topic } from "@plexus/co
 import type { Agent, Capability, Listener, State, Topic } from "@plexus/core";
 import { problemFinder } from "@plexus/mesh";
 import { z } from "zod";
+import { DeclaredSenders, readSenders } from "./declared-senders.ts";
 import { problemsOf } from "./options.ts";
 
 type Node = Record<string, unknown>;
@@ -24,6 +25,7 @@ const Description = AgentSpec.extend({
   agent: z.string(),
   topics: Stores,
   states: Stores,
+  senders: DeclaredSenders,
   agents: z.record(z.string(), AgentSpec).default({}),
   uses: z.object({ topics: names, states: names, agents: names, remote: names }).prefault({}),
 });
@@ -60,11 +62,11 @@ export interface ServiceContracts<D = unknown> {
  * ```
  */
 export function serviceContracts<D>(description: D): ServiceContracts<D> {
-  const { uses: _, ...contracts } = readDescription(description);
+  const { uses: _, senders: _senders, ...contracts } = readDescription(description);
   return contracts as unknown as ServiceContracts<D>;
 }
 
-/** @internal The contracts of a description, and those of them that the service says it uses. */
+/** @internal The contracts of a description, those that the service says it uses, and its senders. */
 export function readDescription(json: unknown) {
   const { data, error } = Description.safeParse(json);
   if (error) throw invalid(problemsOf(error));
@@ -73,12 +75,15 @@ export function readDescription(json: unknown) {
     agent: name,
     topics: ofTopics,
     states: ofStates,
+    senders: declared,
     agents,
     uses,
     ...own
   } = data;
   const topics = mapValues(ofTopics, (spec, key): Topic => topic(key, withSchema(spec)));
   const states = mapValues(ofStates, (spec, key): State => state(key, withSchema(spec)));
+  const senders = readSenders(declared, (key) => named(topics, key));
+  if (typeof senders === "string") throw invalid(senders);
   const agentOf = (spec: z.output<typeof AgentSpec>, key: string): Agent => {
     const capabilities = mapValues(spec.capabilities, (one) => capabilityOf(one, topics));
     return agent(key, { ...spec, capabilities }) as Agent;
@@ -87,6 +92,7 @@ export function readDescription(json: unknown) {
     agent: agentOf(own, name),
     topics,
     states,
+    senders,
     uses: {
       topics: uses.topics.map((key) => named(topics, key)),
       states: uses.states.map((key) => named(states, key)),
