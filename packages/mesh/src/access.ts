@@ -1,6 +1,12 @@
-import { needing, token, type Agent, type Topic, withRight } from "@plexus/core";
+import { needing, token, type Agent, type Capability, type Topic, withRight } from "@plexus/core";
 import { z } from "zod";
-import { createClient, createRoute, type ClientOptions } from "./messaging/calls/client.ts";
+import { callDurable } from "./api/child-call.ts";
+import {
+  createClient,
+  createRoute,
+  type Call,
+  type ClientOptions,
+} from "./messaging/calls/client.ts";
 import {
   Subscriber,
   type SubscribeOptions,
@@ -8,7 +14,8 @@ import {
 } from "./messaging/topics/subscriber.ts";
 import { Publisher, type PublishOptions } from "./messaging/topics/publisher.ts";
 import { assertProtection } from "./runtime/trust.ts";
-import type { Route } from "./messaging/calls/route.ts";
+import type { CallOptions, Route } from "./messaging/calls/route.ts";
+import type { Runtime } from "./runtime/runtime.ts";
 import type { Session } from "./session.ts";
 import {
   readsStore,
@@ -32,8 +39,28 @@ export class Access {
   /** Returns the client of an agent. Only a client without options is cached. */
   client(contract: Agent, options: ClientOptions | undefined): Record<string, unknown> {
     const runtime = this.#session.requireOpen();
-    if (options !== undefined) return createClient(runtime, contract, options ?? {});
-    return this.#clients.getOrInsertComputed(contract, () => createClient(runtime, contract, {}));
+    if (options !== undefined) return this.#createClient(runtime, contract, options ?? {});
+    return this.#clients.getOrInsertComputed(contract, () =>
+      this.#createClient(runtime, contract, {}),
+    );
+  }
+
+  #createClient(runtime: Runtime, contract: Agent, ofClient: ClientOptions) {
+    const client = createClient(runtime, contract, ofClient);
+    for (const [name, { durable }] of Object.entries(contract.capabilities)) {
+      if (durable === undefined) continue;
+      const direct = client[name] as Call<Capability>;
+      client[name] = (input: unknown, options?: CallOptions) =>
+        callDurable(
+          {
+            name: `${contract.name}.${name}`,
+            submit: (terms) => this.#session.tasks.submit(contract, name, input, terms),
+            call: () => direct(input, options),
+          },
+          { ...ofClient, ...options },
+        );
+    }
+    return client;
   }
 
   /** Returns the route for calling a capability by name, when this process does not have the contract. */

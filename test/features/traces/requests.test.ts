@@ -344,7 +344,7 @@ test.each([false, true])(
     await mesh.subscribe(Orders, ask, { name: "south", where: { shop: "south" } });
     await mesh.host(Packer, {
       async pack(order, { id }) {
-        await mesh.get(Printer).label(await model.ask());
+        await mesh.agents.invoke(Printer.name, "label", await model.ask());
         await mesh.get(Till, "t").ring(order, { id });
         await mesh.get(Till, "u").ring.send(order, { id });
         await remoteGraph(mesh, graph).invoke({ item: "box" }, { thread: id, id });

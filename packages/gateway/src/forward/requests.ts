@@ -133,7 +133,7 @@ export class Requests {
       const child = capability.durable && (await submit().catch(unlessOnlyCalls));
       const output = child
         ? child.result({ signal })
-        : mesh.get(agent)[call.capability]!(input, { signal });
+        : mesh.get(agent)[call.capability]!(input, { signal, asTask: false });
       return toJson(await output) ?? null;
     };
     const isUnsafe = !capability.idempotent && !capability.readOnly;

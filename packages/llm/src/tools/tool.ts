@@ -208,25 +208,25 @@ export function agentTool<A extends Agent>(
   ]);
   const form = new JsonForm(spec.input, `${contract.name}.${capability}`);
   const { agents } = caller;
+  // A capability's timeout bounds one attempt of its task, so it must not cut a stated wait short.
+  const isPatient = spec.durable && spec.timeout !== undefined && options.timeout === undefined;
   agents.checkToolRight?.(contract.name, capability);
   return {
     name: options.name ?? `${contract.name}_${capability}`,
     description: options.description ?? spec.description ?? contract.description,
     schema: form.schema,
     approve: options.approve as ApprovalRule | undefined,
-    timeout,
+    timeout: isPatient ? (options.wait ?? timeout) : timeout,
     ...waitOption(`${contract.name}.${capability}`, options.wait),
     check(value) {
       const result = form.read(value);
       return "value" in result ? { value: result.given } : result; // pass the unparsed input, because the host parses it
     },
     async run(input, context) {
-      const output = await agents.invoke(
-        contract.name,
-        capability,
-        input,
-        callOptions(spec, input, timeout, context),
-      );
+      const output = await agents.invoke(contract.name, capability, input, {
+        ...callOptions(spec, input, timeout, context),
+        ...(spec.durable && { asTask: {} }), // the tool's signal ends the wait
+      });
       const result = spec.output.safeParse(output);
       if (result.success) return result.data;
       const problem = z.prettifyError(result.error);

@@ -28,6 +28,8 @@ import type { Session } from "../session.ts";
 import type { Balance } from "../durable/search/balance.ts";
 import { askGuarded } from "../runtime/control/guarded-verbs.ts";
 import { checkToolRight } from "../trust/roles/declared-rights.ts";
+import type { SubmitOptions } from "../durable/tasks/submit-options.ts";
+import { callDurable } from "./child-call.ts";
 
 /** A contract, or its name. */
 export type Named = Agent | Entity | string;
@@ -63,7 +65,7 @@ export interface MeshAgents {
   drain(instance: string, options?: { timeout?: Duration }): Promise<void>;
   /** Lists the owners of the partitions of one entity or of all entities. */
   shards(contract?: Entity | string): Promise<ShardInfo[]>;
-  /** Calls a capability by name. The host checks the input; the output is not checked. */
+  /** Calls a capability by name, and directly even if it is durable. The host checks the input; the output is not checked. */
   invoke(
     agent: string,
     capability: string,
@@ -158,8 +160,14 @@ export function createAgents(session: Session, access: Access): MeshAgents {
     shards: (contract?: Entity | string) =>
       session.entities.shards(contract === undefined ? undefined : nameOf(contract)),
 
-    invoke: (agent: string, capability: string, input: unknown, options?: CallOptions) =>
-      callOnce(access.route(agent, capability), input, asHosted(agent, capability, options)),
+    invoke(agent: string, capability: string, input: unknown, options?: CallOptions) {
+      const route = access.route(agent, capability);
+      const call = () => callOnce(route, input, asHosted(agent, capability, options));
+      if (!options?.asTask) return call();
+      const submit = (terms: SubmitOptions) =>
+        session.tasks.submitByName(agent, capability, input, terms);
+      return callDurable({ name: `${agent}.${capability}`, submit, call }, options);
+    },
 
     invokeStream: (agent: string, capability: string, input: unknown, options?: StreamOptions) =>
       openStream(access.route(agent, capability), input, asHosted(agent, capability, options)),

@@ -14,6 +14,13 @@ export interface SendOnce {
   store(): Promise<void>;
 }
 
+/** True if {@link sendOnce} records the sends of the running code. */
+export function mayRunAgain(work: Work): boolean {
+  const inHandler = scopeOf(work)?.recordsSends === true;
+  const node = work.step?.sender?.(inHandler);
+  return node === undefined ? inHandler : node !== "polls";
+}
+
 /**
  * Undefined if the running code is executed only once.
  * @param statedId the id that the code has given to a send whose target may forget that id

@@ -106,6 +106,7 @@ export function agentNode<
       ...listing(spec.input, input),
       ...(timeout === undefined ? {} : { timeout }),
       ...((spec.idempotent || spec.readOnly) && { isHarmless: true }),
+      ...(spec.durable && { asTask: { timeout } }),
     });
     const result = parseOrThrow(
       spec.output,

@@ -9,8 +9,11 @@ import type { TaskContext } from "../../runtime/handler-context.ts";
 const meshes = useMeshes();
 const durable = { retry: { attempts: 2, first: 1, max: 1 } };
 const bake = { input: z.object({}), output: z.unknown(), durable };
+const heat = { input: z.object({}), output: z.unknown() };
 const Baker = agent("baker", { forgettable: true, capabilities: { bake } });
-const Oven = agent("oven", { capabilities: { bake, ask: { input: z.null(), output: z.void() } } });
+const Oven = agent("oven", {
+  capabilities: { bake, heat, ask: { input: z.null(), output: z.void() } },
+});
 
 type Work = (mesh: Mesh, context: Pick<TaskContext, "effect">) => Promise<unknown>;
 
@@ -18,6 +21,7 @@ async function bakery(): Promise<Mesh> {
   const mesh = await meshes.join();
   await mesh.host(Oven, {
     bake: (_, { signal }) => sleep(1_000, signal),
+    heat: (_, { signal }) => sleep(1_000, signal),
     ask: () => Promise.reject(new MeshError("INPUT_REQUIRED", "How hot?")),
   });
   return mesh;
@@ -37,7 +41,7 @@ const RETRIED = { state: "failed", letters: 1, executions: 2 };
 const FAILED = { ...RETRIED, executions: 1 };
 const CANCELED = { state: "canceled", letters: 0, executions: 1 };
 const WORK: [string, Work, object][] = [
-  ["gives up an unsafe call", (mesh) => mesh.get(Oven).bake({}, soon()), FAILED],
+  ["gives up an unsafe call", (mesh) => mesh.get(Oven).heat({}, soon()), FAILED],
   ["gives up a wait", async (mesh) => (await later(mesh)).result(soon()), RETRIED],
   ["calls an agent that needs an answer", (mesh) => mesh.get(Oven).ask(null), RETRIED],
   [
@@ -71,7 +75,7 @@ test.for(WORK)("the end of a task whose graph's node %s", async ([, work, expect
 
 test("the timeout of a call is no missed deadline, which would stop the task's run", async () => {
   const mesh = await bakery();
-  await mesh.host(Baker, { bake: () => mesh.get(Oven).bake({}, { timeout: 20 }) });
+  await mesh.host(Baker, { bake: () => mesh.get(Oven).heat({}, { timeout: 20 }) });
   const task = await mesh.submit(Baker, "bake", {}, { deadline: "1h" });
   await expect(task.result()).rejects.toMatchObject({
     code: expect.stringMatching(/TIMEOUT|DEADLINE/),

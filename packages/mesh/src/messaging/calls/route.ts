@@ -37,6 +37,8 @@ export interface CallOptions {
   readonly longestMs?: number;
   /** @internal For a call by name: true if the capability is idempotent or read-only. */
   readonly isHarmless?: boolean;
+  /** @internal For a durable capability: the wait for its task, also in a call by name. With false, the call is direct. */
+  readonly asTask?: false | { readonly timeout?: Duration | undefined };
   /** @internal For a sender by name that has the contract: the result of `typeWithUnknownFields`. */
   readonly contentType?: string | undefined;
 }

@@ -76,7 +76,8 @@ export async function askVoter(
       typeof agent === "string"
         ? (input, options) => reach!.agents.invoke(agent, capability, input, options)
         : (reach!.get(agent) as Record<string, Call>)[capability]!;
-    const options = { signal, isHarmless: true }; // a voter that is asked again has one ballot
+    // A voter that is asked again has one ballot, and no task may outlive the poll.
+    const options = { signal, isHarmless: true, asTask: false } as const;
     if (signer === undefined) return readReply(form, await call(question, options));
     await call({ motion: poll.motion, voter: context.voter }, options);
     return undefined;
