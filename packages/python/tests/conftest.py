@@ -37,7 +37,8 @@ class Host:
 
     async def answer(self, request):
         route, body = request.url.path, json.loads(request.content)
-        self.requests.append((route, body))
+        if route != "/watch":  # which a timer sends, so it may come or not
+            self.requests.append((route, body))
         for _ in range(10 + 5 * len(self.requests)):  # later requests are answered later
             await asyncio.sleep(0)
         if route == "/watch":

@@ -54,9 +54,7 @@ async def test_no_step_starts_while_a_waiting_handler_unwinds(host):
             await context.submit("b", "undo", key="undo")
 
     await host.execute(careful)
-    assert [one for one in host.requests if one[0] != "/watch"] == [
-        ("/sleep", {"duration": 120_000, "key": ["nap"]})
-    ]
+    assert host.requests == [("/sleep", {"duration": 120_000, "key": ["nap"]})]
 
 
 @pytest.mark.parametrize("join", [in_group, first_of])
