@@ -1,7 +1,9 @@
 // A call of a durable capability is a task in work that may run again, and direct elsewhere.
+import { jetstreamManager } from "@nats-io/jetstream";
 import { WorkTimeout, agent, role, topic } from "@plexus/core";
 import { agentTool } from "@plexus/llm";
 import type { CallOptions, Mesh } from "@plexus/mesh";
+import { startProxy } from "@plexus/testing";
 import { END, START, StateGraph, agentNode } from "@plexus/workflow";
 import { expect, test } from "vitest";
 import { z } from "zod";
@@ -57,6 +59,25 @@ test.for(Object.keys(CALLERS))("in a task, %s retries one child", async (caller)
     return matched;
   });
   expect([output, keys.length]).toEqual(["a matched", 1]);
+});
+
+test("the next host of a parent awaits the child that a lost host has begun", async () => {
+  await using proxy = await startProxy({ target: meshes.broker.url });
+  const [mesh, lost] = [await meshes.join(), await meshes.join({ servers: proxy.url })];
+  const [children, ended] = [[] as string[], Promise.withResolvers<string>()];
+  await mesh.host(Matcher, { match: (_, { id }) => (children.push(id), ended.promise) });
+  const Brief = agent("desk", { capabilities: { take: { ...job, durable: { ackWait: "2s" } } } });
+  await lost.host(Brief, { take: (line) => lost.get(Matcher).match(line) });
+  const task = await mesh.submit(Brief, "take", "a");
+  const { streams } = await jetstreamManager(await meshes.nats());
+  const records = async () => (await streams.info(`${meshes.name}-effects`)).state.messages;
+  await expect.poll(records, PATIENTLY).toBeGreaterThan(0);
+  proxy.hold();
+  await mesh.host(Brief, { take: (line) => mesh.get(Matcher).match(line) });
+  ended.resolve("matched");
+  expect([await task.result(), children.length]).toEqual(["matched", 1]);
+  await proxy.heal();
+  await lost.close();
 });
 
 test("a listener's call is a task", async () => {
@@ -118,12 +139,29 @@ test("the caller's signal cancels the task, and a timeout only ends the wait", a
   await mesh.tasks.get(ids.get("late")!).result();
 });
 
-test("an option that only a direct call has is refused with the way to submit", async () => {
+test("a call with an option that no task has is direct", async () => {
   const mesh = await meshes.join();
   await hostMatcher(mesh);
-  const routed = () => mesh.get(Matcher).match("a", { key: "ada" });
-  await expect(inTask(mesh, routed)).rejects.toThrow(/key .*mesh.submit\(contract, "match"/);
+  const routed = () => mesh.get(Matcher).match("a", { key: "ada" }).catch(String);
+  expect(await inTask(mesh, routed)).toContain("restarting");
 });
+
+test.for(["client", "tool"])(
+  "a retry's %s may give an idempotent capability other input",
+  async (by) => {
+    const mesh = await meshes.join();
+    const Echo = agent("echo", { capabilities: { say: { ...job, idempotent: true } } });
+    await mesh.host(Echo, { say: (text) => text });
+    const { signal } = new AbortController();
+    const byTool = (text: string) => agentTool(mesh, Echo, "say").run(text, { signal } as never);
+    const output = await inTask(mesh, async (attempt) => {
+      const said = await (by === "tool" ? byTool : mesh.get(Echo).say)(`attempt ${attempt}`);
+      if (attempt === 1) throw new Error("The parent fails once.");
+      return said;
+    });
+    expect(output).toBe("attempt 2");
+  },
+);
 
 test("a task outlasts a tool's default timeout, and a tool waits as long as it states", async () => {
   const mesh = await meshes.join();

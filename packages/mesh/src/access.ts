@@ -47,8 +47,8 @@ export class Access {
 
   #createClient(runtime: Runtime, contract: Agent, ofClient: ClientOptions) {
     const client = createClient(runtime, contract, ofClient);
-    for (const [name, { durable }] of Object.entries(contract.capabilities)) {
-      if (durable === undefined) continue;
+    for (const [name, { durable, idempotent, readOnly }] of Object.entries(contract.capabilities)) {
+      if (durable === undefined || idempotent || readOnly) continue;
       const direct = client[name] as Call<Capability>;
       client[name] = (input: unknown, options?: CallOptions) =>
         callDurable(

@@ -284,7 +284,7 @@ export class Mesh implements AsyncDisposable {
 
   /**
    * Returns a client for an agent, `mesh.get(Analyst).score(window)`, or an entity key, `mesh.get(Account, "ada").deposit(5)`. In work that
-   * may run again, such as a task or a listener, a call of a durable capability submits a task and awaits its result.
+   * may run again, such as a task or a listener, a call of a durable capability that is not idempotent submits a task and awaits its result.
    */
   get<A extends Agent>(contract: A, options?: ClientOptions): Client<A>;
   get<E extends Entity>(contract: E, key: string): EntityClient<E>;

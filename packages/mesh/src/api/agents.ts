@@ -163,7 +163,7 @@ export function createAgents(session: Session, access: Access): MeshAgents {
     invoke(agent: string, capability: string, input: unknown, options?: CallOptions) {
       const route = access.route(agent, capability);
       const call = () => callOnce(route, input, asHosted(agent, capability, options));
-      if (!options?.asTask) return call();
+      if (!options?.asTask || options.isHarmless) return call();
       const submit = (terms: SubmitOptions) =>
         session.tasks.submitByName(agent, capability, input, terms);
       return callDurable({ name: `${agent}.${capability}`, submit, call }, options);

@@ -1,8 +1,8 @@
 // A direct call records no effect and is not retried, so work that runs again would repeat the
 // effects of a durable capability under new idempotency keys. Such work submits a task instead.
+// The callers leave out idempotent and read-only capabilities, whose input may differ in a retry.
 import {
   MAX_TIMER_MS,
-  MeshError,
   canceledError,
   currentWork,
   defined,
@@ -13,7 +13,7 @@ import type { TaskHandle } from "../durable/tasks/handle.ts";
 import type { SubmitOptions } from "../durable/tasks/submit-options.ts";
 import type { ClientOptions } from "../messaging/calls/client.ts";
 import type { CallOptions } from "../messaging/calls/route.ts";
-import { mayRunAgain } from "../runtime/send-once.ts";
+import { mayRunAgain, sendOnce } from "../runtime/send-once.ts";
 
 /** The two ways to run one input on a durable capability. */
 interface DurableCall {
@@ -23,6 +23,7 @@ interface DurableCall {
   call(): Promise<unknown>;
 }
 
+/** A call with one of these options is direct on purpose, because a task has none of them. */
 const ONLY_DIRECT = ["key", "attemptTimeout", "placement"] as const;
 
 /** Runs a child task if the running work may run again, and otherwise makes a direct call. */
@@ -30,18 +31,13 @@ export function callDurable(
   durable: DurableCall,
   options: CallOptions & ClientOptions,
 ): Promise<unknown> {
-  const isTask = options.asTask !== false && mayRunAgain(currentWork());
-  return isTask ? runChild(durable, options) : durable.call();
+  const isDirect =
+    options.asTask === false || ONLY_DIRECT.some((option) => options[option] !== undefined);
+  return !isDirect && mayRunAgain(currentWork()) ? runChild(durable, options) : durable.call();
 }
 
 async function runChild(durable: DurableCall, options: CallOptions & ClientOptions) {
   const { signal, budget, detached, contentType, asTask } = options;
-  const unusable = ONLY_DIRECT.find((option) => options[option] !== undefined);
-  if (unusable !== undefined) {
-    const [, capability] = durable.name.split(".");
-    const text = `${durable.name} is durable, so this call is a task, to which a call's ${unusable} does not apply. Leave it out, or write: await (await mesh.submit(contract, "${capability}", input, options)).result()`;
-    throw new MeshError("INVALID_INPUT", text);
-  }
   if (signal?.aborted)
     throw canceledError(`${durable.name}: the caller gave up.`, { cause: signal.reason });
   // A tool's default timeout ends a silent tool, and a task may be silent for days.
@@ -51,7 +47,11 @@ async function runChild(durable: DurableCall, options: CallOptions & ClientOptio
     const cancelWithParent = detached ? false : undefined;
     const terms = defined({ budget, detached, contentType, cancelWithParent });
     const task = await durable.submit(terms).catch(unlessOnlyCalls);
-    if (task) return await resultOf(task, (asTask || options).timeout, signal);
+    if (task) {
+      // The wait may be long, and the next host must find this task if this one dies meanwhile.
+      await sendOnce(currentWork())?.store();
+      return await resultOf(task, (asTask || options).timeout, signal);
+    }
   } finally {
     for (const one of paused) one.resume();
   }
