@@ -83,8 +83,10 @@ export class Effects implements TurnEffects {
 
   async charge(cost: TurnCost): Promise<void> {
     const [log, turn] = [this.#log, this.#turn];
+    if (cost.inputTokens + cost.outputTokens === 0) return;
     if (log.thread.signal.aborted || log.state.turn !== turn) return;
     log.add({ ...UNANSWERED.of(true), cost, effect: `unanswered.${turn.steps.length}` });
+    if (this.#holdsCalls) this.notePause();
     await log.stored();
   }
 

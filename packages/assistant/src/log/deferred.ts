@@ -66,7 +66,7 @@ export function refusalText({ reason }: AnswerInput): string {
 export const PAUSE = stepNote<readonly string[]>(/^pause\./);
 export const pauseEffect = ({ steps }: RunningTurn): string => `pause.${steps.length}`;
 
-/** The note whose `cost` is that of model calls which have left no reply. */
+/** The note whose `cost` is that of model calls which have left no reply, such as embeddings. */
 export const UNANSWERED = stepNote<true>(/^unanswered\./);
 
 const RULING = stepNote<{ readonly asks?: boolean; readonly problem?: string }>(/\.rule$/);

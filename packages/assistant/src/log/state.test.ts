@@ -206,6 +206,8 @@ describe("the state", () => {
     const entries = [message("a"), start("a"), lost!, left!, message("b"), lost!];
     expect(fold(entries).turn!.lost).toBe(2);
     expect(fold([...entries, note("check", null), lost!]).turn!.lost).toBe(1);
+    // The cost of an embedding is no progress.
+    expect(fold([...entries, note("unanswered.0", true), lost!]).turn!.lost).toBe(3);
   });
 
   it("remembers the assistant that asks here when another message follows", () => {

@@ -170,7 +170,7 @@ export function apply(
   if (turn && (entry.effect !== undefined || entry.type === "reply")) {
     turn.steps.push(entry);
     if (PAUSE.in(entry)) turn.pausedAt = turn.steps.length;
-    else turn.lost = 0;
+    else if (!UNANSWERED.in(entry)) turn.lost = 0; // each execution pays for its embeddings again
     const isProgress = entry.effect !== undefined && !PAUSE.in(entry) && !UNANSWERED.in(entry);
     if (turn.postponed && isProgress) turn.postponed = { ...turn.postponed, hasProgressed: true };
   }

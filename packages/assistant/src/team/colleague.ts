@@ -7,6 +7,7 @@ import {
   conversationThread,
   withFacts,
   type Job,
+  type TurnCost,
 } from "@plexus/core";
 import { tool, type ToolContext } from "@plexus/llm";
 import type { Mesh } from "@plexus/mesh";
@@ -25,7 +26,7 @@ import type { TeamTool } from "./capabilities.ts";
 import { watcher } from "./colleague-progress.ts";
 import { mayReport } from "./rights-check.ts";
 import { assertProtected } from "./safeguards.ts";
-import { awaitCancellation, hasTimedOut, awaitRemote } from "./waiting.ts";
+import { awaitCancellation, hasTimedOut, awaitRemote, isCanceled } from "./waiting.ts";
 
 /** Identifies the calling conversation, which uses another assistant as a tool. */
 type Parent = Pick<TurnContext, "home" | "thread">;
@@ -85,6 +86,7 @@ export class Colleague {
     const message = { text, whileBusy: "wait", caller, ...contextOfTurn(turn) } as const;
     const submit = () => source.sendCommand("send", message, { id: key, signal });
     const watch = this.#parent.show?.colleagues ? watcher(this.name, call.progress) : undefined;
+    let spent: TurnCost = FREE;
     const answer = async (): Promise<TurnResult> => {
       // The colleague must not read what was said before this conversation's id was reused.
       const erasure = context.state.erasures?.find(
@@ -95,6 +97,8 @@ export class Colleague {
       // A turn that has failed has a cost, too, and may have asked questions.
       for await (const event of stream) {
         watch?.(event);
+        if (event.type === "reply") spent = plus(spent, event);
+        if (event.type === "tool-result" && event.cost) spent = plus(spent, event.cost);
         if (event.type !== "turn-end") continue;
         const asked = event.questions.map((one) => relayedQuestion(one, this.name, turn.id));
         remarks.set(key, { cost: plus(FREE, event), asked });
@@ -107,6 +111,10 @@ export class Colleague {
     try {
       return this.#resultOf(await awaitRemote(context, answer), home);
     } catch (error) {
+      // After a drain, the next host reads the whole cost from the end of the colleague's turn.
+      const isGivenUp = hasTimedOut(signal) || isCanceled(context);
+      if (isGivenUp && !remarks.has(key))
+        await context.effects.charge(spent).catch(() => undefined);
       if (hasTimedOut(signal)) await withdraw(source, key);
       throw error;
     }

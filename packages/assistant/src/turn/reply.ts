@@ -15,7 +15,7 @@ const MAX_ATTEMPTS = 3;
 /** An unattended turn waits longer than this for a provider only in the store, where it delays no person and no drain. */
 const UNATTENDED_WAIT = 5_000;
 
-/** How the turn's model calls are made and charged. */
+/** How the turn's model calls are made and charged. What its budgets count, its cost counts too. */
 export function callOptions(setting: TurnSetting): CallOptions {
   const { assistant, effects, turn } = setting;
   const [{ signal }, budget] = [effects, budgetsOf(setting)];
@@ -23,6 +23,8 @@ export function callOptions(setting: TurnSetting): CallOptions {
   return {
     signal,
     budget,
+    // The turn's next write fails too if this one does.
+    onCharge: (charge) => void effects.charge(costOf(charge)).catch(() => undefined),
     ...wait,
     agent: assistant.name,
     run: turn.id,
@@ -31,7 +33,7 @@ export function callOptions(setting: TurnSetting): CallOptions {
   };
 }
 
-/** Makes model calls for one record. If they fail or are stopped, the turn still has their cost. */
+/** Makes model calls for a record that holds their cost. If they fail or are stopped, charges the turn. */
 export async function charged<T>(
   setting: TurnSetting,
   ask: (options: CallOptions) => Promise<T>,
@@ -41,7 +43,7 @@ export async function charged<T>(
   try {
     return await ask({ ...callOptions(setting), onCharge });
   } catch (error) {
-    if (cost.inputTokens + cost.outputTokens > 0) await setting.effects.charge(cost);
+    await setting.effects.charge(cost);
     throw error;
   }
 }

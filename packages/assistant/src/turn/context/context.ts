@@ -36,7 +36,7 @@ export interface TurnEffects extends WorkExecution {
     name: string,
     run: (key: string) => E | Promise<E>,
   ): Promise<E>;
-  /** Adds model calls that have left no reply to the turn's cost, also after a stop. */
+  /** Adds model calls that no other entry counts to the turn's cost, also after a stop. */
   charge(cost: TurnCost): Promise<void>;
   /** Queues a hidden log entry for the same write as the turn's next entry, replacing any hidden entry that is still queued. */
   attach(name: string, note: Note<unknown>): void;
