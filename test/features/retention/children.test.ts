@@ -1,7 +1,7 @@
 import { jetstreamManager } from "@nats-io/jetstream";
 import { MeshError, agent, role, sleep, topic } from "@plexus/core";
 import { connect, type Mesh } from "@plexus/mesh";
-import { startBroker } from "@plexus/testing";
+import { startBroker, startProxy } from "@plexus/testing";
 import { Command, END, START, StateGraph, hostGraph, remoteGraph } from "@plexus/workflow";
 import { expect, test } from "vitest";
 import { z } from "zod";
@@ -12,7 +12,9 @@ import { startSecured } from "../../support/secured.ts";
 const meshes = useMeshes();
 const SOON = { timeout: 15_000 };
 const job = { input: z.string(), output: z.string(), durable: { retry: { attempts: 1 } } };
-const Kiln = agent("kiln", { capabilities: { fire: job } });
+const Kiln = agent("kiln", {
+  capabilities: { fire: { ...job, durable: { ...job.durable, ackWait: "2s" } } },
+});
 const Orders = topic("orders", { schema: z.string(), durable: true });
 const Studio = agent("studio", {
   capabilities: { make: job, take: { on: Orders, durable: job.durable } },
@@ -111,15 +113,60 @@ test("a prune frees room also if the store is too full for a copy", async () => 
   await pruneResults(mesh);
 });
 
-test("children whose results nobody has copied run again only if an operator asks", async () => {
+/** Waits until no child is queued, and deletes all results as their age does, with no prune. */
+async function expireResults(mesh: Mesh): Promise<void> {
+  const { js, store } = sessionOf(mesh).tasks.services("kiln");
+  await expect.poll(() => js.subjects(store.tasks, "*.task.kiln.fire.>"), SOON).toEqual([]);
+  await js.purge(store.results, ">");
+}
+
+test.each(["after its last task", "just after a result"])(
+  "work gets the results of children whose host is lost %s",
+  async (when) => {
+    const [mesh, first] = [await meshes.join(), await meshes.join()];
+    await openStudio(first, { isMended: false });
+    const { id } = await mesh.submit(Studio, "make", "jug");
+    await expect.poll(() => letters(mesh), SOON).toHaveLength(1);
+    await first.close();
+    await using proxy = await startProxy({ target: meshes.broker.url });
+    const [nats, kiln] = [await meshes.nats(), await meshes.join({ servers: proxy.url })];
+    const fired: string[] = [];
+    const isWatched = Promise.withResolvers<void>();
+    const handlers = {
+      fire: (pot: string) => isWatched.promise.then(() => (fired.push(pot), `fired ${pot}`)),
+    };
+    await kiln.host(Kiln, handlers);
+    const results = nats.subscribe(`${meshes.name}.done.*`, { max: 1 });
+    await nats.flush();
+    proxy.delay(40); // a copy now takes longer than this test needs to see an acknowledgment
+    isWatched.resolve();
+    if (when === "just after a result") {
+      for await (const _ of results) proxy.hold();
+      await mesh.host(Kiln, handlers);
+    }
+    await expireResults(mesh);
+    proxy.hold();
+
+    const [seen, count] = [[] as string[], fired.length];
+    await openStudio(mesh, { isMended: true }, seen);
+    await (await mesh.tasks.deadLetters.retry(id)).result();
+    expect(seen).toEqual(["fired jug", "fired lid of jug"]);
+    expect(fired).toHaveLength(count);
+    await proxy.heal();
+    await kiln.close();
+  },
+);
+
+test("children whose copies are lost run again only if an operator asks", async () => {
   const [mesh, first] = [await meshes.join(), await meshes.join()];
   await openStudio(first, { isMended: false });
   const { id } = await mesh.submit(Studio, "make", "jug");
   await expect.poll(() => letters(mesh), SOON).toHaveLength(1);
   await first.close();
   const fired = await fire(mesh, 2);
+  await expireResults(mesh);
   const { streams } = await jetstreamManager(await meshes.nats());
-  await streams.purge(`${meshes.name}-results`);
+  await streams.purge(`${meshes.name}-tasks`, { filter: `${meshes.name}.task.barrier.*` });
 
   await openStudio(mesh, { isMended: true });
   const { deadLetters } = mesh.tasks;
@@ -197,9 +244,7 @@ test("the host of a child copies its results under its own role", async () => {
   await expect.poll(() => letters(site.admin), SOON).toHaveLength(1);
   await first.close();
   await fire(stoker, 2);
-  await stoker.close();
-  const { js, store } = sessionOf(site.admin).tasks.services("kiln");
-  await js.purge(store.results, ">"); // as their age does, with no prune that would copy them
+  await expireResults(site.admin);
 
   await openStudio(await site.join("c", "potter"), { isMended: true }, seen);
   await (await site.admin.tasks.deadLetters.retry(id)).result();

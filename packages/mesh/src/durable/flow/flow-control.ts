@@ -40,7 +40,7 @@ export interface FlowRun extends Parent {
   readonly delivered: Delivery;
   readonly ownership: {
     readonly released: boolean;
-    done(): void;
+    done(task: "requeued"): void;
     abandon(): void;
     leaveQueued(next: NextAttempt): Promise<void>;
   };
@@ -192,7 +192,7 @@ export class FlowControl {
     const outcome = await services.retryUntilDecided(() => supersede(services, delivered, message));
     if (outcome === "full") return ownership.leaveQueued(NO_ROOM);
     if (outcome === "queued") this.#asked.set(run, null);
-    ownership.done();
+    ownership.done("requeued");
   }
 
   async #leave({ id, delivered }: FlowRun, address: KeyAddress): Promise<void> {

@@ -63,7 +63,7 @@ export async function queueForPeer(
   const refusals = { postponed, since: before?.since ?? Date.now() };
   const delayMs = placed ? 0 : PASS_ON_MS * (1 + Math.random());
   const next = { delayMs, attempt, refusals, unfit };
-  if (await queueAttempt(run, error, envelope, next, placed)) run.ownership.done();
+  if (await queueAttempt(run, error, envelope, next, placed)) run.ownership.done("requeued");
   else await run.ownership.leaveQueued(next);
 }
 

@@ -114,7 +114,7 @@ export class TaskOutcome {
     const { code, message } = error; // omit details, so that the notification stays small and cannot fail
     const encodable = { code, message: oneLine(message), retryable: true };
     this.#run.notify("retried", { delayMs: Math.round(following.delayMs), error: encodable });
-    if (isStored) return this.#run.ownership.done();
+    if (isStored) return this.#run.ownership.done("requeued");
     // Nothing can wake a task that a full queue has not scheduled, so it has to poll.
     const mostMs = this.#run.departure ? UNSCHEDULED_POLL_MS : Infinity;
     const delayMs = Math.min(following.delayMs, mostMs);
@@ -208,7 +208,7 @@ export class TaskOutcome {
         runtime.metrics.taskSurplus.with({ agent, capability }).value++;
         // Drop only a blob that this call created. The recorded result may refer to the blob of an earlier try.
         if (large && large !== blob) await dropBlob(services, resultOwner(id), large.reference);
-        this.#run.ownership.done();
+        this.#run.ownership.done("ended");
         return;
       }
     }
@@ -230,7 +230,7 @@ export class TaskOutcome {
     // Delete a large input only after success, because a dead letter needs its input.
     if (isLargeLane(this.#run.address.priority) && !("error" in outcome))
       await dropInput(services, this.#run.delivered);
-    this.#run.ownership.done();
+    this.#run.ownership.done("ended");
   }
 
   /** Handles an outcome that cannot be encoded or is too large: a value fails the task, and an error loses its details. */

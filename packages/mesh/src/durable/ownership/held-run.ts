@@ -34,7 +34,10 @@ export interface HeldRun {
       }
     | undefined;
   cancel(reason: MeshError): void;
-  acknowledge(): void;
+  acknowledge(task: TaskFate): void;
   /** Called when the execution has released its task. */
   ended(): void;
 }
+
+/** Why a delivery is acknowledged: its task has a result, or continues as another message. */
+export type TaskFate = "ended" | "requeued";

@@ -15,7 +15,7 @@ import { SUSPECT_FROM } from "../../runtime/suspects/quarantine.ts";
 import { Claim, type Verdict } from "./claim.ts";
 import { otherCopy, type Copy } from "./copies.ts";
 import { EffectGate } from "./effect-gate.ts";
-import type { HeldRun, OwningWorker } from "./held-run.ts";
+import type { HeldRun, OwningWorker, TaskFate } from "./held-run.ts";
 import type { Sighting } from "./lane-history.ts";
 import { EVENT, RECHECK } from "../tasks/message.ts";
 import {
@@ -132,7 +132,8 @@ export class TaskOwnership {
       moved,
     ]);
     // A host that seems lost may still run the task, so the claim asks it before the later message takes over.
-    if (result || (isReplaced && past.cause !== "host_lost")) this.done();
+    if (result) this.done("ended");
+    else if (isReplaced && past.cause !== "host_lost") this.done("requeued");
     // Return the duplicate with a delay instead of dropping it, since the earlier message's host may be yielding to this one.
     if (copy === "earlier" && this.#release())
       void giveBack(services, delivered, undefined, NAK_LATER).then(() => this.#run.ended());
@@ -336,9 +337,9 @@ export class TaskOwnership {
   }
 
   /** Acknowledges the delivery, once, and frees the slot. */
-  done(): void {
+  done(task: TaskFate): void {
     if (!this.#release()) return;
-    this.#run.acknowledge();
+    this.#run.acknowledge(task);
     this.#run.ended();
   }
 
@@ -357,7 +358,7 @@ export class TaskOwnership {
     const leave = (): void => {
       if (this.released) return gate.refuse(canceledError(text));
       if (gate.underway > 0 && this.#phase === "handling") return;
-      if (verdict === "ended") this.done();
+      if (verdict === "ended") this.done("ended");
       else if (this.#release()) {
         // A forgotten delivery has the same number as the rival's, whose death must still count.
         if (this.#sighting !== "running") void discount(this.#owner.services, this.#run.delivered);

@@ -228,9 +228,9 @@ export async function recordCanceled(
     const { payload } = readEnvelope(bytes);
     runtime.outbox.add(subjects.taskEvents(sender), { ...fields, payload });
   }
-  // The task may have no host that would copy its result.
-  const copying = copyIfWanted(services, id).catch(() => undefined);
-  await Promise.all([store.dequeue(id), copying]);
+  // Copy the result while the task is queued, so that a host makes the copy if this process dies.
+  await copyIfWanted(services, id).catch(() => undefined);
+  await store.dequeue(id);
   await dropInput(services, queued);
   return true;
 }

@@ -1,7 +1,8 @@
-// Work that waits for a child leaves a marker in the child's queue, which has no age. A host of that
-// queue later copies the result beside the marker, so the work needs no host while it waits.
+// Work that waits for a child leaves a marker in the child's queue, which has no age. The child's host
+// copies the result beside the marker before its ack, so the work needs no host while it waits.
 import {
   GRAPH_PREFIX,
+  MeshError,
   createSubjects,
   escapeKey,
   type RecordPlace,
@@ -71,8 +72,10 @@ export async function copyIfWanted(services: TaskServices, id: string): Promise<
     : result;
   if (sealed === undefined) return;
   const kind = result.subject === subjects.done(id) ? DONE : CANCELED;
-  await store.assertCapacity(sealed.data.length);
-  await js.publish(copySubject(subjects.root, id), Buffer.concat([Buffer.of(kind), sealed.data]));
+  const data = Buffer.concat([Buffer.of(kind), sealed.data]);
+  // Like a retry, a copy belongs to accepted work, so it may use the room that new tasks leave free.
+  if (!(await store.requeue({ subject: copySubject(subjects.root, id), data })))
+    throw new MeshError("LIMIT_EXCEEDED", `Stream ${store.tasks} has no room for a result's copy.`);
   await js.publish(marker!.subject, NOTHING, { headers: { [COPIED]: String(result.sequence) } });
 }
 

@@ -11,7 +11,8 @@ const AT_ONCE = 32;
 export const LOOK_MS = 600_000;
 
 /**
- * Copies the results that waiting work wants, and deletes the copies once that work has ended.
+ * Deletes the copies of results whose waiting work has ended. Also makes the copies that a full queue
+ * has refused, and those of tasks that a host of an earlier release has acknowledged.
  * @param ageMs a younger marker counts as wanted, because it is stored before its work's record
  */
 export async function keepWanted(services: TaskServices, ageMs = LOOK_MS): Promise<void> {

@@ -3,7 +3,6 @@ import {
   demandUnsealed,
   isMeshError,
   isToken,
-  settledWithin,
   type RecordPlace,
 } from "@plexus/core";
 import { readName } from "../../data/blobs/blob.ts";
@@ -14,9 +13,7 @@ import type { StoredObject } from "../../transport/stores/object-bucket.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { copySubject, placesOfTask } from "../tasks/wanted-results.ts";
 import { EffectSweep } from "./effect-sweep.ts";
-import { LOOK_MS, keepWanted, keepWantedInTurn } from "./result-keeper.ts";
-
-const LAST_LOOK_MS = 2_000; // how long a host that stops may copy results
+import { LOOK_MS, keepWantedInTurn } from "./result-keeper.ts";
 
 /** Deletes and returns the large values whose records are gone. */
 export function sweepValues(services: TaskServices): Promise<StoredObject[]> {
@@ -45,23 +42,20 @@ export class Sweeper {
     clearTimeout(this.#looking);
   }
 
-  /** Copies the wanted results now, because no other host may run before they expire. */
-  async beforeLeaving(): Promise<void> {
-    if (this.#services.runtime.link.connected)
-      await settledWithin(keepWanted(this.#services).catch(this.#notCopied), LAST_LOOK_MS);
-  }
-
   #lookLater(): void {
     const periodMs = Math.min(LOOK_MS, (this.#services.store.resultsMs || Infinity) / 4);
     const look = async (): Promise<void> => {
-      await keepWantedInTurn(this.#services, periodMs).catch(this.#notCopied);
+      await keepWantedInTurn(this.#services, periodMs).catch((err: unknown) =>
+        logBackgroundFailure(
+          this.#services.runtime.log,
+          { err },
+          "copies of results are not swept",
+        ),
+      );
       if (!this.#services.closed) this.#lookLater();
     };
     this.#looking = setTimeout(() => void look(), periodMs).unref();
   }
-
-  readonly #notCopied = (err: unknown): void =>
-    logBackgroundFailure(this.#services.runtime.log, { err }, "results of children are not copied");
 
   #later(): void {
     const waitMs = this.#services.store.objects.leaseMs * (0.5 + Math.random() / 2);

@@ -224,7 +224,8 @@ async function fetchInput(run: GatedRun): Promise<void> {
     run.input = decodePayload(await readBlob(services, inputOwner(id), payload, patience));
   } catch (error) {
     if (services.closed) ownership.abandon();
-    else if (await services.retryUntilDecided(() => services.store.result(id))) ownership.done();
+    else if (await services.retryUntilDecided(() => services.store.result(id)))
+      ownership.done("ended");
     throw run.canceled ?? error;
   }
 }

@@ -21,7 +21,7 @@ import type { Served } from "../../messaging/calls/served-call.ts";
 import { Attempt, onlyFollows } from "./attempt.ts";
 import type { EffectRecords } from "./effect-records.ts";
 import type { RunReport } from "../tasks/host-query.ts";
-import type { HeldRun, OwningWorker } from "../ownership/held-run.ts";
+import type { HeldRun, OwningWorker, TaskFate } from "../ownership/held-run.ts";
 import { TaskOwnership } from "../ownership/task-ownership.ts";
 import { handleGroup, type GroupPart } from "./group-parts.ts";
 import { passOnMisfit, passToUntried } from "../outcomes/misfit-record.ts";
@@ -59,7 +59,7 @@ export interface RunOwner extends GateOwner, OwningWorker, LinkedWorkOwner {
   /** Called when the handler has ended. `error` is undefined if the handler returned valid output. */
   executed(run: TaskRun, error: MeshError | undefined): void;
   /** Acknowledges the delivery after its result is recorded. The ack may be delayed briefly. */
-  acknowledge(run: TaskRun): void;
+  acknowledge(run: TaskRun, task: TaskFate): void;
   /** Called when the execution has released its task. */
   ended(run: TaskRun): void;
 }
@@ -336,8 +336,8 @@ export class TaskRun implements AskingRun, AttemptedWork, Execution, GatedRun, H
     this.notify("reassigned", null);
   }
 
-  acknowledge(): void {
-    this.owner.acknowledge(this);
+  acknowledge(task: TaskFate): void {
+    this.owner.acknowledge(this, task);
   }
 
   ended(): void {

@@ -170,7 +170,6 @@ export class Tasks {
         ignoreHalts();
         await worker.drain();
         this.#workers.delete(worker);
-        await this.#sweeper?.beforeLeaving();
       },
     };
   }

@@ -19,7 +19,10 @@ interface Run {
   readonly instance: string;
   readonly address: TaskAddress;
   readonly delivered: Delivery;
-  readonly ownership: { done(): void; leaveQueued(next: NextAttempt): Promise<void> };
+  readonly ownership: {
+    done(task: "requeued"): void;
+    leaveQueued(next: NextAttempt): Promise<void>;
+  };
 }
 
 const ASIDE_MS = 600_000; // the broker then queues the task again, in case no dispatcher does
@@ -45,7 +48,7 @@ export async function awaitTurn(run: Run): Promise<void> {
     supersede(services, run.delivered, message),
   );
   if (stored === "full") return run.ownership.leaveQueued(NO_ROOM);
-  run.ownership.done();
+  run.ownership.done("requeued");
   const client = dispatcherOf(agent, capability);
   const fields = resultFields({ id, client, name: SET_ASIDE }, run.instance, { value: null }, 1);
   if (link.connected) outbox.add(subjects.taskEvents(client), { ...fields, kind: KINDS.event });

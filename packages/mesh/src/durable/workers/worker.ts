@@ -10,7 +10,10 @@ import { nowMs } from "../../base/clock.ts";
 import { watchForBroker, type DrainLimits } from "../../base/drain-limits.ts";
 import { Throttle } from "../../base/throttle.ts";
 import { NAK_LATER, giveBack } from "../tasks/negative-ack.ts";
+import { EVENT } from "../tasks/message.ts";
+import type { TaskFate } from "../ownership/held-run.ts";
 import { LateAck } from "./delayed-ack.ts";
+import { ResultCopier } from "../values/result-copier.ts";
 import { taskReport, type InstanceReport } from "../../runtime/membership/instance-report.ts";
 import type { TaskMetrics } from "../../base/metrics/metrics.ts";
 import type { Delivery } from "../../transport/pulling/delivery.ts";
@@ -84,6 +87,7 @@ export class TaskWorker implements RunOwner {
   readonly #turns = new TimeSlicer(() => this.#puller.schedule());
   readonly pullBreaker: PullBreaker;
   readonly #acks: LateAck;
+  readonly #copier: ResultCopier;
   readonly #metrics = new Map<string, TaskMetrics>();
   #unwatch: (() => void) | undefined;
   #beats: NodeJS.Timeout | undefined;
@@ -107,6 +111,7 @@ export class TaskWorker implements RunOwner {
     this.#host = host;
     this.work = host.activity.of("task");
     this.#acks = new LateAck(services);
+    this.#copier = new ResultCopier(services);
     let ackWaitMs = Infinity;
     for (const [name, served] of host.served) {
       const { durable } = served.capability;
@@ -254,16 +259,21 @@ export class TaskWorker implements RunOwner {
     return (await this.peers.executing(task, false, () => true)).length > 0;
   }
 
-  acknowledge(run: TaskRun): void {
+  acknowledge(run: TaskRun, task: TaskFate): void {
     const { address, delivered } = run;
     // Free the task's slot in its flow key's limit first, because the ack may make the broker deliver a task that needs the slot.
     const leaving = this.flow.leave(run);
-    if (leaving) return void leaving.then(() => this.#acks.send(delivered));
     const durability = this.#durable.get(address.capability)?.durability;
     // An unacknowledged task still counts against the limits, so ack at once if another task may be waiting for the capacity.
     const full = this.#puller.used >= this.#host.slots;
-    if (full || durability?.tenantConcurrency !== Infinity) this.#acks.send(delivered);
-    else this.#acks.acknowledge(delivered);
+    const send = (): void => {
+      if (leaving) void leaving.then(() => this.#acks.send(delivered));
+      else if (full || durability?.tenantConcurrency !== Infinity) this.#acks.send(delivered);
+      else this.#acks.acknowledge(delivered);
+    };
+    // No work submits the task of an event, so it is nobody's child.
+    if (task === "ended" && !delivered.header(EVENT)) this.#copier.beforeAck(address.id, send);
+    else send();
   }
 
   ended(run: TaskRun): void {
@@ -315,6 +325,7 @@ export class TaskWorker implements RunOwner {
     await this.#settled(HAND_BACK_MS);
     await settledWithin(this.flow.close(), HAND_BACK_MS);
     await waking;
+    await this.#copier.settled();
     await settledWithin(this.#acks.close(), HAND_BACK_MS);
     this.requestedCancels.close();
     clearInterval(this.#beats);
