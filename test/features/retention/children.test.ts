@@ -176,6 +176,26 @@ test("children whose copies are lost run again only if an operator asks", async 
   expect(fired).toHaveLength(4);
 });
 
+test("each of many lost children rejects with its own error", async () => {
+  const mesh = await meshes.join();
+  let isMended = false;
+  async function make(pot: string): Promise<string> {
+    const keys = ["a", "b", "c", "d", "e", "f"];
+    const all = await Promise.all(keys.map((key) => mesh.submit(Kiln, "fire", pot, { key })));
+    if (!isMended) throw bug();
+    for (const child of all) await expect(child.result()).rejects.toThrow(`Task ${child.id} of`);
+    return pot;
+  }
+  await mesh.host(Studio, { make, take() {} });
+  const { id } = await mesh.submit(Studio, "make", "jug");
+  await expect.poll(() => letters(mesh), SOON).toHaveLength(1);
+  const { js, store } = sessionOf(mesh).tasks.services("kiln");
+  await js.purge(store.tasks, "*.task.kiln.fire.>");
+
+  isMended = true;
+  expect(await (await mesh.tasks.deadLetters.retry(id)).result()).toBe("jug");
+});
+
 /** A graph whose node submits two children, asks a person, and then awaits them. */
 function glazing(mesh: Mesh, show = (pot: string) => pot) {
   return new StateGraph({ fired: z.array(z.string()).optional() }, { name: "glaze" })

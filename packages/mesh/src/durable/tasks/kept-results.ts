@@ -103,7 +103,9 @@ async function lookUp(child: Child, waiter: AwaitedResults, node: RunningStep | 
   const text = `Task ${id} of ${name} has ended, and its result was deleted before this work could read it. To run that task again, give it another key, or retry the dead letter of a task or a listener with --drop-failures.`;
   const error = new MeshError("NO_VALUE", text);
   const fields = resultFields({ id, client: "", name }, "", { error }, 1);
-  return { ...toKeep(child, fields as Envelope, true), version: 0, isFailure: false };
+  // The next encoding overwrites the payload's buffer, and the copy is stored later.
+  const lost = { ...fields, payload: Uint8Array.from(fields.payload) } as Envelope;
+  return { ...toKeep(child, lost, true), version: 0, isFailure: false };
 }
 
 function toKeep(child: Child, result: Envelope, isOpen = false): AwaitedResult {
