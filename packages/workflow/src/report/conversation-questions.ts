@@ -10,9 +10,11 @@ import {
   type StoredRecord,
 } from "@plexus/core";
 import { decodeEvents, decodeParts } from "../storage/record.ts";
-import type { ThreadQuestion } from "./questions.ts";
+import type { ThreadQuestion, ThreadQuestions } from "./questions.ts";
 
 type Closed = NonNullable<ThreadQuestion["closed"]>;
+
+type Asked = OpenQuestion & { closed?: Closed };
 
 type Input = Pick<OpenQuestion, "id" | "request">;
 
@@ -42,63 +44,83 @@ const DECLINE = {
  * @param whole also returns the questions that were closed before the last snapshot
  */
 export async function readConversationQuestions(
-  store: Checkpointer & {
+  store: Pick<Checkpointer, "read"> & {
     readOnwards(thread: string, position: number): AsyncIterable<StoredRecord[]>;
   },
   thread: string,
   whole: boolean,
-): Promise<ThreadQuestion[]> {
+): Promise<ThreadQuestions> {
   const stored = whole ? undefined : await store.read(thread);
-  const snapshot = stored?.snapshot;
+  const state = stored?.snapshot && (decodeParts(stored.snapshot.parts)[0] as Snapshot);
+  const questions = new ConversationQuestions(thread, state);
   // The whole log holds every file of the conversation, so it is read page by page.
   const pages = stored ? [stored.records] : store.readOnwards(thread, 0);
-  const state = snapshot && (decodeParts(snapshot.parts)[0] as Snapshot);
-  const found = new Map<string, OpenQuestion & { closed?: Closed }>(
-    state?.questions.map((one) => [one.id, one]),
-  );
-  // A question inherits the request of its turn, which is that of the first input.
-  const requests = new Map(state?.waiting.map(({ id, request }) => [id, request]));
-  let ofTurn = state?.turn?.inputs[0]?.request;
-  for await (const { event, at, position } of entriesIn(pages)) {
-    if ("request" in event && "id" in event) requests.set(event.id, event.request);
-    if (event.type === "turn-start") ofTurn = requests.get(event.inputs[0]!);
-    else if (event.type === "question")
-      found.set(event.id, { ...(ofTurn && { request: ofTurn }), ...event, askedAt: at, position });
-    else if (event.type === "answer") {
-      const question = found.get(event.id);
-      requests.set(event.id, question?.request);
-      if (question) question.closed = closedBy(event, at);
-    } else if (event.type === "deleted") {
-      // For a deleted conversation, keep how each question ended, but drop its input and its answer.
-      for (const [id, one] of found) {
-        const closed: Closed = { state: "withdrawn", at, ...one.closed, answer: undefined };
-        found.set(id, { ...one, call: { ...one.call, input: undefined }, closed });
+  for await (const records of pages) questions.add(records);
+  return questions;
+}
+
+class ConversationQuestions implements ThreadQuestions {
+  holdsDeleted = false;
+  readonly #thread: string;
+  readonly #found: Map<string, Asked>;
+  /** A question inherits the request of its turn, which is that of the first input. */
+  readonly #requests: Map<string, Input["request"]>;
+  #ofTurn: Input["request"];
+
+  constructor(thread: string, state: Snapshot | undefined) {
+    this.#thread = thread;
+    this.#found = new Map(state?.questions.map((one) => [one.id, one]));
+    this.#requests = new Map(state?.waiting.map(({ id, request }) => [id, request]));
+    this.#ofTurn = state?.turn?.inputs[0]?.request;
+  }
+
+  get all(): ThreadQuestion[] {
+    // Skip questions of an assistant that was called as a tool. They are listed under that assistant's own conversation.
+    const own = [...this.#found.values()].filter(({ from }) => from === undefined);
+    const address = conversationAt(this.#thread);
+    return own.map((one) => questionOf(one, address));
+  }
+
+  add(records: readonly StoredRecord[]): void {
+    const [found, requests] = [this.#found, this.#requests];
+    for (const { event, at, position } of decodeEvents<ConversationEntry>(records)) {
+      if ("request" in event && "id" in event) requests.set(event.id, event.request);
+      if (event.type === "turn-start") this.#ofTurn = requests.get(event.inputs[0]!);
+      else if (event.type === "question") {
+        const inherited = this.#ofTurn && { request: this.#ofTurn };
+        found.set(event.id, { ...inherited, ...event, askedAt: at, position });
+      } else if (event.type === "answer") {
+        const question = found.get(event.id);
+        requests.set(event.id, question?.request);
+        if (question) question.closed = closedBy(event, at);
+      } else if (event.type === "deleted") {
+        // For a deleted conversation, keep how each question ended, but drop its input and its answer.
+        this.holdsDeleted ||= found.size + requests.size > 0;
+        for (const [id, one] of found) {
+          const closed: Closed = { state: "withdrawn", at, ...one.closed, answer: undefined };
+          found.set(id, { ...one, call: { ...one.call, input: undefined }, closed });
+        }
       }
     }
   }
-  const { id: conversation, user, tenant } = conversationAt(thread);
-  schema ??= { ...toJsonSchema(approvalSchema, "input") };
-  // Skip questions of an assistant that was called as a tool. They are listed under that assistant's own conversation.
-  const own = [...found.values()].filter(({ from }) => from === undefined);
-  return Array.from(own, ({ id: key, call, held, outputSchema, askedAt, position, ...more }) => {
-    const [closed, cascade] = [more.closed, more.request?.chain?.cascade];
-    const common = { key, tenant, askedAt, position, cascade, ...(closed && { closed }) };
-    const where = { conversation, ...(user && { user }) };
-    if (outputSchema) {
-      const question = `The tool ${call.name} waits for the user's answer in conversation ${conversation}. Staff can only decline it, with "no".`;
-      const value = { question, tool: call.name, input: call.input, answeredBy: "user", ...where };
-      return { ...common, value, schema: DECLINE };
-    }
-    const request: ApprovalRequest = { tool: call.name, input: call.input, approve: "yes or no" };
-    const ofCheck = held && { held: "reply" in held ? "reply" : "message" };
-    return { ...common, value: { ...request, ...ofCheck, ...where }, schema };
-  });
 }
 
-async function* entriesIn(
-  pages: AsyncIterable<readonly StoredRecord[]> | (readonly StoredRecord[])[],
-) {
-  for await (const records of pages) yield* decodeEvents<ConversationEntry>(records);
+function questionOf(
+  { id: key, call, held, outputSchema, askedAt, position, closed, request: origin }: Asked,
+  { id: conversation, user, tenant }: ReturnType<typeof conversationAt>,
+): ThreadQuestion {
+  const cascade = origin?.chain?.cascade;
+  const common = { key, tenant, askedAt, position, cascade, ...(closed && { closed }) };
+  const where = { conversation, ...(user && { user }) };
+  if (outputSchema) {
+    const question = `The tool ${call.name} waits for the user's answer in conversation ${conversation}. Staff can only decline it, with "no".`;
+    const value = { question, tool: call.name, input: call.input, answeredBy: "user", ...where };
+    return { ...common, value, schema: DECLINE };
+  }
+  const request: ApprovalRequest = { tool: call.name, input: call.input, approve: "yes or no" };
+  const ofCheck = held && { held: "reply" in held ? "reply" : "message" };
+  schema ??= { ...toJsonSchema(approvalSchema, "input") };
+  return { ...common, value: { ...request, ...ofCheck, ...where }, schema };
 }
 
 function closedBy(entry: AnswerEntry, at: number): Closed {

@@ -20,7 +20,7 @@ test("a subgraph's questions keep their keys across snapshots, and a stale key n
     .addEdge("inner", END)
     .compile({ checkpointer });
   const thread = "t";
-  const read = (whole: boolean) => readQuestions(checkpointer, thread, whole);
+  const read = async (whole: boolean) => (await readQuestions(checkpointer, thread, whole)).all;
   await graph.invoke({ text: "x".repeat(300_000) }, { thread });
   const question = (await read(false))[0]!.key;
   const answer = () =>

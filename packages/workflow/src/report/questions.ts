@@ -1,4 +1,4 @@
-import type { Cascade, Checkpointer, StoredThread } from "@plexus/core";
+import type { Cascade, Checkpointer, StoredRecord, StoredThread } from "@plexus/core";
 import type { Answerer } from "../model/event.ts";
 import { questionKey } from "../model/interrupt.ts";
 import { tenantOf, type Task } from "../model/run.ts";
@@ -20,7 +20,7 @@ export interface ThreadQuestion {
   readonly value: unknown;
   readonly schema: unknown;
   readonly askedAt: number;
-  until?: number | undefined;
+  readonly until?: number | undefined;
   /** The position of the record that last opened the question. */
   readonly position: number;
   /** Why the last answer was rejected. `refused` is the id (`ticket`) with which that answer was submitted. */
@@ -33,6 +33,15 @@ export interface ThreadQuestion {
   };
 }
 
+/** The questions in the records that have been read of a thread. */
+export interface ThreadQuestions {
+  readonly all: ThreadQuestion[];
+  /** True if `all` has something from records that the thread's owner is about to erase. */
+  readonly holdsDeleted?: boolean;
+  /** Applies the thread's next records. */
+  add(records: readonly StoredRecord[]): void;
+}
+
 /** Events after which any task may have started or stopped waiting. */
 const SWEEPING = new Set(["graph", "start", "cancel", "failed", "retry"]);
 
@@ -41,32 +50,42 @@ const SWEEPING = new Set(["graph", "start", "cancel", "failed", "retry"]);
  * @param whole also returns the questions that were closed before the last snapshot
  */
 export async function readQuestions(
-  store: Checkpointer,
+  store: Pick<Checkpointer, "read">,
   thread: string,
   whole: boolean,
-): Promise<ThreadQuestion[]> {
+): Promise<ThreadQuestions> {
   const stored = await store.read(thread, { whole });
-  const found = new QuestionReader(stored).all;
+  const found = new QuestionReader(stored);
   const begin = stored.snapshot?.position ?? 0;
   // A snapshot does not say when its questions were asked, so read the whole thread if it has any.
-  const isCut = !whole && begin > 0 && found.some(({ position }) => position === begin);
+  const isCut = !whole && begin > 0 && found.all.some(({ position }) => position === begin);
   return isCut ? readQuestions(store, thread, true) : found;
 }
 
-class QuestionReader {
+class QuestionReader implements ThreadQuestions {
   readonly #reader: ThreadReader;
-  readonly #byKey = new Map<string, ThreadQuestion>();
-  readonly #open = new Map<string, ThreadQuestion>();
+  #byKey = new Map<string, ThreadQuestion>();
+  /** The key of the open question of each waiting task. */
+  #open = new Map<string, string>();
 
   constructor(stored: StoredThread) {
     this.#reader = sourcelessReader(stored);
     this.#sweep();
-    for (const recorded of decodeEvents(stored.records)) this.#take(recorded);
-    this.#sweep();
+    this.add(stored.records);
   }
 
+  /** Sweeps copies, so that later results do not depend on when this one was asked for. */
   get all(): ThreadQuestion[] {
-    return [...this.#byKey.values()];
+    const [byKey, open] = [this.#byKey, this.#open];
+    [this.#byKey, this.#open] = [new Map(byKey), new Map(open)];
+    this.#sweep();
+    const all = [...this.#byKey.values()];
+    [this.#byKey, this.#open] = [byKey, open];
+    return all;
+  }
+
+  add(records: readonly StoredRecord[]): void {
+    for (const recorded of decodeEvents(records)) this.#take(recorded);
   }
 
   #take(recorded: Recorded): void {
@@ -87,7 +106,7 @@ class QuestionReader {
     const gone = new Set(this.#open.keys());
     for (const { id, task } of waitingTasks(this.#reader.run)) {
       if (!gone.delete(id)) this.#waits(id, task);
-      else if (task.state.is === "waiting") this.#open.get(id)!.until = task.state.wait.until;
+      else if (task.state.is === "waiting") this.#change(id, { until: task.state.wait.until });
     }
     for (const id of gone) this.#close(id, { state: "withdrawn", at: this.#reader.at });
   }
@@ -103,12 +122,16 @@ class QuestionReader {
     if (run.spending?.run === run.run && run.spending.cascade)
       Object.assign(question, { cascade: run.spending.cascade });
     this.#byKey.set(key, question);
-    this.#open.set(interrupt, question);
+    this.#open.set(interrupt, key);
   }
 
   #close(interrupt: string, closed: NonNullable<ThreadQuestion["closed"]>): void {
-    const question = this.#open.get(interrupt);
-    if (question) question.closed = closed;
+    this.#change(interrupt, { closed });
     this.#open.delete(interrupt);
+  }
+
+  #change(interrupt: string, change: Partial<ThreadQuestion>): void {
+    const key = this.#open.get(interrupt);
+    if (key !== undefined) this.#byKey.set(key, { ...this.#byKey.get(key)!, ...change });
   }
 }

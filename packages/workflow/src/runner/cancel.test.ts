@@ -39,7 +39,7 @@ function trips({ undoingAsks = false, fails = false } = {}) {
       .addEdge(ask, END)
       .compile({ checkpointer, log });
   const open = async () =>
-    (await readQuestions(checkpointer, thread, true))
+    (await readQuestions(checkpointer, thread, true)).all
       .filter(({ closed }) => !closed)
       .map(({ value }) => value);
   return { version, undone, warnings, open };

@@ -22,7 +22,7 @@ function runOf(node: (ctx: NodeContext) => unknown) {
     .compile({ checkpointer });
   return {
     graph,
-    questions: () => readQuestions(checkpointer, thread, true),
+    questions: async () => (await readQuestions(checkpointer, thread, true)).all,
     start: () => graph.invoke({}, { thread }),
     answer: (resume: unknown) => graph.invoke(new Command({ resume }), { thread }),
   };

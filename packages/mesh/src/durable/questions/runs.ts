@@ -4,8 +4,6 @@ import {
   ThreadClient,
   boundsOf,
   isAbandoned,
-  readConversationQuestions,
-  readQuestions,
   taskOf,
   type GraphMesh,
   type ThreadQuestion,
@@ -16,7 +14,8 @@ import { ThreadStore } from "../threads/threads.ts";
 import type { Asker } from "./askers.ts";
 import type { TaskTenants } from "./task-tenants.ts";
 import { lastSequence } from "../threads/journal.ts";
-import { KnownThreads, questionId, type Thread, type ThreadScope } from "./known-threads.ts";
+import { FollowedThreads } from "./followed-threads.ts";
+import { KnownThreads, type Thread, type ThreadScope } from "./known-threads.ts";
 import type { Note } from "./notes.ts";
 import { ignoring } from "../../base/expected-errors.ts";
 
@@ -47,6 +46,7 @@ export class Runs {
   readonly #mesh: GraphMesh;
   readonly #tenants: TaskTenants;
   readonly #stores = new Map<string, KnownThreads>();
+  readonly #followed = new FollowedThreads();
   readonly #cache = new ByteCache<Thread, { whole: boolean; atMs: number; found: Located[] }>({
     maxEntries: MAX_CACHED,
   });
@@ -67,7 +67,7 @@ export class Runs {
     return [asker.contract.name, await lastSequence(journal, thread)];
   }
 
-  /** Returns a thread's questions like {@link read}, but from a short-lived cache if possible. */
+  /** Returns a thread's open questions, and with `whole` its closed ones too. Uses a short-lived cache. */
   async recall(thread: Thread, whole: boolean): Promise<Located[]> {
     for (const one of this.#cache.keys()) {
       if (nowMs() - this.#cache.get(one)!.atMs < CACHE_MS) break;
@@ -75,7 +75,7 @@ export class Runs {
     }
     const known = this.#cache.get(thread);
     if (known && (known.whole || !whole)) return known.found;
-    const found = await this.read(thread, whole);
+    const found = await this.#read(thread, whole, ({ closed }) => whole || !closed);
     if (found.every(({ closed }) => closed))
       thread.lacks = whole && found.length === 0 ? "any" : "open";
     this.#cache.delete(thread);
@@ -84,36 +84,31 @@ export class Runs {
     return found;
   }
 
-  async read(
+  async #read(
     { asker, thread }: Pick<Thread, "asker" | "thread">,
     whole: boolean,
+    isWanted: (question: ThreadQuestion, id: string) => boolean,
   ): Promise<Located[]> {
-    const isGraph = asker.kind === "graph";
-    const read = isGraph ? readQuestions : readConversationQuestions;
-    const { store } = this.#stored(asker);
-    const found = (await read(store, thread, whole).catch(ignoring("FORGOTTEN"))) ?? [];
+    const reading = this.#followed.read(this.#stored(asker).store, asker, thread, whole);
+    const all = (await reading.catch(ignoring("FORGOTTEN"))) ?? [];
+    const found = all
+      .filter(({ question, id }) => isWanted(question, id))
+      .map(({ question, id }) => Object.assign({ asker, thread, id }, question));
     const open = found.filter(({ closed }) => !closed);
-    const task = isGraph ? taskOf(thread) : undefined;
+    const task = asker.kind === "graph" ? taskOf(thread) : undefined;
     // Ignore errors, because a role may read a graph but not its tasks.
     if (task && open.length > 0 && (await isAbandoned(this.#mesh, task).catch(() => false))) {
       for (const one of open) one.closed = { state: "withdrawn", at: one.askedAt };
     }
     const lacksTenant = found.some(({ tenant }) => tenant === undefined);
     const ofTask = lacksTenant ? await this.#tenants.of(task) : undefined;
-    return found.map((one) =>
-      Object.assign(one, {
-        asker,
-        thread,
-        tenant: one.tenant ?? ofTask,
-        id: questionId(asker, thread, one.key),
-      }),
-    );
+    return found.map((one) => Object.assign(one, { tenant: one.tenant ?? ofTask }));
   }
 
   /** Finds a question in a thread by its id. Returns undefined if the thread has no such question. */
   async find(thread: Pick<Thread, "asker" | "thread">, id: string): Promise<Located | undefined> {
     const among = async (whole: boolean) =>
-      (await this.read(thread, whole)).find((one) => one.id === id);
+      (await this.#read(thread, whole, (_, other) => other === id))[0];
     return (await among(false)) ?? among(true);
   }
 

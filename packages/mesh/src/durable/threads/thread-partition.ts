@@ -235,12 +235,12 @@ export class ThreadPartition
   }
 
   /** Returns a thread's last messages, without trusting a stale replica or a former stream leader. */
-  async last(thread: string): Promise<LastMessages> {
+  async last(thread: string, withSnapshot = true): Promise<LastMessages> {
     const known = this.#writers.get(thread)?.last;
     if (known !== undefined) return known;
-    const places = [recordsSuffix(thread), snapshotsSuffix(thread)];
+    const places = [recordsSuffix(thread), ...(withSnapshot ? [snapshotsSuffix(thread)] : [])];
     const [record, snapshot] = await this.journal.lastOf(places);
-    return [record, snapshot];
+    return record || withSnapshot ? [record, snapshot] : this.last(thread);
   }
 
   noted(thread: string, state: ThreadState, sequence: number, bytes: number): void {

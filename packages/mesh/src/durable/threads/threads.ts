@@ -117,15 +117,16 @@ export class ThreadStore implements Checkpointer {
   }
 
   async read(thread: string, range: ReadRange = {}): Promise<StoredThread> {
-    return readStored(await this.#source(thread), range);
+    return readStored(await this.source(thread), range);
   }
 
   /** @internal Yields the records after `position` page by page, so that a long thread is never in memory as a whole. */
   async *readOnwards(thread: string, position: number): AsyncGenerator<StoredRecord[], void> {
-    yield* readOnwards(await this.#source(thread), position);
+    yield* readOnwards(await this.source(thread), position);
   }
 
-  async #source(thread: string, withSnapshot = true): Promise<ThreadSource> {
+  /** @internal Fixes the end of a thread, up to which its readers then read. */
+  async source(thread: string, withSnapshot = true): Promise<ThreadSource> {
     const [lastRecord, lastSnapshot, lastHandover] = await this.#last(thread, withSnapshot);
     const records = this.#at(this.#subject(thread, recordsSuffix(thread)));
     const snapshots = this.#at(this.#subject(thread, snapshotsSuffix(thread)));
@@ -138,7 +139,7 @@ export class ThreadStore implements Checkpointer {
 
   /** @internal Reads only the writes that end after `position`. Undefined if they cannot be found without a snapshot. */
   async tail(thread: string, position: number): Promise<StoredRecord[] | undefined> {
-    return readTail(await this.#source(thread, false), position);
+    return readTail(await this.source(thread, false), position);
   }
 
   async *list(): AsyncIterable<string> {
@@ -345,7 +346,7 @@ export class ThreadStore implements Checkpointer {
    */
   async #last(thread: string, withSnapshot = true): Promise<Ends> {
     const here = this.#partitions.get(partitionOf(thread, this.#contract.partitions));
-    if (here && !here.awaitsFormerOwner(thread)) return here.last(thread);
+    if (here && !here.awaitsFormerOwner(thread)) return here.last(thread, withSnapshot);
     const { js, store } = this.#services;
     await this.#open();
     const last = (place: string) =>
