@@ -34,7 +34,7 @@ const review = (forgettable = false) =>
 
 /** Starts a run with ten questions in a long thread. Staff have a connection of their own. */
 async function begin(graph = review()) {
-  const [host, staff] = await Promise.all([meshes.join(), meshes.join()]);
+  const [host, staff] = await Promise.all([meshes.join(), meshes.join({ name: "staff" })]);
   await hostGraph(host, graph);
   const start = (word: string) => {
     const items = upTo(10).map((n) => `${word} ${n}`.padEnd(LONG / 10, "."));
@@ -48,15 +48,19 @@ async function openIds({ questions }: Mesh): Promise<string[]> {
   return (await questions.list()).questions.map(({ id }) => id);
 }
 
-/** The bytes that the broker sends to all connections during `work`. */
-async function bytesOf(work: () => Promise<unknown>): Promise<number> {
-  const sent = async (): Promise<number> => {
-    const answer = await fetch(`${meshes.broker.monitorUrl}/varz`);
-    return ((await answer.json()) as { out_bytes: number }).out_bytes;
+async function sentToStaff(): Promise<number> {
+  const answer = await fetch(`${meshes.broker.monitorUrl}/connz`);
+  const { connections } = (await answer.json()) as {
+    connections: { name?: string; out_bytes: number }[];
   };
-  const before = await sent();
+  return connections.findLast(({ name }) => name?.includes("staff"))!.out_bytes;
+}
+
+/** The bytes that the broker sends to staff during `work`. */
+async function bytesOf(work: () => Promise<unknown>): Promise<number> {
+  const before = await sentToStaff();
   await work();
-  return (await sent()) - before;
+  return (await sentToStaff()) - before;
 }
 
 test("the inbox reads only the new records of a run, and knows what others have answered", async () => {
@@ -74,6 +78,13 @@ test("the inbox reads only the new records of a run, and knows what others have 
   expect(await staff.questions.list({ state: "all" })).toEqual(
     await fresh.questions.list({ state: "all" }),
   );
+});
+
+test("an answer does not bring back the run's state and its other questions", async () => {
+  const { staff, ids } = await begin();
+  await staff.questions.answer(ids[0]!, true);
+  await staff.questions.answer(ids[1]!, true);
+  expect(await bytesOf(() => staff.questions.answer(ids[2]!, true))).toBeLessThan(LONG);
 });
 
 test("a new thread with the name of a deleted one has only its own questions", async () => {
@@ -109,7 +120,7 @@ test("the inbox reads only the new records of a conversation, until it is delete
     return { kind: "reply", text: "Yes.", toolCalls };
   });
   const { mesh } = await rig.host(assistant("shop", { tools: [repay] }));
-  const staff = await meshes.join();
+  const staff = await meshes.join({ name: "staff" });
   const chat = conversation(mesh, "shop", "c");
   for (const _ of upTo(4)) await chat.send("x".repeat(LONG / 2)).result;
   const { questions } = await chat.send("repay").result;

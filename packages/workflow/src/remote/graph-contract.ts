@@ -24,6 +24,8 @@ interface Waits {
   readonly inOutage?: boolean | undefined;
   /** Set if the sender waits by itself while the run pauses between attempts. The owner then replies at once, with `pauseMs`. */
   readonly pauses?: true;
+  /** Set if the sender needs neither the run's output nor its interrupts. Hosts of 0.9.0 send them anyway. */
+  readonly statusOnly?: true;
   readonly durability?: DurabilityMode;
   readonly watcher?: Watcher;
   /** The concurrency limits in which the waiting caller holds a slot. Nodes pass them on to their tasks, to detect deadlocks. */

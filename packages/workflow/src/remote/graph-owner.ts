@@ -296,7 +296,7 @@ export class GraphOwner implements ThreadKeeper {
         return { status: "running", run: reached.run, interrupts: [], pauseMs };
       }
       if (asleep) await late.promise; // the run will wake by itself, and the caller polls again
-      if (!asleep && reached !== undefined) return this.#reply(reached);
+      if (!asleep && reached !== undefined) return this.#reply(reached, waits);
       if (pending.run === "") call.keepDelayed?.();
       if (pending.run === "") this.#pending.forget(pending);
       const receiving = isReceiving(this.#graph.plan.name, call.thread);
@@ -316,8 +316,12 @@ export class GraphOwner implements ThreadKeeper {
     }
   }
 
-  #reply({ status, run, output, interrupts, paused }: RunResult<unknown>): RunStatusReply {
+  #reply(
+    { status, run, output, interrupts, paused }: RunResult<unknown>,
+    { statusOnly }: GraphCommands["wait"],
+  ): RunStatusReply {
     const about = { status, run, ...(paused && { paused }) };
+    if (statusOnly) return { ...about, interrupts: [] };
     const whole: RunStatusReply = { ...about, output, interrupts };
     if (encodePayload(whole).length <= this.#maxBytes) return whole;
     return { ...about, interrupts: [], large: true };

@@ -132,6 +132,7 @@ export class Runs {
       question: key,
       waitMs: VERDICT_MS,
       caller: "none",
+      statusOnly: true,
       durability: "sync",
     } as const;
     // All answerers use the same command id, so that a first-release host, which ignores `question`, also accepts only one answer.
