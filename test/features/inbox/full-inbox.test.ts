@@ -95,6 +95,23 @@ test("a large answer is kept until its handler has ended, and then gives way", a
   await expect(mesh.questions.get(digest(key))).rejects.toMatchObject({ code: "NO_QUESTION" });
 });
 
+test("an answer reads its shard once, and keeps what others have written since", async () => {
+  const [staff, other] = [await meshes.join(), await meshes.join()];
+  const [first, second, third] = take(neighbors(), 3);
+  await staff.questions.post("Pay?", { key: first });
+  await staff.questions.list();
+  await other.questions.post("Ship?", { key: second });
+  const { stream } = sessionOf(staff).buckets.own(QUESTION_BUCKET, {});
+  const read = vi.spyOn(stream, "read");
+  await staff.questions.answer(digest(first), true);
+  expect(read.mock.calls.filter(([key]) => key === "00")).toHaveLength(1);
+
+  await staff.questions.get(digest(second));
+  await other.questions.answer(digest(second), false);
+  await staff.questions.post("Call?", { key: third });
+  expect(await other.questions.get(digest(second))).toMatchObject({ answer: false });
+});
+
 test("a read of the inbox ends, and is current, while writers keep ahead of it", async () => {
   const [reader, writer] = [await meshes.join(), await meshes.join()];
   const keys = neighbors();

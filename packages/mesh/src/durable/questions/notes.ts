@@ -8,6 +8,7 @@ import {
   overloaded,
   sleep,
 } from "@plexus/core";
+import { nowMs } from "../../base/clock.ts";
 import { unlessConflict } from "../../base/expected-errors.ts";
 import type { StoredBucket } from "../../data/state/bucket.ts";
 import type { StoredValue } from "../../transport/stores/key-value-stream.ts";
@@ -25,6 +26,8 @@ const ENTRIES = 257;
 const AT_ONCE = 32;
 const MAX_RULES = 200;
 const MAX_CONFLICTS = 50;
+/** How long a write may build on a shard that was read before. A restore may reuse revisions. */
+const JUST_READ_MS = 1_000;
 const NO_RULES: readonly QuestionRule[] = [];
 
 /** Decoded records take several times the memory of their bytes, so the garbage collector may drop them. */
@@ -32,6 +35,8 @@ interface CachedEntry {
   readonly revision: number;
   readonly bytes: Uint8Array;
   decoded: WeakRef<unknown[]>;
+  /** When `refreshOne` began to read this revision, in monotonic ms. The next write clears it. */
+  readAtMs?: number | undefined;
 }
 
 /**
@@ -72,9 +77,12 @@ export class Notes {
     const { made, last } = await this.#state();
     if (made !== this.#made) return this.refresh();
     if (last <= this.#sequence) return;
+    const readAtMs = nowMs();
     const entries = await Promise.all([shard, RULES].map((key) => this.#bucket.stream.read(key)));
     if (made !== this.#made) return this.refresh();
     for (const one of entries) if (one) this.#keep(one);
+    const kept = this.#places.get(shard);
+    if (kept && kept.revision === entries[0]?.revision) kept.readAtMs = readAtMs;
   }
 
   async #state(): Promise<{ made: string; last: number }> {
@@ -173,6 +181,7 @@ export class Notes {
     key: string,
     change: (all: readonly T[]) => readonly T[] | undefined,
   ): Promise<void> {
+    if (await this.#writeOverRead(key, change)) return;
     for (let attempt = 1; attempt <= MAX_CONFLICTS; attempt++) {
       const { value = [], revision = 0 } = (await this.#bucket.get(key)) ?? {};
       const changed = change(value as T[]);
@@ -180,6 +189,27 @@ export class Notes {
       await sleep(backoffMs({ firstMs: 2, maxMs: 200 }, attempt, Math.random));
     }
     throw overloaded("The inbox is changing too fast. Try again.");
+  }
+
+  /**
+   * Changes a shard that has just been read, without reading it again. Only a stored write proves
+   * that the copy was current, so this also returns false if `change` throws or changes nothing.
+   */
+  async #writeOverRead<T>(
+    key: string,
+    change: (all: readonly T[]) => readonly T[] | undefined,
+  ): Promise<boolean> {
+    const entry = this.#places.get(key);
+    if (entry?.readAtMs === undefined || nowMs() - entry.readAtMs > JUST_READ_MS) return false;
+    entry.readAtMs = undefined;
+    let changed: readonly T[] | undefined;
+    try {
+      changed = change(this.#items(key) as T[]);
+    } catch {
+      return false;
+    }
+    const { revision } = entry;
+    return changed !== undefined && unlessConflict(this.#bucket.put(key, changed, { revision }));
   }
 
   #keep({ key, revision, removed, value }: StoredValue): void {
