@@ -56,7 +56,7 @@ export class KeyedEffects {
     await Promise.resolve();
     if (result) {
       this.#takeTurn(found, this.records.positions.get(id));
-      return result.value();
+      return result.consume ? result.consume() : result.value();
     }
     const { within } = found.call;
     if (within === undefined) return this.#execute(found);

@@ -46,6 +46,8 @@ export interface EffectRecord {
   readonly origin?: RecordOrigin | undefined;
   /** Returns a copy of the recorded result, which the handler may keep. */
   value(): unknown;
+  /** Like `value`, for the effect's own call. The record may then let go of its bytes, after which only this method works, and returns a promise. */
+  consume?(): unknown;
 }
 
 /** An effect without a recorded result, as passed to the task's or run's store that executes it. */

@@ -7,7 +7,6 @@ import {
   escapeKey,
   isMeshError,
   quote,
-  readFrame,
   readPart,
   toMeshError,
   type EffectRecord,
@@ -16,7 +15,6 @@ import {
   type RecordOrigin,
   type RecordPlace,
 } from "@plexus/core";
-import { ifReadable, ignoring } from "../../base/expected-errors.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
 import { envelopeBytes, readEnvelope } from "../../runtime/stored-envelope.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
@@ -24,12 +22,14 @@ import { Reruns, splitRecords } from "../dead-letters/reruns.ts";
 import { failureIn } from "../tasks/kept-results.ts";
 import { RERUN, resultFields } from "../tasks/message.ts";
 import { NewBlob, dropBlob, readBlob } from "../../data/blobs/blob.ts";
-import { isReference } from "../../data/blobs/reference.ts";
 import { effectOwner } from "../tasks/large-values.ts";
 import { NOTE } from "../tasks/negative-ack.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { placesOfTask } from "../tasks/wanted-results.ts";
 import { REPLACE, asFirstWritten, inWrittenOrder } from "../values/moved-effects.ts";
+import { readRecordPages } from "./record-pages.ts";
+import { droppedAfterUse, type ReplayRoom, type SizedRecord } from "./replay-room.ts";
+import { decodeRecord } from "./stored-record.ts";
 import type { TaskRoom } from "./task-room.ts";
 import type { TaskOwnership } from "../ownership/task-ownership.ts";
 import { LEDGER, type TaskLedger } from "../../runtime/sends/task-ledger.ts";
@@ -59,7 +59,6 @@ interface Task {
   readonly id: string;
 }
 
-const BATCH = 256;
 /** The characters that a record's envelope holds. */
 const MAX_NAME = 21_845;
 const LEDGER_BYTES = 1_024;
@@ -112,7 +111,13 @@ export class EffectRecords {
    * result won originally. If the read fails, the first effect reads again and gets the error.
    */
   async load(unneeded: () => boolean): Promise<void> {
-    const reading = this.#services.retryUntilDecided(() => this.#all(), { unneeded });
+    const read = (): Promise<EffectRecord[]> => {
+      const room = this.#execution.room?.forReplay();
+      const reading = this.#all(room);
+      reading.catch(() => room?.release());
+      return reading;
+    };
+    const reading = this.#services.retryUntilDecided(read, { unneeded });
     this.#loaded = await reading.catch(() => undefined);
   }
 
@@ -282,34 +287,31 @@ export class EffectRecords {
     return { [LEDGER]: ledger.format(LEDGER_BYTES) };
   }
 
-  async #all(): Promise<EffectRecord[]> {
-    const { js, store, runtime } = this.#services;
-    const all = runtime.subjects.effect(this.#task.id, "*");
-    const notes = runtime.subjects.effect(this.#task.id, NOTE); // the prefix of delivery markers, which are not effects
-    const stored: StoredMessage[] = [];
-    // A batch may come from a stale replica, so ask the leader whether more records follow.
-    for (let from = 1, next; (next = await js.next(store.effects, all, from));) {
-      const batch = js.batch(store.effects, all, next.sequence + 1, BATCH);
-      // A user without the right to direct reads gets each record from the leader.
-      const more = (await batch.catch(ignoring("UNAUTHORIZED"))) ?? [];
-      stored.push(next, ...more);
-      from = (more.at(-1) ?? next).sequence + 1;
-    }
-    const records: EffectRecord[] = [];
-    for (const one of inWrittenOrder(stored)) {
-      if (one.subject.startsWith(notes) || this.#isLeftOver(one)) continue;
-      records.push(await this.#read(one.data));
-      this.#execution.ledger?.merge(one.header(LEDGER));
+  async #all(room?: ReplayRoom): Promise<EffectRecord[]> {
+    const { id } = this.#task;
+    const notes = this.#services.runtime.subjects.effect(id, NOTE); // the prefix of delivery markers, which are not effects
+    const stored = inWrittenOrder(await readRecordPages(this.#services, id, room))
+      .filter((one) => !one.subject.startsWith(notes) && !this.#isLeftOver(one))
+      .map((message) => [message, decodeRecord(message.data, this.#execution.key)] as const);
+    await room?.grow(stored.reduce((sum, [, { large }]) => sum + (large?.size ?? 0), 0));
+    room?.counted();
+    const records: SizedRecord[] = [];
+    for (const [message, { record, large }] of stored) {
+      const bytes = message.data.length + (large?.size ?? 0);
+      const whole = large ? await this.#fetch(record, large.reference) : record;
+      records.push({ ...whole, subject: message.subject, bytes });
+      this.#execution.ledger?.merge(message.header(LEDGER));
     }
     const marker = this.#execution.delivered?.header(RERUN);
     if (marker && !records.some(({ name }) => name === marker)) {
       await this.write(marker, true);
-      records.push({ name: marker, value: () => true });
+      records.push({ name: marker, value: () => true, subject: this.#subject(marker), bytes: 0 });
     }
     const { current, retries, dropped } = splitRecords(records);
-    if (retries.length === 0) return current;
+    if (retries.length === 0)
+      return room?.isLarge ? droppedAfterUse(records, room, this.#readAgain.bind(this)) : current;
     this.#reruns ??= new Reruns(current, retries);
-    const isDropped = (one: EffectRecord) => dropped.has(one) && failureIn(this.#services, one);
+    const isDropped = (one: SizedRecord) => dropped.has(one) && failureIn(this.#services, one);
     const failures = await Array.fromAsync(current, isDropped);
     return current.filter((_, i) => !failures[i]);
   }
@@ -345,22 +347,24 @@ export class EffectRecords {
     return Buffer.concat([result, beside]);
   }
 
-  /** Decodes a record. Fetches a large value now, because the order in which a replay returns results must not depend on a download. */
+  async #readAgain(subject: string): Promise<unknown> {
+    const { js, store } = this.#services;
+    const stored = await this.#services.retryUntilDecided(() => js.last(store.effects, subject));
+    if (stored) return (await this.#read(stored.data)).value();
+    throw new MeshError("CONFLICT", "A record of the task has been deleted.", { retryable: true });
+  }
+
   async #read(data: Uint8Array): Promise<EffectRecord> {
-    const envelopes: Envelope[] = [];
-    readFrame(data, (envelope) => void envelopes.push(envelope));
-    const [result, origin] = envelopes;
-    if (result === undefined) throw new MeshError("BAD_MESSAGE", "There is no envelope.");
-    const { name } = result;
-    const record = { name, origin: origin?.value as RecordOrigin | undefined };
-    const clear = ifReadable(() => this.#clear(result));
-    if (clear === undefined || !isReference(clear))
-      return { ...record, value: () => decodeRecorded(clear ?? this.#clear(result)) };
-    const services = this.#services;
+    const { record, large } = decodeRecord(data, this.#execution.key);
+    return large ? this.#fetch(record, large.reference) : record;
+  }
+
+  /** Fetches a large value now, because the order in which a replay returns results must not depend on a download. */
+  async #fetch(record: EffectRecord, reference: Uint8Array): Promise<EffectRecord> {
     try {
-      const owner = effectOwner(this.#task.id, name);
-      await this.#execution.room?.reserve(clear);
-      const content = await readBlob(services, owner, clear, { untilMs: Infinity });
+      const owner = effectOwner(this.#task.id, record.name);
+      await this.#execution.room?.reserve(reference);
+      const content = await readBlob(this.#services, owner, reference, { untilMs: Infinity });
       return { ...record, value: () => decodeRecorded(content) };
     } catch (error) {
       const value = (): never => {

@@ -2,6 +2,7 @@ import { MeshError, memoryBudget, settledWithin, type Envelope, type Room } from
 import { nowMs } from "../../base/clock.ts";
 import { Reference, isReference } from "../../data/blobs/reference.ts";
 import { depthOf, memoryQueue } from "../../runtime/parts/room.ts";
+import { ReplayRoom } from "./replay-room.ts";
 import type { Slot } from "./slot.ts";
 
 /** The reason that the status of a task gives while the task waits for room. */
@@ -24,12 +25,13 @@ const DESCENDANT_MS = 300_000;
 const holders = new Map<Slot, number>();
 const hasIdleHolder = (): boolean => [...holders.keys()].some((slot) => slot.vacated);
 
-/** The memory that one execution of a task has reserved for its large values. */
+/** The memory that one execution of a task has reserved for its large values and its records. */
 export class TaskRoom {
   readonly #slot: Slot;
   readonly #agent: string;
   readonly #task: Envelope;
   #room: Room | undefined;
+  #replay: ReplayRoom | undefined;
   #bytes = 0;
   #released = false;
   #askedMs = 0;
@@ -42,12 +44,13 @@ export class TaskRoom {
   }
 
   get pending(): boolean {
-    return this.#room?.pending !== undefined;
+    return this.#room?.pending !== undefined || this.#replay?.pending === true;
   }
 
   /** True if the task cannot begin here while an idle holder stays, which may be its own parent. */
   get isStuck(): boolean {
-    return this.pending && hasIdleHolder() && !memoryBudget.couldHold(this.#bytes);
+    if (this.#room?.pending === undefined) return false;
+    return hasIdleHolder() && !memoryBudget.couldHold(this.#bytes);
   }
 
   /** Ends the wait of a stuck task with `MESSAGE_TOO_LARGE` if the memory that it needs is held by a task that waits for it. */
@@ -85,6 +88,14 @@ export class TaskRoom {
     return this.#wait(this.#room);
   }
 
+  /** Opens the room for one read of the task's records. */
+  forReplay(): ReplayRoom {
+    this.#replay?.release();
+    this.#replay = new ReplayRoom();
+    if (this.#released) this.#replay.release();
+    return this.#replay;
+  }
+
   /** Counts a value that is in memory already. */
   add(bytes: number): void {
     if (this.#released) return;
@@ -97,6 +108,7 @@ export class TaskRoom {
     this.#released = true;
     holders.delete(this.#slot);
     this.#room?.[Symbol.dispose]();
+    this.#replay?.release();
   }
 
   /** A waiting task keeps its slot, so that the backlog stays at the broker. But a holder that waits for a child needs free slots to end. */

@@ -196,8 +196,8 @@ export class JetStream {
    * Up to `count` messages on a subject, wildcards allowed, from a sequence on. Any replica may answer, and it may return fewer than it
    * has. The result is empty only if that replica has none.
    */
-  batch(stream: string, subject: string, from: number, count: number): Promise<StoredMessage[]> {
-    const query = { seq: from, next_by_subj: subject, batch: count, max_bytes: MAX_BATCH_BYTES };
+  batch(stream: string, subject: string, from: number, count: number, bytes = MAX_BATCH_BYTES) {
+    const query = { seq: from, next_by_subj: subject, batch: count, max_bytes: bytes };
     return this.#several(stream, query, [subject]).then(({ messages }) => messages);
   }
 
