@@ -27,7 +27,7 @@ import { NOTE } from "../tasks/negative-ack.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { placesOfTask } from "../tasks/wanted-results.ts";
 import { REPLACE, asFirstWritten, inWrittenOrder } from "../values/moved-effects.ts";
-import { readRecordPages } from "./record-pages.ts";
+import { readRecordPages, uncacheRecords } from "./record-pages.ts";
 import { droppedAfterUse, type ReplayRoom, type SizedRecord } from "./replay-room.ts";
 import { decodeRecord } from "./stored-record.ts";
 import type { TaskRoom } from "./task-room.ts";
@@ -134,6 +134,11 @@ export class EffectRecords {
   /** Reads the records again, as another execution may have added some. */
   async reread(): Promise<EffectRecord[]> {
     return this.#own(await this.#services.retryUntilDecided(() => this.#all()));
+  }
+
+  /** Call it when no later execution will need the records. */
+  uncache(): void {
+    uncacheRecords(this.#services, this.#task.id);
   }
 
   #own(records: readonly EffectRecord[]): EffectRecord[] {

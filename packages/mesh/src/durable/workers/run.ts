@@ -310,6 +310,7 @@ export class TaskRun implements AskingRun, AttemptedWork, Execution, GatedRun, H
   }
 
   complete(outcome: WorkOutcome): Promise<void> {
+    this.records?.uncache();
     return this.ending.record(outcome);
   }
 
