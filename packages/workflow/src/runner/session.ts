@@ -24,6 +24,8 @@ import { canUndo } from "../storage/migration.ts";
 import type { Plan } from "../model/plan.ts";
 import { assertOwnThread, emptyRun, type RunState } from "../model/run.ts";
 import { RunLog, acquireThread } from "../threads/run-log.ts";
+import { ThreadCopy } from "../threads/thread-copy.ts";
+import { WaitingThreads } from "../threads/waiting-threads.ts";
 import { initialValues } from "../engine/schedule.ts";
 import { isOver } from "../model/task.ts";
 import { graphEvent, readBefore } from "../storage/thread.ts";
@@ -66,6 +68,7 @@ export class Sessions {
   readonly #plan: Plan;
   readonly #host: Host;
   readonly #options: CompileOptions;
+  readonly #waiting = new WaitingThreads();
   readonly #watching = new Map<string, PromiseWithResolvers<void>>();
   /** Timers for threads whose questions have a timeout, if the checkpointer does not wake threads itself. */
   readonly #alarms: Timers;
@@ -145,8 +148,12 @@ export class Sessions {
     const { signal, durability = this.#options.durability ?? "async", undone, ends } = options;
     const { checkpointer } = this.#options;
     if (checkpointer === undefined) return { run: emptyRun(initialValues(this.#plan)) };
-    return acquireThread(checkpointer, thread, signal ? { signal } : {}, async (owned) => {
-      const stored = await checkpointer.read(thread);
+    const recent = this.#waiting.take(thread);
+    const owning = { ...(signal && { signal }), revision: recent?.revision };
+    return acquireThread(checkpointer, thread, owning, async (owned) => {
+      const kept = recent?.revision === owned.revision ? recent : undefined;
+      const stored = kept?.stored ?? (await checkpointer.read(thread));
+      const copied = owned.revision && owned.position > 0 ? new ThreadCopy(stored) : undefined;
       const before = undone && (await readBefore(checkpointer, thread, undone));
       const read = (continues?: boolean) =>
         continuationOf(before || stored, this.#plan, this.#options.migrations ?? [], continues);
@@ -159,8 +166,12 @@ export class Sessions {
       const { preface, stuck } = resumeState;
       const now = (): number => this.#host.now();
       const { maxPartBytes } = checkpointer;
-      const logging = { mode: durability, now, preface, stored, maxPartBytes, snapshots: !stuck };
-      return { ...resumeState, log: new RunLog(owned, logging) };
+      const logging = { mode: durability, now, preface, maxPartBytes, snapshots: !stuck };
+      // Only a run that has waited before is likely to wait again.
+      const hasWaited = found.is === "same" && found.run.status === "waiting" && !before;
+      const copy = hasWaited ? copied : undefined;
+      const log = new RunLog(owned, { ...logging, stored: kept ?? stored, copy });
+      return { ...resumeState, log };
     });
   }
 
@@ -247,6 +258,7 @@ export class Sessions {
     } finally {
       ignore();
       await log?.close();
+      if (log && driver.run.status === "waiting") this.#waiting.keep(thread, log);
     }
   }
 }

@@ -10,6 +10,7 @@ import {
 } from "@plexus/core";
 import type { ThreadEvent } from "../model/event.ts";
 import { encodeEvent, recordEvent } from "../storage/record.ts";
+import type { ThreadCopy } from "./thread-copy.ts";
 
 /**
  * When a run's events are stored.
@@ -24,6 +25,7 @@ const MIN_SNAPSHOT_BYTES = 128 * 1024;
 const RECORD_BYTES = 4 * 1024;
 /** Backpressure: a run waits for its checkpointer when more than this is not stored yet. */
 const MAX_AHEAD_BYTES = 8 * 1024 * 1024;
+const MAX_COPY_BYTES = 8 * 1024 * 1024;
 
 /** The failure of a closed log, which has released its thread: callers must ask the next owner. The error is created lazily. */
 const CLOSED = {
@@ -64,6 +66,8 @@ export async function acquireThread<T>(
 /** Writes the events of runs, or the entries of a conversation, to an owned thread. One write is in flight at a time, and events added meanwhile form the next batch. */
 export class RunLog {
   readonly thread: OwnedThread;
+  /** Undefined if no copy was given, or the thread has grown too large for one. */
+  copy: ThreadCopy | undefined;
   /** Called before each write that leaves the thread failed. That write waits for the returned promise. */
   beforeFailure: (() => Promise<void> | undefined) | undefined;
   readonly #mode: DurabilityMode;
@@ -103,10 +107,13 @@ export class RunLog {
       readonly maxPartBytes?: number | undefined;
       /** False disables snapshots, because the state in memory is incomplete and must not be stored. */
       readonly snapshots?: boolean;
+      /** Gets each added record and each stored snapshot. */
+      readonly copy?: ThreadCopy | undefined;
     },
   ) {
     const { mode, now, preface, stored, maxPartBytes = MAX_PART_BYTES } = options;
     this.thread = thread;
+    this.copy = options.copy;
     this.#mode = mode;
     this.#now = now;
     this.#maxPartBytes = maxPartBytes;
@@ -156,6 +163,7 @@ export class RunLog {
       this.#since += record.length;
     }
     this.#position += all.length;
+    this.copy?.add(all);
     this.#resize(this.#size + sizeOf(all));
     if (this.#mode === "sync") this.#write();
     else if (this.#mode === "async" && !this.#isDue) {
@@ -219,6 +227,7 @@ export class RunLog {
 
   #resize(bytes: number): void {
     this.#size = bytes;
+    if (bytes > MAX_COPY_BYTES) this.copy = undefined;
     this.thread.resize?.(bytes);
   }
 
@@ -275,7 +284,9 @@ export class RunLog {
         // Only one write is in flight at a time, so this may take several rounds.
         await this.#writing;
       }
-      if (this.#failure === undefined) await this.thread.snapshot(position, parts);
+      if (this.#failure !== undefined) return;
+      await this.thread.snapshot(position, parts);
+      this.copy?.snapshot(position, parts);
     } catch (error) {
       if (isMeshError(error, "FENCED")) this.#failure ??= { error };
       else this.#postpone();
