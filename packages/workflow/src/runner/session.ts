@@ -153,7 +153,6 @@ export class Sessions {
     return acquireThread(checkpointer, thread, owning, async (owned) => {
       const kept = recent?.revision === owned.revision ? recent : undefined;
       const stored = kept?.stored ?? (await checkpointer.read(thread));
-      const copied = owned.revision && owned.position > 0 ? new ThreadCopy(stored) : undefined;
       const before = undone && (await readBefore(checkpointer, thread, undone));
       const read = (continues?: boolean) =>
         continuationOf(before || stored, this.#plan, this.#options.migrations ?? [], continues);
@@ -169,7 +168,7 @@ export class Sessions {
       const logging = { mode: durability, now, preface, maxPartBytes, snapshots: !stuck };
       // Only a run that has waited before is likely to wait again.
       const hasWaited = found.is === "same" && found.run.status === "waiting" && !before;
-      const copy = hasWaited ? copied : undefined;
+      const copy = hasWaited && owned.revision ? new ThreadCopy(stored) : undefined;
       const log = new RunLog(owned, { ...logging, stored: kept ?? stored, copy });
       return { ...resumeState, log };
     });

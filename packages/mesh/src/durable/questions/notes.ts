@@ -204,7 +204,7 @@ export class Notes {
     entry.readAtMs = undefined;
     let changed: readonly T[] | undefined;
     try {
-      changed = change(this.#items(key) as T[]);
+      changed = change(decodePayload(entry.bytes) as T[]);
     } catch {
       return false;
     }

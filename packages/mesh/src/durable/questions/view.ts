@@ -82,9 +82,10 @@ export function viewOf(sources: Sources): Question {
     state: closed?.state ?? "open",
     text: textOf(value),
     ...asked,
+    schema: structuredClone(asked.schema), // the caller may change what it gets, and the sources are cached
     tenant: tenantOf(sources),
     value,
-    to: note?.to ?? [],
+    to: [...(note?.to ?? [])],
     delegatedBy: note?.delegatedBy,
     reminders: (note?.reminders ?? 0) + due,
     ...(closed
@@ -96,7 +97,7 @@ export function viewOf(sources: Sources): Question {
           problem: note?.abandoned,
         }
       : {
-          claim: note?.claim && note.claim.until > now ? note.claim : undefined,
+          claim: note?.claim && note.claim.until > now ? { ...note.claim } : undefined,
           expiresAt: earlier(run?.until, expiryOf(sources)?.at),
           problem: (run ?? note!).problem,
           ruleProblem: ruleProblemOf(sources),

@@ -111,6 +111,7 @@ export const TASK_GATES: Gates<GatedRun> = {
     orGiveUp(obeyLimits),
     payForLoop,
     loadEffects,
+    checkDeadline, // again, because large records wait for their turn
     findRequestedCancel,
     ({ ownership }) => ownership.recheck(),
     obeyCancel,
