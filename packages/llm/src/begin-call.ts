@@ -80,8 +80,11 @@ export function beginCall(
       endSpan?.(answer, error);
       logEnd?.(answer, error);
       if (error) void refusals.note(error);
-      ledger?.charge(call.cost.nanoUsd, call.cost.unpriced);
-      recordExpense?.(call.cost);
+      // A call that a breaker, a limit or a budget has refused has reached no model.
+      if (answer || call.cost.attempts > 0) {
+        ledger?.charge(call.cost.nanoUsd, call.cost.unpriced);
+        recordExpense?.(call.cost);
+      }
       options.onCharge?.(call.cost.charge);
     },
   };
