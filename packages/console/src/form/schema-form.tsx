@@ -1,5 +1,6 @@
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
+import { onlyOnce } from "../ui/action.tsx";
 import { Field, Members } from "./field.tsx";
 import { blankOf, shapeOf, shows } from "./shape.ts";
 
@@ -52,7 +53,7 @@ export function SchemaForm(props: SchemaFormProps) {
         }}
       />
       <div class="form-buttons">
-        <button class="primary" disabled={disabled}>
+        <button class="primary" disabled={disabled} onClick={onlyOnce}>
           {props.submit}
         </button>
         {props.children}

@@ -20,6 +20,11 @@ export function Toast() {
   return <div role="status">{message.value && <p class="toast card">{message.value}</p>}</div>;
 }
 
+/** Cancels the second click of a double click, which may come after the first one's work has ended. */
+export function onlyOnce(click: MouseEvent): void {
+  if (click.detail > 1) click.preventDefault();
+}
+
 interface ActionProps {
   /** The action. An error that it throws is shown, and after a success the page's data is reloaded. */
   run: () => unknown;
@@ -69,7 +74,12 @@ export function Action({ run, confirm, done, look, disabled, children }: ActionP
         disabled={readOnly || disabled}
         aria-busy={busy}
         title={readOnly ? "Needs the scope console:write" : undefined}
-        onClick={(event) => (confirm ? setAsking(true) : void act(event))}
+        onClick={(event) => {
+          onlyOnce(event);
+          if (event.defaultPrevented) return;
+          if (confirm) setAsking(true);
+          else void act(event);
+        }}
       >
         {children}
       </button>
@@ -83,7 +93,7 @@ export function Action({ run, confirm, done, look, disabled, children }: ActionP
               <button type="button" onClick={() => dialog.current!.close()}>
                 Back
               </button>
-              <button class={look ?? "primary"} aria-busy={busy}>
+              <button class={look ?? "primary"} aria-busy={busy} onClick={onlyOnce}>
                 {children}
               </button>
             </div>

@@ -1,11 +1,11 @@
-import { MeshError, causeLines, fromJson, ignoring, isToken } from "@plexus/core";
+import { MeshError, causeLines, ignoring, isToken } from "@plexus/core";
 import { continueLoop, type FoundTask, type Mesh, type TaskFilter } from "@plexus/mesh";
 import { graphContract, hostedGraphs, taskThread } from "@plexus/workflow";
 import { z } from "zod";
 import { Findings, field } from "../why/findings.ts";
 import { ofRequest } from "../why/of-request.ts";
 import { preview } from "../why/preview.ts";
-import { learn } from "./agents/contract.ts";
+import { checkedInput, learn } from "./agents/contract.ts";
 import { PAGE_SIZE, pageNumber } from "./frame/paging.ts";
 import { read, write, type Backend } from "./frame/route.ts";
 
@@ -106,7 +106,9 @@ export const taskRoutes = ({ mesh }: Backend) => ({
         );
       if (hasTerms) return mesh.tasks.retry(id, { run, dropFailures }).then(() => ({ id }));
       const edit =
-        input === undefined ? input : { input: fromJson((await schemaOf(mesh, id)) ?? {}, input) };
+        input === undefined
+          ? input
+          : { input: checkedInput((await schemaOf(mesh, id)) ?? {}, input) };
       return { id: (await mesh.tasks.deadLetters.retry(id, edit)).id };
     },
   ),

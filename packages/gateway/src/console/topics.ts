@@ -18,6 +18,10 @@ const start = z.union(
   'it is "all", a sequence from 1, or a time',
 );
 
+function isAhead(to: { sequence: number } | { time: number }, topic: TopicInfo): boolean {
+  return "time" in to ? to.time > (topic.lastAt ?? 0) : to.sequence > topic.lastSequence;
+}
+
 /** Throws unless the console's role may steer the mesh. The broker cannot tell: the right to read a topic also covers its consumers. */
 async function demandOperator(mesh: Mesh): Promise<void> {
   if (!mesh.principal) return;
@@ -93,8 +97,18 @@ export function topicRoutes({ mesh }: Backend) {
     "topics/pause": change("pause"),
     "topics/resume": change("resume"),
     "topics/remove": change("remove"),
-    "topics/rewind": write(one.extend({ to: start }), targetOf, ({ topic, subscription, to }) =>
-      demandOperator(mesh).then(() => topics.rewind(topic, subscription, to)),
+    "topics/rewind": write(
+      one.extend({ to: start }),
+      targetOf,
+      async ({ topic, subscription, to }) => {
+        await demandOperator(mesh);
+        const info = (await topics()).find((other) => other.topic === topic);
+        if (info && to !== "all" && isAhead(to, info)) {
+          const text = `Topic ${topic} has no event from that point on, so nothing was rewound.`;
+          throw new MeshError("INVALID_INPUT", text);
+        }
+        await topics.rewind(topic, subscription, to);
+      },
     ),
   };
 }

@@ -1,5 +1,5 @@
-import { MeshError, raceSignal } from "@plexus/core";
-import type { Mesh } from "@plexus/mesh";
+import { MeshError, fromJson, raceSignal } from "@plexus/core";
+import { problemFinder, type Mesh } from "@plexus/mesh";
 import { graphOf, remoteGraph } from "@plexus/workflow";
 import type { OfferedAgent } from "../../facade/offer.ts";
 import { textCapabilitiesOf } from "../../facade/text-capabilities.ts";
@@ -25,6 +25,15 @@ export async function learn(mesh: Mesh, agent: string) {
   const textCapabilities = textCapabilitiesOf(described).filter(({ ofChunk }) => ofChunk);
   const chats = textCapabilities.map(({ capability }) => capability);
   return { report, textCapabilities, contract: { ...described, graph, chats } };
+}
+
+/** Converts a task's input from JSON. Throws `INVALID_INPUT` if a host would make a dead letter of it. */
+export function checkedInput(schema: unknown, json: unknown): unknown {
+  const input = fromJson(schema, json);
+  const problem = input === undefined ? undefined : problemFinder(schema)(input);
+  if (problem)
+    throw new MeshError("INVALID_INPUT", `The agent would refuse this input. ${problem}`);
+  return input;
 }
 
 /** Describes a graph's only capability. Its input is any object if the role may not ask the graph, or if the graph is halted. */

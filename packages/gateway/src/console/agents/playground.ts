@@ -4,7 +4,7 @@ import type { Mesh, TaskEvent } from "@plexus/mesh";
 import { remoteGraph } from "@plexus/workflow";
 import { z } from "zod";
 import { offerOf } from "../../facade/offer.ts";
-import { learn } from "./contract.ts";
+import { checkedInput, learn } from "./contract.ts";
 
 export const trial = z.object({
   name: z.string().max(200),
@@ -101,6 +101,7 @@ async function* perform(
     for await (const chunk of stream) yield { chunk: textCapability.ofChunk!(chunk) };
     yield { result: textCapability.ofOutput?.(await stream.result) ?? "" };
   } else if (agent && asTask) {
+    checkedInput(usable.input, input);
     const task = await agent.submit(capability, input, {});
     yield { task: task.id };
     for await (const event of task.events({ signal, timeout: FOLLOW })) yield { event };

@@ -7,6 +7,7 @@ import {
   writeName,
 } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
+import { ifReadable } from "../../base/expected-errors.ts";
 import { runsPlexus } from "../../runtime/directory.ts";
 import { hasExpired } from "../../transport/streams/stream-age.ts";
 import {
@@ -26,6 +27,7 @@ import { checkListOptions, type ListOptions } from "../tasks/list-options.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { newest } from "../../transport/jetstream/newest-messages.ts";
 import { newId } from "../../runtime/runtime.ts";
+import { readEnvelope } from "../../runtime/stored-envelope.ts";
 import { LEDGER, TaskLedger } from "../../runtime/sends/task-ledger.ts";
 import type { TaskHandle } from "../tasks/handle.ts";
 import {
@@ -111,7 +113,8 @@ export class StoredLetters {
 
   /**
    * Queues the task again, starting from its first attempt. Recorded effects stay recorded. A listener's task waits for its key.
-   * Rejects with `NO_TASK`, or with `CONFLICT` if the task is already queued or has meanwhile completed or been canceled.
+   * Rejects with `NO_TASK`, or with `CONFLICT` if the task is already queued, has meanwhile completed or been canceled, or
+   * belongs to a stopped cascade.
    *
    * This process may crash between any two steps, and another process may retry at the same time, so the order is:
    *
@@ -146,6 +149,11 @@ export class StoredLetters {
     if (state === "completed" || state === "canceled") {
       await this.discard(id);
       const text = `Task ${id} has ended as ${state} meanwhile; its dead letter is removed.`;
+      throw new MeshError("CONFLICT", text, { retryable: false });
+    }
+    const stop = ifReadable(() => runtime.halts.stopCascade(readEnvelope(letter.data)));
+    if (stop) {
+      const text = `${stop.message} A retry would be canceled, so discard dead letter ${id}.`;
       throw new MeshError("CONFLICT", text, { retryable: false });
     }
     const origin = originOf(letter);
