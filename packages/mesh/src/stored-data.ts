@@ -11,8 +11,10 @@ import {
   unescapeKey,
 } from "@plexus/core";
 import { z } from "zod";
+import { nowMs } from "./base/clock.ts";
 import { archivedEvents, type ArchivedEvent } from "./data/journals/archive.ts";
 import { readRecords, type Range } from "./data/journals/record-reader.ts";
+import { TopicSearch } from "./durable/causes/topic-search.ts";
 import type { Mesh } from "./mesh.ts";
 import { ciphertextIn, type StateRecord } from "./transport/stores/state-record.ts";
 import { connectionOf } from "./observation/figures/readings.ts";
@@ -21,6 +23,7 @@ import { Streams } from "./transport/streams/streams.ts";
 import { sessionOf } from "./session-of.ts";
 
 const SAMPLED_EVENTS = 50;
+const SEARCH_MS = 5_000;
 
 /** The stored value of one key of a shared state. */
 export interface StoredEntry {
@@ -41,6 +44,8 @@ export interface StoredData {
   /** Reads the appends to an existing journal, oldest first. */
   appends(journal: string, key: string | undefined, range: Range): AsyncIterable<ArchivedEvent[]>;
   workspaces(): Promise<string[]>;
+  /** Finds the sequences of the events with this key or id, the newest first. `incomplete` says what was not searched in time. */
+  findEvents(topic: string, text: string): Promise<{ sequences: number[]; incomplete: string[] }>;
   /** Names the processes that have published a topic's newest events. Leaves out live hosts, whose figures name the publishing agent. */
   publishers(topic: TopicInfo): Promise<string[]>;
 }
@@ -48,6 +53,7 @@ export interface StoredData {
 export function storedDataOf(mesh: Mesh): StoredData {
   const session = sessionOf(mesh);
   const streams = new Streams(session.requireOpen().link);
+  const search = new TopicSearch(session.topics);
   const states: StoredData["states"] = async () =>
     (await streams.list(`${mesh.mesh}.state.>`)).map(({ config, state: { bytes } }) => ({
       state: config.name.slice(`${mesh.mesh}-state-`.length),
@@ -92,6 +98,13 @@ export function storedDataOf(mesh: Mesh): StoredData {
         open: () => Promise.resolve(),
       };
       for await (const record of readRecords(services, source, range)) yield archivedEvents(record);
+    },
+    async findEvents(topic, text) {
+      const untilMs = nowMs() + SEARCH_MS;
+      const { found, incomplete } = await search.find([topic], text, () => nowMs() > untilMs);
+      const events = found.get(topic)?.events.filter(({ by }) => by !== "cause") ?? [];
+      const sequences = events.map(({ sequence }) => sequence).toSorted((a, b) => b - a);
+      return { sequences, incomplete };
     },
     async publishers({ topic, lastSequence }) {
       const from = Math.max(1, lastSequence - SAMPLED_EVENTS + 1);

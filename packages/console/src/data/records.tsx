@@ -37,30 +37,43 @@ function Value({ value }: { value: unknown }) {
 }
 
 export function TopicEvents({ name }: { name: string }) {
+  const key = param("key");
   return (
-    <Loaded of={useData("data/topic", wanted(name), EVERY_MS)}>
-      {({ events }) => (
-        <>
-          <Table
-            label="Events"
-            rows={events.rows}
-            rowKey={(one) => one.sequence}
-            empty={<Empty title="No events">Publish one, and it appears here.</Empty>}
-            columns={[
-              { title: "Sequence", cell: (one) => one.sequence },
-              { title: "Subject", cell: (one) => one.subject },
-              { title: "Value", cell: (one) => <Value value={one.value} /> },
-              {
-                title: "Tasks",
-                cell: (one) => <a href={href(["why", `${name}#${one.sequence}`])}>Follow</a>,
-              },
-              { title: "Stored", number: true, cell: (one) => <Time at={one.at} /> },
-            ]}
-          />
-          <Pager of={events} />
-        </>
-      )}
-    </Loaded>
+    <>
+      <Filters>
+        <Search name="key" label="Key or id" placeholder="A whole key, such as a customer" />
+      </Filters>
+      <Loaded of={useData("data/topic", wanted(name), key ? 0 : EVERY_MS)}>
+        {({ events, incomplete }) => (
+          <>
+            {incomplete.length > 0 && <p class="notice warn">{incomplete.join(" ")}</p>}
+            <Table
+              label="Events"
+              rows={events.rows}
+              rowKey={(one) => one.sequence}
+              empty={
+                <Empty title="No events">
+                  {key
+                    ? "No stored event has this key or id."
+                    : "Publish one, and it appears here."}
+                </Empty>
+              }
+              columns={[
+                { title: "Sequence", cell: (one) => one.sequence },
+                { title: "Subject", cell: (one) => one.subject },
+                { title: "Value", cell: (one) => <Value value={one.value} /> },
+                {
+                  title: "Tasks",
+                  cell: (one) => <a href={href(["why", `${name}#${one.sequence}`])}>Follow</a>,
+                },
+                { title: "Stored", number: true, cell: (one) => <Time at={one.at} /> },
+              ]}
+            />
+            <Pager of={events} />
+          </>
+        )}
+      </Loaded>
+    </>
   );
 }
 

@@ -1,10 +1,11 @@
-import { MeshError, quote, raceSignal, toJson } from "@plexus/core";
+import { MeshError, mapConcurrently, quote, raceSignal, toJson, type Topic } from "@plexus/core";
 import { storedDataOf } from "@plexus/mesh";
 import { z } from "zod";
 import { pageNumber, paged } from "../frame/paging.ts";
 import { read, type Backend } from "../frame/route.ts";
 
 const SIZE = 25;
+const AT_ONCE = 4;
 const MAX_VALUE = 50_000;
 /** How many of the newest appends are shown for one key of a journal. */
 const MAX_OF_KEY = 1_000;
@@ -15,25 +16,39 @@ const one = z.object({ name: z.string(), key: z.string().optional(), page: pageN
 /** The routes for topics, journals and states. */
 export function recordRoutes({ mesh }: Backend) {
   const stored = storedDataOf(mesh);
+  /** Reads a range of a topic's events, the newest first. */
+  async function readEvents(topic: Topic, from: number, to: number, signal: AbortSignal) {
+    const rows: { sequence: number; subject: string; at: number; value: unknown }[] = [];
+    const enough = Promise.withResolvers<void>();
+    await using reader = await mesh.subscribe(
+      topic,
+      (value, { sequence, subject, storedAt: at }) => {
+        if (sequence <= to) rows.unshift({ sequence, subject, at, value: bounded(value) });
+        if (sequence >= to) enough.resolve();
+      },
+      { from: { sequence: from }, showsStopped: true },
+    );
+    await raceSignal(Promise.race([enough.promise, reader.caughtUp]), signal);
+    return rows;
+  }
   return {
     "data/journals": listOf("journal", () => mesh.journals.list()),
     "data/states": listOf("state", () => stored.states()),
-    "data/topic": read(one, async ({ name, page }, { signal }) => {
+    "data/topic": read(one, async ({ name, key, page }, { signal }) => {
       const info = (await mesh.topics()).find(({ topic }) => topic === name);
       if (!info) throw new MeshError("NO_TOPIC", `There is no durable topic ${quote(name)}.`);
-      const { from, to, ...place } = sequencesOf(info, page);
-      const rows: { sequence: number; subject: string; at: number; value: unknown }[] = [];
-      const enough = Promise.withResolvers<void>();
-      await using reader = await mesh.subscribe(
-        await mesh.topics.get(name),
-        (value, { sequence, subject, storedAt: at }) => {
-          if (sequence <= to) rows.unshift({ sequence, subject, at, value: bounded(value) });
-          if (sequence >= to) enough.resolve();
-        },
-        { from: { sequence: from }, showsStopped: true },
+      const topic = await mesh.topics.get(name);
+      if (!key) {
+        const { from, to, ...place } = sequencesOf(info, page);
+        const rows = await readEvents(topic, from, to, signal);
+        return { events: { ...place, rows }, incomplete: [] };
+      }
+      const { sequences, incomplete } = await stored.findEvents(name, key);
+      const found = paged(sequences, page, SIZE);
+      const rows = await mapConcurrently(found.rows, AT_ONCE, (at) =>
+        readEvents(topic, at, at, signal),
       );
-      await raceSignal(Promise.race([enough.promise, reader.caughtUp]), signal);
-      return { events: { ...place, rows } };
+      return { events: { ...found, rows: rows.flat() }, incomplete };
     }),
 
     "data/journal": read(one, async ({ name, key, page }, { signal }) => {
