@@ -80,6 +80,7 @@ export type {
   VersionFigures,
   WorkFigures,
 } from "./observation/figures/figures.ts";
+export { waitingWork, type WaitingWork } from "./api/waiting-work.ts";
 export { continueLoop, pausedLoops } from "./api/paused-loops.ts";
 export type { Budget, PausedLoop } from "./runtime/message-chains.ts";
 export type { MeshStream, StreamOptions } from "./messaging/calls/stream-call.ts";

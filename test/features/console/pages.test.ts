@@ -2,6 +2,7 @@ import type { Browser } from "playwright-core";
 import { afterAll, beforeAll, describe } from "vitest";
 import { agentsPage } from "./pages/agents.ts";
 import { attentionPage } from "./pages/attention.ts";
+import { buttons } from "./pages/buttons.ts";
 import { conversationsPages } from "./pages/conversations.ts";
 import { dataPage } from "./pages/data.ts";
 import { eventsPages } from "./pages/events.ts";
@@ -11,6 +12,7 @@ import { runsPages } from "./pages/runs.ts";
 import { schedulesPage } from "./pages/schedules.ts";
 import { topicsPage } from "./pages/topics.ts";
 import { tracesPage } from "./pages/traces.ts";
+import { waitingPages } from "./pages/waiting.ts";
 import { launchChromium, noBrowser, openConsole, type OpenConsole } from "./support.ts";
 
 // The pages share a Chromium. Each has a broker, a gateway and a tab of its own.
@@ -25,6 +27,12 @@ describe.skipIf(noBrowser)("the console", () => {
   });
   describe("the page Needs attention", () => {
     attentionPage(open);
+  });
+  describe("work that waits", () => {
+    waitingPages(open);
+  });
+  describe("buttons, searches and figures", () => {
+    buttons(open);
   });
   describe("the page Data", () => {
     dataPage(open);

@@ -123,6 +123,7 @@ export async function openConsole(
   const opened = stack.move();
   return {
     broker,
+    gateway,
     mesh,
     url,
     page,

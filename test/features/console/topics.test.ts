@@ -73,7 +73,7 @@ test("an event passes through its topic on the map, and a replaced subscription 
       { id: "#orders packer", perSecond },
       { id: ":shop #orders" },
     ]);
-  expect(await ask("attention/subscriptions")).toEqual([]);
+  expect(await ask("attention/waiting")).toEqual([]);
 });
 
 test("the map names no sender for a topic of plain JSON", async () => {
@@ -126,8 +126,10 @@ test("the console's role shows the subscriptions of a confidential mesh, and ste
     { topic: "wages" },
   ]);
   expect
-    .soft(await viewer("attention/subscriptions"))
-    .toContainEqual(expect.objectContaining({ topic: "orders", subscription: "billing" }));
+    .soft(await viewer("attention/waiting"))
+    .toContainEqual(
+      expect.objectContaining({ topic: "orders", name: "packer.pack", reason: "no host" }),
+    );
   await expect
     .poll(() => viewer("topics/map", { topic: "orders" }).then(arrowsOf))
     .toEqual(["#orders @billing", "#orders packer", ":shop #orders"]);

@@ -1,18 +1,28 @@
 import { raceSignal } from "@plexus/core";
-import { holdersOf, type Holder, type Mesh, type TopicInfo, type TopicLag } from "@plexus/mesh";
-import { plural, shellWord, uptime } from "../terminal/output.ts";
+import {
+  holdersOf,
+  waitingWork,
+  type Holder,
+  type Mesh,
+  type TopicInfo,
+  type WaitingWork,
+} from "@plexus/mesh";
+import { describeWait } from "../tasks/waiting.ts";
+import { shellWord, uptime } from "../terminal/output.ts";
 import { notChecked, type Check } from "./check.ts";
 
 const check = "listeners";
+const WAITING = "waiting work";
 const MOST_NAMED = 10;
 const WITHIN_MS = 3_000;
+const TASKS_MS = 10_000; // the time to read why tasks wait
 
 const HOLDS: Record<Holder["reason"], string> = {
   keep: "The topic cannot delete at its keep, and grows.",
   full: "The topic is full or nearly so, and a full topic refuses its publishers.",
 };
 
-/** Warns of subscribers that hold a topic's events back, and of listeners that lack a host. */
+/** Warns of subscribers that hold a topic's events back, and of tasks and events that wait. */
 export async function listenerChecks(mesh: Mesh): Promise<Check[]> {
   const unchecked: Check[] = [];
   const readTopic = async (info: TopicInfo) => {
@@ -29,24 +39,15 @@ export async function listenerChecks(mesh: Mesh): Promise<Check[]> {
   } catch (error) {
     return [notChecked(check, error)];
   }
-  const hosted = new Set(
-    mesh
-      .agents()
-      .flatMap(({ agent, listens = {} }) =>
-        Object.entries(listens).map(([capability, { topic }]) => `${topic} ${agent}.${capability}`),
-      ),
-  );
   const holders = topics.flatMap((one) => one.holders);
-  const orphans = topics
-    .flatMap((one) => one.lags)
-    .filter(
-      ({ agent, replacedBy, pending, ackPending }) =>
-        agent && !replacedBy && pending + ackPending > 0,
-    )
-    .filter(({ topic, subscription }) => !hosted.has(`${topic} ${subscription}`));
+  const lags = topics.flatMap((one) => one.lags);
+  const waiting = await raceSignal(waitingWork(mesh, lags), AbortSignal.timeout(TASKS_MS)).then(
+    (found) => found.map(waitingCheck),
+    (error: unknown) => [notChecked(WAITING, error)],
+  );
   return [
     ...holders.slice(0, MOST_NAMED).map(holderCheck),
-    ...orphans.slice(0, MOST_NAMED).map(orphanCheck),
+    ...waiting.slice(0, MOST_NAMED),
     ...unchecked.slice(0, MOST_NAMED),
   ];
 }
@@ -65,11 +66,13 @@ function holderCheck({ lag, reason, command }: Holder): Check {
   };
 }
 
-function orphanCheck({ topic, subscription, pending, ackPending }: TopicLag): Check {
-  return {
-    check,
-    status: "warn",
-    detail: `${subscription} has ${plural(pending + ackPending, "open event")} of topic ${topic} and no host.`,
-    remedy: `Start a host, or give its successor replaces: "${subscription}". To remove it and give up its open events: plexus topic remove ${shellWord(topic)} ${subscription}`,
-  };
+function waitingCheck(work: WaitingWork): Check {
+  const { name, topic, reason } = work;
+  const { detail, remedy } = describeWait(work);
+  const forgotten =
+    reason === "no host" && topic
+      ? `Start a host, or give its successor replaces: "${name}". To remove it and give up its open events: plexus topic remove ${shellWord(topic)} ${name}`
+      : undefined;
+  const status = reason === "person" ? "ok" : "warn";
+  return { check: WAITING, status, detail, remedy: forgotten ?? remedy };
 }

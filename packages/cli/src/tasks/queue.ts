@@ -1,6 +1,6 @@
 import { MeshError } from "@plexus/core";
 import { localUser } from "@plexus/local";
-import type { Mesh } from "@plexus/mesh";
+import { waitingWork, type Mesh } from "@plexus/mesh";
 import { Command } from "commander";
 import { subjectOf, targetArgument } from "../agents/halt.ts";
 import { pauseLine, targetOf } from "../agents/halted.ts";
@@ -8,6 +8,7 @@ import { meshCommand, withMesh, type MeshOptions } from "../arguments/mesh-optio
 import { UsageError } from "../terminal/exit-codes.ts";
 import { note, paint, print, printJson, uptime } from "../terminal/output.ts";
 import { printTable } from "../terminal/table.ts";
+import { noteWaits } from "./waiting.ts";
 
 interface PauseOptions extends MeshOptions {
   readonly all?: true;
@@ -57,6 +58,7 @@ async function list(mesh: Mesh, { json }: MeshOptions): Promise<void> {
   if (rows.length === 0) print(`No agent of mesh ${mesh.mesh} has a queue yet.`);
   else printTable(["AGENT", "BACKLOG", "OLDEST", "DELAYED", "INSTANCES", "PAUSED"], rows);
   for (const one of mesh.queues.pauses()) note(pauseLine(one));
+  await noteWaits(waitingWork(mesh));
 }
 
 async function pause(mesh: Mesh, subject: string, { reason, json }: PauseOptions): Promise<void> {

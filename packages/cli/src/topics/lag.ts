@@ -1,6 +1,8 @@
-import type { Mesh, TopicLag } from "@plexus/mesh";
+import { waitingWork, type Mesh, type TopicLag } from "@plexus/mesh";
 import type { Command } from "commander";
+import { haltOf } from "../agents/halted.ts";
 import { meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
+import { noteWaits } from "../tasks/waiting.ts";
 import { ago, paint, print, printJson, uptime } from "../terminal/output.ts";
 import { topicArgument } from "./argument.ts";
 import { printTable } from "../terminal/table.ts";
@@ -36,12 +38,11 @@ and EXPIRED was deleted before it was handled. With --json: one array.`,
     )
     .inspectAction(async (mesh, topic: string | undefined, options: MeshOptions) => {
       const lags = topic === undefined ? await everyLag(mesh) : await mesh.topics.lag(topic);
-      if (options.json) printJson(lags);
-      else if (lags.length === 0) print("No named subscriptions.");
-      else
-        printTable(HEADER, lags.map(row), {
-          spare: ["REDELIVERED", "ACTIVE", "IN HAND", "RUNNABLE"],
-        });
+      if (options.json) return printJson(lags);
+      if (lags.length === 0) return print("No named subscriptions.");
+      const rows = lags.map((lag) => row(lag, stateOf(mesh, lag)));
+      printTable(HEADER, rows, { spare: ["REDELIVERED", "ACTIVE", "IN HAND", "RUNNABLE"] });
+      await noteWaits(waitingWork(mesh, lags).then((all) => all.filter((work) => work.topic)));
     });
 }
 
@@ -50,7 +51,14 @@ async function everyLag(mesh: Mesh): Promise<TopicLag[]> {
   return (await Promise.all(topics.map(({ topic }) => mesh.topics.lag(topic)))).flat();
 }
 
-function row(lag: TopicLag): string[] {
+function stateOf(mesh: Mesh, { subscription, replacedBy, paused }: TopicLag): string {
+  if (replacedBy) return `replaced by ${replacedBy}`;
+  const [agent = "", capability = ""] = subscription.includes(".") ? subscription.split(".") : [];
+  if (haltOf(mesh, { agent, capability })) return paint("red", "halted");
+  return paused ? paint("yellow", "paused") : "-";
+}
+
+function row(lag: TopicLag, state: string): string[] {
   return [
     paint("bold", lag.topic),
     lag.subscription,
@@ -62,6 +70,6 @@ function row(lag: TopicLag): string[] {
     String(lag.runnable),
     lag.oldestMs === 0 ? "-" : uptime(lag.oldestMs / 1_000),
     lag.expired === 0 ? "0" : paint("red", String(lag.expired)),
-    lag.replacedBy ? `replaced by ${lag.replacedBy}` : lag.paused ? paint("yellow", "paused") : "-",
+    state,
   ];
 }

@@ -17,6 +17,10 @@ export function LastHour() {
           )}
         </div>
       )}
+      <p class="muted">
+        Handled and errors are only what the running instances have counted. The figures of an
+        instance are lost when it stops or restarts.
+      </p>
     </Card>
   );
 }

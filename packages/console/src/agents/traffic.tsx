@@ -1,5 +1,5 @@
 import { Diagram } from "../drawing/diagram.tsx";
-import { Card, Empty, Table, bytes, count, duration, href } from "../ui/index.ts";
+import { Card, Empty, Table, bytes, count, duration, href, isHalted } from "../ui/index.ts";
 import { plural, rate, type Listing } from "./figures.tsx";
 
 /** A map of the traffic between agents. Agents without traffic are listed below the diagram. */
@@ -16,9 +16,11 @@ export function AgentMap({
       : {
           id,
           label,
-          note: instances
-            ? plural(instances, "instance") + (troubled ? " ⚠" : "")
-            : `no host, ${count(backlog)} waiting`,
+          note:
+            (isHalted(id) ? "halted, " : "") +
+            (instances
+              ? plural(instances, "instance") + (troubled ? " ⚠" : "")
+              : `no host, ${count(backlog)} waiting`),
           tone: troubled || !instances ? ("bad" as const) : ("ok" as const),
           href: kind === "agent" ? href(["agents", id]) : href(["agents"], { q: search }),
         },

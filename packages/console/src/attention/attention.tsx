@@ -16,7 +16,7 @@ export function Attention() {
   return (
     <Page
       title="Needs attention"
-      about="What waits for a person, and what will not mend itself."
+      about="What waits and why, and what will not mend itself."
       command="plexus inbox"
     >
       {[...Map.groupBy(unknown, ({ error }) => error!.message)].map(([message, some]) => (

@@ -4,20 +4,10 @@ import type { Data } from "../frame/use-data.ts";
 import { BreakerTable } from "../models/breakers.tsx";
 import { BudgetTable } from "../models/budgets.tsx";
 import { KEY_COLUMN } from "../tasks/tasks.tsx";
-import {
-  Action,
-  Badge,
-  Command,
-  Table,
-  Time,
-  call,
-  count,
-  duration,
-  href,
-  useData,
-} from "../ui/index.ts";
+import { Action, Badge, Command, Table, Time, call, duration, href, useData } from "../ui/index.ts";
 import { pausedName, queueButton } from "../schedules/queues.tsx";
 import { LoopTable } from "../traces/cascades.tsx";
+import { WaitingTable } from "./waiting.tsx";
 
 const SHOWN = 8;
 /** Refresh interval in ms for data that costs the broker many requests. */
@@ -64,8 +54,15 @@ export function useConcerns(
   storage: Data<Output<"attention/storage">>,
 ) {
   const { detail, advice, command } = storage.data ?? {};
+  const waiting = useData("attention/waiting", {}, SLOW_MS);
+  const waitingCount = (waiting.data ?? []).reduce((sum, row) => sum + row.count, 0);
   return [
     concern({ title: "Open questions" }, questions),
+    concern(
+      { title: "Waiting work", advice: "These tasks and events are due, and do not get on." },
+      { ...waiting, data: waiting.data && { rows: waiting.data, total: waitingCount } },
+      (_, label) => <WaitingTable rows={waiting.data!} label={label} />,
+    ),
     concern(
       {
         title: "Dead letters",
@@ -232,26 +229,6 @@ export function useConcerns(
                   ? button("Look at its hosts", "agents", entity)
                   : "Start a process that hosts it",
             },
-          ]}
-        />
-      ),
-    ),
-    concern(
-      {
-        title: "Lagging subscriptions",
-        advice:
-          "Start the subscriber if it is idle, or add replicas if it is too slow. One that waits for room in a full store continues by itself.",
-        command: "plexus topic lag",
-      },
-      useData("attention/subscriptions", {}, SLOW_MS),
-      (rows, label) => (
-        <Table
-          label={label}
-          rows={rows}
-          columns={[
-            { title: "Subscription", cell: (lag) => subscriptionLink(lag, lag.paused && "paused") },
-            { title: "Events behind", cell: ({ pending }) => count(pending) },
-            { title: "Active", cell: ({ lastActive }) => <Time at={lastActive} /> },
           ]}
         />
       ),

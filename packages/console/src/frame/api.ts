@@ -38,7 +38,7 @@ export async function post(
         ? { code: "CANCELED", message: "Stopped." }
         : {
             code: "NOT_CONNECTED",
-            message: "The console's server does not answer. Is it still running?",
+            message: `The console's server at ${location.host} does not answer. If it was started again, it may have another port: open the address that plexus dev or plexus console has printed.`,
           },
     );
   });

@@ -1,9 +1,10 @@
 import type { Session } from "@plexus/gateway/console";
-import { h, type FunctionComponent } from "preact";
+import { h, type ComponentChildren, type FunctionComponent } from "preact";
 import { useEffect, useLayoutEffect, useErrorBoundary, useState } from "preact/hooks";
 import { Toast } from "../ui/action.tsx";
 import { Empty, Failure, Page } from "../ui/page.tsx";
 import { post, session, type Problem } from "./api.ts";
+import { halts } from "./halts.ts";
 import { Navigation } from "./navigation.tsx";
 import { match, param, place, setParams, type PageEntry } from "./router.ts";
 import { SignIn } from "./sign-in.tsx";
@@ -28,20 +29,27 @@ export function App({ pages }: { pages: readonly PageEntry[] }) {
   if (!session.value)
     return session.value === null || refusal ? <SignIn refusal={refusal} /> : null;
   return (
+    <Frame>
+      <Current key={path} pages={pages} path={path} />
+    </Frame>
+  );
+}
+
+/** The navigation, and the server's notice. Their poll shows on every page whether the server answers. */
+function Frame({ children }: { children: ComponentChildren }) {
+  const { data, error } = useData("notice", {});
+  useLayoutEffect(() => void (halts.value = data?.halts ?? []), [JSON.stringify(data?.halts)]);
+  return (
     <div class="app">
-      <Navigation skip={focusPage} />
+      <Navigation skip={focusPage} isOffline={error !== undefined} />
       <main tabIndex={-1}>
-        {session.value.hasNotice && <Notice />}
-        <Current key={path} pages={pages} path={path} />
+        {error && <p class="notice bad">This page is out of date. {error.message}</p>}
+        {data?.text && <p class="notice">{data.text}</p>}
+        {children}
         <Toast />
       </main>
     </div>
   );
-}
-
-function Notice() {
-  const text = useData("notice", {}).data?.text;
-  return text ? <p class="notice">{text}</p> : null;
 }
 
 function Current({ pages, path }: { pages: readonly PageEntry[]; path: string }) {

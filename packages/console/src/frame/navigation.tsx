@@ -35,9 +35,11 @@ function switchTheme() {
   localStorage.setItem(THEME, style.colorScheme);
 }
 
-export function Navigation({ skip }: { skip: () => void }) {
+export function Navigation({ skip, isOffline }: { skip: () => void; isOffline: boolean }) {
   const { mesh, name, canWrite, signedIn } = session.value!;
   const first = place.value.path.split("/")[1] ?? "";
+  const refreshing = live.value ? ["Live", "good"] : ["Paused", "warn"];
+  const [state, tone] = isOffline ? ["Offline", "bad"] : refreshing;
   return (
     <header class="side">
       <button class="skip" onClick={skip}>
@@ -68,10 +70,10 @@ export function Navigation({ skip }: { skip: () => void }) {
           title="Pause or continue refreshing"
           onClick={() => (live.value = !live.value) && refresh()}
         >
-          <span class={live.value ? "good" : "warn"} aria-hidden="true">
+          <span class={tone} aria-hidden="true">
             ●
           </span>
-          {live.value ? "Live" : "Paused"}
+          {state}
         </button>
         <button class="quiet" aria-label="Switch between light and dark" onClick={switchTheme}>
           <Icon path="M20 14A8.5 8.5 0 1 1 10 4a7 7 0 0 0 10 10z" />

@@ -8,6 +8,7 @@ import {
   count,
   duration,
   href,
+  isHalted,
   param,
   useData,
   type Output,
@@ -45,7 +46,8 @@ export function Queues() {
   );
 }
 
-function state({ pauses: [pause], instances }: Queue) {
+function state({ agent, pauses: [pause], instances }: Queue) {
+  if (isHalted(agent)) return <Badge>halted</Badge>;
   if (!pause) return instances ? <Badge>active</Badge> : <Badge tone="warn">no host</Badge>;
   return (
     <>
@@ -65,7 +67,12 @@ export function queueButton({ agent, pauses: [pause] }: Pick<Queue, "agent" | "p
     ? `Resume ${pause.agent ? name : "all queues"}?`
     : `Begin no further task of ${name}? What runs goes on.`;
   return (
-    <Action confirm={question} run={() => call(pause ? "queues/resume" : "queues/pause", { name })}>
+    <Action
+      // If a colleague acts first, the new key closes an open dialog, which would otherwise do the opposite.
+      key={question}
+      confirm={question}
+      run={() => call(pause ? "queues/resume" : "queues/pause", { name })}
+    >
       {pause ? "Resume" : "Pause"}
     </Action>
   );

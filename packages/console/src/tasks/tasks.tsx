@@ -9,6 +9,7 @@ import {
   Table,
   Time,
   href,
+  isHalted,
   param,
   shellWord,
   useData,
@@ -155,10 +156,16 @@ export function Tasks() {
   );
 }
 
-export function TaskState({ task: { state, dead } }: { task: Pick<Row, "state" | "dead"> }) {
+export function TaskState({
+  task,
+}: {
+  task: Pick<Row, "state" | "dead" | "agent" | "capability">;
+}) {
+  const { state, dead, agent, capability } = task;
   return (
     <>
       <Badge>{state.replace("_", " ")}</Badge> {dead && <Badge>dead letter</Badge>}
+      {state === "submitted" && isHalted(agent, capability) && <Badge>halted</Badge>}
     </>
   );
 }

@@ -11,6 +11,7 @@ import {
   count,
   duration,
   href,
+  isHalted,
   shellWord,
   useData,
   type Input,
@@ -37,6 +38,7 @@ export const FIGURES = {
 
 export function State({ of }: { of: Lag }) {
   if (of.replacedBy) return <Badge>replaced</Badge>;
+  if (isHalted(of.agent, of.subscription.split(".")[1])) return <Badge>halted</Badge>;
   if (of.paused) return <Badge>paused</Badge>;
   if (of.hosts === 0) return <Badge tone="warn">no host</Badge>;
   return open(of) ? <Badge tone="info">behind</Badge> : <Badge tone="good">caught up</Badge>;

@@ -1,5 +1,6 @@
 // The shared components and helpers that pages import.
 export { call, follow, session, type Input, type Output, type Problem } from "../frame/api.ts";
+export { isHalted } from "../frame/halts.ts";
 export { go, href, param, withParams } from "../frame/router.ts";
 export { refresh, useData } from "../frame/use-data.ts";
 export { Action, notify } from "./action.tsx";

@@ -1,11 +1,8 @@
 import { Workspaces } from "@plexus/core";
-import { holdersOf, pausedLoops, storageReader, storedDataOf, type TopicLag } from "@plexus/mesh";
+import { holdersOf, pausedLoops, storageReader, storedDataOf, waitingWork } from "@plexus/mesh";
 import { z } from "zod";
 import { read, type Backend } from "./frame/route.ts";
 
-/** A subscription counts as lagging with this many pending events, or with any pending events after `LAG_MS` of inactivity. */
-const LAG_EVENTS = 1_000;
-const LAG_MS = 30_000;
 const MAX_WORKSPACES = 100;
 
 const nothing = z.object({});
@@ -23,14 +20,7 @@ export const attentionRoutes = ({ mesh }: Backend) => ({
       }))
       .filter(({ ownerless }) => ownerless > 0),
   ),
-  "attention/subscriptions": read(nothing, async () => {
-    const topics = await mesh.topics();
-    const all = await Promise.all(topics.map(({ topic }) => mesh.topics.lag(topic)));
-    return all
-      .flat()
-      .filter(lags)
-      .toSorted((a, b) => b.pending - a.pending);
-  }),
+  "attention/waiting": read(nothing, () => waitingWork(mesh)),
   "attention/holders": read(nothing, async () => {
     const topics = await mesh.topics();
     const all = topics.map(async (info) => holdersOf(info, await mesh.topics.lag(info.topic)));
@@ -59,8 +49,3 @@ export const attentionRoutes = ({ mesh }: Backend) => ({
     })),
   ),
 });
-
-function lags({ pending, lastActive = 0, replacedBy }: TopicLag): boolean {
-  if (replacedBy) return false;
-  return pending >= LAG_EVENTS || (pending > 0 && Date.now() - lastActive > LAG_MS);
-}

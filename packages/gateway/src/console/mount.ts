@@ -34,7 +34,6 @@ export function mountConsole(edge: Edge, { local, server, notice }: ConsoleOptio
       parseServers(server)
         .servers.map((url) => url.replace(/[?#].*/, ""))
         .join(","),
-    hasNotice: notice && true,
   };
   const sessionOf = (viewer: Viewer, signedIn: boolean) => ({
     ...viewer,

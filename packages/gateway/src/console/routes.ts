@@ -29,7 +29,7 @@ import { topicRoutes } from "./topics.ts";
 
 /** The console's API. The browser's code takes its types from here. */
 export const routes = (backend: Backend, notice?: () => string | undefined) => ({
-  notice: read(z.object({}), () => ({ text: notice?.() })),
+  notice: read(z.object({}), () => ({ text: notice?.(), halts: backend.mesh.halts() })),
   ...attentionRoutes(backend),
   ...recordRoutes(backend),
   ...workspaceRoutes(backend),

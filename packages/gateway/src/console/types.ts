@@ -9,7 +9,6 @@ export interface Session extends Viewer {
   readonly mesh: string;
   /** The broker's URL for the commands that pages show, without credentials. */
   readonly server?: string;
-  readonly hasNotice?: true;
   /** The name under which questions are addressed to the viewer. */
   readonly person: string;
   /** True if the viewer signed in through the console's own form, and so can sign out. */

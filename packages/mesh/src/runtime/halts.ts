@@ -111,8 +111,12 @@ export class Halts {
 
   /** True if no task of a capability may begin: it is halted, or its queue is paused. */
   holdsTasks(agent: string, capability: string): boolean {
-    if (this.of(agent, capability)) return true;
-    return this.pauses.length > 0 && this.pauses.some((pause) => covers(pause, agent, capability));
+    return (this.of(agent, capability) ?? this.pauseOf(agent, capability)) !== undefined;
+  }
+
+  /** A pause that covers a capability's queue. */
+  pauseOf(agent: string, capability: string): Halt | undefined {
+    return this.pauses.find((pause) => covers(pause, agent, capability));
   }
 
   /** The `HALTED` error for new work of a capability, or undefined if the work may start. */

@@ -62,12 +62,12 @@ export function attentionPage(openConsole: OpenConsole): void {
       .poll(() => page.getByRole("heading", { level: 2 }).allInnerTexts())
       .toEqual([
         "Refund $900 to Ada?",
+        "Waiting work 1",
         "Dead letters 1",
         "Runs that repeat a failing step 1",
         "Exhausted budgets 1",
         "Open breakers 1",
         "Partitions without an owner 1",
-        "Lagging subscriptions 1",
         "Halts 1",
       ]);
     await t.check("attention");
@@ -90,7 +90,7 @@ export function attentionPage(openConsole: OpenConsole): void {
   it("does not call a mesh healthy that it cannot reach", async () => {
     await t.broker.kill();
     await t.page.reload();
-    await see("Not checked: open questions, dead letters");
+    await see("Not checked: open questions, waiting work, dead letters");
     expect(await t.page.getByText("Nothing needs you now").count()).toBe(0);
     await t.broker.restart();
   });

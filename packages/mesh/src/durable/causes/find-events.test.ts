@@ -34,7 +34,7 @@ test("an event is found while it waits, after a skip, and after a rewind", async
   for (const other of [{ agent: "other" }, { capability: "other" }, { state: "working" } as const])
     expect((await mesh.tasks.search({ text: "k-1", ...other })).events).toBeUndefined();
   await mesh.topics.pause(Tickets, SORT);
-  await expect.poll(found(mesh, "e-3", "reason")).toEqual(["The listener is paused or halted."]);
+  await expect.poll(found(mesh, "e-3", "reason")).toEqual(["The listener is paused."]);
   await mesh.topics.skip(Tickets, SORT, { sequence: 2 });
   await mesh.topics.resume(Tickets, SORT);
   release.open();

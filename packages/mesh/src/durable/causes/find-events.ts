@@ -9,7 +9,8 @@ import type { EventMatch, TopicMatches } from "./topic-search.ts";
 type Matches = Pick<TopicMatches, "topic" | "events" | "first" | "lastUnlabeled">;
 
 const OUTCOMES = {
-  paused: ["waiting", "The listener is paused or halted."],
+  paused: ["waiting", "The listener is paused."],
+  halted: ["waiting", "The listener is halted."],
   noHost: ["waiting", "The listener has no host."],
   unread: ["waiting", "The listener has not read it yet."],
   behind: ["waiting", "Another event of its key has not ended."],

@@ -26,7 +26,8 @@ const MAX_READ = 1_000; // the most keys or unread events to look at, unless the
 /** Why an event has not started. */
 const STALLS = {
   noHost: stall("postponed", "NO_AGENT", "The listener has no host."),
-  paused: stall("postponed", "HALTED", "The listener is paused or halted."),
+  paused: stall("postponed", "HALTED", "The listener is paused."),
+  halted: stall("postponed", "HALTED", "The listener is halted."),
   untaken: stall("slow", "OVERLOADED", "No host has taken its task. All slots may be in use."),
   ended: stall("slow", "TIMEOUT", "Its task has ended, but is still in the queue."),
   noTask: stall("slow", "TIMEOUT", "It waits for a quiet time, or no host can queue its task."),
@@ -190,7 +191,8 @@ async function waitingHolders(tasks: TaskServices, address: KeyAddress): Promise
 }
 
 export function whyStopped({ tasks, agent, capability, topic }: StoredSubscription) {
-  if (tasks.runtime.halts.holdsTasks(agent, capability)) return "paused";
+  if (tasks.runtime.halts.of(agent, capability)) return "halted";
+  if (tasks.runtime.halts.pauseOf(agent, capability)) return "paused";
   const hosts = listeningHosts(tasks.runtime, agent, capability, topic);
   return hosts.length === 0 ? "noHost" : undefined;
 }
