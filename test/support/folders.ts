@@ -591,7 +591,7 @@ export const FOLDERS: Record<string, Record<string, string[]>> = {
     schedules: ["arguments", "terminal"],
     tasks: ["agents", "dead-letters", "arguments", "terminal"],
     tokens: ["arguments", "terminal"],
-    topics: ["arguments", "terminal"],
+    topics: ["agents", "arguments", "terminal"],
     traces: ["arguments", "terminal"],
     workflow: ["arguments", "terminal"],
     workspace: ["arguments", "terminal"],

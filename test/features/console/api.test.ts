@@ -15,7 +15,7 @@ import { startSecured } from "../../support/secured.ts";
 import { askConsole } from "./support.ts";
 
 const LISTS = Object.entries({
-  attention: "partitions subscriptions conflicts halts",
+  attention: "partitions waiting conflicts halts",
   topics: "list",
   data: "journals states workspaces",
   models: "calls usage budgets breakers",

@@ -7,12 +7,11 @@ import {
   type TopicInfo,
   type WaitingWork,
 } from "@plexus/mesh";
-import { describeWait } from "../tasks/waiting.ts";
+import { describeWait } from "../terminal/waiting-work.ts";
 import { shellWord, uptime } from "../terminal/output.ts";
 import { notChecked, type Check } from "./check.ts";
 
 const check = "listeners";
-const WAITING = "waiting work";
 const MOST_NAMED = 10;
 const WITHIN_MS = 3_000;
 const TASKS_MS = 10_000; // the time to read why tasks wait
@@ -43,7 +42,7 @@ export async function listenerChecks(mesh: Mesh): Promise<Check[]> {
   const lags = topics.flatMap((one) => one.lags);
   const waiting = await raceSignal(waitingWork(mesh, lags), AbortSignal.timeout(TASKS_MS)).then(
     (found) => found.map(waitingCheck),
-    (error: unknown) => [notChecked(WAITING, error)],
+    (error: unknown) => [notChecked("waiting work", error)],
   );
   return [
     ...holders.slice(0, MOST_NAMED).map(holderCheck),
@@ -74,5 +73,5 @@ function waitingCheck(work: WaitingWork): Check {
       ? `Start a host, or give its successor replaces: "${name}". To remove it and give up its open events: plexus topic remove ${shellWord(topic)} ${name}`
       : undefined;
   const status = reason === "person" ? "ok" : "warn";
-  return { check: WAITING, status, detail, remedy: forgotten ?? remedy };
+  return { check: topic ? check : "waiting tasks", status, detail, remedy: forgotten ?? remedy };
 }

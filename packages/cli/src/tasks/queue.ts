@@ -8,7 +8,7 @@ import { meshCommand, withMesh, type MeshOptions } from "../arguments/mesh-optio
 import { UsageError } from "../terminal/exit-codes.ts";
 import { note, paint, print, printJson, uptime } from "../terminal/output.ts";
 import { printTable } from "../terminal/table.ts";
-import { noteWaits } from "./waiting.ts";
+import { noteWaits } from "../terminal/waiting-work.ts";
 
 interface PauseOptions extends MeshOptions {
   readonly all?: true;

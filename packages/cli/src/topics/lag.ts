@@ -2,7 +2,7 @@ import { waitingWork, type Mesh, type TopicLag } from "@plexus/mesh";
 import type { Command } from "commander";
 import { haltOf } from "../agents/halted.ts";
 import { meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
-import { noteWaits } from "../tasks/waiting.ts";
+import { noteWaits } from "../terminal/waiting-work.ts";
 import { ago, paint, print, printJson, uptime } from "../terminal/output.ts";
 import { topicArgument } from "./argument.ts";
 import { printTable } from "../terminal/table.ts";

@@ -1,6 +1,6 @@
 import { toMeshError } from "@plexus/core";
 import type { WaitingWork } from "@plexus/mesh";
-import { note, oneLine, plural } from "../terminal/output.ts";
+import { note, oneLine, plural } from "./output.ts";
 
 /** Says how much work waits and why, and what to do about it. */
 export function describeWait(work: WaitingWork): { detail: string; remedy: string } {
