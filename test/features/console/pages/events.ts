@@ -129,7 +129,7 @@ export function eventsPages(openConsole: OpenConsole): void {
     const patient = { timeout: 45_000 };
     await expect.poll(counts, patient).toMatchObject({ completed: 5 });
     await t.visit("/");
-    const row = page.getByRole("row", { name: /#1.*parrot.repeat/ });
+    const row = page.getByRole("row", { name: /^echoes.*#1.*parrot.repeat/ });
     await row.waitFor();
     await t.check("cascade");
     await row.getByRole("button", { name: "Continue" }).click();
