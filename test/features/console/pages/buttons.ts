@@ -82,7 +82,7 @@ export function buttons(openConsole: OpenConsole): void {
     await button("Rewind").click();
     await t.page.getByLabel("your time zone").fill("2099-01-01T08:00");
     await button("Rewind").last().click();
-    await see("has no event from that point on");
+    expect(await t.page.getByRole("alert").innerText()).toContain("nothing was rewound");
     await button("Back").click();
   });
 
@@ -103,7 +103,8 @@ export function buttons(openConsole: OpenConsole): void {
 
   it("says that the last hour covers only the running instances", async () => {
     await t.visit("/agents");
-    await see(/only what the running instances have counted/);
+    const hour = t.page.locator("section", { hasText: "The last hour" });
+    expect(await hour.innerText()).toContain("only what the running instances have counted");
   });
 
   it("is not live while its server is gone, and says where to look", async () => {
@@ -111,6 +112,6 @@ export function buttons(openConsole: OpenConsole): void {
     await button("Live").waitFor();
     await t.gateway.close();
     await button("Offline").waitFor();
-    await see(/may have another port/);
+    expect(await t.page.getByRole("main").innerText()).toContain("may have another port");
   });
 }

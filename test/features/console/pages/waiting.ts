@@ -77,6 +77,7 @@ export function waitingPages(openConsole: OpenConsole): void {
     });
     await publish(Bills, 5, 2);
     await shown("payer.pay").toMatch(/ 3 budget .*\n.* 2 person /);
+    expect(await t.page.getByText("Nothing needs you now").count()).toBe(0);
     await t.check("waiting-work");
   });
 
