@@ -42,6 +42,7 @@ export type {
   TextPiece,
   ToolProgress,
 } from "./client/events.ts";
+export { readActivity, type Activity, type ToolRun } from "./client/activity.ts";
 export type { ExportOptions, ForkOptions } from "./client/copies.ts";
 export type { MessageFormat } from "./formats/neutral-message.ts";
 export type { HistoryOptions, HistoryPage } from "./client/history.ts";

@@ -188,7 +188,10 @@ async function expectEachJobOnce(history: History, chat: HistoryChat): Promise<v
   for (const job of await chat.openJobs()) await chat.finish(job);
   await chat.turns.rest();
   expect(await chat.turns.ask("And?")).toMatchObject({ status: "completed", text: "Noted." });
-  const prompt = chat.prompt.replaceAll("\\", "");
+  // The note on the calls of abandoned turns repeats what has run. All the rest must have each job once.
+  const prompt = chat.prompt
+    .replaceAll(/The user has gone back to this point(?:[^"\\]|\\.)*/g, "")
+    .replaceAll("\\", "");
   for (const [tag, kind] of history.observed.jobs) {
     const about = `${tag} in ${chat.turns.log.thread}: ${prompt.replaceAll(/(?:rock | ){9,}/g, "…")}`;
     const results = count(

@@ -1,4 +1,5 @@
-import type { PromptMessage } from "@plexus/core";
+import { quotedOutput, truncate, type PromptMessage } from "@plexus/core";
+import { readActivity } from "../client/activity.ts";
 import { entriesOf, type StoredLog } from "../client/backwards.ts";
 import { withReferences } from "../files/references.ts";
 import { detailsOf } from "../log/details.ts";
@@ -6,10 +7,16 @@ import type { KindsWith } from "../log/fates.ts";
 import { resultsText } from "../log/job-words.ts";
 import { filesOf, isAbandoned, jobInReceipt, ownJobs, type JobRecord } from "../log/jobs.ts";
 import type { ConversationState } from "../log/state.ts";
-import { systemNote } from "../log/transcript.ts";
+import { shownCall, systemNote } from "../log/transcript.ts";
 import type { Cut, Outcomes } from "./cut.ts";
 
 /* A result belongs to its call. These functions find what has happened after a cut, and belongs to a call before it. */
+
+/** The most calls that the note on an abandoned branch lists, and the most characters of each call and of each result. */
+const MAX_LISTED = 50;
+const MAX_QUOTED = 500;
+const NOT_UNDONE =
+  "The user has gone back to this point of the conversation. The calls below were made in the part that you no longer see, and nothing that they have done is undone. Do not do the same thing twice. If the user asks for it again, say that it has been done.";
 
 /** The jobs whose calls lie before a cut. A call that waited for approval may have started its job after the cut. */
 export function keptJobs(state: ConversationState, cut: Cut, { results }: Outcomes): JobRecord[] {
@@ -86,4 +93,27 @@ export async function repeatedResults(
     );
     return systemNote(resultsText(records), filesOf(records));
   });
+}
+
+/** Builds the note that tells the model which calls have run in the turns that it will no longer read. */
+export async function abandonedRuns(
+  log: StoredLog,
+  state: ConversationState,
+  cut: Cut,
+  outcomes: Outcomes,
+): Promise<PromptMessage[]> {
+  const staying = new Set(positionsOf(outcomes.results));
+  const jobs = new Set<unknown>(keptJobs(state, cut, outcomes).map(({ job }) => job.id));
+  const { runs } = await readActivity(log, cut.position);
+  const lines = runs
+    .filter(({ position, job }) => !staying.has(position) && !jobs.has(job))
+    // Approved calls come last, so that the limit drops the others first.
+    .toSorted((a, b) => Number("approval" in a) - Number("approval" in b))
+    .slice(-MAX_LISTED)
+    .map(({ name, input, output, failed }) => {
+      const call = truncate(shownCall({ name, input }), MAX_QUOTED);
+      const result = typeof output === "string" ? output : quotedOutput(output);
+      return `${call} has ${failed ? "failed" : "run"}. Result: ${quotedOutput(truncate(result, MAX_QUOTED))}`;
+    });
+  return lines.length > 0 ? [systemNote([NOT_UNDONE, ...lines].join("\n"))] : [];
 }

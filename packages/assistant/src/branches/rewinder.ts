@@ -11,7 +11,7 @@ import { isAbandoned, jobsNote, ownJobs, type JobRecord } from "../log/jobs.ts";
 import { firstPart, type Input } from "../log/running-turn.ts";
 import { firstTitle, type ConversationState } from "../log/state.ts";
 import { outcomesBehind, pendingAt, withdrawn, type Cut } from "./cut.ts";
-import { abandonedRange, keptJobs, questionsOf, repeatedResults } from "./kept.ts";
+import { abandonedRange, abandonedRuns, keptJobs, questionsOf, repeatedResults } from "./kept.ts";
 
 /** A command that rewinds a conversation to an earlier log position, such as an edit or a regeneration. */
 export interface Rewind<T> {
@@ -95,7 +95,8 @@ export async function rewind<T>(
     const behind = { after: cut.position, upTo: now.position };
     const forgotten = await colleagues(stored, behind, now.others, call);
     const results = await repeatedResults(stored, now.state, cut, outcomes);
-    const branch = branchAt(cut, [...outcomes.notes, ...results], job.regenerates);
+    const runs = await abandonedRuns(stored, now.state, cut, outcomes);
+    const branch = branchAt(cut, [...runs, ...outcomes.notes, ...results], job.regenerates);
     if (isEmpty(cut.state) && now.title === titleOf(found!)) branch.untitled = true;
     const staying = pendingAt(cut).filter(
       ({ through = "", turn }) => !forgotten.get(through)?.has(turn),

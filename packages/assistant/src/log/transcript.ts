@@ -175,7 +175,7 @@ export function openCalls(
 }
 
 /** A call as a model or a user reads it. */
-export function shownCall({ name, input }: ConversationCall): string {
+export function shownCall({ name, input }: Omit<ConversationCall, "id">): string {
   return `${name}(${JSON.stringify(input)})`;
 }
 

@@ -8,6 +8,7 @@ const NOTE_WORDS = new RegExp(
     /[[(<{【] ?note from (?:the )?system|system,? not from (?:the )?user/,
     /summary of the conversation so far:|decisions, oldest first:|the (?:request being worked on|conversation continues):/,
     /\) was (?:approved, and has|refused, and has|answered by the user)|reports on what had to wait for approval/,
+    /\) has (?:run|failed)\. result:/,
     /\), (?:has completed|has failed|was canceled):|your reminder job-\d+ for|a person has approved a reply of yours/,
     /\[(?:not shown, as|a file is attached here|this text is too long for|earlier messages that are|some later messages could)/,
     /your answer does not match the schema\.|pause the work, and call no tool\./,

@@ -130,6 +130,9 @@ function replyTo(parts: Part[]): Reply {
   return order ? calling("track", { order }) : { text: HELP };
 }
 
+/** After an edit, a note lists the calls that have run. These rules answer what comes before it. */
+const isRead = ({ text }: Part) => !text?.includes("The user has gone back to this point");
+
 /** Streams a reply as a provider does. */
 async function* partsOf(
   { reasoning, text, since, sources = [], svg, call }: Reply,
@@ -169,7 +172,8 @@ export const standIn = {
   supportedUrls: {},
   price: { input: 0, output: 0 },
   async doStream({ prompt, abortSignal }: Call) {
-    return { stream: ReadableStream.from(partsOf(replyTo(prompt.at(-1)!.content), abortSignal)) };
+    const read = prompt.findLast(({ content }) => content.some(isRead))!.content.filter(isRead);
+    return { stream: ReadableStream.from(partsOf(replyTo(read), abortSignal)) };
   },
   /** Plexus asks for a title without streaming. */
   async doGenerate({ prompt }: Call) {
