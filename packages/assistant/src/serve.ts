@@ -1,6 +1,7 @@
 import { MeshError, assistantContract, settledWithin, type Duration } from "@plexus/core";
 import type { Models } from "@plexus/llm";
 import type { Mesh } from "@plexus/mesh";
+import { approvalsBefore } from "@plexus/workflow/questions";
 import type { Assistant } from "./assistant.ts";
 import { colleagueRewinder } from "./branches/colleagues.ts";
 import { copyHandlers } from "./branches/copies.ts";
@@ -101,6 +102,8 @@ export async function serve(
       const host: ConversationHost = new ConversationHost({
         assistant,
         store,
+        approvalsBefore: (thread, deletedAt) =>
+          approvalsBefore(mesh.threads(contract), thread, deletedAt),
         runTurn: (context) => dispatchTurn(mesh, assistant, executor, context),
         failures,
         afterTurn: titles.afterTurn,

@@ -3,5 +3,5 @@ export { graphContract, graphOf } from "./remote/graph-contract.ts";
 export type { GraphMesh } from "./remote/graph-port.ts";
 export { isAbandoned, taskOf, taskThread } from "./remote/task-thread.ts";
 export { ThreadClient, boundsOf } from "./remote/thread-client.ts";
-export { readConversationQuestions } from "./report/conversation-questions.ts";
+export { approvalsBefore, readConversationQuestions } from "./report/conversation-questions.ts";
 export { readQuestions, type ThreadQuestion, type ThreadQuestions } from "./report/questions.ts";

@@ -1,5 +1,6 @@
 import { assistant, conversation, listConversations, type Conversation } from "@plexus/assistant";
 import { tool } from "@plexus/llm";
+import type { Question } from "@plexus/mesh";
 import { expect, it } from "vitest";
 import { z } from "zod";
 import { lastOf, until, useAssistants } from "../../support/assistants.ts";
@@ -73,7 +74,9 @@ it("an edit drops a summary that covers the abandoned branch", async () => {
 it("each version of a message that keeps its id gives its tools keys of their own", async () => {
   const keys = new Set<string>();
   const { chat } = await open({ tools: [toolOf("book", (key) => keys.add(key).size)] });
-  rig.provider.always((request) => (request.messages.length === 1 ? call("book") : say("ok")));
+  rig.provider.always((request) =>
+    request.messages.at(-1)!.role === "user" ? call("book") : say("ok"),
+  );
   await talk(chat, "m");
   for (const text of ["x", "x", "m"]) await chat.send(text, { id: "m", replaces: "m" }).result;
   expect([keys.size, await lines(chat)]).toEqual([3, ["m", "ok"]]);
@@ -149,6 +152,59 @@ it("an edit withdraws later questions, keeps earlier ones and their outcomes, an
   expect((await mesh.questions.list()).questions).toMatchObject([
     { conversation: "c", value: { input: { text: "2" } } },
   ]);
+});
+
+/** The tool and the result of each call that the note on an abandoned branch lists. */
+const listed = () =>
+  prompt()
+    .join()
+    .match(/\w+\(\{\S*\}\) has \w+\. Result: \s*`+\n\w+/g)
+    ?.map((one) => one.replace(/\(.*\n/s, " "));
+
+it("after an edit or a regeneration, the model knows once which abandoned calls have run", async () => {
+  const tools = [toolOf("pay", () => "PAID", true), toolOf("mail", () => "SENT")];
+  const { chat } = await open({ tools });
+  const [first] = await talk(chat, "a");
+  const toolCalls = [...call("pay", "mail").toolCalls, { name: "pay", input: { again: true } }];
+  rig.provider.next({ ...say(""), toolCalls }, say("wait"));
+  const [approved, refused] = (await talk(chat, "b"))[0]!.questions;
+  await chat.answer(approved!.id, true).result;
+  await chat.answer(refused!.id, false).result;
+  for (const text of ["B", "BB"]) {
+    await chat.send(text, { id: "b", replaces: "b" }).result;
+    expect([listed(), prompt().at(-1)]).toEqual([["mail SENT", "pay PAID"], text]);
+  }
+  await chat.regenerate({ replaces: first!.turn }).result;
+  expect(listed()).toEqual(["mail SENT", "pay PAID"]);
+  expect(await lines(chat)).not.toContain("BB");
+});
+
+it("a deletion erases the user's words, and keeps who has approved which amount", async () => {
+  const { chat, mesh } = await open({ tools: [toolOf("pay", () => "PAID", true)] });
+  const closed = async () =>
+    (await (await rig.meshes.join()).questions.list({ state: "closed" })).questions;
+  for (const euros of [120, 30]) {
+    const toolCalls = [{ name: "pay", input: { euros, why: "SECRET" } }];
+    rig.provider.next({ ...say(""), toolCalls }, say("wait"));
+    await talk(chat, "SECRET");
+    const [{ id }] = (await mesh.questions.list()).questions as [Question];
+    await mesh.questions.answer(id, { approved: true, reason: "SECRET" }, { by: "mia" });
+    await chat.delete();
+    expect(await chat.delete()).toBe(false);
+  }
+  const kept = await closed();
+  expect(kept).toMatchObject(
+    [30, 120].map((euros) => ({
+      by: "mia",
+      answer: true,
+      value: { tool: "pay", input: { euros } },
+    })),
+  );
+  const { records } = await chat.source.store.read(chat.source.thread, { whole: true });
+  expect(Buffer.concat(records.map(({ bytes }) => bytes)).toString()).not.toMatch(/SECRET|PAID/);
+  expect((await chat.history()).events).toEqual([]);
+  // Another process finds the question by its id alone, although the record that led to it is purged.
+  expect(await (await rig.meshes.join()).questions.get(kept[1]!.id)).toMatchObject({ by: "mia" });
 });
 
 const ask = (message: string) => ({

@@ -1,4 +1,4 @@
-import type { ThreadCall } from "@plexus/core";
+import type { ConversationEntry, ThreadCall } from "@plexus/core";
 import type { Erasure } from "../log/review-time.ts";
 import { isOutdated, setErasures } from "./commands.ts";
 import type { FailedTurns } from "./failed-turns.ts";
@@ -7,6 +7,8 @@ import type { OwnedLog } from "./owned-log.ts";
 /** The places outside its log that hold a conversation's data. */
 export interface DeletionParts {
   readonly failures?: FailedTurns;
+  /** Builds the entry that keeps the record of the approvals before a deletion, unless there is none to keep. */
+  approvalsBefore?(thread: string, deletedAt: number): Promise<ConversationEntry | undefined>;
   /** Lists the parts of a deleted conversation that other assistants have. */
   erasuresOf?(state: OwnedLog["state"], command: string): readonly Erasure[];
   /** Deletes a deleted conversation's data, and returns what has to wait. The command is answered afterwards, so a retry finishes it. */
@@ -59,7 +61,12 @@ export async function deleteConversation(
       thread,
       failed.filter((one) => !letters.includes(one)),
     );
-    if (deletedAt) await steps.eraseBefore(deletedAt);
+    if (deletedAt) {
+      // Store the approvals before purging their entries, so that a crash between the two loses nothing.
+      const approvals = await parts.approvalsBefore?.(thread, deletedAt);
+      if (approvals) await steps.decide((log) => log.add(approvals));
+      await steps.eraseBefore(deletedAt);
+    }
     const pending = (await parts.deleted(thread, erasures)) ?? [];
     if (erasures.length > 0)
       await steps.decide((log) => {

@@ -6,7 +6,7 @@ import type { NoteMark } from "./notes.ts";
 /** An entry's type. A note counts by its mark, or else as a change of `details` or the result of a `step`. */
 type EntryKind = Exclude<ConversationEntry["type"], "note"> | NoteMark | "details" | "step";
 
-/** A deletion erases the entries of every kind. */
+/** A deletion erases the entries of every kind. It then stores the `approvals` again. */
 interface EntryFate {
   /** For an entry after the cut. `withCall`: it stays if it belongs to a call before the cut. `ifCurrent`: it stays if it is still in force. */
   readonly edit: "abandoned" | "withCall" | "ifCurrent";
@@ -30,6 +30,7 @@ const ENTRIES = {
   takeover:      { edit: "abandoned", fork: "copied",    export: "omitted" },
   postponed:     { edit: "abandoned", fork: "omitted",   export: "omitted" },
   erasures:      { edit: "abandoned", fork: "omitted",   export: "omitted" },
+  approvals:     { edit: "abandoned", fork: "omitted",   export: "omitted" },
   "turn-end":    { edit: "abandoned", fork: "copied",    export: "read" },
   question:      { edit: "withCall",  fork: "copied",    export: "read" },
   answer:        { edit: "withCall",  fork: "copied",    export: "read" },

@@ -55,7 +55,8 @@ export type HiddenEntry =
         | "original"
         | "jobs"
         | "postponed"
-        | "erasures";
+        | "erasures"
+        | "approvals";
     }
   | DetailsNote
   /** A request to stop the running turn. */

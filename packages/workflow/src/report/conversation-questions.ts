@@ -1,6 +1,8 @@
 import {
+  approvalIn,
   approvalSchema,
   conversationAt,
+  isMeshError,
   toJsonSchema,
   type AnswerEntry,
   type ApprovalRequest,
@@ -25,7 +27,12 @@ interface Snapshot {
   readonly turn?: { readonly inputs: Input[] };
 }
 
+type Store = Pick<Checkpointer, "read"> & {
+  readOnwards(thread: string, position: number): AsyncIterable<StoredRecord[]>;
+};
+
 let schema: unknown;
+const schemaOfApproval = () => (schema ??= { ...toJsonSchema(approvalSchema, "input") });
 /** Staff can only decline a call that waits for a value from the user. */
 const DECLINE = {
   anyOf: [
@@ -44,9 +51,7 @@ const DECLINE = {
  * @param whole also returns the questions that were closed before the last snapshot
  */
 export async function readConversationQuestions(
-  store: Pick<Checkpointer, "read"> & {
-    readOnwards(thread: string, position: number): AsyncIterable<StoredRecord[]>;
-  },
+  store: Store,
   thread: string,
   whole: boolean,
 ): Promise<ThreadQuestions> {
@@ -59,6 +64,30 @@ export async function readConversationQuestions(
   return questions;
 }
 
+/** Builds the note from which the approvals before a deletion are read once their entries are purged. Undefined if none lacks one. */
+export async function approvalsBefore(
+  store: Store,
+  thread: string,
+  deletedAt: number,
+): Promise<ConversationEntry | undefined> {
+  const found = await readConversationQuestions(store, thread, true).catch((error: unknown) => {
+    // A log that can never be read must still be purged.
+    if (isMeshError(error, "FORGOTTEN") || isMeshError(error, "BAD_MESSAGE")) return undefined;
+    throw error;
+  });
+  const approved = (found?.all ?? [])
+    .filter(({ position, closed }) => position < deletedAt && closed?.answer === true)
+    .map(({ key, tenant, askedAt, value, closed }) => ({ key, tenant, askedAt, value, closed }));
+  if (approved.length === 0) return undefined;
+  return { type: "note", mark: "approvals", value: JSON.stringify(approved) };
+}
+
+/** The fields of a call's input that are numbers or booleans, such as an amount. Any text may quote the user. */
+function figuresIn(input: unknown): object {
+  const fields = Object.entries(Object(input) as object);
+  return Object.fromEntries(fields.filter(([, one]) => ["number", "boolean"].includes(typeof one)));
+}
+
 class ConversationQuestions implements ThreadQuestions {
   holdsDeleted = false;
   readonly #thread: string;
@@ -66,6 +95,8 @@ class ConversationQuestions implements ThreadQuestions {
   /** A question inherits the request of its turn, which is that of the first input. */
   readonly #requests: Map<string, Input["request"]>;
   #ofTurn: Input["request"];
+  /** The approvals that have outlived a deletion. */
+  readonly #kept = new Map<string, ThreadQuestion>();
 
   constructor(thread: string, state: Snapshot | undefined) {
     this.#thread = thread;
@@ -78,7 +109,8 @@ class ConversationQuestions implements ThreadQuestions {
     // Skip questions of an assistant that was called as a tool. They are listed under that assistant's own conversation.
     const own = [...this.#found.values()].filter(({ from }) => from === undefined);
     const address = conversationAt(this.#thread);
-    return own.map((one) => questionOf(one, address));
+    const kept = this.#kept.values().filter(({ key }) => !this.#found.has(key));
+    return [...kept, ...own.map((one) => questionOf(one, address))];
   }
 
   add(records: readonly StoredRecord[]): void {
@@ -94,11 +126,18 @@ class ConversationQuestions implements ThreadQuestions {
         requests.set(event.id, question?.request);
         if (question) question.closed = closedBy(event, at);
       } else if (event.type === "deleted") {
-        // For a deleted conversation, keep how each question ended, but drop its input and its answer.
+        // For a deleted conversation, keep how each question ended, but none of its texts.
         this.holdsDeleted ||= found.size + requests.size > 0;
         for (const [id, one] of found) {
-          const closed: Closed = { state: "withdrawn", at, ...one.closed, answer: undefined };
-          found.set(id, { ...one, call: { ...one.call, input: undefined }, closed });
+          const answer = approvalIn(one.closed?.answer) || undefined;
+          const closed: Closed = { state: "withdrawn", at, ...one.closed, answer };
+          const input = answer && !one.held ? figuresIn(one.call.input) : undefined;
+          found.set(id, { ...one, call: { ...one.call, input }, closed });
+        }
+      } else if (event.type === "note" && event.mark === "approvals") {
+        for (const one of JSON.parse(event.value as string) as ThreadQuestion[]) {
+          found.delete(one.key);
+          this.#kept.set(one.key, { ...one, schema: schemaOfApproval(), position });
         }
       }
     }
@@ -119,8 +158,7 @@ function questionOf(
   }
   const request: ApprovalRequest = { tool: call.name, input: call.input, approve: "yes or no" };
   const ofCheck = held && { held: "reply" in held ? "reply" : "message" };
-  schema ??= { ...toJsonSchema(approvalSchema, "input") };
-  return { ...common, value: { ...request, ...ofCheck, ...where }, schema };
+  return { ...common, value: { ...request, ...ofCheck, ...where }, schema: schemaOfApproval() };
 }
 
 function closedBy(entry: AnswerEntry, at: number): Closed {

@@ -138,7 +138,12 @@ export class KnownThreads {
     const found = await mapConcurrently(own, AT_ONCE, ({ record }) =>
       subjectAt(journal, record![1]),
     );
-    const marks = new Set(questions.filter(({ record }) => !record).map(({ id }) => markOf(id)));
+    // The deletion of a conversation purges the record, and keeps the approval.
+    const purged = own.filter(
+      (_, at) => found[at] === undefined && this.#asker.kind === "assistant",
+    );
+    const unplaced = [...questions.filter(({ record }) => !record), ...purged];
+    const marks = new Set(unplaced.map(({ id }) => markOf(id)));
     const named =
       marks.size > 0 ? await this.#searchInTurn(() => this.#marked(journal, marks, signal)) : [];
     const subjects = [...new Set(found)].filter((one) => one !== undefined);
