@@ -29,6 +29,8 @@ export interface ListAllOptions {
   readonly since?: Date | number | undefined;
   /** Matches if `updatedAt` is before this time. */
   readonly until?: Date | number | undefined;
+  /** Matches if the user, the title or the id contains this text, in upper or lower case. */
+  readonly search?: string | undefined;
   /** Lists only this tenant's conversations. Default: all tenants, or inside a handler the tenant of its call. */
   readonly tenant?: string | undefined;
   /** Matches if at least one turn ended this way. `waiting` matches a conversation with an open question, `running` a running turn. */
@@ -63,6 +65,7 @@ const time = z.union([z.number(), z.date().transform(Number)], "expected a Date 
 const OPTIONS = z.strictObject({
   since: time.default(-Infinity),
   until: time.default(Infinity),
+  search: z.string().toLowerCase().default(""),
   tenant: z.string().min(1).optional(),
   outcome: z.enum(CONVERSATION_OUTCOMES).optional(),
   feedback: z.enum(["up", "down", "any", "none"]).optional(),
@@ -104,7 +107,11 @@ export async function listAllConversations(
     signal?.throwIfAborted();
     const reads = batch.map(async (listed) => {
       const one = await describe(store, listed);
-      return one && matches(one, parsed) ? [{ order: listed.order, one }] : [];
+      if (!one || !matches(one, parsed)) return [];
+      const texts = [one.id, one.title, one.user ?? ""].map((text) => text.toLowerCase());
+      return texts.some((text) => text.includes(parsed.search))
+        ? [{ order: listed.order, one }]
+        : [];
     });
     found.push(...(await Promise.all(reads)).flat());
     if (found.length > limit) break;

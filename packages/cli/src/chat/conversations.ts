@@ -30,6 +30,7 @@ export function conversationsCommand(): Command {
   const feedback = new Option("--feedback <rating>", "an answer has this rating");
   return meshCommand("conversations", "list an assistant's conversations, the newest first")
     .argument("<assistant>", "its name", nameArgument)
+    .option("--search <text>", "its user, title or id contains this text")
     .option("--since <time>", "last used from this time on, or in the last 7d", time)
     .option("--until <time>", "last used before this time", time)
     .option("--tenant <name>", "only those of this tenant")
@@ -42,10 +43,10 @@ export function conversationsCommand(): Command {
 }
 
 async function list(assistant: string, options: MeshOptions & ListAllOptions): Promise<void> {
-  const { since, until, tenant, outcome, feedback, limit, cursor } = options;
+  const { search, since, until, tenant, outcome, feedback, limit, cursor } = options;
   if (limit !== undefined && limit > 100) throw new UsageError("--limit is at most 100.");
   await inspectMesh(options, async (mesh, signal) => {
-    const filters = { since, until, tenant, outcome, feedback, limit, cursor, signal };
+    const filters = { search, since, until, tenant, outcome, feedback, limit, cursor, signal };
     const page = await listAllConversations(mesh, assistant, filters);
     if (options.json) return printJson(page);
     if (page.conversations.length === 0)

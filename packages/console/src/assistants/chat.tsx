@@ -12,6 +12,7 @@ import {
   href,
   param,
   session,
+  usd,
   useData,
   type Problem,
 } from "../ui/index.ts";
@@ -19,6 +20,7 @@ import { chatCommand, chatLink, newId, type Address } from "./address.ts";
 import { NewChat } from "./assistants.tsx";
 import { Jobs } from "./jobs.tsx";
 import { SaveAsTest } from "./save-as-test.tsx";
+import { ToolRuns } from "./tool-runs.tsx";
 import { Transcript } from "./transcript.tsx";
 import { useConversation, type FollowEvent } from "./use-conversation.ts";
 
@@ -55,6 +57,10 @@ function Chat({ address, owner }: { address: Address; owner: string }) {
     jobsChangedAt,
   } = useConversation(address);
   const { title, metadata = {} } = useData("assistants/details", address, 10_000).data ?? {};
+  // The route reads the whole log, so it is asked again only when a turn has ended.
+  const ended = data?.findLast(({ type }) => type === "turn-end")?.position;
+  const activity = useData("assistants/activity", ended ? { ...address, ended } : undefined, 0);
+  const { runs = [], costUsd, unpriced } = (ended && activity.data) || {};
   return (
     <Loaded of={{ data, error }}>
       {(events) => {
@@ -68,6 +74,14 @@ function Chat({ address, owner }: { address: Address; owner: string }) {
                   <Json label="Metadata" value={metadata} />
                 </details>
               )}
+              <Failure error={activity.error} />
+              {costUsd !== undefined && (
+                <p class="muted">Total cost of all turns: {usd(costUsd, unpriced)}</p>
+              )}
+              <ToolRuns
+                title="Left out by an edit or a regeneration, but not undone"
+                runs={runs.filter(({ isAbandoned }) => isAbandoned)}
+              />
               <div
                 class="agents-chat assistants-chat"
                 role="log"

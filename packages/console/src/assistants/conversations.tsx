@@ -25,7 +25,7 @@ import { AssistantTabs, Versions } from "./versions.tsx";
 type Row = Output<"assistants/conversations">["rows"][number];
 
 const OUTCOMES = ["completed", "failed", "stopped", "replaced", "blocked", "waiting", "running"];
-const FILTERS = ["tenant", "outcome", "feedback", "from", "to"];
+const FILTERS = ["search", "tenant", "outcome", "feedback", "from", "to"];
 
 /** Reads a date from the URL parameter `name`, and returns local midnight of that day plus `daysLater`, in ms since the epoch. */
 function midnight(name: string, daysLater = 0): number | undefined {
@@ -39,18 +39,23 @@ export function Assistant({ name }: { name: string }) {
 
 /** All conversations of an assistant. The URL's `page` holds the cursor, so a change of a filter clears it. */
 function AllConversations({ name }: { name: string }) {
-  const [cursor, tenant, outcome, feedback] = ["page", ...FILTERS].map(param);
+  const [cursor, search, tenant, outcome, feedback] = ["page", ...FILTERS].map(param);
   const [since, until] = [midnight("from"), midnight("to", 1)];
-  const input = { name, cursor, tenant, outcome, feedback, since, until };
+  const input = { name, cursor, search, tenant, outcome, feedback, since, until };
   const list = useData(
     "assistants/conversations",
     input as Input<"assistants/conversations">,
     cursor ? 0 : 10_000, // new conversations appear only on the first page
   );
   const times = [since, until].map((at) => at && new Date(at).toISOString());
-  const flags = Object.entries({ tenant, outcome, feedback, since: times[0], until: times[1] }).map(
-    ([flag, value]) => (value ? ` --${flag} ${shellWord(value)}` : ""),
-  );
+  const flags = Object.entries({
+    search,
+    tenant,
+    outcome,
+    feedback,
+    since: times[0],
+    until: times[1],
+  }).map(([flag, value]) => (value ? ` --${flag} ${shellWord(value)}` : ""));
   return (
     <Page
       title={name}
@@ -61,6 +66,7 @@ function AllConversations({ name }: { name: string }) {
     >
       <AssistantTabs />
       <Filters>
+        <Search name="search" label="Search" placeholder="User, title or id" />
         <Search name="tenant" label="Tenant" placeholder="Its exact name" />
         <Select name="outcome" label="Outcome" options={OUTCOMES} />
         <Select name="feedback" label="Feedback" options={["up", "down", "any", "none"]} />

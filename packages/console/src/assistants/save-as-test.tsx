@@ -1,9 +1,7 @@
 import { useState } from "preact/hooks";
 import { Failure, call, notify, type Problem } from "../ui/index.ts";
 import type { Address } from "./address.ts";
-
-/** Time in ms before the blob URL is revoked. The browser needs the URL until the download has begun. */
-const KEEP_MS = 60_000;
+import { download } from "./download.ts";
 
 /** Downloads the conversation as a test file. It changes nothing, so viewers who may only read can use it. */
 export function SaveAsTest({ address }: { address: Address }) {
@@ -14,10 +12,7 @@ export function SaveAsTest({ address }: { address: Address }) {
     setError(undefined);
     try {
       const { name, source } = await call("assistants/test", address);
-      // With a text type, a browser would add .txt to the name.
-      const url = URL.createObjectURL(new Blob([source], { type: "application/octet-stream" }));
-      Object.assign(document.createElement("a"), { href: url, download: name }).click();
-      setTimeout(() => URL.revokeObjectURL(url), KEEP_MS);
+      download(name, source);
       notify(`Move ${name} into your project's folder test. It holds the customer's words.`);
     } catch (problem) {
       setError(problem as Problem);

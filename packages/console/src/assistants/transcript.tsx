@@ -14,6 +14,7 @@ import {
   useData,
 } from "../ui/index.ts";
 import type { Address } from "./address.ts";
+import { download } from "./download.ts";
 import type { FollowEvent, Progress } from "./use-conversation.ts";
 
 type Of<Type> = Extract<FollowEvent, { type: Type }>;
@@ -98,8 +99,29 @@ function Message({ message: { text, attachments } }: { message: Of<"message"> })
     <p class="agents-turn agents-own">
       <span class="sr-only">User: </span>
       {text}
-      {attachments?.map((one) => `\nAttachment: ${one.name ?? one.mediaType}`)}
+      {attachments?.map((file, at) => (
+        <Attached key={at} file={file} />
+      ))}
     </p>
+  );
+}
+
+/** A user's file. One at another address is only named, because loading it would tell that host who reads it. */
+function Attached({ file }: { file: NonNullable<Of<"message">["attachments"]>[number] }) {
+  const { mediaType, name = mediaType, url, data } = file;
+  if (typeof data !== "string") return <span class="assistants-attachment">Attachment: {url}</span>;
+  const save = () =>
+    download(
+      name,
+      Uint8Array.from(atob(data), (one) => one.codePointAt(0)!),
+    );
+  return (
+    <span class="assistants-attachment">
+      {mediaType.startsWith("image/") && (
+        <img src={`data:${mediaType};base64,${data}`} alt={name} />
+      )}
+      <button onClick={save}>Download {name}</button>
+    </span>
   );
 }
 

@@ -1,6 +1,7 @@
 import { useState } from "preact/hooks";
 import { isRecord } from "../form/shape.ts";
 import { chatLink } from "../assistants/address.ts";
+import { ToolRuns } from "../assistants/tool-runs.tsx";
 import { SchemaForm } from "../form/schema-form.tsx";
 import {
   Action,
@@ -12,6 +13,7 @@ import {
   notify,
   refresh,
   session,
+  useData,
   type Output,
   type Problem,
 } from "../ui/index.ts";
@@ -30,11 +32,38 @@ export function whyLink({ graph, thread, task }: Question): string | undefined {
   return id && href(["why", id], { graph });
 }
 
+interface Call {
+  readonly tool: string;
+  readonly input: unknown;
+  readonly held?: string;
+  readonly answeredBy?: "user";
+}
+
+/** The call that a question is about. Each question of a conversation has one. */
+function callOf({ kind, conversation, value }: Question): Call | undefined {
+  return kind === "tool" || conversation !== undefined ? (value as Call) : undefined;
+}
+
+function titleOf({ tool, held, answeredBy }: Call): string {
+  if (answeredBy) return `The user is asked to answer ${tool}`;
+  return held ? `May this ${held} pass?` : `May the tool ${tool} run?`;
+}
+
+/** The calls of a question's conversation that were approved or went to the same tool, on any branch. */
+function EarlierRuns({ question, tool }: { question: Question; tool: string }) {
+  const { assistant, conversation, user, tenant } = question;
+  const address = { name: assistant!, id: conversation!, user, tenant };
+  const { data, error } = useData("assistants/activity", address, 30_000);
+  if (error) return <p class="notice warn">Its earlier calls are not known. {error.message}</p>;
+  if (!data) return <p class="muted">Looking for earlier calls…</p>;
+  const runs = data.runs.filter(({ name, approval }) => name === tool || approval);
+  return <ToolRuns title="Already done in this conversation" runs={runs} />;
+}
+
 /** A question, with all that a person can do about it. */
 export function QuestionCard({ question, onAnswered }: Props) {
   const {
     id,
-    kind,
     text,
     value,
     from,
@@ -55,12 +84,8 @@ export function QuestionCard({ question, onAnswered }: Props) {
   } = question;
   const open = state === "open";
   const why = whyLink(question);
-  const tool = kind === "tool" && (value as { tool: string; input: unknown; held?: string });
-  const title = !tool
-    ? text
-    : tool.held
-      ? `May this ${tool.held} pass?`
-      : `May the tool ${tool.tool} run?`;
+  const tool = callOf(question);
+  const title = tool ? titleOf(tool) : text;
   const details = tool
     ? tool.input
     : isRecord(value)
@@ -110,6 +135,9 @@ export function QuestionCard({ question, onAnswered }: Props) {
         <Readable value={details} label="Question" />
       )}
       {question.laterEvents && <LaterEvents {...question.laterEvents} />}
+      {open && conversation && !tool!.answeredBy && (
+        <EarlierRuns question={question} tool={tool!.tool} />
+      )}
       {open && tool && (
         <p class="muted">
           {tool.held
@@ -142,10 +170,10 @@ export function QuestionCard({ question, onAnswered }: Props) {
   );
 }
 
-function Answering({
-  question: { id, schema, choices, claim, to, problem: refusal },
-  onAnswered,
-}: Props) {
+function Answering({ question, onAnswered }: Props) {
+  const { id, schema, choices, claim, to, problem: refusal } = question;
+  const takesReason = callOf(question) !== undefined && choices.length > 0;
+  const [reason, setReason] = useState("");
   const [form, setForm] = useState(choices.length === 0);
   const [people, setPeople] = useState(to.join(", "));
   const [error, setError] = useState<Problem>();
@@ -179,6 +207,12 @@ function Answering({
           onSubmit={(answer) => void send(call("questions/answer", { id, answer }))}
         />
       )}
+      {takesReason && (
+        <label class="field">
+          Reason, if you reject
+          <input value={reason} onInput={(event) => setReason(event.currentTarget.value)} />
+        </label>
+      )}
       <Failure error={error} />
       {refusal && !error && <p class="notice warn">The last answer was not taken: {refusal}</p>}
       <div class="row spread">
@@ -189,12 +223,13 @@ function Answering({
                 key={choice}
                 look={label === "Approve" ? "primary" : undefined}
                 disabled={!mine || busy}
-                run={() => send(call("questions/choose", { id, choice }))}
+                run={() => send(call("questions/choose", { id, choice, reason }))}
               >
                 {label}
               </Action>
             ))}
           {choices.length > 0 &&
+            !takesReason &&
             isRecord(schema) &&
             ("properties" in schema || "anyOf" in schema) && (
               <button class="quiet" onClick={() => setForm(!form)}>

@@ -3,6 +3,7 @@ import {
   compareVersions,
   conversation,
   listAllConversations,
+  readActivity,
   testFileOf,
   type Conversation,
   type ConversationEvent,
@@ -23,6 +24,7 @@ const targetOf = ({ name, id }: z.output<typeof Chat>) => `${name}/${id}`;
 const Listing = Named.extend({
   since: z.number().optional(),
   until: z.number().optional(),
+  search: text,
   tenant: text,
   outcome: z.enum(CONVERSATION_OUTCOMES).optional(),
   feedback: z.enum(["up", "down", "any", "none"]).optional(),
@@ -85,6 +87,10 @@ export function assistantRoutes({ mesh }: Backend) {
       // Omit job events from the history: a large job tree has thousands, and the route `assistants/jobs` returns the jobs' state.
       return { ...page, events: page.events.filter(({ type }) => type !== "job") };
     }),
+    // `ended` is the position of the last turn's end. It keeps a shared response from outliving that turn.
+    "assistants/activity": read(Chat.extend({ ended: text }), (chat) =>
+      readActivity(open(chat).source),
+    ),
     "assistants/jobs": read(Chat, (chat) => open(chat).jobs()),
     "assistants/follow": watch(Chat.extend({ after: z.string() }), ({ after, ...chat }, request) =>
       eventsBehind(open(chat), after, request.signal),

@@ -6,6 +6,7 @@ import { read, write, type Act, type Backend } from "./frame/route.ts";
 
 const text = z.string().optional();
 const One = z.object({ id: z.string(), force: z.boolean().optional() });
+const Choice = One.extend({ choice: z.int(), reason: text });
 const idOf = ({ id }: { id: string }) => id;
 
 function who({ viewer }: Act, force?: boolean): AnswerOptions & { by: string } {
@@ -44,10 +45,11 @@ export const questionRoutes = ({ mesh: { questions } }: Backend) => ({
     idOf,
     async ({ id, answer }, act) => shown(await questions.answer(id, answer, who(act))),
   ),
-  "questions/choose": write(One.extend({ choice: z.int() }), idOf, async ({ id, choice }, act) => {
+  "questions/choose": write(Choice, idOf, async ({ id, choice, reason }, act) => {
     const chosen = choicesOf(await questions.get(id), who(act).by)[choice];
     if (!chosen) throw new MeshError("INVALID_INPUT", `Question ${id} has no such choice.`);
-    return shown(await questions.answer(id, chosen.answer, who(act)));
+    const answer = reason && chosen.answer === false ? { approved: false, reason } : chosen.answer;
+    return shown(await questions.answer(id, answer, who(act)));
   }),
   "questions/claim": write(One, idOf, ({ id, force }, act) => questions.claim(id, who(act, force))),
   "questions/release": write(One, idOf, ({ id }, act) => questions.release(id, who(act))),

@@ -25,6 +25,9 @@ It is **in Lyon** &amp; arrives *soon*. See [the carrier](https://carrier.exampl
 
 ![A map](https://tracker.example/map.png)`;
 
+const PIXEL =
+  "iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAYAAAAfFcSJAAAADUlEQVR42mP8z8DwHwAFBQIAX8jx0gAAAABJRU5ErkJggg==";
+
 export function conversationsPages(openConsole: OpenConsole): void {
   let t: TestConsole;
   const stubs = useModels();
@@ -95,6 +98,83 @@ export function conversationsPages(openConsole: OpenConsole): void {
     finished.resolve();
     await searching;
     await log.getByText("Depots searched").waitFor({ state: "detached" });
+  });
+
+  test("staff find a chat by user, title or id, and see its cost, its files and a refund that an edit has left out", async () => {
+    const { mesh, page } = t;
+    const server = await stubs.server();
+    const priced = { ...deployment(server), price: { input: 1, output: 0 } };
+    const llm = await stubs.open({ fleet: mesh, groups: { default: { deployments: [priced] } } });
+    const input = z.object({ euros: z.number() });
+    const refund = tool("refund", { description: "Pays", input, approve: true, run: () => "paid" });
+    await using _ = await serve(mesh, assistant("till", { tools: [refund] }), { llm });
+    const usage = { inputTokens: 1_000_000, outputTokens: 1 };
+    const says = { kind: "reply", text: "Yes.", usage } as const;
+    const pays = { ...says, toolCalls: [{ name: "refund", input: { euros: 120 } }] };
+    await conversation(mesh, "till", "other", { user: "bob" }).send("Hello").result;
+    server.next(pays, says, says, pays, says);
+    const chat = conversation(mesh, "till", "c-4711", { user: "ada" });
+    const { questions } = await chat.send("Refund", { id: "m" }).result;
+    await chat.answer(questions[0]!.id, true, { by: "mia" }).result;
+    const attachments = [
+      { mediaType: "image/png", name: "lamp.png", data: PIXEL },
+      { mediaType: "text/plain", name: "bill.txt", data: btoa("120 euros") },
+    ];
+    await chat.send("A broken lamp", { replaces: "m", attachments }).result;
+
+    const links = page.getByRole("table").getByRole("link");
+    for (const search of ["ADA", "broken", "4711"]) {
+      await t.visit("/assistants/till");
+      await expect.poll(() => links.count()).toBe(2);
+      await page.getByLabel("Search").fill(search);
+      await expect.poll(() => links.allTextContents()).toEqual(["A broken lamp c-4711"]);
+    }
+    await links.click();
+    const paid = /refund \(Euros: 120\) ran .*, approved by mia\. Result: paid/;
+    await page.getByRole("group", { name: "but not undone" }).getByText(paid).waitFor();
+    await page.getByText("Total cost of all turns: $5.00").waitFor();
+    await expect
+      .poll(() => page.evaluate("document.querySelector('[alt=\"lamp.png\"]').naturalWidth"))
+      .toBe(1);
+    const [download] = await Promise.all([
+      page.waitForEvent("download"),
+      page.getByRole("button", { name: "Download bill.txt" }).click(),
+    ]);
+    expect(await text(await download.createReadStream())).toBe("120 euros");
+    await t.check("assistant-activity");
+    await page.getByRole("link", { name: "Answer in the inbox" }).click();
+    await page.getByRole("group", { name: "Already done" }).getByText(paid).waitFor();
+    await t.check("inbox-earlier-runs");
+  });
+
+  test("the card of a call that waits for the user offers only to reject it, with a reason", async () => {
+    const { mesh, page } = t;
+    const server = await stubs.server();
+    const groups = { default: { deployments: [deployment(server)] } };
+    const llm = await stubs.open({ fleet: mesh, groups });
+    const pick = tool("pick", {
+      description: "Asks",
+      input: z.object({}),
+      output: z.string(),
+      by: "user",
+    });
+    await using _ = await serve(mesh, assistant("post", { tools: [pick] }), { llm });
+    server.next({ kind: "reply", text: "", toolCalls: [{ name: "pick", input: {} }] });
+    const chat = conversation(mesh, "post", "c1");
+    await chat.send("Move my delivery").result;
+
+    await t.visit("/questions?from=post");
+    const card = page.getByRole("article", { name: "pick" });
+    await card.getByRole("button", { name: "Reject" }).waitFor();
+    expect(await card.getByRole("button").allInnerTexts()).toEqual(["Reject", "Claim", "Delegate"]);
+    expect(await card.getByRole("heading").first().innerText()).toBe(
+      "The user is asked to answer pick",
+    );
+    await card.getByLabel("Reason, if you reject").fill("It has left.");
+    await card.getByRole("button", { name: "Reject" }).click();
+    await expect
+      .poll(async () => (await chat.history()).events.find(({ type }) => type === "answer"))
+      .toMatchObject({ approved: false, reason: "It has left." });
   });
 
   test("staff compare an assistant's versions, and save a conversation as a test", async () => {

@@ -23,9 +23,11 @@ export function choicesOf(
   { schema, value }: Pick<Question, "schema" | "value">,
   by: string,
 ): QuestionChoice[] {
-  const { type, anyOf = [], properties = {}, required = [], enum: listed } = schema as Schema;
-  if (type === "boolean" || anyOf.some((one) => one.type === "boolean"))
-    return yesOrNo((yes) => yes);
+  const { anyOf = [], properties = {}, required = [], enum: listed } = schema as Schema;
+  const booleans = [schema as Schema, ...anyOf].filter((one) => one.type === "boolean");
+  const isTaken = ({ answer }: QuestionChoice) =>
+    booleans.some((one) => (one.const ?? answer) === answer);
+  if (booleans.length > 0) return yesOrNo((yes) => yes).filter(isTaken);
   const values =
     listed ?? (anyOf.every((one) => "const" in one) ? anyOf.map((one) => one.const) : []);
   if (values.length > 0 && values.length <= MAX_CHOICES)

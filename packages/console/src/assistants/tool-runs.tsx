@@ -1,0 +1,20 @@
+import { inBrief } from "../inbox/readable.tsx";
+import { Time, type Output } from "../ui/index.ts";
+
+type Run = Output<"assistants/activity">["runs"][number];
+
+/** Lists calls that have run, so that nobody has the same thing done twice. Shows nothing if there are none. */
+export function ToolRuns({ title, runs }: { title: string; runs: readonly Run[] }) {
+  if (runs.length === 0) return null;
+  return (
+    <div class="notice warn assistants-runs" role="group" aria-label={title} tabIndex={0}>
+      <strong>{title}</strong>
+      {runs.toReversed().map(({ position, at, name, input, output, failed, approval }) => (
+        <p key={position}>
+          {name} ({inBrief(input)}) {failed ? "failed" : "ran"} <Time at={at} />
+          {approval?.by && `, approved by ${approval.by}`}. Result: {inBrief(output)}
+        </p>
+      ))}
+    </div>
+  );
+}
