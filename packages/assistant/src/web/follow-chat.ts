@@ -11,6 +11,7 @@ import {
   type ShownJob,
   type ShownMessage,
 } from "./page/chat.ts";
+import { withConnection } from "./page/connections.ts";
 import { withDraft, type Running } from "./page/drafts.ts";
 import {
   NO_APPROVALS,
@@ -94,6 +95,10 @@ class Follower<Message extends ShownMessage> {
   /** True if the route has `pageHistory: "strict"`. Other routes get the page's requests unchanged. */
   #isStrict = false;
   #isBehind = true;
+  /** True once the page has been given the stored messages. */
+  #hasLoaded = false;
+  /** True if the last request has posted a new message before that, so that its list lacked the history. */
+  #wasEarly = false;
   /** True if the chat's last stream ended before its turn did. */
   #isCut = false;
   /** True if the page's version of `ai` rejected a chunk of the last resumed stream. */
@@ -126,8 +131,9 @@ class Follower<Message extends ShownMessage> {
         this.#stops.renew();
         this.#refusal = undefined;
       },
-      posting: (messages) => this.#withPage(messages),
+      posting: (messages, isNew) => this.#withPage(messages, isNew),
       streaming: () => server.signedIn(),
+      resends: (error) => this.#wasEarly && isConflict(error),
       ended: (error) => this.#ended(error),
     };
     observe(chat, observer, this.#left);
@@ -159,8 +165,9 @@ class Follower<Message extends ShownMessage> {
    * Adds what the page shows and has shown, so that the route can tell an edit from a stale tab. The user's last message carries it,
    * because a page's `prepareSendMessagesRequest` may drop the other messages and the fields of the body.
    */
-  #withPage(messages: readonly ShownMessage[]): readonly ShownMessage[] {
+  #withPage(messages: readonly ShownMessage[], isNew: boolean): readonly ShownMessage[] {
     this.#noteSeen();
+    this.#wasEarly = !this.#hasLoaded && isNew;
     const at = messages.findLastIndex(({ role }) => role === "user");
     if (at < 0 || !this.#isStrict) return messages;
     const earlier = messages.slice(0, at).map(({ id, role }) => ({ id, role }));
@@ -174,7 +181,7 @@ class Follower<Message extends ShownMessage> {
     // A replay of the turn would overwrite a click, and the user's next message clears the error.
     this.#approvals.collect();
     const isUndone = isRefused(error) && this.#stored.has(this.#chat.messages.at(-1)?.id);
-    if (isCutOff(error)) this.#doubtLastMessages();
+    if (isCutOff(error) || (this.#wasEarly && isConflict(error))) this.#doubtLastMessages();
     // A page whose edit was refused gets its stored messages back.
     else if (isConflict(error) || isUndone) [this.#isBehind, this.#refusal] = [true, error];
     else if (isReplaceable(error)) this.#isBehind = this.#wasUnreadable = true;
@@ -235,6 +242,7 @@ class Follower<Message extends ShownMessage> {
     this.#position ??= page.position;
     if (this.#left.aborted || isReading(chat) || chat.messages !== before) return false;
 
+    this.#hasLoaded = true;
     const stored = new Map(page.messages.map((one) => [one.id, one]));
     for (const id of stored.keys()) this.#stored.add(id);
     if (this.#showsOtherBranch(page.messages)) return true;
@@ -327,11 +335,12 @@ class Follower<Message extends ShownMessage> {
   async #listen(works: () => void): Promise<void> {
     if (this.#position === undefined) return;
     const reopening = sleep(REOPEN_MS);
+    const hear = (event: FollowedEvent | undefined) => {
+      if (event) this.#handleEvent(event);
+      works();
+    };
     try {
-      await this.#server.events(this.#position, (event) => {
-        if (event) this.#handleEvent(event);
-        works();
-      });
+      await withConnection((...limits) => this.#server.events(this.#position!, hear, ...limits));
     } catch (error) {
       // A proxy may have ended the answer's stream as if it were complete.
       this.#isBehind ||= unfinishedOf(this.#chat.messages) !== undefined;

@@ -18,7 +18,12 @@ interface Status {
 
 interface Transport {
   readonly resumeStreamIsReplay?: boolean | undefined;
-  sendMessages(request: { readonly messages: readonly ShownMessage[] }): unknown;
+  sendMessages(request: {
+    readonly messages: readonly ShownMessage[];
+    readonly trigger?: string;
+    /** The message that an edit, a regeneration or an approval names. */
+    readonly messageId?: string | undefined;
+  }): unknown;
   reconnectToStream(request: object): Promise<unknown>;
 }
 
@@ -53,9 +58,11 @@ export interface ChatObserver {
   /** The chat has begun a request. */
   submitted(): void;
   /** The chat hands these messages to its transport. Returns those that the transport gets instead. */
-  posting(messages: readonly ShownMessage[]): readonly ShownMessage[];
+  posting(messages: readonly ShownMessage[], isNew: boolean): readonly ShownMessage[];
   /** The server has accepted a request of the chat. */
   streaming(): void;
+  /** Whether the chat's message is sent again after this error, so that the page need not show it. */
+  resends(error: Error | undefined): boolean;
   /** A request or its stream has ended, with this error if it has failed. */
   ended(error: Error | undefined): void;
 }
@@ -73,6 +80,10 @@ export function observe(chat: Members, observer: ChatObserver, signal: AbortSign
     });
   }
 
+  // The page is not shown an error from which `followChat` recovers at once.
+  const isHidden = (error: Error | undefined) =>
+    isInterrupted(error) || isReplaceable(error) || observer.resends(error);
+
   if (chat.state) skipLaggingUpdates(chat.state, signal);
   let posts = 0;
   // A chat that finds nothing to resume becomes ready, even if it has posted a request meanwhile. That change is skipped.
@@ -80,7 +91,9 @@ export function observe(chat: Members, observer: ChatObserver, signal: AbortSign
   wrapTransport(chat, signal, (transport) => ({
     sendMessages(request) {
       posts++;
-      return transport.sendMessages({ ...request, messages: observer.posting(request.messages) });
+      const isNew = request.trigger === "submit-message" && request.messageId === undefined;
+      const messages = observer.posting(request.messages, isNew);
+      return transport.sendMessages({ ...request, messages });
     },
     async reconnectToStream(request) {
       const before = posts;
@@ -161,11 +174,6 @@ function wrapTransport(
   signal.addEventListener("abort", () => {
     if (chat.transport === proxy) chat.transport = transport;
   });
-}
-
-/** Whether an error is hidden from the page, because `followChat` recovers from it at once. */
-function isHidden(error: Error | undefined): boolean {
-  return isInterrupted(error) || isReplaceable(error);
 }
 
 /** Puts the chat into the state of a failed request, so that the page shows the error. */

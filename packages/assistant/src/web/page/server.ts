@@ -105,13 +105,27 @@ export class ChatServer {
     void response.body?.cancel().catch(() => undefined);
   }
 
-  /** Reads the events after a position until the server ends the stream. `hear` gets `undefined` for a comment. */
-  async events(after: string, onEvent: (event: FollowedEvent | undefined) => void): Promise<void> {
+  /**
+   * Reads the events after a position until the server or the signal `end` ends the stream. `onEvent` gets `undefined` for a comment.
+   * @param silenceMs if given, the open stream also ends after this much silence, which is then no failure
+   */
+  async events(
+    after: string,
+    onEvent: (event: FollowedEvent | undefined) => void,
+    end?: AbortSignal,
+    silenceMs?: number,
+  ): Promise<void> {
     const silence = new AbortController();
+    let isEnded = false;
+    const close = () => {
+      isEnded = true;
+      silence.abort();
+    };
+    end?.addEventListener("abort", close);
     let timer: ReturnType<typeof setTimeout> | undefined;
-    const watch = () => {
+    const watch = (ms?: number) => {
       clearTimeout(timer);
-      timer = setTimeout(() => silence.abort(), SILENCE_MS);
+      timer = ms ? setTimeout(close, ms) : setTimeout(() => silence.abort(), SILENCE_MS);
     };
     try {
       watch();
@@ -122,9 +136,11 @@ export class ChatServer {
         onComment: () => onEvent(undefined),
       });
       for (let read = await reader.read(); !read.done; read = await reader.read()) {
-        watch();
+        watch(silenceMs);
         parser.feed(read.value);
       }
+    } catch (error) {
+      if (!isEnded) throw error;
     } finally {
       clearTimeout(timer);
       silence.abort();
