@@ -1,8 +1,8 @@
 import { connect } from "@plexus/mesh";
-import type { Browser } from "playwright-core";
+import type { Browser, Request } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { launchChromium, noBrowser, openBrowser } from "../../features/console/support.ts";
-import { silent } from "../../support/mesh.ts";
+import { gate, silent } from "../../support/mesh.ts";
 import { startDesk } from "./desk-page.ts";
 
 const PATIENTLY = { timeout: 90_000 };
@@ -159,6 +159,7 @@ describe.skipIf(noBrowser)("the chat page of plexus init", { timeout: 300_000 },
     await chat.answered("four");
     expect(await messages.count()).toBe(4);
     await button("Regenerate").first().click();
+    await button("Remove and regenerate").click();
     await chat.answered("one");
     await button("Bad answer").click();
     await page.getByLabel("What was wrong?").fill("Too short.");
@@ -169,6 +170,121 @@ describe.skipIf(noBrowser)("the chat page of plexus init", { timeout: 300_000 },
     await page.getByRole("button", { name: "Bad answer", pressed: true }).waitFor();
     const texts = await messages.locator(".bubble, .markdown").allInnerTexts();
     expect(texts).toEqual(["Repeat one", "[stand-in] one"]);
+  });
+
+  test("sends a message that is written before the history has loaded", async () => {
+    await using chat = await visit();
+    const { page, messages } = chat;
+    await chat.say("Repeat one", "one");
+    const history = gate();
+    await page.route("**/messages", (route) => history.opened.then(() => route.continue()));
+    await page.reload();
+    await chat.box.fill("Repeat two");
+    const [refusal] = await Promise.all([
+      page.waitForResponse("**/api/chat"),
+      chat.box.press("Enter"),
+    ]);
+    expect(refusal.status()).toBe(409);
+    await chat.button("Send").waitFor();
+    expect(await page.getByRole("alert").allInnerTexts()).toEqual([]);
+    history.open();
+    await chat.answered("two");
+    expect(await messages.locator(".bubble").allInnerTexts()).toEqual(["Repeat one", "Repeat two"]);
+  });
+
+  test("keeps drafts and offline messages across a switch of chats and a reload, and sends the messages once", async () => {
+    await using chat = await visit();
+    const { page, messages, box, button } = chat;
+    await chat.say("Repeat one", "one");
+    const first = page.url();
+    await button("Edit").first().click();
+    await page.getByLabel("Your message").fill("An edit");
+    await page.route("**/api/chat", (route) => route.abort());
+    async function sendOffline(text: string): Promise<void> {
+      await box.fill(text);
+      await Promise.all([
+        page.waitForEvent("requestfailed", (one) => one.method() === "POST"),
+        box.press("Enter"),
+      ]);
+    }
+    await sendOffline("Repeat two");
+    await box.fill("A draft");
+    await button("New chat").click();
+    await page.getByText("How can we help?").waitFor();
+    await sendOffline("What does shipping cost?");
+    await page.goto(first);
+    await page.getByRole("link", { name: "Not sent yet" }).waitFor();
+    await page.reload();
+    await messages.getByText("Repeat two").waitFor();
+    expect(await box.inputValue()).toBe("A draft");
+    expect(await page.getByLabel("Your message").inputValue()).toBe("An edit");
+    await button("Cancel").click();
+
+    await page.unrouteAll();
+    await chat.answered("two");
+    expect(await messages.locator(".bubble").allInnerTexts()).toEqual(["Repeat one", "Repeat two"]);
+    await page.getByRole("link", { name: /shipping/i }).click();
+    await chat.answered("Shipping is free");
+    expect([await messages.count(), await box.inputValue()]).toEqual([2, ""]);
+  });
+
+  test("works in ten tabs, and a hidden one gives its connection up", async () => {
+    await using context = await browser.newContext();
+    context.setDefaultTimeout(90_000);
+    // The server would bundle the script anew for each tab.
+    const body = await (await fetch(`${desk.url}/page.js`)).text();
+    await context.route("**/page.js", (route) =>
+      route.fulfill({ body, contentType: "text/javascript" }),
+    );
+    const tabs = [];
+    const waits = new Set<Request>();
+    context.on("request", (one) => one.url().includes("/events") && waits.add(one));
+    for (const end of ["requestfailed", "requestfinished"] as const)
+      context.on(end as "requestfailed", (one) => waits.delete(one));
+    for (let count = 0; count < 10; count++) {
+      const tab = await context.newPage();
+      await Promise.all([tab.waitForResponse("**/events?*"), tab.goto(`${desk.url}#shared`)]);
+      tabs.push(tab);
+    }
+    await expect.poll(() => waits.size, PATIENTLY).toBeLessThan(6);
+    await tabs[9]!.getByLabel("Message", { exact: true }).fill("Repeat ten");
+    await tabs[9]!.keyboard.press("Enter");
+    for (const tab of tabs) await tab.getByRole("article").getByText("[stand-in] ten").waitFor();
+    for (const tab of tabs)
+      await tab.evaluate(`{
+        Object.defineProperty(document, "hidden", { value: true });
+        document.dispatchEvent(new Event("visibilitychange"));
+      }`);
+    await expect.poll(() => waits.size, PATIENTLY).toBe(0);
+  });
+
+  test("asks before Regenerate removes messages, and keeps the keyboard's focus", async () => {
+    await using chat = await visit();
+    const { page, messages, box, button } = chat;
+    const focused = () => page.evaluate("document.activeElement.ariaLabel");
+    await chat.say("Repeat one", "one");
+    await box.fill("Where is order A7?");
+    await box.press("Enter");
+    await messages.getByText("Order A7 is in Lyon").waitFor();
+    await button("Stop").press("Enter");
+    await chat.answered("This answer was stopped.");
+    expect(await focused()).toBe("Message");
+
+    await button("Edit").last().press("Enter");
+    await page.getByLabel("Your message").fill("Repeat two");
+    await page.keyboard.press("Enter");
+    await chat.answered("two");
+    expect(await focused()).toBe("Message");
+
+    await button("Regenerate").first().press("Enter");
+    await page.getByText("This removes the messages below.").waitFor();
+    await chat.check("chat-regenerate");
+    await page.keyboard.press("Escape");
+    expect([await focused(), await messages.count()]).toEqual(["Regenerate", 4]);
+    await page.keyboard.press("Enter");
+    await button("Remove and regenerate").press("Enter");
+    await chat.answered("one");
+    expect([await focused(), await messages.count()]).toEqual(["Message", 2]);
   });
 
   test("on a phone, loads earlier messages, and keeps a list of conversations", async () => {

@@ -22,6 +22,9 @@ export interface MessagePage {
   earlier?: string;
 }
 
+/** Further fields of a message's body are the assistant's `pageContext`. */
+export const pageContext = () => ({ timeZone: Intl.DateTimeFormat().resolvedOptions().timeZone });
+
 /** Makes a request, and returns its JSON. */
 export async function request<T>(method: string, path: string, body?: object): Promise<T> {
   const response = await fetch(API + path, {

@@ -2,8 +2,10 @@
 import type { FileUIPart } from "ai";
 import { useEffect, useEffectEvent, useRef, useState, type KeyboardEvent } from "react";
 import { IconButton, Problem } from "./controls.tsx";
+import { keptAt, useKept } from "./kept.ts";
 import { FileView } from "./parts/file.tsx";
 import { useAction } from "./use-action.ts";
+import { useLostFocus } from "./use-lost-focus.ts";
 
 /** Base64 adds a third, and the chat route takes 16 MiB. */
 const MAX_MB = 10;
@@ -13,15 +15,23 @@ export interface Draft {
   files: FileUIPart[];
 }
 
+interface Attached {
+  part: FileUIPart;
+  size: number;
+}
+
 interface Props {
+  chatId: string;
   isBusy: boolean;
   onSend: (draft: Draft) => void;
   onStop: () => void;
 }
 
-export function Composer({ isBusy, onSend, onStop }: Props) {
-  const [text, setText] = useState("");
-  const [files, setFiles] = useState<{ part: FileUIPart; size: number }[]>([]);
+export function Composer({ chatId, isBusy, onSend, onStop }: Props) {
+  const [text = "", setText] = useKept<string>(`${chatId}/text`);
+  const [files = [], setFiles] = useKept<Attached[]>(`${chatId}/files`);
+  const box = useRef<HTMLTextAreaElement>(null);
+  useLostFocus(box);
   const picker = useRef<HTMLInputElement>(null);
   const reading = useAction();
   const canSend = !isBusy && !reading.isPending && (text.trim() !== "" || files.length > 0);
@@ -34,7 +44,8 @@ export function Composer({ isBusy, onSend, onStop }: Props) {
       const read = await Promise.all(
         added.map(async (file) => ({ part: await partOf(file), size: file.size })),
       );
-      setFiles((before) => [...before, ...read]);
+      // Other files may have been attached while these were read.
+      setFiles([...((keptAt(`${chatId}/files`) ?? []) as Attached[]), ...read]);
     });
   }
   const isDragging = useDrop(attach);
@@ -79,6 +90,7 @@ export function Composer({ isBusy, onSend, onStop }: Props) {
           }}
         />
         <textarea
+          ref={box}
           aria-label="Message"
           placeholder={isDragging ? "Drop the files here" : "Write a message"}
           rows={1}

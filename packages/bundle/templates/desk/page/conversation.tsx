@@ -4,6 +4,7 @@ import { Composer, type Draft } from "./composer.tsx";
 import { IconButton, Problem } from "./controls.tsx";
 import { Jobs } from "./jobs.tsx";
 import { AssistantMessage, UserMessage, textOf } from "./message.tsx";
+import { addToOutbox } from "./outbox.ts";
 import { useAction } from "./use-action.ts";
 import { useConversation } from "./use-conversation.ts";
 import { Welcome } from "./welcome.tsx";
@@ -28,8 +29,8 @@ export function Conversation({ id, onChange }: { id: string; onChange: () => voi
     return () => observer.disconnect();
   }, [scrollRef, scrollToBottom, state]);
 
-  function send(draft: Draft): void {
-    void chat.sendMessage(draft.text ? draft : { files: draft.files });
+  function send({ text, files }: Draft): void {
+    void chat.sendMessage(addToOutbox(id, text ? [...files, { type: "text", text }] : files));
     void scroll.scrollToBottom();
   }
 
@@ -60,7 +61,11 @@ export function Conversation({ id, onChange }: { id: string; onChange: () => voi
             message.role === "user" ? (
               <UserMessage key={message.id} {...{ chat, message, isBusy }} />
             ) : (
-              <AssistantMessage key={message.id} {...{ chat, message, isBusy }} />
+              <AssistantMessage
+                key={message.id}
+                isLast={message === last}
+                {...{ chat, message, isBusy }}
+              />
             ),
           )}
           {isBusy && <div className="typing" aria-hidden />}
@@ -81,7 +86,7 @@ export function Conversation({ id, onChange }: { id: string; onChange: () => voi
         )}
         <Jobs conversation={id} jobs={jobs} />
         <Problem text={problem} />
-        <Composer isBusy={isBusy} onSend={send} onStop={() => void chat.stop()} />
+        <Composer chatId={id} isBusy={isBusy} onSend={send} onStop={() => void chat.stop()} />
       </div>
     </>
   );

@@ -5,6 +5,7 @@ import { useEffect, useState } from "react";
 import { createRoot } from "react-dom/client";
 import { Conversation } from "./conversation.tsx";
 import { IconButton } from "./controls.tsx";
+import { sendOutboxes } from "./outbox.ts";
 import { Sidebar } from "./sidebar.tsx";
 import { useConversations } from "./use-conversations.ts";
 
@@ -23,6 +24,12 @@ function App() {
     return () => removeEventListener("hashchange", follow);
   }, []);
   const list = useConversations();
+  const { refresh } = list;
+  useEffect(() => {
+    const left = new AbortController();
+    void sendOutboxes(left.signal, refresh);
+    return () => left.abort();
+  }, [id, refresh]);
   const title = list.conversations.find((one) => one.id === id)?.title || "New chat";
 
   return (

@@ -5,6 +5,7 @@ import type { Message, Metadata, Part } from "./api.ts";
 import { submitOnEnter } from "./composer.tsx";
 import { Feedback } from "./feedback.tsx";
 import { CopyButton, Icon, IconButton, Problem } from "./controls.tsx";
+import { keep, keptAt } from "./kept.ts";
 import { DataPart } from "./parts/custom.tsx";
 import { FileView } from "./parts/file.tsx";
 import { Markdown } from "./parts/markdown.tsx";
@@ -22,15 +23,27 @@ export const textOf = ({ parts }: Message) =>
   parts.flatMap((part) => (part.type === "text" ? part.text : [])).join("\n\n");
 
 export const UserMessage = memo(function UserMessage({ chat, message, isBusy }: Props) {
-  const [mode, setMode] = useState<"shown" | "editing" | "canceled">("shown");
   const text = textOf(message);
+  // An edit that the server lacks opens again after a reload, so that the user can save it.
+  const key = `${chat.id}/edit/${message.id}`;
+  const draft = (keptAt(key) ?? text) as string;
+  const [mode, setMode] = useState<"shown" | "editing" | "canceled">(
+    draft.trim() === text.trim() ? "shown" : "editing",
+  );
   const files = message.parts.filter((part) => part.type === "file");
 
   function save(form: FormData): void {
     const edited = (form.get("text") as string).trim();
     if (isBusy || edited === "") return;
     setMode("shown");
-    void chat.sendMessage({ text: edited, files, messageId: message.id });
+    void chat
+      .sendMessage({ text: edited, files, messageId: message.id })
+      .then(() => chat.error ?? keep(key, undefined));
+  }
+
+  function cancel(): void {
+    keep(key, undefined);
+    setMode("canceled");
   }
 
   return (
@@ -49,19 +62,20 @@ export const UserMessage = memo(function UserMessage({ chat, message, isBusy }: 
             event.preventDefault();
             save(new FormData(event.currentTarget));
           }}
-          onKeyDown={({ key }) => key === "Escape" && setMode("canceled")}
+          onKeyDown={(event) => event.key === "Escape" && cancel()}
         >
           <textarea
             name="text"
             aria-label="Your message"
-            defaultValue={text}
+            defaultValue={draft}
+            onChange={({ target }) => keep(key, target.value)}
             required
             autoFocus
             onKeyDown={submitOnEnter}
           />
           <div className="buttons">
             <small>This replaces the messages below.</small>
-            <button type="button" onClick={() => setMode("canceled")}>
+            <button type="button" onClick={cancel}>
               Cancel
             </button>
             <button className="primary" disabled={isBusy}>
@@ -87,11 +101,23 @@ export const UserMessage = memo(function UserMessage({ chat, message, isBusy }: 
   );
 });
 
-export const AssistantMessage = memo(function AssistantMessage({ chat, message, isBusy }: Props) {
+export const AssistantMessage = memo(function AssistantMessage({
+  chat,
+  message,
+  isBusy,
+  isLast,
+}: Props & { isLast: boolean }) {
+  const [mode, setMode] = useState<"shown" | "asking" | "canceled">("shown");
   const { id, parts, metadata = {} } = message;
   const text = textOf(message);
   const note = noteOn(metadata);
   const isRunning = isBusy && (metadata.status ?? "running") === "running";
+
+  function regenerate(): void {
+    setMode("shown");
+    void chat.regenerate({ messageId: id });
+  }
+
   return (
     <article className="assistant" aria-label="Assistant">
       {parts.map((part, at) => (
@@ -105,14 +131,34 @@ export const AssistantMessage = memo(function AssistantMessage({ chat, message, 
       <Sources parts={parts} />
       <Problem text={metadata.error} />
       {note && <p className="note">{note}</p>}
-      {!isRunning && (
+      {mode === "asking" && (
+        <div
+          className="ask"
+          role="group"
+          aria-label="Write this answer again?"
+          onKeyDown={({ key }) => key === "Escape" && setMode("canceled")}
+        >
+          <b>Write this answer again?</b>
+          This removes the messages below. What has been done, such as a refund, stays done.
+          <div className="buttons">
+            <button autoFocus onClick={() => setMode("canceled")}>
+              Cancel
+            </button>
+            <button className="primary" disabled={isBusy} onClick={regenerate}>
+              Remove and regenerate
+            </button>
+          </div>
+        </div>
+      )}
+      {!isRunning && mode !== "asking" && (
         <div className="actions">
           {text && <CopyButton label="Copy the answer" text={() => text} />}
           <IconButton
             icon="retry"
             label="Regenerate"
             disabled={isBusy}
-            onClick={() => void chat.regenerate({ messageId: id })}
+            autoFocus={mode === "canceled"}
+            onClick={isLast ? regenerate : () => setMode("asking")}
           />
           <Feedback chat={chat} message={message} />
         </div>

@@ -1,6 +1,7 @@
 // The list of conversations. On a phone it is a popover, which the browser opens and closes.
 import { useRef, useState } from "react";
 import { Icon, IconButton, Problem } from "./controls.tsx";
+import { keptUnder } from "./kept.ts";
 import { useAction } from "./use-action.ts";
 import type { Conversations, Listed } from "./use-conversations.ts";
 
@@ -12,6 +13,10 @@ interface Props {
 
 export function Sidebar({ list, openId, onNew }: Props) {
   const nav = useRef<HTMLElement>(null);
+  // The server does not list a chat whose first message is still a draft or unsent.
+  const drafts = [...new Set(keptUnder("").map(([key]) => key.split("/")[0] ?? ""))]
+    .filter((id) => id !== openId && !list.conversations.some((one) => one.id === id))
+    .map((id) => ({ id, title: "Not sent yet", questions: 0 }));
   return (
     <nav
       ref={nav}
@@ -34,7 +39,7 @@ export function Sidebar({ list, openId, onNew }: Props) {
       </button>
       <Problem text={list.problem} />
       <ul>
-        {list.conversations.map((one) => (
+        {[...drafts, ...list.conversations].map((one) => (
           <Row key={one.id} {...{ one, list, openId, onNew }} />
         ))}
       </ul>

@@ -3,22 +3,22 @@ import { Chat, useChat } from "@ai-sdk/react";
 import { DefaultChatTransport } from "ai";
 import { followChat, type ShownJob } from "plexus/assistant/browser";
 import { useEffect, useEffectEvent, useMemo, useState } from "react";
-import { API, request, sentenceOf, type Message, type MessagePage } from "./api.ts";
+import { API, pageContext, request, sentenceOf, type Message, type MessagePage } from "./api.ts";
+import { fetchAndSettle, outboxOf } from "./outbox.ts";
 
 const transport = new DefaultChatTransport<Message>({
   api: API,
+  fetch: fetchAndSettle,
   prepareSendMessagesRequest({ id, messages, trigger, messageId }) {
     // The server has the history, so earlier messages and their files are not sent again.
     const asked = messages.findLastIndex(({ role }) => role === "user");
     const needed = messages.filter((one, at) => at >= asked || one.id === messageId);
-    // Further fields of the body are the assistant's `pageContext`.
-    const { timeZone } = Intl.DateTimeFormat().resolvedOptions();
-    return { body: { id, messages: needed, trigger, messageId, timeZone } };
+    return { body: { id, messages: needed, trigger, messageId, ...pageContext() } };
   },
 });
 
 export function useConversation(id: string, onTitle: () => void) {
-  const chat = useMemo(() => new Chat<Message>({ id, transport }), [id]);
+  const chat = useMemo(() => new Chat<Message>({ id, transport, messages: outboxOf(id) }), [id]);
   const { messages, status, error } = useChat({ chat, throttle: 50 });
   /** The cursor of the page before a message, by the id of that message. Undefined until a page has come. */
   const [cursors, setCursors] = useState<Record<string, string | undefined>>();

@@ -1,5 +1,6 @@
 import { useCallback, useEffect, useRef, useState } from "react";
 import { request, sentenceOf } from "./api.ts";
+import { keep, keptUnder } from "./kept.ts";
 
 export interface Listed {
   id: string;
@@ -61,7 +62,11 @@ export function useConversations() {
     showMore: list.next ? () => setPages(pages + 1) : undefined,
     rename: (id: string, title: string) =>
       request("POST", `/${encodeURIComponent(id)}/title`, { title }).then(refresh),
-    remove: (id: string) => request("DELETE", `/${encodeURIComponent(id)}`).then(refresh),
+    async remove(id: string): Promise<void> {
+      for (const [key] of keptUnder(`${id}/`)) keep(key, undefined);
+      await request("DELETE", `/${encodeURIComponent(id)}`);
+      await refresh();
+    },
   };
 }
 

@@ -1,0 +1,47 @@
+// A message stays in the outbox until the server has it. The server answers a repeated message once.
+import { generateId } from "ai";
+import { API, pageContext, type Message, type Part } from "./api.ts";
+import { keep, keptAt, keptUnder } from "./kept.ts";
+
+const RETRY_MS = 2000;
+
+/** Makes a message, and keeps it. Its id begins with the time, so that the outbox stays in order. */
+export function addToOutbox(chat: string, parts: Part[]): Message {
+  const message: Message = { id: `${Date.now()}-${generateId()}`, role: "user", parts };
+  keep(`${chat}/unsent/${message.id}`, message);
+  return message;
+}
+
+export const outboxOf = (chat: string) =>
+  keptUnder<Message>(`${chat}/unsent/`).map(([, message]) => message);
+
+/** True if the server has stored the message, or will never take it. */
+const isSettled = ({ status }: Response) => status < 500 && ![401, 408, 429].includes(status);
+
+/** The `fetch` of the open chat. A message that a stale tab has posted (409) stays for the reload. */
+export const fetchAndSettle: typeof fetch = async (url, options) => {
+  const response = await fetch(url, options);
+  if (options?.body && isSettled(response) && response.status !== 409) {
+    const { id, messages } = JSON.parse(options.body as string);
+    keep(`${id}/unsent/${messages.at(-1).id}`, undefined);
+  }
+  return response;
+};
+
+/** Sends what is in the outboxes of all chats now, until the signal fires. followChat repeats later messages of the open chat. */
+export async function sendOutboxes(signal: AbortSignal, onSent: () => void): Promise<void> {
+  for (const [key, message] of keptUnder<Message>("")) {
+    const [id, kind] = key.split("/");
+    if (kind !== "unsent") continue;
+    const body = JSON.stringify({ id, message, trigger: "submit-message", ...pageContext() });
+    const options = { method: "POST", headers: { "content-type": "application/json" }, body };
+    while (!signal.aborted && keptAt(key)) {
+      const response = await fetch(API, options).catch(() => undefined);
+      void response?.body?.cancel();
+      if (response && isSettled(response)) {
+        keep(key, undefined);
+        onSent();
+      } else await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+    }
+  }
+}
