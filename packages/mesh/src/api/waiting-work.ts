@@ -218,21 +218,25 @@ async function surveyTasks(
   };
 }
 
-async function surveyNamed({ topics }: Mesh, lag: TopicLag): Promise<Survey> {
+async function surveyNamed(mesh: Mesh, lag: TopicLag): Promise<Survey> {
   const { topic, subscription, pending, ackPending, oldestMs, lastActive = 0 } = lag;
-  const stuck = ackPending > 0 ? await topics.stuck(topic, subscription) : [];
+  const stuck = ackPending > 0 ? await mesh.topics.stuck(topic, subscription) : [];
   const stated = stuck.flatMap(({ state, reason: error, waiting: behind }): Share[] => {
     if (error === undefined) return [];
     const reason = reasonAfter({ code: error.code, postponed: Number(state === "postponed") });
     return [{ reason, count: behind + 1, error }];
   });
+  // The registry does not list subscribers, but a live one takes an event at once.
+  const hasHost =
+    ackPending > 0
+      ? await sessionOf(mesh).topics.named.hasMember(topic, subscription)
+      : Date.now() - lastActive < LATE.ms;
   return {
     open: pending + ackPending,
-    running: Math.max(0, ackPending - stated.length),
+    running: hasHost ? Math.max(0, ackPending - stated.length) : 0,
     stated,
     rest: lag.runnable > ackPending ? "too few hosts" : "slow handler",
     isLate: oldestMs > LATE.ms,
-    // The registry does not list subscribers, but a live one takes an event at once.
-    hasHost: ackPending > 0 || Date.now() - lastActive < LATE.ms,
+    hasHost,
   };
 }

@@ -54,6 +54,12 @@ export class NamedControl implements SubscriptionControl {
     }));
   }
 
+  /** True if a process waits for the subscription's events, or is handling one. */
+  async hasMember(topic: string, subscription: string): Promise<boolean> {
+    const { consumers } = await this.#ask(() => this.#find(topic, subscription));
+    return consumers.some((one) => one.num_waiting > 0 || isWorking(one));
+  }
+
   async stuck(topic: string, subscription: string, limit: number): Promise<StuckKey[]> {
     const stuck: StuckKey[] = [];
     for (const one of (await this.#ask(() => this.#find(topic, subscription))).consumers) {
