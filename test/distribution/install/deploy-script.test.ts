@@ -1,12 +1,5 @@
 import { spawnSync } from "node:child_process";
-import {
-  mkdirSync,
-  mkdtempDisposableSync,
-  globSync,
-  readdirSync,
-  rmSync,
-  writeFileSync,
-} from "node:fs";
+import { mkdirSync, mkdtempSync, globSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
@@ -35,8 +28,8 @@ esac
 `;
 
 function project() {
-  const { path, remove } = mkdtempDisposableSync(join(tmpdir(), "plexus-deploy-"));
-  onTestFinished(remove);
+  const path = mkdtempSync(join(tmpdir(), "plexus-deploy-"));
+  onTestFinished(() => rmSync(path, { recursive: true }));
   writeFileSync(join(path, "docker"), DOCKER, { mode: 0o755 });
   mkdirSync(join(path, "running"));
   for (const name of ["setup", "authority", "prune", "monitor", "desk-1-a", "desk-1-b"])
