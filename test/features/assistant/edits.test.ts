@@ -179,6 +179,31 @@ it("after an edit or a regeneration, the model knows once which abandoned calls 
   expect(await lines(chat)).not.toContain("BB");
 });
 
+it("after an edit, the model knows which calls may have taken effect", async () => {
+  const begun = gate();
+  const pay = tool("pay", {
+    description: "pay",
+    input: z.object({}),
+    run: (_, { signal }) =>
+      new Promise((_resolve, reject) => {
+        signal.addEventListener("abort", () => reject(new Error("cut off")));
+        begun.open();
+      }),
+  });
+  const strict = tool("strict", { description: "s", input: z.object({ n: z.number() }), run() {} });
+  const mail = toolOf("mail", () => Promise.reject(new Error("down")));
+  const { chat } = await open({ tools: [pay, strict, mail, toolOf("wire", () => 1, true)] });
+  rig.provider.next(call("mail", "strict", "unknown", "wire"), call("pay"));
+  const running = chat.send("a", { id: "a" });
+  await begun.opened;
+  await chat.send("A", { replaces: "a" }).result;
+  await running.result;
+  const calls = prompt()
+    .join()
+    .match(/\w+\(\{\}\) (may have taken effect|has)/g);
+  expect(calls).toEqual(["mail({}) may have taken effect", "pay({}) may have taken effect"]);
+});
+
 it("a deletion erases the user's words, and keeps who has approved which amount", async () => {
   const { chat, mesh } = await open({ tools: [toolOf("pay", () => "PAID", true)] });
   const closed = async () =>

@@ -16,7 +16,7 @@ import type { Cut, Outcomes } from "./cut.ts";
 const MAX_LISTED = 50;
 const MAX_QUOTED = 500;
 const NOT_UNDONE =
-  "The user has gone back to this point of the conversation. The calls below were made in the part that you no longer see, and nothing that they have done is undone. Do not do the same thing twice. If the user asks for it again, say that it has been done.";
+  "The user has gone back to this point of the conversation. The calls below were made in the part that you no longer see, and nothing that they have done is undone. Do not do the same thing twice. If the user asks again for what has run, say that it has been done.";
 
 /** The jobs whose calls lie before a cut. A call that waited for approval may have started its job after the cut. */
 export function keptJobs(state: ConversationState, cut: Cut, { results }: Outcomes): JobRecord[] {
@@ -113,7 +113,7 @@ export async function abandonedRuns(
     .map(({ name, input, output, failed }) => {
       const call = truncate(shownCall({ name, input }), MAX_QUOTED);
       const result = typeof output === "string" ? output : quotedOutput(output);
-      return `${call} has ${failed ? "failed" : "run"}. Result: ${quotedOutput(truncate(result, MAX_QUOTED))}`;
+      return `${call} ${failed ? "may have taken effect: find out before you repeat it" : "has run"}. Result: ${quotedOutput(truncate(result, MAX_QUOTED))}`;
     });
   return lines.length > 0 ? [systemNote([NOT_UNDONE, ...lines].join("\n"))] : [];
 }

@@ -1,9 +1,10 @@
 import { forModel, type AnswerEntry, type ToolResultEntry } from "@plexus/core";
 import { Abandoned } from "../log/branch.ts";
+import { NOT_BEGUN, STILL_OWED } from "../log/deferred.ts";
 import { jobInReceipt } from "../log/jobs.ts";
 import { entriesBackwards, type StoredLog } from "./backwards.ts";
 
-/** A call that a tool has carried out, in a turn or as a background job. */
+/** A call that has reached its tool, in a turn or as a background job. */
 export interface ToolRun {
   readonly position: number;
   readonly at: number;
@@ -11,6 +12,7 @@ export interface ToolRun {
   readonly input: unknown;
   /** The result as a model reads it, without its files. */
   readonly output: unknown;
+  /** True if the call has failed or has no result. It may have taken effect all the same. */
   readonly failed: boolean;
   /** The id of the job that ran the call. */
   readonly job?: string;
@@ -31,39 +33,46 @@ export interface Activity {
 // oxfmt-ignore
 const BUILT_IN = new Set(["load_skill", "read_skill_file", "current_time", "list_jobs", "cancel_job", "wait_for_jobs", "message_job"]);
 
+const NO_RESULT = "The call has begun, and has no result.";
+
 /** Reads the activity after a position, or since the last deletion. */
 export async function readActivity(log: StoredLog, after = 0, upTo = Infinity): Promise<Activity> {
   const abandoned = new Abandoned();
   const runs: ToolRun[] = [];
   /** The results whose answers come earlier in the log, by the id of the question. */
   const asked = new Map<string, ToolRun>();
-  let [costUsd, unpriced] = [0, false];
+  /** The ids of the calls that have a result or a question, and of the jobs whose last state is known. */
+  const [settled, jobs] = [new Set<string>(), new Set<string>()];
+  let [costUsd, unpriced, hasEnded] = [0, false, false];
   for await (const entry of entriesBackwards(log, after, upTo)) {
     const { event, position, at } = entry;
     if (event.type === "deleted") break;
     const place = { position, at, isAbandoned: abandoned.skips(entry) };
+    if (event.type === "question" || event.type === "tool-result") settled.add(event.call.id);
     if (event.type === "turn-end") {
       costUsd += event.costUsd;
       unpriced ||= event.unpriced === true;
-    } else if (event.type === "tool-result" && isOwnWork(event)) {
+      hasEnded = true;
+    } else if (event.type === "reply") {
+      // A turn that ends stores a result for each call that has not begun.
+      for (const { id, name, input } of event.toolCalls)
+        if (!settled.delete(id) && hasEnded && !BUILT_IN.has(name))
+          runs.push({ ...place, name, input, output: NO_RESULT, failed: true });
+    } else if (event.type === "tool-result" && isOwnWork(event) && !wasKeptFromTool(event)) {
       const { name, input } = event.call;
       const { output, failed } = forModel({ name, output: event.output, failed: !!event.failed });
       const run = { ...place, name, input, output, failed };
       if (event.question !== undefined) asked.set(event.question, run);
-      else if (!failed) runs.push(run);
+      else if (!event.failed || event.ms > 0) runs.push(run); // a refused call takes no time
     } else if (event.type === "answer" && asked.has(event.id) && isApproval(event)) {
       runs.push({ ...asked.get(event.id)!, approval: { by: event.by } });
-    } else if (event.type === "job" && event.change?.result) {
-      const { id, kind, name, input, status, finishedAnyway } = event.job;
-      if ((kind === "tool" || kind === "capability") && (status === "completed" || finishedAnyway))
-        runs.push({
-          ...place,
-          name,
-          input,
-          output: event.change.result.text,
-          failed: false,
-          job: id,
-        });
+    } else if (event.type === "job" && (event.change?.result || event.change?.begun)) {
+      const { id, kind, name, input, status, finishedAnyway, startedAt } = event.job;
+      const failed = status !== "completed" && !finishedAnyway;
+      const output = event.change.result?.text ?? NO_RESULT;
+      if ((kind === "tool" || kind === "capability") && (!failed || startedAt) && !jobs.has(id))
+        runs.push({ ...place, name, input, output, failed, job: id });
+      jobs.add(id);
     }
   }
   return { runs: runs.toSorted((a, b) => a.position - b.position), costUsd, unpriced };
@@ -75,6 +84,12 @@ function isOwnWork(result: ToolResultEntry): boolean {
   const isColleague = name.startsWith("ask_") && result.cost !== undefined;
   const isJob = /^job-\d+$/.test(jobInReceipt(result) ?? "");
   return !result.passesTo && !isColleague && !isJob && !BUILT_IN.has(name);
+}
+
+/** True for a call that was invalid, or whose turn ended before it began. */
+function wasKeptFromTool({ failed, output }: ToolResultEntry): boolean {
+  const reasons = [NOT_BEGUN, STILL_OWED, "The input does not match: ", "There is no tool "];
+  return !!failed && typeof output === "string" && reasons.some((one) => output.startsWith(one));
 }
 
 /** The value that a user gives to a tool also counts as `approved`, but runs nothing. */

@@ -55,6 +55,6 @@ export async function runCall(
     ...(written.length > 0 && { written }),
     ...(failed && { failed }),
     ...marks,
-    ms: Math.round(performance.now() - began),
+    ms: Math.ceil(performance.now() - began), // readActivity takes 0 for a call that has not run
   };
 }
