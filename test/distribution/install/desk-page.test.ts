@@ -228,6 +228,52 @@ describe.skipIf(noBrowser)("the chat page of plexus init", { timeout: 300_000 },
     expect([await messages.count(), await box.inputValue()]).toEqual([2, ""]);
   });
 
+  test("takes a refused message back, and forgets unsent ones in all tabs at a deletion and a logout", async () => {
+    await using context = await browser.newContext();
+    const [page, other] = [await context.newPage(), await context.newPage()];
+    const box = other.getByLabel("Message", { exact: true });
+    const keys = () =>
+      page.evaluate(`new Promise((resolve) => {
+        indexedDB.open("chat").onsuccess = ({ target: { result } }) => {
+          result.transaction("kept").objectStore("kept").getAllKeys().onsuccess = (read) => resolve(read.target.result);
+          result.close();
+        };
+      })`);
+    await page.goto(desk.url);
+    const message = { id: "m", role: "user", parts: [{ type: "text", text: "Repeat one" }] };
+    await page.request.post(`${desk.url}/api/chat`, { data: { id: "old", message } });
+    await page.evaluate('dispatchEvent(new Event("focus"))');
+    await other.goto(`${desk.url}#old`);
+    await other.getByRole("button", { name: "Regenerate" }).waitFor();
+
+    const json = { error: { code: "CONFLICT", message: "Nothing was sent.", retryable: false } };
+    await other.route("**/api/chat", (route) => route.fulfill({ status: 409, json }));
+    await box.fill("Repeat two");
+    await box.press("Enter");
+    await other.getByRole("alert").getByText("Nothing was sent.").waitFor();
+    expect([await box.inputValue(), await other.getByRole("article").count()]).toEqual([
+      "Repeat two",
+      2,
+    ]);
+    await expect.poll(keys, PATIENTLY).toEqual(["old/text"]);
+
+    await other.route("**/api/chat", (route) => route.abort());
+    await other.getByRole("button", { name: "Send", exact: true }).click();
+    await expect.poll(keys, PATIENTLY).toEqual([expect.stringContaining("old/unsent/")]);
+    await page.getByRole("button", { name: /^Delete ./ }).press("Enter");
+    await page.getByRole("button", { name: "Delete", exact: true }).click();
+    await other.getByText("How can we help?").waitFor();
+    expect(await other.getByRole("link", { name: "Not sent yet" }).count()).toBe(0);
+    await expect.poll(keys, PATIENTLY).toEqual([]);
+
+    await box.fill("A draft");
+    await Promise.all([
+      other.waitForEvent("load"),
+      page.evaluate('void indexedDB.deleteDatabase("chat")'),
+    ]);
+    expect(await box.inputValue()).toBe("");
+  });
+
   test("works in ten tabs, and a hidden one gives its connection up", async () => {
     await using context = await browser.newContext();
     context.setDefaultTimeout(90_000);

@@ -1,6 +1,6 @@
 // What the user has written and the server lacks. IndexedDB keeps it, with its files, across reloads.
 // Each key begins with the id of its chat and a slash. With a login, delete this database at the logout.
-import { useState } from "react";
+import { useSyncExternalStore } from "react";
 
 function resultOf<T>(request: IDBRequest<T>): Promise<T> {
   return new Promise((resolve, reject) => {
@@ -10,6 +10,7 @@ function resultOf<T>(request: IDBRequest<T>): Promise<T> {
 }
 
 const kept = new Map<string, unknown>();
+const listeners = new Set<() => void>();
 
 async function load(): Promise<IDBDatabase> {
   const opening = indexedDB.open("chat");
@@ -21,7 +22,30 @@ async function load(): Promise<IDBDatabase> {
 }
 
 // A browser that allows no storage keeps everything until the next reload.
-const database = await load().catch(() => undefined);
+let database = await load().catch(() => undefined);
+
+// A logout deletes the database. The browser waits with that until every tab has closed it.
+database?.addEventListener("versionchange", () => {
+  database?.close();
+  database = undefined;
+  kept.clear();
+  location.reload();
+});
+
+// Another tab has deleted a chat. This tab leaves it, because followChat would repeat its unsent messages.
+const deletions = new BroadcastChannel("deleted chats");
+deletions.addEventListener("message", ({ data: chat }) => {
+  for (const [key] of keptUnder(`${chat}/`)) keep(key, undefined);
+  if (location.hash === `#${chat}`) location.replace("#");
+});
+
+/** Forgets what any tab has kept for a chat. */
+export function forgetChat(chat: string): void {
+  for (const [key] of keptUnder(`${chat}/`)) kept.delete(key);
+  const keys = IDBKeyRange.bound(`${chat}/`, `${chat}/\uffff`);
+  database?.transaction("kept", "readwrite").objectStore("kept").delete(keys);
+  deletions.postMessage(chat);
+}
 
 /** Keeps a value, or forgets its key if the value is undefined. */
 export function keep(key: string, value: unknown): void {
@@ -34,6 +58,12 @@ export function keep(key: string, value: unknown): void {
     store?.put([key, value], key);
   }
   store?.transaction.commit();
+  for (const listener of listeners) listener();
+}
+
+function subscribe(listener: () => void): () => void {
+  listeners.add(listener);
+  return () => listeners.delete(listener);
 }
 
 export const keptAt = (key: string) => kept.get(key);
@@ -46,10 +76,6 @@ export function keptUnder<T>(prefix: string): [key: string, value: T][] {
 export function useKept<T extends string | unknown[]>(
   key: string,
 ): [T | undefined, (value: T) => void] {
-  const [value, setValue] = useState(keptAt(key) as T | undefined);
-  function set(next: T): void {
-    keep(key, next.length > 0 ? next : undefined);
-    setValue(next);
-  }
-  return [value, set];
+  const value = useSyncExternalStore(subscribe, () => keptAt(key) as T | undefined);
+  return [value, (next) => keep(key, next.length > 0 ? next : undefined)];
 }

@@ -15,10 +15,25 @@ export function addToOutbox(chat: string, parts: Part[]): Message {
 export const outboxOf = (chat: string) =>
   keptUnder<Message>(`${chat}/unsent/`).map(([, message]) => message);
 
+/** Moves a message from the outbox into the draft of its chat. Returns false if the outbox lacks it. */
+export function backToDraft(chat: string, { id, parts }: Message): boolean {
+  if (!keptAt(`${chat}/unsent/${id}`)) return false;
+  keep(`${chat}/unsent/${id}`, undefined);
+  for (const part of parts) {
+    if (part.type === "text") {
+      keep(`${chat}/text`, [part.text, keptAt(`${chat}/text`)].filter(Boolean).join("\n"));
+    } else if (part.type === "file") {
+      const files = (keptAt(`${chat}/files`) ?? []) as unknown[];
+      keep(`${chat}/files`, [...files, { part, size: part.url.length * 0.75 }]);
+    }
+  }
+  return true;
+}
+
 /** True if the server has stored the message, or will never take it. */
 const isSettled = ({ status }: Response) => status < 500 && ![401, 408, 429].includes(status);
 
-/** The `fetch` of the open chat. A message that a stale tab has posted (409) stays for the reload. */
+/** The `fetch` of the open chat. After a 409, followChat repeats an early message, and any other goes to `backToDraft`. */
 export const fetchAndSettle: typeof fetch = async (url, options) => {
   const response = await fetch(url, options);
   if (options?.body && isSettled(response) && response.status !== 409) {

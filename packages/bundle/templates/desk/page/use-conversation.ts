@@ -4,7 +4,7 @@ import { DefaultChatTransport } from "ai";
 import { followChat, type ShownJob } from "plexus/assistant/browser";
 import { useEffect, useEffectEvent, useMemo, useState } from "react";
 import { API, pageContext, request, sentenceOf, type Message, type MessagePage } from "./api.ts";
-import { fetchAndSettle, outboxOf } from "./outbox.ts";
+import { backToDraft, fetchAndSettle, outboxOf } from "./outbox.ts";
 
 const transport = new DefaultChatTransport<Message>({
   api: API,
@@ -17,8 +17,23 @@ const transport = new DefaultChatTransport<Message>({
   },
 });
 
+function openChat(id: string): Chat<Message> {
+  const chat: Chat<Message> = new Chat<Message>({
+    id,
+    transport,
+    messages: outboxOf(id),
+    // followChat hides the conflict of a message that came before the history, so this tab is stale.
+    onError(error) {
+      const last = chat.messages.at(-1);
+      if ("code" in error && error.code === "CONFLICT" && last && backToDraft(id, last))
+        chat.messages = chat.messages.slice(0, -1);
+    },
+  });
+  return chat;
+}
+
 export function useConversation(id: string, onTitle: () => void) {
-  const chat = useMemo(() => new Chat<Message>({ id, transport, messages: outboxOf(id) }), [id]);
+  const chat = useMemo(() => openChat(id), [id]);
   const { messages, status, error } = useChat({ chat, throttle: 50 });
   /** The cursor of the page before a message, by the id of that message. Undefined until a page has come. */
   const [cursors, setCursors] = useState<Record<string, string | undefined>>();

@@ -1,6 +1,6 @@
 import { useCallback, useEffect, useRef, useState } from "react";
 import { request, sentenceOf } from "./api.ts";
-import { keep, keptUnder } from "./kept.ts";
+import { forgetChat } from "./kept.ts";
 
 export interface Listed {
   id: string;
@@ -63,7 +63,7 @@ export function useConversations() {
     rename: (id: string, title: string) =>
       request("POST", `/${encodeURIComponent(id)}/title`, { title }).then(refresh),
     async remove(id: string): Promise<void> {
-      for (const [key] of keptUnder(`${id}/`)) keep(key, undefined);
+      forgetChat(id);
       await request("DELETE", `/${encodeURIComponent(id)}`);
       await refresh();
     },
