@@ -45,7 +45,7 @@ function AllConversations({ name }: { name: string }) {
   const list = useData(
     "assistants/conversations",
     input as Input<"assistants/conversations">,
-    cursor ? 0 : 10_000, // new conversations appear only on the first page
+    cursor || search ? 0 : 10_000, // only the first page gets new conversations, and a search reads them all
   );
   const times = [since, until].map((at) => at && new Date(at).toISOString());
   const flags = Object.entries({

@@ -53,11 +53,10 @@ function titleOf({ tool, held, answeredBy }: Call): string {
 function EarlierRuns({ question, tool }: { question: Question; tool: string }) {
   const { assistant, conversation, user, tenant } = question;
   const address = { name: assistant!, id: conversation!, user, tenant };
-  const { data, error } = useData("assistants/activity", address, 30_000);
+  const { data, error } = useData("assistants/activity", { ...address, tool }, 0);
   if (error) return <p class="notice warn">Its earlier calls are not known. {error.message}</p>;
   if (!data) return <p class="muted">Looking for earlier calls…</p>;
-  const runs = data.runs.filter(({ name, approval }) => name === tool || approval);
-  return <ToolRuns title="Already done in this conversation" runs={runs} />;
+  return <ToolRuns title="Already done in this conversation" runs={data.runs} />;
 }
 
 /** A question, with all that a person can do about it. */

@@ -8,7 +8,7 @@ import {
   type Conversation,
   type ConversationEvent,
 } from "@plexus/assistant";
-import { ASSISTANT_PREFIX, conversationThread, isMeshError, isToken } from "@plexus/core";
+import { ASSISTANT_PREFIX, conversationThread, isMeshError, isToken, truncate } from "@plexus/core";
 import { readModelCalls } from "@plexus/llm";
 import { z } from "zod";
 import { agentRows } from "./agents/rows.ts";
@@ -33,6 +33,14 @@ const Listing = Named.extend({
 const PAGE_SIZE = 50;
 const Comparison = Named.extend({ days: z.number().positive(), tenant: text });
 const DAY_MS = 86_400_000;
+
+/** The console shows only the beginning of an earlier call's result. */
+const MAX_OUTPUT = 1_000;
+
+function shortened(output: unknown): unknown {
+  const whole = typeof output === "string" ? output : JSON.stringify(output ?? null);
+  return whole.length > MAX_OUTPUT ? truncate(whole, MAX_OUTPUT) : output;
+}
 
 /** Yields the events after a position. A read-only role may not subscribe, so it gets the stored events and the tab polls. */
 async function* eventsBehind(
@@ -88,8 +96,15 @@ export function assistantRoutes({ mesh }: Backend) {
       return { ...page, events: page.events.filter(({ type }) => type !== "job") };
     }),
     // `ended` is the position of the last turn's end. It keeps a shared response from outliving that turn.
-    "assistants/activity": read(Chat.extend({ ended: text }), (chat) =>
-      readActivity(open(chat).source),
+    "assistants/activity": read(
+      Chat.extend({ ended: text, tool: text }),
+      async ({ tool, ...chat }) => {
+        const activity = await readActivity(open(chat).source);
+        const runs = activity.runs
+          .filter(({ name, approval }) => tool === undefined || name === tool || approval)
+          .map((run) => Object.assign(run, { output: shortened(run.output) }));
+        return { ...activity, runs };
+      },
     ),
     "assistants/jobs": read(Chat, (chat) => open(chat).jobs()),
     "assistants/follow": watch(Chat.extend({ after: z.string() }), ({ after, ...chat }, request) =>
