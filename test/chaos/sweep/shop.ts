@@ -77,7 +77,8 @@ export async function audited(run: Run, play: (run: Run, auditor: Mesh) => Promi
 /** The subjects of the tasks that a handler has seen, and that are still in the queue. */
 export async function queued({ site, name, ledger }: Run): Promise<string[]> {
   if (ledger.tasks.size === 0) return [];
-  const { state } = await site.manager.streams.info(`${name}-tasks`, { subjects_filter: ">" });
+  const subjects_filter = `${name}.task.*.*.*.*.*`; // the receipt of a lone task has one token more
+  const { state } = await site.manager.streams.info(`${name}-tasks`, { subjects_filter });
   return Object.keys(state.subjects ?? {}).filter((one) =>
     ledger.tasks.has(one.split(".").at(-1)!),
   );
