@@ -44,6 +44,7 @@ export function forgetChat(chat: string): void {
   for (const [key] of keptUnder(`${chat}/`)) kept.delete(key);
   const keys = IDBKeyRange.bound(`${chat}/`, `${chat}/\uffff`);
   database?.transaction("kept", "readwrite").objectStore("kept").delete(keys);
+  // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a BroadcastChannel takes none
   deletions.postMessage(chat);
 }
 
