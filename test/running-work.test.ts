@@ -21,7 +21,7 @@ const LOOKUPS = {
     bundle/sleep
     core/effects/{effect-local,effects}
     llm/{begin-call,guard,models,memory/open-memory,services/caller,tools/loop}
-    mesh/{mesh,base/log,api/decisions,api/questions,api/traces}
+    mesh/{mesh,base/log,api/child-call,api/decisions,api/questions,api/traces}
     mesh/data/{journals/client,state/shared-state}
     mesh/durable/{entities/client,schedules/schedules,search/task-index,tasks/events,tasks/handle,workers/scope}
     mesh/durable/isolation/{submit-once,task-router,unresolved-task}
