@@ -45,7 +45,9 @@ describe.skipIf(!images)("the image", () => {
       files.includes(join("node_modules", name)),
     );
     // These run, too: prom-client depends on the API of OpenTelemetry, the crew example on acorn, and zod is a peer.
-    expect(present.toSorted()).toEqual(["@opentelemetry/api", "acorn", "zod"]);
+    const running = ["@opentelemetry/api", "acorn", "zod"];
+    const forClouds = ["@ai-sdk/amazon-bedrock", "google-auth-library"]; // optional peers, which an image cannot add
+    expect(present.toSorted()).toEqual([...running, ...forClouds].toSorted());
   });
 
   test("runs as a user without rights, on a file system that is read-only", async () => {
