@@ -12,11 +12,13 @@ interface IdUse {
   readonly target: string;
   readonly id: string | undefined;
   readonly value: unknown;
+  /** Returns a copy of `value` as it was sent. A sender that has the bytes gives this, and saves an encoding. */
+  readonly copy?: (() => unknown) | undefined;
 }
 
 const REMEMBERED = 10_000;
-/** A value as it was sent: its fingerprint, or its bytes. */
-type Sent = string | Uint8Array;
+/** A value as it was sent: its fingerprint, or a function that decodes it. */
+type Sent = string | (() => unknown);
 
 /** For each execution, the value that it has first sent with each id. */
 const executions = new WeakMap<object, BoundedMap<string, Sent>>();
@@ -28,7 +30,7 @@ const executions = new WeakMap<object, BoundedMap<string, Sent>>();
 export function watchId<T>(
   { step, request }: Work,
   log: { warn(fields: object, text: string): void } | undefined,
-  { name, target, id, value }: IdUse,
+  { name, target, id, value, copy }: IdUse,
   sending: Promise<T>,
 ): Promise<T> {
   if (id === undefined || log === undefined) return sending;
@@ -36,7 +38,7 @@ export function watchId<T>(
   if (execution === undefined) return sending;
   // Most executions send once, and a copy costs a fraction of a fingerprint. Later values are
   // hashed at once, which bounds the memory.
-  const sent = executions.has(execution) ? fingerprint(value) : copyOf(value);
+  const sent = executions.has(execution) ? fingerprint(value) : (copy ?? copyOf(value));
   const used = executions.getOrInsertComputed(execution, () => new BoundedMap(REMEMBERED));
   return sending.then((result) => {
     const first = used.getOrInsertComputed(JSON.stringify([name, target, id]), () => sent);
@@ -50,12 +52,13 @@ export function watchId<T>(
 
 function copyOf(value: unknown): Sent {
   try {
-    return new Uint8Array(encodePayload(value));
+    const bytes = new Uint8Array(encodePayload(value));
+    return () => decodeCopy(bytes);
   } catch {
     return fingerprint(value);
   }
 }
 
 function fingerprintOf(sent: Sent): string {
-  return typeof sent === "string" ? sent : fingerprint(decodeCopy(sent));
+  return typeof sent === "string" ? sent : fingerprint(sent());
 }

@@ -87,7 +87,7 @@ export class DurablePublisher {
       const whole = fillDefaults(this.#topic.schema, value)?.value ?? value;
       const given = eventFields(work, this.#runtime, this.#topic, whole, options);
       // Copy the payload, because the topic's key function may use the encoder too.
-      const fields = { ...given, payload: new Uint8Array(given.payload) };
+      const fields = { ...given, payload: lasting(given.payload) };
       const id = options.id === undefined ? undefined : this.#headerId(options.id);
       const subject = this.#subject(value, whole, options.key);
       // The key function may change its value. If it throws, a listener reports that.
@@ -108,6 +108,7 @@ export class DurablePublisher {
         target: subject,
         id: storedId,
         value: [value, options.key],
+        copy: whole === value ? () => [decodeCopy(fields.payload), labeled.key] : undefined,
       };
       const published = use ? watchId(work, this.#runtime.log, use, sending) : sending;
       return plainHops(fields.lineage) === undefined ? unheard(published) : published;
