@@ -92,7 +92,7 @@ export interface AssistantSpec<Output = unknown>
   readonly output?: z.ZodType<Output>;
   /** Functions that let a message or a reply pass, block it, rewrite it, or have a person approve it. */
   readonly checks?: AssistantChecks;
-  /** Which details customers get through the chat routes, `/v1`, A2A and MCP. Default: exceptions, cost, model and the names of staff. */
+  /** Which details customers get through the chat routes, `/v1`, A2A and MCP. By default they get only `sources`. */
   readonly show?: AssistantShow;
 }
 

@@ -211,7 +211,7 @@ export class JournalTransfer implements JournalCatalog {
       payload: encodePayload(events.map(packEvent)),
       seq: events.length,
     };
-    const data = Buffer.from(envelopeBytes(fields));
+    const data = envelopeBytes(fields);
     const headers = { [CHAIN]: chain, "Nats-Expected-Last-Sequence": String(behind) };
     await js.publish(runtime.subjects.journal(journal, escapeKey(key)), data, { headers });
   }

@@ -301,7 +301,7 @@ export class JournalWriter {
     }
     before.set(token, eventId(id, count - 1));
     const fields = recordFields(name, client, append, parents, payload);
-    const data = Buffer.from(envelopeBytes(fields));
+    const data = envelopeBytes(fields);
     const headers: Record<string, string> = { "Nats-Msg-Id": `${token} ${id}` };
     if (expected !== undefined) headers["Nats-Expected-Last-Subject-Sequence"] = String(expected);
     return { subject: subjects.journal(name, token), data, headers };

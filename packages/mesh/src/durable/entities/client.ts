@@ -420,23 +420,21 @@ export class EntityCaller {
       : undefined;
     const envelopeId = newId();
     const scope = scopeOf(work);
-    const bytes = Buffer.from(
-      envelopeBytes({
-        kind: KINDS.task_delegation,
-        id: envelopeId,
-        sender: runtime.client,
-        recipient: key,
-        parents: scope && [scope.id],
-        sentAt: nowUs(),
-        trace:
-          runtime.spans?.sent(work, "command", envelopeId, entity, sent.name) ??
-          outgoingTrace(work) ??
-          ulidToTraceparent(envelopeId),
-        payload: commandPayload(personal ? encryptSent(personal, command) : command),
-        ...sent,
-        origin: scope?.agent,
-      }),
-    );
+    const bytes = envelopeBytes({
+      kind: KINDS.task_delegation,
+      id: envelopeId,
+      sender: runtime.client,
+      recipient: key,
+      parents: scope && [scope.id],
+      sentAt: nowUs(),
+      trace:
+        runtime.spans?.sent(work, "command", envelopeId, entity, sent.name) ??
+        outgoingTrace(work) ??
+        ulidToTraceparent(envelopeId),
+      payload: commandPayload(personal ? encryptSent(personal, command) : command),
+      ...sent,
+      origin: scope?.agent,
+    });
     // Escape the id like a key, because a user's id may contain line breaks, which headers cannot.
     const headers = { "Nats-Msg-Id": `${entity} ${escapeKey(key)} ${escapeKey(id)}` };
     const subject = runtime.subjects.command(entity, partition);

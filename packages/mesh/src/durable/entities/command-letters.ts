@@ -129,8 +129,11 @@ export class CommandLetters {
       lineage: lastingLineage(envelope),
       payload: commandPayload(command),
     };
-    return Buffer.from(
-      envelopeBytes({ ...fields, kind: KINDS.task_delegation, id: envelope.id, sentAt: nowUs() }),
-    );
+    return envelopeBytes({
+      ...fields,
+      kind: KINDS.task_delegation,
+      id: envelope.id,
+      sentAt: nowUs(),
+    });
   }
 }

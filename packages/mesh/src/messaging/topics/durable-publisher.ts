@@ -249,9 +249,6 @@ export class DurablePublisher {
     const scope = scopeOf(work);
     try {
       const topic = this.#topic;
-      // Another encoding would overwrite the payload while the budget is charged.
-      if (!isCharged && plainHops(fields.lineage) === undefined)
-        fields = { ...fields, payload: lasting(fields.payload) };
       const allowed = isCharged ? undefined : this.#runtime.chains.charge(work, fields.lineage);
       if (allowed !== undefined) await allowed;
       const message = this.#message(subject, fields, key);
