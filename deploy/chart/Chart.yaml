@@ -2,7 +2,7 @@ apiVersion: v2
 name: plexus
 description: The agents of a Plexus mesh, with its gateway, console, monitor, autoscaler and brokers
 type: application
-version: 0.9.0
+version: 0.10.0
 dependencies:
   - name: nats
     version: 2.14.2

@@ -55,7 +55,7 @@ export class McpSession implements Connection {
     this.#events = events;
     this.#log = log;
     this.#client = new Client(
-      { name: "plexus", version: "0.9.0" },
+      { name: "plexus", version: "0.10.0" },
       {
         // A program that does not answer the version probe in time is treated as a legacy server.
         versionNegotiation: { mode: era, probe: { timeoutMs: startTimeout / (command ? 4 : 1) } },

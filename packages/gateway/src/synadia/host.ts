@@ -75,7 +75,7 @@ export class PromptHost {
       ...Object.entries(discovery).flatMap(([verb, more]) => {
         const type = `io.nats.micro.v1.${verb.toLowerCase()}_response`;
         const metadata = { agent: AGENT, owner, protocol_version: VERSION };
-        const about = encode({ type, name: SERVICE, id, version: "0.9.0", metadata, ...more });
+        const about = encode({ type, name: SERVICE, id, version: "0.10.0", metadata, ...more });
         return ["", `.${SERVICE}`, `.${SERVICE}.${id}`].map((tail) =>
           serve(`$SRV.${verb}${tail}`, (reply) => link.publish(reply, about)),
         );
