@@ -17,14 +17,14 @@ const PAGES = {
   "workflow/releasing": 1,
   "guides/agreement": 2,
   "security/production": 1,
-  "guides/listeners": 4,
+  "guides/listeners": 3,
   "guides/topics": 1,
   "guides/replaying-conversations": 1,
-  "guides/tasks": 2,
+  "guides/tasks": 1,
   "guides/flow": 1,
   "guides/replay": 1,
   "guides/schedules": 1,
-  "guides/entities": 2,
+  "guides/entities": 1,
   "guides/journals": 3,
   "guides/state-and-locks": 2,
   "workflow/patterns": 7,
@@ -69,18 +69,17 @@ describe("about models,", () => {
   });
 
   describePage("docs/guides/models.md", 2, { env, fragments: 1 });
-  describePage("docs/guides/budgets.md", 1, { env: priced, fragments: 3 });
+  describePage("docs/guides/budgets.md", 1, { env: priced, fragments: 2 });
   describePage("docs/guides/long-prompts.md", 2, { env });
   describePage("docs/operating/console.md", 1, { env });
   describePage("docs/guides/providers.md", 1, {
     env: (section) => (section === "providers" ? anthropic() : env()),
-    fragments: 2,
   });
   describePage("docs/guides/calls.md", 1, { env });
-  describePage("docs/guides/workspaces.md", 3, { env });
+  describePage("docs/guides/workspaces.md", 2, { env });
   describePage("docs/guides/attachments.md", 1, { env });
   // A breaker that opens logs a warning.
-  describePage("docs/guides/circuit-breakers.md", 3, {
+  describePage("docs/guides/circuit-breakers.md", 2, {
     env: () => ({ PLEXUS_LOG_LEVEL: "error" }),
   });
 });
@@ -90,17 +89,17 @@ describe("about assistants,", () => {
   const env = () => ({ PLEXUS_LLM_BASE_URL: url(), PLEXUS_LLM_MODEL: "stub-model" });
   const secret = { GITHUB_WEBHOOK_SECRET: "a secret of this test" };
 
-  describePage("docs/guides/assistants.md", 3, { env, fragments: 3 });
+  describePage("docs/guides/assistants.md", 3, { env });
   describePage("docs/guides/inbox.md", 2, { env });
-  describePage("docs/guides/background-jobs.md", 3, { env, fragments: 1 });
-  describePage("docs/guides/assistant-events.md", 2, {
+  describePage("docs/guides/background-jobs.md", 2, { env, fragments: 1 });
+  describePage("docs/guides/assistant-events.md", 1, {
     env: () => ({ ...env(), ...secret }),
   });
-  describePage("docs/guides/conversations.md", 2, { env, fragments: 2 });
-  describePage("docs/guides/ai-sdk-tools.md", 1, { env, fragments: 4 });
+  describePage("docs/guides/conversations.md", 1, { env });
+  describePage("docs/guides/ai-sdk-tools.md", 1, { env, fragments: 1 });
   describePage("docs/guides/testing-assistants.md", 2, {
     env: () => ({ ...env(), PLEXUS_LLM_PRICE: "1,1" }),
-    fragments: 2,
+    fragments: 1,
   });
 });
 

@@ -31,7 +31,6 @@ export const forModels: StubScript = ({ messages, tools, schema }) => {
 /** What the stand-in says to the messages of events. */
 const REPLIES: Record<string, string> = {
   "Login fails": "This is for the accounts team.",
-  "A7 is late.": "I am sorry, your order is late.",
 };
 
 export const forAssistants: StubScript = ({ messages, tools: [name] }) => {
