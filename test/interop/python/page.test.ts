@@ -19,11 +19,11 @@ const Replies = topic("replies.{customer}", { schema: Reply, durable: true });
 const schema = Reply.extend({ order: z.string() });
 const Tickets = topic("tickets.{customer}", { schema, durable: true });
 
-/** Writes the programs of the page into a folder, each under the name in its first line. */
-function writePage(): string {
+/** Writes the programs of a page into a folder, each under the name in its first line. */
+function writePage(text = page): string {
   const folder = mkdtempSync(join(root, "test", ".page-"));
   onTestFinished(() => rmSync(folder, { recursive: true }));
-  for (const [, code, name] of page.matchAll(/```\w+\n((?:\/\/|#) (\w+\.\w+)\n.*?)```/gs))
+  for (const [, code, name] of text.matchAll(/```\w+\n((?:\/\/|#) (\w+\.\w+)\n.*?)```/gs))
     writeFileSync(join(folder, name!), code!);
   return folder;
 }
@@ -68,6 +68,27 @@ describe.skipIf(noPython)("the manual's page on Python", { timeout: 240_000 }, (
     expect(provider.count).toBe(calls);
     await (service ?? host).waitForLine(said);
     expect(host.stderr()).not.toContain("Plexus-Key");
+  });
+
+  test("the README's handler refunds once a person has allowed it", async () => {
+    const folder = writePage(readFileSync(join(root, "README.md"), "utf8"));
+    const agents = { desk: { command: ["python3", "refunds.py"] } };
+    writeFileSync(join(folder, "mesh.ts"), `export default ${JSON.stringify({ agents })};`);
+    const Returns = topic("returns.{customer}", {
+      schema: z.object({ customer: z.string(), order: z.string() }),
+      durable: true,
+    });
+    const mesh = await t.join();
+    const where = { PLEXUS_SERVERS: t.broker.url, PLEXUS_MESH: t.name };
+    const env = { ...PYTHON_ENV, PYTHONPATH: PACKAGE, ...where };
+    await using host = startPlexus(["run", "desk"], env, folder);
+
+    await mesh.publish(Returns, { customer: "ada", order: "A7" });
+    const open = async () => (await mesh.questions.list({ state: "open" })).questions;
+    await expect.poll(open, PATIENTLY).toMatchObject([{ value: "Refund A7?" }]);
+    await mesh.questions.answer((await open())[0]!.id, true);
+
+    await host.waitForLine("refunding A7");
   });
 
   test("its test passes", async () => {
