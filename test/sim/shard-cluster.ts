@@ -1,5 +1,5 @@
 import {
-  assignPartitions,
+  createAssigner,
   partitionOf,
   shardConfig,
   type RingMember,
@@ -179,7 +179,7 @@ export class ShardCluster {
   #trouble(): string | undefined {
     const members = this.staying.map(({ member }) => member);
     const owners = this.owners();
-    const due = assignPartitions(members, this.partitions, owners);
+    const due = createAssigner(members, this.partitions)(owners);
     if (!this.#loaded && !this.#journal.complete) return "commands are not recorded";
     for (const [partition, owner] of owners.entries()) {
       if (owner === undefined) return `partition ${partition} has no owner, or several`;

@@ -235,7 +235,7 @@ export type { Canary } from "./placement/canary.ts";
 export { Nearness } from "./placement/nearness.ts";
 export type { Locality, Located } from "./placement/nearness.ts";
 export { DEFAULT_PARTITIONS, partitionOf } from "./placement/partition.ts";
-export { assignPartitions } from "./shards/assignment.ts";
+export { createAssigner } from "./shards/assignment.ts";
 export { ShardMachine } from "./shards/machine.ts";
 export { KeyFaults } from "./shards/key-faults.ts";
 export type { CommandPlace } from "./shards/key-faults.ts";

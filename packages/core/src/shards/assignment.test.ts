@@ -1,8 +1,14 @@
 import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { sized } from "../../../../test/support/size.ts";
-import { assignPartitions, type Assignment } from "./assignment.ts";
+import { createAssigner, type Assignment } from "./assignment.ts";
 import type { RingMember } from "../placement/ring.ts";
+
+const assignPartitions = (
+  members: readonly RingMember[],
+  partitions: number,
+  previous: Assignment = [],
+) => createAssigner(members, partitions)(previous);
 
 const COUNTS = [64, 1_024];
 const SIZES = sized(
@@ -174,7 +180,7 @@ describe("an assignment", () => {
   });
 
   test("refuses a capacity below the fair share", () => {
-    expect(() => assignPartitions(team(2), 8, [], 0.9)).toThrow(
+    expect(() => createAssigner(team(2), 8, 0.9)).toThrow(
       expect.objectContaining({ code: "INVALID_CONTRACT" }),
     );
   });

@@ -12,6 +12,7 @@ export const DEFAULT_CAPACITY_FACTOR = 1.25;
  * Assigns partitions to members by consistent hashing with bounded loads (Mirrokni, Thorup, Zadimoghaddam, SODA 2018, on the ring of Karger
  * et al. 1997): a partition goes to the first member clockwise that still has room.
  *
+ * Returns a function for one set of members, which can be called again as `previous` changes.
  * `previous` names the current owner of each partition. An owner keeps its partitions up to its quota, so a join or leave moves only that
  * one member's quota. Without this rule, 64 partitions on 16 members would move up to three times a member's share, because a partition
  * that finds a member full displaces others. `previous` is read from the leases, which every member watches, so all processes that see the
@@ -19,18 +20,6 @@ export const DEFAULT_CAPACITY_FACTOR = 1.25;
  *
  * The result is stable while it is carried out: it stays the same when any subset of its moves is done.
  * @param capacityFactor bound of a member's load relative to its fair share by weight, rounded up; 1 or more
- */
-export function assignPartitions(
-  members: readonly RingMember[],
-  partitions: number,
-  previous: Assignment = [],
-  capacityFactor: number = DEFAULT_CAPACITY_FACTOR,
-): Assignment {
-  return createAssigner(members, partitions, capacityFactor)(previous);
-}
-
-/**
- * Prepares {@link assignPartitions} for one set of members, so that it can be called again as `previous` changes.
  * @param ringOf builds the members' ring; called only when a partition has to move
  */
 export function createAssigner(

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { assignPartitions } from "./assignment.ts";
+import { createAssigner } from "./assignment.ts";
 import { canaryWeights } from "./canary-weights.ts";
 
 const hosts = (version: string, length: number) =>
@@ -13,10 +13,10 @@ test.each([
   "beside %i hosts, a canary of %i hosts owns its share, and keeps it as it grows",
   (old, next) => {
     const members = [...hosts("old", old), ...hosts("next", next)];
-    let owners = assignPartitions(members, 64);
+    let owners = createAssigner(members, 64)([]);
     let before: number[] = [];
     const counts = [0, 0.001, 0.05, 0.5, 0.999, 1].map((share) => {
-      owners = assignPartitions(canaryWeights(members, { version: "next", share }, 64), 64, owners);
+      owners = createAssigner(canaryWeights(members, { version: "next", share }, 64), 64)(owners);
       const own = [...owners.keys()].filter((partition) => owners[partition]!.startsWith("next"));
       expect(own).toEqual(expect.arrayContaining(before));
       return (before = own).length;
