@@ -74,10 +74,6 @@ export class ChurnSet<T> {
     return this.#members.delete(member);
   }
 
-  clear(): void {
-    this.#members.clear();
-  }
-
   [Symbol.iterator](): Generator<T, undefined> {
     return this.#members.keys();
   }
