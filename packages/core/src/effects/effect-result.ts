@@ -1,3 +1,4 @@
+import { property } from "../base/error-cause.ts";
 import { MeshError, isMeshError, quote } from "../base/errors.ts";
 import { encodePayload, isPlainInAnyRealm } from "../wire/codec.ts";
 
@@ -49,7 +50,10 @@ function toData(value: unknown, depth: number, isInInstance: boolean): unknown {
   if (isInInstance && value instanceof Error) return { name: value.name, message: value.message };
   const names = dataProperties(value);
   if (names === undefined) return value;
-  return Object.fromEntries(names.map((key) => [key, toData(read(value, key), depth + 1, true)]));
+  // A getter that throws has no value. The AI SDK's `output` does so after a last step with tools.
+  return Object.fromEntries(
+    names.map((key) => [key, toData(property(value, key), depth + 1, true)]),
+  );
 }
 
 /** Names the fields and getters of an instance. Returns undefined if it has a method or a setter. */
@@ -59,20 +63,11 @@ function dataProperties(instance: object): string[] | undefined {
   while (Object.getPrototypeOf(prototype) !== null) {
     for (const key of Reflect.ownKeys(prototype)) {
       if (key === "constructor") continue;
-      const property = Object.getOwnPropertyDescriptor(prototype, key)!;
-      if (typeof key === "symbol" || !property.get || property.set) return undefined;
+      const descriptor = Object.getOwnPropertyDescriptor(prototype, key)!;
+      if (typeof key === "symbol" || !descriptor.get || descriptor.set) return undefined;
       getters.push(key);
     }
     prototype = Object.getPrototypeOf(prototype) as object;
   }
   return [...Object.getOwnPropertyNames(instance), ...getters];
-}
-
-/** A getter that throws has no value. The AI SDK's `output` does so after a last step with tools. */
-function read(instance: object, key: string): unknown {
-  try {
-    return Reflect.get(instance, key);
-  } catch {
-    return undefined;
-  }
 }

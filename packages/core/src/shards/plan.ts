@@ -58,9 +58,7 @@ export class ShardPlan {
    * hash of member and partition. Returns Infinity if this process has not been a member for long enough.
    */
   rank(partition: number): number {
-    const rank = this.#ranks.get(partition) ?? this.#rank(partition);
-    this.#ranks.set(partition, rank);
-    return rank;
+    return this.#ranks.getOrInsertComputed(partition, () => this.#rank(partition));
   }
 
   #rank(partition: number): number {

@@ -97,8 +97,7 @@ export function warnOfDropped(log: Logger, parsing: Parsing, parsed: unknown): v
 }
 
 function seenOf(log: Logger, name: string, periodMs: number): Seen {
-  const all = seenBy.get(log) ?? new Map<string, Seen>();
-  seenBy.set(log, all);
+  const all = seenBy.getOrInsertComputed(log, () => new Map());
   const now = nowMs();
   if (now >= (all.get(name)?.untilMs ?? 0)) {
     all.set(name, { untilMs: now + periodMs, places: new Set(), warnings: 0 });

@@ -6,6 +6,7 @@ import {
   isMeshError,
   keptOf,
   nextAttempt,
+  onAbort,
   toMeshError,
   type AttemptFailure,
   type EffectKey,
@@ -67,8 +68,7 @@ export class TestAttempt {
   cancels(scope: Scope): void {
     const { signal } = this.work;
     const cancel = () => scope.cancel(canceledError("The test has canceled the task."));
-    if (signal?.aborted) cancel();
-    else signal?.addEventListener("abort", cancel, { once: true });
+    onAbort(signal, cancel);
   }
 
   /** Throws an error that would fail the work even if its handler has caught it. */

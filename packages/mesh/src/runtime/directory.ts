@@ -261,9 +261,7 @@ export class Directory {
     this.#missed.delete(info.agent);
     const peer = new Peer(info, this.#now);
     this.#peers.set(info.instance, peer);
-    const peers = this.#agents.get(info.agent) ?? new Map<string, Peer>();
-    this.#agents.set(info.agent, peers);
-    peers.set(info.instance, peer);
+    this.#agents.getOrInsertComputed(info.agent, () => new Map()).set(info.instance, peer);
     this.#unsorted(info.agent).add(peer);
     this.#candidates.delete(info.agent);
     this.#emit({ type: "joined", instance: info });
@@ -293,8 +291,7 @@ export class Directory {
   }
 
   #unsorted(agent: string): Set<Peer> {
-    const order = this.#order.get(agent) ?? { sorted: [], joined: undefined };
-    this.#order.set(agent, order);
+    const order = this.#order.getOrInsert(agent, { sorted: [], joined: undefined });
     return (order.joined ??= new Set());
   }
 

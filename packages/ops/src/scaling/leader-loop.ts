@@ -66,8 +66,7 @@ export class LeaderLoop {
     policy: Policy,
     ofAgents: readonly (Load | string)[],
   ): Promise<Situation> {
-    const known = this.#known.get(name) ?? { replicas: 0 };
-    this.#known.set(name, known);
+    const known = this.#known.getOrInsert(name, { replicas: 0 });
     known.problem = undefined;
     const fixed = await this.#look(name, known).catch((error: Error) => {
       known.problem = error.message;

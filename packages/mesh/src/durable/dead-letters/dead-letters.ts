@@ -162,7 +162,7 @@ export class StoredLetters {
     }
 
     const { id: retry = newId(), run = [], dropFailures } = this.#terms;
-    const knowsTerms = allHostsRunPlexus(this.#services, { agent, capability });
+    const knowsTerms = runtime.directory.candidates(agent, capability).every(runsPlexus);
     if (run.length > 0 && !knowsTerms) {
       const text = `${agent} has a host without Plexus, which cannot run single effects again.`;
       throw new MeshError("CONFLICT", text, { retryable: false });
@@ -312,14 +312,6 @@ export async function findLetter(
   const own = runtime.subjects.dead("*", "*", id);
   const last = (subject: string) => noneWithoutStream(js.last(store.dead, subject));
   return (await last(own)) ?? last(`${own}.*`);
-}
-
-/** True if each live host of a dead letter's capability runs Plexus. */
-function allHostsRunPlexus(
-  { runtime }: TaskServices,
-  { agent, capability }: Pick<DeadLetter, "agent" | "capability">,
-): boolean {
-  return runtime.directory.candidates(agent, capability).every(runsPlexus);
 }
 
 export function noLetter(id: string): MeshError {

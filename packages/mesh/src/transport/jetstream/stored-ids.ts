@@ -32,8 +32,7 @@ export async function storedIds(
   wanted: ReadonlySet<string>,
   since: number,
 ): Promise<Map<string, number>> {
-  const subjects = scanning.get(js) ?? new Map<string, NextScan | undefined>();
-  scanning.set(js, subjects);
+  const subjects = scanning.getOrInsertComputed(js, () => new Map());
   const key = `${source.stream} ${source.subject}`;
   const isIdle = !subjects.has(key);
   const next = subjects.get(key) ?? { wanted: new Set(), since, found: Promise.withResolvers() };

@@ -130,8 +130,7 @@ export async function forget(
 
   for await (const { kind, name, keyId } of search.records(threads)) {
     const bucket = keyBucket(kind, name);
-    const place = places.get(bucket) ?? placeOf(kind, name, only);
-    places.set(bucket, place);
+    const place = places.getOrInsertComputed(bucket, () => placeOf(kind, name, only));
     place.kind = kind;
     place[destroyed.has(keyId) ? "unreadable" : "readable"]++;
   }

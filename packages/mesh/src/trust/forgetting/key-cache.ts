@@ -79,8 +79,7 @@ export class KeyCache implements PersonalKeys {
   }
 
   onForgotten(bucket: string, listener: (token: string) => void): () => void {
-    const listeners = this.#listeners.get(bucket) ?? new Set();
-    this.#listeners.set(bucket, listeners.add(listener));
+    const listeners = this.#listeners.getOrInsertComputed(bucket, () => new Set()).add(listener);
     return () => listeners.delete(listener);
   }
 
