@@ -34,8 +34,6 @@ export interface ConductOptions {
   /** Called for every action, once each, in order. */
   readonly onAction: (action: Action) => void;
   readonly signal: AbortSignal;
-  /** The run is aborted if no agent acts for this long, in ms. Default: 60,000. */
-  readonly patienceMs?: number;
 }
 
 const PATIENCE_MS = 60_000;
@@ -79,10 +77,10 @@ export async function prepareWorkspace(mesh: Mesh, plan: CrewPlan): Promise<Work
 
 /**
  * Follows a run to its end. Starts the run when all agents have joined and scores their work once the integrator has delivered. Rejects
- * with the signal's reason, or when no agent has acted for `patienceMs`.
+ * with the signal's reason, or when no agent has acted for `PATIENCE_MS`.
  */
 export async function conduct(options: ConductOptions): Promise<CrewOutcome> {
-  const { place, plan, onAction, patienceMs = PATIENCE_MS } = options;
+  const { place, plan, onAction } = options;
   const board = new Board();
   const actions: Action[] = [];
   const stalled = new AbortController();
@@ -90,8 +88,8 @@ export async function conduct(options: ConductOptions): Promise<CrewOutcome> {
   const signal = AbortSignal.any([options.signal, stalled.signal, ended.signal]);
   let heardAt = performance.now();
   const watchdog = setInterval(() => {
-    if (performance.now() - heardAt > patienceMs) {
-      stalled.abort(new Error(`Nothing has happened for ${patienceMs / 1_000} s`));
+    if (performance.now() - heardAt > PATIENCE_MS) {
+      stalled.abort(new Error(`Nothing has happened for ${PATIENCE_MS / 1_000} s`));
     }
   }, 500);
   const follow = async (): Promise<void> => {

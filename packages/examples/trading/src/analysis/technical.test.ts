@@ -45,13 +45,12 @@ test("indicators equal values computed by hand", () => {
   expect(last?.atr).toBeCloseTo(6.125, 10);
 });
 
-test("a bar that comes twice changes nothing, a bar that never comes is counted", () => {
+test("a bar that comes twice changes nothing, a bar that never comes is skipped", () => {
   const technical = createTechnical(WINDOWS);
   technical.update(bar(0, 100));
   technical.update(bar(1, 104));
   expect(technical.update(bar(1, 999))).toBeUndefined();
   expect(technical.update(bar(3, 108))?.smaFast).toBe(106);
-  expect(technical.stats).toEqual({ duplicates: 1, missing: 1 });
 });
 
 test("symbols do not influence each other", () => {

@@ -24,26 +24,18 @@ const defaultWindows: Readonly<Record<Interval, TechnicalWindows>> = {
 export interface Technical {
   /** Returns the bar's signal, or `undefined` for a duplicate bar. Bars of a symbol must come in order. */
   update(bar: Bar): TechnicalSignal | undefined;
-  /** Bars seen twice, and bars that never came: both 0 on a healthy feed. */
-  readonly stats: { readonly duplicates: number; readonly missing: number };
 }
 
 /** Folds the bars of any number of symbols, each independently of the others. Memory: one window set per symbol. */
 export function createTechnical(windows = defaultWindows): Technical {
   const symbols = new Map<string, Indicators>();
-  const stats = { duplicates: 0, missing: 0 };
   return {
-    stats,
     update(bar) {
       const indicators = symbols.getOrInsertComputed(
         bar.symbol,
         () => new Indicators(windows[bar.interval]),
       );
-      if (bar.seq < indicators.nextSeq) {
-        stats.duplicates += 1;
-        return undefined;
-      }
-      stats.missing += bar.seq - indicators.nextSeq;
+      if (bar.seq < indicators.nextSeq) return undefined;
       return indicators.update(bar);
     },
   };

@@ -2,18 +2,13 @@ import { type ClosingReport, closingReport } from "../books/closing-report.ts";
 import { type Dataset, loadDataset } from "../market/dataset.ts";
 import { type Decision, type Order, toOrder } from "../strategies/decision.ts";
 import { EventTimeJoin, type JoinedInput } from "../analysis/event-time-join.ts";
-import { defaultFillRules, type Fill, fill, type FillRules } from "../books/fill.ts";
+import { defaultFillRules, type Fill, fill } from "../books/fill.ts";
 import { createFundamental } from "../analysis/fundamental.ts";
 import { barsOf } from "../market/instrument.ts";
 import { type MacroMonth, macroCalendar } from "../analysis/macro.ts";
 import { createPortfolio } from "../books/portfolio.ts";
 import type { PortfolioReport } from "../books/report.ts";
-import {
-  createRisk,
-  defaultRiskLimits,
-  type RejectReason,
-  type RiskLimits,
-} from "../books/risk.ts";
+import { createRisk, defaultRiskLimits, type RejectReason } from "../books/risk.ts";
 import { createSentiment } from "../analysis/sentiment.ts";
 import type { SentimentView } from "../analysis/sentiment-view.ts";
 import { strategies } from "../strategies/strategies.ts";
@@ -27,8 +22,6 @@ export interface SimulateOptions extends Universe {
   readonly bars?: number | ((symbol: string) => number);
   /** The recorded sentiment view of each month. By default the word list scores the headlines. */
   readonly moods?: readonly SentimentView[];
-  readonly limits?: RiskLimits;
-  readonly rules?: FillRules;
   /** Returns a reason to refuse an order before the risk check, or undefined. By default no order is refused. */
   readonly refusal?: (order: Order, input: JoinedInput) => RejectReason | undefined;
 }
@@ -51,20 +44,17 @@ export interface Simulation {
  * @example simulate().closing.ledgerHash
  */
 export function simulate(options: SimulateOptions = {}): Simulation {
-  const {
-    dataset = loadDataset(),
-    bars,
-    limits = defaultRiskLimits,
-    rules = defaultFillRules,
-  } = options;
+  const { dataset = loadDataset(), bars } = options;
   const calendar = macroCalendar(dataset);
   const technical = createTechnical();
   const fundamental = createFundamental();
   const sentiment = createSentiment();
   const join = new EventTimeJoin();
-  const desks = Object.values(strategies).map((spec) => createStrategy(spec, limits.capitalCents));
-  const risk = createRisk(limits, rules);
-  const portfolio = createPortfolio({ capitalCents: limits.capitalCents });
+  const desks = Object.values(strategies).map((spec) =>
+    createStrategy(spec, defaultRiskLimits.capitalCents),
+  );
+  const risk = createRisk(defaultRiskLimits, defaultFillRules);
+  const portfolio = createPortfolio({ capitalCents: defaultRiskLimits.capitalCents });
 
   const decisions = { hold: 0, buy: 0, sell: 0 };
   const orders: Order[] = [];
@@ -94,7 +84,7 @@ export function simulate(options: SimulateOptions = {}): Simulation {
       return;
     }
     reduced += assessment.reduced ? 1 : 0;
-    const executed = fill(assessment.order, rules);
+    const executed = fill(assessment.order, defaultFillRules);
     fills.push(executed);
     portfolio.apply(executed);
   }
@@ -114,6 +104,6 @@ export function simulate(options: SimulateOptions = {}): Simulation {
     }
   }
   const report = portfolio.report();
-  const closing = closingReport(report, rules);
+  const closing = closingReport(report, defaultFillRules);
   return { signals, decisions, orders, rejections, reduced, fills, report, closing };
 }

@@ -18,7 +18,6 @@ export interface StrategySpec {
 }
 
 export interface Strategy {
-  readonly name: StrategyName;
   /** Inputs of a symbol must come in order, as `EventTimeJoin` hands them out. */
   decide(input: JoinedInput): Decision;
 }
@@ -34,7 +33,6 @@ export function createStrategy(spec: StrategySpec, capitalCents: number): Strate
   const symbols = new Map<string, SymbolState>();
   const open = (): SymbolState => ({ rule: spec.start(capitalCents), targetShares: 0, orders: 0 });
   return {
-    name: spec.name,
     decide(input) {
       const { symbol, seq, date, closeCents: priceCents } = input.signal;
       const state = symbols.getOrInsertComputed(symbol, open);
