@@ -65,7 +65,8 @@ function completions(path: string): string[] {
   return [path, ...stems.flatMap((stem) => EXTENSIONS.map((extension) => stem + extension))];
 }
 
-function isFile(path: string): boolean {
+/** False also for a text that is no valid path. */
+export function isFile(path: string): boolean {
   try {
     return statSync(path).isFile();
   } catch {

@@ -1,5 +1,5 @@
-import { statSync } from "node:fs";
 import { resolve } from "node:path";
+import { isFile } from "../arguments/project-imports.ts";
 import { SERVICE_ENV } from "../services/command.ts";
 import type { LoadedMesh } from "./mesh-file.ts";
 
@@ -19,12 +19,4 @@ export function commandSpecs(agents: LoadedMesh["agents"]) {
 /** The files that a command's words name, relative to its folder. */
 export function namedFiles(command: readonly string[], folder: string): string[] {
   return command.map((word) => resolve(folder, word)).filter(isFile);
-}
-
-function isFile(path: string): boolean {
-  try {
-    return statSync(path).isFile();
-  } catch {
-    return false; // most words are no paths
-  }
 }

@@ -1,6 +1,6 @@
 import { Part } from "@a2a-js/sdk";
 import { ContentTypeNotSupportedError, RequestMalformedError } from "@a2a-js/sdk/errors";
-import { parseAnswer, type Attachment } from "@plexus/core";
+import { parseAnswer, tryParseJson, type Attachment } from "@plexus/core";
 
 interface Schema {
   readonly type?: unknown;
@@ -85,9 +85,5 @@ function fromText(text: string, schema: Schema): unknown {
 }
 
 function hasField(text: string, field: string): boolean {
-  try {
-    return Object.hasOwn(JSON.parse(text) as object, field);
-  } catch {
-    return false;
-  }
+  return Object.hasOwn(tryParseJson(text) ?? {}, field);
 }

@@ -1,5 +1,5 @@
 // Schemas and helpers that the request parsers of all APIs share.
-import { isDeeperJson, quote, tooDeep } from "@plexus/core";
+import { isDeeperJson, quote, tooDeep, tryParseJson } from "@plexus/core";
 import type { JsonSchema } from "@plexus/llm";
 import { z } from "zod";
 import type { ChatTool } from "./dialect.ts";
@@ -75,11 +75,7 @@ export function schemaOf({ description, schema }: Described & { schema: JsonSche
 /** Parses a tool call's arguments. Invalid JSON, which a model may have written, stays a string. */
 export function inputOf(text: string): unknown {
   if (isDeeperJson(text)) throw tooDeep("The JSON in a tool call's arguments");
-  try {
-    return JSON.parse(text || "{}");
-  } catch {
-    return text;
-  }
+  return tryParseJson(text || "{}", text);
 }
 
 export function argumentsOf(input: unknown): string {

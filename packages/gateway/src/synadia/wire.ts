@@ -1,3 +1,5 @@
+import { tryParseJson } from "@plexus/core";
+
 export const VERSION = "0.3";
 export const SERVICE = "agents";
 export const ERROR_CODE = "Nats-Service-Error-Code";
@@ -8,11 +10,7 @@ export const encode = (value: unknown): Buffer => Buffer.from(JSON.stringify(val
 
 /** Parses JSON, or returns undefined if the data is not JSON. */
 export function decode(data: Uint8Array): unknown {
-  try {
-    return JSON.parse(new TextDecoder().decode(data));
-  } catch {
-    return undefined;
-  }
+  return tryParseJson(new TextDecoder().decode(data));
 }
 
 /** Whether the gateway may publish to a subject that the remote side names. System subjects such as `$JS.API.…` are refused. */

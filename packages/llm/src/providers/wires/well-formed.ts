@@ -1,3 +1,4 @@
+import { isPlainObject } from "@plexus/core";
 import type { Wire } from "../families/family.ts";
 
 /** These send a tool's JSON result as text, in which `JSON.stringify` has escaped any half. */
@@ -27,9 +28,4 @@ export function wellFormed<T>(request: T, wire: Wire = "sdk"): T {
 
 function isJsonResult({ type, output }: Record<string, unknown>): boolean {
   return type === "tool-result" && isPlainObject(output) && output["type"] === "json";
-}
-
-function isPlainObject(value: unknown): value is Record<string, unknown> {
-  if (typeof value !== "object" || value === null) return false;
-  return (Object.getPrototypeOf(value) ?? Object.prototype) === Object.prototype;
 }
