@@ -29,11 +29,10 @@ export class LocalWorkspaces {
   ): Workspace {
     const owner = ownerOf(name);
     token("Workspace", name);
-    let journal = this.#journals.get(name);
-    if (journal === undefined) {
-      journal = new WorkspaceJournal(this.#services, name);
-      this.#journals.set(name, journal);
-    }
+    const journal = this.#journals.getOrInsertComputed(
+      name,
+      () => new WorkspaceJournal(this.#services, name),
+    );
     const reader = new WorkspaceReader(this.#services, journal, owner);
     const by = options.agent ?? agent;
     return new Workspace(name, by, reader, options, (other) => this.open(other, by, ownerOf, {}));

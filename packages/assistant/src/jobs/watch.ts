@@ -45,8 +45,7 @@ export class Watches {
   /** Resolves when every entry that is stored from then on reaches the listener. */
   async add(source: Source, listener: (event: ConversationEvent) => void): Promise<Disposable> {
     const name = `${source.assistant} ${source.thread}`;
-    const watched = this.#watched.get(name) ?? begin(source);
-    this.#watched.set(name, watched);
+    const watched = this.#watched.getOrInsertComputed(name, () => begin(source));
     watched.listeners.add(listener);
     const remove = (): void => {
       watched.listeners.delete(listener);

@@ -103,8 +103,7 @@ export class Stubs {
 
   #refusal(name: string): Run {
     return (_input, { conversation }) => {
-      const refused = this.#refused.get(conversation?.id) ?? new Set();
-      this.#refused.set(conversation?.id, refused.add(name));
+      this.#refused.getOrInsert(conversation?.id, new Set()).add(name);
       throw new Error("This tool is not available now. Do not call it again.");
     };
   }

@@ -47,8 +47,7 @@ export async function customerConversations(
  * entries that were stored before it was made. Returns undefined if no host has been seen.
  */
 export function learnShown(mesh: Mesh, assistant: string): Shown | undefined {
-  const known = announced.get(mesh) ?? new Map<string, Shown>();
-  announced.set(mesh, known);
+  const known = announced.getOrInsertComputed(mesh, () => new Map<string, Shown>());
   const hosts = mesh.closed ? [] : mesh.agents.list(ASSISTANT_PREFIX + assistant);
   const settings = hosts.map(({ shows }) => shows ?? DEFAULT_SHOWN);
   if (settings.length > 0) known.set(assistant, settings.reduce(narrowed));

@@ -62,8 +62,7 @@ export class ImportWatch implements Disposable {
       for (const [file, stamp] of this.#recordOf(name))
         if (!files.has(file)) files.set(file, stamp);
       for (const [file, before] of files) {
-        const stamp = now.get(file) ?? stampOf(file);
-        now.set(file, stamp);
+        const stamp = now.getOrInsertComputed(file, () => stampOf(file));
         if (stamp === before) continue;
         files.set(file, stamp);
         this.#changes.set(name, (this.#changes.get(name) ?? new Set<string>()).add(file));

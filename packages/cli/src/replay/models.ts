@@ -44,7 +44,6 @@ export class ReplayModels implements AsyncDisposable {
       const { groups } = await contendersOf({ ...this.#options, models: [name] });
       return openModels({ fleet: this.#fleet, groups });
     };
-    if (!this.#named.has(name)) this.#named.set(name, open());
-    return this.#named.get(name)!;
+    return this.#named.getOrInsertComputed(name, open);
   }
 }

@@ -1,4 +1,4 @@
-import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
+import { mkdir, mkdtempDisposable, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { dirname, join, posix } from "node:path";
 import { git } from "@plexus/workspace";
@@ -20,35 +20,31 @@ export async function attributesOf(
   changes: Contents = new Map(),
 ): Promise<Attributes[]> {
   const own = (await git(root, ["rev-parse", "--absolute-git-dir"])).replace(/\n$/, "");
-  const scratch = await mkdtemp(join(tmpdir(), "plexus-attributes-"));
-  try {
-    // Git looks for .gitattributes in the working tree first, and then in the index.
-    const tree = join(scratch, "tree");
-    await mkdir(tree);
-    for (const [path, bytes] of changes) {
-      if (posix.basename(path) !== ".gitattributes") continue;
-      await mkdir(dirname(join(tree, prefix, path)), { recursive: true });
-      await writeFile(join(tree, prefix, path), bytes ?? "");
-    }
-    const index = join(scratch, "index");
-    const options = {
-      env: { ...personalEnv(), GIT_DIR: own, GIT_WORK_TREE: tree, GIT_INDEX_FILE: index },
-      config: ["core.splitIndex=false", "core.sparseCheckout=false"],
-    };
-    await git(tree, ["read-tree", "--no-recurse-submodules", base], options);
-    const input = paths.map((path) => `./${prefix}${path}\0`).join("");
-    const found = await git(tree, ["check-attr", "-z", "--stdin", ...NAMES], { ...options, input });
-    const values = found.split("\0").filter((_, n) => n % 3 === 2);
-    return paths.map((_, n) =>
-      Object.fromEntries(
-        NAMES.map((name, i) => [name, values[n * NAMES.length + i]!] as const).filter(
-          ([, value]) => value !== "unspecified",
-        ),
-      ),
-    );
-  } finally {
-    await rm(scratch, { recursive: true, force: true });
+  await using scratch = await mkdtempDisposable(join(tmpdir(), "plexus-attributes-"));
+  // Git looks for .gitattributes in the working tree first, and then in the index.
+  const tree = join(scratch.path, "tree");
+  await mkdir(tree);
+  for (const [path, bytes] of changes) {
+    if (posix.basename(path) !== ".gitattributes") continue;
+    await mkdir(dirname(join(tree, prefix, path)), { recursive: true });
+    await writeFile(join(tree, prefix, path), bytes ?? "");
   }
+  const index = join(scratch.path, "index");
+  const options = {
+    env: { ...personalEnv(), GIT_DIR: own, GIT_WORK_TREE: tree, GIT_INDEX_FILE: index },
+    config: ["core.splitIndex=false", "core.sparseCheckout=false"],
+  };
+  await git(tree, ["read-tree", "--no-recurse-submodules", base], options);
+  const input = paths.map((path) => `./${prefix}${path}\0`).join("");
+  const found = await git(tree, ["check-attr", "-z", "--stdin", ...NAMES], { ...options, input });
+  const values = found.split("\0").filter((_, n) => n % 3 === 2);
+  return paths.map((_, n) =>
+    Object.fromEntries(
+      NAMES.map((name, i) => [name, values[n * NAMES.length + i]!] as const).filter(
+        ([, value]) => value !== "unspecified",
+      ),
+    ),
+  );
 }
 
 /**

@@ -14,10 +14,9 @@ import type { Subscribe } from "./subscriptions.ts";
 const frames = new WeakMap<TopicEvent, Buffer>();
 
 function frameOf(event: TopicEvent): Buffer {
-  let bytes = frames.get(event);
-  if (!bytes)
-    frames.set(event, (bytes = Buffer.from(frame(event.json, undefined, event.position))));
-  return bytes;
+  return frames.getOrInsertComputed(event, () =>
+    Buffer.from(frame(event.json, undefined, event.position)),
+  );
 }
 
 /** Defined outside the route, so that the closure of an open stream does not retain its whole request. */

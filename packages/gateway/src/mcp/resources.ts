@@ -109,8 +109,7 @@ export class Resources {
       },
       address,
     );
-    const heard = this.#latestEvents.get(uri) ?? { followers: 0 };
-    this.#latestEvents.set(uri, heard);
+    const heard = this.#latestEvents.getOrInsertComputed(uri, () => ({ followers: 0 }));
     heard.followers++;
     return () => {
       stop();

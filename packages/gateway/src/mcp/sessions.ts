@@ -72,8 +72,7 @@ export class Sessions {
 
   /** Listens to a session's events. Returns a function that stops listening. */
   listen({ id }: Session, listener: Listener): () => void {
-    const listeners = this.#listeners.get(id) ?? new Set();
-    this.#listeners.set(id, listeners.add(listener));
+    const listeners = this.#listeners.getOrInsert(id, new Set()).add(listener);
     return () => {
       if (listeners.delete(listener) && listeners.size === 0) this.#listeners.delete(id);
     };

@@ -114,18 +114,15 @@ export class Tools {
   /** A caller's tools by name, for live agents and assistants. If two tools have the same name, both are left out. */
   of(caller: Caller): ReadonlyMap<string, MeshTool> {
     const agents = caller.agentsAndAssistants();
-    let table = this.#tables.get(agents);
-    if (table === undefined) {
+    return this.#tables.getOrInsertComputed(agents, () => {
       const named = Map.groupBy(
         agents.flatMap((one) => this.#made(one)),
         (tool) => tool.listed.name,
       );
-      table = new Map(
+      return new Map(
         [...named].flatMap(([name, all]) => (all.length === 1 ? [[name, all[0]!]] : [])),
       );
-      this.#tables.set(agents, table);
-    }
-    return table;
+    });
   }
 
   /** Finds a tool by name, even if its agent is just joining or restarting. */
@@ -157,13 +154,10 @@ export class Tools {
 
   #made(agent: OfferedAgent | undefined): MeshTool[] {
     if (agent === undefined) return [];
-    let tools = this.#ofAgent.get(agent);
-    if (tools === undefined) {
-      tools = Object.keys(agent.capabilities)
+    return this.#ofAgent.getOrInsertComputed(agent, () =>
+      Object.keys(agent.capabilities)
         .map((one) => toolOf(agent, one, this.#settings))
-        .filter(({ listed: { name, title } }) => (this.#given.get(name) ?? title) === title);
-      this.#ofAgent.set(agent, tools);
-    }
-    return tools;
+        .filter(({ listed: { name, title } }) => (this.#given.get(name) ?? title) === title),
+    );
   }
 }

@@ -17,8 +17,7 @@ export class Findings {
 
   /** @param key identifies duplicates; a later fact replaces an earlier fact with the same key */
   add(part: Part, fact: Fact, key: unknown = fact): void {
-    const facts = this.#parts.get(part) ?? new Map<unknown, Fact>();
-    this.#parts.set(part, facts.set(key, fact));
+    const facts = this.#parts.getOrInsert(part, new Map()).set(key, fact);
     if (facts.size <= MAX_FACTS) return;
     dropOldest(facts);
     this.missing.add(`"${TITLES[part]}" shows only the last ${MAX_FACTS} entries.`);

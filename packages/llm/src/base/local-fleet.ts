@@ -28,9 +28,7 @@ export function localFleet(): Fleet {
   return {
     client: `local-${process.pid}-${++clients}`,
     bucket(name, options = {}) {
-      let bucket = buckets.get(name);
-      if (bucket === undefined) buckets.set(name, (bucket = new LocalBucket(options)));
-      return bucket;
+      return buckets.getOrInsertComputed(name, () => new LocalBucket(options));
     },
     meter: localMeter(),
     allowances() {
@@ -129,9 +127,7 @@ function family<C>(make: () => C): Family<C> {
   return {
     with(labels) {
       const key = Object.values(labels).join("\u0000");
-      let cell = cells.get(key);
-      if (cell === undefined) cells.set(key, (cell = make()));
-      return cell;
+      return cells.getOrInsertComputed(key, () => make());
     },
   };
 }

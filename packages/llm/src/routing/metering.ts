@@ -244,14 +244,11 @@ export class UsageMeter {
   }
 
   #fileTokensOf(deployment: Deployment): (request: ModelRequest) => number {
-    let count = this.#fileTokens.get(deployment);
-    if (count === undefined) {
+    return this.#fileTokens.getOrInsertComputed(deployment, () => {
       // Price a thousand tokens, because a million would get the long-context rate.
       const thousand = deployment.pricing({ ...NO_USAGE, inputTokens: 1_000 });
-      count = fileTokens(deployment.spec.model, thousand && usd(thousand) * 1_000);
-      this.#fileTokens.set(deployment, count);
-    }
-    return count;
+      return fileTokens(deployment.spec.model, thousand && usd(thousand) * 1_000);
+    });
   }
 }
 

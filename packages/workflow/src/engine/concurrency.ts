@@ -41,12 +41,10 @@ export class ConcurrencyLimiter {
   }
 
   #lane({ node, undoes }: Task): Lane {
-    let lane = this.#lanes.get(node);
-    if (lane === undefined) {
+    return this.#lanes.getOrInsertComputed(node, () => {
       const limit = undoes ? 1 : (this.#plan.nodes.get(node)?.concurrency ?? 1);
-      this.#lanes.set(node, (lane = { limit, taken: 0, waiting: new Fifo() }));
-    }
-    return lane;
+      return { limit, taken: 0, waiting: new Fifo() };
+    });
   }
 }
 

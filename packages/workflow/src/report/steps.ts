@@ -167,10 +167,9 @@ export class StepLog {
   }
 
   #choose(from: string, goto: readonly Target[]): void {
-    const known = this.chosen.get(from) ?? new Set();
+    const known = this.chosen.getOrInsertComputed(from, () => new Set());
     for (const to of goto) known.add(typeof to === "string" ? to : to.node);
     if (goto.length === 0) known.add(END); // END is never recorded as a target
-    this.chosen.set(from, known);
   }
 }
 

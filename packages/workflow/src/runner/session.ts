@@ -139,8 +139,7 @@ export class Sessions {
 
   /** Resolves when the run on the thread has ended in this process. */
   async ended(thread: string, signal: AbortSignal | undefined): Promise<void> {
-    const change = this.#watching.get(thread) ?? Promise.withResolvers<void>();
-    this.#watching.set(thread, change);
+    const change = this.#watching.getOrInsertComputed(thread, () => Promise.withResolvers<void>());
     await raceSignal(change.promise, signal);
   }
 

@@ -45,12 +45,7 @@ const FILE = 160; // bytes per file in a listing, without its path
 export function workspaceHandlers(services: WorkspaceServices): WorkspaceHandlers {
   const journals = new Map<string, WorkspaceJournal>();
   const journalOf = (workspace: string): WorkspaceJournal => {
-    let journal = journals.get(workspace);
-    if (journal === undefined) {
-      journal = new WorkspaceJournal(services, workspace);
-      journals.set(workspace, journal);
-    }
-    return journal;
+    return journals.getOrInsertComputed(workspace, () => new WorkspaceJournal(services, workspace));
   };
   const clash = (state: WorkspaceState, request: CommitRequest, key: string): Promise<Clash[]> =>
     findClashes(services, journalOf(key), state, request);

@@ -21,8 +21,7 @@ export function countToolCall(
   name: string,
   outcome: "ok" | "declined" | "failed",
 ): void {
-  const used = labelsInUse.get(meter) ?? new Set<string>();
-  labelsInUse.set(meter, used);
+  const used = labelsInUse.getOrInsertComputed(meter, () => new Set<string>());
   if (used.size < MAX_TOOL_LABELS) used.add(name);
   const tool = used.has(name) ? name : "(other)";
   const calls = meter.counter(

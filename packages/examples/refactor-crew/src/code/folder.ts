@@ -1,4 +1,4 @@
-import { mkdtemp, mkdir, rm, writeFile } from "node:fs/promises";
+import { mkdir, mkdtempDisposable, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import type { Tree } from "./tree.ts";
@@ -12,11 +12,7 @@ export async function writeTree(folder: string, tree: Tree): Promise<void> {
 
 /** Writes a tree into a temporary folder, runs `work` there and deletes the folder. */
 export async function inFolder<T>(tree: Tree, work: (folder: string) => Promise<T>): Promise<T> {
-  const folder = await mkdtemp(join(tmpdir(), "plexus-crew-"));
-  try {
-    await writeTree(folder, tree);
-    return await work(folder);
-  } finally {
-    await rm(folder, { recursive: true, force: true });
-  }
+  await using folder = await mkdtempDisposable(join(tmpdir(), "plexus-crew-"));
+  await writeTree(folder.path, tree);
+  return await work(folder.path);
 }
