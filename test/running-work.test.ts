@@ -27,7 +27,7 @@ const LOOKUPS = {
     mesh/durable/isolation/{submit-once,task-router,unresolved-task}
     mesh/messaging/calls/{client,emitting-scope,unary-call}
     mesh/messaging/topics/{durable-publisher,publisher}
-    mesh/{observation/traces/tracer,replay/replay-mesh,trust/decisions/decisions}
+    mesh/{observation/traces/tracer,replay/pretended-inbox,replay/replay-mesh,trust/decisions/decisions}
     workflow/{graph/compiled-graph,remote/remote-graph,waits/node-waits,waits/races}
     workspace/client/retry`,
   "a handler, a tool or a callback of Plexus's own is called as a user's would be": `
@@ -43,11 +43,6 @@ const LOOKUPS = {
     core/{failures/attempt-sequence,resilience/work-timeout,wire/stored-request}
     mesh/runtime/{handler-context,suspects/quarantine}
     workflow/runner/{execute,traced-step}`,
-  // Add no file here.
-  "its callers do not pass the Work on": `
-    assistant/{host/effects,turn/context/verdict}
-    llm/base/local-fleet
-    mesh/replay/pretended-inbox`,
 };
 
 it("only the listed files look up the running work", () => {

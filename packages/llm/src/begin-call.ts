@@ -55,6 +55,7 @@ export function beginCall(
     signal: AbortSignal.any(options.signal ? [options.signal, ...signals] : signals),
     time,
     scope: {
+      work,
       agent,
       ...(tenant === undefined ? {} : { tenant }),
       ...(run === undefined ? {} : { run }),

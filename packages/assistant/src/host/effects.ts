@@ -1,6 +1,6 @@
 import {
+  NO_WORK,
   canceledError,
-  currentWork,
   onAbort,
   raceSignal,
   waitingFor,
@@ -43,6 +43,8 @@ export class Effects implements TurnEffects {
   #holdsCalls = false;
   #resumable = 0;
   permit: Permit | undefined;
+  /** The work of the attempt at the turn, once that has begun. */
+  work = NO_WORK;
 
   /** @param takeover set after a takeover: gives access to effects of this turn that the previous process began and did not record */
   constructor(log: EffectLog, thread: string, turn: RunningTurn, takeover?: Takeover) {
@@ -139,7 +141,7 @@ export class Effects implements TurnEffects {
     this.#resumable++;
     this.#endWaits();
     try {
-      return await waitingFor(currentWork(), wait());
+      return await waitingFor(this.work, wait());
     } finally {
       this.#resumable--;
     }
@@ -209,7 +211,7 @@ export class Effects implements TurnEffects {
       else if (this.#holdsCalls) this.notePause();
       await log.stored();
       this.#hasRecorded = true;
-      currentWork().noteProgress();
+      this.work.noteProgress();
       this.stopIfDue();
       return recorded;
     } catch (error) {

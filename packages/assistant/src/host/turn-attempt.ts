@@ -5,6 +5,7 @@ import {
   type AttemptFailure,
   type Permit,
   type RunningAttempt,
+  type Work,
 } from "@plexus/core";
 import { isEnding } from "../log/deferred.ts";
 import type { RunTurn, TurnContext, TurnOutcome } from "../turn/context/context.ts";
@@ -33,10 +34,11 @@ export async function execute(
         .map(({ key }) => callDigest(key))
         .join(" "),
     }),
-    run: ({ refusal }: RunningAttempt) =>
-      refusal && mayPostpone(turn, refusal)
-        ? { error: refusal }
-        : runTurn({ ...context, remarks: new Map() }),
+    run: ({ refusal }: RunningAttempt, work: Work) => {
+      if (refusal && mayPostpone(turn, refusal)) return { error: refusal };
+      effects.work = work;
+      return runTurn({ ...context, remarks: new Map() });
+    },
   };
   const quarantine = { admit: () => effects.admitted(admit(turn.lost)) };
   const executing = async () =>

@@ -52,13 +52,13 @@ export async function runTurn(served: Served, context: TurnContext): Promise<Tur
     discreet: forgettable,
   });
   const step = { graph: ASSISTANT_PREFIX + home, thread, run: turn.id, step: "turn" };
-  const work = () =>
+  const run = () =>
     forTenant(setting.conversation.tenant, () =>
-      asStep(step, () => runPhases(setting), isUnattended(turn), setting.effects),
+      asStep(step, (work) => runPhases({ ...setting, work }), isUnattended(turn), setting.effects),
     );
   const outcome = await withinRequest(
     budgets,
-    () => (span ? span.run(work) : work()),
+    () => (span ? span.run(run) : run()),
     inherited && { ...inherited, cascade },
     { cascade, payer: chain?.payer },
   );

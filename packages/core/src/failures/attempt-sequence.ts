@@ -12,7 +12,7 @@ import type { PastFailure } from "./history.ts";
 import { postponement } from "./postponement.ts";
 import { keeperOf, type ServiceTurn, type TurnKeeper } from "./turns.ts";
 import { WorkEnd } from "../resilience/work-end.ts";
-import { currentWork } from "../base/ambient/work.ts";
+import { currentWork, type Work as RunningWork } from "../base/ambient/work.ts";
 
 /** A gate lets the work pass (nothing), has disposed of it (`left`), or fails the attempt. */
 export type GateResult = void | "left" | AttemptFailure;
@@ -45,8 +45,8 @@ interface ExecutedWork<Outcome, Count> {
   deathCount(): Count | undefined;
   /** The failure after which the work runs again, if any. */
   lastFailure(): PastFailure | undefined;
-  /** Calls the handler, with `attempt` as the `work` of its scope. */
-  run(attempt: RunningAttempt): RunResult<Outcome> | Promise<RunResult<Outcome>>;
+  /** Calls the handler, with `attempt` as that of its scope. `work` is the record of the code around it. */
+  run(attempt: RunningAttempt, work: RunningWork): RunResult<Outcome> | Promise<RunResult<Outcome>>;
 }
 
 /** An attempt whose outcome is stored by the process that executes it. */
@@ -93,8 +93,9 @@ export function executeAttempt<Work, Outcome extends object, Count extends Death
     const attempt = { permit: work.permit, workEnd, last, refusal };
     const around = currentWork();
     // Most work has never failed, and has no attempt around it to replace.
-    if (!last && !around.attempt?.last) return work.run(attempt);
-    return around.with({ attempt }).run(() => work.run(attempt));
+    if (!last && !around.attempt?.last) return work.run(attempt, around);
+    const own = around.with({ attempt });
+    return own.run(() => work.run(attempt, own));
   };
   const run = () => (work.permit ? work.permit.run(start) : start());
   const steps = [...claim, () => admit(quarantine, work), ...prepare, checkTurn, run];

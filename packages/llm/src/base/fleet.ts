@@ -21,6 +21,8 @@ export interface Fleet {
   readonly usesForgettable?: boolean;
   /** @internal The role of this process may spend from budgets, but not set or release them. */
   readonly onlySpends?: boolean;
+  /** @internal True if no other process shares the buckets. */
+  readonly isLocal?: boolean;
   /** The logger that the model layer uses unless it is given another. */
   readonly log?: Log;
   /** The spending limits of the requests that led to the running handler. Absent: there are no such limits. */

@@ -1,15 +1,12 @@
 import {
   ByteCache,
   MeshError,
-  currentWork,
   decodePayload,
   encodePayload,
-  modelBudgetsOf,
   toMs,
   type Duration,
 } from "@plexus/core";
 import type { Bucket, BucketOptions, Entry, Family, Fleet, Meter } from "./fleet.ts";
-import { invalid } from "./invalid.ts";
 
 interface Kept {
   readonly bytes: Uint8Array;
@@ -31,12 +28,7 @@ export function localFleet(): Fleet {
       return buckets.getOrInsertComputed(name, () => new LocalBucket(options));
     },
     meter: localMeter(),
-    allowances() {
-      if (modelBudgetsOf(currentWork()).length === 0) return [];
-      throw invalid(
-        "This request has a budget for models, which only models that share the mesh can keep. Open them with `fleet: mesh`.",
-      );
-    },
+    isLocal: true,
   };
 }
 

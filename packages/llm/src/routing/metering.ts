@@ -4,7 +4,7 @@ import { abortFailure } from "../resilience/attempt.ts";
 import { BudgetExceeded } from "../spending/budget-exceeded.ts";
 import { NOTHING, nanoUsd, plus, share, smaller, usd, type Amount } from "../base/amount.ts";
 import { attachedTokens } from "../base/attachments.ts";
-import type { BudgetScope } from "../spending/budget-limits.ts";
+import type { CallScope } from "../spending/budget-limits.ts";
 import type { Budgets } from "../spending/budgets.ts";
 import type { Estimate } from "../spending/rate-limit.ts";
 import type { Reservation } from "../spending/reservation.ts";
@@ -74,7 +74,7 @@ export interface MeteredCall {
   readonly time: CallTime;
   /** Another deployment could be asked, so even a durable call does not join a long queue. */
   readonly alternatives?: boolean;
-  readonly scope: BudgetScope;
+  readonly scope: CallScope;
   readonly cost: CallCost;
   /** If true, the call returns its answer only after its cost is recorded in the budgets. */
   readonly confirm: boolean;

@@ -1,4 +1,11 @@
-import { MeshError, didYouMean, quote, zoneAmbiguity, type ErrorCode } from "@plexus/core";
+import {
+  MeshError,
+  didYouMean,
+  quote,
+  zoneAmbiguity,
+  type ErrorCode,
+  type Work,
+} from "@plexus/core";
 import type { Allowance } from "../base/allowance.ts";
 import { nanoUsd, type Amount, type BudgetLimit } from "../base/amount.ts";
 import { checkNumber } from "../base/check-number.ts";
@@ -35,6 +42,11 @@ export interface BudgetScope {
   readonly reserve?: Reserve;
   /** @internal True if the caller keeps a limit in dollars of its own. */
   readonly needsPrice?: boolean;
+}
+
+/** The scope of a call that has begun, with the work that makes it. */
+export interface CallScope extends BudgetScope {
+  readonly work?: Work;
 }
 
 /** A budget with a name and a limit of your choice. */

@@ -1,4 +1,5 @@
-import { raceSignal } from "@plexus/core";
+import { raceSignal, modelBudgetsOf } from "@plexus/core";
+import { invalid } from "../base/invalid.ts";
 import { NOTHING, smaller, type Amount } from "../base/amount.ts";
 import type { Reservation } from "./reservation.ts";
 import type { Bucket, Fleet } from "../base/fleet.ts";
@@ -12,7 +13,7 @@ import {
   chargedBy,
   limitOf,
   type BudgetOptions,
-  type BudgetScope,
+  type CallScope,
   type Charged,
   type PeriodLimit,
 } from "./budget-limits.ts";
@@ -65,7 +66,7 @@ export class Budgets {
   }
 
   /** Whether a dollar limit applies to calls in this scope, in which case their price must be known. */
-  async countsMoney(scope: BudgetScope, signal: AbortSignal): Promise<boolean> {
+  async countsMoney(scope: CallScope, signal: AbortSignal): Promise<boolean> {
     const budgets = this.#names(scope);
     if (scope.needsPrice || budgets.some(({ limit }) => limit.usd !== undefined)) return true;
     // An operator may have given a budget in tokens a limit in dollars.
@@ -73,7 +74,7 @@ export class Budgets {
   }
 
   /** The limits that the code gives to the budgets of a scope. */
-  limits(scope: BudgetScope): Amount[] {
+  limits(scope: CallScope): Amount[] {
     return this.#names(scope).map(({ limit }) => limitOf(limit));
   }
 
@@ -81,7 +82,7 @@ export class Budgets {
    * Reserves a call's maximum cost in all the budgets that it is charged to. Rejects with a {@link BudgetExceeded}, in which case nothing
    * stays reserved. The signal aborts the wait for the broker.
    */
-  async reserve(scope: BudgetScope, need: Amount, signal?: AbortSignal): Promise<Reservation> {
+  async reserve(scope: CallScope, need: Amount, signal?: AbortSignal): Promise<Reservation> {
     const reserved: BudgetHolder[] = [];
     try {
       for (const { name, limit, allowance } of this.#names(scope)) {
@@ -118,7 +119,7 @@ export class Budgets {
    * limit that the reservation covers, or undefined if the call has no budget.
    */
   async reserveUpTo(
-    scope: BudgetScope,
+    scope: CallScope,
     wish: AnswerLength,
     signal?: AbortSignal,
   ): Promise<Reservation & { readonly tokens: number | undefined }> {
@@ -189,7 +190,12 @@ export class Budgets {
     ));
   }
 
-  #names(scope: BudgetScope): Charged[] {
+  #names(scope: CallScope): Charged[] {
+    if (this.#fleet.isLocal && modelBudgetsOf(scope.work).length > 0) {
+      throw invalid(
+        "This request has a budget for models, which only models that share the mesh can keep. Open them with `fleet: mesh`.",
+      );
+    }
     return chargedBy(this.#options, scope, this.#fleet.allowances?.() ?? []);
   }
 

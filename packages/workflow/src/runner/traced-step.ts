@@ -13,6 +13,7 @@ import {
   type RunningRun,
   type SendingNode,
   type Step,
+  type Work,
 } from "@plexus/core";
 import type { RunEvent } from "../model/event.ts";
 import type { Plan } from "../model/plan.ts";
@@ -153,14 +154,15 @@ export function isReceiving(graph: string, thread: string): boolean {
 /** Runs durable work as a step of a thread that has no graph. Its model calls wait as long as a node's, and are logged with the step. */
 export function asStep<T>(
   name: RunningStep,
-  code: () => T,
+  code: (work: Work) => T,
   unattended = false,
   execution?: WorkExecution,
 ): T {
   const onWait = unattended ? ON_WAIT.patient : ON_WAIT.awaitedStep;
   // No code asks whether a turn waits for a model, so a renewal leaves no record.
   const step = { name, attempt: 1, discreet: true, onWait, execution, renew: () => undefined };
-  return currentWork().with({ step }).run(code);
+  const work = currentWork().with({ step });
+  return work.run(code, work);
 }
 
 /** Executes an attempt under the trace and tenant that its run started with, even after a wait or in another process. */

@@ -4,6 +4,7 @@ import {
   withTimeout,
   type ConversationAddress,
   type MessageContext,
+  type Work,
 } from "@plexus/core";
 import type { Fleet, JsonForm, Log, Memory, Models, NamedBudget, Tool } from "@plexus/llm";
 import type { Assistant, PerTurn, TurnScope } from "../../assistant.ts";
@@ -41,6 +42,7 @@ export interface Served {
 /** Everything that the code of one turn needs: the served assistant, the turn's context and the conversation's address. */
 export interface TurnSetting extends Served, TurnContext {
   readonly conversation: ConversationAddress;
+  readonly work: Work;
 }
 
 /** The signal and the timeout for a function of the definition that is no tool: instructions, an approval rule or a check. */

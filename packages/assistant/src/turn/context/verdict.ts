@@ -1,13 +1,14 @@
 import {
   MeshError,
+  NO_WORK,
   WAIT_DETAILS,
   conversationAt,
-  currentWork,
   isUnclear,
   outageOf,
   toMeshError,
   withFacts,
   withTimeout,
+  type Work,
 } from "@plexus/core";
 import { z } from "zod";
 import type { CheckRequest, Judgement } from "../../log/protocol/commands.ts";
@@ -25,7 +26,7 @@ const verdictSchema = z.union([
 /** The place where checks run. Outside a turn, its `effects` record nothing. */
 export interface CheckSite extends Pick<
   TurnSetting,
-  "mesh" | "assistant" | "thread" | "conversation" | "values" | "homeChecks"
+  "mesh" | "assistant" | "thread" | "conversation" | "values" | "homeChecks" | "work"
 > {
   readonly effects: Pick<TurnSetting["effects"], "record" | "signal">;
 }
@@ -36,7 +37,7 @@ export function siteOutsideTurn(
   signal: AbortSignal,
 ): CheckSite {
   const effects: CheckSite["effects"] = { signal, record: async (name, run) => run(name) };
-  return { ...site, conversation: conversationAt(site.thread), effects };
+  return { ...site, conversation: conversationAt(site.thread), effects, work: NO_WORK };
 }
 
 /** Whether the assistant that speaks, or the conversation's own, has checks of this kind. */
@@ -123,13 +124,13 @@ async function verdictOf<Subject>(
     // Only log the check's error: it may quote the text, and readers get the turn's error.
     const text = `A check of ${assistant.name} has failed, so nothing was let through.`;
     mesh.log.warn({ err, assistant: assistant.name, conversation: thread }, text);
-    throw failureOf(toMeshError(err), `${text} The log of its host says why.`);
+    throw failureOf(setting.work, toMeshError(err), `${text} The log of its host says why.`);
   }
 }
 
 /** The error of a turn whose check has failed. For an unattended turn it keeps what decides between a wait and another attempt. */
-function failureOf(thrown: MeshError, text: string): MeshError {
-  if (!currentWork().step?.onWait.isUnattended) return new MeshError("AGENT_FAILED", text);
+function failureOf(work: Work, thrown: MeshError, text: string): MeshError {
+  if (!work.step?.onWait.isUnattended) return new MeshError("AGENT_FAILED", text);
   const { code, retryable, details } = thrown;
   const kept = Object.entries(details ?? {}).filter(([field]) => WAIT_DETAILS.has(field));
   const failure = new MeshError(code, text, {
