@@ -1,3 +1,4 @@
+import { withinRequest } from "@plexus/core";
 import { startProxy } from "@plexus/testing";
 import { setTimeout as sleep } from "node:timers/promises";
 import { beforeEach, describe, expect, test } from "vitest";
@@ -311,4 +312,13 @@ describe("calls of models", () => {
     const free = await models.open({ groups, budgets: { agent: { tokens: 1e6 } } });
     expect((await free.generate("desk", "Hello")).costUsd).toBe(0);
   });
+});
+
+test("models of one process refuse a call for a request that has a budget", async () => {
+  const server = await models.server();
+  const groups = { desk: { deployments: [deployment(server)] } };
+  const llm = await models.open({ fleet: localFleet(), groups });
+  const ask = () => llm.generate("desk", { prompt: "Hello" });
+  await expect(withinRequest([{ id: "request", usd: 1 }], ask)).rejects.toThrow("`fleet: mesh`");
+  expect(server.count).toBe(0);
 });
