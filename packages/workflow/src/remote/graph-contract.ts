@@ -15,6 +15,13 @@ export interface Watcher {
   readonly modes: readonly StreamMode[];
 }
 
+/** A list of an earlier output that the caller still has: its key, its length and the hash of its encoded form. */
+export interface HeldList {
+  readonly key: string;
+  readonly length: number;
+  readonly digest: string;
+}
+
 /** Options of commands that wait for a run. After `waitMs` at the latest, the owner replies with the run's status. */
 interface Waits {
   readonly waitMs: number;
@@ -26,6 +33,8 @@ interface Waits {
   readonly pauses?: true;
   /** Set if the sender needs neither the run's output nor its interrupts. Hosts of 0.9.0 send them anyway. */
   readonly statusOnly?: true;
+  /** The owner may leave these items out of the output. Hosts of 0.9.0 send them anyway. */
+  readonly held?: readonly HeldList[];
   readonly durability?: DurabilityMode;
   readonly watcher?: Watcher;
   /** The concurrency limits in which the waiting caller holds a slot. Nodes pass them on to their tasks, to detect deadlocks. */
@@ -80,7 +89,15 @@ export interface RunStatusReply {
   readonly output?: unknown;
   readonly interrupts: readonly Interrupt[];
   /** Set if the output and interrupts are too large for a message. The caller reads them from the thread's records. */
-  readonly large?: true;
+  readonly large?: true | undefined;
+  /** The result without the items that the sender holds. `large` is set too, for a caller of 0.9.0 that shares the reply. */
+  readonly shortened?: {
+    readonly output: Record<string, unknown>;
+    readonly interrupts: readonly Interrupt[];
+    readonly omitted: readonly HeldList[];
+  };
+  /** Set if the caller should keep the lists of the output. Never set for a forgettable graph. */
+  readonly mayHold?: true;
   readonly error?: WireError;
   /** The nodes that are paused at a breakpoint. */
   readonly paused?: readonly string[];

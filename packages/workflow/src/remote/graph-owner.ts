@@ -29,6 +29,7 @@ import { isFailure } from "../runner/failure.ts";
 import type { GraphCommands, RunStatusReply, TrialWork } from "./graph-contract.ts";
 import type { StateSnapshot } from "../runner/history.ts";
 import type { GraphMesh } from "./graph-port.ts";
+import { MIN_LIST_BYTES, withoutHeld } from "./held-lists.ts";
 import { FORGET_MS, PendingCalls } from "./pending-calls.ts";
 import { isReceiving, noteHeldLimits } from "../runner/traced-step.ts";
 import { isAbandoned, reviveTask, taskOf, wakeTask } from "./task-thread.ts";
@@ -318,13 +319,19 @@ export class GraphOwner implements ThreadKeeper {
 
   #reply(
     { status, run, output, interrupts, paused }: RunResult<unknown>,
-    { statusOnly }: GraphCommands["wait"],
+    { statusOnly, held }: GraphCommands["wait"],
   ): RunStatusReply {
     const about = { status, run, ...(paused && { paused }) };
     if (statusOnly) return { ...about, interrupts: [] };
-    const whole: RunStatusReply = { ...about, output, interrupts };
-    if (encodePayload(whole).length <= this.#maxBytes) return whole;
-    return { ...about, interrupts: [], large: true };
+    const large = { ...about, interrupts: [], large: true } as const;
+    const cut = held && withoutHeld(output, held);
+    const reply = cut
+      ? { ...large, shortened: { ...cut, interrupts } }
+      : { ...about, output, interrupts };
+    const bytes = encodePayload(reply).length;
+    const isLong = cut !== undefined || bytes >= MIN_LIST_BYTES;
+    const mayHold = isLong && !this.#graph.plan.forgettable;
+    return { ...(bytes <= this.#maxBytes ? reply : large), ...(mayHold && { mayHold }) };
   }
 
   /** Logs a failed run, with the stack if it is local. For a forgettable graph, logs only the code, because logs cannot be erased. */

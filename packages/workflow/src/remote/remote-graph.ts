@@ -342,6 +342,7 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
     const read = large
       ? restOf(reply, thread, await this.#store.read(thread), this.#graph?.plan, this.name)
       : { output, interrupts };
+    if (reply.mayHold) this.#owners.lists.keep(thread, read.output);
     return {
       thread,
       run,

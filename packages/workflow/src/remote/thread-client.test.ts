@@ -28,3 +28,13 @@ test("a command is repeated for as long as its owner waits for memory", async ()
   const client = new ThreadClient({ connected: true, get: () => ({ send }) }, graphContract("g"));
   expect(await client.command("t", "send", null)).toBe(4);
 });
+
+test("a caller asks again if the reply that it shares leaves out another caller's items", async () => {
+  const omitted = [{ key: "notes", length: 1, digest: "of another caller" }];
+  const shortened = { output: { notes: ["b"] }, interrupts: [], omitted };
+  const whole = { status: "completed", output: { notes: ["a", "b"] } };
+  const send = vi.fn().mockResolvedValueOnce({ shortened }).mockResolvedValueOnce(whole);
+  const { lists } = new ThreadClient({ get: () => ({}) }, graphContract("g"));
+  lists.keep("t", { notes: ["c".repeat(5_000)] });
+  expect(await lists.ask("t", send)).toEqual(whole);
+});

@@ -23,6 +23,7 @@ import {
   type Watcher,
 } from "./graph-contract.ts";
 import type { EntityCommands, GraphMesh } from "./graph-port.ts";
+import { HeldLists } from "./held-lists.ts";
 import { taskOf } from "./task-thread.ts";
 
 /** Options of one call on a remote graph. */
@@ -66,12 +67,14 @@ const UNBOUNDED: Bounds = { untilMs: Infinity };
 
 /** Sends commands to the owners of a graph's threads, and waits until the runs end or begin to wait. */
 export class ThreadClient {
+  readonly lists: HeldLists;
   readonly #mesh: ClientMesh;
   readonly #contract: Entity;
 
   constructor(mesh: ClientMesh, contract: Entity) {
     this.#mesh = mesh;
     this.#contract = contract;
+    this.lists = new HeldLists(mesh, contract.name);
   }
 
   /** Sends a command, and waits until the run ends or begins to wait. */
@@ -108,10 +111,10 @@ export class ThreadClient {
         waitMs: waitMs(thread, bounds),
         ...heldLimits(work),
         ...callerOf(work, thread),
-      } as unknown;
+      };
       // Repeat the command until the owner has accepted it.
-      const reply = await this.#orCancel(work, thread, run, signal, () =>
-        this.tell(thread, verb, whole as GraphCommands[K], id, sending),
+      const reply = await this.#orCancel(work, thread, run, signal, (held) =>
+        this.command(thread, verb, { ...whole, ...held }, id, sending),
       );
       tie?.note(reply);
       if (reply.status !== "running") return reply;
@@ -175,8 +178,8 @@ export class ThreadClient {
         ...(repeat && { repeat }),
         ...(watcher && { watcher }),
       };
-      const reply = await this.#orCancel(work, thread, run, signal, () =>
-        this.tell(thread, "wait", message, id, bounds),
+      const reply = await this.#orCancel(work, thread, run, signal, (held) =>
+        this.tell(thread, "wait", { ...message, ...held }, id, bounds),
       );
       if (reply.status !== "running") return reply;
       if (reply.pauseMs !== undefined)
@@ -203,10 +206,10 @@ export class ThreadClient {
     thread: string,
     run: string | undefined,
     signal: AbortSignal | undefined,
-    send: () => Promise<unknown>,
+    send: Parameters<HeldLists["ask"]>[1],
   ): Promise<RunStatusReply> {
     try {
-      const reply = (await send()) as RunStatusReply;
+      const reply = await this.lists.ask(thread, send);
       if (reply.receiving) renewTimeouts(work);
       return reply;
     } catch (error) {

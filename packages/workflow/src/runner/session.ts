@@ -25,7 +25,7 @@ import type { Plan } from "../model/plan.ts";
 import { assertOwnThread, emptyRun, type RunState } from "../model/run.ts";
 import { RunLog, acquireThread } from "../threads/run-log.ts";
 import { ThreadCopy } from "../threads/thread-copy.ts";
-import { WaitingThreads } from "../threads/waiting-threads.ts";
+import { RecentThreads } from "../threads/recent-threads.ts";
 import { initialValues } from "../engine/schedule.ts";
 import { isOver } from "../model/task.ts";
 import { graphEvent, readBefore } from "../storage/thread.ts";
@@ -60,6 +60,8 @@ interface ResumeState {
 /** The state and the log with which a run is executed. There is no log without a checkpointer. */
 interface RunContext extends ResumeState {
   readonly log?: RunLog;
+  /** True if this process knows that the thread has had several runs. */
+  readonly wasReused?: boolean | undefined;
 }
 
 /** The runs that this process executes: one at a time on each thread. */
@@ -68,7 +70,7 @@ export class Sessions {
   readonly #plan: Plan;
   readonly #host: Host;
   readonly #options: CompileOptions;
-  readonly #waiting = new WaitingThreads();
+  readonly #recent = new RecentThreads();
   readonly #watching = new Map<string, PromiseWithResolvers<void>>();
   /** Timers for threads whose questions have a timeout, if the checkpointer does not wake threads itself. */
   readonly #alarms: Timers;
@@ -148,7 +150,7 @@ export class Sessions {
     const { signal, durability = this.#options.durability ?? "async", undone, ends } = options;
     const { checkpointer } = this.#options;
     if (checkpointer === undefined) return { run: emptyRun(initialValues(this.#plan)) };
-    const recent = this.#waiting.take(thread);
+    const recent = this.#recent.take(thread);
     const owning = { ...(signal && { signal }), revision: recent?.revision };
     return acquireThread(checkpointer, thread, owning, async (owned) => {
       const kept = recent?.revision === owned.revision ? recent : undefined;
@@ -166,11 +168,13 @@ export class Sessions {
       const now = (): number => this.#host.now();
       const { maxPartBytes } = checkpointer;
       const logging = { mode: durability, now, preface, maxPartBytes, snapshots: !stuck };
-      // Only a run that has waited before is likely to wait again.
-      const hasWaited = found.is === "same" && found.run.status === "waiting" && !before;
-      const copy = hasWaited && owned.revision ? new ThreadCopy(stored) : undefined;
+      // Only a thread that has come to rest before is likely to be acquired again.
+      const { status } = found.run;
+      const hasRested = status === "waiting" || (status !== "idle" && isOver(found.run));
+      const isCopied = hasRested && found.is === "same" && !before;
+      const copy = isCopied && owned.revision ? new ThreadCopy(stored) : undefined;
       const log = new RunLog(owned, { ...logging, stored: kept ?? stored, copy });
-      return { ...resumeState, log };
+      return { ...resumeState, log, wasReused: kept?.isReused };
     });
   }
 
@@ -216,7 +220,8 @@ export class Sessions {
     begin: Begin,
     register: (driver: Driver) => void,
   ): Promise<RunState> {
-    const { run, log, stuck } = await this.#acquire(thread, options);
+    const { run, log, stuck, wasReused } = await this.#acquire(thread, options);
+    const earlierRun = run.run;
     const wakes = this.#options.checkpointer?.wakes ?? false;
     const setting = { thread, host: this.#host, log, wakes };
     const driver = new Driver(stuck?.plan ?? this.#plan, run, setting);
@@ -257,7 +262,9 @@ export class Sessions {
     } finally {
       ignore();
       await log?.close();
-      if (log && driver.run.status === "waiting") this.#waiting.keep(thread, log);
+      const isReused = wasReused === true || driver.run.run !== earlierRun;
+      if (log && (isReused || driver.run.status === "waiting"))
+        this.#recent.keep(thread, log, isReused);
     }
   }
 }

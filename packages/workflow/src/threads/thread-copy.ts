@@ -3,7 +3,7 @@ import type { StoredRecord, StoredThread } from "@plexus/core";
 /** The binary values of a state are views of its records, and a node may change them. */
 const copyOf = (bytes: Uint8Array): Uint8Array => new Uint8Array(bytes);
 
-/** What a read of a thread would return, kept up to date from the records that its owner adds. */
+/** A copy in memory of a thread's last snapshot and later records. The owner adds each record and snapshot that it writes. */
 export class ThreadCopy {
   #snapshot: StoredThread["snapshot"];
   #records: StoredRecord[];
