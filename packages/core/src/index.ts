@@ -116,6 +116,7 @@ export { EffectLocal } from "./effects/effect-local.ts";
 export { KeyedLoop, type KeyedContext } from "./effects/keyed-loop.ts";
 export {
   readCall,
+  cachingReadKey,
   readKey,
   keyOption,
   type EffectKey,

@@ -65,6 +65,18 @@ export function readKey(key: EffectKey, within?: string): ReadKey {
   return { name, input, id: effectId({ within, name, input }) };
 }
 
+/** Returns a {@link readKey} that hashes each key with one number or short string only once, for work that is replayed often. */
+export function cachingReadKey(): typeof readKey {
+  const byName = new Map<string, Map<unknown, ReadKey>>();
+  return (key, within) => {
+    const id = within === undefined && Array.isArray(key) && key.length === 2 ? key[1] : undefined;
+    const isSmall = typeof id === "number" || (typeof id === "string" && id.length <= 128);
+    if (!isSmall) return readKey(key, within);
+    const byId = byName.getOrInsertComputed(key[0], () => new Map());
+    return byId.getOrInsertComputed(id, () => readKey(key));
+  };
+}
+
 /** The arguments of one call of `effect`. */
 export interface EffectCall extends ReadKey, Omit<EffectOptions, "input"> {
   readonly key: EffectKey;
@@ -83,13 +95,14 @@ export function readCall(
   given: EffectKey | string,
   options: EffectOptions | undefined,
   parent: { readonly id: string; readonly isBare: boolean } | undefined,
+  read = readKey,
 ): EffectCall {
   const isString = typeof given === "string";
   const hasInput = options instanceof Object && "input" in options;
   const ids = hasInput ? [options.input as object] : [];
   const key: EffectKey = isString ? [given, ...ids] : given;
   const within = parent?.id;
-  const { name, input, id } = readKey(key, within);
+  const { name, input, id } = read(key, within);
   if (options !== undefined) checkOptions(name, options, isString);
   const { schema, use, cure } = options ?? {};
   const isBare = isString && !hasInput && parent?.isBare !== false;

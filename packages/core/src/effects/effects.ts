@@ -23,6 +23,8 @@ import { asRecorded } from "../wire/recorded.ts";
 export interface EffectStore extends EffectValues, OtherRecords {
   /** Returns the records of earlier executions. It is called once. */
   earlier(): readonly EffectRecord[] | Promise<readonly EffectRecord[]>;
+  /** Replaces `readKey`, so that the executions of one piece of work can share a cache. */
+  readonly readKey?: typeof readKey;
 }
 
 type CarryOut = (effect: NewEffect) => Promise<unknown>;
@@ -74,7 +76,7 @@ export class Effects {
     const outer = currentWork().effect;
     const parent = outer?.owner === this ? outer : undefined;
     try {
-      const call = readCall(key, options, parent);
+      const call = readCall(key, options, parent, this.#store.readKey);
       const loaded = this.#keyed ?? this.#load();
       const keyed = loaded instanceof Promise ? await loaded : loaded;
       this.#assertSound();
@@ -97,7 +99,7 @@ export class Effects {
   /** Takes the key of a node's wait. Throws `INVALID_CONTRACT` if another wait has used it. */
   claimWait(key: EffectKey): ReadKey {
     const parent = this.enclosing();
-    const read = readKey(key, parent?.id);
+    const read = (this.#store.readKey ?? readKey)(key, parent?.id);
     if (!this.#keysOf(parent).addWait(read)) throw this.stop(repeatedKey("wait", key));
     return read;
   }

@@ -1,8 +1,8 @@
 import { CountedRecords, parked } from "./counted-records.ts";
 import { repeatedKey, type EffectCall } from "./effect-key.ts";
-import { keyOf, placeOf, storedEffects, type EffectRecord, type StoredEffect } from "./record.ts";
+import { keyOf, storedEffects, type EffectRecord, type StoredEffect } from "./record.ts";
 import type { KeyUse } from "./used-keys.ts";
-import { numberedId } from "./record-name.ts";
+import { numberedId, type KeyParts } from "./record-name.ts";
 
 /** Where a call's result is stored, or will be. */
 export interface Slot {
@@ -30,7 +30,8 @@ export class KeyedRecords {
   readonly positions = new Map<string, number>();
   /** Set if the work has begun under the rules of an earlier release. */
   readonly #counted: CountedRecords | undefined;
-  readonly #byPlace = new Map<string, Slot>();
+  /** See {@link #slotsOf}. */
+  readonly #slots = new Map<string, Map<string | undefined, Slot>>();
   /** The records without an origin, which only their ids identify. */
   readonly #unplaced = new Map<string, EffectRecord | undefined>();
   /** The ids that belong to a call or to something else. */
@@ -50,9 +51,10 @@ export class KeyedRecords {
         this.#unplaced.set(id, result);
         continue;
       }
-      const { repeat, ...key } = keyOf(effect);
-      const place = placeOf(key, repeat);
-      if (!this.#byPlace.get(place)?.result) this.#byPlace.set(place, { id, repeat, result });
+      const key = keyOf(effect);
+      const { input, repeat } = key;
+      const slots = this.#slotsOf(key, repeat);
+      if (!slots.get(input)?.result) slots.set(input, { id, repeat, result });
       this.#taken.add(id);
       this.nextOrder = Math.max(this.nextOrder, (origin.order ?? -1) + 1);
       this.nextRank = Math.max(this.nextRank, (origin.rank ?? -1) + 1);
@@ -76,11 +78,11 @@ export class KeyedRecords {
       return this.#repeated(call, use, hadNoInput ? use.use : use.repeat);
     }
     const hasGainedIds = hadNoInput && !counted.hadInput(call);
-    if (!hasGainedIds || use.repeat > 0 || this.#byPlace.has(placeOf(call)))
+    if (!hasGainedIds || use.repeat > 0 || this.#slotsOf(call, 0).has(call.input))
       return this.#repeated(call, use, use.repeat);
     const formerly = { ...call, input: undefined };
     if (counted.of(formerly)?.isDoubtful) throw parked(call.name);
-    const recorded = this.#byPlace.get(placeOf(formerly, use.use));
+    const recorded = this.#slotsOf(call, use.use).get(undefined);
     return recorded ? { ...recorded, repeat: 0 } : this.#slot(call, 0, call.name);
   }
 
@@ -96,14 +98,21 @@ export class KeyedRecords {
 
   /** @param wanted the id that a new effect gets, followed by a number if it is taken */
   #slot(call: EffectCall, repeat: number, wanted = call.isBare ? call.name : call.id): Slot {
-    const place = placeOf(call, repeat);
-    const known = this.#byPlace.get(place);
+    const slots = this.#slotsOf(call, repeat);
+    const known = slots.get(call.input);
     if (known) return known;
     const id = this.#freeId(wanted);
     const result = this.#unplaced.get(id);
     const slot = { id, repeat, result, needsReservation: id !== call.id && call.use === undefined };
-    this.#byPlace.set(place, slot);
+    slots.set(call.input, slot);
     return slot;
+  }
+
+  /** The slots of a name, by the hash of their ids. A replay looks up each step, so the usual case builds no string. */
+  #slotsOf({ within, name }: KeyParts, repeat: number): Map<string | undefined, Slot> {
+    const isUsual = within === undefined && repeat === 0; // such a name never begins with #
+    const group = isUsual ? name : `#${JSON.stringify([within, name, repeat])}`;
+    return this.#slots.getOrInsertComputed(group, () => new Map());
   }
 
   #freeId(wanted: string): string {

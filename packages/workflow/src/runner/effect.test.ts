@@ -1,4 +1,6 @@
-import { expect, test } from "vitest";
+import crypto from "node:crypto";
+import { syncBuiltinESMExports } from "node:module";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
 import { append } from "../model/channel.ts";
 import { Command, END, START } from "../model/command.ts";
@@ -143,4 +145,24 @@ test("an effect does not run before the approval that leads to it is stored", as
   full = false;
   await approve();
   expect(paid).toBe(1);
+});
+
+test("a node that sleeps again and again hashes each key once, and lists its records twice for a replay", async () => {
+  const steps = 30;
+  const graph = single(async (ctx) => {
+    for (let at = 0; at < steps; at++) {
+      await ctx.effect(["poll", at], () => "not yet");
+      ctx.sleep(0, { key: ["pause", at] });
+    }
+  });
+  const spies = [vi.spyOn(Object, "keys"), vi.spyOn(Object, "entries")];
+  const hash = vi.spyOn(crypto, "hash");
+  syncBuiltinESMExports();
+  onTestFinished(() => (hash.mockRestore(), syncBuiltinESMExports()));
+  await graph.invoke({}, { thread });
+  const listed = spies.flatMap(({ mock }) => mock.calls.flat());
+  for (const spy of spies) spy.mockRestore();
+  const scans = listed.filter((one) => Object.values(one)[0] === "not yet");
+  expect.soft(hash.mock.calls.length).toBe(2 * steps);
+  expect(scans.length).toBeLessThan(3 * steps);
 });

@@ -1,5 +1,6 @@
 import {
   afterMicrotasks,
+  cachingReadKey,
   Effects,
   paced,
   parked,
@@ -24,7 +25,7 @@ import {
   type EventOptions,
   type PollOptions,
 } from "../waits/node-waits.ts";
-import { isCounted, keptAnswers } from "../waits/recorded-waits.ts";
+import { earlierWaits } from "../waits/recorded-waits.ts";
 import { Races } from "../waits/races.ts";
 import { NodeRecords } from "./node-records.ts";
 import { effectRecords, parkedNameOfTask } from "../waits/parked-runs.ts";
@@ -63,6 +64,9 @@ export interface ExecutionServices {
   copy(value: unknown): unknown;
   tell(mode: "custom" | "tokens", value: unknown): void;
 }
+
+/** The attempts of a task share the hashes of its keys while the run is in memory. */
+const keyReaders = new WeakMap<Task, ReturnType<typeof cachingReadKey>>();
 
 /** The context of one attempt. */
 export class ExecutionContext implements NodeContext {
@@ -363,14 +367,16 @@ export class ExecutionContext implements NodeContext {
     if (this.#given !== undefined) return this.#given;
     const copy = (value: unknown) => this.#around.copy(value);
     const records = effectRecords(this.#task, copy);
+    const waits = earlierWaits(this.#task);
     const effects = new Effects({
       earlier: () => records,
-      isCounted: isCounted(this.#task),
-      occupied: keptAnswers(this.#task).map(({ asked }) => asked!.name),
+      isCounted: waits.isCounted,
+      occupied: waits.occupied,
+      readKey: keyReaders.getOrInsertComputed(this.#task, cachingReadKey),
       copy,
       write: (name, value) => this.#around.note({ name, value }),
     });
-    return (this.#given = new Answers(this.#task, effects));
+    return (this.#given = new Answers(this.#task, effects, waits));
   }
 
   get #waits(): NodeWaits {

@@ -16,13 +16,7 @@ import type { QuestionOptions } from "../model/context.ts";
 import type { Asked, Offer, Task, Wait, WaitOrigin } from "../model/run.ts";
 import { isKept, withSpare } from "../model/task.ts";
 import { KeyedWaits, type EarlierKinds, type Found } from "./keyed-waits.ts";
-import {
-  isCounted,
-  offersOf,
-  questionOf,
-  recordedWaits,
-  type RecordedWait,
-} from "./recorded-waits.ts";
+import { offersOf, questionOf, type EarlierWaits, type RecordedWait } from "./recorded-waits.ts";
 
 /** How often a question may come back changed after its answer before the node fails. */
 const MAX_CHANGES = 3;
@@ -64,6 +58,7 @@ export interface Taken {
 export class Answers {
   readonly effects: Effects;
   readonly task: Task;
+  readonly isPositional: boolean;
   /** The earlier answers and new wake-up values that no wait of this attempt has used yet. */
   readonly #left: Map<number | Offer, RecordedWait>;
   readonly #keyed: KeyedWaits;
@@ -75,12 +70,12 @@ export class Answers {
   /** The same for the questions of each name. */
   readonly #uses = new Map<string, number>();
 
-  constructor(task: Task, effects: Effects) {
+  constructor(task: Task, effects: Effects, { recorded, isCounted, isPositional }: EarlierWaits) {
     this.task = task;
     this.effects = effects;
-    const recorded = recordedWaits(task);
+    this.isPositional = isPositional;
     this.#left = new Map(recorded.map((one) => [one.has, one]));
-    this.#keyed = new KeyedWaits(recorded, isCounted(task), effects);
+    this.#keyed = new KeyedWaits(recorded, isCounted, effects);
   }
 
   effectFailed(): void {

@@ -31,7 +31,8 @@ export class KeyedWaits {
   hasEffectFailed = false;
   readonly isCounted: boolean;
   readonly #effects: Effects;
-  readonly #byKey = new Map<string, RecordedWait>();
+  /** By kind, and then by key. */
+  readonly #byKey = new Map<string, Map<string, RecordedWait>>();
   readonly #byDefaultKey = new Map<string, RecordedWait[]>();
   /** By enclosing effect, and then by kind. A retry of the effect counts anew. */
   readonly #calls = new Map<EnclosingEffect | undefined, Map<string, Calls>>();
@@ -44,12 +45,12 @@ export class KeyedWaits {
 
   add(recorded: RecordedWait): void {
     const { key, what } = recorded.to;
-    if (key !== undefined) this.#byKey.getOrInsertComputed(`${what}\n${key}`, () => recorded);
+    if (key !== undefined) this.#keysOf(what).getOrInsert(key, recorded);
     else this.#byDefaultKey.getOrInsertComputed(defaultKey(recorded.to), () => []).push(recorded);
   }
 
   find(key: string, what: string): RecordedWait | undefined {
-    return this.#byKey.get(`${what}\n${key}`);
+    return this.#byKey.get(what)?.get(key);
   }
 
   /**
@@ -96,8 +97,12 @@ export class KeyedWaits {
     if (count > 0 || !sameItem.includes(kind)) return {};
     if (recorded.to.afterFailure || !fits(recorded)) return {};
     records.shift();
-    this.#byKey.set(`${what}\n${key}`, recorded);
+    this.#keysOf(what).set(key, recorded);
     return { recorded };
+  }
+
+  #keysOf(what: string): Map<string, RecordedWait> {
+    return this.#byKey.getOrInsertComputed(what, () => new Map());
   }
 
   #recordsOf(what: string): RecordedWait[] {

@@ -4,7 +4,6 @@ import type { NodeContext, QuestionOptions, WaitOptions } from "../model/context
 import type { Offer, Wait } from "../model/run.ts";
 import type { Answers, Taken, Waiting } from "./answers.ts";
 import type { Races } from "./races.ts";
-import { hasPositionalWaits } from "./recorded-waits.ts";
 import { Suspensions } from "./suspension.ts";
 import { takeAnswer, takes, type Take } from "./wait-answer.ts";
 
@@ -120,7 +119,7 @@ export class NodeWaits {
   /** Returns the wait that has suspended the node, as it is stored. Throws `INVALID_CONTRACT` if the node cannot wait for it. */
   complete({ waiting, wait }: Suspensions["first"]): Taken & { readonly wait: Wait } {
     const answers = this.#answers;
-    if (!hasPositionalWaits(answers.task)) this.#attempt.races.assertNone(this.#attempt.node);
+    if (!answers.isPositional) this.#attempt.races.assertNone(this.#attempt.node);
     if (answers.hasChangedForm(waiting)) this.#changedForm(wait);
     return { wait: answers.complete(waiting, wait, this.#attempt.node), ...answers.taken };
   }

@@ -33,8 +33,10 @@ export function effectRecords(task: Task, copy: (value: unknown) => unknown): Ef
   const { effects, voids = [], origins = {} } = task;
   return [...new Set([...Object.keys(effects), ...voids])].flatMap((name) => {
     const origin = Object.hasOwn(origins, name) ? origins[name] : undefined;
-    if (origin === undefined && isKept(name, effects[name])) return [];
-    return { name, origin, value: () => copy(effects[name]) };
+    const value = effects[name];
+    if (origin === undefined && isKept(name, value)) return [];
+    // A node cannot change a string or a number, so only objects are copied.
+    return { name, origin, value: () => (typeof value === "object" ? copy(value) : value) };
   });
 }
 

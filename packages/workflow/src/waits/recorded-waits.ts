@@ -24,40 +24,51 @@ export function defaultKey({ within, what }: Pick<Asked, "within" | "what">): st
 }
 
 /** The answers to named questions, which are stored among the task's effects. */
-export function keptAnswers({ effects, origins = {} }: Task): Offer[] {
-  return Object.entries(effects).flatMap(([name, value]) =>
-    !Object.hasOwn(origins, name) && isKept(name, value) ? [value] : [],
-  );
+function keptAnswers({ effects, origins = {} }: Task): Offer[] {
+  return Object.keys(effects)
+    .filter((name) => !Object.hasOwn(origins, name) && isKept(name, effects[name]))
+    .map((name) => effects[name] as Offer);
 }
 
 /** Every wake-up value that a task has stored. Of two for one wait, the valid one comes first. */
-export function offersOf(task: Task): Offer[] {
+export function offersOf(task: Task, kept = keptAnswers(task)): Offer[] {
   const { offer, spare = [] } = task;
-  return [...keptAnswers(task), ...(offer ? [offer] : []), ...spare.toReversed()];
+  return [...kept, ...(offer ? [offer] : []), ...spare.toReversed()];
 }
 
 /** The waits of a task that have an answer or a wake-up value. Accepted answers keep their order. */
-export function recordedWaits(task: Task): RecordedWait[] {
+function recordedWaits(task: Task, offers = offersOf(task)): RecordedWait[] {
   const waits = new Map<string, RecordedWait>();
   const add = (to: Asked | undefined, has: number | Offer): void => {
     if (to !== undefined && !waits.has(to.id)) waits.set(to.id, { to, has });
   };
   for (const [index, to] of Object.entries(task.asked ?? {})) add(to, Number(index));
-  for (const offer of offersOf(task)) add(offer.to, offer);
+  for (const offer of offers) add(offer.to, offer);
   return [...waits.values()];
 }
 
-/** True if one of the earliest releases has recorded a wait of the task, only by its position. */
-export function hasPositionalWaits(task: Task): boolean {
-  const { answers, asked = {} } = task;
-  return offersOf(task).some(({ to }) => !to) || answers.some((_, index) => !asked[index]);
+/** The waits of a task's earlier attempts. Reading them scans all its records, so an attempt does that once. */
+export interface EarlierWaits {
+  readonly recorded: readonly RecordedWait[];
+  /** The names under which answers are stored among the effects. */
+  readonly occupied: readonly string[];
+  /** True if one of the earliest releases has recorded a wait of the task, only by its position. */
+  readonly isPositional: boolean;
+  /** True if the task began under a release that allowed repeats without a key. */
+  readonly isCounted: boolean;
 }
 
-/** True if the task began under a release that allowed repeats without a key. */
-export function isCounted(task: Task): boolean {
-  if (hasPositionalWaits(task)) return true;
-  if (recordedWaits(task).some(({ to }) => to.key === undefined && !to.once)) return true;
-  return Object.values(task.origins ?? {}).some(({ order }) => order === undefined);
+export function earlierWaits(task: Task): EarlierWaits {
+  const { answers, asked = {}, origins = {} } = task;
+  const kept = keptAnswers(task);
+  const offers = offersOf(task, kept);
+  const recorded = recordedWaits(task, offers);
+  const isPositional = offers.some(({ to }) => !to) || answers.some((_, index) => !asked[index]);
+  const isCounted =
+    isPositional ||
+    recorded.some(({ to }) => to.key === undefined && !to.once) ||
+    Object.values(origins).some(({ order }) => order === undefined);
+  return { recorded, occupied: kept.map((one) => one.asked!.name), isPositional, isCounted };
 }
 
 /** True if an earlier release has recorded the wait beside other branches of its node. */
