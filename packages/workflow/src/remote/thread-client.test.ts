@@ -33,7 +33,10 @@ test("a caller asks again if the reply that it shares leaves out another caller'
   const omitted = [{ key: "notes", length: 1, digest: "of another caller" }];
   const shortened = { output: { notes: ["b"] }, interrupts: [], omitted };
   const whole = { status: "completed", output: { notes: ["a", "b"] } };
-  const send = vi.fn().mockResolvedValueOnce({ shortened }).mockResolvedValueOnce(whole);
+  const send = vi
+    .fn<() => Promise<object>>()
+    .mockResolvedValueOnce({ shortened })
+    .mockResolvedValueOnce(whole);
   const { lists } = new ThreadClient({ get: () => ({}) }, graphContract("g"));
   lists.keep("t", { notes: ["c".repeat(5_000)] });
   expect(await lists.ask("t", send)).toEqual(whole);
