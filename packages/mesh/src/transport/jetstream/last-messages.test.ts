@@ -1,9 +1,11 @@
 import { jetstreamManager } from "@nats-io/jetstream";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { upTo, useMeshes } from "../../../../../test/support/mesh.ts";
 import { Link } from "../connection/link.ts";
 import { JetStream } from "./jetstream.ts";
 import { lastPages } from "./last-messages.ts";
+import { newest } from "./newest-messages.ts";
+import type { StoredMessage } from "./stored-message.ts";
 
 const MIB = 2 ** 20;
 const meshes = useMeshes({ config: { max_pending: 8 * MIB } });
@@ -62,4 +64,19 @@ test("the leader is asked when the replicas stay behind the sequence that they m
   const pages = await Array.fromAsync(lastPages(source, subjects, sequence));
   const found = pages.flatMap(({ messages }) => messages.map((message) => message.sequence));
   expect(found).toEqual([1, 2, 3, 4, 5, sequence]);
+});
+
+test("the newest messages of a long backlog are found without reading it, although other traffic has followed", async () => {
+  const { js, name, subjects } = await filled(3_000, 1);
+  await Promise.all(upTo(1_500).map(() => js.publish(`${name}.passing`, new Uint8Array(1))));
+  await js.purge(name, `${name}.passing`);
+  const subject = `${name}.*`;
+  const pick = vi.fn((message: StoredMessage) => message.subject);
+  expect(await newest(js, name, { subject, limit: 100, pick })).toEqual(subjects.slice(-100));
+  expect(pick.mock.calls.length).toBeLessThan(300);
+
+  const rare = (message: StoredMessage) => (message.sequence % 500 ? undefined : message.sequence);
+  expect(await newest(js, name, { subject, limit: 10, pick: rare })).toEqual(
+    upTo(6).map((n) => 500 * (n + 1)),
+  );
 });

@@ -38,17 +38,19 @@ export async function newest<T>(
   const last = Math.min(info.state.last_seq, (selection.before ?? Infinity) - 1);
   const found: T[] = [];
   let end = last + 1;
+  let seen = 0;
+  const pick = (message: StoredMessage): T | undefined => {
+    seen++;
+    return selection.pick(message);
+  };
   for (let span = FIRST_SPAN; end > first && found.length < selection.limit;) {
-    const start = Math.max(first, end - span);
+    const missing = selection.limit - found.length;
+    let start = Math.max(first, end - span);
+    // A range that has widened over deleted or foreign messages may reach into a long backlog.
+    const enough = Math.max(BATCH, missing, (seen - found.length) * WIDER);
+    if (!selection.singly) start = await narrowed(js, stream, selection, { start, end }, enough);
     // Scan the next older range, because too few messages were found so far.
-    const earlier = await stretch(
-      js,
-      stream,
-      selection,
-      start,
-      end,
-      selection.limit - found.length,
-    );
+    const earlier = await stretch(js, stream, { ...selection, pick }, start, end, missing);
     found.unshift(...earlier);
     end = start;
     // Estimate the range that holds the remaining messages from the density so far.
@@ -56,6 +58,30 @@ export async function newest<T>(
     span = Math.min(span * WIDER, Math.max(Math.ceil(span * 1.5), likely));
   }
   return found;
+}
+
+/**
+ * Bisects a range by the broker's counts, and returns a start from which it has at most twice `enough` messages.
+ * A wrong count from a lagging replica loses nothing, because the caller goes on before that start.
+ */
+async function narrowed(
+  js: JetStream,
+  stream: string,
+  { subject }: Selection<unknown>,
+  { start, end }: { start: number; end: number },
+  enough: number,
+): Promise<number> {
+  if (end - start <= 2 * enough) return start;
+  const later = await js.count(stream, subject, end);
+  const countFrom = async (from: number) => (await js.count(stream, subject, from)) - later;
+  let count = await countFrom(start);
+  for (let tooLate = end; count > 2 * enough && tooLate - start > enough;) {
+    const middle = Math.floor((start + tooLate) / 2);
+    const fromMiddle = await countFrom(middle);
+    if (fromMiddle < enough) tooLate = middle;
+    else [start, count] = [middle, fromMiddle];
+  }
+  return start;
 }
 
 /** The last `most` picked messages with sequences from `start` up to, not including, `end`. */
