@@ -1,7 +1,6 @@
 import {
   BoundedMap,
   MeshError,
-  decodePayload,
   encodePayload,
   escapeKey,
   foldRecorded,
@@ -19,12 +18,12 @@ import type { EntityServices } from "../../data/partitions/services.ts";
 import { MAX_SINCE_FENCE, type PartitionLog } from "../../data/partitions/partition-log.ts";
 import { readTrail } from "../../data/partitions/record-chain.ts";
 import type { HostedPartition } from "../../data/partitions/hosted-partition.ts";
-import { snapshotPrints } from "../../data/journals/fold-print.ts";
 import { nextMessage } from "../../transport/jetstream/subject-source.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { isEncrypted, type PersonalKey } from "../../base/personal-key.ts";
 import { ciphertextOf } from "../../data/partitions/encrypted-event.ts";
 import { inherit, type HandoverOutcome } from "./slow-command.ts";
+import { endsWith, printOf, readSnapshot, type Snapshot } from "./snapshot.ts";
 import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 
 /** The partition that a key belongs to. */
@@ -33,16 +32,6 @@ export interface KeyContext extends HostedPartition {
   readonly stopping: AbortSignal;
   /** Whether a former owner may still be executing a command on any key of the partition. */
   hasNotes(): Promise<boolean>;
-}
-
-/** The state of a key, folded up to one of its records. */
-interface Snapshot {
-  /** Identifies the code that has folded the state. Other code ignores the snapshot, and folds anew. */
-  readonly contract: string;
-  readonly version: number;
-  readonly state: unknown;
-  readonly remembered: readonly (readonly [id: string, sequence: number])[];
-  readonly lastDurable?: ActiveKey["lastDurable"];
 }
 
 const BATCH = 256;
@@ -57,7 +46,6 @@ const MIN_HANDOVER_RECORDS = 3;
 const REMEMBERED = 1_000 + MAX_SINCE_FENCE;
 const LAG_MS = 20; // pause before asking a lagging replica again
 const MAX_LAGS = 100;
-const prints = new WeakMap<Entity, (key: string) => string>();
 const nothing = (): void => undefined;
 
 /** One entity key in its owner's memory: the key's state, and the ids of its recent commands. */
@@ -219,13 +207,8 @@ export class ActiveKey {
     return subjects.snapshot(this.#contract.name, this.#partition, this.token);
   }
 
-  get #print(): string {
-    const [contract, key] = [this.#contract, this.key];
-    return prints.getOrInsertComputed(contract, () => snapshotPrints(contract, key))(key);
-  }
-
   async #load(): Promise<void> {
-    const { js, store } = this.#services;
+    const { js, store, runtime } = this.#services;
     await this.log.settled(); // wait for pending writes, so that the load misses no record of this key
     const [last, snapshot] = await Promise.all([
       this.log.last(this.token),
@@ -236,7 +219,9 @@ export class ActiveKey {
       this.#encrypts = true;
       this.#personal = await this.log.personalKey("getOrThrow", this.token);
     }
-    const found = snapshot && this.#readSnapshot(snapshot.data);
+    const found =
+      snapshot &&
+      readSnapshot(this.#contract, this.key, snapshot.data, this.#personal, runtime.log);
     if (found && (await this.#isRecorded(found, last))) this.#restore(found);
     const source = this.log.source(this.token);
     const trail = await readTrail(source, last, this.version, ({ data }) => readCommand(data));
@@ -295,25 +280,13 @@ export class ActiveKey {
     if (durable !== undefined) this.lastDurable = { id, sequence: durable };
   }
 
-  #readSnapshot(data: Uint8Array): Snapshot | undefined {
-    try {
-      const snapshot = decodePayload(this.#personal?.decrypt(data) ?? data) as Snapshot;
-      const state = this.#contract.state.safeParse(snapshot.state);
-      if (snapshot.contract !== this.#print || !state.success) return undefined;
-      return { ...snapshot, state: state.data, remembered: [...new Map(snapshot.remembered)] };
-    } catch (error) {
-      const { log } = this.#services.runtime;
-      log.warn({ err: error, key: this.key }, "unreadable snapshot ignored");
-      return undefined;
-    }
-  }
-
-  /** Whether the snapshot's last record is still in the journal. A power cut can lose the record and keep the snapshot. */
-  async #isRecorded({ version, remembered }: Snapshot, last: StoredMessage): Promise<boolean> {
+  /** Whether the snapshot's last record is still in the journal. */
+  async #isRecorded(snapshot: Snapshot, last: StoredMessage): Promise<boolean> {
     const { js, stream, subject, ask } = this.log.source(this.token);
+    const { version } = snapshot;
     const found =
       version >= last.sequence ? last : await ask(() => js.next(stream, subject, version));
-    return found?.sequence === version && readCommand(found.data).id === remembered.at(-1)?.[0];
+    return endsWith(snapshot, found);
   }
 
   #restore({ state, version, remembered, lastDurable }: Snapshot): void {
@@ -333,7 +306,7 @@ export class ActiveKey {
     const remembered = [...this.#remembered];
     try {
       const snapshot: Snapshot = {
-        contract: this.#print,
+        contract: printOf(this.#contract, this.key),
         version,
         state,
         remembered,

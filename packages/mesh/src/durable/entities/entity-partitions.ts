@@ -26,7 +26,8 @@ export function entityPartitions(
   return {
     lasting: false,
     outlivesLease: true,
-    stateAt: ({ services, contract }, key, at) => pastOf(services, contract, key).at(at),
+    stateAt: ({ services, contract }, key, at) =>
+      pastOf(services, contract, key, { isHost: true }).at(at),
     hostedBy(host) {
       letters = new CommandLetters(host);
       stated = new StatedCommands(host);

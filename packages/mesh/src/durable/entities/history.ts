@@ -1,6 +1,7 @@
-import { escapeKey, partitionOf, type Entity } from "@plexus/core";
+import { escapeKey, keyBucket, partitionOf, type Entity } from "@plexus/core";
 import type { z } from "zod";
 import { nowMs } from "../../base/clock.ts";
+import { isEncrypted } from "../../base/personal-key.ts";
 import type { EntityServices } from "../../data/partitions/services.ts";
 import {
   entitySource,
@@ -14,6 +15,7 @@ import {
   type Range,
 } from "../../data/journals/record-reader.ts";
 import { assertSameIsolation } from "../../runtime/isolation.ts";
+import { endsWith, readSnapshot } from "./snapshot.ts";
 
 /** The state of an entity key at one point in its history. */
 export interface EntityState<E extends Entity = Entity> {
@@ -41,8 +43,16 @@ export interface EntityHistory<E extends Entity = Entity> {
 
 const PATIENCE_MS = 30_000;
 
-/** Creates the history reader of one key, without the contract's types. */
-export function pastOf(services: EntityServices, entity: Entity, key: string): EntityHistory {
+/**
+ * Creates the history reader of one key, without the contract's types.
+ * @param isHost true in a host of the entity, whose role may read the snapshots
+ */
+export function pastOf(
+  services: EntityServices,
+  entity: Entity,
+  key: string,
+  { isHost = false } = {},
+): EntityHistory {
   const { runtime, js, store } = services;
   const partition = partitionOf(key, entity.partitions);
   const subject = runtime.subjects.log(entity.name, partition, escapeKey(key));
@@ -54,13 +64,36 @@ export function pastOf(services: EntityServices, entity: Entity, key: string): E
     },
   };
   const source = entitySource(runtime.personalKeys, store, entity, subject);
+
+  /** The key's snapshot, if this code has folded it and it is no later than `when`. */
+  async function snapshotUpTo(when: number | Date): Promise<EntityState | undefined> {
+    const { subjects, personalKeys, log } = runtime;
+    const place = subjects.snapshot(entity.name, partition, escapeKey(key));
+    const stored = await asking.retryUntilDecided(() => js.last(store.snapshots, place));
+    if (stored === undefined) return undefined;
+    const personal = isEncrypted(stored.data)
+      ? await personalKeys.getOrThrow(keyBucket("agent", entity.name), escapeKey(key))
+      : undefined;
+    const snapshot = readSnapshot(entity, key, stored.data, personal, log);
+    if (snapshot === undefined) return undefined;
+    const { state, version: sequence } = snapshot;
+    const last = await asking.retryUntilDecided(() => js.next(store.journal, subject, sequence));
+    if (last === undefined || !endsWith(snapshot, last)) return undefined;
+    const isLater = typeof when === "number" ? sequence > when : last.storedAt > when.getTime();
+    return isLater ? undefined : { state, sequence };
+  }
+
   return {
     async at(when, { signal } = {}) {
       const to = typeof when === "number" ? { sequence: when } : { time: when };
       checkPlace(`${entity.name} ${key}: at()`, to);
-      let state: unknown = entity.initial(key);
-      let sequence = 0;
-      for await (const record of readRecords(asking, source, { to, signal })) {
+      const snapshot = isHost ? await snapshotUpTo(when) : undefined;
+      let { state, sequence }: EntityState = snapshot ?? {
+        state: entity.initial(key),
+        sequence: 0,
+      };
+      const from = { sequence: sequence + 1 };
+      for await (const record of readRecords(asking, source, { from, to, signal })) {
         for (const { type, data } of await source.events(record)) {
           state = entity.fold[type]!(state, data); // every readable event type has a fold function
         }
