@@ -90,7 +90,7 @@ test("an entity is called, watched and read, with dates, bigints and bytes in on
   await hosted[Symbol.asyncDispose]();
   const history = await run("entity", "history", "vault", "a.b c", "-n", "1", "--wide");
   expect(history.stdout).toContain(`put      stored  ${shown}\n`);
-  expect(history.stderr).toBe("1 more: use --limit.\n");
+  expect(history.stderr).toBe("There are more: use --limit.\n");
   await expect(mesh.entities.state("vault", "a")).rejects.toMatchObject({ code: "NO_AGENT" });
   await expect(mesh.entities.state("mill", "a")).rejects.toThrow("It is an agent.");
 });

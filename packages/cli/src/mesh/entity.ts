@@ -70,16 +70,12 @@ function historyCommand(): Command {
     .action((entity: string, key: string, options: MeshOptions & { limit: number }) =>
       inspectMesh(options, async (mesh, signal) => {
         const { limit, timeout, json } = options;
-        const events: RecordedEntityEvent[] = [];
-        let count = 0;
-        for await (const event of mesh.entities.history(entity, key, { timeout, signal })) {
-          events.push(event);
-          if (++count > limit) events.shift();
-        }
+        const found = await mesh.entities.lastEvents(entity, key, limit + 1, { timeout, signal });
+        const events = found.slice(-limit);
         if (json) printJson(events);
-        else if (count === 0) print(`Nothing has happened to ${entity} ${oneLine(key)}.`);
+        else if (found.length === 0) print(`Nothing has happened to ${entity} ${oneLine(key)}.`);
         else printTable(HEADER, events.map(row), { cut: ["DATA"] });
-        if (count > limit) note(`${count - limit} more: use --limit.`);
+        if (found.length > limit) note("There are more: use --limit.");
       }),
     );
 }

@@ -18,6 +18,8 @@ import { readRecords, type Asking } from "../data/journals/record-reader.ts";
 import { clearCommand, readCommand } from "../data/partitions/record.ts";
 import { layoutKey } from "../data/partitions/shard-record.ts";
 import { askGuarded } from "../runtime/control/guarded-verbs.ts";
+import { newest } from "../transport/jetstream/newest-messages.ts";
+import type { StoredMessage } from "../transport/jetstream/stored-message.ts";
 import { validateKey } from "../base/key.ts";
 import type { Session } from "../session.ts";
 import { isForgettable, isOfAssistant, partitionsIn } from "../data/partitions/layout.ts";
@@ -80,17 +82,17 @@ export class MeshEntities {
   ): Promise<EntityState> {
     validateKey(key);
     await this.#layout(name, "events");
-    const [newest] = [...this.#session.directory.peers()]
+    const [latest] = [...this.#session.directory.peers()]
       .map(({ info }) => info)
       .filter(({ agent }) => agent === name)
       .toSorted((a, b) => b.startedAt - a.startedAt);
-    if (newest === undefined) {
+    if (latest === undefined) {
       throw new MeshError(
         "NO_AGENT",
         `No process hosts entity ${name}: its history can be read, its state cannot.`,
       );
     }
-    const asked = askGuarded(this.#session.requireOpen(), newest.instance, "state", toMs(timeout), [
+    const asked = askGuarded(this.#session.requireOpen(), latest.instance, "state", toMs(timeout), [
       key,
       at,
     ]);
@@ -101,8 +103,38 @@ export class MeshEntities {
   async *history(
     name: string,
     key: string,
-    { timeout = "30s", signal }: ReadOptions = {},
+    options: ReadOptions = {},
   ): AsyncGenerator<RecordedEntityEvent> {
+    const { asking, source, eventsOf } = await this.#journal(name, key, options);
+    for await (const record of readRecords(asking, source, { signal: options.signal }))
+      yield* await eventsOf(record);
+  }
+
+  /** @internal Returns the last `limit` events of a key in order, without reading its whole history. */
+  async lastEvents(
+    name: string,
+    key: string,
+    limit: number,
+    options: ReadOptions = {},
+  ): Promise<RecordedEntityEvent[]> {
+    const { asking, source, eventsOf } = await this.#journal(name, key, options);
+    const { signal } = options;
+    const pick = (record: StoredMessage) => record;
+    let events: RecordedEntityEvent[] = [];
+    // A command may have recorded no event, so ever more records are read until they hold enough.
+    for (let before = Infinity, most = limit; events.length < limit; most *= 2) {
+      const selection = { subject: source.subject, limit: most, before, pick, signal };
+      const records = await asking.retryUntilDecided(() =>
+        newest(asking.js, source.stream, selection),
+      );
+      events = [...(await Array.fromAsync(records, eventsOf)).flat(), ...events];
+      if (records.length < most) break;
+      before = records[0]!.sequence;
+    }
+    return events.slice(-limit);
+  }
+
+  async #journal(name: string, key: string, { timeout = "30s" }: ReadOptions) {
     validateKey(key);
     const partition = partitionOf(key, (await this.#layout(name, "events")).partitions);
     const services = this.#session.entities.servicesOf(name);
@@ -114,16 +146,22 @@ export class MeshEntities {
     };
     const subject = runtime.subjects.log(name, partition, escapeKey(key));
     const source = { stream: store.journal, subject, open: () => store.open() };
-    for await (const record of readRecords(asking, source, { signal })) {
+    const eventsOf = async ({ data: bytes, sequence, storedAt: at }: StoredMessage) => {
       const { command, events } = await clearCommand(
         runtime.personalKeys,
         name,
-        readCommand(record.data),
+        readCommand(bytes),
       );
-      for (const [type, data, version = 1] of events) {
-        yield { sequence: record.sequence, at: record.storedAt, command, type, version, data };
-      }
-    }
+      return events.map(([type, data, version = 1]) => ({
+        sequence,
+        at,
+        command,
+        type,
+        version,
+        data,
+      }));
+    };
+    return { asking, source, eventsOf };
   }
 
   /** Reads the stored layout. With `needs: "events"`, throws for an assistant, which has none. */

@@ -1,5 +1,5 @@
 import { entity } from "@plexus/core";
-import { expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { Account, hostAccounts } from "../../../../../test/support/account.ts";
 import { inTurn, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
@@ -94,5 +94,52 @@ test("events of older versions are brought up wherever a key is folded", async (
   ]);
   expect(await caller.get(New, "a").at(events[0]!.sequence)).toMatchObject({
     state: { cents: 300 },
+  });
+});
+
+describe.each([false, true])("a long history (forgettable: %s)", (forgettable) => {
+  const [RECORDS, BYTES] = [1_000, 1_000];
+  const Tally = entity("tally", {
+    forgettable,
+    state: z.number(),
+    initial: 0,
+    events: { counted: z.string() },
+    fold: { counted: (count) => count + 1 },
+    commands: { count: { input: z.array(z.string()), output: z.void() } },
+  });
+  const textOf = (n: number) => String(n).padEnd(BYTES);
+
+  async function withBytesSent<T>(read: () => Promise<T>): Promise<[T, number]> {
+    const sent = async () => {
+      const answer = await fetch(`${meshes.broker.monitorUrl}/varz`);
+      return ((await answer.json()) as { out_bytes: number }).out_bytes;
+    };
+    const before = await sent();
+    return [await read(), (await sent()) - before];
+  }
+
+  test("is not read whole for the current state or the last events", async () => {
+    const mesh = await meshes.join();
+    await mesh.host(Tally, {
+      count(texts, context) {
+        for (const text of texts) context.emit("counted", text);
+      },
+    });
+    const tally = mesh.get(Tally, "k");
+    await inTurn(upTo(RECORDS), (n) => tally.count([textOf(n)]));
+    await inTurn(upTo(5), () => tally.count([]));
+
+    const [now, forState] = await withBytesSent(() => mesh.entities.state("tally", "k"));
+    expect(now).toEqual(await tally.at(Number.MAX_SAFE_INTEGER));
+    expect(now.state).toBe(RECORDS);
+    expect(forState).toBeLessThan((RECORDS * BYTES) / 2);
+
+    const [last, forEvents] = await withBytesSent(() => mesh.entities.lastEvents("tally", "k", 2));
+    expect(last.map(({ data }) => data)).toEqual([textOf(RECORDS - 2), textOf(RECORDS - 1)]);
+    expect(forEvents).toBeLessThan((RECORDS * BYTES) / 2);
+
+    const early = (await list(tally.history({ limit: 3 })))[2]!;
+    for (const at of [early.sequence, new Date(early.at)])
+      expect(await mesh.entities.state("tally", "k", { at })).toEqual(await tally.at(at));
   });
 });
