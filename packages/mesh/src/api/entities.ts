@@ -119,19 +119,18 @@ export class MeshEntities {
   ): Promise<RecordedEntityEvent[]> {
     const { asking, source, eventsOf } = await this.#journal(name, key, options);
     const { signal } = options;
-    const pick = (record: StoredMessage) => record;
-    let events: RecordedEntityEvent[] = [];
+    const pages: RecordedEntityEvent[][] = [];
     // A command may have recorded no event, so ever more records are read until they hold enough.
-    for (let before = Infinity, most = limit; events.length < limit; most *= 2) {
-      const selection = { subject: source.subject, limit: most, before, pick, signal };
+    for (let before = Infinity, most = limit; pages.flat().length < limit; most *= 2) {
+      const selection = { subject: source.subject, limit: most, before, signal };
       const records = await asking.retryUntilDecided(() =>
-        newest(asking.js, source.stream, selection),
+        newest(asking.js, source.stream, { ...selection, pick: (record) => record }),
       );
-      events = [...(await Array.fromAsync(records, eventsOf)).flat(), ...events];
+      pages.unshift((await Array.fromAsync(records, eventsOf)).flat());
       if (records.length < most) break;
       before = records[0]!.sequence;
     }
-    return events.slice(-limit);
+    return pages.flat().slice(-limit);
   }
 
   async #journal(name: string, key: string, { timeout = "30s" }: ReadOptions) {

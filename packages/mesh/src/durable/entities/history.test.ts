@@ -97,6 +97,16 @@ test("events of older versions are brought up wherever a key is folded", async (
   });
 });
 
+async function bytesSent(): Promise<number> {
+  const answer = await fetch(`${meshes.broker.monitorUrl}/varz`);
+  return ((await answer.json()) as { out_bytes: number }).out_bytes;
+}
+
+async function withBytesSent<T>(read: () => Promise<T>): Promise<[T, number]> {
+  const before = await bytesSent();
+  return [await read(), (await bytesSent()) - before];
+}
+
 describe.each([false, true])("a long history (forgettable: %s)", (forgettable) => {
   const [RECORDS, BYTES] = [1_000, 1_000];
   const Tally = entity("tally", {
@@ -108,15 +118,6 @@ describe.each([false, true])("a long history (forgettable: %s)", (forgettable) =
     commands: { count: { input: z.array(z.string()), output: z.void() } },
   });
   const textOf = (n: number) => String(n).padEnd(BYTES);
-
-  async function withBytesSent<T>(read: () => Promise<T>): Promise<[T, number]> {
-    const sent = async () => {
-      const answer = await fetch(`${meshes.broker.monitorUrl}/varz`);
-      return ((await answer.json()) as { out_bytes: number }).out_bytes;
-    };
-    const before = await sent();
-    return [await read(), (await sent()) - before];
-  }
 
   test("is not read whole for the current state or the last events", async () => {
     const mesh = await meshes.join();

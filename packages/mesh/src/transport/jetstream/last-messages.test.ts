@@ -10,6 +10,7 @@ import type { StoredMessage } from "./stored-message.ts";
 const MIB = 2 ** 20;
 const meshes = useMeshes({ config: { max_pending: 8 * MIB } });
 const ignore = (): void => undefined;
+const rare = (message: StoredMessage) => (message.sequence % 500 ? undefined : message.sequence);
 
 /** A stream with one message of this size on each of so many subjects. */
 async function filled(count: number, bytes: number) {
@@ -71,11 +72,10 @@ test("the newest messages of a long backlog are found without reading it, althou
   await Promise.all(upTo(1_500).map(() => js.publish(`${name}.passing`, new Uint8Array(1))));
   await js.purge(name, `${name}.passing`);
   const subject = `${name}.*`;
-  const pick = vi.fn((message: StoredMessage) => message.subject);
+  const pick = vi.fn<(message: StoredMessage) => string>((message) => message.subject);
   expect(await newest(js, name, { subject, limit: 100, pick })).toEqual(subjects.slice(-100));
   expect(pick.mock.calls.length).toBeLessThan(300);
 
-  const rare = (message: StoredMessage) => (message.sequence % 500 ? undefined : message.sequence);
   expect(await newest(js, name, { subject, limit: 10, pick: rare })).toEqual(
     upTo(6).map((n) => 500 * (n + 1)),
   );
