@@ -228,13 +228,13 @@ describe.skipIf(noBrowser)("the chat page of plexus init", { timeout: 300_000 },
     expect([await messages.count(), await box.inputValue()]).toEqual([2, ""]);
   });
 
-  test("takes a refused message back, and forgets unsent ones in all tabs at a deletion and a logout", async () => {
+  test("takes a refused message back, and forgets unsent ones in all tabs at a deletion", async () => {
     await using context = await browser.newContext();
     const [page, other] = [await context.newPage(), await context.newPage()];
     const box = other.getByLabel("Message", { exact: true });
     const keys = () =>
-      page.evaluate(`new Promise((resolve) => {
-        indexedDB.open("chat").onsuccess = ({ target: { result } }) => {
+      page.evaluate(`new Promise(async (resolve) => {
+        indexedDB.open((await indexedDB.databases())[0].name).onsuccess = ({ target: { result } }) => {
           result.transaction("kept").objectStore("kept").getAllKeys().onsuccess = (read) => resolve(read.target.result);
           result.close();
         };
@@ -265,13 +265,32 @@ describe.skipIf(noBrowser)("the chat page of plexus init", { timeout: 300_000 },
     await other.getByText("How can we help?").waitFor();
     expect(await other.getByRole("link", { name: "Not sent yet" }).count()).toBe(0);
     await expect.poll(keys, PATIENTLY).toEqual([]);
+  });
 
+  test("neither shows nor sends one user's unsent words to the next user of the browser", async () => {
+    await using chat = await visit();
+    const { page, box, messages } = chat;
+    await chat.say("Repeat one", "one");
+    const [first] = await page.context().cookies();
+    await page.route("**/api/chat", (route) => route.abort());
+    await box.fill("Repeat secret");
+    await Promise.all([page.waitForEvent("requestfailed"), box.press("Enter")]);
     await box.fill("A draft");
-    await Promise.all([
-      other.waitForEvent("load"),
-      page.evaluate('void indexedDB.deleteDatabase("chat")'),
-    ]);
+
+    // The tab is still open, and repeats its message, when the next user signs in.
+    const reloaded = page.waitForEvent("load", { timeout: 30_000 });
+    await page.context().addCookies([{ ...first!, value: crypto.randomUUID() }]);
+    await page.unrouteAll();
+    await reloaded;
+    await page.getByText("How can we help?").waitFor();
     expect(await box.inputValue()).toBe("");
+    await chat.say("Repeat two", "two");
+    expect(await messages.locator(".bubble").allInnerTexts()).toEqual(["Repeat two"]);
+
+    await page.context().addCookies([first!]);
+    await page.evaluate('dispatchEvent(new Event("focus"))');
+    await chat.answered("secret");
+    expect(await box.inputValue()).toBe("A draft");
   });
 
   test("works in ten tabs, and a hidden one gives its connection up", async () => {

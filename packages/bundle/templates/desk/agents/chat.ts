@@ -1,4 +1,5 @@
 // Serves the chat page and its routes. It stores nothing: the broker has the conversations.
+import { hash } from "node:crypto";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
@@ -17,14 +18,27 @@ const { CHAT_HOST = "127.0.0.1", CHAT_PORT } = process.env;
 const visitorOf = (request: Request) =>
   /\bvisitor=([\w-]{36})/.exec(request.headers.get("cookie") ?? "")?.[1];
 
+const owner = async (request: Request) => ({ user: visitorOf(request) });
+
+/** Tells users apart for the page, which must not learn their ids. It is empty if nobody is signed in. */
+async function tagOf(request: Request): Promise<string> {
+  const { user, tenant }: { user?: string; tenant?: string } = (await owner(request)) ?? {};
+  return user ? hash("sha256", JSON.stringify([tenant, user])) : "";
+}
+
 const mesh = await connect({ name: "chat" });
 const chat = chatHandler(mesh, support, {
-  owner: (request) => ({ user: visitorOf(request) }),
+  owner,
   pageHistory: "strict", // a stale tab gets an error, and erases nothing
 });
 
 async function answer(request: Request): Promise<Response> {
   const { pathname } = new URL(request.url);
+  if (pathname === "/api/chat/owner" && request.method === "GET")
+    return new Response(await tagOf(request), { headers: { "cache-control": "no-store" } });
+  // A tab that was opened by an earlier user of the browser must not speak for this one.
+  const tag = request.headers.get("chat-owner");
+  if (tag !== null && tag !== (await tagOf(request))) return new Response(null, { status: 412 });
   if (pathname.startsWith("/api/chat")) return chat(request);
   const response = await servePage(pathname, { isStandIn: support.model === standIn });
   if (pathname === "/") {

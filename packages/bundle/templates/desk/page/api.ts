@@ -25,9 +25,30 @@ export interface MessagePage {
 /** Further fields of a message's body are the assistant's `pageContext`. */
 export const pageContext = () => ({ timeZone: Intl.DateTimeFormat().resolvedOptions().timeZone });
 
+async function askForOwner(): Promise<string> {
+  for (;;) {
+    const response = await fetch(`${API}/owner`).catch(() => undefined);
+    if (response?.ok) return response.text();
+    await new Promise((resolve) => setTimeout(resolve, 2000));
+  }
+}
+
+/** The server's tag for the user who has opened this tab. It is empty if nobody is signed in. */
+export const OWNER = await askForOwner();
+
+/** Fetches as that user. After a logout or another login, the server refuses, and the tab reloads. */
+export const fetchAsOwner: typeof fetch = async (url, options) => {
+  const headers = new Headers(options?.headers);
+  headers.set("chat-owner", OWNER);
+  const response = await fetch(url, { ...options, headers });
+  if (response.status !== 412) return response;
+  location.reload();
+  return new Promise(() => {}); // no answer, so an unsent message stays in its user's outbox
+};
+
 /** Makes a request, and returns its JSON. */
 export async function request<T>(method: string, path: string, body?: object): Promise<T> {
-  const response = await fetch(API + path, {
+  const response = await fetchAsOwner(API + path, {
     method,
     ...(body && { headers: { "content-type": "application/json" }, body: JSON.stringify(body) }),
   });

@@ -1,6 +1,7 @@
-// What the user has written and the server lacks. IndexedDB keeps it, with its files, across reloads.
-// Each key begins with the id of its chat and a slash. With a login, delete this database at the logout.
+// Keeps the drafts and unsent messages, with their files, in IndexedDB, so that they outlast a reload.
+// Each user has a database of their own. Each key begins with the id of its chat and a slash.
 import { useSyncExternalStore } from "react";
+import { OWNER } from "./api.ts";
 
 function resultOf<T>(request: IDBRequest<T>): Promise<T> {
   return new Promise((resolve, reject) => {
@@ -13,7 +14,7 @@ const kept = new Map<string, unknown>();
 const listeners = new Set<() => void>();
 
 async function load(): Promise<IDBDatabase> {
-  const opening = indexedDB.open("chat");
+  const opening = indexedDB.open(`chat ${OWNER}`);
   opening.addEventListener("upgradeneeded", () => opening.result.createObjectStore("kept"));
   const opened = await resultOf(opening);
   const rows = await resultOf(opened.transaction("kept").objectStore("kept").getAll());
@@ -21,19 +22,11 @@ async function load(): Promise<IDBDatabase> {
   return opened;
 }
 
-// A browser that allows no storage keeps everything until the next reload.
-let database = await load().catch(() => undefined);
-
-// A logout deletes the database. The browser waits with that until every tab has closed it.
-database?.addEventListener("versionchange", () => {
-  database?.close();
-  database = undefined;
-  kept.clear();
-  location.reload();
-});
+// Without a user, or in a browser that allows no storage, everything is kept until the next reload.
+const database = OWNER ? await load().catch(() => undefined) : undefined;
 
 // Another tab has deleted a chat. This tab leaves it, because followChat would repeat its unsent messages.
-const deletions = new BroadcastChannel("deleted chats");
+const deletions = new BroadcastChannel(`deleted chats ${OWNER}`);
 deletions.addEventListener("message", ({ data: chat }) => {
   for (const [key] of keptUnder(`${chat}/`)) keep(key, undefined);
   if (location.hash === `#${chat}`) location.replace("#");

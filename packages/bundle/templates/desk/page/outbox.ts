@@ -1,6 +1,6 @@
 // A message stays in the outbox until the server has it. The server answers a repeated message once.
 import { generateId } from "ai";
-import { API, pageContext, type Message, type Part } from "./api.ts";
+import { API, fetchAsOwner, pageContext, type Message, type Part } from "./api.ts";
 import { keep, keptAt, keptUnder } from "./kept.ts";
 
 const RETRY_MS = 2000;
@@ -35,7 +35,7 @@ const isSettled = ({ status }: Response) => status < 500 && ![401, 408, 429].inc
 
 /** The `fetch` of the open chat. After a 409, followChat repeats an early message, and any other goes to `backToDraft`. */
 export const fetchAndSettle: typeof fetch = async (url, options) => {
-  const response = await fetch(url, options);
+  const response = await fetchAsOwner(url, options);
   if (options?.body && isSettled(response) && response.status !== 409) {
     const { id, messages } = JSON.parse(options.body as string);
     keep(`${id}/unsent/${messages.at(-1).id}`, undefined);
@@ -51,7 +51,7 @@ export async function sendOutboxes(signal: AbortSignal, onSent: () => void): Pro
     const body = JSON.stringify({ id, message, trigger: "submit-message", ...pageContext() });
     const options = { method: "POST", headers: { "content-type": "application/json" }, body };
     while (!signal.aborted && keptAt(key)) {
-      const response = await fetch(API, options).catch(() => undefined);
+      const response = await fetchAsOwner(API, options).catch(() => undefined);
       void response?.body?.cancel();
       if (response && isSettled(response)) {
         keep(key, undefined);

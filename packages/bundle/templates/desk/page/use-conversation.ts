@@ -3,7 +3,15 @@ import { Chat, useChat } from "@ai-sdk/react";
 import { DefaultChatTransport } from "ai";
 import { followChat, type ShownJob } from "plexus/assistant/browser";
 import { useEffect, useEffectEvent, useMemo, useState } from "react";
-import { API, pageContext, request, sentenceOf, type Message, type MessagePage } from "./api.ts";
+import {
+  API,
+  fetchAsOwner,
+  pageContext,
+  request,
+  sentenceOf,
+  type Message,
+  type MessagePage,
+} from "./api.ts";
 import { backToDraft, fetchAndSettle, outboxOf } from "./outbox.ts";
 
 const transport = new DefaultChatTransport<Message>({
@@ -54,7 +62,7 @@ export function useConversation(id: string, onTitle: () => void) {
         onJobs: setJobs,
         onError: (failure) => setOutage(sentenceOf(failure)),
         async fetch(url, options) {
-          const response = await fetch(url, options);
+          const response = await fetchAsOwner(url, options);
           if (!response.ok) return response;
           setOutage("");
           if (response.url.endsWith("/messages")) remember(await response.clone().json());
