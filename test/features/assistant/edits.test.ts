@@ -191,7 +191,7 @@ it("after an edit, the model knows which calls may have taken effect", async () 
       }),
   });
   const strict = tool("strict", { description: "s", input: z.object({ n: z.number() }), run() {} });
-  const mail = toolOf("mail", () => Promise.reject(new Error("down")));
+  const mail = toolOf("mail", () => Promise.reject(new Error("There is no tool to sign it.")));
   const { chat } = await open({ tools: [pay, strict, mail, toolOf("wire", () => 1, true)] });
   rig.provider.next(call("mail", "strict", "unknown", "wire"), call("pay"));
   const running = chat.send("a", { id: "a" });

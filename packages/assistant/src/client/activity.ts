@@ -1,6 +1,5 @@
 import { forModel, type AnswerEntry, type ToolResultEntry } from "@plexus/core";
 import { Abandoned } from "../log/branch.ts";
-import { NOT_BEGUN, STILL_OWED } from "../log/deferred.ts";
 import { jobInReceipt } from "../log/jobs.ts";
 import { entriesBackwards, type StoredLog } from "./backwards.ts";
 
@@ -21,7 +20,7 @@ export interface ToolRun {
   readonly isAbandoned: boolean;
 }
 
-/** What a conversation has done and spent on all its branches. An edit undoes neither. */
+/** The tool calls and the cost of a conversation on all its branches, because an edit undoes neither. */
 export interface Activity {
   /** The oldest first. */
   readonly runs: ToolRun[];
@@ -58,7 +57,7 @@ export async function readActivity(log: StoredLog, after = 0, upTo = Infinity): 
       for (const { id, name, input } of event.toolCalls)
         if (!settled.delete(id) && hasEnded && !BUILT_IN.has(name))
           runs.push({ ...place, name, input, output: NO_RESULT, failed: true });
-    } else if (event.type === "tool-result" && isOwnWork(event) && !wasKeptFromTool(event)) {
+    } else if (event.type === "tool-result" && isOwnWork(event) && !event.notRun) {
       const { name, input } = event.call;
       const { output, failed } = forModel({ name, output: event.output, failed: !!event.failed });
       const run = { ...place, name, input, output, failed };
@@ -84,12 +83,6 @@ function isOwnWork(result: ToolResultEntry): boolean {
   const isColleague = name.startsWith("ask_") && result.cost !== undefined;
   const isJob = /^job-\d+$/.test(jobInReceipt(result) ?? "");
   return !result.passesTo && !isColleague && !isJob && !BUILT_IN.has(name);
-}
-
-/** True for a call that was invalid, or whose turn ended before it began. */
-function wasKeptFromTool({ failed, output }: ToolResultEntry): boolean {
-  const reasons = [NOT_BEGUN, STILL_OWED, "The input does not match: ", "There is no tool "];
-  return !!failed && typeof output === "string" && reasons.some((one) => output.startsWith(one));
 }
 
 /** The value that a user gives to a tool also counts as `approved`, but runs nothing. */

@@ -122,6 +122,7 @@ export function failedCall({ id, name }: LoopCall, why: string): LoopResult {
  * Executes one tool call. A failure becomes the call's result, for the model to read. Rejects only
  * if the loop's signal has fired, or if the tool's outage postpones or ends the loop.
  * @param onError gets the tool's exception, or the error of its timeout
+ * @param onRun is called just before the tool runs
  */
 export async function callTool(
   tool: LoopTool | undefined,
@@ -129,6 +130,7 @@ export async function callTool(
   key: string,
   limits: ToolLimits,
   onError?: (error: unknown) => void,
+  onRun?: () => void,
 ): Promise<LoopResult> {
   const { id, name } = call;
   if (toolBan.refuse) return toolBan.refuse(name);
@@ -156,6 +158,7 @@ export async function callTool(
     if (!("value" in checked)) {
       return failedCall(call, `The input does not match: ${checked.problem}`);
     }
+    onRun?.();
     const context = { signal, key, ...(timeoutMs !== undefined && { timeoutMs }) };
     const run = async (): Promise<unknown> => tool.run(checked.value, context);
     const ends = limits.awaitsStopped ? late.signal : signal;

@@ -78,7 +78,7 @@ const INTERNAL = [
   "range",
   "effect", "request", "summary", "command", "via", "caller", "guarded", "guards", "asked", "settled", "passesTo", "through", "colleagues",
   "reading", "retries", "fullOutput", "keyedByCall", "quiet", "native",
-  "change", "note", "inJob", "owed", "jobConversations", "gated",
+  "change", "note", "inJob", "owed", "jobConversations", "gated", "notRun",
 ];
 
 /** A question as readers get it. Only staff may see the content that a check withholds, and the reason. */

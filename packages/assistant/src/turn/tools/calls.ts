@@ -254,12 +254,12 @@ function refusedEntry(
 
 function failedEntry(setting: TurnSetting, call: ConversationCall, why: string): ToolResultEntry {
   reportToolFailure(setting, { call, output: why });
-  return { ...resultEntry(setting, call), output: why, failed: true, ms: 0 };
+  return { ...resultEntry(setting, call), output: why, failed: true, notRun: true, ms: 0 };
 }
 
 function declinedEntry(setting: TurnSetting, call: ConversationCall, why: string): ToolResultEntry {
   countToolCall(setting, call.name, "declined");
-  return { ...resultEntry(setting, call), output: why, failed: true, ms: 0 };
+  return { ...resultEntry(setting, call), output: why, failed: true, notRun: true, ms: 0 };
 }
 
 /** The common fields of a `tool-result` entry. The call is stored without the fields that only the provider needs. */

@@ -38,9 +38,10 @@ export async function runCall(
 ): Promise<CallResult> {
   const began = performance.now();
   let thrown: { err: unknown } | undefined;
-  const { output, failed } = await callTool(tool, call, key, limits, (err) => {
-    thrown = { err };
-  });
+  let hasRun = false;
+  const onError = (err: unknown) => void (thrown = { err });
+  const onRun = () => void (hasRun = true);
+  const { output, failed } = await callTool(tool, call, key, limits, onError, onRun);
   const marks = thrown ? marksOf(thrown.err) : {};
   const label = tool?.name ?? UNKNOWN_TOOL;
   if (failed && marks.userText === undefined)
@@ -54,6 +55,7 @@ export async function runCall(
     ...(errors.length > 0 && { errors }),
     ...(written.length > 0 && { written }),
     ...(failed && { failed }),
+    ...(failed && !hasRun && { notRun: true }),
     ...marks,
     ms: Math.ceil(performance.now() - began), // readActivity takes 0 for a call that has not run
   };
