@@ -8,7 +8,7 @@ import {
 } from "@plexus/assistant";
 import { MeshError, agent, topic } from "@plexus/core";
 import { tool, type RunContext } from "@plexus/llm";
-import { continueLoop, pausedLoops } from "@plexus/mesh";
+import { continueLoop, pausedLoops, waitingWork } from "@plexus/mesh";
 import { beforeEach, describe, expect, it } from "vitest";
 import { z } from "zod";
 import { lastOf, until, useAssistants } from "../../support/assistants.ts";
@@ -78,6 +78,30 @@ describe("a turn that nobody waits for", () => {
     await rig.host(clerk);
     expect(await ends()).toMatchObject([{ status: "completed", text: "heard: 1" }]);
     expect([stamps.length, rig.provider.calls.length]).toEqual([1, 3]);
+  });
+
+  it("is listed as waiting work, as is the failed turn of a person", async () => {
+    const mesh = await rig.meshes.join();
+    const { clerk, chat, drain, untilPostponed } = await open();
+    const waits = () => expect.poll(() => waitingWork(mesh), PATIENT);
+    trouble = FOR_AN_HOUR;
+    await expect(chat.send("Hello?").result).rejects.toMatchObject({ code: "RATE_LIMITED" });
+    const remedy = expect.stringContaining("do not run again");
+    await waits().toMatchObject([{ kind: "failed turn", reason: "rate limit", count: 1, remedy }]);
+
+    await chat.send("Invoice 7", EVENT).accepted;
+    await untilPostponed();
+    await drain();
+    await waits().toMatchObject([{ kind: "turn", reason: "no host", count: 1 }]);
+    await mesh.halt(`assistant-${clerk.name}`);
+    await waits().toMatchObject([
+      { reason: "halted", command: `plexus resume assistant-${clerk.name}` },
+    ]);
+
+    await mesh.resume(`assistant-${clerk.name}`);
+    await rig.host(clerk);
+    await chat.stop();
+    await waits().toEqual([]);
   });
 
   it("lets a person go first, and keeps its place before later events", async () => {

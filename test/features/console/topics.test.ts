@@ -1,4 +1,4 @@
-import { agent, role, topic } from "@plexus/core";
+import { agent, entity, role, topic } from "@plexus/core";
 import { consoleRole, gatewayRole, startGateway } from "@plexus/gateway";
 import { monitorMesh, permissionsOf, type Holder, type Mesh } from "@plexus/mesh";
 import { expect, onTestFinished, test } from "vitest";
@@ -91,9 +91,14 @@ test("the map names no sender for a topic of plain JSON", async () => {
 test("the console's role shows the subscriptions of a confidential mesh, and steers them with write", async () => {
   const Packer = agent("packer", { capabilities: { pack: { on: Orders } } });
   const Wages = topic("wages", { schema: z.number(), durable: true });
+  const layout = { partitions: 1, state: z.null(), initial: null, events: {}, fold: {} };
+  const Shelf = entity("shelf", {
+    ...layout,
+    commands: { put: { input: z.null(), output: z.void() } },
+  });
   const shown = [
-    role("depot", { hosts: [Packer] }),
-    role("shop", { publishes: [Orders], subscribes: [Orders] }),
+    role("depot", { hosts: [Packer, Shelf] }),
+    role("shop", { publishes: [Orders], subscribes: [Orders], commands: [Shelf] }),
   ];
   await using secured = await startSecured(
     [
@@ -105,7 +110,9 @@ test("the console's role shows the subscriptions of a confidential mesh, and ste
     { protection: "confidential", log: silent },
   );
   const join = (name: string) => secured.join(name, name);
-  await (await (await join("depot")).host(Packer, { pack() {} })).drain();
+  const depot = await join("depot");
+  await (await depot.host(Packer, { pack() {} })).drain();
+  await (await depot.host(Shelf, { put() {} })).drain();
   for (const [name, contract] of [
     ["shop", Orders],
     ["payroll", Wages],
@@ -113,6 +120,7 @@ test("the console's role shows the subscriptions of a confidential mesh, and ste
     const mesh = await join(name);
     await (await mesh.subscribe(contract, () => {}, { name: "billing" })).unsubscribe();
     await mesh.publish(contract, 1);
+    if (name === "shop") await mesh.get(Shelf, "a").put.send(null);
   }
 
   const viewer = await consoleOf(await join("viewer"));
@@ -127,8 +135,11 @@ test("the console's role shows the subscriptions of a confidential mesh, and ste
   ]);
   expect
     .soft(await viewer("attention/waiting"))
-    .toContainEqual(
-      expect.objectContaining({ topic: "orders", name: "packer.pack", reason: "no host" }),
+    .toEqual(
+      expect.arrayContaining([
+        expect.objectContaining({ topic: "orders", name: "packer.pack", reason: "no host" }),
+        expect.objectContaining({ kind: "command", name: "shelf", reason: "no host" }),
+      ]),
     );
   await expect
     .poll(() => viewer("topics/map", { topic: "orders" }).then(arrowsOf))

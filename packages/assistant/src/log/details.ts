@@ -20,6 +20,8 @@ export interface Details {
    */
   readonly since: number;
   readonly outcomes: Partial<Record<TurnEnding, number>>;
+  /** The code of the error with which the last turn has ended, if it has failed. */
+  failedWith?: string;
   /** True once a person or a model has given the title. */
   isTitled?: true;
   /** The log position of the entry that set the current title. */
@@ -68,6 +70,8 @@ export function applyDetails(
     const [details, ending] = [current(), endingOf(entry)];
     details.outcomes[ending] = (details.outcomes[ending] ?? 0) + 1;
     delete details.renames;
+    if (entry.error) details.failedWith = entry.error.code;
+    else delete details.failedWith;
   } else if (entry.type === "title") {
     const details = current();
     state.title = entry.title;

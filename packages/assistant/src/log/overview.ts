@@ -3,6 +3,7 @@ import {
   isHandoffLock,
   type ThreadClassifier,
   type ThreadIndexing,
+  type WorkFailure,
 } from "@plexus/core";
 import { detailsOf, type Details } from "./details.ts";
 import { readState, type ConversationState } from "./state.ts";
@@ -14,6 +15,8 @@ export interface Overview extends Pick<Details, "outcomes" | "metadata"> {
   readonly up: number;
   readonly down: number;
   readonly postponed?: true;
+  /** Why the last turn is postponed or has failed. The mesh's list of waiting work reads this and `postponed`. */
+  readonly failure?: WorkFailure | undefined;
 }
 
 /** Builds the overview of a conversation. Returns undefined if the conversation does not exist. */
@@ -29,8 +32,16 @@ export function overviewOf(state: ConversationState): Overview | undefined {
     outcomes,
     ...ratings,
     ...(state.turn?.postponed && { postponed: true }),
+    failure: failureOf(state),
     ...(metadata && { metadata }),
   };
+}
+
+function failureOf(state: ConversationState): WorkFailure | undefined {
+  const { postponed } = state.turn ?? {};
+  if (postponed?.until) return { code: postponed.code, ...postponed.refusals };
+  const code = state.turn ? undefined : detailsOf(state).failedWith;
+  return code === undefined ? undefined : { code };
 }
 
 /** The filters that the index for lists knows. Their positions are stored, so the order must not change. */

@@ -21,7 +21,7 @@ const HOLDS: Record<Holder["reason"], string> = {
   full: "The topic is full or nearly so, and a full topic refuses its publishers.",
 };
 
-/** Warns of subscribers that hold a topic's events back, and of tasks and events that wait. */
+/** Warns of subscribers that hold a topic's events back, and of all work that waits. */
 export async function listenerChecks(mesh: Mesh): Promise<Check[]> {
   const unchecked: Check[] = [];
   const readTopic = async (info: TopicInfo) => {
@@ -66,12 +66,13 @@ function holderCheck({ lag, reason, command }: Holder): Check {
 }
 
 function waitingCheck(work: WaitingWork): Check {
-  const { name, topic, reason } = work;
+  const { kind, name, topic, reason } = work;
   const { detail, remedy } = describeWait(work);
   const forgotten =
     reason === "no host" && topic
       ? `Start a host, or give its successor replaces: "${name}". To remove it and give up its open events: plexus topic remove ${shellWord(topic)} ${name}`
       : undefined;
   const status = reason === "person" ? "ok" : "warn";
-  return { check: topic ? check : "waiting tasks", status, detail, remedy: forgotten ?? remedy };
+  const title = kind === "failed turn" ? "failed turns" : `waiting ${kind}s`;
+  return { check: topic ? check : title, status, detail, remedy: forgotten ?? remedy };
 }

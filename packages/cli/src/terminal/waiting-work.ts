@@ -4,10 +4,9 @@ import { note, oneLine, plural } from "./output.ts";
 
 /** Says how much work waits and why, and what to do about it. */
 export function describeWait(work: WaitingWork): { detail: string; remedy: string } {
-  const { name, topic, count, isPartial, reason, error, remedy, command } = work;
-  const what = topic
-    ? `${plural(count, "open event")} of topic ${topic}`
-    : plural(count, "open task");
+  const { kind, name, topic, count, isPartial, reason, error, remedy, command } = work;
+  const amount = plural(count, kind === "failed turn" ? kind : `open ${kind}`);
+  const what = topic ? `${amount} of topic ${topic}` : amount;
   const why = error ? `${reason} (${error.code}: ${oneLine(error.message)})` : reason;
   return {
     detail: `${name} has ${isPartial ? "at least " : ""}${what}: ${why}.`,

@@ -59,7 +59,7 @@ export function useConcerns(
   return [
     concern({ title: "Open questions" }, questions),
     concern(
-      { title: "Waiting work", advice: "These tasks and events are due, and do not get on." },
+      { title: "Waiting work", advice: "This work is due, and does not get on." },
       { ...waiting, data: waiting.data && { rows: waiting.data, total: waitingCount } },
       (_, label) => <WaitingTable rows={waiting.data!} label={label} />,
     ),

@@ -2,7 +2,8 @@ import { Badge, Command, Table, count, href, type Output } from "../ui/index.ts"
 
 type Row = Output<"attention/waiting">[number];
 
-function pageOf({ name, topic }: Row): string {
+function pageOf({ kind, name, topic }: Row): string {
+  if (kind !== "task" && kind !== "event") return href(["agents", name]);
   const [agent, capability] = name.split(".");
   return topic ? href(["topics", topic, name]) : href(["tasks"], { agent, capability });
 }
@@ -18,7 +19,11 @@ export function WaitingTable({ rows, label }: { rows: readonly Row[]; label: str
           cell: (row) => (
             <>
               <a href={pageOf(row)}>{row.name}</a>
-              {row.topic && <p class="muted">events of {row.topic}</p>}
+              {row.kind !== "task" && (
+                <p class="muted">
+                  {row.kind}s{row.topic && ` of ${row.topic}`}
+                </p>
+              )}
             </>
           ),
         },

@@ -29,6 +29,16 @@ export interface NextAttempt {
   readonly turn?: ServiceTurn;
 }
 
+/** The facts of a failure that tell an operator why work waits. They quote nobody. @internal */
+export interface WorkFailure {
+  readonly code: string;
+  /** How many times in a row the work was postponed. */
+  readonly postponed?: number | undefined;
+  /** When the first of these postponements happened, in ms since the epoch. */
+  readonly since?: number | undefined;
+  readonly outage?: true | undefined;
+}
+
 /** The clock, in ms since the epoch, and the chance that {@link nextAttempt} reads. */
 type RetryEnvironment = Partial<Spread & { readonly now: number }>;
 

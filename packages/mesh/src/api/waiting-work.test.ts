@@ -1,4 +1,4 @@
-import { topic } from "@plexus/core";
+import { MeshError, entity, topic } from "@plexus/core";
 import { startProxy } from "@plexus/testing";
 import { expect, test } from "vitest";
 import { z } from "zod";
@@ -24,4 +24,29 @@ test("a named subscription whose process is lost with an event in hand has no ho
     .toMatchObject([{ name: "billing", reason: "no host", count: 1 }]);
   ended.resolve();
   await proxy.heal();
+});
+
+test("an entity's commands wait for a host, for a service, and for the end of a halt", async () => {
+  const put = { input: z.string(), output: z.void() };
+  const layout = { partitions: 1, state: z.null(), initial: null, events: {}, fold: {} };
+  const Shelf = entity("shelf", { ...layout, commands: { put, count: put } });
+  const mesh = await meshes.join();
+  const waits = () => expect.poll(() => waitingWork(mesh), { timeout: 30_000 });
+  for (const key of ["ada", "ada", "bob"]) await mesh.get(Shelf, key).put.send(key);
+  await waits().toMatchObject([{ name: "shelf", kind: "command", reason: "no host", count: 3 }]);
+
+  await mesh.host(Shelf, {
+    put(key) {
+      const details = { retryAfterMs: 600_000 };
+      if (key === "ada") throw new MeshError("BREAKER_OPEN", "Ada's secret", { details });
+    },
+    count() {},
+  });
+  await waits().toMatchObject([{ reason: "outage", count: 2, command: "plexus shards shelf" }]);
+  expect(JSON.stringify(await waitingWork(mesh))).not.toContain("secret");
+
+  const sender = await meshes.join();
+  await mesh.halt("shelf.count");
+  await sender.get(Shelf, "bob").count.send("");
+  await waits().toMatchObject([{ reason: "halted", command: "plexus resume shelf.count" }]);
 });

@@ -7,13 +7,18 @@ import { HISTORY, parseHistory } from "../durable/tasks/message.ts";
 import { isDueLater, waiting } from "../durable/tasks/status.ts";
 import type { Mesh } from "../mesh.ts";
 import {
+  LATE,
   ORDINARY,
-  REMEDIES,
   SHARED,
   commandFor,
   reasonAfter,
+  remedyFor,
+  type Share,
+  type Survey,
   type WaitingReason,
+  type WorkSource,
 } from "../observation/monitor/wait-reasons.ts";
+import type { Halt } from "../runtime/halts.ts";
 import { inWords } from "../runtime/encrypted-task.ts";
 import { nameOf } from "../runtime/halts/requests.ts";
 import { sessionOf } from "../session-of.ts";
@@ -22,40 +27,22 @@ import { noneWithoutStream } from "../transport/jetstream/error.ts";
 import type { TopicLag } from "../transport/stores/topic-status.ts";
 import { LANE_PRIORITIES, addressOf, taskId } from "../transport/tasks/task-lane.ts";
 import { ListenerControl } from "./listeners.ts";
+import { surveyPartitions } from "./waiting-partitions.ts";
 
-/** A number of tasks or events that wait for one reason. `error` is that of one of them. */
-interface Share {
-  readonly reason: WaitingReason;
-  readonly count: number;
-  readonly error?: { readonly code: string; readonly message: string } | undefined;
-}
-
-/** The tasks of a capability, or the events of a subscription, that wait for one reason. */
-export interface WaitingWork extends Share {
-  /** `agent.capability`, or the name of a subscription to `topic`. */
-  readonly name: string;
-  readonly topic: string | undefined;
-  /** True if there were too many delayed tasks to read, so that `count` may be too low. */
+/** The work of one source that waits for one reason. */
+export interface WaitingWork extends Share, WorkSource {
+  /** True if there was too much to read, so that `count` may be too low. */
   readonly isPartial: boolean;
   readonly remedy: string;
   readonly command: string;
 }
 
-/** The open work of a capability or a subscription, without the tasks that are not due yet. */
-interface Survey {
-  readonly open: number;
-  readonly running: number;
-  /** One share for each task or partition that states why it waits. */
-  readonly stated: readonly Share[];
-  /** The reason of the other work. */
-  readonly rest: WaitingReason;
-  readonly isLate: boolean;
-  readonly hasHost: boolean;
-  readonly isPartial?: boolean;
+/** An operator's order that holds work, and the command that lifts it. */
+interface Hold {
+  readonly reason: "halted" | "paused";
+  readonly command?: string;
 }
 
-/** An ordinary wait is reported once it has lasted this long, or holds this much work. */
-const LATE = { ms: 30_000, count: 1_000 };
 /** The most tasks of a capability that are read: delayed ones for their reason, due ones for their age. */
 const READ = { delayed: 1_000, due: 20 };
 const AT_ONCE = 8;
@@ -63,8 +50,8 @@ const AT_ONCE = 8;
 const sum = (shares: readonly Share[]) => shares.reduce((all, { count }) => all + count, 0);
 
 /**
- * @internal Lists the tasks and events that wait, with the reason and the remedy, the most first.
- * It covers the topics and queues that this role may read.
+ * @internal Lists the tasks, events, commands and turns that wait, with the reason and the remedy, the most first.
+ * It covers the topics, queues, entities and assistants that this role may read.
  * @param known the lags of all subscriptions, if the caller has read them
  */
 export async function waitingWork(mesh: Mesh, known?: readonly TopicLag[]): Promise<WaitingWork[]> {
@@ -85,15 +72,21 @@ export async function waitingWork(mesh: Mesh, known?: readonly TopicLag[]): Prom
       lag && !lag.agent
         ? await surveyNamed(mesh, lag)
         : await surveyTasks(session, name, queues.get(name) ?? [], runs, lag);
-    const { isPartial = false } = survey;
-    const source = { name, topic: lag?.topic, isPartial };
-    const hold = holdOf(session, name, lag);
-    return sharesOf(survey, hold?.reason).map((share): WaitingWork => {
-      const command = hold?.command ?? commandFor(share.reason, source);
-      return Object.assign({ remedy: REMEDIES[share.reason], command }, source, share);
-    });
+    const source = { kind: lag ? "event" : "task", name, topic: lag?.topic } as const;
+    return waitsOf(source, survey, holdOf(session, name, lag));
   });
+  for (const { halt, survey, ...source } of await surveyPartitions(mesh))
+    found.push(waitsOf(source, survey, halt && holdBy(halt, "halted")));
   return found.flat().toSorted((a, b) => b.count - a.count);
+}
+
+function waitsOf(source: WorkSource, survey: Survey, hold: Hold | undefined): WaitingWork[] {
+  const { isPartial = false } = survey;
+  return sharesOf(survey, hold?.reason).map((share) => {
+    const command = hold?.command ?? commandFor(share.reason, source);
+    const remedy = remedyFor(share.reason, source);
+    return Object.assign({ remedy, command, isPartial }, source, share);
+  });
 }
 
 async function everyLag({ topics }: Mesh): Promise<TopicLag[]> {
@@ -120,14 +113,18 @@ async function queuedSubjects(session: Session): Promise<Map<string, string[]>> 
 }
 
 /** Finds the operator's order that holds all work of a queue or a subscription. */
-function holdOf(session: Session, name: string, lag: TopicLag | undefined) {
+function holdOf(session: Session, name: string, lag: TopicLag | undefined): Hold | undefined {
   const { halts } = session.requireOpen();
   const [agent = "", capability] = name.includes(".") ? name.split(".") : [];
   const halt = halts.of(agent, capability);
   const order = halt ?? (agent ? halts.pauseOf(agent, capability!) : undefined);
-  if (!order) return lag?.paused ? { reason: "paused" as const } : undefined;
-  const command = `plexus ${halt ? "" : "queue "}resume ${order.agent ? nameOf(order) : "--all"}`;
-  return { reason: halt ? ("halted" as const) : ("paused" as const), command };
+  if (order) return holdBy(order, halt ? "halted" : "paused");
+  return lag?.paused ? { reason: "paused" } : undefined;
+}
+
+function holdBy(order: Halt, reason: Hold["reason"]): Hold {
+  const verb = reason === "halted" ? "resume" : "queue resume";
+  return { reason, command: `plexus ${verb} ${order.agent ? nameOf(order) : "--all"}` };
 }
 
 /** Divides open work among the reasons for which it waits. */

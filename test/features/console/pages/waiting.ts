@@ -1,3 +1,4 @@
+import { assistant, conversation, serve as serveAssistant } from "@plexus/assistant";
 import { MeshError, agent, topic } from "@plexus/core";
 import { openModels } from "@plexus/llm";
 import { afterAll, beforeAll, expect, it } from "vitest";
@@ -106,7 +107,7 @@ export function waitingPages(openConsole: OpenConsole): void {
     release.open();
   });
 
-  it("counts no model call for a refusal by an open breaker", async () => {
+  it("counts no model call for a refusal by an open breaker, and lists a customer who got no reply", async () => {
     const Asks = ticketsOf("asks");
     const baseUrl = `http://127.0.0.1:${await serve(async () => [500, {}])}`;
     await using llm = await openModels({
@@ -126,5 +127,15 @@ export function waitingPages(openConsole: OpenConsole): void {
     await t.visit(`/topics/${encodeURIComponent(Asks.name)}`);
     await t.page.getByRole("link", { name: "Follow" }).click();
     expect(await t.page.getByText(/1 task and/).innerText()).toContain("0 model calls");
+
+    await using _ = await serveAssistant(t.mesh, assistant("desk", { model: "fast" }), { llm });
+    await conversation(t.mesh, "desk", "c")
+      .send("Hi")
+      .result.catch(() => undefined);
+    await conversation(t.mesh, "desk", "d").send("An event", { unattended: true }).accepted;
+    await t.visit("/");
+    await shown("assistant-desk").toMatch(
+      /desk turns 1 outage .*\n.*failed turns 1 outage .*plexus conversations desk/,
+    );
   });
 }

@@ -268,6 +268,7 @@ export class HostedEntity implements PartitionContext {
       description: describeEntity(this.contract),
       running: this.#running,
       runs: this.#partitions.all.reduce((sum, { runs }) => sum + runs, 0),
+      commandWaits: this.#partitions.all.flatMap((one) => one.commandWaits?.() ?? []),
       queued: 0,
       tasks: undefined,
       ...this.#runtime.chains.loops.report,

@@ -17,6 +17,7 @@ import { NOT_BEGUN, type Outcome } from "../../data/partitions/record.ts";
 import type { EntityServices } from "../../data/partitions/services.ts";
 import { HistoryEvidence } from "../../transport/jetstream/history-evidence.ts";
 import { isMoved } from "../../data/partitions/partition-log.ts";
+import type { CommandWait } from "../../runtime/membership/instance-report.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
 import type { Execution } from "../../data/partitions/in-flight.ts";
 import { isEncrypted } from "../../base/personal-key.ts";
@@ -67,6 +68,8 @@ export class DurableCommands {
   #suspect: number | undefined;
   #waiting: Waiting[] = [];
   #execution: Execution | undefined;
+  /** The name of the command that waits for the end of a halt. */
+  #halted: string | undefined;
   #begun = false;
   #unsettled = 0;
   #settling = false;
@@ -96,6 +99,10 @@ export class DurableCommands {
   /** Whether the running command is a slow one, which continues here even if the partition moves. */
   get isSlow(): boolean {
     return this.#execution !== undefined && this.#context.slow.has(this.#execution);
+  }
+
+  get waits(): CommandWait[] {
+    return this.#halted ? [{ halted: this.#halted }] : this.#postponed.waits;
   }
 
   /** Polls for commands whose notification was missed. */
@@ -281,7 +288,9 @@ export class DurableCommands {
     const { entity, stopping, journal } = this.#context;
     const { halts, quarantine } = this.#services.runtime;
     for (;;) {
+      this.#halted = arrived.name;
       await halts.passed(entity, arrived.name, stopping);
+      this.#halted = undefined;
       stopping.throwIfAborted();
       const count: StoredWork = {
         deaths: tries,

@@ -126,6 +126,10 @@ export class EntityPartition extends HostedPartition implements LaneContext {
     });
   }
 
+  override commandWaits() {
+    return this.#lane?.waits;
+  }
+
   obeyHalts(): void {
     this.#lane?.haltsChanged();
     this.underway.cancelFor(({ command, scope }) => {

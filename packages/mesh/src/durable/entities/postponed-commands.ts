@@ -1,11 +1,13 @@
 import {
   Fifo,
   MAX_TIMER_MS,
+  outageOf,
   type MeshError,
   type NextAttempt,
   type WaitReason,
 } from "@plexus/core";
 import type { Arrived } from "../../data/partitions/command.ts";
+import type { CommandWait } from "../../runtime/membership/instance-report.ts";
 import type { WorkEffects } from "../../runtime/sends/work-effects.ts";
 
 /** The next execution of a durable command that has to wait, and the error that says why. */
@@ -53,6 +55,26 @@ export class PostponedCommands {
 
   get hasDue(): boolean {
     return this.#due.size > 0;
+  }
+
+  /** Counts the commands by the failure that holds up their key. `since` is that of the first such key. */
+  get waits(): CommandWait[] {
+    const waits = [...this.#byKey.values()].flatMap((queue) => {
+      const { cause, refusals } = queue.peek()?.postponed ?? {};
+      if (!cause) return [];
+      const outage = outageOf(cause) && (true as const);
+      return {
+        code: cause.code,
+        outage,
+        postponed: refusals && 1,
+        since: refusals?.since,
+        count: queue.size,
+      };
+    });
+    const groups = Map.groupBy(waits, (one) => `${one.code} ${one.outage} ${one.postponed}`);
+    return Array.from(groups.values(), (some) =>
+      some.reduce((all, one) => ({ ...all, count: all.count + one.count })),
+    );
   }
 
   firstOf(key: string): OpenCommand | undefined {

@@ -32,9 +32,9 @@ export interface ListedThread extends ThreadSummary {
 /** Selects the threads of a listing: those of the group, if one is given, that have all the flags. */
 export interface ThreadQuery extends ThreadTerms {
   /** How the hosts index the threads. */
-  readonly indexing: ThreadIndexing;
-  /** True if no thread that has ended is wanted. */
-  readonly unfinished?: boolean;
+  readonly indexing: Pick<ThreadIndexing, "classify" | "usualFlags">;
+  /** True if no thread that has ended is wanted. `due` also leaves out those that wait only for outside input. */
+  readonly unfinished?: boolean | "due";
   /** Bounds of the last write's time: at or after `since`, and before `until`. */
   readonly since?: number;
   readonly until?: number;
@@ -126,7 +126,7 @@ class Listing {
   }
 
   async #unfinished(): Promise<ListedThread[]> {
-    const subjects = await unfinishedSubjects(this.#journal);
+    const subjects = await unfinishedSubjects(this.#journal, this.#query.unfinished === "due");
     return (await mapConcurrently(subjects, AT_ONCE, (one) => this.#describe(one))).flat();
   }
 
