@@ -50,6 +50,8 @@ it("writing off gives each owed call one failed result, and leaves no debt", asy
 it("a call that is written off may have taken effect only if it was approved", () => {
   expect(writtenOff(turnAfter(true))[0]!.output).toContain("may have taken effect");
   expect(writtenOff(turnAfter(false))[0]!.output).toBe("A person has refused this call.");
+  expect(writtenOff(turnAfter(true))).toMatchObject([{ notRun: false }]);
+  expect(writtenOff(turnAfter(true), () => false)).toMatchObject([{ notRun: true }]);
 });
 
 it.each<[string, boolean, ConversationEntry[]]>([

@@ -116,7 +116,7 @@ export function writtenOff(
       ? unfinishedText(answer, mayHaveBegun(outcomeEffect(answer.id)))
       : refusalText(answer),
     failed: true,
-    ...(!mayHaveBegun(outcomeEffect(answer.id)) && { notRun: true }),
+    notRun: !mayHaveBegun(outcomeEffect(answer.id)),
     question: answer.id,
     ms: 0,
     effect: outcomeEffect(answer.id),

@@ -183,8 +183,8 @@ export interface ToolResultEntry {
   readonly output: unknown;
   /** The tool has failed or was not run, and `output` says why. */
   readonly failed?: true;
-  /** @internal Set if the failed call has certainly not reached its tool. */
-  readonly notRun?: true;
+  /** @internal True if the failed call has certainly not reached its tool. */
+  readonly notRun?: boolean;
   /** The id of the question that the call waited for. */
   readonly question?: string;
   /** The decision about an imported call that needed approval, or with `isAutomatic` that of `toolApproval`. */

@@ -73,7 +73,7 @@ export class PostponedCommands {
     });
     const groups = Map.groupBy(waits, (one) => `${one.code} ${one.outage} ${one.postponed}`);
     return Array.from(groups.values(), (some) =>
-      some.reduce((all, one) => ({ ...all, count: all.count + one.count })),
+      Object.assign(some[0]!, { count: some.reduce((all, { count }) => all + count, 0) }),
     );
   }
 
