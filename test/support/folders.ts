@@ -72,6 +72,7 @@ export const FOLDERS: Record<string, Record<string, string[]>> = {
       ...MESH_BASE,
     ],
     api: [
+      "durable/threads",
       "durable/releases",
       "durable/causes",
       "durable/dead-letters",

@@ -283,7 +283,7 @@ export { inheritUnsafeCall, unsafeCallOf } from "./failures/unsafe-call.ts";
 export { endsAllWork, keptOf, nextAttempt } from "./failures/next-attempt.ts";
 export { giveTurn, keeperOf, turnKeepers } from "./failures/turns.ts";
 export type { ServiceTurn, TurnKeeper } from "./failures/turns.ts";
-export type { NextAttempt, WorkFailure } from "./failures/next-attempt.ts";
+export type { CommandWait, NextAttempt, WorkFailure } from "./failures/next-attempt.ts";
 export { BatchQueue } from "./resilience/batch-queue.ts";
 export { retrying } from "./resilience/retrying.ts";
 export type { AttemptOutcome, Backoff } from "./resilience/retry.ts";

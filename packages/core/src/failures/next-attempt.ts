@@ -39,6 +39,9 @@ export interface WorkFailure {
   readonly outage?: true | undefined;
 }
 
+/** Stored commands of a partition that wait after a failure, or the name of a halted command that holds all of them up. @internal */
+export type CommandWait = (WorkFailure & { readonly count: number }) | { readonly halted: string };
+
 /** The clock, in ms since the epoch, and the chance that {@link nextAttempt} reads. */
 type RetryEnvironment = Partial<Spread & { readonly now: number }>;
 

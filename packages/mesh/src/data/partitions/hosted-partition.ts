@@ -12,8 +12,7 @@ import {
 import type { Arrived } from "./command.ts";
 import type { Outcome } from "./record.ts";
 import type { EntityServices } from "./services.ts";
-import type { Entity } from "@plexus/core";
-import type { CommandWait } from "../../runtime/membership/instance-report.ts";
+import type { CommandWait, Entity } from "@plexus/core";
 import type { Halts } from "../../runtime/halts.ts";
 import { InFlightCommands } from "./in-flight.ts";
 import { isMoved, moved, PartitionLog, type LogOwner } from "./partition-log.ts";

@@ -6,6 +6,7 @@ import {
   raceSignal,
   sleep,
   toMeshError,
+  type CommandWait,
   type StoredWork,
 } from "@plexus/core";
 import type { ActiveKeys } from "./active-keys.ts";
@@ -17,7 +18,6 @@ import { NOT_BEGUN, type Outcome } from "../../data/partitions/record.ts";
 import type { EntityServices } from "../../data/partitions/services.ts";
 import { HistoryEvidence } from "../../transport/jetstream/history-evidence.ts";
 import { isMoved } from "../../data/partitions/partition-log.ts";
-import type { CommandWait } from "../../runtime/membership/instance-report.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
 import type { Execution } from "../../data/partitions/in-flight.ts";
 import { isEncrypted } from "../../base/personal-key.ts";

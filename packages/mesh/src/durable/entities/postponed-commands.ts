@@ -2,12 +2,12 @@ import {
   Fifo,
   MAX_TIMER_MS,
   outageOf,
+  type CommandWait,
   type MeshError,
   type NextAttempt,
   type WaitReason,
 } from "@plexus/core";
 import type { Arrived } from "../../data/partitions/command.ts";
-import type { CommandWait } from "../../runtime/membership/instance-report.ts";
 import type { WorkEffects } from "../../runtime/sends/work-effects.ts";
 
 /** The next execution of a durable command that has to wait, and the error that says why. */

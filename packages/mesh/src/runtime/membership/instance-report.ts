@@ -1,4 +1,4 @@
-import type { WorkFailure, describeAgent } from "@plexus/core";
+import type { CommandWait, describeAgent } from "@plexus/core";
 import type { InstanceInfo } from "../directory.ts";
 import type { RequestMetrics, TaskMetrics } from "../../base/metrics/metrics.ts";
 import type { PausedLoop } from "../message-chains.ts";
@@ -26,9 +26,6 @@ export interface InstanceReport extends InstanceInfo {
   /** Request statistics for each capability or command. */
   readonly requests: RequestReport;
 }
-
-/** Stored commands of a partition that wait after a failure, or the name of a halted command that holds all of them up. */
-export type CommandWait = (WorkFailure & { readonly count: number }) | { readonly halted: string };
 
 type RequestReport = Readonly<Record<string, { readonly ok: number; readonly meanMs: number }>>;
 
