@@ -29,6 +29,19 @@ export interface NextAttempt {
   readonly turn?: ServiceTurn;
 }
 
+/** The facts of a failure that tell an operator why work waits. They quote nobody. @internal */
+export interface WorkFailure {
+  readonly code: string;
+  /** How many times in a row the work was postponed. */
+  readonly postponed?: number | undefined;
+  /** When the first of these postponements happened, in ms since the epoch. */
+  readonly since?: number | undefined;
+  readonly outage?: true | undefined;
+}
+
+/** Stored commands of a partition that wait after a failure, or the name of a halted command that holds all of them up. @internal */
+export type CommandWait = (WorkFailure & { readonly count: number }) | { readonly halted: string };
+
 /** The clock, in ms since the epoch, and the chance that {@link nextAttempt} reads. */
 type RetryEnvironment = Partial<Spread & { readonly now: number }>;
 

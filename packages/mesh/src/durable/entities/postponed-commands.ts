@@ -1,6 +1,8 @@
 import {
   Fifo,
   MAX_TIMER_MS,
+  outageOf,
+  type CommandWait,
   type MeshError,
   type NextAttempt,
   type WaitReason,
@@ -53,6 +55,26 @@ export class PostponedCommands {
 
   get hasDue(): boolean {
     return this.#due.size > 0;
+  }
+
+  /** Counts the commands by the failure that holds up their key. `since` is that of the first such key. */
+  get waits(): CommandWait[] {
+    const waits = [...this.#byKey.values()].flatMap((queue) => {
+      const { cause, refusals } = queue.peek()?.postponed ?? {};
+      if (!cause) return [];
+      const outage = outageOf(cause) && (true as const);
+      return {
+        code: cause.code,
+        outage,
+        postponed: refusals && 1,
+        since: refusals?.since,
+        count: queue.size,
+      };
+    });
+    const groups = Map.groupBy(waits, (one) => `${one.code} ${one.outage} ${one.postponed}`);
+    return Array.from(groups.values(), (some) =>
+      Object.assign(some[0]!, { count: some.reduce((all, { count }) => all + count, 0) }),
+    );
   }
 
   firstOf(key: string): OpenCommand | undefined {

@@ -1,4 +1,4 @@
-import type { describeAgent } from "@plexus/core";
+import type { CommandWait, describeAgent } from "@plexus/core";
 import type { InstanceInfo } from "../directory.ts";
 import type { RequestMetrics, TaskMetrics } from "../../base/metrics/metrics.ts";
 import type { PausedLoop } from "../message-chains.ts";
@@ -18,6 +18,8 @@ export interface InstanceReport extends InstanceInfo {
   readonly shards: { readonly partitions: number; readonly keys: number } | undefined;
   /** @internal */
   readonly pausedLoops?: readonly PausedLoop[];
+  /** @internal */
+  readonly commandWaits?: readonly CommandWait[];
   /** @internal */
   readonly lacksRoom?: true;
   readonly draining: boolean;
