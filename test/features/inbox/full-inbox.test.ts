@@ -6,7 +6,8 @@ import { z } from "zod";
 import { digest } from "../../../packages/mesh/src/durable/questions/known-threads.ts";
 import { QUESTION_BUCKET } from "../../../packages/mesh/src/durable/questions/notes.ts";
 import { sessionOf } from "../../../packages/mesh/src/session-of.ts";
-import { useMeshes } from "../../support/mesh.ts";
+import type { StoredValue } from "../../../packages/mesh/src/transport/stores/key-value-stream.ts";
+import { upTo, useMeshes } from "../../support/mesh.ts";
 
 const meshes = useMeshes();
 const letter = (key: string): string => hash("sha256", key).repeat(480);
@@ -112,6 +113,66 @@ test("an answer reads its shard once, and keeps what others have written since",
   expect(await other.questions.get(digest(second))).toMatchObject({ answer: false });
 });
 
+/** Adds up the bytes of the values that the broker sends to a process from now on. */
+function countReads(mesh: Mesh): () => Promise<number> {
+  const { stream } = sessionOf(mesh).buckets.own(QUESTION_BUCKET, {});
+  const spies = [vi.spyOn(stream, "read"), vi.spyOn(stream, "next")];
+  return async () => {
+    const reads = spies.flatMap(({ mock }) => mock.results.map(({ value }) => value));
+    const found = (await Promise.all(reads)) as (StoredValue | undefined)[];
+    return found.reduce((sum, one) => sum + (one?.value.length ?? 0), 0);
+  };
+}
+
+test("a process reads a large shard again only after another has changed it", async () => {
+  const [desk, other] = [await meshes.join(), await meshes.join()];
+  const [first, second, third, fourth] = take(neighbors(), 4);
+  await desk.questions.post(letter(first!), { key: first });
+  await desk.questions.list();
+  const bytesRead = countReads(desk);
+  await desk.questions.post("Ship?", { key: second });
+  await desk.questions.post("Ship?", { key: second });
+  await desk.questions.answer(digest(second), true);
+  expect(await bytesRead()).toBe(0);
+
+  await other.questions.post("Call?", { key: third });
+  const changed = desk.questions.post("Write?", { key: third });
+  await expect(changed).rejects.toMatchObject({ code: "CONFLICT" });
+  await desk.questions.post("Pay?", { key: fourth });
+  expect(await bytesRead()).toBeLessThan(2 * letter("").length);
+  expect((await other.questions.list({ state: "all" })).questions).toHaveLength(4);
+});
+
+test("a copy of a shard counts for nothing after an outage, or once the bucket is gone", async () => {
+  const mesh = await meshes.join();
+  const key = neighbors().next().value;
+  const post = () => mesh.questions.post(letter(key), { key });
+  await post();
+  const { stream } = sessionOf(mesh).buckets.own(QUESTION_BUCKET, {});
+  const bytesRead = countReads(mesh);
+  stream.history.doubt();
+  await post();
+  expect(await bytesRead()).toBeGreaterThan(letter(key).length);
+
+  await sessionOf(mesh).tasks.services(undefined).js.api(`STREAM.DELETE.${stream.name}`, {});
+  await stream.make();
+  await post();
+  expect((await (await meshes.join()).questions.list()).questions).toHaveLength(1);
+});
+
+test("answers at the same time share the reads of the inbox's state and rules", async () => {
+  const { questions } = await meshes.join();
+  const staff = await meshes.join();
+  await questions.post("First?");
+  await staff.questions.list();
+  const posted = await Promise.all(upTo(40).map((n) => questions.post(`Pay ${n}?`)));
+  const { stream } = sessionOf(staff).buckets.own(QUESTION_BUCKET, {});
+  const [info, read] = [vi.spyOn(stream, "info"), vi.spyOn(stream, "read")];
+  await Promise.all(posted.map(({ id }) => staff.questions.answer(id, true)));
+  const rules = read.mock.calls.filter(([key]) => key === "rules");
+  expect(info.mock.calls.length + rules.length).toBeLessThan(20);
+});
+
 test("a read of the inbox ends, and is current, while writers keep ahead of it", async () => {
   const [reader, writer] = [await meshes.join(), await meshes.join()];
   const keys = neighbors();
@@ -120,7 +181,8 @@ test("a read of the inbox ends, and is current, while writers keep ahead of it",
   const next = stream.next.bind(stream);
   let writes = 0;
   // Before each read, the question's shard moves behind another entry of the stream.
-  vi.spyOn(stream, "next").mockImplementation(async (from) => {
+  vi.spyOn(stream, "next").mockImplementation(async (from, pattern) => {
+    if (pattern) return next(from, pattern);
     if (++writes > 1_000) throw new Error("The read does not end.");
     await writer.questions.setRule({ from: "desk", remind: `${writes}h` });
     await writer.questions.post("Next?", { key: keys.next().value });

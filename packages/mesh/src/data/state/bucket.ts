@@ -196,9 +196,18 @@ export class StoredBucket implements Bucket {
   }
 
   async put(key: string, value: unknown, options: PutOptions = {}): Promise<number> {
-    const { revision } = options;
     // Copy the bytes: they are sent in a later turn, and the next encoding overwrites the codec's buffer.
     const data = value === undefined ? undefined : encodePayload(value).slice();
+    return this.putEncoded(key, data, options);
+  }
+
+  /** Like {@link put}, for a value that is encoded already. */
+  async putEncoded(
+    key: string,
+    data: Uint8Array | undefined,
+    options: PutOptions,
+  ): Promise<number> {
+    const { revision } = options;
     const usualMs = data === undefined ? this.#markerTtlMs : undefined;
     const ttlMs = options.ttl === undefined ? usualMs : toMs(options.ttl);
     const write = (over: number | undefined): Promise<number> =>

@@ -2,6 +2,7 @@ import {
   MeshError,
   STREAM_FULL,
   backoffMs,
+  decodeCopy,
   decodePayload,
   encodePayload,
   mapConcurrently,
@@ -10,6 +11,7 @@ import {
 } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { unlessConflict } from "../../base/expected-errors.ts";
+import { coalesced } from "../../base/single-flight.ts";
 import type { StoredBucket } from "../../data/state/bucket.ts";
 import type { StoredValue } from "../../transport/stores/key-value-stream.ts";
 import type { Note } from "./note.ts";
@@ -28,15 +30,26 @@ const MAX_RULES = 200;
 const MAX_CONFLICTS = 50;
 /** How long a write may build on a shard that was read before. A restore may reuse revisions. */
 const JUST_READ_MS = 1_000;
+/** Reading a smaller entry costs less than checking that its copy is current. */
+const WORTH_CHECKING_BYTES = 2_048;
 const NO_RULES: readonly QuestionRule[] = [];
 
 /** Decoded records take several times the memory of their bytes, so the garbage collector may drop them. */
 interface CachedEntry {
   readonly revision: number;
   readonly bytes: Uint8Array;
-  decoded: WeakRef<unknown[]>;
+  /** The stream's count of doubts before the request. After a further one, another value may have this revision. */
+  readonly doubts: number;
+  decoded?: WeakRef<unknown[]>;
   /** When `refreshOne` began to read this revision, in monotonic ms. The next write clears it. */
   readAtMs?: number | undefined;
+}
+
+interface BucketState {
+  readonly made: string;
+  /** The lowest and the highest revision in the bucket. */
+  readonly first: number;
+  readonly last: number;
 }
 
 /**
@@ -52,6 +65,8 @@ export class Notes {
   #sequence = 0;
   #reading: Promise<unknown> = Promise.resolve();
   #queued: Promise<void> | undefined;
+  readonly #state = coalesced(() => this.#readState());
+  readonly #fetchRules = coalesced(() => this.#fetch(RULES));
 
   constructor(bucket: StoredBucket) {
     this.#bucket = bucket;
@@ -74,26 +89,45 @@ export class Notes {
   async refreshOne(id: string): Promise<void> {
     const shard = placeOf(id);
     if (this.#watches.get(shard)?.has(id)) return this.refresh();
-    const { made, last } = await this.#state();
-    if (made !== this.#made) return this.refresh();
-    if (last <= this.#sequence) return;
+    const state = await this.#state();
+    if (state.made !== this.#made) return this.refresh();
+    if (state.last <= this.#sequence) return;
     const readAtMs = nowMs();
-    const entries = await Promise.all([shard, RULES].map((key) => this.#bucket.stream.read(key)));
-    if (made !== this.#made) return this.refresh();
-    for (const one of entries) if (one) this.#keep(one);
-    const kept = this.#places.get(shard);
-    if (kept && kept.revision === entries[0]?.revision) kept.readAtMs = readAtMs;
+    const [entry] = await Promise.all([this.#fetch(shard, state), this.#fetchRules()]);
+    if (state.made !== this.#made) return this.refresh();
+    if (entry) entry.readAtMs = readAtMs;
   }
 
-  async #state(): Promise<{ made: string; last: number }> {
+  /** Returns the current entry of a key. The broker sends a large one only if it is newer than the copy. */
+  async #fetch(key: string, state?: BucketState): Promise<CachedEntry | undefined> {
+    const { stream } = this.#bucket;
+    const { doubts } = stream.history;
+    const copy = this.#places.get(key);
+    if (copy?.doubts === doubts && copy.bytes.length >= WORTH_CHECKING_BYTES) {
+      const [newer, { first, last }] = await Promise.all([
+        stream.next(copy.revision + 1, key),
+        state ?? this.#state(),
+      ]);
+      if (newer) return this.#keep(newer, doubts);
+      // A bucket that has been created again has nothing newer either.
+      const isStored = first <= copy.revision && copy.revision <= last;
+      if (isStored && doubts === stream.history.doubts) return copy;
+    }
+    const found = await stream.read(key);
+    return found && this.#keep(found, doubts);
+  }
+
+  async #readState(): Promise<BucketState> {
     const { stream } = this.#bucket;
     const info = await stream.info();
     await stream.history.checking;
-    return { made: `${info?.created} ${stream.history.era}`, last: info?.state.last_seq ?? 0 };
+    const { first_seq: first = 0, last_seq: last = 0 } = info?.state ?? {};
+    return { made: `${info?.created} ${stream.history.era}`, first, last };
   }
 
   async #read(): Promise<void> {
     const { stream } = this.#bucket;
+    const { doubts } = stream.history;
     const { made, last } = await this.#state();
     if (made !== this.#made) {
       this.#made = made;
@@ -105,14 +139,11 @@ export class Notes {
     for (let step = 0; step <= ENTRIES; step++) {
       const one = await stream.next(this.#sequence + 1);
       if (one === undefined) return;
-      this.#keep(one);
+      this.#keep(one, doubts);
       this.#sequence = Math.max(this.#sequence, one.revision);
     }
     // Writers keep ahead of that loop, so read each entry once by its key instead.
-    await mapConcurrently(await stream.keys(), AT_ONCE, async (key) => {
-      const one = await stream.read(key);
-      if (one) this.#keep(one);
-    });
+    await mapConcurrently(await stream.keys(), AT_ONCE, (key) => this.#fetch(key));
     this.#sequence = Math.max(this.#sequence, last);
   }
 
@@ -183,9 +214,9 @@ export class Notes {
   ): Promise<void> {
     if (await this.#writeOverRead(key, change)) return;
     for (let attempt = 1; attempt <= MAX_CONFLICTS; attempt++) {
-      const { value = [], revision = 0 } = (await this.#bucket.get(key)) ?? {};
-      const changed = change(value as T[]);
-      if (!changed || (await unlessConflict(this.#bucket.put(key, changed, { revision })))) return;
+      const entry = await this.#fetch(key);
+      const changed = change(entry ? (decodeCopy(entry.bytes) as T[]) : []);
+      if (!changed || (await this.#put(key, changed, entry?.revision ?? 0))) return;
       await sleep(backoffMs({ firstMs: 2, maxMs: 200 }, attempt, Math.random));
     }
     throw overloaded("The inbox is changing too fast. Try again.");
@@ -204,27 +235,44 @@ export class Notes {
     entry.readAtMs = undefined;
     let changed: readonly T[] | undefined;
     try {
-      changed = change(decodePayload(entry.bytes) as T[]);
+      changed = change(decodeCopy(entry.bytes) as T[]);
     } catch {
       return false;
     }
-    const { revision } = entry;
-    return changed !== undefined && unlessConflict(this.#bucket.put(key, changed, { revision }));
+    return changed !== undefined && this.#put(key, changed, entry.revision);
   }
 
-  #keep({ key, revision, removed, value }: StoredValue): void {
-    if (revision <= (this.#places.get(key)?.revision ?? 0)) return;
+  /** Replaces a revision of an entry, and keeps a copy. Returns false after a conflict. */
+  #put(key: string, items: readonly unknown[], over: number): Promise<boolean> {
+    const { doubts } = this.#bucket.stream.history;
+    const bytes = new Uint8Array(encodePayload(items));
+    const write = async (): Promise<void> => {
+      const revision = await this.#bucket.putEncoded(key, bytes, { revision: over });
+      this.#remember(key, { revision, bytes, doubts });
+    };
+    return unlessConflict(write());
+  }
+
+  #keep({ key, revision, removed, value }: StoredValue, doubts: number): CachedEntry {
+    const copy = this.#places.get(key);
+    if (copy?.revision === revision && copy.doubts === doubts) return copy;
     // Copy the value, because it is a view that would keep the socket's whole buffer in memory.
     const bytes = new Uint8Array(removed ? encodePayload([]) : value);
     const decoded = new WeakRef(decodePayload(bytes) as unknown[]);
-    this.#places.set(key, { revision, bytes, decoded });
+    return this.#remember(key, { revision, bytes, doubts, decoded });
+  }
+
+  /** Caches an entry unless a later one is cached, and returns it. */
+  #remember(key: string, entry: CachedEntry): CachedEntry {
+    if (entry.revision >= (this.#places.get(key)?.revision ?? 0)) this.#places.set(key, entry);
+    return entry;
   }
 
   #items(key: string): unknown[] | undefined {
     const entry = this.#places.get(key);
     if (entry === undefined) return undefined;
-    const items = entry.decoded.deref() ?? (decodePayload(entry.bytes) as unknown[]);
-    if (entry.decoded.deref() === undefined) entry.decoded = new WeakRef(items);
+    const items = entry.decoded?.deref() ?? (decodePayload(entry.bytes) as unknown[]);
+    if (entry.decoded?.deref() === undefined) entry.decoded = new WeakRef(items);
     return items;
   }
 
@@ -243,9 +291,10 @@ function versionsIn(all: readonly Note[], first: string): Note[] {
 function withNotes(all: readonly Note[], changed: readonly Note[]): readonly Note[] {
   const now = Date.now();
   const others = all.filter(({ id }) => !changed.some((note) => note.id === id));
-  const kept = withRoom([...changed, ...pruned(others, now)], now);
+  const wanted = [...changed, ...pruned(others, now)];
+  const kept = withRoom(wanted, now);
   const isAdded = others.length + changed.length > all.length;
-  if (!isAdded || encodePayload(kept).length <= MAX_BYTES) return kept;
+  if (kept === wanted || !isAdded || encodePayload(kept).length <= MAX_BYTES) return kept;
   throw new MeshError(
     "LIMIT_EXCEEDED",
     "The inbox is full. Answer or withdraw old questions, or read their answers with questions.wait().",

@@ -62,6 +62,8 @@ export class Histories {
 export class StreamHistory {
   /** How many times the stream has lost writes. Sequences from different eras cannot be compared. */
   era = 0;
+  /** How many outages and stale answers there have been. The stream may have lost writes in each. */
+  doubts = 0;
   /** Set while a check is running. The promise never rejects, and the watchers are called before it resolves. */
   checking: Promise<void> | undefined;
   readonly #all: Histories;
@@ -122,6 +124,7 @@ export class StreamHistory {
 
   /** Queues the stream's messages that this process has seen so far, so that the next check verifies that the stream still has them. */
   doubt(): void {
+    this.doubts++;
     const empty = this.#newest === undefined && this.#keys.size === 0;
     if (empty || (this.#doubted.length > 0 && !this.#changed)) return;
     this.#changed = false;

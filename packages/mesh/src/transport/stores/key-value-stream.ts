@@ -143,9 +143,9 @@ export class KeyValueStream {
     return subjects.map((subject) => subject.slice(this.subject("").length));
   }
 
-  /** The first entry at or after a sequence, read from the stream's leader. */
-  async next(from: number): Promise<StoredValue | undefined> {
-    const found = await this.#ask(() => this.#js.next(this.name, this.subject(">"), from));
+  /** The first entry at or after a sequence, read from the stream's leader. @param pattern may contain wildcards */
+  async next(from: number, pattern = ">"): Promise<StoredValue | undefined> {
+    const found = await this.#ask(() => this.#js.next(this.name, this.subject(pattern), from));
     return found && this.#valueOf(found);
   }
 
