@@ -2,7 +2,7 @@ import { MeshError, agent } from "@plexus/core";
 import { expect, test, vi } from "vitest";
 import { z } from "zod";
 import { startLossyWay } from "../../../../../test/support/lost-answer.ts";
-import { useMeshes } from "../../../../../test/support/mesh.ts";
+import { gate, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
 import type { Mesh } from "../../mesh.ts";
 import { envelopeBytes } from "../../runtime/stored-envelope.ts";
 import { sessionOf } from "../../session-of.ts";
@@ -109,4 +109,31 @@ test("retrying a dead letter succeeds if the confirmation is lost, although its 
   await Promise.all([retried, site.way.reconnect()]);
   expect(await site.mesh.tasks.deadLetters.list()).toEqual([]);
   expect(executions).toBe(2);
+});
+
+test("a host finds the one running task that has ended without a request for each of the others", async () => {
+  const mesh = await meshes.join();
+  const [signals, end] = [new Map<string, AbortSignal>(), gate()];
+  using _ = { [Symbol.dispose]: () => end.open() };
+  await mesh.host(
+    Till,
+    {
+      async charge(amount, { id, signal }) {
+        signals.set(id, signal);
+        await end.opened;
+        return amount;
+      },
+    },
+    { taskConcurrency: 32 },
+  );
+  const [task] = await Promise.all(upTo(20).map((n) => mesh.submit(Till, "charge", n)));
+  await expect.poll(() => signals.size, SOON).toBe(20);
+  const { js, runtime, store } = servicesOf(mesh);
+  const about = { id: task!.id, client: runtime.client, name: "till.charge" };
+  const result = resultFields(about, runtime.client, { error: new MeshError("TIMEOUT", "") }, 1);
+  await js.publish(runtime.subjects.done(task!.id), Uint8Array.from(envelopeBytes(result)));
+  const read = vi.spyOn(store, "result");
+  sessionOf(mesh).tasks.of("till").connectionRestored();
+  await expect.poll(() => signals.get(task!.id)!.aborted, SOON).toBe(true);
+  expect(read.mock.calls.length).toBeLessThan(10);
 });

@@ -223,13 +223,17 @@ export class Tasks {
     isDue: (run: { startedMs: number; follows: boolean }) => boolean,
   ): Promise<void> {
     const runs = [...this.#workers].flatMap((worker) => Array.from(worker.runs.values()));
-    const look = async ({ id }: { id: string }): Promise<void> => {
-      const result = await this.services.store.result(id);
+    const { store } = this.services;
+    const look = async (id: string): Promise<void> => {
+      const result = await store.result(id);
       if (result === undefined) return;
       this.#stop(id, finalState(readResult(result)) === "canceled");
     };
+    const due = runs.filter((run) => isDue(run)).map(({ id }) => id);
+    // One unreadable result fails the shared request, and must not hide the others.
+    const ended = due.length > 1 ? await store.endedAmong(due).catch(() => due) : due;
     // Ignore failed lookups, which the periodic check of long-running tasks will repeat.
-    await Promise.allSettled(runs.filter((run) => isDue(run)).map(look));
+    await Promise.allSettled(ended.map(look));
   }
 
   #answer(envelope: Envelope, reply: string | undefined): void {

@@ -11,7 +11,7 @@ export interface LastSource {
 }
 
 /** nats-server refuses a `multi_last` that matches more than 1,024 subjects, and the request has to fit its `max_payload`. */
-const MAX_SUBJECTS = 512;
+export const MAX_SUBJECTS = 512;
 /** The broker ends a page with the message that reaches this size. */
 const PAGE_BYTES = 2 * 1024 * 1024;
 const LAG_MS = 10;

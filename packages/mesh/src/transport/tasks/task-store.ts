@@ -8,13 +8,14 @@ import { MeshError, type ResolvedDurability, type Subjects, createSubjects } fro
 import { ignoring } from "../../base/expected-errors.ts";
 import { BrokerClock } from "../jetstream/broker-clock.ts";
 import type { Expectation, JetStream } from "../jetstream/jetstream.ts";
+import { MAX_SUBJECTS } from "../jetstream/last-messages.ts";
 import type { StoredMessage } from "../jetstream/stored-message.ts";
 import type { Link } from "../connection/link.ts";
 import { GroupCommit, allowBatches } from "../streams/group-commit.ts";
 import { QueueCapacity, watermarksOf, type Queued } from "../streams/queue-capacity.ts";
 import { ageMsOf } from "../streams/stream-age.ts";
 import { tryUpdate } from "../streams/streams.ts";
-import { isPool, laneConfig, laneName, laneOf, type TaskLane } from "./task-lane.ts";
+import { isPool, laneConfig, laneName, laneOf, taskId, type TaskLane } from "./task-lane.ts";
 import { FIRST_ONLY, queueConfig } from "./task-streams.ts";
 import { consistentRead } from "./consistent-read.ts";
 import { LaneListing } from "./lane-listing.ts";
@@ -198,6 +199,16 @@ export class TaskStore extends LazyStore {
     const subject = this.endOf(task);
     if (!this.isolated) return noneWithoutStream(this.#js.last(this.results, subject));
     return noneWithoutStream(this.#js.next(this.results, subject, 1));
+  }
+
+  /** Those of these tasks that have a result. Any replica may answer, so the newest may be missing. */
+  async endedAmong(tasks: readonly string[]): Promise<string[]> {
+    const ended = new Set<string>();
+    for (let from = 0; from < tasks.length; from += MAX_SUBJECTS) {
+      const subjects = tasks.slice(from, from + MAX_SUBJECTS).map((task) => this.endOf(task));
+      for (const result of await this.#js.lastOf(this.results, subjects)) ended.add(taskId(result));
+    }
+    return [...ended];
   }
 
   /** A task's recorded result, read with the guarantee of {@link certainly}. */
