@@ -194,6 +194,29 @@ describe("waits", () => {
     expect(effects.map(({ name }) => name)).toEqual(["sleep:nap"]);
   });
 
+  test.for([{}, { prefer: "respond-async" }])(
+    "short waits after many steps do not repeat those steps, with the headers %o",
+    async (headers) => {
+      const { mesh, seen } = await hosted(async (work) => {
+        const effect = async (n: number) => {
+          if ((await step(work, "/effects/start", ["step", n])).done) return;
+          await work.host("/effects/finish", { key: ["step", n], result: n });
+        };
+        await Promise.all(upTo(100).map(effect));
+        for (const n of upTo(8))
+          for (;;) {
+            const response = await work.post("/sleep", { key: ["nap", n], duration: 80 }, headers);
+            if (!response.ok) throw new Error("The round has ended.");
+            if (!((await response.json()) as { waiting?: true }).waiting) break;
+            await work.host("/wait", { idle: true });
+          }
+        return { output: "rested" };
+      });
+      expect(await (await mesh.submit(Shop, "run", "")).result()).toBe("rested");
+      expect(seen.length).toBeLessThanOrEqual(4); // a round for each sleep would make nine
+    },
+  );
+
   test("a sleep is no question to the task's submitter", async () => {
     const { mesh } = await hosted(async (work) => {
       await step(work, "/sleep", ["nap"], { duration: 300 });

@@ -31,8 +31,10 @@ export class OpenWaits {
   }
 
   /** Resolves with the waits that have ended since. With none, an idle service's round ends. */
-  async ended(round: Round, isIdle: boolean): Promise<Wait[]> {
+  async ended(round: Round, isIdle: boolean, finishedSteps: number): Promise<Wait[]> {
     if (isIdle) {
+      const isOpen = this.responses.size > 0 && this.#heard.length + this.#ended.length === 0;
+      if (isOpen) await round.keepFor(Promise.race(this.responses), finishedSteps);
       const ended = [...this.#heard.splice(0), ...this.#ended.splice(0)];
       if (ended.length > 0) return ended;
       const [refusal] = [...this.responses].map((one) => round.waitFor("an open step", one));

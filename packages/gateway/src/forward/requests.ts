@@ -95,8 +95,10 @@ export class Requests {
       case "/commands":
       case "/updates/start":
         return this.#steps.answer(this.round, path, body, response.req.headers["prefer"] === ASYNC);
-      case "/wait":
-        return { ended: await this.#steps.waits.ended(this.round, read(Wait, body).idle) };
+      case "/wait": {
+        const { waits, finished } = this.#steps;
+        return { ended: await waits.ended(this.round, read(Wait, body).idle, finished) };
+      }
       case "/order":
         await this.round
           .awaits(this.#steps.addOrder(read(Order, body).labels))

@@ -23,6 +23,9 @@ const GRACE_MS = 5 * 60_000;
 const UNWIND_MS = 1_000;
 /** The host warns if a canceled handler has not ended after this time. */
 const LINGER_MS = 10_000;
+/** How long a wait may keep its round, for each finished step that a new round would repeat. */
+const KEEP_MS_PER_STEP = 2;
+const MAX_KEEP_MS = 1_000;
 const LINGERS = "a forwarded handler is canceled but has not ended, so its work and its key wait";
 
 /** One call of a forwarded handler. It has one round, and another after each wait. */
@@ -90,6 +93,17 @@ export class Round {
   waitFor(what: string, end: Promise<unknown>): Refusal {
     this.#waits.push(end);
     return this.#interrupt(`The work waits for ${what}.`);
+  }
+
+  /**
+   * Gives a wait about as long to end as a new round would need to get here, so that a handler with
+   * many short waits does not repeat its whole past after each. Never rejects.
+   */
+  async keepFor(end: Promise<unknown>, finishedSteps: number): Promise<void> {
+    if (finishedSteps === 0) return;
+    const ms = Math.min(KEEP_MS_PER_STEP * finishedSteps, MAX_KEEP_MS);
+    const ends = [Promise.allSettled([end]), this.#interrupted.promise, this.#stopped.promise];
+    await settledWithin(Promise.race(ends), ms);
   }
 
   /** True if only waits have interrupted the round, and the service's handler may still run. */

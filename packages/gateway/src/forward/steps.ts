@@ -43,6 +43,8 @@ interface Step {
   readonly response: Promise<unknown>;
   /** Resolves once the step has ended or has begun to wait. */
   readonly known: Promise<unknown>;
+  /** Resolves once the step has ended, and `waitsFor` says so. */
+  readonly ended: Promise<void>;
   /** What the step is waiting for, if it is. */
   waitsFor?: string | undefined;
   /** The last round that has asked for the step. */
@@ -95,6 +97,11 @@ export class Steps {
     await Promise.allSettled(noted.map(redo));
   }
 
+  /** The number of effects, calls and small steps that a new round would go through again. */
+  get finished(): number {
+    return this.#execution.results.size + this.#records.size;
+  }
+
   /** Returns what a new round's request says about the steps so far. */
   beginRound() {
     this.waits = new OpenWaits();
@@ -137,6 +144,7 @@ export class Steps {
       step = Object.assign(this.#open(route, again, body), { round });
       await round.awaits(step.known);
     }
+    if (step.waitsFor !== undefined && !goesOn) await round.keepFor(step.ended, this.finished);
     if (step.waitsFor !== undefined) {
       if (!goesOn) throw round.waitFor(step.waitsFor, step.response);
       waits.add(step.asked, step.response);
@@ -188,11 +196,11 @@ export class Steps {
       // The service has not asked for a restored step yet, and may do so with other content.
       const failed = () => void (step.round === undefined && this.#steps.delete(id));
       const response = plan.start(onWait);
-      void response.then(succeeded, failed).finally(() => {
+      const ended = response.then(succeeded, failed).finally(() => {
         step.waitsFor = undefined;
         known.resolve();
       });
-      const step: Step = { asked, content: contentOf(plan), response, known: known.promise };
+      const step: Step = { asked, content: contentOf(plan), response, known: known.promise, ended };
       return step;
     });
   }
