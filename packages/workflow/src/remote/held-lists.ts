@@ -1,7 +1,7 @@
 // The output of a run has its thread's whole state, whose lists grow with each run. So a caller
 // keeps the long lists of a thread's last output, and the owner sends only the items that follow.
 import { hash } from "node:crypto";
-import { ByteCache, decodeCopy, encodePayload, isPlainObject, lasting } from "@plexus/core";
+import { ByteCache, decodeCopy, encodePayload, isPlainObject } from "@plexus/core";
 import type { HeldList, RunStatusReply } from "./graph-contract.ts";
 
 /** A shorter list is cheap to send again. */
@@ -15,6 +15,8 @@ interface KeptList extends HeldList {
 
 const caches = new WeakMap<object, ByteCache<string, readonly KeptList[]>>();
 const digestOf = (bytes: Uint8Array): string => hash("sha256", bytes, "base64url");
+/** A pooled Buffer would keep its whole pool of 64 KiB in memory. */
+const ownBytes = (items: unknown[]): Uint8Array => new Uint8Array(encodePayload(items));
 
 function listsOf(output: unknown): [key: string, items: unknown[]][] {
   const fields = isPlainObject(output) ? Object.entries(output) : [];
@@ -33,7 +35,7 @@ export class HeldLists {
 
   keep(thread: string, output: unknown): void {
     const lists = listsOf(output)
-      .map(([key, items]) => ({ key, length: items.length, bytes: lasting(encodePayload(items)) }))
+      .map(([key, items]) => ({ key, length: items.length, bytes: ownBytes(items) }))
       .filter(({ bytes }) => bytes.length >= MIN_LIST_BYTES)
       .map((list) => Object.assign(list, { digest: digestOf(list.bytes) }));
     const size = lists.reduce((sum, { bytes }) => sum + bytes.length, 0);

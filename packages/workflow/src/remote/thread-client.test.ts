@@ -1,4 +1,4 @@
-import { MeshError } from "@plexus/core";
+import { ByteCache, MeshError } from "@plexus/core";
 import { expect, test, vi } from "vitest";
 import { graphContract } from "./graph-contract.ts";
 import { ThreadClient } from "./thread-client.ts";
@@ -40,4 +40,12 @@ test("a caller asks again if the reply that it shares leaves out another caller'
   const { lists } = new ThreadClient({ get: () => ({}) }, graphContract("g"));
   lists.keep("t", { notes: ["c".repeat(5_000)] });
   expect(await lists.ask("t", send)).toEqual(whole);
+});
+
+test("a held list takes no more memory than its cache counts", () => {
+  using set = vi.spyOn(ByteCache.prototype, "set");
+  const { lists } = new ThreadClient({ get: () => ({}) }, graphContract("g"));
+  lists.keep("t", { notes: ["c".repeat(3_000)] });
+  const [, kept, counted] = set.mock.lastCall!;
+  expect((kept as [{ bytes: Uint8Array }])[0].bytes.buffer.byteLength).toBe(counted);
 });
