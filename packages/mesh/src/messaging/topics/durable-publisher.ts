@@ -19,7 +19,6 @@ import {
   type EnvelopeFields,
   type Topic,
   plainHops,
-  lasting,
   type Work,
 } from "@plexus/core";
 import { afterStallCheck, senderOf } from "../../runtime/send-once.ts";
@@ -87,7 +86,7 @@ export class DurablePublisher {
       const whole = fillDefaults(this.#topic.schema, value)?.value ?? value;
       const given = eventFields(work, this.#runtime, this.#topic, whole, options);
       // Copy the payload, because the topic's key function may use the encoder too.
-      const fields = { ...given, payload: lasting(given.payload) };
+      const fields = { ...given, payload: new Uint8Array(given.payload) };
       const id = options.id === undefined ? undefined : this.#headerId(options.id);
       const subject = this.#subject(value, whole, options.key);
       // The key function may change its value. If it throws, a listener reports that.
