@@ -16,6 +16,7 @@ const COURSE: readonly Fault[] = [
   "kill",
   "scale-in",
 ];
+const LONE_COURSE: readonly Fault[] = ["scale-out", "freeze", "kill", "broker", "deploy"];
 const FEW = 10_000; // not scaled, because a host's bounded caches are still filling below this
 const MAX_GROWTH = 1.1; // memory counts as flat if ten times the events need at most a tenth more
 const EXAMPLES = 5;
@@ -25,8 +26,8 @@ const megabytes = (bytes: number): string => `${(bytes / 1e6).toFixed(1)} MB`;
 /** A listening capability under faults, and with long backlogs. */
 export const eventCampaign: Campaign = {
   summary:
-    "20,000 events of 2,000 keys on three brokers and 1 → 4 → 1 hosts: kills, a deploy, an outage; groups and retried dead letters on one killed broker; overlaps within a key on a frozen one; backlogs of 100,000",
-  faults: [...FAULTS, "letters", "overlaps", "backlog"],
+    "20,000 events of 2,000 keys on three brokers and 1 → 4 → 1 hosts: kills, a deploy, an outage; lone events on one broker, also with two dispatchers; groups and retried dead letters on one killed broker; overlaps within a key on a frozen one; backlogs of 100,000",
+  faults: [...FAULTS, "lone", "letters", "overlaps", "backlog"],
   async run({ seed, scale, faults: chosen, log }) {
     const [keys, backlog] = [Math.ceil(2_000 * scale), FEW + Math.ceil(90_000 * scale)];
     const [lines, broken, figures] = [[] as string[], [] as string[], {}];
@@ -46,6 +47,18 @@ export const eventCampaign: Campaign = {
       for (const [kind, all] of Object.entries(report.broken))
         broken.push(...all.slice(0, EXAMPLES).map((one) => `${kind}: ${one}`));
       Object.assign(figures, report);
+    }
+    if (chosen?.includes("lone") ?? true) {
+      const plan = { seed, keys: Math.ceil(keys / 5), hosts: 2, outageMs: 0, everyMs: 30 };
+      const lone = await runFaults({ ...plan, brokers: "flushing", faults: LONE_COURSE }, log);
+      const all = Object.entries(lone.broken).flatMap(([kind, some]) =>
+        some.slice(0, EXAMPLES).map((one) => `lone, ${kind}: ${one}`),
+      );
+      lines.push(
+        `lone       ${lone.events} events with ${lone.followUps} follow-ups, ${lone.paidAgain} calls paid again; ${all.length} promises broken`,
+      );
+      broken.push(...all);
+      Object.assign(figures, { lone });
     }
     if (chosen?.includes("letters") ?? true) {
       const letters = await runLetters(seed, keys, log);

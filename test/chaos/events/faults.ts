@@ -11,11 +11,11 @@ import { reaches } from "./progress.ts";
 import { startProvider } from "./provider.ts";
 
 export const FAULTS = ["kill", "scale-out", "broker", "deploy", "outage", "scale-in"] as const;
-export type Fault = (typeof FAULTS)[number];
+export type Fault = (typeof FAULTS)[number] | "freeze";
 
 export interface EventPlan {
   readonly seed: number;
-  readonly brokers: "single" | "cluster";
+  readonly brokers: "single" | "flushing" | "cluster";
   /** Each key has ten events. */
   readonly keys: number;
   /** The number of hosts after scaling out. */
@@ -23,9 +23,12 @@ export interface EventPlan {
   readonly outageMs: number;
   /** Each fault gets an equal share of the events, and strikes while they are handled. */
   readonly faults: readonly Fault[];
+  /** Publishes one event at a time with this pause, so that the listener stores their tasks singly. Default: all at once. */
+  readonly everyMs?: number;
 }
 
 const PER_KEY = 10;
+const FROZEN_MS = 8_000; // longer than the lease of a dispatcher
 const SPREAD = 0.3; // the part of the campaign over which the events of one key are spread
 
 /** Publishes tickets to hosts that suffer one fault after the other, and audits what became of the tickets. */
@@ -44,7 +47,7 @@ export async function runFaults(plan: EventPlan, log: (line: string) => void) {
   let longestDrainMs = 0;
   const end = async (signal: NodeJS.Signals, host = [...hosts.serving][0]!) => {
     hosts.serving.delete(host);
-    if (signal === "SIGKILL") killedAt.set(host.name, Date.now());
+    if (signal === "SIGKILL") killedAt.getOrInsert(host.name, Date.now());
     const sentMs = performance.now();
     await host.process.kill(signal);
     longestDrainMs = Math.max(longestDrainMs, Math.round(performance.now() - sentMs));
@@ -53,6 +56,16 @@ export async function runFaults(plan: EventPlan, log: (line: string) => void) {
     async kill() {
       await end("SIGKILL", [...hosts.serving][Math.floor(random() * hosts.serving.size)]);
       await hosts.join();
+    },
+    // One of the hosts is the dispatcher, and it wakes up beside its successor.
+    async freeze() {
+      for (const { name, process: child } of hosts.serving) {
+        killedAt.getOrInsert(name, Date.now()); // its calls in flight are repeated, as after a death
+        process.kill(child.pid, "SIGSTOP");
+        await sleep(FROZEN_MS);
+        process.kill(child.pid, "SIGCONT");
+        await sleep(FROZEN_MS / 2);
+      }
     },
     "scale-out": () => Promise.all(Array.from({ length: plan.hosts - 1 }, () => hosts.join())),
     broker: () => brokers.kill(`${mesh.mesh}-tasks`),
@@ -73,10 +86,11 @@ export async function runFaults(plan: EventPlan, log: (line: string) => void) {
   const share = Math.ceil(tickets.length / plan.faults.length);
   for (const [i, fault] of plan.faults.entries()) {
     const own = tickets.slice(i * share, (i + 1) * share);
-    await Promise.all(own.map((one) => mesh.publish(Tickets, one, { timeout: "2m" })));
+    const publishing = publish(mesh, own, plan.everyMs);
+    if (plan.everyMs === undefined) await publishing;
     if (!(await reaches(() => published.length, (i + 0.25) * share))) break;
     log(`${seconds()} s, ${published.length} handled, ${hosts.serving.size} hosts: ${fault}`);
-    await strike[fault]();
+    await Promise.all([strike[fault](), publishing]);
   }
   await reaches(() => published.length, tickets.length);
   const isSettled = await reaches(async () => -(await openWork(mesh)), 0, 200);
@@ -119,6 +133,13 @@ export async function runFaults(plan: EventPlan, log: (line: string) => void) {
     seconds: seconds(),
     broken: { ...broken, trouble },
   };
+}
+
+async function publish(mesh: Mesh, tickets: readonly Ticket[], everyMs?: number): Promise<unknown> {
+  const store = (one: Ticket) => mesh.publish(Tickets, one, { timeout: "2m" });
+  if (everyMs === undefined) return Promise.all(tickets.map(store));
+  for (const one of tickets) await store(one).then(() => sleep(everyMs));
+  return undefined;
 }
 
 export function drawTickets(keys: number, random: () => number): Ticket[] {
