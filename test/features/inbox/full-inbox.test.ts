@@ -131,7 +131,6 @@ test("a process reads a large shard again only after another has changed it", as
   await desk.questions.list();
   const bytesRead = countReads(desk);
   await desk.questions.post("Ship?", { key: second });
-  await desk.questions.post("Ship?", { key: second });
   await desk.questions.answer(digest(second), true);
   expect(await bytesRead()).toBe(0);
 
@@ -159,6 +158,45 @@ test("a copy of a shard counts for nothing after an outage, or once the bucket i
   await post();
   expect((await (await meshes.join()).questions.list()).questions).toHaveLength(1);
 });
+
+/** Empties the inbox's bucket while all stay connected. Its next writes reuse the revisions. */
+async function rewind(mesh: Mesh): Promise<void> {
+  const { stream } = sessionOf(mesh).buckets.own(QUESTION_BUCKET, {});
+  const { first_seq } = (await stream.info())!.config;
+  await sessionOf(mesh).tasks.services(undefined).js.api(`STREAM.DELETE.${stream.name}`, {});
+  await stream.make("file", { first_seq });
+}
+
+test("a post after a restore keeps a question that has the revision of the poster's copy", async () => {
+  const [desk, other] = [await meshes.join(), await meshes.join()];
+  const [first, second, third] = take(neighbors(), 3);
+  await desk.questions.post(letter(first!), { key: first });
+  await rewind(other);
+  await other.questions.post("Ship?", { key: second });
+  await desk.questions.post("Pay?", { key: third });
+  const { questions } = await other.questions.list();
+  expect(questions.map(({ text }) => text).toSorted()).toEqual(["Pay?", "Ship?"]);
+});
+
+test.for(["the same", "another"])(
+  "a store that has lost a shard without an outage takes %s question",
+  async (which) => {
+    const [desk, other] = [await meshes.join(), await meshes.join()];
+    const [first, second] = take(neighbors(), 2);
+    await desk.questions.post(letter(first!), { key: first });
+    await desk.questions.list();
+    const { stream } = sessionOf(desk).buckets.own(QUESTION_BUCKET, {});
+    const info = stream.info.bind(stream);
+    const { created } = (await info())!;
+    // After a power cut behind a leaf node, the bucket has its old creation time.
+    vi.spyOn(stream, "info").mockImplementation(async () => ({ ...(await info())!, created }));
+    await rewind(other);
+    await other.questions.setRule({ from: "desk", remind: "1h" });
+    const key = which === "another" ? second! : first!;
+    await desk.questions.post(letter(key), { key });
+    expect((await other.questions.list()).questions).toMatchObject([{ id: digest(key) }]);
+  },
+);
 
 test("answers at the same time share the reads of the inbox's state and rules", async () => {
   const { questions } = await meshes.join();

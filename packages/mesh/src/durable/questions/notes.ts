@@ -38,8 +38,8 @@ const NO_RULES: readonly QuestionRule[] = [];
 interface CachedEntry {
   readonly revision: number;
   readonly bytes: Uint8Array;
-  /** The stream's count of doubts before the request. After a further one, another value may have this revision. */
-  readonly doubts: number;
+  /** The epoch before the request. In a later one, another value may have this revision. */
+  readonly epoch: string;
   decoded?: WeakRef<unknown[]>;
   /** When `refreshOne` began to read this revision, in monotonic ms. The next write clears it. */
   readAtMs?: number | undefined;
@@ -47,8 +47,7 @@ interface CachedEntry {
 
 interface BucketState {
   readonly made: string;
-  /** The lowest and the highest revision in the bucket. */
-  readonly first: number;
+  /** The highest revision in the bucket. */
   readonly last: number;
 }
 
@@ -62,6 +61,8 @@ export class Notes {
   readonly #watches = new Map<string, ShardWatch>();
   /** The bucket's creation time and rollback count. If either changes, the cache is stale. */
   #made: string | undefined;
+  /** The bucket's creation time at the last look. A restore changes it. */
+  #created: string | undefined;
   #sequence = 0;
   #reading: Promise<unknown> = Promise.resolve();
   #queued: Promise<void> | undefined;
@@ -98,37 +99,47 @@ export class Notes {
     if (entry) entry.readAtMs = readAtMs;
   }
 
-  /** Returns the current entry of a key. The broker sends a large one only if it is newer than the copy. */
+  /** Changes with each outage, restore and new bucket that this process has noticed. */
+  get #epoch(): string {
+    return `${this.#created} ${this.#bucket.stream.history.doubts}`;
+  }
+
   async #fetch(key: string, state?: BucketState): Promise<CachedEntry | undefined> {
-    const { stream } = this.#bucket;
-    const { doubts } = stream.history;
+    return (await this.#checkCopy(key, state)) ?? this.#readEntry(key);
+  }
+
+  /** Returns a large copy if the broker has nothing newer, or else the newer entry. Undefined if the key must be read. */
+  async #checkCopy(key: string, state?: BucketState): Promise<CachedEntry | undefined> {
+    const epoch = this.#epoch;
     const copy = this.#places.get(key);
-    if (copy?.doubts === doubts && copy.bytes.length >= WORTH_CHECKING_BYTES) {
-      const [newer, { first, last }] = await Promise.all([
-        stream.next(copy.revision + 1, key),
-        state ?? this.#state(),
-      ]);
-      if (newer) return this.#keep(newer, doubts);
-      // A bucket that has been created again has nothing newer either.
-      const isStored = first <= copy.revision && copy.revision <= last;
-      if (isStored && doubts === stream.history.doubts) return copy;
-    }
-    const found = await stream.read(key);
-    return found && this.#keep(found, doubts);
+    if (copy?.epoch !== epoch || copy.bytes.length < WORTH_CHECKING_BYTES) return undefined;
+    const [newer, { last }] = await Promise.all([
+      this.#bucket.stream.next(copy.revision + 1, key),
+      state ?? this.#state(),
+    ]);
+    if (newer) return this.#keep(newer, epoch);
+    // A bucket that has been restored or created again has nothing newer either.
+    return copy.revision <= last && epoch === this.#epoch ? copy : undefined;
+  }
+
+  async #readEntry(key: string): Promise<CachedEntry | undefined> {
+    const epoch = this.#epoch;
+    const found = await this.#bucket.stream.read(key);
+    return found && this.#keep(found, epoch);
   }
 
   async #readState(): Promise<BucketState> {
     const { stream } = this.#bucket;
     const info = await stream.info();
+    this.#created = info?.created;
     await stream.history.checking;
-    const { first_seq: first = 0, last_seq: last = 0 } = info?.state ?? {};
-    return { made: `${info?.created} ${stream.history.era}`, first, last };
+    return { made: `${info?.created} ${stream.history.era}`, last: info?.state.last_seq ?? 0 };
   }
 
   async #read(): Promise<void> {
     const { stream } = this.#bucket;
-    const { doubts } = stream.history;
     const { made, last } = await this.#state();
+    const epoch = this.#epoch;
     if (made !== this.#made) {
       this.#made = made;
       this.#places.clear();
@@ -139,7 +150,7 @@ export class Notes {
     for (let step = 0; step <= ENTRIES; step++) {
       const one = await stream.next(this.#sequence + 1);
       if (one === undefined) return;
-      this.#keep(one, doubts);
+      this.#keep(one, epoch);
       this.#sequence = Math.max(this.#sequence, one.revision);
     }
     // Writers keep ahead of that loop, so read each entry once by its key instead.
@@ -212,9 +223,15 @@ export class Notes {
     key: string,
     change: (all: readonly T[]) => readonly T[] | undefined,
   ): Promise<void> {
-    if (await this.#writeOverRead(key, change)) return;
-    for (let attempt = 1; attempt <= MAX_CONFLICTS; attempt++) {
-      const entry = await this.#fetch(key);
+    const copy = this.#places.get(key);
+    const isJustRead = nowMs() - (copy?.readAtMs ?? -Infinity) <= JUST_READ_MS;
+    let entry = isJustRead ? copy : await this.#checkCopy(key);
+    if (copy && entry === copy) {
+      if (await this.#writeOverCopy(key, copy, change)) return;
+      entry = undefined;
+    }
+    for (let attempt = 1; attempt <= MAX_CONFLICTS; attempt++, entry = undefined) {
+      entry ??= await this.#readEntry(key);
       const changed = change(entry ? (decodeCopy(entry.bytes) as T[]) : []);
       if (!changed || (await this.#put(key, changed, entry?.revision ?? 0))) return;
       await sleep(backoffMs({ firstMs: 2, maxMs: 200 }, attempt, Math.random));
@@ -223,15 +240,14 @@ export class Notes {
   }
 
   /**
-   * Changes a shard that has just been read, without reading it again. Only a stored write proves
-   * that the copy was current, so this also returns false if `change` throws or changes nothing.
+   * Changes a shard without reading it again. Only a stored write proves that the copy was
+   * current, so this also returns false if `change` throws or changes nothing.
    */
-  async #writeOverRead<T>(
+  async #writeOverCopy<T>(
     key: string,
+    entry: CachedEntry,
     change: (all: readonly T[]) => readonly T[] | undefined,
   ): Promise<boolean> {
-    const entry = this.#places.get(key);
-    if (entry?.readAtMs === undefined || nowMs() - entry.readAtMs > JUST_READ_MS) return false;
     entry.readAtMs = undefined;
     let changed: readonly T[] | undefined;
     try {
@@ -244,22 +260,22 @@ export class Notes {
 
   /** Replaces a revision of an entry, and keeps a copy. Returns false after a conflict. */
   #put(key: string, items: readonly unknown[], over: number): Promise<boolean> {
-    const { doubts } = this.#bucket.stream.history;
+    const epoch = this.#epoch;
     const bytes = new Uint8Array(encodePayload(items));
     const write = async (): Promise<void> => {
       const revision = await this.#bucket.putEncoded(key, bytes, { revision: over });
-      this.#remember(key, { revision, bytes, doubts });
+      this.#remember(key, { revision, bytes, epoch });
     };
     return unlessConflict(write());
   }
 
-  #keep({ key, revision, removed, value }: StoredValue, doubts: number): CachedEntry {
+  #keep({ key, revision, removed, value }: StoredValue, epoch: string): CachedEntry {
     const copy = this.#places.get(key);
-    if (copy?.revision === revision && copy.doubts === doubts) return copy;
+    if (copy?.revision === revision && copy.epoch === epoch) return copy;
     // Copy the value, because it is a view that would keep the socket's whole buffer in memory.
     const bytes = new Uint8Array(removed ? encodePayload([]) : value);
     const decoded = new WeakRef(decodePayload(bytes) as unknown[]);
-    return this.#remember(key, { revision, bytes, doubts, decoded });
+    return this.#remember(key, { revision, bytes, epoch, decoded });
   }
 
   /** Caches an entry unless a later one is cached, and returns it. */
