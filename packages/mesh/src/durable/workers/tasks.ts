@@ -15,6 +15,7 @@ import { z } from "zod";
 import { nowMs, nowUs } from "../../base/clock.ts";
 import { singleFlight } from "../../base/single-flight.ts";
 import type { HostedAgent } from "../../messaging/calls/hosted-agent.ts";
+import { ifAllowed } from "../../messaging/topics/if-allowed.ts";
 import { JetStream } from "../../transport/jetstream/jetstream.ts";
 import type { LinkSubscription } from "../../transport/connection/link.ts";
 import type { Retiring } from "../tenants/retirement.ts";
@@ -230,8 +231,10 @@ export class Tasks {
       this.#stop(id, finalState(readResult(result)) === "canceled");
     };
     const due = runs.filter((run) => isDue(run)).map(({ id }) => id);
-    // One unreadable result fails the shared request, and must not hide the others.
-    const ended = due.length > 1 ? await store.endedAmong(due).catch(() => due) : due;
+    const readAll = () =>
+      ifAllowed(this.services, `DIRECT.GET.${store.results}`, () => store.endedAmong(due));
+    // The host's user may lack the right to the shared request, and one unreadable result fails it.
+    const ended = due.length > 1 ? ((await readAll().catch(() => due)) ?? due) : due;
     // Ignore failed lookups, which the periodic check of long-running tasks will repeat.
     await Promise.allSettled(ended.map(look));
   }

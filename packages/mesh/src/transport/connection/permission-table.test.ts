@@ -5,9 +5,10 @@ import { expect, test, vi } from "vitest";
 import { z } from "zod";
 import { TaskReads } from "../../durable/listeners/task-reads.ts";
 import { connect, type Mesh } from "../../mesh.ts";
+import { sessionOf } from "../../session-of.ts";
 import { permissionTable, type Activity } from "../permissions/permissions.ts";
 import { probeBroker } from "../diagnosis/broker-probe.ts";
-import { silent } from "../../../../../test/support/mesh.ts";
+import { gate, silent } from "../../../../../test/support/mesh.ts";
 
 const number = z.number();
 const Desk = agent("desk", {
@@ -327,4 +328,31 @@ test("a listener takes over a retry without direct reads of results and effects"
   await expect.poll(() => swept.mock.settledResults[0]?.type).toBe("fulfilled");
   await admin.topics.resume(Fills, "books.enter");
   await expect.poll(() => seen).toEqual(["2 clerk", "1 admin", "2 clerk"]);
+});
+
+test("a host without direct reads of results checks its running tasks, and is refused only once", async () => {
+  const rows = permissionTable().filter(({ activity }) => /^(join|work on tasks)$/.test(activity));
+  const permissions = { publish: { allow: rows.flatMap((row) => row.publish) } };
+  const users = [
+    { user: "admin", password: "a" },
+    { user: "clerk", password: "c", permissions },
+  ];
+  await using broker = await startBroker({ config: { authorization: { users } } });
+  const common = { servers: broker.url, http: false, log: silent } as const;
+  await using admin = await connect({ ...common, user: "admin", password: "a" });
+  await using clerk = await connect({ ...common, user: "clerk", password: "c" });
+  await Promise.all([1, 2].map((n) => admin.submit(Desk, "settle", n)));
+  const end = gate();
+  using _ = { [Symbol.dispose]: () => end.open() };
+  const settle = vi.fn<(n: number) => Promise<number>>((n) => end.opened.then(() => n));
+  await clerk.host(Desk, { ...desk, settle }, { taskConcurrency: 2 });
+  await expect.poll(() => settle).toHaveBeenCalledTimes(2);
+  const tasks = sessionOf(clerk).tasks.of("desk");
+  const shared = vi.spyOn(tasks.services.store, "endedAmong");
+  const single = vi.spyOn(tasks.services.store, "result");
+  for (const reads of [2, 4]) {
+    tasks.connectionRestored();
+    await expect.poll(() => single.mock.calls.length).toBeGreaterThanOrEqual(reads);
+  }
+  expect(shared).toHaveBeenCalledOnce();
 });
