@@ -2,8 +2,9 @@ import { fileURLToPath } from "node:url";
 import { MeshError, agent, entity, role, state, topic } from "@plexus/core";
 import { forward } from "@plexus/gateway";
 import type { Mesh } from "@plexus/mesh";
-import { describe, expect, onTestFinished, test } from "vitest";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
+import { Round } from "../../../packages/gateway/src/forward/round.ts";
 import { waitingLimit } from "../../../packages/mesh/src/durable/workers/waiting-tasks.ts";
 import { plexus } from "../../support/cli.ts";
 import { gate, silent, upTo, useMeshes } from "../../support/mesh.ts";
@@ -195,15 +196,22 @@ describe("waits", () => {
   });
 
   test.for([{}, { prefer: "respond-async" }])(
-    "short waits after many steps do not repeat those steps, with the headers %o",
+    "short waits after finished steps do not repeat those steps, with the headers %o",
     async (headers) => {
+      // The host's timer for keeping a round never fires, so the machine's speed decides nothing.
+      const keepFor = Reflect.get(Round.prototype, "keepFor");
+      using keeping = vi.spyOn(Round.prototype, "keepFor");
+      keeping.mockImplementation(function (this: Round, ...given) {
+        using _ = vi.spyOn(globalThis, "setTimeout").mockReturnValue(undefined as never);
+        return keepFor.apply(this, given);
+      });
       const { mesh, seen } = await hosted(async (work) => {
         const effect = async (n: number) => {
           if ((await step(work, "/effects/start", ["step", n])).done) return;
           await work.host("/effects/finish", { key: ["step", n], result: n });
         };
-        await Promise.all(upTo(100).map(effect));
-        for (const n of upTo(8))
+        await Promise.all(upTo(3).map(effect));
+        for (const n of upTo(3))
           for (;;) {
             const response = await work.post("/sleep", { key: ["nap", n], duration: 80 }, headers);
             if (!response.ok) throw new Error("The round has ended.");
@@ -213,7 +221,7 @@ describe("waits", () => {
         return { output: "rested" };
       });
       expect(await (await mesh.submit(Shop, "run", "")).result()).toBe("rested");
-      expect(seen.length).toBeLessThanOrEqual(4); // a round for each sleep would make nine
+      expect(seen).toHaveLength(1);
     },
   );
 
