@@ -19,7 +19,7 @@ import type { EventTrail } from "../durable/questions/event-trail.ts";
 import type { Question } from "../durable/questions/question.ts";
 import { viewOf, type Sources } from "../durable/questions/view.ts";
 import { EXTERNAL_ID } from "../messaging/topics/event-labels.ts";
-import { ifAllowed } from "../messaging/topics/if-allowed.ts";
+import { ifAllowed } from "../runtime/if-allowed.ts";
 import { readStored } from "../messaging/topics/read-stored.ts";
 import { ask } from "../runtime/control/control-request.ts";
 import type { Runtime } from "../runtime/runtime.ts";

@@ -1,6 +1,6 @@
 import { NO_WORK, isMeshError, sleep } from "@plexus/core";
 import type { Features } from "../features.ts";
-import { ifAllowed } from "../messaging/topics/if-allowed.ts";
+import { ifAllowed } from "../runtime/if-allowed.ts";
 import type { Keeper, Room } from "../messaging/topics/services.ts";
 import { readList, type StreamInfo } from "../transport/jetstream/broker-api.ts";
 import { limitsOf, migrationOf, type TopicLimits } from "../transport/stores/topic-limits.ts";

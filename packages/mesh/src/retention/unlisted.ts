@@ -1,4 +1,4 @@
-import { ifAllowed } from "../messaging/topics/if-allowed.ts";
+import { ifAllowed } from "../runtime/if-allowed.ts";
 import { listAll } from "../transport/jetstream/broker-api.ts";
 import type { Pass } from "./pass.ts";
 import { ageOf, type Retention } from "./policy.ts";

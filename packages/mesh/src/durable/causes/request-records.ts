@@ -7,7 +7,7 @@ import {
   type EventHead,
   type EventSource,
 } from "../../messaging/topics/header-scan.ts";
-import { ifAllowed } from "../../messaging/topics/if-allowed.ts";
+import { ifAllowed } from "../../runtime/if-allowed.ts";
 import { keyInSubject, readStored } from "../../messaging/topics/read-stored.ts";
 import type { Topics } from "../../messaging/topics/topics.ts";
 import type { Published } from "../../runtime/sends/task-ledger.ts";

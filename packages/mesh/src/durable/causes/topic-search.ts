@@ -11,7 +11,7 @@ import { givenEventId, storedEventId } from "../../base/event-task-id.ts";
 import { ifReadable } from "../../base/expected-errors.ts";
 import { EXTERNAL_HASH, KEY_HASH, causeOf, hashKey } from "../../messaging/topics/event-labels.ts";
 import { readHeads, widened, type EventHead } from "../../messaging/topics/header-scan.ts";
-import { ifAllowed } from "../../messaging/topics/if-allowed.ts";
+import { ifAllowed } from "../../runtime/if-allowed.ts";
 import { eventSubject, generatedId, valuesInSubject } from "../../messaging/topics/read-stored.ts";
 import type { Topics } from "../../messaging/topics/topics.ts";
 import { MOST_ENTRIES } from "../search/stream-digest.ts";

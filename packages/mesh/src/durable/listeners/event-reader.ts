@@ -11,7 +11,7 @@ import { lacksField, warnOfDropped } from "../../base/dropped-fields.ts";
 import { givenEventId } from "../../base/event-task-id.ts";
 import { ifReadable } from "../../base/expected-errors.ts";
 import type { HandledEvent } from "../../messaging/calls/listener-context.ts";
-import { ifAllowed } from "../../messaging/topics/if-allowed.ts";
+import { ifAllowed } from "../../runtime/if-allowed.ts";
 import { keyInSubject, keyOfEvent, readStored } from "../../messaging/topics/read-stored.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
 import type { Kept } from "../../transport/connection/guard.ts";

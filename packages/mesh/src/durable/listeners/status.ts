@@ -1,5 +1,5 @@
 import { ignoring } from "../../base/expected-errors.ts";
-import { ifAllowed } from "../../messaging/topics/if-allowed.ts";
+import { ifAllowed } from "../../runtime/if-allowed.ts";
 import type { TopicServices } from "../../messaging/topics/services.ts";
 import { noneWithoutStream } from "../../transport/jetstream/error.ts";
 import { HistoryEvidence } from "../../transport/jetstream/history-evidence.ts";

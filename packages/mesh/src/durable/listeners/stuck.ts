@@ -1,6 +1,6 @@
 import { mapConcurrently, quote, type Topic } from "@plexus/core";
 import { ifReadable } from "../../base/expected-errors.ts";
-import { ifAllowed } from "../../messaging/topics/if-allowed.ts";
+import { ifAllowed } from "../../runtime/if-allowed.ts";
 import { isExpiryMarker } from "../../messaging/topics/read-stored.ts";
 import type { StuckKey } from "../../messaging/topics/subscription-control.ts";
 import { noneWithoutStream } from "../../transport/jetstream/error.ts";

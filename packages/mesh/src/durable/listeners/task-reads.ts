@@ -1,6 +1,6 @@
 import { mapConcurrently } from "@plexus/core";
 import { ifReadable, ignoring } from "../../base/expected-errors.ts";
-import { ifAllowed } from "../../messaging/topics/if-allowed.ts";
+import { ifAllowed } from "../../runtime/if-allowed.ts";
 import { HistoryEvidence } from "../../transport/jetstream/history-evidence.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { AWAITS_TURN, addressOf, taskId } from "../../transport/tasks/task-lane.ts";

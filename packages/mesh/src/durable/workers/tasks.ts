@@ -15,7 +15,7 @@ import { z } from "zod";
 import { nowMs, nowUs } from "../../base/clock.ts";
 import { singleFlight } from "../../base/single-flight.ts";
 import type { HostedAgent } from "../../messaging/calls/hosted-agent.ts";
-import { ifAllowed } from "../../messaging/topics/if-allowed.ts";
+import { ifAllowed } from "../../runtime/if-allowed.ts";
 import { JetStream } from "../../transport/jetstream/jetstream.ts";
 import type { LinkSubscription } from "../../transport/connection/link.ts";
 import type { Retiring } from "../tenants/retirement.ts";

@@ -1,5 +1,5 @@
 import type { StreamInfo } from "../../transport/jetstream/broker-api.ts";
-import { ifAllowed } from "./if-allowed.ts";
+import { ifAllowed } from "../../runtime/if-allowed.ts";
 import type { TopicServices } from "./services.ts";
 import type { EventCount } from "./subscription-control.ts";
 

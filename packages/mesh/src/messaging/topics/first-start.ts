@@ -3,7 +3,7 @@ import { listAll } from "../../transport/jetstream/broker-api.ts";
 import { Streams } from "../../transport/streams/streams.ts";
 import { addressOf } from "../../transport/tasks/task-lane.ts";
 import { subscriptionsIn } from "./consumers.ts";
-import { ifAllowed } from "./if-allowed.ts";
+import { ifAllowed } from "../../runtime/if-allowed.ts";
 import type { TopicServices } from "./services.ts";
 
 /** A listener or a named subscription that has no position yet. */

@@ -2,7 +2,7 @@ import { nowMs } from "../../base/clock.ts";
 import { isRefusal } from "../../runtime/retry-until-decided.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { IdStore } from "../../transport/stores/id-store.ts";
-import { ifAllowed } from "./if-allowed.ts";
+import { ifAllowed } from "../../runtime/if-allowed.ts";
 
 const REFUSED_MS = 600_000; // the broker logs each refusal, so the next attempt waits this long
 

@@ -16,7 +16,7 @@ import {
 } from "./consumers.ts";
 import { countEvents } from "./event-count.ts";
 import { tallyEveryMs } from "./expiry.ts";
-import { ifAllowed } from "./if-allowed.ts";
+import { ifAllowed } from "../../runtime/if-allowed.ts";
 import { NamedLag } from "./named-lag.ts";
 import { deleteConsumer, finishRewind, planRewind } from "./rewind.ts";
 import type { NamedSubscriptions, TopicServices } from "./services.ts";

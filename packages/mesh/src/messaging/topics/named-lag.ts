@@ -20,7 +20,7 @@ import {
   type Named,
 } from "./consumers.ts";
 import { expiredBetween, mayHaveExpired, type Tally } from "./expiry.ts";
-import { ifAllowed } from "./if-allowed.ts";
+import { ifAllowed } from "../../runtime/if-allowed.ts";
 
 /** The metadata keys, on the consumer of partition 0, for the number of expired events and for the tally up to which they are counted. */
 export const EXPIRED = "plexus-expired";

@@ -3,7 +3,7 @@ import { storedIds } from "../../transport/jetstream/stored-ids.ts";
 import { ID_MEMORY_MS, digest } from "../../transport/stores/id-store.ts";
 import { GroupCommit } from "../../transport/streams/group-commit.ts";
 import { IdAccess } from "./id-access.ts";
-import { ifAllowed } from "./if-allowed.ts";
+import { ifAllowed } from "../../runtime/if-allowed.ts";
 import type { ReusedIds } from "./reused-ids.ts";
 import type { TopicServices } from "./services.ts";
 

@@ -26,7 +26,7 @@ import {
 } from "./stored-event.ts";
 import { DurablePublisher } from "./durable-publisher.ts";
 import { StoreClient } from "../../runtime/store-client.ts";
-import { ifAllowed } from "./if-allowed.ts";
+import { ifAllowed } from "../../runtime/if-allowed.ts";
 import { isExpiryMarker, readStored } from "./read-stored.ts";
 import { TopicWriter } from "./writer.ts";
 

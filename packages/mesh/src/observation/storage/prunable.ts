@@ -1,6 +1,6 @@
 import { ignoring, mapConcurrently } from "@plexus/core";
 import type { Mesh } from "../../mesh.ts";
-import { ifAllowed } from "../../messaging/topics/if-allowed.ts";
+import { ifAllowed } from "../../runtime/if-allowed.ts";
 import { sessionOf } from "../../session-of.ts";
 import type { StreamInfo } from "../../transport/jetstream/broker-api.ts";
 import { HistoryEvidence } from "../../transport/jetstream/history-evidence.ts";

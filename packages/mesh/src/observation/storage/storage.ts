@@ -1,7 +1,7 @@
 import { MeshError, ignoring, mapConcurrently } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import type { Mesh } from "../../mesh.ts";
-import { ifAllowed } from "../../messaging/topics/if-allowed.ts";
+import { ifAllowed } from "../../runtime/if-allowed.ts";
 import type { TopicServices } from "../../messaging/topics/services.ts";
 import { sessionOf } from "../../session-of.ts";
 import { BrokerStore } from "../../transport/diagnosis/broker-store.ts";

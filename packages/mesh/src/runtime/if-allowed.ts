@@ -1,6 +1,6 @@
 import { isMeshError } from "@plexus/core";
-import { nowMs } from "../../base/clock.ts";
-import type { Runtime } from "../../runtime/runtime.ts";
+import { nowMs } from "../base/clock.ts";
+import type { Runtime } from "./runtime.ts";
 
 const REFUSED_MS = 600_000; // the broker logs each refusal, so a refused request is not repeated for this long
 const refused = new WeakMap<Runtime, Map<string, number>>();
