@@ -44,7 +44,7 @@ export const approvals: Bench<Heap> = {
       name: WORKED_OFF,
       of: (value) => value("container", WORKED_OFF),
       is: "at least",
-      target: 200,
+      target: 500,
     },
     {
       name: `${MEMORY}, unlimited`,

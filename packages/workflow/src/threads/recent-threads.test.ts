@@ -87,7 +87,7 @@ test.for([false, true])(
       const first = await job.invoke({ at, asks }, { thread });
       const { output } = asks ? await job.invoke(new Command({ resume: true }), { thread }) : first;
       expect(output.notes).toEqual(upTo(at + 1).map(noteOf));
-      output.notes.reverse(); // a caller may change its output
+      (output.notes as string[]).reverse(); // a caller may change its output
     };
     for (const at of upTo(8)) await run(at);
     const before = await sentBytes();
