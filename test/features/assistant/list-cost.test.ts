@@ -9,7 +9,7 @@ import {
 import { assistantContract, sleep } from "@plexus/core";
 import { startGateway } from "@plexus/gateway";
 import { tool } from "@plexus/llm";
-import type { Mesh } from "@plexus/mesh";
+import { waitingWork, type Mesh } from "@plexus/mesh";
 import { expect, it } from "vitest";
 import { z } from "zod";
 import { useAssistants } from "../../support/assistants.ts";
@@ -186,7 +186,18 @@ it("lists are whole without an index, with one, after its owner died halfway, an
   expect(
     (await streams.info(stream, { subjects_filter: `${index}.i.*` })).state.subjects,
   ).toBeUndefined();
+
+  // The console polls the waiting work, so that must not read each conversation that waits for a person.
+  const asked: string[] = [];
+  nats.subscribe(`$JS.API.STREAM.MSG.GET.${stream}`, {
+    callback: (_, request) => void asked.push(request.string()),
+  });
+  const hasReadWaiting = () => nats.flush().then(() => asked.join().includes("waiting"));
+  await nats.flush();
+  expect(await waitingWork(mesh)).toEqual([]);
+  expect(await hasReadWaiting()).toBe(false);
   expect(await allPages(mesh)).toEqual(["waiting"]);
+  expect(await hasReadWaiting()).toBe(true);
 }, 180_000);
 
 it("unknown ids of questions share one search of all names, which hides no later question", async () => {

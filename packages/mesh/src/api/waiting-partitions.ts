@@ -21,13 +21,15 @@ const ORDINARY = { running: 0, rest: "slow handler" } as const;
 export async function surveyPartitions(mesh: Mesh): Promise<Surveyed[]> {
   const { QuestionReader } = await import("../durable/questions/reader.ts");
   const reader = new QuestionReader(sessionOf(mesh), mesh);
+  const mayRead = (name: string) => reader.mayRead(`agent:${name}`);
   const assistants = ((await reader.askers.all().catch(UNLESS_REFUSED)) ?? []).filter(
-    ({ kind, contract }) => kind === "assistant" && reader.mayRead(`agent:${contract.name}`),
+    ({ kind, contract }) => kind === "assistant" && mayRead(contract.name),
   );
   const turns = await mapConcurrently(assistants, AT_ONCE, ({ contract }) =>
     surveyTurns(mesh, contract).catch(UNLESS_REFUSED),
   );
-  const commands = await mapConcurrently([...(await storedCommands(mesh))], AT_ONCE, (one) =>
+  const stored = await storedCommands(mesh, mayRead);
+  const commands = await mapConcurrently([...stored], AT_ONCE, (one) =>
     surveyCommands(mesh, ...one),
   );
   return [...turns.flatMap((some) => some ?? []), ...commands];
@@ -43,10 +45,10 @@ function shareOf(failure: WorkFailure, count = 1): Share {
 }
 
 /** Counts the stored commands by entity. */
-async function storedCommands(mesh: Mesh): Promise<Map<string, number>> {
+async function storedCommands(mesh: Mesh, mayRead: (entity: string) => boolean) {
   const { entities, leases } = sessionOf(mesh);
   const keys = (await leases.store.keysIfAny("shards").catch(UNLESS_REFUSED)) ?? [];
-  const names = keys.map((key) => key.split(".")[1]!);
+  const names = keys.map((key) => key.split(".")[1]!).filter(mayRead);
   // The shared stream also holds the commands of entities that have never had a host.
   if (!sessionOf(mesh).requireOpen().isolated) names.push("");
   const counts = new Map<string, number>();
@@ -55,7 +57,7 @@ async function storedCommands(mesh: Mesh): Promise<Map<string, number>> {
     const info = await noneWithoutStream(js.info(store.commands, query)).catch(UNLESS_REFUSED);
     for (const [subject, count] of Object.entries(info?.state.subjects ?? {})) {
       const name = subject.split(".").at(-2)!;
-      counts.set(name, count + (counts.get(name) ?? 0));
+      if (mayRead(name)) counts.set(name, count + (counts.get(name) ?? 0));
     }
   }
   return counts;
@@ -98,7 +100,8 @@ async function surveyTurns(mesh: Mesh, contract: Entity): Promise<Surveyed[]> {
     return all;
   };
   const due = (await read({ unfinished: "due" })).filter(({ isOpen }) => isOpen);
-  const recent = await read({ since: Date.now() - RECENT.ms }, RECENT.conversations);
+  const since = Date.now() - RECENT.ms;
+  const recent = await read({ since, skipsPruned: true }, RECENT.conversations);
   const failures = due.flatMap(({ failure }) => failure ?? []);
   const stated = failures.map((one) => shareOf(one));
   const failed = recent.flatMap(({ failure, isOpen }) =>

@@ -1,12 +1,17 @@
-import { MeshError, entity, topic } from "@plexus/core";
+import { MeshError, entity, role, topic } from "@plexus/core";
 import { startProxy } from "@plexus/testing";
 import { expect, test } from "vitest";
 import { z } from "zod";
-import { useMeshes } from "../../../../test/support/mesh.ts";
+import { silent, useMeshes } from "../../../../test/support/mesh.ts";
+import { startSecured } from "../../../../test/support/secured.ts";
+import { sessionOf } from "../session-of.ts";
 import { waitingWork } from "./waiting-work.ts";
 
 const meshes = useMeshes();
 const Orders = topic("orders", { schema: z.number(), durable: true });
+const put = { input: z.string(), output: z.void() };
+const layout = { partitions: 1, state: z.null(), initial: null, events: {}, fold: {} };
+const Shelf = entity("shelf", { ...layout, commands: { put, count: put } });
 
 test("a named subscription whose process is lost with an event in hand has no host", async () => {
   await using proxy = await startProxy({ target: meshes.broker.url });
@@ -27,9 +32,6 @@ test("a named subscription whose process is lost with an event in hand has no ho
 });
 
 test("an entity's commands wait for a host, for a service, and for the end of a halt", async () => {
-  const put = { input: z.string(), output: z.void() };
-  const layout = { partitions: 1, state: z.null(), initial: null, events: {}, fold: {} };
-  const Shelf = entity("shelf", { ...layout, commands: { put, count: put } });
   const mesh = await meshes.join();
   const waits = () => expect.poll(() => waitingWork(mesh), { timeout: 30_000 });
   for (const key of ["ada", "ada", "bob"]) await mesh.get(Shelf, key).put.send(key);
@@ -49,4 +51,36 @@ test("an entity's commands wait for a host, for a service, and for the end of a 
   await mesh.halt("shelf.count");
   await sender.get(Shelf, "bob").count.send("");
   await waits().toMatchObject([{ reason: "halted", command: "plexus resume shelf.count" }]);
+});
+
+test("the commands that a host has executed just before its drain do not wait", async () => {
+  const mesh = await meshes.join();
+  const host = await mesh.host(Shelf, { put() {}, count() {} });
+  // The first command may meet the purge of the host's first sweep.
+  for (const key of ["ada", "bob"]) {
+    await mesh.get(Shelf, key).put.send(key);
+    await mesh.get(Shelf, key).count("");
+  }
+  await host.drain();
+  await expect.poll(() => waitingWork(mesh), { timeout: 5_000 }).toEqual([]);
+});
+
+test("a narrow role asks the broker only about the entities that it may read", async () => {
+  const Safe = entity("safe", { ...layout, commands: { put } });
+  const roles = [
+    role("depot", { hosts: [Shelf, Safe], commands: [Shelf, Safe] }),
+    role("viewer", { reads: [Shelf] }),
+  ];
+  await using secured = await startSecured(roles, { log: silent });
+  const depot = await secured.join("depot", "depot");
+  await (await depot.host(Shelf, { put() {}, count() {} })).drain();
+  await (await depot.host(Safe, { put() {} })).drain();
+  await depot.get(Shelf, "a").put.send("");
+  await depot.get(Safe, "a").put.send("");
+
+  const viewer = await secured.join("viewer", "viewer");
+  const denied: string[] = [];
+  sessionOf(viewer).requireOpen().link.refusals.onDenied = ({ subject }) => denied.push(subject);
+  expect(await waitingWork(viewer)).toMatchObject([{ name: "shelf", reason: "no host" }]);
+  expect(denied.filter((subject) => subject.includes("safe"))).toEqual([]);
 });

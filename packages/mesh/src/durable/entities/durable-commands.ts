@@ -147,12 +147,15 @@ export class DurableCommands {
     }
   }
 
-  /** Records the progress in the journal, and then purges the executed commands. A failure only wastes space. */
-  settle(): void {
+  /**
+   * Records the progress in the journal, and then purges the executed commands. After a failure they stay until the next purge.
+   * @param recorded the progress, if the caller has recorded it
+   */
+  settle(recorded?: number): void {
     if (this.#unsettled === 0 || this.#settling || !this.#services.runtime.link.connected) return;
     this.#unsettled = 0;
     this.#settling = true;
-    this.#purge()
+    this.#purge(recorded)
       .catch((error: unknown) => {
         this.#unsettled++;
         logBackgroundFailure(
@@ -372,10 +375,10 @@ export class DurableCommands {
     for (const one of waiting) if (which(one)) one.go();
   }
 
-  async #purge(): Promise<void> {
+  async #purge(recorded: number | undefined): Promise<void> {
     const { js, store, runtime } = this.#services;
     const { entity, partition, journal } = this.#context;
-    const upTo = await journal.settle();
+    const upTo = recorded ?? (await journal.settle());
     if (upTo > 0) await js.purge(store.commands, runtime.subjects.command(entity, partition), upTo);
   }
 }

@@ -212,8 +212,9 @@ export class EntityPartition extends HostedPartition implements LaneContext {
   }
 
   /** Stores snapshots and the last finished durable command before a handover, so that the next owner need not reread what ran here. */
-  protected snapshotForHandover(): Promise<number> {
+  protected async snapshotForHandover(): Promise<void> {
     this.keys.snapshotForHandover();
-    return this.journal.settle({ guest: this.#lane?.isSlow === true });
+    const recorded = await this.journal.settle({ guest: this.#lane?.isSlow === true });
+    this.#lane?.settle(recorded); // the list of waiting work counts every command that stays stored
   }
 }

@@ -35,6 +35,8 @@ export interface ThreadQuery extends ThreadTerms {
   readonly indexing: Pick<ThreadIndexing, "classify" | "usualFlags">;
   /** True if no thread that has ended is wanted. `due` also leaves out those that wait only for outside input. */
   readonly unfinished?: boolean | "due";
+  /** True leaves out the threads that a prune has removed from the index, which are found only by reading all unfinished ones. */
+  readonly skipsPruned?: boolean;
   /** Bounds of the last write's time: at or after `since`, and before `until`. */
   readonly since?: number;
   readonly until?: number;
@@ -101,7 +103,7 @@ class Listing {
     // A prune removes the oldest part of the index, of whose threads it has left only the unfinished ones.
     const isPruned =
       this.#indexed > 0 && !(await lastOn(this.#journal.source(INDEX_PARTITION, UNPRUNED)));
-    if (!isPruned) return yield* this.#inOrder(changed ?? []);
+    if (!isPruned || this.#query.skipsPruned) return yield* this.#inOrder(changed ?? []);
     return yield* this.#inOrder([
       ...(await this.#unfinished()),
       ...(changed ?? (await this.#changed())),
