@@ -168,12 +168,16 @@ export class Link {
     return (this.connection.info?.max_payload ?? 1_048_576) - (this.guard?.overhead ?? 0);
   }
 
-  /** Hands a copy of a message to the client. Returns false, and drops the message, if there is no connection. */
+  /**
+   * Hands a copy of a message to the client. Returns false, and drops the message, if there is no connection.
+   * @param isLasting true if the caller never changes the bytes, which then need no copy
+   */
   publish(
     subject: string,
     data: Uint8Array,
     reply?: string,
     headers?: Readonly<Record<string, string>>,
+    isLasting = false,
   ): boolean {
     if (!this.connected) return false;
     if (this.guard !== undefined) {
@@ -181,6 +185,7 @@ export class Link {
       if (sealed === undefined) return true; // the message may not be sent: behave as if the broker had refused it
       ({ data, headers } = sealed);
     }
+    if (!isLasting || this.guard !== undefined) data = Buffer.from(data);
     if (headers === undefined) {
       this.#movable.publish(subject, data, reply === undefined ? undefined : { reply });
       return true;

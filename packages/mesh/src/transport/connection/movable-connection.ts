@@ -1,4 +1,3 @@
-import { Buffer } from "node:buffer"; // imported because the global is a getter
 import { setImmediate as turn } from "node:timers/promises";
 import type { Msg, NatsConnection, PublishOptions, Subscription } from "@nats-io/transport-node";
 import { MeshError, oneAtATime, settledWithin, sleep } from "@plexus/core";
@@ -78,11 +77,11 @@ export class MovableConnection {
     return this.#move?.ended.promise;
   }
 
+  /** `data` must not change, because the client references it until it writes. */
   publish(subject: string, data: Uint8Array, options?: PublishOptions): void {
     const held = this.#move?.held;
-    const copy = Buffer.from(data); // the caller may reuse the buffer, which the client references until it writes
-    if (held === undefined) this.#connection.publish(subject, copy, options);
-    else held.push([subject, copy, options]);
+    if (held === undefined) this.#connection.publish(subject, data, options);
+    else held.push([subject, data, options]);
   }
 
   flush(): Promise<void> {

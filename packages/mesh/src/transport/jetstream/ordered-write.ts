@@ -34,7 +34,8 @@ export async function writeInOrder(
   let bytes = last.data.length;
   for (const [i, { subject, data, headers }] of messages.slice(0, -1).entries()) {
     bytes += data.length;
-    if (link.publish(subject, data, reply(i + 1, i === 0 ? FIRST : FURTHER), headers)) continue;
+    const to = reply(i + 1, i === 0 ? FIRST : FURTHER);
+    if (link.publish(subject, data, to, headers, true)) continue; // a writer keeps its events for a retry
     if (i > 0) return false;
     throw new MeshError("NOT_CONNECTED", `${subject}: not sent, there is no broker.`);
   }
