@@ -43,3 +43,12 @@ test("nothing is purged while acknowledgments keep up", async () => {
   expect(await tasks.purges(async () => ALL.slice(-10))).toEqual([]);
   expect(tasks.isDue).toBe(false);
 });
+
+test("tasks behind an open one are not listed again before the next tick, until more have succeeded", async () => {
+  const tasks = threeBatches("0-0");
+  expect(tasks.isDueAgain).toBe(true);
+  expect(await tasks.purges(async () => ALL)).toEqual([]);
+  expect([tasks.isDue, tasks.isDueAgain]).toEqual([true, false]);
+  store(tasks, 3);
+  expect(tasks.isDueAgain).toBe(true);
+});

@@ -4,6 +4,8 @@ import type { ListenerSubscription } from "./subscription.ts";
 
 /** The fewest tasks that are worth a purge, which also rewrites the state of their consumer. */
 const MANY_TASKS = 64;
+/** The same on a slow disk, where the hosts hold their acknowledgments back for a purge. */
+const FEW_TASKS = 16;
 
 /** A task's message lies behind the sequence `after`, and not behind `upTo`. */
 interface Stored {
@@ -23,13 +25,26 @@ interface Purge {
  * single broker flushes for each acknowledgment, whereas a purge removes them all with one flush.
  */
 export class FinishedTasks {
+  /** The fewest tasks that are worth a purge. */
+  fewest = MANY_TASKS;
   readonly #tasks = new Map<string, Stored>();
   #sequence = 0;
   #changes = 0;
+  /** The successes since the last list. */
+  #successes = 0;
 
   /** True if enough has happened to pay for a list of the queue. */
   get isDue(): boolean {
-    return this.#changes >= Math.max(MANY_TASKS, this.#tasks.size / 8);
+    return this.#changes >= this.#worthAList;
+  }
+
+  /** Like {@link isDue}, but tasks that the last list could not purge do not count. */
+  get isDueAgain(): boolean {
+    return this.#successes >= this.#worthAList;
+  }
+
+  get #worthAList(): number {
+    return Math.max(this.fewest, this.#tasks.size / 8);
   }
 
   /** Notes tasks that one batch has stored between two sequences. */
@@ -43,12 +58,14 @@ export class FinishedTasks {
     const task = this.#tasks.get(id);
     if (task === undefined) return;
     task.hasSucceeded = true;
+    this.#successes++;
     this.#changes++;
   }
 
   /** @param list lists the subjects of all queued messages of the listener */
   async purges(list: () => Promise<readonly string[]>): Promise<Purge[]> {
     const listedUpTo = this.#sequence; // the list may lack later messages
+    this.#successes = 0;
     const lanes = new Map<string, Stored[]>();
     const queued = new Set<string>();
     for (const subject of await list()) {
@@ -68,7 +85,7 @@ export class FinishedTasks {
       let upTo = listedUpTo;
       for (const task of tasks) if (!task.hasSucceeded) upTo = Math.min(upTo, task.after);
       const removed = tasks.filter((task) => task.upTo <= upTo);
-      return removed.length >= MANY_TASKS ? [{ filter, upTo }] : [];
+      return removed.length >= this.fewest ? [{ filter, upTo }] : [];
     });
   }
 }
@@ -89,7 +106,13 @@ export class QueueTrimmer {
     const disk = BrokerDisk.ofSingle(this.#subscription.tasks.runtime.link);
     // A broker that has restarted may have lost results, and may use sequences again.
     if (disk !== this.#disk) [this.#disk, this.#finished] = [disk, new FinishedTasks()];
+    this.#finished.fewest = disk?.pace.slowMs ? FEW_TASKS : MANY_TASKS;
     return disk?.pace.pays(MANY_TASKS) ? this.#finished : undefined;
+  }
+
+  /** Trims between the ticks too if the hosts wait for that. */
+  hurry(): void {
+    if (this.#disk?.pace.slowMs && this.#finished.isDueAgain) void this.trim();
   }
 
   /** Never rejects, because the acknowledgments remove the same tasks. */

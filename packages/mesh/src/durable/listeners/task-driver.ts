@@ -76,6 +76,7 @@ export class TaskDriver {
     const { finished } = this.#trimmer;
     for (const input of this.#inputs)
       if (input.type === "notified" && input.news === "succeeded") finished?.succeeded(input.id);
+    this.#trimmer.hurry();
     return this.machine.handle(this.#inputs.splice(0), nowMs());
   }
 

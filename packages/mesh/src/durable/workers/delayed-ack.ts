@@ -1,10 +1,17 @@
+import { nowMs } from "../../base/clock.ts";
 import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import { ACK, type Delivery } from "../../transport/pulling/delivery.ts";
+import { BrokerDisk } from "../../transport/streams/broker-disk.ts";
 import { LONE } from "../tasks/message.ts";
 import { ensureReceipt } from "../tasks/receipts.ts";
 import type { TaskServices } from "../tasks/services.ts";
 
 const HOLD_MS = 20;
+/**
+ * Acks wait for a purge if they follow each other within so many writes. The limits keep a queue's
+ * count of finished tasks low, and with the time since the last heartbeat stay below `ackWait`.
+ */
+const FOR_PURGE = { withinWrites: 10, most: 32, ms: 1_000, ofAckWait: 1 / 3 };
 
 /**
  * Acknowledges finished tasks, but delays the ack of the newest one briefly. Each time a queue runs empty, the broker deletes its file and
@@ -14,6 +21,8 @@ export class LateAck {
   readonly #services: TaskServices;
   /** The acks of lone tasks that wait for their receipts. */
   readonly #sending = new Set<Promise<unknown>>();
+  readonly #awaitingPurge = new Map<Delivery, NodeJS.Timeout>();
+  #eventEndedMs = -Infinity;
   #held: Delivery | undefined;
   #fresh = false;
   #timer: NodeJS.Timeout | undefined;
@@ -36,6 +45,31 @@ export class LateAck {
     this.#held = newest;
     this.#fresh = true;
     this.#timer ??= setTimeout(() => this.#due(), HOLD_MS);
+  }
+
+  /**
+   * Like {@link acknowledge}, for the task of an event. A single broker flushes for each ack, which
+   * on a slow disk holds up new tasks. So a busy host first lets the listener purge the task.
+   */
+  acknowledgeEvent(done: Delivery, ackWaitMs: number): void {
+    const slowMs = BrokerDisk.ofSingle(this.#services.runtime.link)?.pace.slowMs ?? 0;
+    const earlierMs = this.#eventEndedMs;
+    this.#eventEndedMs = nowMs();
+    const isBusy = this.#eventEndedMs - earlierMs < FOR_PURGE.withinWrites * slowMs;
+    if (!isBusy) return this.acknowledge(done);
+    const waiting = this.#awaitingPurge;
+    if (waiting.size >= FOR_PURGE.most) this.#endWait(waiting.keys().next().value!);
+    const ms = Math.min(FOR_PURGE.ms, FOR_PURGE.ofAckWait * ackWaitMs);
+    waiting.set(
+      done,
+      setTimeout(() => this.#endWait(done), ms),
+    );
+  }
+
+  #endWait(done: Delivery): void {
+    clearTimeout(this.#awaitingPurge.get(done));
+    this.#awaitingPurge.delete(done);
+    this.send(done);
   }
 
   /** Acknowledges the held delivery now. */
@@ -63,6 +97,7 @@ export class LateAck {
     clearTimeout(this.#timer);
     this.#timer = undefined;
     this.flush();
+    for (const done of this.#awaitingPurge.keys()) this.#endWait(done);
     await Promise.all(this.#sending);
   }
 

@@ -11,6 +11,8 @@ const PROBE = { fewest: 4, ms: 20, roundTrips: 3 };
 const PROBE_PAUSE = { firstMs: 250, maxMs: 30_000 };
 /** A run of writes refutes the proof by taking this many times as long as expected. */
 const REFUTED = 8;
+/** A local disk is quicker than this, and a network volume is not. */
+const SLOW_MS = 1;
 
 /**
  * Decides how many waiting writes are worth a batch. A broker does not say whether it flushes, so
@@ -23,6 +25,11 @@ export class WritePace {
   #hasTimestamps = false;
   #probes = 0;
   #probeAtMs = -Infinity;
+
+  /** The time of a write on a disk that has been slow so far. Otherwise 0. */
+  get slowMs(): number {
+    return this.#writeMs >= SLOW_MS && this.#writeMs < Infinity ? this.#writeMs : 0;
+  }
 
   /** True if one batch is quicker than so many single writes. */
   pays(writes: number): boolean {
