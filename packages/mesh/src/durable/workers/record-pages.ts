@@ -5,6 +5,8 @@ import type { TaskServices } from "../tasks/services.ts";
 import { SMALL_RECORDS_BYTES, type ReplayRoom } from "./replay-room.ts";
 
 const BATCH = 256;
+/** For a batch, the broker counts the matches in all later records of all tasks. So a few records are read one by one. */
+const SINGLY = 4;
 /** Checking the cached records reads two of them, so fewer are not worth keeping. */
 const MIN_CACHED = 5;
 const CACHE_BYTES = 32 * 1024 * 1024;
@@ -40,15 +42,20 @@ export async function readRecordPages(
   await room?.grow(bytesOf(known));
   const fresh: StoredMessage[] = [];
   let from = (known.at(-1)?.sequence ?? 0) + 1;
-  // A batch may come from a stale replica, so ask the leader whether more records follow.
-  for (let next; (next = await js.next(store.effects, all, from));) {
+  // The broker finds the last record in its index, but would scan to learn that none follows.
+  const end = (await js.last(store.effects, all))?.sequence ?? 0;
+  // A batch may come from a stale replica, so the leader gives the record that follows it.
+  for (let next; from <= end && (next = await js.next(store.effects, all, from));) {
     await room?.grow(next.data.length);
+    fresh.push(next);
+    from = next.sequence + 1;
+    if (from > end || fresh.length < SINGLY) continue;
     const maxBytes = room?.isLarge === false ? SMALL_RECORDS_BYTES : undefined;
-    const batch = js.batch(store.effects, all, next.sequence + 1, BATCH, maxBytes);
+    const batch = js.batch(store.effects, all, from, BATCH, maxBytes);
     // A user without the right to direct reads gets each record from the leader.
     const more = (await batch.catch(ignoring("UNAUTHORIZED"))) ?? [];
     await room?.grow(bytesOf(more));
-    fresh.push(next, ...more);
+    fresh.push(...more);
     from = (more.at(-1) ?? next).sequence + 1;
   }
   const count = known.length + fresh.length;
