@@ -286,6 +286,7 @@ export const FOLDERS: Record<string, Record<string, string[]>> = {
       ...MESH_BASE,
     ],
     "durable/workers": [
+      "transport/streams",
       "durable/outcomes",
       "durable/ownership",
       "durable/dead-letters",

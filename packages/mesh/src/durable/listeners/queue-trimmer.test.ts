@@ -51,7 +51,7 @@ test("on a slow disk, a busy host holds a bounded number of acks for a purge, an
   vi.spyOn(WritePace.prototype, "pays").mockImplementation((writes) => writes >= 64);
   vi.spyOn(WritePace.prototype, "slowMs", "get").mockReturnValue(60_000); // so every host is busy
   const [ended, acks] = [
-    vi.spyOn(LateAck.prototype, "acknowledgeEvent"),
+    vi.spyOn(LateAck.prototype, "afterPurge"),
     vi.spyOn(LateAck.prototype, "send"),
   ];
   await using broker = await startBroker();

@@ -230,7 +230,7 @@ export class TaskOutcome {
     // Delete a large input only after success, because a dead letter needs its input.
     if (isLargeLane(this.#run.address.priority) && !("error" in outcome))
       await dropInput(services, this.#run.delivered);
-    this.#run.ownership.done("ended");
+    this.#run.ownership.done("error" in outcome ? "ended" : "succeeded");
   }
 
   /** Handles an outcome that cannot be encoded or is too large: a value fails the task, and an error loses its details. */

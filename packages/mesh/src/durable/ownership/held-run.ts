@@ -39,5 +39,5 @@ export interface HeldRun {
   ended(): void;
 }
 
-/** Why a delivery is acknowledged: its task has a result, or continues as another message. */
-export type TaskFate = "ended" | "requeued";
+/** Why a delivery is acknowledged: this execution has stored its task's output, the task has another result, or it continues as another message. */
+export type TaskFate = "succeeded" | "ended" | "requeued";

@@ -1,3 +1,4 @@
+import type { ResolvedDurability } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import { ACK, type Delivery } from "../../transport/pulling/delivery.ts";
@@ -48,15 +49,16 @@ export class LateAck {
   }
 
   /**
-   * Like {@link acknowledge}, for the task of an event. A single broker flushes for each ack, which
+   * Like {@link acknowledge}, for an event that has succeeded. A single broker flushes for each ack, which
    * on a slow disk holds up new tasks. So a busy host first lets the listener purge the task.
    */
-  acknowledgeEvent(done: Delivery, ackWaitMs: number): void {
+  afterPurge(done: Delivery, { ackWaitMs }: ResolvedDurability): void {
     const slowMs = BrokerDisk.ofSingle(this.#services.runtime.link)?.pace.slowMs ?? 0;
     const earlierMs = this.#eventEndedMs;
     this.#eventEndedMs = nowMs();
     const isBusy = this.#eventEndedMs - earlierMs < FOR_PURGE.withinWrites * slowMs;
-    if (!isBusy) return this.acknowledge(done);
+    // In a queue with a size limit, finished tasks would take the room of new ones.
+    if (!isBusy || this.#services.store.isSized) return this.acknowledge(done);
     const waiting = this.#awaitingPurge;
     if (waiting.size >= FOR_PURGE.most) this.#endWait(waiting.keys().next().value!);
     const ms = Math.min(FOR_PURGE.ms, FOR_PURGE.ofAckWait * ackWaitMs);

@@ -266,15 +266,15 @@ export class TaskWorker implements RunOwner {
     const durability = this.#durable.get(address.capability)?.durability;
     // An unacknowledged task still counts against the limits, so ack at once if another task may be waiting for the capacity.
     const full = this.#puller.used >= this.#host.slots;
-    const isEvent = task === "ended" && Boolean(delivered.header(EVENT));
+    const isEvent = Boolean(delivered.header(EVENT));
     const send = (): void => {
       if (leaving) void leaving.then(() => this.#acks.send(delivered));
       else if (full || durability?.tenantConcurrency !== Infinity) this.#acks.send(delivered);
-      else if (isEvent) this.#acks.acknowledgeEvent(delivered, durability.ackWaitMs);
+      else if (isEvent && task === "succeeded") this.#acks.afterPurge(delivered, durability);
       else this.#acks.acknowledge(delivered);
     };
     // No work submits the task of an event, so it is nobody's child.
-    if (task === "ended" && !isEvent) this.#copier.beforeAck(address.id, send);
+    if (task !== "requeued" && !isEvent) this.#copier.beforeAck(address.id, send);
     else send();
   }
 

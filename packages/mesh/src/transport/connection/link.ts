@@ -1,3 +1,4 @@
+import { Buffer } from "node:buffer"; // imported because the global is a getter
 import { PermissionViolationError, type Msg, type NatsConnection } from "@nats-io/transport-node";
 import { MeshError, settledWithin } from "@plexus/core";
 import type { Guard } from "./guard.ts";
