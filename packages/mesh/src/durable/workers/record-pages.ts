@@ -43,9 +43,14 @@ export async function readRecordPages(
   const fresh: StoredMessage[] = [];
   let from = (known.at(-1)?.sequence ?? 0) + 1;
   // The broker finds the last record in its index, but would scan to learn that none follows.
-  const end = (await js.last(store.effects, all))?.sequence ?? 0;
+  // It is asked again at the end, because a sweep may have moved unread records behind that one.
+  let end = 0;
+  const hasMore = async (): Promise<boolean> => {
+    if (from > end) end = (await js.last(store.effects, all))?.sequence ?? 0;
+    return from <= end;
+  };
   // A batch may come from a stale replica, so the leader gives the record that follows it.
-  for (let next; from <= end && (next = await js.next(store.effects, all, from));) {
+  for (let next; (await hasMore()) && (next = await js.next(store.effects, all, from));) {
     await room?.grow(next.data.length);
     fresh.push(next);
     from = next.sequence + 1;
