@@ -19,6 +19,7 @@ import {
 import { expect, it, onTestFinished } from "vitest";
 import { z } from "zod";
 import { useAssistants } from "../../support/assistants.ts";
+import { sentBytes } from "../../support/copied-conversations.ts";
 import { untilJobs } from "../../support/jobs.ts";
 
 interface Posted {
@@ -335,3 +336,17 @@ it("lets a tool that only writes outlast the default timeout, and gives a late r
   expect(page.lastMessage!.parts.find(isToolUIPart)!.output).toBe("Written.");
   expect(got).toEqual(written);
 });
+
+it("a page that gives the answers its own ids does not read a long conversation for each message", async () => {
+  const [TURNS, ANSWER] = [300, "Yes."];
+  const model = scriptedModel(Array.from({ length: 4 * TURNS }, () => ANSWER));
+  const { chat, stored, open } = await site({ model }, { pageHistory: "recent" });
+  for (let turn = 0; turn < TURNS; turn++) await chat.send(`Q${turn}`).result;
+  const [question, answer] = (await stored()).slice(-2) as [UIMessage, UIMessage];
+  const page = open(whole, { messages: [question, { ...answer, id: "the page's" }] });
+  const before = await sentBytes(rig.meshes.broker.monitorUrl);
+  await page.sendMessage({ text: "More" });
+  const bytes = (await sentBytes(rig.meshes.broker.monitorUrl)) - before;
+  expect(page.status).toBe("ready");
+  expect(bytes).toBeLessThan(1_300_000); // a search of the whole log makes it 1.6 MB
+}, 120_000);

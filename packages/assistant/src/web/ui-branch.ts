@@ -1,6 +1,7 @@
 import { findOnAnyBranch } from "../client/backwards.ts";
 import type { Conversation } from "../client/conversation.ts";
 import { userParts } from "../formats/to-ui.ts";
+import { readState } from "../log/state.ts";
 import { outOfStep, unexplainedCut, type OnDoubt } from "./ui-doubts.ts";
 import { textIn, type PageList } from "./ui-request.ts";
 
@@ -32,7 +33,7 @@ export async function alignWithPage(
   const doubt = isListed ? onDoubt : undefined;
   if (earlier.length === 0 && !isWhole && !mayBeAbandoned && !doubt) return undefined;
   const shown = new Set(earlier.map((one) => one.id));
-  const { branch, hasMessage } = await branchUntil(chat, id, earlier);
+  const { branch, hasMessage, turns } = await branchUntil(chat, id, earlier);
   const shared = branch.findIndex((one) => shown.has(one.id));
   const anchor = branch[shared];
   const later = shared < 0 ? branch : branch.slice(0, shared);
@@ -58,7 +59,12 @@ export async function alignWithPage(
   const others = earlier.slice(earlier.findLastIndex((one) => stored.has(one.id)) + 1);
   const wanted = new Set([...others.map((one) => one.id), ...(mayBeAbandoned ? [id] : [])]);
   const { source } = chat;
-  const abandoned = await source.viewed(findOnAnyBranch(source, wanted));
+  // Without an edit there is no other branch, so an id that only the page has costs no read of the whole log.
+  const mayBeStored =
+    wanted.size > 0 &&
+    (!wanted.isDisjointFrom(turns) ||
+      readState(await source.viewed(source.store.read(source.thread))).edits);
+  const abandoned = mayBeStored ? await source.viewed(findOnAnyBranch(source, wanted)) : undefined;
   // A greeting and a refused message exist only on the page. An answered message must be stored.
   const hasExchange = others.some((one, at) => one.isUser && others[at + 1]?.isUser === false);
   if (!abandoned && hasExchange) {
@@ -109,16 +115,19 @@ async function branchUntil(
   chat: Conversation,
   id: string,
   earlier: PageList["earlier"],
-): Promise<{ branch: Stored[]; hasMessage: boolean }> {
+): Promise<{ branch: Stored[]; hasMessage: boolean; turns: ReadonlySet<string> }> {
   // The first message may be a greeting that only the page has.
   const firsts = new Set([earlier[0]?.id, earlier.find(({ isUser }) => isUser)?.id]);
   const branch: Stored[] = [];
   const texts = new Map<string, string | undefined>();
+  /** The ids of the turns and of their inputs. */
+  const turns = new Set<string>();
   let hasMessage = false;
   for await (const event of chat.backwards()) {
     if (event.type === "turn-end" && event.status === "completed") {
       texts.set(event.turn, event.text);
     } else if (event.type === "turn-start") {
+      for (const one of [event.turn, ...event.inputs]) turns.add(one);
       const kind = event.regenerates ? "regeneration" : "answer";
       branch.push({
         id: event.continues ?? event.turn,
@@ -138,7 +147,7 @@ async function branchUntil(
     }
     if (branch.length > 0 && firsts.has(branch.at(-1)!.id)) break;
   }
-  return { branch, hasMessage };
+  return { branch, hasMessage, turns };
 }
 
 function isMessage({ kind }: Stored): boolean {
