@@ -16,10 +16,9 @@ import {
   type ChatInit,
   type UIMessage,
 } from "ai";
-import { expect, it, onTestFinished } from "vitest";
+import { expect, it, onTestFinished, vi } from "vitest";
 import { z } from "zod";
 import { useAssistants } from "../../support/assistants.ts";
-import { sentBytes } from "../../support/copied-conversations.ts";
 import { untilJobs } from "../../support/jobs.ts";
 
 interface Posted {
@@ -344,9 +343,11 @@ it("a page that gives the answers its own ids does not read a long conversation 
   for (let turn = 0; turn < TURNS; turn++) await chat.send(`Q${turn}`).result;
   const [question, answer] = (await stored()).slice(-2) as [UIMessage, UIMessage];
   const page = open(whole, { messages: [question, { ...answer, id: "the page's" }] });
-  const before = await sentBytes(rig.meshes.broker.monitorUrl);
+  const { store } = chat.source;
+  using read = vi.spyOn(Object.getPrototypeOf(store) as typeof store, "read");
   await page.sendMessage({ text: "More" });
-  const bytes = (await sentBytes(rig.meshes.broker.monitorUrl)) - before;
   expect(page.status).toBe("ready");
-  expect(bytes).toBeLessThan(1_300_000); // a search of the whole log makes it 1.6 MB
+  // The log has one snapshot, after about three quarters of the turns.
+  const older = read.mock.calls.filter(([, range]) => Number.isFinite(range?.upTo));
+  expect(older).toEqual([]);
 }, 120_000);
