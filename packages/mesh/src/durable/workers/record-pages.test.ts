@@ -102,7 +102,8 @@ async function recorded(count: number) {
   await task.result();
   const services = sessions.get(mesh)!.tasks.services("once");
   const filter = services.runtime.subjects.effect(task.id, "*");
-  return { ...services, filter, read: () => readRecordPages(services, task.id, undefined) };
+  const { js, store } = services;
+  return { js, store, filter, read: () => readRecordPages(services, task.id, undefined) };
 }
 
 test.for([
