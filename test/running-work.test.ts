@@ -85,6 +85,7 @@ const LOOSE_KEYS = new Set([
   "mesh/trust/roles/partner-rights.ts",
   "workflow/langgraph/saver.ts",
   "workflow/model/growing-list.ts",
+  "workflow/remote/held-lists.ts",
   "workflow/runner/traced-step.ts",
   "workflow/storage/unmerged.ts",
   "workflow/waits/races.ts",
