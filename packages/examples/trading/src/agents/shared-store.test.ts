@@ -26,17 +26,17 @@ async function standby() {
   };
 }
 
-test("a standby leaves the storing to another that makes progress, and takes over when that stops", async () => {
+test("a standby leaves the storing to the writer, and takes over the events that it has not stored", async () => {
   const [first, second] = [await standby(), await standby()];
   await first.store([0, 1]);
-  // The second has all events before the first, which is slow but goes on.
-  const storing = second.store(upTo(6));
+  // The second has all events before the first, which stores one more and then stops.
+  const storing = second.store(upTo(5));
   await first.store([2]);
-  await first.store([3]);
   await storing;
+  await Promise.all([second.store([5]), first.store([3, 4])]);
   expect([first.written(), second.written()]).toEqual([
-    [0, 1, 2, 3],
-    [4, 5],
+    [0, 1, 2],
+    [3, 4, 5],
   ]);
   expect((await first.mesh.topics.last(Bars, { where: lane }))?.value.number).toBe(5);
 }, 60_000);

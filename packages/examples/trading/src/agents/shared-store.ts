@@ -3,8 +3,8 @@ import type { Station } from "./station.ts";
 
 /** The mean pause between two looks at the topic. It varies, so that standbys rarely look at once. */
 const ROUND_MS = 500;
-/** A standby stores events only if no other has stored any during so many looks. */
-const QUIET_LOOKS = 8;
+/** A standby takes the writing over if the writer has not stored a round within so many looks. */
+const PATIENT_LOOKS = 8;
 
 /** The events that are stored together. It takes events until the first look at the topic. */
 interface Round {
@@ -29,22 +29,21 @@ export function sharedStore(
   let previous = Promise.resolve();
   /** The number of events that this process has seen in the topic, or has written. */
   let known = 0;
-  let quietLooks = Infinity;
+  let isWriter = true;
 
   async function turnOf(before: Promise<void>): Promise<number> {
     await before;
     const round = open!;
-    while (!station.isLeaving) {
+    for (let looks = 0; !station.isLeaving;) {
       await sleep(ROUND_MS * (0.5 + Math.random()));
       const last = await mesh.topics.last(topic, { where }).catch(() => null);
       if (last === null) continue;
       if (open === round) open = undefined;
       const stored = last === undefined ? 0 : (last.value as { number: number }).number + 1;
-      quietLooks = stored > known ? 0 : quietLooks + 1;
-      known = Math.max(known, stored);
+      if (stored > known) [known, isWriter] = [stored, false];
       if (stored >= round.end) return stored;
-      if (quietLooks < QUIET_LOOKS) continue;
-      known = round.end;
+      if (!isWriter && ++looks < PATIENT_LOOKS) continue;
+      [known, isWriter] = [round.end, true];
       return stored;
     }
     return Infinity; // a standby or this process's successor stores the rest
