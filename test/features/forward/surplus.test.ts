@@ -2,11 +2,11 @@ import { agent, topic } from "@plexus/core";
 import { forward } from "@plexus/gateway";
 import { expect, test } from "vitest";
 import { z } from "zod";
-import { waitingLimit } from "../../../packages/mesh/src/durable/workers/waiting-tasks.ts";
 import { upTo, useMeshes } from "../../support/mesh.ts";
+import { lowerWaitingLimit } from "../../support/waiting-limit.ts";
 import { startService } from "./service.ts";
 
-waitingLimit.handlers = 1;
+lowerWaitingLimit(1);
 const t = useMeshes();
 /** A task that nobody wakes returns only after five minutes. */
 const WOKEN = { timeout: 25_000 };

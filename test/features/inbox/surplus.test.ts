@@ -3,16 +3,17 @@ import { tool } from "@plexus/llm";
 import type { Mesh, TaskStatus } from "@plexus/mesh";
 import { expect, test, vi } from "vitest";
 import { z } from "zod";
-import { waitingLimit } from "../../../packages/mesh/src/durable/workers/waiting-tasks.ts";
 import { sessionOf } from "../../../packages/mesh/src/session-of.ts";
 import { metric, silent, upTo, useMeshes } from "../../support/mesh.ts";
 import { deployment, useModels } from "../../support/models.ts";
 import { startSecured } from "../../support/secured.ts";
 import { sized } from "../../support/size.ts";
+import { lowerWaitingLimit } from "../../support/waiting-limit.ts";
 
 const meshes = useMeshes();
 const models = useModels();
-const HELD = (waitingLimit.handlers = sized(8, 1_000));
+const HELD = sized(8, 1_000);
+lowerWaitingLimit(HELD);
 const hosting = { drainTimeout: 1, taskConcurrency: 8 };
 const patiently = { timeout: 100_000, interval: 100 };
 
