@@ -1,10 +1,11 @@
 import { assistant, conversation } from "@plexus/assistant";
 import { tool } from "@plexus/llm";
-import { beforeEach, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 import { z } from "zod";
 import { until, useAssistants } from "../../support/assistants.ts";
 import { openShop } from "../../support/chat-page.ts";
 import { PATIENT, ask, lastText, obedient, orders, untilJobs } from "../../support/jobs.ts";
+import { lowerWaitingLimit } from "../../support/waiting-limit.ts";
 
 const rig = useAssistants();
 beforeEach(() => rig.provider.always(obedient));
@@ -47,4 +48,17 @@ it("an assistant with one slot waits for jobs of itself, which a function offers
   await chat.send(orders([ask("lead", [ask("lead", [["scan"]])], [["wait_for_jobs"]])])).result;
   await untilJobs(chat, "completed", "completed", "completed");
   expect(JSON.stringify(rig.provider.calls.map(({ body }) => body))).toContain("ore ore ore");
+});
+
+describe("a host that has as many waiting jobs as it may", () => {
+  lowerWaitingLimit(1);
+
+  it.each([undefined, "acme"])("still runs the jobs below them (tenant %s)", async (tenant) => {
+    const tools = [tool("dig", spec), { assistant: "lead", background: true }];
+    const { mesh } = await rig.host(assistant("lead", { tools, jobs: { slots: 1 } }));
+    const chat = conversation(mesh, "lead", "c", { tenant });
+    const branch = ask("lead", [ask("lead", [["dig"]])], [["wait_for_jobs"]]);
+    await chat.send(orders([branch, branch])).result;
+    await untilJobs(chat, ...Array<string>(6).fill("completed"));
+  });
 });

@@ -209,8 +209,10 @@ export class JobExecution {
       });
     this.#hasCompleted = ended && outcome.status === "completed";
     if (!ended) link.update(update);
-    if (wakeInMs !== undefined)
-      await this.#host.submit(this.#address, link.record!.work!.about, Date.now() + wakeInMs);
+    if (wakeInMs !== undefined) {
+      const { about } = link.record!.work!;
+      await this.#host.submit(this.#address, { about, dueAt: Date.now() + wakeInMs });
+    }
     return ended;
   };
 

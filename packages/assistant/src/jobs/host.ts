@@ -20,7 +20,7 @@ import type { TurnContext } from "../turn/context/context.ts";
 import { backgroundOf } from "./background.ts";
 import { JobExecution, RemovedAssistant } from "./execution.ts";
 import { isPermanent, postponement } from "./link.ts";
-import { withJobTools, type JobAddress, type JobServices } from "./tools.ts";
+import { withJobTools, type JobAddress, type JobServices, type JobTerms } from "./tools.ts";
 import { Watches } from "./watch.ts";
 
 /** A task without a deadline fails a day after its first postponement, and a job may wait much longer for an approval. */
@@ -96,12 +96,13 @@ export class JobHost implements JobServices {
     await Promise.all(this.#hosted.map((one) => one.drain()));
   }
 
-  async submit(address: JobAddress, about: string | undefined, dueAt?: number): Promise<void> {
+  async submit(address: JobAddress, { about, dueAt, isNested }: JobTerms): Promise<void> {
     const { jobs, timers } = this.#contracts;
     const { tenant } = conversationAt(address.thread);
     const options = {
       key: address.key,
       deadline: TASK_DEADLINE,
+      ...(isNested && { priority: "high" as const }),
       ...(dueAt !== undefined && { at: dueAt }),
     };
     await this.outsideTasks(() =>

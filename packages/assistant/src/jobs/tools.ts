@@ -43,9 +43,17 @@ export interface JobServices {
   readonly mesh: Mesh;
   readonly watches: Watches;
   /** Submits the task of a job, or the timer of a reminder. */
-  submit(address: JobAddress, about: string | undefined, dueAt?: number): Promise<void>;
+  submit(address: JobAddress, terms: JobTerms): Promise<void>;
   /** The error for calls that would start a job. Set only if this process's role lacks the permission to execute jobs. */
   readonly refusal: Error | undefined;
+}
+
+/** How the task of a job is submitted. */
+export interface JobTerms {
+  readonly about: string | undefined;
+  readonly dueAt?: number | undefined;
+  /** True if another job may wait for this one. A host that is full of waiting jobs still takes it. */
+  readonly isNested?: boolean;
 }
 
 /** The input of a job's task. */
@@ -253,7 +261,8 @@ class JobCalls {
     const done = keepWaiting(currentWork());
     try {
       const id = await this.#opener.open({ ...named, work, max });
-      await this.#services.submit({ home, thread, key }, about, named.dueAt);
+      const isNested = state.caller !== undefined;
+      await this.#services.submit({ home, thread, key }, { about, dueAt: named.dueAt, isNested });
       return id;
     } finally {
       done();

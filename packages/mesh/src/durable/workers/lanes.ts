@@ -2,6 +2,7 @@ import {
   BoundedSet,
   DEFAULT_TENANT,
   PRIORITIES,
+  assistantOfJobs,
   retrying,
   type Priority,
   type ResolvedDurability,
@@ -161,9 +162,11 @@ export class Lanes implements Pulling {
   }
 
   #restIfDue(lane: TaskLane): void {
-    const own =
-      priorityOf(lane.priority) === "high" && lane.tenant === OWN_LANE + this.#info.instance;
-    const crowded = !own && this.#crowded.has(lane.capability);
+    // The waiting tasks need these lanes to end: they have their children, or the jobs below them.
+    const hasChildren =
+      priorityOf(lane.priority) === "high" &&
+      (lane.tenant === OWN_LANE + this.#info.instance || assistantOfJobs(lane.agent) !== undefined);
+    const crowded = !hasChildren && this.#crowded.has(lane.capability);
     this.#puller.rest(laneName(lane), crowded || this.#avoided.has(laneName(lane)));
   }
 
