@@ -239,3 +239,15 @@ test("a hand-off may go in circles between nodes that know each other", async ()
   const { output } = await graph.invoke({});
   expect(output.log).toEqual(["ping", "pong", "ping", "pong", "ping", "pong", "ping"]);
 });
+
+test("an edge from START to END starts no node", async () => {
+  const empty = new StateGraph(channels).addEdge(START, END).compile();
+  expect((await empty.invoke(log("given"))).output).toEqual(log("given"));
+  const beside = new StateGraph(channels)
+    .addNode("work", () => log("worked"))
+    .addEdge(START, END)
+    .addEdge(START, "work")
+    .addEdge("work", END)
+    .compile();
+  expect((await beside.invoke({})).output).toEqual(log("worked"));
+});

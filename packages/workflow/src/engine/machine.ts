@@ -1,5 +1,6 @@
 import { canceledError, isMeshError, toMeshError, type WireError } from "@plexus/core";
 import { StepTasks } from "./step-tasks.ts";
+import { END } from "../model/command.ts";
 import { pausesAt } from "../model/breakpoint.ts";
 import type { Effect, RunEvent } from "../model/event.ts";
 import { outstanding, ownTask } from "../model/task-lookup.ts";
@@ -156,7 +157,7 @@ export class Machine {
     if (print !== undefined) run.input = { run: id, print };
     this.#guard(() => {
       mergeStep(this.plan, run, [{ from: "the input", writes }]);
-      this.#begin([...this.plan.start.next, ...goto]);
+      this.#begin([...this.plan.start.next.filter((name) => name !== END), ...goto]);
     });
     return true;
   }
