@@ -1,4 +1,6 @@
 import { createHmac } from "node:crypto";
+import { jetstreamManager } from "@nats-io/jetstream";
+import { connect as connectNats } from "@nats-io/transport-node";
 import { assistant, conversation, serve } from "@plexus/assistant";
 import { MeshError, agent, entity, journal, role, topic } from "@plexus/core";
 import { consoleRole, startGateway } from "@plexus/gateway";
@@ -119,6 +121,11 @@ test.each([false, true])(
 
 const sent = async () =>
   ((await (await fetch(`${broker.monitorUrl}/varz`)).json()) as { out_bytes: number }).out_bytes;
+
+async function queuedBytes({ mesh }: Mesh): Promise<number> {
+  await using nats = await connectNats({ servers: broker.url });
+  return (await (await jetstreamManager(nats)).streams.info(`${mesh}-tasks`)).state.bytes;
+}
 
 test("the cost of an effect outlives the host that has paid it", async () => {
   await using mesh = await join();
@@ -296,6 +303,8 @@ test("neither an explanation nor a search downloads other events or results", as
   }
   await mesh.submit(Printer, "label", "", { key: "north" });
   await completed(mesh, 63);
+  // A search reads the queue, where a task stays until its host's late acknowledgement.
+  await expect.poll(() => queuedBytes(mesh)).toBeLessThan(item.length * 2);
   await using reader = await join({ mesh: mesh.mesh });
   const before = await sent();
   expect(outline(await explain(reader, shipped[0]!))).toEqual(CHAIN);
