@@ -69,7 +69,8 @@ export const taskRoutes = ({ mesh }: Backend) => ({
     one.extend({ agent: name.refine(isToken) }),
     async ({ id, agent }, { signal }) => {
       const found = new Findings();
-      const request = await ofRequest(mesh, { task: id, agent }, found, { most: RELATED, signal });
+      const start = { task: id, agent };
+      const { request } = await ofRequest(mesh, start, found, { most: RELATED, signal });
       return { request, missing: [...found.missing] };
     },
   ),

@@ -42,8 +42,9 @@ async function gather(
     },
   );
   const start = task ? { task: task.id, agent: task.agent } : event;
-  const request =
+  const tree =
     start && (await found.read("Its request", () => ofRequest(mesh, start, found, { signal })));
+  const { request, focus } = tree ?? {};
   const asked = request?.steps.find(({ isAsked }) => isAsked);
   if (event) {
     const missing = [...found.missing];
@@ -76,7 +77,7 @@ async function gather(
   await Promise.all([
     found.read("Model calls", () => ofModels(mesh, reach, found)),
     found.read("Votes", () => ofVotes(mesh, reach, found)),
-    task && found.read("Questions to people", () => ofQuestions(mesh, task.id, found)),
+    task && found.read("Questions to people", () => ofQuestions(mesh, task.id, focus, found)),
   ]);
   if (task && !found.has("inputs")) {
     found.missing.add(

@@ -1,10 +1,16 @@
-import type { Mesh, Question } from "@plexus/mesh";
+import type { Mesh, Question, RequestStep } from "@plexus/mesh";
 import { verdict, words, type Findings } from "./findings.ts";
 import type { RunPlace } from "./subject.ts";
 
 /** Adds the questions that a task has asked people. */
-export async function ofQuestions(mesh: Mesh, task: string, found: Findings): Promise<void> {
-  const { questions, unread = [] } = await mesh.questions.list({ task, state: "all", brief: true });
+export async function ofQuestions(
+  mesh: Mesh,
+  task: string,
+  step: RequestStep | undefined,
+  found: Findings,
+): Promise<void> {
+  const filter = { task, shards: await step?.shards?.(), state: "all", brief: true } as const;
+  const { questions, unread = [] } = await mesh.questions.list(filter);
   for (const why of unread) found.missing.add(`Some questions cannot be read: ${why}`);
   add(
     questions.filter(({ graph }) => !graph),

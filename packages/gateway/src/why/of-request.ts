@@ -10,17 +10,17 @@ const MAX_SHOWN = 60;
 /** A folded tree keeps this many steps at its top, above the explained step, and below it. */
 const KEPT = 6;
 
-/** Describes the tree around a task or event. Undefined if that is not stored. */
+/** Describes the tree around a task or event, whose step is `focus`. Both are undefined if that is not stored. */
 export async function ofRequest(
   mesh: Mesh,
   start: RequestStart,
   found: Findings,
   { most = MAX_STEPS, signal }: { most?: number; signal?: AbortSignal | undefined },
-): Promise<ExplainedRequest | undefined> {
+): Promise<{ request: ExplainedRequest | undefined; focus: RequestStep | undefined }> {
   const { focus, missing } = await mesh.tasks.requests.read(start, most, signal);
   const request = focus && (await describe(mesh, focus, found, missing.size > 0));
   for (const line of missing) found.missing.add(line);
-  return request;
+  return { request, focus };
 }
 
 async function describe(
@@ -94,7 +94,8 @@ async function describeStep(mesh: Mesh, step: RequestStep, found: Findings) {
   const details = await step.details?.();
   for (const effect of details?.effects ?? []) own.effect(effect.name, effect.value, effect.at);
   own.attempts(details?.history ?? []);
-  if (details && id) await found.read("Questions to people", () => ofQuestions(mesh, id, own));
+  if (details && id)
+    await found.read("Questions to people", () => ofQuestions(mesh, id, step, own));
   for (const line of own.missing) found.missing.add(line);
   const [letters, code] = step.ledger?.deadLetters ?? [];
   const notes = [

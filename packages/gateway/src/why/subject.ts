@@ -225,6 +225,7 @@ async function threadOfKey(
   graphs: readonly string[],
   task: TaskReport,
 ): Promise<RunPlace | undefined> {
+  if (task.handles) return undefined; // the id of an event's task is made from no key
   // Skip tasks without a key: their id begins with their creation time, whereas the id of a keyed task is a hash.
   const madeAt = Number.parseInt(ulidToHex(task.id).slice(0, 12), 16);
   if (Math.abs(madeAt - (task.submittedAt ?? task.endedAt ?? Date.now())) < HOUR_MS)

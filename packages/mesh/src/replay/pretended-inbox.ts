@@ -10,6 +10,7 @@ import { scopeOf } from "../runtime/handler-context.ts";
 export function pretendInbox(notes: Notes): void {
   const refresh = notes.refresh.bind(notes);
   notes.refresh = () => tried()?.reading(refresh()) ?? refresh();
+  notes.refreshOne = () => notes.refresh();
 
   notes.watch = (id) => {
     tried()?.followed.add(`question-${id}`);

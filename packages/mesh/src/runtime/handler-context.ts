@@ -22,6 +22,13 @@ export function scopeOf({ request }: Pick<Work, "request">): Scope | undefined {
   return scope as Scope | undefined;
 }
 
+/** The ledger of the task that the work serves, also from inside a run that the task executes. */
+export function ledgerOf({ request }: Pick<Work, "request">): Scope["ledger"] {
+  return request instanceof StoredRequest
+    ? ledgerOf({ request: request.outer })
+    : scopeOf({ request })?.ledger;
+}
+
 function endedScope(request: StoredRequest): Scope {
   const { id, traceparent: trace, lineage } = request;
   const { sender = "", principal, agent } = scopeOf({ request: request.outer }) ?? {};

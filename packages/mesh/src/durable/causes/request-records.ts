@@ -1,5 +1,5 @@
 import { MeshError, isMeshError, needing, subjectMatches, type Topic } from "@plexus/core";
-import { ifReadable } from "../../base/expected-errors.ts";
+import { ifReadable, ignoring } from "../../base/expected-errors.ts";
 import { KEY_HASH, causeOf, type Cause } from "../../messaging/topics/event-labels.ts";
 import {
   headsBackward,
@@ -23,7 +23,7 @@ import { expensesId, readExpense } from "../flow/expenses.ts";
 import { storedEffects } from "../search/task-causes.ts";
 import type { FoundEvent } from "../search/task-index.ts";
 import { findEvents } from "./find-events.ts";
-import { readTask, type StoredTask } from "./stored-task.ts";
+import { readTask, shardsOf, type StoredTask } from "./stored-task.ts";
 import { endedGroupOf, taskIdsOf, type Place } from "./task-ids.ts";
 import { readableTopic } from "./topic-search.ts";
 
@@ -54,6 +54,7 @@ export class RequestRecords {
   readonly #listeners: Listeners;
   readonly #cache = new Map<string, Promise<unknown>>();
   #searches = 0;
+  #needsWholeInbox = false;
   /** The topics and agents that could not be read. */
   readonly unreadable = new Set<string>();
 
@@ -195,6 +196,16 @@ export class RequestRecords {
       const open = await read([stored.position.keys.get(key)?.task?.id ?? []].flat());
       if (open[0]?.status.handles?.ids?.includes(event.eventId)) return open;
       return outcomeOf(stored, event) ?? [];
+    });
+  }
+
+  /** Gives up after the first task whose shards are unknown, because the whole inbox is then read anyway. */
+  shards(task: StoredTask): Promise<readonly string[] | undefined> {
+    return this.#once(`shards ${task.status.id}`, async () => {
+      if (this.#needsWholeInbox) return undefined;
+      const shards = await shardsOf(task).catch(ignoring("UNAUTHORIZED"));
+      this.#needsWholeInbox ||= shards === undefined;
+      return shards;
     });
   }
 

@@ -32,6 +32,8 @@ export interface RequestStep {
   /** True for an event or an open task that no stop reaches, because a large group has sent it. */
   isBeyondStops?: boolean;
   ledger?: LedgerState | undefined;
+  /** Finds the shards of the inbox that have all questions of a task, if they are known. */
+  shards?: () => Promise<readonly string[] | undefined>;
   /** Reads a task's effects and errors, and completes the inputs of the task and its children. */
   details?: () => Promise<{ effects: RecordedEffect[]; history: FailedAttempt[] }>;
   parent?: RequestStep;

@@ -139,6 +139,7 @@ export class RequestTree {
         attempt,
         group: handles?.ids?.filter((_, at) => !handles.stopped?.includes(at)),
         ledger: ledgerOf(task),
+        shards: () => this.#records.shards(task),
         isBeyondStops:
           !task.isResult &&
           isBeyondStops(ifReadable(() => readEnvelope(task.message.data).lineage)),

@@ -9,6 +9,7 @@ import { findLetter } from "../dead-letters/dead-letters.ts";
 import { assertWithinLimits } from "../search/capability-limits.ts";
 import { storedEffects } from "../search/task-causes.ts";
 import { ofLetter } from "../search/task-digest.ts";
+import { findRun } from "../tasks/host-query.ts";
 import { contentOf, effectOwner } from "../tasks/large-values.ts";
 import { HISTORY, parseHistory, readResult } from "../tasks/message.ts";
 import type { TaskServices } from "../tasks/services.ts";
@@ -52,6 +53,14 @@ export async function readTask(
 export function ledgerOf({ message }: StoredTask): LedgerState | undefined {
   const header = message.header(LEDGER);
   return header ? new TaskLedger(header).state : undefined;
+}
+
+/** The inbox's shards with a task's questions. Undefined if they are not all known. */
+export async function shardsOf({ services, message, status }: StoredTask) {
+  const { id, state, endedAt, dueAt } = status;
+  if (state === "canceled") return undefined; // its canceller may have stored the result
+  if ((endedAt ?? dueAt) === undefined) return (await findRun(services.runtime, id))?.shards;
+  return new TaskLedger(message.header(LEDGER)).shards;
 }
 
 /** Adds the copies on a task's effects, which are newer while the task runs or after a cancel. */

@@ -32,14 +32,14 @@ import { checkName, checkPeople, checkSize, invalid } from "./checks.ts";
 import { detach, removeDependent, removeReader, withReader } from "./dependents.ts";
 import { trailOf } from "./event-trail.ts";
 import type { Expiry } from "./expiry.ts";
-import type { Dependent, Note } from "./notes.ts";
+import { placeOf, type Dependent, type Note } from "./notes.ts";
 import type { AskOptions, Question, QuestionAnswer } from "./question.ts";
 import type { QuestionReader } from "./reader.ts";
 import { isUnread } from "./retention.ts";
 import { digest } from "./known-threads.ts";
 import { REPLACED, post, type Posting, type Request } from "./versions.ts";
 import { closedOf, expiryOf, tenantOf, viewOf, type Sources } from "./view.ts";
-import { scopeOf } from "../../runtime/handler-context.ts";
+import { ledgerOf, scopeOf } from "../../runtime/handler-context.ts";
 
 /** The polling interval while waiting for an answer. A cluster can lose a change notification, and a rule may have been added. */
 const REREAD_MS = 5_000;
@@ -114,6 +114,7 @@ export class Asking {
     };
     const changer = this.#changerOf(askerOf(work), key, value);
     const put = async (first: string): Promise<Note> => {
+      ledgerOf(work)?.asks(placeOf(first));
       const posting = await this.#reader.notes.updateVersions(first, (versions): Posting => {
         const foreign = versions.find((one) => areStrangers(one.tenant, tenant));
         if (foreign) return { note: foreign, changed: [] };
@@ -174,7 +175,7 @@ export class Asking {
   async #needsOwnId(plain: string, own: string, tenant: string): Promise<boolean> {
     if (tenant === DEFAULT_TENANT) return false;
     const { notes } = this.#reader;
-    await notes.refresh();
+    await Promise.all([notes.refreshOne(own), notes.refreshOne(plain)]);
     if (notes.versionsOf(own).length > 0) return true;
     const [first] = notes.versionsOf(plain);
     return (

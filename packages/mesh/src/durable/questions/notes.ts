@@ -91,6 +91,7 @@ export class Notes {
     const shard = placeOf(id);
     if (this.#watches.get(shard)?.has(id)) return this.refresh();
     const state = await this.#state();
+    if (this.#made === undefined) this.#reset(state.made);
     if (state.made !== this.#made) return this.refresh();
     if (state.last <= this.#sequence) return;
     const readAtMs = nowMs();
@@ -136,15 +137,17 @@ export class Notes {
     return { made: `${info?.created} ${stream.history.era}`, last: info?.state.last_seq ?? 0 };
   }
 
+  #reset(made: string): void {
+    this.#made = made;
+    this.#places.clear();
+    this.#sequence = 0;
+  }
+
   async #read(): Promise<void> {
     const { stream } = this.#bucket;
     const { made, last } = await this.#state();
     const epoch = this.#epoch;
-    if (made !== this.#made) {
-      this.#made = made;
-      this.#places.clear();
-      this.#sequence = 0;
-    }
+    if (made !== this.#made) this.#reset(made);
     if (last <= this.#sequence) return;
     // Read to the very end of the stream, because a bucket entry that is rewritten meanwhile moves to the end.
     for (let step = 0; step <= ENTRIES; step++) {
@@ -297,7 +300,8 @@ export class Notes {
   }
 }
 
-const placeOf = (id: string): string => id.slice(-2);
+/** The shard of a question. That of a shard's own name is the shard. */
+export const placeOf = (id: string): string => id.slice(-2);
 
 function versionsIn(all: readonly Note[], first: string): Note[] {
   return all.filter((note) => note.asked && (note.first ?? note.id) === first);

@@ -43,7 +43,7 @@ import type { StalledHosts } from "./stalled.ts";
 import type { TaskServices } from "./services.ts";
 import { noTask, type TaskWatch } from "./watch.ts";
 import { outsideSchema } from "../../base/schema-issues.ts";
-import { renewWhileReceiving, queryHosts, type RunReport } from "./host-query.ts";
+import { findRun, renewWhileReceiving } from "./host-query.ts";
 import { clearResult } from "../../runtime/encrypted-task.ts";
 import { scopeOf } from "../../runtime/handler-context.ts";
 
@@ -172,7 +172,7 @@ export class Handle implements TaskHandle {
       ? noHostForLarge(runtime, agent, capability)
       : undefined;
     const [run, stalled] = await Promise.all([
-      this.#find(),
+      findRun(this.#owner.services.runtime, this.id),
       this.#owner.stalled
         .reason(agent, capability)
         .then((why) => why ?? unreadable ?? this.#owner.stalled.unfetched(id, queued.subject)),
@@ -212,16 +212,6 @@ export class Handle implements TaskHandle {
 
   events(options: WaitOptions = {}): AsyncGenerator<TaskEvent, void, void> {
     return new TaskEvents(this.id, (work, listener) => this.follow(work, options, listener));
-  }
-
-  /** Asks all hosts which of them is running the task. Returns undefined if none answers. */
-  async #find(): Promise<RunReport | undefined> {
-    let run: RunReport | undefined;
-    await queryHosts(this.#owner.services.runtime, this.id, (answer, end) => {
-      run = answer as RunReport;
-      end();
-    });
-    return run;
   }
 
   async #fetch({ payload }: Envelope, { signal }: WaitOptions): Promise<unknown> {

@@ -38,6 +38,8 @@ export interface RunReport {
   readonly receiving?: true;
   /** True while a service executes the handler. */
   readonly forwarded?: true;
+  /** The shards of the inbox that have all questions of the task, if the host knows them. */
+  readonly shards?: readonly string[];
 }
 
 /** A host's report about a running task, with the task's id and agent. */
@@ -83,6 +85,16 @@ export function queryHosts(
     };
     pending.frame = outbox.add(subjects.taskControl("find"), question, inbox.nextReply);
   });
+}
+
+/** Asks all task hosts for their report about one task. Undefined if none is running it. */
+export async function findRun(runtime: Runtime, task: string): Promise<RunReport | undefined> {
+  let run: RunReport | undefined;
+  await queryHosts(runtime, task, (answer, end) => {
+    run = answer as RunReport;
+    end();
+  });
+  return run;
 }
 
 /** Asks all task hosts whether a service is still executing the handler of a task. */

@@ -28,6 +28,7 @@ import { passOnMisfit, passToUntried } from "../outcomes/misfit-record.ts";
 import { TaskOutcome } from "../outcomes/outcome.ts";
 import {
   ASKED,
+  HISTORY,
   UNRECORDED,
   dueSince,
   resultFields,
@@ -117,6 +118,7 @@ export class TaskRun implements AskingRun, AttemptedWork, Execution, GatedRun, H
     this.id = this.address.id;
     this.ledger = new TaskLedger(delivered.header(LEDGER));
     if (delivered.deliveries > 1) this.ledger.interrupted();
+    else if (!delivered.header(LEDGER) && !delivered.header(HISTORY)) this.ledger.begin();
     const measure = () => owner.services.runtime.metrics.work.running("task", owner.agent);
     this.slot = new Slot(owner.slots, this.address.capability, delivered.subject, measure);
     this.ownership = new TaskOwnership(owner, this);
@@ -149,6 +151,7 @@ export class TaskRun implements AskingRun, AttemptedWork, Execution, GatedRun, H
       standing: this.ownership.standing,
       ...(this.scope?.forwarded && { forwarded: true }),
       ...(this.receiving && { receiving: true }),
+      ...(this.ledger.shards && { shards: this.ledger.shards }),
       ...(code === undefined || message === undefined ? {} : { waitsFor: { code, message } }),
     };
   }

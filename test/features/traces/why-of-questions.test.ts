@@ -1,0 +1,142 @@
+import { MeshError, agent, topic } from "@plexus/core";
+import { explain } from "@plexus/gateway/why";
+import type { Mesh, TaskContext } from "@plexus/mesh";
+import { END, START, StateGraph, hostGraph, remoteGraph } from "@plexus/workflow";
+import { describe, expect, test } from "vitest";
+import { z } from "zod";
+import { fired, inTurn, upTo, useMeshes } from "../../support/mesh.ts";
+
+const meshes = useMeshes();
+const durable = { retry: { attempts: 2, first: 1, max: 1 } } as const;
+const Desk = agent("desk", {
+  capabilities: { run: { input: z.void(), output: z.unknown(), durable } },
+});
+const OTHERS = 100;
+
+/** Fills the inbox with other questions, and starts a task. */
+async function start(run: (mesh: Mesh, context: TaskContext) => unknown) {
+  const mesh = await meshes.join();
+  await Promise.all(upTo(OTHERS).map((n) => mesh.questions.post(`Other ${n}?`, { key: `${n}` })));
+  await mesh.host(Desk, { run: (_, context) => run(mesh, context) });
+  return { mesh, task: await mesh.submit(Desk, "run", undefined) };
+}
+
+/** Runs `work` on a new connection, and counts its reads of the inbox. */
+async function counted<T>(work: (mesh: Mesh) => Promise<T>) {
+  const [mesh, nats] = [await meshes.join(), await meshes.nats()];
+  const reads = nats.subscribe(`$JS.API.STREAM.MSG.GET.KV_${meshes.name}-+questions`);
+  await nats.flush();
+  const result = await work(mesh);
+  await nats.flush();
+  return { result, reads: reads.getReceived() };
+}
+
+async function why(id: string) {
+  const { result, reads } = await counted((mesh) => explain(mesh, id));
+  const facts = result.parts.flatMap((part) => part.facts);
+  const asked = facts.flatMap(({ text }) => /The question: (.*)/.exec(text)?.[1] ?? []);
+  return { asked: asked.toSorted(), isWholeInbox: reads > OTHERS / 4 };
+}
+
+const post = (mesh: Mesh, text: string) => mesh.questions.post(text, { key: text });
+
+describe("why reads only the questions of a task", () => {
+  test("that has asked none", async () => {
+    const { task } = await start(() => null);
+    await task.result();
+    expect(await why(task.id)).toEqual({ asked: [], isWholeInbox: false });
+  });
+
+  test("that has posted one in each attempt, and is a dead letter", async () => {
+    const { task } = await start(async (mesh, context) => {
+      await post(mesh, `Attempt ${context.attempt}?`);
+      throw new Error("A bug.");
+    });
+    await expect(task.result()).rejects.toThrow("A bug.");
+    const asked = ["Attempt 1?", "Attempt 2?"];
+    expect(await why(task.id)).toEqual({ asked, isWholeInbox: false });
+  });
+
+  test("that is waiting for an answer", async () => {
+    const { task } = await start((mesh) => mesh.questions.ask("Refund?", { key: "refund" }));
+    await expect.poll(async () => (await task.status()).state).toBe("input_required");
+    expect(await why(task.id)).toEqual({ asked: ["Refund?"], isWholeInbox: false });
+    await task.cancel();
+  });
+
+  test("that is postponed", async () => {
+    const { task } = await start(async (mesh) => {
+      await post(mesh, "Later?");
+      throw new MeshError("OVERLOADED", "Busy.", { details: { retryAfterMs: 60_000 } });
+    });
+    await expect.poll(async () => (await task.status()).dueAt).toBeDefined();
+    expect(await why(task.id)).toEqual({ asked: ["Later?"], isWholeInbox: false });
+  });
+
+  test("that executes a graph whose node posts one", async () => {
+    const { task } = await start((mesh) =>
+      new StateGraph({ done: z.boolean() })
+        .addNode("ask", async () => void (await post(mesh, "From a node?")))
+        .addEdge(START, "ask")
+        .addEdge("ask", END)
+        .compile()
+        .invoke({ done: false }),
+    );
+    await task.result();
+    expect(await why(task.id)).toEqual({ asked: ["From a node?"], isWholeInbox: false });
+  });
+});
+
+describe("why reads the whole inbox, and misses no question, for a task", () => {
+  test("that has asked many", async () => {
+    const asked = upTo(40).map((n) => `Item ${n + 10}?`);
+    const { task } = await start((mesh) => inTurn(asked, (text) => post(mesh, text)));
+    await task.result();
+    expect(await why(task.id)).toEqual({ asked, isWholeInbox: true });
+  });
+
+  test("whose first execution has stored nothing", async () => {
+    const [first, second] = [await meshes.join(), await meshes.join()];
+    const posted = Promise.withResolvers<unknown>();
+    const run = async (_: void, { signal }: TaskContext) => {
+      posted.resolve(await post(first, "Before the deploy?"));
+      throw await fired(signal);
+    };
+    const hosted = await first.host(Desk, { run }, { drainTimeout: 1 });
+    const task = await second.submit(Desk, "run", undefined);
+    await posted.promise;
+    await hosted.drain();
+    await second.host(Desk, { run: () => null });
+    await task.result();
+    expect((await why(task.id)).asked).toEqual(["Before the deploy?"]);
+  });
+});
+
+test("why of an event's task reads no thread of a graph", async () => {
+  const mesh = await meshes.join();
+  const graph = new StateGraph({ n: z.number() }, { name: "job" }).addEdge(START, END).compile();
+  await hostGraph(mesh, graph);
+  await inTurn(upTo(3), (n) => remoteGraph(mesh, graph).invoke({ n }, { thread: `t${n}` }));
+  const Orders = topic("orders", { schema: z.string(), durable: true });
+  await mesh.host(agent("packer", { capabilities: { pack: { on: Orders } } }), { pack() {} });
+  await mesh.publish(Orders, "lamp");
+  await expect.poll(() => mesh.tasks.list({ state: "completed" })).toHaveLength(1);
+  const [task] = await mesh.tasks.list({ state: "completed" });
+  const nats = await meshes.nats();
+  const pages = nats.subscribe(`$JS.API.DIRECT.GET.${meshes.name}-journal`);
+  await nats.flush();
+  expect((await explain(await meshes.join(), task!.id)).state).toBe("completed");
+  await nats.flush();
+  expect(pages.getReceived()).toBe(0);
+});
+
+test("a new process answers a question, and posts one for a tenant, without reading the others", async () => {
+  const { mesh, task } = await start(() => null);
+  await task.result();
+  const { id } = await post(mesh, "Ship?");
+  const answering = await counted(({ questions }) => questions.answer(id, true));
+  const options = { key: "Ship?", tenant: "acme" };
+  const posting = await counted(({ questions }) => questions.post("Ship?", options));
+  expect([answering.result.state, posting.result.id]).toEqual(["answered", id]);
+  expect(Math.max(answering.reads, posting.reads)).toBeLessThan(10);
+});
