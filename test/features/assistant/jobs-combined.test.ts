@@ -60,5 +60,6 @@ describe("a host that has as many waiting jobs as it may", () => {
     const branch = ask("lead", [ask("lead", [["dig"]])], [["wait_for_jobs"]]);
     await chat.send(orders([branch, branch])).result;
     await untilJobs(chat, ...Array<string>(6).fill("completed"));
+    expect(await lastText(chat)).toContain("gold");
   });
 });
