@@ -95,6 +95,27 @@ describe("why reads the whole inbox, and misses no question, for a task", () => 
     expect(await why(task.id)).toEqual({ asked, isWholeInbox: true });
   });
 
+  test("that has not awaited its post", async () => {
+    const options = { key: "late", tenant: "acme" };
+    const { mesh, task } = await start(({ questions }) => void questions.post("Late?", options));
+    await task.result();
+    const own = async () => (await mesh.questions.list({ task: task.id })).questions;
+    await expect.poll(own).toHaveLength(1);
+    expect((await why(task.id)).asked).toEqual(["Late?"]);
+  });
+
+  test("that was retried as a dead letter", async () => {
+    let runs = 0;
+    const { mesh, task } = await start(async (own) => {
+      await post(own, `Run ${++runs}?`);
+      if (runs === 1) throw new MeshError("INVALID_INPUT", "No.");
+    });
+    await expect(task.result()).rejects.toThrow("No.");
+    await mesh.tasks.deadLetters.retry(task.id);
+    await expect.poll(async () => (await task.status()).state).toBe("completed");
+    expect((await why(task.id)).asked).toEqual(["Run 1?", "Run 2?"]);
+  });
+
   test("whose first execution has stored nothing", async () => {
     const [first, second] = [await meshes.join(), await meshes.join()];
     const posted = Promise.withResolvers<unknown>();

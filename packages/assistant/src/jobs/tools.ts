@@ -24,7 +24,7 @@ import { askedIn } from "../log/job-words.ts";
 import { hasEnded } from "../log/jobs.ts";
 import { contextOfTurn } from "../log/message-context.ts";
 import { requestOf } from "../log/running-turn.ts";
-import { callersOf } from "../team/callers.ts";
+import { callersOf, callingAgents } from "../team/callers.ts";
 import { assertProtected } from "../team/safeguards.ts";
 import { awaitRemote } from "../team/waiting.ts";
 import { readingOf } from "../turn/tools/approved-input.ts";
@@ -261,7 +261,9 @@ class JobCalls {
     const done = keepWaiting(currentWork());
     try {
       const id = await this.#opener.open({ ...named, work, max });
-      const isNested = state.caller !== undefined;
+      const isNested =
+        state.caller?.jobDepth !== undefined ||
+        callingAgents(state).includes(ASSISTANT_PREFIX + assistant.name);
       await this.#services.submit({ home, thread, key }, { about, dueAt: named.dueAt, isNested });
       return id;
     } finally {

@@ -29,7 +29,7 @@ import { askerOf, type PersonWait } from "../runtime/attempts/person-waits.ts";
 import { newId } from "../runtime/runtime.ts";
 import type { Session } from "../session.ts";
 import { checkApproverRight } from "../trust/roles/declared-rights.ts";
-import { scopeOf } from "../runtime/handler-context.ts";
+import { ledgerOf, scopeOf } from "../runtime/handler-context.ts";
 
 type Abortable = Pick<AskOptions, "signal">;
 type Terms = Pick<PersonWait, "hasOwnSignal">;
@@ -123,8 +123,12 @@ export class MeshQuestions {
     options: AskOptions,
     dependent?: Dependent,
   ): Promise<Question> {
-    const post = (keyed: AskOptions) =>
-      this.#use(options, ({ asking }) => asking.post(work, question, keyed, dependent));
+    const post = (keyed: AskOptions) => {
+      const posted = this.#use(options, ({ asking }) =>
+        asking.post(work, question, keyed, dependent),
+      );
+      return ledgerOf(work)?.shards.during(posted) ?? posted;
+    };
     const scope = scopeOf(work);
     const once = scope?.once;
     if (options.key !== undefined) return post(options);

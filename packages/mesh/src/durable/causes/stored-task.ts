@@ -1,5 +1,6 @@
 import { RECORDS, decodePayload, decodeRecorded, escapeKey } from "@plexus/core";
 import { inWords } from "../../runtime/encrypted-task.ts";
+import { SHARDS, parseShards } from "../../runtime/sends/question-shards.ts";
 import type { LoggedSend } from "../../runtime/sends/send-log.ts";
 import { LEDGER, TaskLedger, type LedgerState } from "../../runtime/sends/task-ledger.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
@@ -57,10 +58,8 @@ export function ledgerOf({ message }: StoredTask): LedgerState | undefined {
 
 /** The inbox's shards with a task's questions. Undefined if they are not all known. */
 export async function shardsOf({ services, message, status }: StoredTask) {
-  const { id, state, endedAt, dueAt } = status;
-  if (state === "canceled") return undefined; // its canceller may have stored the result
-  if ((endedAt ?? dueAt) === undefined) return (await findRun(services.runtime, id))?.shards;
-  return new TaskLedger(message.header(LEDGER)).shards;
+  if ((status.endedAt ?? status.dueAt) !== undefined) return parseShards(message.header(SHARDS));
+  return parseShards((await findRun(services.runtime, status.id))?.shards);
 }
 
 /** Adds the copies on a task's effects, which are newer while the task runs or after a cancel. */

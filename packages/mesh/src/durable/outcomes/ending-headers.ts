@@ -1,5 +1,6 @@
 import type { EnvelopeFields } from "@plexus/core";
 import type { Delivery } from "../../transport/pulling/delivery.ts";
+import { SHARDS } from "../../runtime/sends/question-shards.ts";
 import { LEDGER, type TaskLedger } from "../../runtime/sends/task-ledger.ts";
 import { EVENT, HISTORY, KEPT_HEADERS, eventOf, headersOf } from "../tasks/message.ts";
 import { ownedInput } from "../tasks/keyed-task.ts";
@@ -32,6 +33,8 @@ export function resultHeaders(run: Run, result: EnvelopeFields): Record<string, 
 
 /** An event's task gets even an empty ledger, which tells it from a task of an earlier release. */
 function withLedger({ owner, delivered, ledger }: Run, headers: Record<string, string>) {
+  const shards = ledger.shards.header;
+  if (shards) headers[SHARDS] = shards;
   if (ledger.isEmpty && !headers[EVENT]) return headers;
   const spare = (owner.services.runtime.link.maxPayload - delivered.data.length) * SPARE_SHARE;
   const { least, most } = LEDGER_BYTES;

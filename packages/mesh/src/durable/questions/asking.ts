@@ -114,7 +114,7 @@ export class Asking {
     };
     const changer = this.#changerOf(askerOf(work), key, value);
     const put = async (first: string): Promise<Note> => {
-      ledgerOf(work)?.asks(placeOf(first));
+      ledgerOf(work)?.shards.add(placeOf(first));
       const posting = await this.#reader.notes.updateVersions(first, (versions): Posting => {
         const foreign = versions.find((one) => areStrangers(one.tenant, tenant));
         if (foreign) return { note: foreign, changed: [] };

@@ -38,8 +38,8 @@ export interface RunReport {
   readonly receiving?: true;
   /** True while a service executes the handler. */
   readonly forwarded?: true;
-  /** The shards of the inbox that have all questions of the task, if the host knows them. */
-  readonly shards?: readonly string[];
+  /** The shards of the inbox that have all questions of the task, as in its header `Plexus-Shards`. */
+  readonly shards?: string;
 }
 
 /** A host's report about a running task, with the task's id and agent. */

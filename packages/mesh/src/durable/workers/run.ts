@@ -43,6 +43,7 @@ import type { PullBreaker } from "./pull-breaker.ts";
 import { NO_ROOM, type TaskRoom } from "./task-room.ts";
 import { Slot, type Slots } from "./slot.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
+import { SHARDS, parseShards } from "../../runtime/sends/question-shards.ts";
 import { personWaits } from "../../runtime/attempts/person-waits.ts";
 import { earlierHosts } from "../../runtime/attempts/parking.ts";
 import { keepResults } from "../../runtime/attempts/run-handler.ts";
@@ -118,7 +119,6 @@ export class TaskRun implements AskingRun, AttemptedWork, Execution, GatedRun, H
     this.id = this.address.id;
     this.ledger = new TaskLedger(delivered.header(LEDGER));
     if (delivered.deliveries > 1) this.ledger.interrupted();
-    else if (!delivered.header(LEDGER) && !delivered.header(HISTORY)) this.ledger.begin();
     const measure = () => owner.services.runtime.metrics.work.running("task", owner.agent);
     this.slot = new Slot(owner.slots, this.address.capability, delivered.subject, measure);
     this.ownership = new TaskOwnership(owner, this);
@@ -136,6 +136,7 @@ export class TaskRun implements AskingRun, AttemptedWork, Execution, GatedRun, H
   get report(): RunReport {
     const { instance, attempt } = this;
     const { question } = this;
+    const shards = this.ledger.shards.header;
     const asks = {
       code: "INPUT_REQUIRED",
       message: `Question ${question} has no answer yet.`,
@@ -151,7 +152,7 @@ export class TaskRun implements AskingRun, AttemptedWork, Execution, GatedRun, H
       standing: this.ownership.standing,
       ...(this.scope?.forwarded && { forwarded: true }),
       ...(this.receiving && { receiving: true }),
-      ...(this.ledger.shards && { shards: this.ledger.shards }),
+      ...(shards && { shards }),
       ...(code === undefined || message === undefined ? {} : { waitsFor: { code, message } }),
     };
   }
@@ -236,6 +237,14 @@ export class TaskRun implements AskingRun, AttemptedWork, Execution, GatedRun, H
     return this.ownership.deathCount(this.durability.deliveries, this.lastFailure()?.deaths);
   }
 
+  /** Where earlier executions have put their questions. Undefined if one of them has not said. */
+  #earlierShards(): string[] | undefined {
+    const { delivered, records } = this;
+    if (delivered.deliveries > 1) return undefined;
+    const hasRun = delivered.header(HISTORY) ?? delivered.header(LEDGER) ?? records?.loaded[0];
+    return hasRun ? parseShards(delivered.header(SHARDS)) : [];
+  }
+
   async run(running: RunningAttempt): Promise<WorkOutcome | "left"> {
     const { owner, ownership, delivered, envelope } = this;
     this.#began = true;
@@ -245,6 +254,7 @@ export class TaskRun implements AskingRun, AttemptedWork, Execution, GatedRun, H
       owner.metrics(this.address.capability).wait.observe(waitMs / 1_000);
     if (ownership.past.cause === "host_lost") this.#reassigned();
     ownership.begin();
+    this.ledger.shards.begin(this.#earlierShards());
     let attempt: Attempt | undefined;
     const handle = (input: unknown, part?: GroupPart): Promise<WorkOutcome> => {
       attempt = new Attempt(owner, this, this.served, envelope, part);

@@ -1,4 +1,5 @@
 import { ifReadable } from "../../base/expected-errors.ts";
+import { QuestionShards } from "./question-shards.ts";
 
 /** The header with a task's ledger, on its effects, its retries, its dead letter and its result. */
 export const LEDGER = "Plexus-Ledger";
@@ -8,8 +9,6 @@ export type Published = [topic: string, count: number, last: number, since: numb
 
 /** A task, a command or a call. Only a task has an id, and a mark if the handler has awaited it. */
 export type Sent = [kind: "task" | "command" | "call", name: string, id?: string, awaited?: 1];
-
-const MAX_SHARDS = 16;
 
 const keyOf = ([kind, name, id]: Sent): string => id ?? `${kind} ${name}`;
 
@@ -28,8 +27,6 @@ export interface LedgerState {
   sent?: Sent[];
   /** The time of the first command or call, in ms since the epoch. */
   calledAt?: number;
-  /** The inbox's shards with the task's questions. Absent if they are many, or not all known. */
-  shards?: string[] | undefined;
   /** The number of entries in both lists, if a header had no space for all of them. */
   entries?: number;
 }
@@ -54,6 +51,8 @@ function fromRow(row: readonly unknown[]): LedgerState {
  * header of records that are written anyway, so it costs no write of its own.
  */
 export class TaskLedger {
+  /** Has a header of its own, because 0.9.0 would pass it on in this one without adding to it. */
+  readonly shards = new QuestionShards();
   #state: LedgerState = {};
   readonly #sent = new Map<string, Sent>();
 
@@ -67,7 +66,7 @@ export class TaskLedger {
   }
 
   get isEmpty(): boolean {
-    return this.version === 0 && this.#letterCount === 0 && !this.#state.shards;
+    return this.version === 0 && this.#letterCount === 0;
   }
 
   get #letterCount(): number {
@@ -76,11 +75,6 @@ export class TaskLedger {
 
   get state(): LedgerState {
     return { ...this.#state, ...(this.#sent.size > 0 && { sent: [...this.#sent.values()] }) };
-  }
-
-  /** The inbox's shards with the task's questions. Undefined if it may have asked others. */
-  get shards(): readonly string[] | undefined {
-    return this.#state.interrupted ? undefined : this.#state.shards;
   }
 
   /** Takes over the sums of a stored copy if that is newer, and its sends in any case. */
@@ -92,19 +86,7 @@ export class TaskLedger {
       this.#state.deadLetters = deadLetters;
     for (const one of Array.isArray(sent) ? sent.filter(Array.isArray) : [])
       if (!this.#sent.get(keyOf(one))?.[3]) this.#sent.set(keyOf(one), one);
-    if ((sums.version ?? 0) >= this.version)
-      this.#state = { ...this.#state, shards: undefined, ...sums };
-  }
-
-  /** Notes that no earlier execution can have asked a question. */
-  begin(): void {
-    this.#state.shards = [];
-  }
-
-  asks(shard: string): void {
-    const { shards } = this.#state;
-    if (shards === undefined || shards.includes(shard)) return;
-    this.#change().shards = shards.length < MAX_SHARDS ? [...shards, shard] : undefined;
+    if ((sums.version ?? 0) >= this.version) this.#state = { ...this.#state, ...sums };
   }
 
   interrupted(): void {
