@@ -62,13 +62,4 @@ describe("a host that has as many waiting jobs as it may", () => {
     await untilJobs(chat, ...Array<string>(6).fill("completed"));
     expect(await lastText(chat)).toContain("gold");
   });
-
-  it("also runs those that a colleague of such a job has caused", async () => {
-    const tools = [tool("dig", spec), { assistant: "mid", background: true }];
-    const { mesh } = await rig.host(assistant("lead", { tools, jobs: { slots: 1 } }));
-    await rig.host(assistant("mid", { tools: [tool("dig", spec), { assistant: "lead" }] }));
-    const chat = conversation(mesh, "lead", "c");
-    await chat.send(orders([ask("mid", [["dig"]], [ask("lead", [["dig"]])])])).result;
-    await expect.poll(async () => (await chat.jobs())[0]?.status, PATIENT).toBe("completed");
-  });
 });

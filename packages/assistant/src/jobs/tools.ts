@@ -24,7 +24,7 @@ import { askedIn } from "../log/job-words.ts";
 import { hasEnded } from "../log/jobs.ts";
 import { contextOfTurn } from "../log/message-context.ts";
 import { requestOf } from "../log/running-turn.ts";
-import { callersOf, callingAgents } from "../team/callers.ts";
+import { callersOf } from "../team/callers.ts";
 import { assertProtected } from "../team/safeguards.ts";
 import { awaitRemote } from "../team/waiting.ts";
 import { readingOf } from "../turn/tools/approved-input.ts";
@@ -52,7 +52,7 @@ export interface JobServices {
 export interface JobTerms {
   readonly about: string | undefined;
   readonly dueAt?: number | undefined;
-  /** True if another job may wait for this one. A host that is full of waiting jobs still takes it. */
+  /** True if another job has started this one. A host that is full of waiting jobs still takes it. */
   readonly isNested?: boolean;
 }
 
@@ -261,9 +261,7 @@ class JobCalls {
     const done = keepWaiting(currentWork());
     try {
       const id = await this.#opener.open({ ...named, work, max });
-      const isNested =
-        state.caller?.jobDepth !== undefined ||
-        callingAgents(state).includes(ASSISTANT_PREFIX + assistant.name);
+      const isNested = state.caller?.jobDepth !== undefined;
       await this.#services.submit({ home, thread, key }, { about, dueAt: named.dueAt, isNested });
       return id;
     } finally {
