@@ -4,7 +4,7 @@ import type { Mesh, TaskContext } from "@plexus/mesh";
 import { END, START, StateGraph, hostGraph, remoteGraph } from "@plexus/workflow";
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
-import { fired, inTurn, upTo, useMeshes } from "../../support/mesh.ts";
+import { fired, gate, inTurn, upTo, useMeshes } from "../../support/mesh.ts";
 
 const meshes = useMeshes();
 const durable = { retry: { attempts: 2, first: 1, max: 1 } } as const;
@@ -71,6 +71,23 @@ describe("why reads only the questions of a task", () => {
     });
     await expect.poll(async () => (await task.status()).dueAt).toBeDefined();
     expect(await why(task.id)).toEqual({ asked: ["Later?"], isWholeInbox: false });
+  });
+
+  test.each([
+    { end: "its result", fails: 0 },
+    { end: "an attempt that is retried", fails: 1 },
+    { end: "its dead letter", fails: 2 },
+  ])("whose code has posted one after $end", async ({ fails }) => {
+    const [ended, posted] = [gate(), Promise.withResolvers<unknown>()];
+    const { task } = await start((mesh, { attempt }) => {
+      if (attempt === Math.max(1, fails))
+        posted.resolve(ended.opened.then(() => post(mesh, "Afterwards?")));
+      if (attempt <= fails) throw new Error("A bug.");
+    });
+    await Promise.allSettled([task.result()]);
+    ended.open();
+    await posted.promise;
+    expect(await why(task.id)).toEqual({ asked: ["Afterwards?"], isWholeInbox: false });
   });
 
   test("that executes a graph whose node posts one", async () => {

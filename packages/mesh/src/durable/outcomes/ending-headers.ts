@@ -33,7 +33,7 @@ export function resultHeaders(run: Run, result: EnvelopeFields): Record<string, 
 
 /** An event's task gets even an empty ledger, which tells it from a task of an earlier release. */
 function withLedger({ owner, delivered, ledger }: Run, headers: Record<string, string>) {
-  const shards = ledger.shards.header;
+  const shards = ledger.shards.close();
   if (shards) headers[SHARDS] = shards;
   if (ledger.isEmpty && !headers[EVENT]) return headers;
   const spare = (owner.services.runtime.link.maxPayload - delivered.data.length) * SPARE_SHARE;

@@ -114,7 +114,8 @@ export class Asking {
     };
     const changer = this.#changerOf(askerOf(work), key, value);
     const put = async (first: string): Promise<Note> => {
-      ledgerOf(work)?.shards.add(placeOf(first));
+      const shard = placeOf(first);
+      if (ledgerOf(work)?.shards.add(shard) === false) await this.#reader.notes.addLate(shard);
       const posting = await this.#reader.notes.updateVersions(first, (versions): Posting => {
         const foreign = versions.find((one) => areStrangers(one.tenant, tenant));
         if (foreign) return { note: foreign, changed: [] };

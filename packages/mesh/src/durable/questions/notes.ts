@@ -23,8 +23,10 @@ export type { Dependent, Note } from "./note.ts";
 
 export const QUESTION_BUCKET = "+questions";
 const RULES = "rules";
-/** The bucket has at most 256 shards and the rules. */
-const ENTRIES = 257;
+/** Lists the shards with a question whose task had ended before. 0.9.0 reads it as a shard whose records belong to no question. */
+const LATE = "late";
+/** The bucket has at most 256 shards and those two entries. */
+const ENTRIES = 258;
 const AT_ONCE = 32;
 const MAX_RULES = 200;
 const MAX_CONFLICTS = 50;
@@ -68,6 +70,7 @@ export class Notes {
   #queued: Promise<void> | undefined;
   readonly #state = coalesced(() => this.#readState());
   readonly #fetchRules = coalesced(() => this.#fetch(RULES));
+  readonly #fetchLate = coalesced(() => this.#fetch(LATE));
 
   constructor(bucket: StoredBucket) {
     this.#bucket = bucket;
@@ -98,6 +101,21 @@ export class Notes {
     const [entry] = await Promise.all([this.#fetch(shard, state), this.#fetchRules()]);
     if (state.made !== this.#made) return this.refresh();
     if (entry) entry.readAtMs = readAtMs;
+  }
+
+  /** Reads the shards that a task's header names, and those that a header may lack. */
+  async refreshShards(named: readonly string[]): Promise<void> {
+    const late = await this.#fetchLate();
+    const others = late ? (decodePayload(late.bytes) as Pick<Note, "id">[]) : [];
+    const shards = new Set([...named, ...others.map(({ id }) => id)]);
+    await mapConcurrently([...shards], AT_ONCE, (shard) => this.refreshOne(shard));
+  }
+
+  /** Notes a shard that gets a question after its task has stored the list of its shards. */
+  addLate(shard: string): Promise<void> {
+    return this.#write<Pick<Note, "id">>(LATE, (all) =>
+      all.some(({ id }) => id === shard) ? undefined : [...all, { id: shard }],
+    );
   }
 
   /** Changes with each outage, restore and new bucket that this process has noticed. */
@@ -162,7 +180,8 @@ export class Notes {
   }
 
   get all(): Note[] {
-    return [...this.#places.keys()].flatMap((key) => (key === RULES ? [] : this.#notesIn(key)));
+    const shards = [...this.#places.keys()].filter((key) => key !== RULES && key !== LATE);
+    return shards.flatMap((shard) => this.#notesIn(shard));
   }
 
   get rules(): readonly QuestionRule[] {

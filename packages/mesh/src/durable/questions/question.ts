@@ -143,7 +143,7 @@ export interface QuestionFilter {
   readonly preview?: boolean | undefined;
   /** @internal True to leave out `laterEvents`, for a list that no person reads. */
   readonly brief?: boolean | undefined;
-  /** @internal The shards of the inbox that have all questions of `task`. No others are read. */
+  /** @internal The shards that the header of `task` names. Only these and the late ones are read. */
   readonly shards?: readonly string[] | undefined;
   readonly signal?: AbortSignal | undefined;
 }

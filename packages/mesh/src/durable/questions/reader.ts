@@ -77,7 +77,7 @@ export class QuestionReader {
   async find(id: string, signal?: AbortSignal): Promise<Sources> {
     const unread = new Set<string>();
     if (typeof id === "string" && /^[0-9a-f]{16}$/.test(id)) {
-      await this.#refresh(unread, [id]);
+      await this.#refresh(unread, () => this.notes.refreshOne(id));
       const note = this.notes.of(id);
       if (note?.asked) return this.ofProgram(note);
       const mark = markOf(id);
@@ -105,7 +105,8 @@ export class QuestionReader {
     const unread = new Set<string>();
     const part: { reading?: true } = {};
     const onPreview = filter.preview && cursor === "~" ? () => (part.reading = true) : undefined;
-    await this.#refresh(unread, filter.shards);
+    const { shards } = filter;
+    await this.#refresh(unread, shards && (() => this.notes.refreshShards(shards)));
     const noted = state === "open" ? undefined : this.notes.all.filter(({ asked }) => !asked);
     const all = await this.threads(filter, unread, { onPreview, closed: noted });
     const threads = this.#promising(all, state, part.reading ? 0 : RECENT);
@@ -189,9 +190,7 @@ export class QuestionReader {
       );
   }
 
-  async #refresh(unread: Set<string>, only?: readonly string[]): Promise<void> {
-    const read = (): Promise<unknown> =>
-      only ? Promise.all(only.map((id) => this.notes.refreshOne(id))) : this.notes.refresh();
+  async #refresh(unread: Set<string>, read = () => this.notes.refresh()): Promise<void> {
     if (this.hasNotes) await read().catch(passOver(unread, "programs"));
     else
       unread.add(

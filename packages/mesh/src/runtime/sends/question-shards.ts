@@ -17,14 +17,18 @@ export function parseShards(header: string | undefined): string[] | undefined {
 export class QuestionShards {
   #all: Set<string> | undefined;
   #posting = 0;
+  /** The first complete list that the task has stored. */
+  #stored: readonly string[] | undefined;
 
   /** @param earlier the shards of all earlier executions, or undefined if they are not known */
   begin(earlier: readonly string[] | undefined): void {
     this.#all = earlier && new Set(earlier);
   }
 
-  add(shard: string): void {
+  /** Returns false if it is too late, because the task has stored a list without this shard. */
+  add(shard: string): boolean {
     if ((this.#all?.add(shard).size ?? 0) > MAX_SHARDS) this.#all = undefined;
+    return this.#stored?.includes(shard) ?? true;
   }
 
   /** Keeps the list incomplete during a post, which a handler need not await. */
@@ -40,5 +44,12 @@ export class QuestionShards {
   /** The value of {@link SHARDS}. Undefined if the task may have questions in other shards. */
   get header(): string | undefined {
     return this.#all && this.#posting === 0 ? [...this.#all].join(",") || NONE : undefined;
+  }
+
+  /** The header for a record that ends the execution. */
+  close(): string | undefined {
+    const { header } = this;
+    this.#stored ??= parseShards(header);
+    return header;
   }
 }
