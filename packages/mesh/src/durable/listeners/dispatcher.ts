@@ -257,7 +257,7 @@ export class Dispatcher {
         skipped.getOrInsertComputed(key, () => []).push(sequence);
       else {
         added.getOrInsertComputed(key, () => []).push(sequence);
-        this.#reader.remember(decoded);
+        this.#reader.remember(decoded, this.#driver.machine.isSlow(key));
       }
     }
     for (const [key, sequences] of skipped) {

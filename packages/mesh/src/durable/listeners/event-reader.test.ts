@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import { jetstreamManager } from "@nats-io/jetstream";
 import { agent, topic } from "@plexus/core";
 import { beforeEach, expect, test, vi } from "vitest";
@@ -46,6 +47,35 @@ test.each([
     expect(copies).toBeLessThanOrEqual(3 * events - cached + 5); // the others are small messages
   },
 );
+
+test("a host keeps only a part of the small events behind a slow handler, and fetches the others", async () => {
+  const [mesh, nats, release] = [await meshes.join(), await meshes.nats(), gate()];
+  const Gatherer = agent("gatherer", {
+    capabilities: { read: { on: { topic: Scans, gather: true } } },
+  });
+  const handled: number[] = [];
+  await mesh.host(Gatherer, {
+    async read(scans) {
+      handled.push(...scans.map(({ n }) => n));
+      await release.opened;
+    },
+  });
+  const publish = (n: number) => mesh.publish(Scans, { owner: "a", n, text: "x".repeat(3_500) });
+  await publish(0);
+  await expect.poll(() => handled, PATIENT).toEqual([0]);
+  await sleep(1_100);
+  // They take 10 MB in the cache, of which a slow key may fill 8.
+  await inTurn(upTo(2_000), (n) => publish(n + 1));
+  const { streams } = await jetstreamManager(nats);
+  const stream = await streams.find(`${meshes.name}.evt.scans.a`);
+  const fetches = nats.subscribe(`$JS.API.STREAM.MSG.GET.${stream}`);
+  await nats.flush();
+  release.open();
+  await expect.poll(() => handled, PATIENT).toEqual(upTo(2_001));
+  await nats.flush();
+  expect(fetches.getReceived()).toBeGreaterThan(10);
+  expect(fetches.getReceived()).toBeLessThan(1_000);
+});
 
 test("the broker sends large events at most three times if their topic has a gap", async () => {
   const [mesh, release] = [await meshes.join(), gate()];

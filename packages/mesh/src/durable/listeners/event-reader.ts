@@ -44,6 +44,7 @@ export const MAX_TEXT = 255; // limits the texts in a task's headers
 export const FETCHES_AT_ONCE = 32;
 const FETCH_BYTES = 512 * 1024; // limits the fetches at once of large events
 const CACHE_BYTES = 32 * 1024 * 1024;
+const SLOW_KEYS_BYTES = CACHE_BYTES / 4;
 const EVENT_BYTES = 1_280; // the memory that a decoded event takes besides its data
 const LARGE_BYTES = 4_096; // a larger event is taken from the cache only if its topic still has it
 
@@ -101,11 +102,15 @@ export class EventReader {
     return Math.min(FETCHES_AT_ONCE, Math.ceil(FETCH_BYTES / this.#lastBytes));
   }
 
-  /** Caches a new event. A large one must not evict older events, whose turns come first. */
-  remember(event: ReadEvent): void {
+  /**
+   * Caches a new event. A large one must not evict older events, whose turns come first. A small
+   * one of a slow key gets less room, because fetching it again costs little beside its handler.
+   */
+  remember(event: ReadEvent, isSlow: boolean): void {
     const { sequence, data } = event.message;
     const bytes = this.#bytesOf(event);
-    if (data.length <= LARGE_BYTES || this.#cache.bytes + bytes <= CACHE_BYTES)
+    const forSmall = isSlow ? SLOW_KEYS_BYTES : Infinity;
+    if (this.#cache.bytes + bytes <= (data.length > LARGE_BYTES ? CACHE_BYTES : forSmall))
       this.#cache.set(sequence, event, bytes);
   }
 

@@ -65,6 +65,18 @@ function started(options?: Parameters<typeof inherited>[0]) {
   return one;
 }
 
+test("a key is slow from a second after its task began until that has ended", () => {
+  const { machine, position, tick, notify } = started();
+  expect(machine.isSlow(KEY)).toBe(true); // the task of a former dispatcher has an unknown age
+  machine.track(KEY, position.keys.get(KEY)!.task!);
+  tick(1_000);
+  expect(machine.isSlow(KEY)).toBe(false);
+  tick(1);
+  expect([machine.isSlow(KEY), machine.isSlow(KEY + 1)]).toEqual([true, false]);
+  notify(A, "succeeded");
+  expect(machine.isSlow(KEY)).toBe(false);
+});
+
 describe("a sweep", () => {
   test("begins after 2 s with tasks and 30 s without, and never beside another", () => {
     const { tick, sweep, notify } = started();

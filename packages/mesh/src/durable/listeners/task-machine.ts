@@ -15,6 +15,7 @@ import type {
 } from "./task-protocol.ts";
 
 const OVERDUE_MS = 10_000;
+const SLOW_MS = 1_000;
 
 /** The output of one step. Store the changes, then finish the moves, and then begin the reads. */
 export interface Step {
@@ -61,10 +62,17 @@ export class TaskMachine {
     return this.parked + this.#tasks.counts.postponed;
   }
 
+  /** True if a key's task has been open for more than a second, so the next turn is not near. */
+  isSlow(key: number): boolean {
+    const task = this.#position.keys.get(key)?.task;
+    const tracked = task && this.#tasks.all.get(task.id);
+    return tracked !== undefined && this.#now - tracked.since > SLOW_MS;
+  }
+
   /** Follows a task that the position has gained. */
   track(entry: number, task: OpenTask, state = storedState(task)): void {
-    const overdueAt = this.#now + OVERDUE_MS;
-    this.#tasks.set(task.id, { state, entry, version: ++this.#version, overdueAt });
+    const [since, overdueAt] = [this.#now, this.#now + OVERDUE_MS];
+    this.#tasks.set(task.id, { state, entry, version: ++this.#version, since, overdueAt });
   }
 
   /** Takes the inputs since the last step. Afterwards, no ready key has a waiting retry. */
@@ -306,6 +314,8 @@ interface Tracked {
   readonly entry: number;
   /** The machine's version when it last decided on the task. An earlier read is out of date. */
   readonly version: number;
+  /** The time of that decision. */
+  readonly since: number;
   /** When a sweep is to look for a result even though the task is queued. */
   readonly overdueAt: number;
 }
