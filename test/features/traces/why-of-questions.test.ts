@@ -1,9 +1,13 @@
+import { jetstreamManager } from "@nats-io/jetstream";
 import { MeshError, agent, topic } from "@plexus/core";
 import { explain } from "@plexus/gateway/why";
 import type { Mesh, TaskContext } from "@plexus/mesh";
+import { startProxy } from "@plexus/testing";
 import { END, START, StateGraph, hostGraph, remoteGraph } from "@plexus/workflow";
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
+import { moveQueued } from "../../../packages/mesh/src/durable/tasks/requeue.ts";
+import { sessionOf } from "../../../packages/mesh/src/session-of.ts";
 import { fired, gate, inTurn, upTo, useMeshes } from "../../support/mesh.ts";
 
 const meshes = useMeshes();
@@ -133,7 +137,32 @@ describe("why reads the whole inbox, and misses no question, for a task", () => 
     expect((await why(task.id)).asked).toEqual(["Run 1?", "Run 2?"]);
   });
 
-  test("whose first execution has stored nothing", async () => {
+  test("that has posted from two hosts at once", async () => {
+    await using proxy = await startProxy({ target: meshes.broker.url });
+    const [first, second] = [await meshes.join({ servers: proxy.url }), await meshes.join()];
+    const Quick = agent("quick", {
+      capabilities: { run: { input: z.void(), output: z.string(), durable: { ackWait: "1s" } } },
+    });
+    const [began, posted, healed, ended] = [gate(), gate(), gate(), gate()];
+    await first.host(Quick, { run: () => (began.open(), healed.opened.then(() => "first")) });
+    const task = await second.submit(Quick, "run", undefined);
+    await began.opened;
+    await proxy.cut();
+    const run = () => post(second, "Twice?").then(() => (posted.open(), ended.opened));
+    await second.host(Quick, { run: () => run().then(() => "second") });
+    await posted.opened;
+    healed.open();
+    await proxy.heal();
+    expect(await task.result()).toBe("first");
+    ended.open();
+    expect((await why(task.id)).asked).toEqual(["Twice?"]);
+    await first.close();
+  });
+
+  test.each([
+    { next: "is delivered again", isMoved: false },
+    { next: "is moved to another queue", isMoved: true },
+  ])("that has stored nothing in its first execution, and $next", async ({ isMoved }) => {
     const [first, second] = [await meshes.join(), await meshes.join()];
     const posted = Promise.withResolvers<unknown>();
     const run = async (_: void, { signal }: TaskContext) => {
@@ -144,10 +173,25 @@ describe("why reads the whole inbox, and misses no question, for a task", () => 
     const task = await second.submit(Desk, "run", undefined);
     await posted.promise;
     await hosted.drain();
+    if (isMoved) {
+      const services = sessionOf(second).tasks.services("desk");
+      const queued = (await services.store.queued(task.id))!;
+      await moveQueued(services, queued, queued.subject.replace(".normal.", ".high."));
+    }
     await second.host(Desk, { run: () => null });
     await task.result();
     expect((await why(task.id)).asked).toEqual(["Before the deploy?"]);
   });
+});
+
+test("why does not create the inbox", async () => {
+  const mesh = await meshes.join();
+  await mesh.host(Desk, { run: () => null });
+  const task = await mesh.submit(Desk, "run", undefined);
+  await task.result();
+  expect((await explain(await meshes.join(), task.id)).state).toBe("completed");
+  const { streams } = await jetstreamManager(await meshes.nats());
+  expect(await Array.fromAsync(streams.names())).not.toContain(`KV_${meshes.name}-+questions`);
 });
 
 test("why of an event's task reads no thread of a graph", async () => {

@@ -11,6 +11,7 @@ interface Run {
   readonly owner: { readonly services: TaskServices };
   readonly delivered: Delivery;
   readonly ledger: TaskLedger;
+  readonly ownership: { readonly wasAlone: boolean };
   readonly stoppedEvents?: readonly number[];
 }
 
@@ -32,8 +33,8 @@ export function resultHeaders(run: Run, result: EnvelopeFields): Record<string, 
 }
 
 /** An event's task gets even an empty ledger, which tells it from a task of an earlier release. */
-function withLedger({ owner, delivered, ledger }: Run, headers: Record<string, string>) {
-  const shards = ledger.shards.close();
+function withLedger({ owner, delivered, ledger, ownership }: Run, headers: Record<string, string>) {
+  const shards = ownership.wasAlone && ledger.shards.close();
   if (shards) headers[SHARDS] = shards;
   if (ledger.isEmpty && !headers[EVENT]) return headers;
   const spare = (owner.services.runtime.link.maxPayload - delivered.data.length) * SPARE_SHARE;

@@ -31,7 +31,10 @@ export interface EndingRun {
   readonly ledger: TaskLedger;
   /** The indexes of the events that the stop of a cascade has taken out of the group. */
   stoppedEvents?: readonly number[];
-  readonly ownership: Pick<TaskOwnership, "abandon" | "done" | "leaveQueued" | "yieldToRetry">;
+  readonly ownership: Pick<
+    TaskOwnership,
+    "abandon" | "done" | "leaveQueued" | "wasAlone" | "yieldToRetry"
+  >;
   readonly attempt: number;
   /** The client that submitted the task, or empty if unknown. */
   readonly client: string;

@@ -251,6 +251,11 @@ export class TaskOwnership {
     return this.#claim.stalls;
   }
 
+  /** False if another host may have run this delivery's task too, before or meanwhile. */
+  get wasAlone(): boolean {
+    return this.#sighting === "new" && !this.#claim.doubtful && this.stalls === 0;
+  }
+
   /** Call before a send. Returns a promise after a stall, which rejects if the task is lost. */
   checkStall(): Promise<void> | undefined {
     // Without a broker, a send fails or waits by its own rules.

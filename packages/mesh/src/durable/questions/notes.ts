@@ -105,10 +105,12 @@ export class Notes {
 
   /** Reads the shards that a task's header names, and those that a header may lack. */
   async refreshShards(named: readonly string[]): Promise<void> {
+    if ((await this.#state()).last === 0) return this.refresh(); // a read by key would create the bucket
     const late = await this.#fetchLate();
     const others = late ? (decodePayload(late.bytes) as Pick<Note, "id">[]) : [];
     const shards = new Set([...named, ...others.map(({ id }) => id)]);
-    await mapConcurrently([...shards], AT_ONCE, (shard) => this.refreshOne(shard));
+    if (shards.size > AT_ONCE) return this.refresh(); // it reads only changes for the next task
+    await Promise.all(Array.from(shards, (shard) => this.refreshOne(shard)));
   }
 
   /** Notes a shard that gets a question after its task has stored the list of its shards. */

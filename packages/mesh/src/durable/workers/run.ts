@@ -241,8 +241,9 @@ export class TaskRun implements AskingRun, AttemptedWork, Execution, GatedRun, H
   #earlierShards(): string[] | undefined {
     const { delivered, records } = this;
     if (delivered.deliveries > 1) return undefined;
+    const header = delivered.header(SHARDS);
     const hasRun = delivered.header(HISTORY) ?? delivered.header(LEDGER) ?? records?.loaded[0];
-    return hasRun ? parseShards(delivered.header(SHARDS)) : [];
+    return (header ?? hasRun) ? parseShards(header) : [];
   }
 
   async run(running: RunningAttempt): Promise<WorkOutcome | "left"> {
