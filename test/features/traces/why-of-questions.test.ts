@@ -11,7 +11,7 @@ import { sessionOf } from "../../../packages/mesh/src/session-of.ts";
 import { fired, gate, inTurn, upTo, useMeshes } from "../../support/mesh.ts";
 
 const meshes = useMeshes();
-const durable = { retry: { attempts: 2, first: 1, max: 1 } } as const;
+const durable = { retry: { attempts: 2, first: 1, max: 1 }, ackWait: "10s" } as const;
 const Desk = agent("desk", {
   capabilities: { run: { input: z.void(), output: z.unknown(), durable } },
 });
@@ -137,25 +137,31 @@ describe("why reads the whole inbox, and misses no question, for a task", () => 
     expect((await why(task.id)).asked).toEqual(["Run 1?", "Run 2?"]);
   });
 
-  test("that has posted from two hosts at once", async () => {
+  test.each(["completed", "working"])("that two hosts have run, and that is %s", async (state) => {
     await using proxy = await startProxy({ target: meshes.broker.url });
     const [first, second] = [await meshes.join({ servers: proxy.url }), await meshes.join()];
     const Quick = agent("quick", {
       capabilities: { run: { input: z.void(), output: z.string(), durable: { ackWait: "1s" } } },
     });
-    const [began, posted, healed, ended] = [gate(), gate(), gate(), gate()];
-    await first.host(Quick, { run: () => (began.open(), healed.opened.then(() => "first")) });
+    const [began, posted, ended] = [gate(), gate(), gate()];
+    await first.host(Quick, { run: () => (began.open(), ended.opened.then(() => "first")) });
     const task = await second.submit(Quick, "run", undefined);
     await began.opened;
     await proxy.cut();
-    const run = () => post(second, "Twice?").then(() => (posted.open(), ended.opened));
-    await second.host(Quick, { run: () => run().then(() => "second") });
+    const run = async (_: void, { signal }: TaskContext) => {
+      await post(second, "Twice?");
+      posted.open();
+      throw await fired(signal);
+    };
+    const hosted = await second.host(Quick, { run }, { drainTimeout: 1 });
     await posted.opened;
-    healed.open();
+    await hosted.drain();
+    if (state === "completed") ended.open();
     await proxy.heal();
-    expect(await task.result()).toBe("first");
-    ended.open();
+    await expect.poll(async () => (await task.status()).state).toBe(state);
     expect((await why(task.id)).asked).toEqual(["Twice?"]);
+    ended.open();
+    expect(await task.result()).toBe("first");
     await first.close();
   });
 

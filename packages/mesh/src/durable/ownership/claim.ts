@@ -34,6 +34,8 @@ export class Claim {
   began = false;
   /** The number of verdicts that have left the task with this execution after a stall. */
   stalls = 0;
+  /** True once this execution has had to ask whether another one has the task. */
+  hasAsked = false;
 
   constructor(services: TaskServices, peers: WorkerPeers, delivered: Delivery) {
     this.#services = services;
@@ -81,6 +83,7 @@ export class Claim {
 
   /** Decides which execution continues, by asking the other instances and the broker. */
   settle(): Promise<Verdict> {
+    this.hasAsked = true;
     return (this.#settling ??= this.#settle().finally(() => (this.#settling = undefined)));
   }
 

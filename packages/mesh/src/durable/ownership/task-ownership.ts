@@ -253,7 +253,7 @@ export class TaskOwnership {
 
   /** False if another host may have run this delivery's task too, before or meanwhile. */
   get wasAlone(): boolean {
-    return this.#sighting === "new" && !this.#claim.doubtful && this.stalls === 0;
+    return this.#sighting === "new" && !this.#claim.doubtful && !this.#claim.hasAsked;
   }
 
   /** Call before a send. Returns a promise after a stall, which rejects if the task is lost. */

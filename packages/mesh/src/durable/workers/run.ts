@@ -136,7 +136,7 @@ export class TaskRun implements AskingRun, AttemptedWork, Execution, GatedRun, H
   get report(): RunReport {
     const { instance, attempt } = this;
     const { question } = this;
-    const shards = this.ledger.shards.header;
+    const shards = this.ownership.wasAlone && this.ledger.shards.header;
     const asks = {
       code: "INPUT_REQUIRED",
       message: `Question ${question} has no answer yet.`,
