@@ -1,5 +1,5 @@
 import { jetstreamManager } from "@nats-io/jetstream";
-import { MeshError, agent, topic } from "@plexus/core";
+import { MeshError, agent, role, topic } from "@plexus/core";
 import { explain } from "@plexus/gateway/why";
 import type { Mesh, TaskContext } from "@plexus/mesh";
 import { startProxy } from "@plexus/testing";
@@ -8,7 +8,8 @@ import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { moveQueued } from "../../../packages/mesh/src/durable/tasks/requeue.ts";
 import { sessionOf } from "../../../packages/mesh/src/session-of.ts";
-import { fired, gate, inTurn, upTo, useMeshes } from "../../support/mesh.ts";
+import { fired, gate, inTurn, silent, upTo, useMeshes } from "../../support/mesh.ts";
+import { startSecured } from "../../support/secured.ts";
 
 const meshes = useMeshes();
 const durable = { retry: { attempts: 2, first: 1, max: 1 }, ackWait: "10s" } as const;
@@ -188,6 +189,17 @@ describe("why reads the whole inbox, and misses no question, for a task", () => 
     await task.result();
     expect((await why(task.id)).asked).toEqual(["Before the deploy?"]);
   });
+});
+
+test("a secured task lists its shards, although its host rechecks every task", async () => {
+  const roles = [role("desk", { hosts: [Desk], submits: [Desk] })];
+  await using secured = await startSecured(roles, { log: silent });
+  const mesh = await secured.join("desk", "desk");
+  await mesh.host(Desk, { run: () => null });
+  const task = await mesh.submit(Desk, "run", undefined);
+  await task.result();
+  const result = await sessionOf(mesh).tasks.services("desk").store.result(task.id);
+  expect(result!.header("Plexus-Shards")).toBe("-");
 });
 
 test("why does not create the inbox", async () => {

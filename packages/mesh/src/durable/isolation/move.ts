@@ -28,7 +28,6 @@ import {
   START,
   headersOf,
 } from "../tasks/message.ts";
-import { UNKNOWN_SHARDS } from "../../runtime/sends/question-shards.ts";
 import { NOTE } from "../tasks/negative-ack.ts";
 import { OWN_LANE } from "../tasks/placement.ts";
 import { detach, isDetached } from "../tasks/cancel-links.ts";
@@ -138,7 +137,7 @@ export class Move {
     const unparked = parkedAt(task.subject) && task.header(TARGET);
     const schedule = unparked ? [] : ["Nats-Schedule", TARGET];
     const headers = headersOf(task, HISTORY, STACK, ...KEPT_HEADERS, START, ...schedule);
-    Object.assign(headers, { [RECHECK]: "1" }, UNKNOWN_SHARDS);
+    headers[RECHECK] = "1";
     if (headers[TARGET]) headers[TARGET] = await this.#queueOf(own, headers[TARGET]);
     const expect = { sequence: 0, subject: own.runtime.subjects.task(agent, "*", "*", "*", id) };
     const subject = await this.#queueOf(own, unparked ?? task.subject);

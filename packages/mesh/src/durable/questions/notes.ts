@@ -109,7 +109,7 @@ export class Notes {
     const late = await this.#fetchLate();
     const others = late ? (decodePayload(late.bytes) as Pick<Note, "id">[]) : [];
     const shards = new Set([...named, ...others.map(({ id }) => id)]);
-    if (shards.size > AT_ONCE) return this.refresh(); // it reads only changes for the next task
+    if (shards.size > AT_ONCE) return this.refresh(); // it caches all shards for the next task
     await Promise.all(Array.from(shards, (shard) => this.refreshOne(shard)));
   }
 

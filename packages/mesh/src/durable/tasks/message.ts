@@ -21,7 +21,6 @@ import { encryptOutcome } from "../../runtime/encrypted-task.ts";
 import type { HandledEvent } from "../../messaging/calls/listener-context.ts";
 import type { BrokerClock } from "../../transport/jetstream/broker-clock.ts";
 import { RECHECK } from "../../transport/tasks/task-lane.ts";
-import { UNKNOWN_SHARDS } from "../../runtime/sends/question-shards.ts";
 import { LEDGER } from "../../runtime/sends/task-ledger.ts";
 
 // NATS headers of the messages in the task streams.
@@ -88,8 +87,7 @@ export function headersOf(
 
 /** Returns the headers to copy when a task is requeued as the same attempt. */
 export function carriedHeaders(task: Pick<StoredMessage, "header">): Record<string, string> {
-  const carried = headersOf(task, HISTORY, STACK, ...KEPT_HEADERS, START, FLOW, TURN);
-  return Object.assign(carried, UNKNOWN_SHARDS);
+  return headersOf(task, HISTORY, STACK, ...KEPT_HEADERS, START, FLOW, TURN);
 }
 
 /** When a queued attempt became due, in milliseconds since the epoch by the broker's clock. */

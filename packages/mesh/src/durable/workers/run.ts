@@ -29,6 +29,7 @@ import { TaskOutcome } from "../outcomes/outcome.ts";
 import {
   ASKED,
   HISTORY,
+  RECHECK,
   UNRECORDED,
   dueSince,
   resultFields,
@@ -241,9 +242,10 @@ export class TaskRun implements AskingRun, AttemptedWork, Execution, GatedRun, H
   #earlierShards(): string[] | undefined {
     const { delivered, records } = this;
     if (delivered.deliveries > 1) return undefined;
-    const header = delivered.header(SHARDS);
+    // The broker counts the deliveries of a copy anew, although the original may have run.
+    const isCopy = delivered.header(RECHECK) === "1";
     const hasRun = delivered.header(HISTORY) ?? delivered.header(LEDGER) ?? records?.loaded[0];
-    return (header ?? hasRun) ? parseShards(header) : [];
+    return isCopy || hasRun ? parseShards(delivered.header(SHARDS)) : [];
   }
 
   async run(running: RunningAttempt): Promise<WorkOutcome | "left"> {

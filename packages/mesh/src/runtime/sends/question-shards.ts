@@ -4,9 +4,6 @@
  */
 export const SHARDS = "Plexus-Shards";
 
-/** Marks the copy of a queued task. The broker counts its deliveries anew, although the task may have run. */
-export const UNKNOWN_SHARDS = { [SHARDS]: "?" };
-
 const MAX_SHARDS = 16;
 const NONE = "-";
 

@@ -109,8 +109,10 @@ export class MessageGuard implements Guard {
     if (opened === undefined) return message;
     if (!(opened instanceof Rejection)) {
       // Mark every task for a recheck, because it may be a replayed copy of one that has ended.
+      // The value "1" stays reserved for a task that a process has marked itself.
+      const recheck = opened.headers?.[RECHECK] === "1" ? "1" : "sealed";
       const inside =
-        channel.kind === "task" ? { ...opened.headers, [RECHECK]: "1" } : opened.headers;
+        channel.kind === "task" ? { ...opened.headers, [RECHECK]: recheck } : opened.headers;
       return { data: opened.data, header: joinHeaders(inside, message) };
     }
     this.#on.rejected(subject, opened);
