@@ -1,4 +1,5 @@
 import { randomUUID } from "node:crypto";
+import { setTimeout as sleep } from "node:timers/promises";
 import { assistant, conversation } from "@plexus/assistant";
 import { agent } from "@plexus/core";
 import { expect, test } from "vitest";
@@ -25,8 +26,11 @@ async function cost(work: () => Promise<unknown>): Promise<number> {
   return (await sentBytes(meshes.broker.monitorUrl)) - before;
 }
 
+/** Takes a while, because a caller that begins to wait reads a result that is already there. */
+const write = (length: number) => sleep(length > 0 ? 700 : 0, "x".repeat(length));
+
 async function openDesk() {
-  await (await meshes.join()).host(Desk, { write: (length) => "x".repeat(length) });
+  await (await meshes.join()).host(Desk, { write });
   const mesh = await meshes.join();
   const facade = await openFacade(mesh, checkGatewayOptions({}));
   return { mesh, caller: facade.callerFor(LOCAL) };
