@@ -182,10 +182,10 @@ describe("what changes on the way", () => {
     );
   });
 
-  test("a byte order mark at the beginning of a text of more than 200 bytes is lost beside a Date, Map, Set, bigint or binary", () => {
+  test("a byte order mark at the beginning of a text of more than 200 bytes stays, also beside a bigint", () => {
     const marked = `\uFEFF${"x".repeat(198)}`;
     expect(sent(marked)).toBe(marked);
-    expect(sent([marked, 1n])).toEqual(["x".repeat(198), 1n]);
+    expect(sent([marked, 1n])).toEqual([marked, 1n]);
   });
 });
 
@@ -450,6 +450,11 @@ describe("the bytes", () => {
     expect(rejected(message).code).toBe("BAD_MESSAGE");
     expect(sent(new Set([new Set([1])]))).toStrictEqual(new Set([new Set([1])]));
   });
+});
+
+test("half of a surrogate pair in a short text, such as a key, is read as it was stored", () => {
+  const value = { "a\ud83d": "한\udc00글\ud800", at: new Date(0) };
+  expect(sent(value)).toEqual(value);
 });
 
 test("properties named constructor and prototype are read, also beside a Map", () => {

@@ -1,26 +1,17 @@
 import { Buffer } from "node:buffer"; // imported because the global `Buffer` is a getter
 import { types } from "node:util";
 import {
-  Decoder,
   Encoder,
   ExtData,
-  decodeTimestampExtension,
   encodeTimestampExtension,
   type ExtensionCodecType,
 } from "@msgpack/msgpack";
 import { MeshError, quote } from "../base/errors.ts";
-import { NOT_PLAIN, decodePlain, type Cut } from "./plain-decoder.ts";
+import { EXT_BIGINT, EXT_MAP, EXT_SET, EXT_TIMESTAMP, decode, type Cut } from "./decoder.ts";
 import { alteration, encodePlain } from "./plain-encoder.ts";
 import { demandUnsealed } from "./sealed.ts";
-import { skim } from "./skim.ts";
+import { MAX_DEPTH } from "./skim.ts";
 
-// MessagePack extension types. −1 is the specification's timestamp; the others are ours and never change.
-const EXT_TIMESTAMP = -1;
-const EXT_BIGINT = 1; // ASCII hexadecimal with an optional minus sign
-const EXT_MAP = 2; // an array of keys and values in turn
-const EXT_SET = 3; // an array
-
-const MAX_NESTING = 100; // for nested Maps and Sets; the encoder and skim() limit arrays and objects
 const MAX_KEPT_BYTES = 1024 * 1024;
 const NOTHING = new Uint8Array(0);
 
@@ -46,32 +37,12 @@ const extensionCodec: ExtensionCodecType<undefined> = {
     }
     throw new TypeError("unencodable");
   },
-  decode(data, type) {
-    switch (type) {
-      case EXT_TIMESTAMP:
-        return parseDate(data);
-      case EXT_BIGINT:
-        return parseBigInt(Buffer.from(data).toString("latin1"));
-      case EXT_MAP: {
-        const flat = decodeList(data);
-        if (flat.length % 2 !== 0) throw bad("A Map has a key without a value");
-        const map = new Map<unknown, unknown>();
-        for (let i = 0; i < flat.length; i += 2) map.set(flat[i], flat[i + 1]);
-        return map;
-      }
-      case EXT_SET:
-        return new Set(decodeList(data));
-      default:
-        return new ExtData(type, data);
-    }
-  },
+  decode: (data, type) => new ExtData(type, data), // the interface demands it, but only encoders get this codec
 };
 
-// One encoder and decoder per nesting level of Maps and Sets, so that a nested call does not overwrite the outer call's buffer.
+// One encoder per nesting level of Maps and Sets, so that a nested call does not overwrite the outer call's buffer.
 const encoders: Encoder[] = [];
-const decoders: Decoder[] = [];
 let encoding = 0;
-let decoding = 0;
 
 /**
  * Encodes a payload. Objects, arrays, strings, numbers, booleans, null, `Uint8Array`, Date, bigint, Map and Set
@@ -129,19 +100,15 @@ const bufferView: Cut = (buffer, offset, length) => Buffer.from(buffer, offset, 
 
 function decodeAs(bytes: Uint8Array, from: number, to: number, view: Cut): unknown {
   if (from === to) return undefined;
-  const plain = decodePlain(bytes, from, to, view);
-  if (plain !== NOT_PLAIN) return plain;
-  demandUnsealed(bytes);
-  const level = decoding;
   try {
-    return decode(view(bytes.buffer as ArrayBuffer, bytes.byteOffset + from, to - from), level);
+    return decode(bytes, from, to, view);
   } catch (cause) {
-    decoding = level;
+    demandUnsealed(bytes);
     if (cause instanceof MeshError) throw cause;
-    throw bad(
-      `The payload cannot be decoded: ${cause instanceof Error ? cause.message : String(cause)}`,
+    // Thousands of levels, of objects within Maps, overflow the stack.
+    throw new MeshError("BAD_MESSAGE", `The payload cannot be decoded: ${String(cause)}.`, {
       cause,
-    );
+    });
   }
 }
 
@@ -151,38 +118,10 @@ function encode(value: unknown, level: number): Uint8Array {
 }
 
 function encodeList(list: readonly unknown[]): Uint8Array {
-  if (encoding >= MAX_NESTING) throw new RangeError("it is nested too deep");
+  if (encoding >= MAX_DEPTH) throw new RangeError("it is nested too deep");
   const bytes = encode(list, ++encoding);
   encoding--;
   return bytes;
-}
-
-function decode(bytes: Uint8Array, level: number): unknown {
-  if (skim(bytes, 0, bytes.length) !== bytes.length) {
-    throw bad("There are extra bytes after the payload's value");
-  }
-  const decoder = (decoders[level] ??= new Decoder({ extensionCodec }));
-  if (bytes.length > MAX_KEPT_BYTES) decoders.length = 0; // a decoder retains its last input
-  return decoder.decode(bytes);
-}
-
-function decodeList(data: Uint8Array): unknown[] {
-  if (decoding >= MAX_NESTING) throw bad("Maps and Sets are nested too deep");
-  const list = decode(data, ++decoding);
-  decoding--;
-  if (!Array.isArray(list)) throw bad("A Map or Set is not written as one");
-  return list;
-}
-
-function parseDate(data: Uint8Array): Date {
-  const date = decodeTimestampExtension(data);
-  if (Number.isNaN(date.getTime())) throw bad("A date is out of range");
-  return date;
-}
-
-function parseBigInt(text: string): bigint {
-  if (!/^-?[0-9a-f]+$/.test(text)) throw bad("A bigint is not written as one");
-  return text.startsWith("-") ? -BigInt(`0x${text.slice(1)}`) : BigInt(`0x${text}`);
 }
 
 function ascii(value: bigint): Uint8Array {
@@ -280,8 +219,4 @@ function describeInstance(value: object): string {
   const instead =
     "toJSON" in value ? "a plain object, or what its toJSON() gives" : "a plain object";
   return `an instance of ${name}; pass ${instead}`;
-}
-
-function bad(why: string, cause?: unknown): MeshError {
-  return new MeshError("BAD_MESSAGE", `${why}.`, { cause });
 }

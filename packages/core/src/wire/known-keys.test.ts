@@ -1,7 +1,7 @@
 import { decode, encode } from "@msgpack/msgpack";
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
-import { NOT_PLAIN, decodePlain } from "./plain-decoder.ts";
+import { decodePayload } from "./codec.ts";
 import { encodePlain } from "./plain-encoder.ts";
 
 const AS_REFERENCE = { read: true, written: true };
@@ -9,7 +9,7 @@ const AS_REFERENCE = { read: true, written: true };
 function compared(value: unknown): typeof AS_REFERENCE {
   const bytes = encode(value);
   return {
-    read: JSON.stringify(decodePlain(bytes)) === JSON.stringify(decode(bytes)),
+    read: JSON.stringify(decodePayload(bytes)) === JSON.stringify(decode(bytes)),
     written: Buffer.compare(encodePlain(value)!, bytes) === 0,
   };
 }
@@ -49,12 +49,10 @@ test("objects that share some keys are read and written alike, in any order", as
 
 test("a guessed key is not read beyond the end of a payload that is cut short", () => {
   const bytes = encode({ first: 1, secondAndLong: 2, third: "text" });
-  for (let end = 0; end < bytes.length; end++) {
-    decodePlain(bytes);
-    expect([decodePlain(bytes, 0, end), decodePlain(bytes.slice(0, end))]).toEqual([
-      NOT_PLAIN,
-      NOT_PLAIN,
-    ]);
+  for (let end = 1; end < bytes.length; end++) {
+    decodePayload(bytes);
+    expect(() => decodePayload(bytes, 0, end)).toThrow("it ends too early");
+    expect(() => decodePayload(bytes.slice(0, end))).toThrow("it ends too early");
   }
 });
 

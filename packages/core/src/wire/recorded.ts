@@ -1,5 +1,5 @@
-import { decodePayload, decodeRecorded, encodePayload } from "./codec.ts";
-import { NOT_PLAIN, decodePlain } from "./plain-decoder.ts";
+import { decodeCopy, decodePayload, encodePayload } from "./codec.ts";
+import { decode, type Cut } from "./decoder.ts";
 import { alteration } from "./plain-encoder.ts";
 
 /**
@@ -36,11 +36,12 @@ export function encodeChecked(value: unknown, check: (value: unknown) => void): 
  */
 export function asRecorded<T>(value: T, asSent = false): T {
   const encoded = encodePayload(value);
-  const plain = decodePlain(encoded); // copies everything that it reads
-  if (plain !== NOT_PLAIN) return plain as T;
-  const own = Uint8Array.from(encoded);
-  return (asSent ? decodePayload(own) : decodeRecorded(own)) as T;
+  if (asSent || encoded.length === 0) return decodeCopy(encoded) as T;
+  return decode(encoded, 0, encoded.length, copiedBuffer) as T;
 }
+
+const copiedBuffer: Cut = (buffer, offset, length) =>
+  Buffer.from(buffer.slice(offset, offset + length));
 
 /**
  * Returns the value as a receiver would decode it, or the value itself if that is the same or it cannot be encoded. Use it to repeat a

@@ -1,6 +1,7 @@
 import { MeshError } from "../base/errors.ts";
 
-const MAX_DEPTH = 100;
+/** The most levels of arrays and objects in one value, and the most Maps and Sets in each other. */
+export const MAX_DEPTH = 100;
 
 /**
  * Skips one MessagePack value without building it, and returns the offset after it. Throws `BAD_MESSAGE` for input that would make a
@@ -116,6 +117,6 @@ function uint(bytes: Uint8Array, position: number, size: number, end: number): n
   return value;
 }
 
-function malformed(why: string): MeshError {
+export function malformed(why: string): MeshError {
   return new MeshError("BAD_MESSAGE", `Malformed MessagePack: ${why}.`);
 }
