@@ -269,10 +269,12 @@ it("the package plexus depends on each library of its packages, with a range tha
     .filter(([name]) => !/^@(?:a2a-js|bufbuild|grpc)\//.test(name)); // docs/internals/decisions.md says why
   const listed = dependenciesOf("package.json");
   expect(new Set(listed.map(String))).toEqual(new Set(libraries.map(String)));
-  // The NATS packages of different minor versions would each bring their own core.
-  const wrong = listed
-    .filter(([name]) => name !== "@msgpack/msgpack") // CONTRIBUTING.md says why
-    .filter(([name, [sign]]) => sign !== (name.startsWith("@nats-io/") ? "~" : "^"));
+  const signOf = (name: string, range: string) => {
+    // The NATS packages of different minor versions would each bring their own core.
+    if (name.startsWith("@nats-io/")) return "~";
+    return /^\D+0\./.test(range) ? ">=" : "^"; // for npm, ^0.1 ends below 0.2
+  };
+  const wrong = listed.filter(([name, range]) => !range.startsWith(signOf(name, range)));
   expect(wrong).toEqual([]);
 });
 

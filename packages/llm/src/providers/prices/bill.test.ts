@@ -83,9 +83,9 @@ test.each<[string, DeploymentSpec, { body: object; events: object[] }, number, t
   ["Google's search", flash, grounded, 0.055, true],
   [
     "a long prompt",
-    { ...flash, model: "gemini-2.5-pro" },
+    { ...flash, model: "gemini-1.5-pro" },
     gemini({ promptTokenCount: 300_000 }),
-    0.9,
+    0.85,
   ],
   [
     "an alias that is resolved",

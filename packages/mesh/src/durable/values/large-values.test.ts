@@ -235,6 +235,7 @@ describe("a blob", () => {
     await task.result();
     const objects = await new Objm(await meshes.nats()).open(bucket());
     const [{ name, size } = { name: "", size: 0 }] = await objects.list();
+    expect(await objects.getBlob(name)).toHaveLength(size); // the library checks the digest
     await objects.putBlob({ name, options: { max_chunk_size: 60_000 } }, page(size));
     await expect(task.result()).rejects.toMatchObject({ code: "BAD_MESSAGE" });
     expect(await mesh.tasks.largeValues.delete(task.id)).toMatchObject([{ bytes: size }]);

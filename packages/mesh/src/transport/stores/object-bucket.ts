@@ -1,8 +1,8 @@
-import { DiscardPolicy, jetstream, type StreamInfo } from "@nats-io/jetstream";
+import { createHash, randomBytes } from "node:crypto";
+import { DiscardPolicy, type StreamInfo } from "@nats-io/jetstream";
 import { MeshError, STREAM_FULL, isMeshError, type Subjects } from "@plexus/core";
-import { denialIn } from "../permissions/denial.ts";
 import type { Link } from "../connection/link.ts";
-import { apiError, noneWithoutStream, refusalIn, unknownOutcome } from "../jetstream/error.ts";
+import { noneWithoutStream, unknownOutcome } from "../jetstream/error.ts";
 import type { JetStream } from "../jetstream/jetstream.ts";
 import type { StoredMessage } from "../jetstream/stored-message.ts";
 import { valueBucket } from "../streams/mesh-streams.ts";
@@ -26,13 +26,14 @@ export interface StoredObject {
 const CHUNK_BYTES = 256 * 1024; // small, because heartbeats share the connection
 const CHUNKS_AT_ONCE = 16;
 const TIMEOUT_MS = 5_000;
+const REPLACING = { headers: { "Nats-Rollup": "sub" }, timeoutMs: TIMEOUT_MS };
 const MIN_LEASE_MS = 10_000;
 const MAX_LEASE_MS = 600_000;
 
 /**
- * The NATS object store bucket (ADR-20) that holds the large values of one set of task streams. Objects are written with `@nats-io/obj`,
- * but read with direct requests. The library reads with a push consumer, which a role could point at any subject, and which waits forever
- * for an object that is deleted during the read.
+ * The NATS object store bucket (ADR-20) that holds the large values of one set of task streams. It does
+ * without `@nats-io/obj`, which reads with a push consumer. A role could point that consumer at any
+ * subject, and it waits forever for an object that is deleted during the read.
  */
 export class ObjectBucket {
   readonly stream: string;
@@ -88,21 +89,50 @@ export class ObjectBucket {
     pieces: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
   ): Promise<void> {
     this.#assertCapacity(await this.make().catch(noBucket), size);
-    const { Objm, setSha256Backend } = await import("@nats-io/obj");
-    setSha256Backend("native");
-    const { connection, api } = this.#link;
-    const client = jetstream(connection, { apiPrefix: api, timeout: TIMEOUT_MS, checkAPI: false });
-    const options = { max_chunk_size: this.chunkBytes };
-    const meta = { name, options, metadata: { lease: String(this.leaseMs) } };
-    const { nuid, chunks } = await new Objm(client)
-      .open(this.#bucket, false)
-      .then((bucket) => bucket.put(meta, ReadableStream.from(pieces)))
-      .catch((cause: unknown) => Promise.reject(this.#failure(cause)));
+    const replaced = await this.find(name);
+    const upload = randomBytes(11).toString("hex");
+    const subject = this.#chunksOf(upload);
+    const content = await this.#upload(subject, pieces);
+    const description = JSON.stringify({
+      bucket: this.#bucket,
+      name,
+      nuid: upload,
+      ...content,
+      options: { max_chunk_size: this.chunkBytes },
+      metadata: { lease: String(this.leaseMs) },
+    });
+    await this.#js.publish(this.#descriptionOf(name), Buffer.from(description), REPLACING);
+    if (replaced) await this.#discard(this.#chunksOf(replaced.upload));
     // Count the chunks: if this process was paused for long, a sweep may have deleted the first ones as an abandoned upload.
-    const subject = this.#chunksOf(nuid);
     const { state } = await this.#js.info(this.stream, { subjects_filter: subject });
-    if (state.subjects?.[subject] === chunks) return;
+    if (state.subjects?.[subject] === content.chunks) return;
     throw unknownOutcome(`stream ${this.stream} has not all chunks of ${name}`);
+  }
+
+  /** Stores an object's chunks, and returns the fields that its description has about them. */
+  async #upload(subject: string, pieces: Iterable<Uint8Array> | AsyncIterable<Uint8Array>) {
+    const { chunkBytes } = this;
+    const hash = createHash("sha256");
+    let [size, chunks] = [0, 0];
+    try {
+      for await (const piece of pieces) {
+        hash.update(piece);
+        size += piece.length;
+        for (let at = 0; at < piece.length; at += chunkBytes, chunks++) {
+          const chunk = piece.subarray(at, at + chunkBytes);
+          await this.#js.publish(subject, chunk, { timeoutMs: TIMEOUT_MS });
+        }
+      }
+    } catch (error) {
+      await this.#discard(subject);
+      throw error;
+    }
+    return { size, chunks, digest: `SHA-256=${paddedBase64Url(hash.digest())}` };
+  }
+
+  /** Deletes chunks that no description names. If that fails, the sweep deletes them later. */
+  async #discard(subject: string): Promise<void> {
+    await this.#js.purge(this.stream, subject).catch(() => undefined);
   }
 
   async find(name: string): Promise<StoredObject | undefined> {
@@ -158,24 +188,17 @@ export class ObjectBucket {
     throw new MeshError("LIMIT_EXCEEDED", text, { details: STREAM_FULL });
   }
 
-  #failure(cause: unknown): MeshError {
-    if (cause instanceof MeshError) return cause;
-    const denial = denialIn(cause);
-    if (denial) return this.#link.refusals.explain(denial, cause);
-    const refusal = refusalIn(cause)?.apiError();
-    if (refusal) return apiError(this.stream, JSON.stringify({ error: refusal }));
-    const why = cause instanceof Error ? cause.message : String(cause);
-    return new MeshError("NOT_CONNECTED", `${this.stream} has not confirmed: ${why}.`, { cause });
-  }
-
   #chunksOf(upload: string): string {
     return `$O.${this.#bucket}.C.${upload}`;
   }
 
   #descriptionOf(name: string): string {
-    const padded = Buffer.from(name).toString("base64").replaceAll("+", "-").replaceAll("/", "_");
-    return `$O.${this.#bucket}.M.${padded}`;
+    return `$O.${this.#bucket}.M.${paddedBase64Url(Buffer.from(name))}`;
   }
+}
+
+function paddedBase64Url(bytes: Buffer): string {
+  return bytes.toString("base64").replaceAll("+", "-").replaceAll("/", "_");
 }
 
 /** Reports a missing bucket as `MESSAGE_TOO_LARGE`. A host waits on `LIMIT_EXCEEDED`, but an account's stream limit rarely clears. */
