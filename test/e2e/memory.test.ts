@@ -63,7 +63,10 @@ describe("on a mesh", () => {
   });
 
   test("a tool loop recalls, corrects and deletes facts, unless it may only read", async () => {
-    const [guests, llm] = [openMemory(await meshes.join(), memory("guests")), await open()];
+    const [guests, llm] = [
+      openMemory(await meshes.join(), memory("guests", { maxFacts: 1 })),
+      await open(),
+    ];
     const ann = guests.about("ann");
     await ann.remember("Lives in Bonn", { id: "home" });
     const call = async (name: string, input: object, readOnly = false) => {
@@ -75,6 +78,7 @@ describe("on a mesh", () => {
       );
       return server.calls.at(-1)!.messages.at(-1)!.text;
     };
+    expect(await call("remember", { text: "Has a cat" })).toContain("The memory is full");
     await call("correct_fact", { id: "home", text: "Lives in Kiel" });
     expect(await call("delete_fact", { id: "home" }, true)).toContain("no tool");
     expect(await call("recall", { query: "living" }, true)).toContain("Kiel");

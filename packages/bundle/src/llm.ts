@@ -17,7 +17,7 @@ export type {
   BreakerState, BudgetAlert, BudgetLimit, BudgetOptions, BudgetScope, CacheOptions, CacheOutcome,
   CallLogOptions, CallOptions, Charge, CheapFirst, CheapFirstOutcome, DeploymentSpec, Effects,
   Embeddings, Fact, FactOptions, Facts, FinishReason, Fleet, FoundFact, GroupOptions, GroupSpec,
-  Guarded, GuardOptions, JsonSchema, KeptFact, LiveContext, Log, LoopAnswer, LoopAsk, LoopEvent,
+  Guarded, GuardOptions, JsonSchema, LiveContext, Log, LoopAnswer, LoopAsk, LoopEvent,
   LoopOptions, Memory, MemoryContract, MemoryOptions, MemorySpec, Message, ModelCall,
   ModelCallFilter, ModelRequest, Models, ModelsOptions, ModelSpec, NamedBudget, ObjectOptions,
   OnApproval, PeriodLimit, Price, Prices, ProviderOptions, Quote, RedactionRule, RunContext,

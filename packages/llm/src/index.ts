@@ -84,6 +84,6 @@ export { memory, type MemoryContract, type MemorySpec } from "./memory/contract.
 export { openMemory } from "./memory/open-memory.ts";
 export type { AboutOptions, Facts, Memory, MemoryOptions } from "./memory/open-memory.ts";
 export type { Fact } from "./memory/fact.ts";
-export type { FactOptions, FoundFact, KeptFact } from "./memory/facts.ts";
+export type { FactOptions, FoundFact } from "./memory/facts.ts";
 export type { Attachment, Summary, SummaryOptions } from "@plexus/core";
 export { interception, type CallInterceptor } from "./call-interceptor.ts";

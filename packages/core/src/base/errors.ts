@@ -100,7 +100,7 @@ export const ERROR_CODES = {
   BUDGET_EXCEEDED: { retryable: false, meaning: "A budget does not cover the request." },
   LIMIT_EXCEEDED: {
     retryable: false,
-    meaning: "A limit of the broker or the account is reached.",
+    meaning: "A limit of the broker, the account or a memory is reached.",
   },
   INCOMPATIBLE_BROKER: {
     retryable: false,

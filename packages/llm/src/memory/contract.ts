@@ -1,10 +1,10 @@
 import { MeshError, isToken, quote, state, type Protection, type State } from "@plexus/core";
 import { z } from "zod";
-import type { StoredFacts } from "./fact.ts";
+import { MAX_FACTS, type StoredFacts } from "./fact.ts";
 
 /** Options of a memory's contract. */
 export interface MemorySpec {
-  /** Maximum number of facts for each id, beyond which the oldest are dropped. Default 200, at most 1,000. */
+  /** Maximum number of facts for each id, beyond which `remember` rejects with `LIMIT_EXCEEDED`. Default 200, at most 1,000. */
   readonly maxFacts?: number;
   readonly protection?: Protection;
 }
@@ -33,8 +33,8 @@ export function memory(name: string, spec: MemorySpec = {}): MemoryContract {
   demand(isToken(name) && name.length <= 56, "its name is 1 to 56 letters, digits, _ or -");
   demand(Object.keys(others).length === 0, "its options are maxFacts and protection");
   demand(
-    Number.isInteger(maxFacts) && maxFacts >= 1 && maxFacts <= 1_000,
-    "maxFacts is a whole number from 1 to 1000",
+    Number.isInteger(maxFacts) && maxFacts >= 1 && maxFacts <= MAX_FACTS,
+    `maxFacts is a whole number from 1 to ${MAX_FACTS}`,
   );
   const vector = z.custom<Uint8Array>((value) => value instanceof Uint8Array);
   const fact = z.object({

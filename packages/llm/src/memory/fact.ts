@@ -21,6 +21,7 @@ export interface StoredFacts {
   readonly facts: StoredFact[];
 }
 
+export const MAX_FACTS = 1_000;
 export const MAX_TEXT = 1_000;
 export const MAX_SOURCE = 200;
 /** Size limit of the embeddings of one subject's facts, chosen so that vectors, texts and framing fit a 1 MB message. */
@@ -44,13 +45,36 @@ function normalized(text: string): string {
     .replace(/[.。]$/, "");
 }
 
-/** The newest facts that fit the limits. Vectors that are too wide for a changed `maxFacts` are dropped; the next search rebuilds them. */
-export function fitting(facts: readonly StoredFact[], maxFacts: number): StoredFact[] {
-  let [texts, vectors] = [0, 0];
-  return facts.slice(0, maxFacts).flatMap(({ meaning, ...fact }) => {
-    texts += Buffer.byteLength(fact.id + fact.text + fact.source);
+/**
+ * The error for a write that takes the facts past a limit, if it does. A write that does not add to
+ * them always fits, so that a memory can be corrected after `maxFacts` has been lowered.
+ */
+export function overflow(
+  before: readonly StoredFact[],
+  after: readonly StoredFact[],
+  maxFacts: number,
+): MeshError | undefined {
+  const full = (has: string, remedy = "") => {
+    const text = `The memory is full, so this fact is not kept: it has ${has} about this id. Delete or merge some facts${remedy}.`;
+    return new MeshError("LIMIT_EXCEEDED", text, { retryable: false });
+  };
+  if (after.length > Math.max(maxFacts, before.length))
+    return full(`${before.length} facts`, maxFacts < MAX_FACTS ? ", or raise maxFacts" : "");
+  return textBytes(after) > TEXT_BYTES ? full(`${textBytes(before)} bytes of text`) : undefined;
+}
+
+function textBytes(facts: readonly StoredFact[]): number {
+  return facts.reduce(
+    (sum, { id, text, source }) => sum + Buffer.byteLength(id + text + source),
+    0,
+  );
+}
+
+/** Drops the vectors that are too wide for a changed `maxFacts`. The next search rebuilds them. */
+export function withFittingVectors(facts: readonly StoredFact[]): StoredFact[] {
+  let vectors = 0;
+  return facts.map(({ meaning, ...fact }) => {
     vectors += meaning?.vector.length ?? 0;
-    if (texts > TEXT_BYTES) return [];
     return meaning && vectors <= VECTOR_BYTES ? Object.assign(fact, { meaning }) : fact;
   });
 }

@@ -47,17 +47,32 @@ describe("facts", () => {
     for (const mesh of all) expect(await metric(mesh, "plexus_state_barriers_total")).toBe(0);
   });
 
-  test("are corrected, replaced and removed, and the oldest make room", async () => {
+  test("are corrected, replaced and removed, and a full memory refuses the next", async () => {
     const ann = openMemory(await meshes.join(), memory("few", { maxFacts: 2 })).about("ann");
     const { id } = await ann.remember("Lives in Bonn");
     await ann.remember("Plan S", { id: "plan" });
     await ann.remember("Plan L", { id: "plan" });
     await ann.correct(id, "Lives in Kiel");
     expect(await ann.recall("Bonn")).toEqual([]);
-    expect(texts((await ann.remember("Third")).dropped)).toEqual(["Plan L"]);
+    await expect(ann.remember("Third")).rejects.toMatchObject({ code: "LIMIT_EXCEEDED" });
+    await ann.remember("plan l.");
+    expect(texts(await ann.list())).toEqual(["plan l.", "Lives in Kiel"]);
     expect(await ann.remove(id)).toBe(true);
-    expect(texts(await ann.list())).toEqual(["Third"]);
+    await ann.remember("Third");
+    expect(texts(await ann.list())).toEqual(["Third", "plan l."]);
     await expect(ann.remember("x".repeat(1_001))).rejects.toMatchObject({ code: "INVALID_INPUT" });
+  });
+
+  test("stay when maxFacts is lowered, and writers at once get no more than it allows", async () => {
+    const mesh = await meshes.join();
+    const withLimit = (maxFacts: number) =>
+      openMemory(mesh, memory("few", { maxFacts })).about("bo");
+    const tries = await Promise.allSettled(upTo(6).map((n) => withLimit(4).remember(`Fact ${n}`)));
+    const kept = tries.flatMap((one) => (one.status === "fulfilled" ? one.value : []));
+    expect(texts(await withLimit(4).list()).toSorted()).toEqual(texts(kept));
+    await withLimit(1).correct(kept[0]!.id, "Corrected");
+    await expect(withLimit(1).remember("More")).rejects.toThrow("it has 4 facts");
+    expect(await withLimit(1).list()).toHaveLength(4);
   });
 
   test("are reached by forget, and a late retry brings none back", async () => {
@@ -117,7 +132,8 @@ describe("the search by meaning", () => {
     const llm = await models.open({ groups: groups(server.url, { model: "m".repeat(200) }) });
     const ann = openMemory(mesh, Full, { llm }).about("ann");
     expect(await ann.briefing("my dog")).toMatch(/12 of 1000.*\n.*puppy/);
-    expect((await ann.remember("猫".repeat(1_000))).dropped.length).toBeGreaterThan(1);
+    await expect(ann.correct("5", "猫".repeat(1_000))).rejects.toThrow("bytes of text");
+    expect(await ann.list()).toHaveLength(1_000);
     server.texts.length = 0;
     expect(await ann.recall("dog")).toMatchObject([{ id: "900" }]);
     expect(server.texts).toEqual(["dog"]);

@@ -8,9 +8,10 @@ import {
   MAX_SOURCE,
   MAX_TEXT,
   requireText,
-  fitting,
+  overflow,
   sameText,
   shown,
+  withFittingVectors,
   type Fact,
   type StoredFact,
 } from "./fact.ts";
@@ -21,11 +22,6 @@ import { byWords } from "./words.ts";
 export interface FactOptions extends MemoryUse {
   /** Where the fact comes from, such as a thread, a ticket or a URL. Default: `agent`, else `program`. */
   readonly source?: string;
-}
-
-/** A stored fact, with the oldest facts that were dropped to make room. */
-export interface KeptFact extends Fact {
-  readonly dropped: readonly Fact[];
 }
 
 /** A fact that a search has found. */
@@ -50,11 +46,14 @@ export class FactList {
     this.#parts = parts;
   }
 
-  /** Stores a fact. Storing the same text again only renews the fact. If you pass an `id`, the fact replaces the one with that id. */
+  /**
+   * Stores a fact. Storing the same text again only renews the fact. If you pass an `id`, the fact replaces the one with that id.
+   * A full memory keeps all its facts, and rejects with `LIMIT_EXCEEDED`.
+   */
   async remember(
     text: string,
     options: FactOptions & { readonly id?: string } = {},
-  ): Promise<KeptFact> {
+  ): Promise<Fact> {
     const id = options.id === undefined ? undefined : requireText("A fact's id", options.id, 100);
     return (await this.#write(
       text,
@@ -65,7 +64,7 @@ export class FactList {
   }
 
   /** Replaces a fact's text. Rejects with `INVALID_INPUT` if there is no such fact. */
-  async correct(id: string, text: string, options: FactOptions = {}): Promise<KeptFact> {
+  async correct(id: string, text: string, options: FactOptions = {}): Promise<Fact> {
     const kept = await this.#write(text, options, (all) => all.find((one) => one.id === id)?.id);
     if (kept) return kept;
     throw new MeshError("INVALID_INPUT", `There is no fact ${quote(id)}: look its id up first.`);
@@ -109,7 +108,7 @@ export class FactList {
     given: string,
     options: FactOptions,
     idIn: (facts: readonly StoredFact[], text: string) => string | undefined,
-  ): Promise<KeptFact | undefined> {
+  ): Promise<Fact | undefined> {
     const { store, maxFacts } = this.#parts;
     const text = requireText("A fact", given, MAX_TEXT);
     const source = requireText(
@@ -121,17 +120,17 @@ export class FactList {
     if (idIn(before, text) === undefined) return undefined;
     const known = before.find((one) => one.text === text)?.meaning;
     const meaning = known ?? (await this.#embed([text], options))[0];
-    let kept: KeptFact | undefined;
+    let kept: Fact | MeshError | undefined;
     await store.change((facts) => {
       kept = undefined;
       const id = idIn(facts, text);
       if (id === undefined) return facts;
       const fact = { id, text, source, at: Date.now(), meaning };
       const all = [fact, ...facts.filter((one) => one.id !== id)];
-      const fit = fitting(all, maxFacts);
-      kept = { ...shown(fact), dropped: all.slice(fit.length).map(shown) };
-      return fit;
+      kept = overflow(facts, all, maxFacts) ?? shown(fact);
+      return kept instanceof MeshError ? facts : withFittingVectors(all);
     }, options);
+    if (kept instanceof MeshError) throw kept;
     return kept;
   }
 
@@ -147,7 +146,7 @@ export class FactList {
     const renew = (one: StoredFact) => ({ ...one, meaning: made.get(one.text) ?? one.meaning });
     if (made.size > 0) {
       await store
-        .change((now) => fitting(now.map(renew), Infinity), use)
+        .change((now) => withFittingVectors(now.map(renew)), use)
         .catch((err: unknown) => log.warn({ err }, "new embeddings of facts were not stored"));
     }
     const vectors = facts

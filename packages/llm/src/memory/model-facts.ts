@@ -26,10 +26,9 @@ export function factTools(facts: FactList, readOnly: boolean, options: FactOptio
       description:
         "Keeps one lasting fact, preference or decision for later conversations. Never passwords or keys. If a kept fact has changed, use correct_fact.",
       input: z.object({ text }),
-      async run(input, { signal }) {
-        const { id, dropped } = await facts.remember(input.text, { ...use, signal });
-        return { id, ...(dropped.length > 0 && { oldestDropped: dropped.length }) };
-      },
+      run: async (input, { signal }) => ({
+        id: (await facts.remember(input.text, { ...use, signal })).id,
+      }),
     }),
     tool("correct_fact", {
       description: "Replaces a kept fact that is wrong or out of date.",
