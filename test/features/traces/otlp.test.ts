@@ -85,6 +85,10 @@ test("the application's SDK exports the whole trace by OTLP, and the broker keep
       "gen_ai.usage.input_tokens",
     ]),
   );
+  for (const name of ["invoke_workflow workflow-check.invoke", "step advise"]) {
+    const agentName = { key: "gen_ai.agent.name", value: { stringValue: "check" } };
+    expect(named(name).attributes).toContainEqual(agentName);
+  }
   expect(named("invoke_agent shop.pack")).toMatchObject({
     kind: 5,
     links: [{ spanId: named("submit shop.pack").spanId }],

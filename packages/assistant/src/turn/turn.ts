@@ -40,6 +40,7 @@ export async function runTurn(served: Served, context: TurnContext): Promise<Tur
   const describe = () => ({
     name: `invoke_agent ${name}`,
     attributes: {
+      "gen_ai.operation.name": "invoke_agent",
       "gen_ai.agent.name": name,
       "gen_ai.conversation.id": thread,
       "plexus.run": turn.id,

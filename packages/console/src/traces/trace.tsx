@@ -72,6 +72,7 @@ function Span({ span, trace }: { span: Whole["spans"][number]; trace: Whole }) {
   const share = (ms: number) => `${(100 * ms) / (trace.ms || 1)}%`;
   const why =
     has["plexus.work"] === "task" ? has["messaging.message.id"] : has["gen_ai.conversation.id"];
+  const graph = has["plexus.step"] ? has["gen_ai.agent.name"]?.toString() : undefined;
   const sends = span.kind === "client" || span.kind === "producer";
   const look = error ? "bad" : has["gen_ai.request.model"] ? "good" : sends ? "muted" : "";
   return (
@@ -93,13 +94,7 @@ function Span({ span, trace }: { span: Whole["spans"][number]; trace: Whole }) {
       {open && (
         <div class="stack">
           {error?.message && <p class="notice bad">{error.message}</p>}
-          {why && (
-            <a
-              href={href(["why", String(why)], { graph: has["gen_ai.workflow.name"]?.toString() })}
-            >
-              Why did this happen?
-            </a>
-          )}
+          {why && <a href={href(["why", String(why)], { graph })}>Why did this happen?</a>}
           <Facts
             of={{ Process: span.process, "Began after": duration(span.at - trace.at), ...has }}
           />

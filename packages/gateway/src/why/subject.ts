@@ -183,8 +183,10 @@ async function inTrace(
   for (const span of trace?.spans ?? []) {
     const {
       "plexus.run": run,
-      "gen_ai.workflow.name": graph,
       "gen_ai.conversation.id": thread,
+      "gen_ai.agent.name": agent,
+      "gen_ai.workflow.name": workflow = agent, // spans that 0.10.0 has stored
+      "plexus.threads": graph = workflow, // an assistant's turn
     } = span.attributes;
     if (any && span.attributes["plexus.work"] === "task") return { task: messageOf(span) };
     if (run && (any || run === id))

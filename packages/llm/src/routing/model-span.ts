@@ -1,4 +1,4 @@
-// OpenTelemetry's semantic conventions 1.45 for generative AI. Prompts and answers are in the log of calls, never in a span.
+// OpenTelemetry's GenAI conventions 0.1.0. Prompts and answers are in the log of calls, never in a span.
 import { beginSpan } from "@plexus/core";
 import type { Answer } from "../answers/answer.ts";
 import type { DeploymentSpec } from "../providers/families/deployment-spec.ts";

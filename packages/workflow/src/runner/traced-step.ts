@@ -183,7 +183,7 @@ export function tracedStep(attempt: Attempt): Outcome {
     () => ({
       name: `step ${task.node}`,
       attributes: {
-        "gen_ai.workflow.name": plan.name,
+        "gen_ai.agent.name": plan.name,
         "gen_ai.conversation.id": thread,
         "plexus.run": run.run,
         "plexus.step": id,

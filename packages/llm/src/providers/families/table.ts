@@ -203,7 +203,6 @@ export const PROVIDERS: readonly ProviderFamily[] = [
     // (https://github.com/mistralai/platform-docs-public/issues/7): the seed is `random_seed`, a stream tells its usage unasked
     name: "mistral",
     wire: "openai",
-    spanName: "mistral_ai",
     keyVariables: ["MISTRAL_API_KEY"],
     baseUrl: "https://api.mistral.ai/v1",
     hosts: /(?:^|\.)mistral\.ai$/,

@@ -1,5 +1,5 @@
-import { assistantOf, type SpanAttributes, type SpanStart } from "@plexus/core";
-// OpenTelemetry's semantic conventions 1.45 for messaging and agents.
+import { GRAPH_PREFIX, assistantOf, type SpanAttributes, type SpanStart } from "@plexus/core";
+// OpenTelemetry's semantic conventions 1.45 for messaging, and its GenAI conventions 0.1.0.
 import type { Scope } from "../../runtime/handler-context.ts";
 import type { Traced, TracedKind } from "../../runtime/spans.ts";
 
@@ -33,11 +33,13 @@ export function handling(
   const to = destination(contract.name, name);
   const attributes = message(work, "process", "process", to, scope.id);
   let operation = "process";
-  if (work === "call" || work === "task") {
-    attributes["gen_ai.operation.name"] = operation = "invoke_agent";
-    attributes["gen_ai.agent.name"] = contract.name;
+  if (work === "call" || work === "task" || work === "run") {
+    operation = work === "run" ? "invoke_workflow" : "invoke_agent";
+    attributes["gen_ai.operation.name"] = operation;
+    attributes["gen_ai.agent.name"] =
+      work === "run" ? graphOrAssistant(contract.name) : contract.name;
     attributes["gen_ai.agent.version"] = contract.version;
-  } else if (work === "run") attributes["gen_ai.operation.name"] = operation = "invoke_workflow";
+  }
   if (work === "run" && assistantOf(contract.name) && scope.recipient) {
     attributes["gen_ai.conversation.id"] = scope.recipient;
     attributes["plexus.threads"] = contract.name;
@@ -45,6 +47,10 @@ export function handling(
   if (work === "task") attributes["plexus.attempt"] = scope.attemptNumber;
   const kind = work === "task" || work === "event" ? "consumer" : "server";
   return { name: `${operation} ${to}`, kind, attributes, input, links: scope.links };
+}
+
+function graphOrAssistant(agent: string): string {
+  return assistantOf(agent) ?? agent.slice(GRAPH_PREFIX.length);
 }
 
 function destination(target: string, name: string | undefined): string {
