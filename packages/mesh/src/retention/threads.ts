@@ -143,7 +143,7 @@ export class ThreadEraser {
     const records = new Set(threads.map(([token]) => this.#subject(partition, token)));
     const last = new Map<string, LastMessage>();
     await pass.ask(async () => {
-      for await (const page of pass.js.lastPages(this.#stream, asked)) {
+      for await (const page of pass.js.lastPages(this.#stream, asked, asked)) {
         for (const one of page) last.set(one.subject, withoutData(one, records.has(one.subject)));
       }
     });

@@ -224,7 +224,7 @@ export class ThreadStore implements Checkpointer {
     const lastFrom = async (from: number): Promise<ThreadSummary[]> => {
       const own = all.slice(from, from + SUBJECTS);
       const asked = [...own, ...own.map(handoverOf).filter(mayExist)];
-      return own.length > 0 ? this.#ask(() => this.#summarizeLast(asked)) : [];
+      return own.length > 0 ? this.#ask(() => this.#summarizeLast(asked, own)) : [];
     };
     for (let from = 0, next = lastFrom(0); from < all.length; from += SUBJECTS) {
       const last = next;
@@ -234,9 +234,9 @@ export class ThreadStore implements Checkpointer {
     }
   }
 
-  #summarizeLast(subjects: readonly string[]): Promise<ThreadSummary[]> {
+  #summarizeLast(subjects: readonly string[], listed: readonly string[]): Promise<ThreadSummary[]> {
     const { js, store } = this.#services;
-    const pages = js.lastPages(store.journal, subjects);
+    const pages = js.lastPages(store.journal, subjects, listed);
     return summarizePages(pages, this.#summarize.bind(this), (thread) => this.summary(thread));
   }
 

@@ -228,10 +228,17 @@ export class JetStream {
     return lastAtOneMoment(this.#lastSource(stream), subjects);
   }
 
-  /** The last messages on any number of subjects without wildcards, page by page, with every write that was confirmed before. */
-  async *lastPages(stream: string, subjects: readonly string[]): AsyncGenerator<StoredMessage[]> {
+  /**
+   * The last messages on any number of subjects without wildcards, page by page, with every write that was confirmed before.
+   * @param listed those of the subjects that the stream has just listed; a reader of the journal must name them (see {@link lastPages})
+   */
+  async *lastPages(
+    stream: string,
+    subjects: readonly string[],
+    listed: readonly string[] = [],
+  ): AsyncGenerator<StoredMessage[]> {
     const end = this.#link.clustered ? (await this.info(stream)).state.last_seq : undefined;
-    for await (const page of lastPages(this.#lastSource(stream), subjects, end))
+    for await (const page of lastPages(this.#lastSource(stream), subjects, end, new Set(listed)))
       yield page.messages;
   }
 

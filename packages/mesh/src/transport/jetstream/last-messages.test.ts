@@ -1,4 +1,4 @@
-import { jetstreamManager } from "@nats-io/jetstream";
+import { jetstreamManager, type StreamConfig } from "@nats-io/jetstream";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { upTo, useMeshes } from "../../../../../test/support/mesh.ts";
 import { Link } from "../connection/link.ts";
@@ -13,11 +13,11 @@ const ignore = (): void => undefined;
 const rare = (message: StoredMessage) => (message.sequence % 500 ? undefined : message.sequence);
 
 /** A stream with one message of this size on each of so many subjects. */
-async function filled(count: number, bytes: number) {
+async function filled(count: number, bytes: number, settings: Partial<StreamConfig> = {}) {
   const { name } = meshes;
   const { streams } = await jetstreamManager(await meshes.nats());
   const config = { subjects: [`${name}.*`], allow_direct: true, max_msgs_per_subject: 1 };
-  await streams.add({ name, ...config, storage: "memory" });
+  await streams.add({ name, ...config, storage: "memory", ...settings });
   const options = { servers: [meshes.broker.url], name: "test", timeoutMs: 5_000 };
   const link = await Link.open(options, { lost: ignore, restored: ignore, error: ignore });
   onTestFinished(() => link.close());
@@ -46,6 +46,18 @@ test("large last messages come in small pages, each once, while subjects are wri
     found.push(...page.map(({ subject }) => subject));
   }
   expect(found.toSorted()).toEqual(subjects.slice(0, 23).toSorted());
+});
+
+test("a listed subject whose newest message was in a deleted block has its last message read", async () => {
+  const { js, name, subjects } = await filled(2, 1, { storage: "file", max_msgs_per_subject: -1 });
+  const store = (subject: string) => js.publish(subject, new Uint8Array(900_000));
+  const fill = () => Promise.all(upTo(10).map(() => store(`${name}.filler`))); // more than a block
+  await fill();
+  const doomed = [...(await fill()), await store(subjects[1]!), ...(await fill())];
+  await fill();
+  for (const seq of doomed) await js.api(`STREAM.MSG.DELETE.${name}`, { seq, no_erase: true });
+  const found = (await Array.fromAsync(js.lastPages(name, subjects, subjects))).flat();
+  expect(found.map(({ sequence }) => sequence)).toEqual([1, 2]);
 });
 
 test("the last messages of a wildcard are whole when they are larger than one answer", async () => {

@@ -22,11 +22,14 @@ const FROM_LEADER_AT_ONCE = 4;
  * The last messages of any number of subjects, in pages of about 2 MiB. Each page asks only for the subjects that have no answer yet, so a
  * subject that is written or purged between two pages is neither missed nor returned twice.
  * @param atLeast the sequence that a replica must have reached to be trusted; the leader is asked if the replicas stay behind it
+ * @param listed subjects that the stream has just listed. nats-server before 2.15.3 leaves out a subject whose newest message was in a
+ * deleted block, as after a restore. So if a listed subject has no answer, the leader is asked for all that have none.
  */
 export async function* lastPages(
   source: LastSource,
   subjects: readonly string[],
   atLeast = 0,
+  listed: ReadonlySet<string> = new Set(),
 ): AsyncGenerator<Batch> {
   for (let from = 0; from < subjects.length; from += MAX_SUBJECTS) {
     const left = new Set(subjects.slice(from, from + MAX_SUBJECTS));
@@ -42,10 +45,12 @@ export async function* lastPages(
         continue;
       }
       yield page;
-      if (!page.more) break;
       // A wildcard subject stays in the next page's query, so raise the start sequence past the messages that it has already matched.
       const matched = page.messages.filter(({ subject }) => !left.delete(subject));
       seq = Math.max(seq, ...matched.map(({ sequence }) => sequence + 1));
+      if (page.more) continue;
+      if (!left.isDisjointFrom(listed)) yield* fromLeader(source, [...left], atLeast);
+      break;
     }
   }
 }
