@@ -8,7 +8,7 @@
 # README.md says how to run agents of your own.
 
 x-broker: &broker
-  image: ${NATS_IMAGE:-nats:2.15.1-alpine}
+  image: ${NATS_IMAGE:-nats:2.15.4-alpine}
   restart: unless-stopped
   # A write is on disk before it is confirmed. NATS_SYNC_INTERVAL=2m is faster, and a power failure then loses confirmed writes.
   # Without the inner quotes, the broker would read 2m as two million seconds.

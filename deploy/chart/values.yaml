@@ -148,7 +148,7 @@ nats:
     merge: { ping_interval: 5s, ping_max: 2 }
   container:
     # Plexus needs this version or a newer one, and the NATS chart's default is older.
-    image: { tag: 2.15.1-alpine }
+    image: { tag: 2.15.4-alpine }
     merge:
       resources: { requests: { cpu: 250m, memory: 1536Mi } }
       securityContext: &restricted

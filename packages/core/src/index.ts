@@ -54,7 +54,12 @@ export {
   toMeshError,
   withoutWords,
 } from "./base/errors.ts";
-export { OLDEST_BROKER, compareVersions, isSupportedBroker } from "./base/broker-version.ts";
+export {
+  FLUSHING_BROKER,
+  OLDEST_BROKER,
+  compareVersions,
+  isSupportedBroker,
+} from "./base/broker-version.ts";
 export type { ErrorCode, MeshErrorOptions, WireError } from "./base/errors.ts";
 export { causeLines, isError, withRootCause } from "./base/error-cause.ts";
 export { stackOf } from "./base/error-stack.ts";

@@ -1,7 +1,7 @@
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { testedVersion } from "@plexus/local";
+import { FLUSHING_BROKER } from "@plexus/core";
 import { startBroker, type BrokerConfig } from "@plexus/testing";
 import { afterEach, expect, onTestFinished, test, vi } from "vitest";
 import { parse } from "yaml";
@@ -27,8 +27,15 @@ test("the brokers of the chart flush each write", async () => {
   expect(await flushing({ jetstream: nats.config.jetstream.merge })).toBe("always");
 });
 
-test("the chart runs the broker that is tested", () => {
-  expect(read("deploy/chart/values.yaml")).toContain(`{ tag: ${testedVersion}-alpine }`);
+test.each([
+  "deploy/chart/values.yaml",
+  "deploy/compose.yaml",
+  "packages/bundle/templates/common/compose.yaml",
+  "packages/bundle/templates/python/compose.production.yaml",
+  "packages/bundle/templates/tickets/compose.production.yaml",
+])("%s pins a broker that flushes the folder of each new file", (file) => {
+  const pinned = read(file).match(/(?<=nats:|tag: )[\d.]+(?=-alpine)/g);
+  expect(new Set(pinned)).toEqual(new Set([FLUSHING_BROKER]));
 });
 
 test.each([

@@ -31,7 +31,7 @@ describe.skipIf(!images || !tool || !hasPrometheus)("a project of plexus init", 
     const [nats, metrics] = [await freePort(), await freePort()];
     const local = readFileSync(project.path("compose.yaml"), "utf8")
       .replace("build: .", `image: ${image}`)
-      .replace("nats:2.15.1-alpine", images!.nats)
+      .replace("nats:2.15.4-alpine", images!.nats)
       .replace("prom/prometheus", prometheus);
     project.write("compose.yaml", local.replace(":9090:", `:${metrics}:`));
     project.write(".env", `NATS_PORT=${nats}`);

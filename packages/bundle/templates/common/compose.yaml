@@ -22,7 +22,7 @@ volumes:
 
 services:
   nats:
-    image: nats:2.15.1-alpine
+    image: nats:2.15.4-alpine
     command: [--config, /etc/nats/nats.conf]
     # A write is on disk before it is confirmed. NATS_SYNC_INTERVAL=2m is faster, and a power failure then loses confirmed writes.
     # Without the inner quotes, the broker would read 2m as two million seconds.

@@ -2,7 +2,7 @@
 # node_modules/plexus/docs/operating/production.md says how to start, deploy and maintain it.
 
 x-broker: &broker
-  image: ${NATS_IMAGE:-nats:2.15.1-alpine}
+  image: ${NATS_IMAGE:-nats:2.15.4-alpine}
   restart: unless-stopped
   environment:
     # The most that each broker stores. Keep three times that below the size of the disk.

@@ -4,6 +4,12 @@
  */
 export const OLDEST_BROKER = "2.15.1";
 
+/**
+ * The first nats-server that also flushes the folder of each new file. Earlier ones rely on the
+ * file system for that (commits 2a2ab235f and 47b09a60e of nats-server).
+ */
+export const FLUSHING_BROKER = "2.15.4";
+
 /** Orders two dotted versions as a sort function does; a pre-release suffix is ignored. */
 export function compareVersions(a: string, b: string): number {
   const [x, y] = [a, b].map((version) => version.split("-")[0]!.split(".").map(Number));

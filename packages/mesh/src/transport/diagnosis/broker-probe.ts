@@ -175,7 +175,7 @@ async function probeJetStream(
         ...clock,
         domain: info.domain,
         otherDomains: [...domains],
-        account: readAccount(info, link.clustered),
+        account: readAccount(info, link),
         streams,
         ...(await capacityReport(link, streams)),
         strays: await withUnmovedWork(link, streams).catch(() => []),

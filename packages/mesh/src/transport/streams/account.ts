@@ -4,6 +4,7 @@ import type {
   JetStreamUsageAccountLimits,
   StorageType,
 } from "@nats-io/jetstream";
+import { compareVersions } from "@plexus/core";
 import { apiError, isNoStream } from "../jetstream/error.ts";
 import type { Link } from "../connection/link.ts";
 import { isNamedFor } from "./stream-list.ts";
@@ -37,6 +38,8 @@ type AccountInfo = Pick<JetStreamAccountStats, "tiers"> & JetStreamUsageAccountL
 
 const TIMEOUT_MS = 1_000;
 const COPIES = 3;
+/** From this version on, nats-server reports reservations with their replicas. */
+const COUNTS_REPLICAS = "2.15.4";
 
 /** Requests a JetStream API subject and parses the answer with `read`. Undefined if this user may not ask, or nothing answers. */
 export function look<T>(
@@ -50,7 +53,7 @@ export function look<T>(
 
 /** Asks for the limits of this connection's account; undefined if it may not know them. */
 export async function accountOf(link: Link): Promise<Account | undefined> {
-  return look(link, "INFO", (answer) => readAccount(answer.json<AccountInfo>(), link.clustered));
+  return look(link, "INFO", (answer) => readAccount(answer.json<AccountInfo>(), link));
 }
 
 /** The bytes that the account can still store on a single server, ignoring reservations. Infinity if no limit is known. */
@@ -64,24 +67,31 @@ export async function unusedStorage(link: Link): Promise<number> {
 }
 
 /** Reads what the JetStream API says of an account; undefined if it says nothing of limits. */
-export function readAccount(info: AccountInfo, clustered: boolean): Account | undefined {
+export function readAccount(info: AccountInfo, link: Link): Account | undefined {
   const { tiers } = info;
+  const { clustered, connection } = link;
   const tier = tiers && (tiers[clustered ? "R3" : "R1"] ?? Object.values(tiers)[0]);
-  return describe(tier ?? info, clustered && !tier ? COPIES : 1);
+  const copies = clustered && !tier ? COPIES : 1;
+  const isOlder = compareVersions(connection.info?.version ?? COUNTS_REPLICAS, COUNTS_REPLICAS) < 0;
+  return describe(tier ?? info, copies, isOlder ? copies : 1);
 }
 
-function describe(info: JetStreamUsageAccountLimits, copies: number): Account | undefined {
+/** @param factor how many times the broker counts each reserved byte that it reports */
+function describe(
+  info: JetStreamUsageAccountLimits,
+  copies: number,
+  factor: number,
+): Account | undefined {
   const { limits, streams } = info;
   if (limits === undefined) return undefined;
   const maxStreams = limited(limits.max_streams || -1);
-  // The broker reports each reservation once, however many replicas it counts.
   const room = (
     limit: number,
     used: number,
-    reservedOnce: number | undefined,
+    reported: number | undefined,
     ofOne: number,
   ): StorageQuota => {
-    const reserved = (reservedOnce ?? 0) * copies;
+    const reserved = (reported ?? 0) * factor;
     const free = Math.max(0, limited(limit) - Math.max(used, reserved));
     return { limit: limited(limit), free, reserved, ofOneStream: limited(ofOne || -1) };
   };
