@@ -207,11 +207,16 @@ test("tools wait in the inbox, inside and outside workflows, and each loop for i
   ] as const) {
     server.next({ kind: "reply", toolCalls: [{ name: "pay", input: {} }] });
     const running = run();
-    const { id, kind } = await nextQuestion(mesh);
+    const { id, kind, expiresAt } = await nextQuestion(mesh);
+    expect(expiresAt).toBeUndefined();
     await mesh.questions.answer(id, answer);
     await running;
     await expect.poll(() => [kind, paid]).toEqual(["tool", total]);
   }
+  server.next({ kind: "reply", toolCalls: [{ name: "pay", input: {} }] });
+  await llm.run("clerk", ask, { onApproval: mesh.questions.approver({ expires: "100ms" }) });
+  expect(JSON.stringify(server.calls.at(-1))).toContain("No answer came in time.");
+  expect(paid).toBe(2);
 });
 
 test("plexus inbox lists and answers", async () => {

@@ -184,20 +184,17 @@ export class MeshQuestions {
   }
 
   /**
-   * Returns an `onApproval` callback for tool loops outside workflows. Denies the tool call after
-   * `expires` (default: one day), and at once if its input is too long for a question.
+   * Returns an `onApproval` callback for tool loops outside workflows. It waits until a person
+   * decides. It denies the tool call after `expires`, if that is given, and at once if the input
+   * is too long for a question.
    */
   approver(
     options: Pick<AskOptions, "to" | "from" | "tenant" | "expires"> = {},
   ): (request: ApprovalRequest & Abortable & { readonly key: string }) => Promise<ApprovalAnswer> {
     checkApproverRight(this.#session);
     const otherwise = { approved: false, reason: "No answer came in time." };
-    const asking = {
-      ...options,
-      expires: options.expires ?? "1d",
-      otherwise,
-      schema: approvalSchema,
-    };
+    const expiry = options.expires !== undefined && { otherwise };
+    const asking = { ...options, ...expiry, schema: approvalSchema };
     return async ({ key, signal, ...request }) => {
       const work = currentWork();
       const keyed = { ...asking, key: `${key} ${fingerprint(request)}`, signal };
