@@ -71,10 +71,10 @@ export function pageOf(mesh: Mesh, assistant: string, id = "c") {
     ((await (await ask(`/${id}/messages`)).json()) as { messages: UIMessage[] }).messages;
   return {
     send(text = "Hello") {
-      const said = [{ id: text, role: "user", parts: [{ type: "text", text }] }];
+      const message = { id: text, role: "user", parts: [{ type: "text", text }] };
       const headers = { "content-type": "application/json" };
       return reading(
-        ask("", { method: "POST", headers, body: JSON.stringify({ id, messages: said }) }),
+        ask("", { method: "POST", headers, body: JSON.stringify({ id, message, trigger: "submit-message" }) }),
       );
     },
     resume: () => reading(ask(`/${id}/stream`)),

@@ -18,7 +18,7 @@ export function open({ gateway }: ModelPlace): Converse {
     async function* () {
       const message = { id: randomUUID(), role: "user", parts: [{ type: "text", text: QUESTION }] };
       const sent = request(`${url}/assistants/support`, { method: "POST", headers });
-      sent.end(JSON.stringify({ id, trigger: "submit-message", messages: [message] }));
+      sent.end(JSON.stringify({ id, trigger: "submit-message", message }));
       const [response] = (await once(sent, "response")) as [IncomingMessage];
       if (response.statusCode !== 200) throw new Error(await textOf(response));
       let unfinished = "";

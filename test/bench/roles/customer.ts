@@ -29,6 +29,7 @@ const customer = {
     handler = chatHandler(mesh, "support", {
       owner: () => ({ user: "ada" }),
       rate: { requests: Infinity },
+      pageHistory: "recent", // this page gives the answers ids of its own
     });
     return process.pid;
   },

@@ -43,7 +43,8 @@ const uploader = {
   /** Resolves with its process id. */
   async connect({ servers, namespace }: Place) {
     const mesh = await connect({ servers, mesh: namespace, name: "web", http: false });
-    handler = chatHandler(mesh, "support", { owner: () => ({ user: "ada" }) });
+    // Each post lists only its own message.
+    handler = chatHandler(mesh, "support", { owner: () => ({ user: "ada" }), pageHistory: "recent" });
     return process.pid;
   },
 

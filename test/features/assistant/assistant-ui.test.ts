@@ -62,7 +62,7 @@ function streamTextRoute(): Route {
 
 async function assistantRoute(): Promise<Route> {
   const { mesh } = await rig.host(assistant("bank", { tools }));
-  return chatHandler(mesh, "bank", { owner: () => ({ user: "ada" }), pageHistory: "strict" });
+  return chatHandler(mesh, "bank", { owner: () => ({ user: "ada" }) });
 }
 
 /** The texts of the provider's last request. */

@@ -96,7 +96,7 @@ it("gives the model, a reload and a fork the page's branch after each cut, switc
 });
 
 it("refuses a stale tab, a cleared list and a list with a gap, and erases nothing", async () => {
-  const { open, openBranching, stored, model } = await site({}, { pageHistory: "strict" });
+  const { open, openBranching, stored, model } = await site();
   const page = open();
   for (const text of ["One", "Two", "Three"]) await page.sendMessage({ text });
   const outdated = [...page.messages];

@@ -13,7 +13,7 @@ type Trim = (messages: UIMessage[]) => object;
 
 const rig = useAssistants();
 const api = "http://shop.invalid/chat";
-const STRICT = { pageHistory: "strict" } as const;
+const RECENT = { pageHistory: "recent" } as const;
 const all: Trim = (messages) => ({ messages });
 const last: Trim = (messages) => ({ messages: messages.slice(-1) });
 const single: Trim = (messages) => ({
@@ -84,32 +84,22 @@ const DOUBTFUL: [string, (shown: UIMessage[]) => UIMessage[], ((page: Page) => P
     ],
   ];
 
-it.each(DOUBTFUL)("a strict route refuses %s", async (_, change, act) => {
-  const { talked, open, stored } = await site(STRICT);
+it.each(DOUBTFUL)("a route refuses %s", async (_, change, act) => {
+  const { talked, open, stored } = await site();
   const tab = open(change((await talked("One", "Two")).messages));
   await (act?.(tab) ?? tab.sendMessage({ text: "Three" }));
   expect(tab.error?.message).toContain("CONFLICT");
   expect(await stored()).toEqual(["One", "A1", "Two", "A2"]);
 });
 
-it.each(DOUBTFUL)("the default accepts %s, and warns once", async (_, change, act) => {
-  const { talked, open, warn } = await site();
-  const tab = open(change((await talked("One", "Two")).messages));
-  expect(warn).not.toHaveBeenCalled();
-  await (act?.(tab) ?? tab.sendMessage({ text: "Three" }));
-  expect(tab.error).toBeUndefined();
-  expect(warn.mock.lastCall?.[1]).toContain('pageHistory: "strict"');
-  await talked("Four");
-  expect(warn).toHaveBeenCalledOnce();
-});
-
-it.each(DOUBTFUL)("the default keeps every stored event after %s", async (_, change, act) => {
-  const { talked, open, chat } = await site();
+it.each(DOUBTFUL)("a lenient route accepts %s, and keeps every event", async (_, change, act) => {
+  const { talked, open, chat } = await site(RECENT);
   const tab = open(change((await talked("One", "Two")).messages));
   const events = () => Array.fromAsync(chat.follow({ after: "0", untilIdle: true }));
   const before = await events();
   expect(before).toContainEqual(expect.objectContaining({ text: "A2" }));
   await (act?.(tab) ?? tab.sendMessage({ text: "Three" }));
+  expect(tab.error).toBeUndefined();
   expect((await events()).slice(0, before.length)).toEqual(before);
 });
 
@@ -126,7 +116,7 @@ it.each([
 ])(
   "a plain page that posts %s changes its last exchange, but no other tab's edit",
   async (_, trim) => {
-    const { open, stored } = await site(STRICT);
+    const { open, stored } = await site();
     const page = open(
       [{ id: "hi", role: "assistant", parts: [{ type: "text", text: "Hi" }] }],
       trim,
@@ -148,7 +138,7 @@ it.each([
   ["the last message", last],
   ["one message", single],
 ])("follows a page with followChat that posts %s", async (_, trim) => {
-  const { talked, followed, read, stored, warn } = await site(STRICT);
+  const { talked, followed, read, stored, warn } = await site();
   await talked("One", "Two");
   const page = await followed(trim);
   const first = [...page.messages];
@@ -175,7 +165,7 @@ it.each([
   ["an edit of the same message", (page: Page) => edit(page, 2, "Due")],
   ["an edit of an earlier message", (page: Page) => edit(page, 0, "Uno")],
 ])("a tab with followChat that has missed %s erases nothing, and catches up", async (_, act) => {
-  const { talked, followed, stored, read } = await site(STRICT);
+  const { talked, followed, stored, read } = await site();
   await talked("One", "Two");
   const [page, tab] = [await followed(), await followed(last)];
   await act(page);
@@ -188,8 +178,8 @@ it.each([
 });
 
 it.each([
-  ["a strict route takes one", STRICT, 1],
-  ["the default takes both", {}, 2],
+  ["a route takes one", {}, 1],
+  ["a lenient route takes both", RECENT, 2],
 ])("%s of two messages that tabs send at the same moment", async (_, options, taken) => {
   const { open, chat, stored } = await site(options);
   for (let round = 0; round < 2; round++) {
@@ -201,8 +191,8 @@ it.each([
   }
 });
 
-it("a strict route continues a fork whose log is shorter than its source's", async () => {
-  const { mesh, open, read } = await site(STRICT);
+it("a route continues a fork whose log is shorter than its source's", async () => {
+  const { mesh, open, read } = await site();
   const source = conversation(mesh, "shop", "source", { user: "ada" });
   await source.send("One", { id: "one" }).result;
   await source.send("Uno", { replaces: "one" }).result;
@@ -211,8 +201,8 @@ it("a strict route continues a fork whose log is shorter than its source's", asy
   expect(read()).toEqual(["Uno", "A2", "Two"]);
 });
 
-it("a strict route answers both copies of a request that arrive together", async () => {
-  const { talked, open, stored } = await site(STRICT);
+it("a route answers both copies of a request that arrive together", async () => {
+  const { talked, open, stored } = await site();
   const { messages } = await talked("One");
   const tabs = [open(messages), open(messages)];
   await Promise.all(
@@ -225,7 +215,7 @@ it.each([
   ["all messages", all],
   ["one message", single],
 ])("a followed tab that posts %s regenerates only an answer that it has shown", async (_, trim) => {
-  const { talked, followed, stored } = await site(STRICT);
+  const { talked, followed, stored } = await site();
   const page = await talked("One");
   const tab = await followed(trim);
   await page.regenerate();
@@ -238,7 +228,7 @@ it.each([
 });
 
 it("a plain tab that names an outdated answer does not replace the current one", async () => {
-  const { talked, open, stored } = await site(STRICT);
+  const { talked, open, stored } = await site();
   const page = await talked("One");
   const tab = open(page.messages);
   for (const one of [page, page, tab]) await one.regenerate({ messageId: one.messages[1]!.id });
@@ -246,8 +236,8 @@ it("a plain tab that names an outdated answer does not replace the current one",
   expect(await stored()).toEqual(["One", "A3"]);
 });
 
-it("without the option, followChat adds no field, and a cleared page erases nothing", async () => {
-  const { talked, followed, stored } = await site();
+it("on a lenient route, followChat adds no field, and a cleared page erases nothing", async () => {
+  const { talked, followed, stored } = await site(RECENT);
   await talked("One");
   const trim = vi.fn<Trim>(all);
   const page = await followed(trim);
@@ -257,8 +247,8 @@ it("without the option, followChat adds no field, and a cleared page erases noth
   expect(trim.mock.lastCall![0]).toEqual([page.messages[0]]);
 });
 
-it("a strict route lets a followed page drop its oldest messages, and tells a plain one what it needs", async () => {
-  const { talked, followed, open, read } = await site(STRICT);
+it("a route lets a followed page drop its oldest messages, and tells a plain one what it needs", async () => {
+  const { talked, followed, open, read } = await site();
   await talked("One", "Two");
   const page = await followed(last);
   page.messages = page.messages.slice(-1);
@@ -276,7 +266,7 @@ const exchanges = (length: number) =>
   ]).flat();
 
 it("finds a gap at the start of a long list", async () => {
-  const { chat, open } = await site(STRICT);
+  const { chat, open } = await site();
   await chat.import(exchanges(40));
   const shown = await chat.export<UIMessage>();
   const [tab, page] = [open(shown.toSpliced(2, 2)), open(shown)];
@@ -288,15 +278,15 @@ it("finds a gap at the start of a long list", async () => {
 });
 
 it("takes { id, message } with the id of an imported message for an edit", async () => {
-  const { chat, open, read } = await site();
+  const { chat, open, read } = await site(RECENT);
   await chat.import(exchanges(2));
   await edit(open(await chat.export<UIMessage>(), single), 0, "Uno");
   expect(read()).toEqual(["Uno"]);
 });
 
-it("a strict gateway refuses a cleared list", async () => {
+it("a gateway refuses a cleared list", async () => {
   const { mesh } = await site();
-  await using gateway = await startGateway(mesh, { port: 0, ...STRICT });
+  await using gateway = await startGateway(mesh, { port: 0 });
   const transport = new DefaultChatTransport({ api: `${gateway.address}/assistants/shop` });
   const page = new Chat({ transport });
   await page.sendMessage({ text: "One" });

@@ -92,7 +92,7 @@ class Follower<Message extends ShownMessage> {
   readonly #seen = new Set<string>();
   /** The id of the last message that a whole stream or a load has brought. */
   #newest: string | undefined;
-  /** True if the route has `pageHistory: "strict"`. Other routes get the page's requests unchanged. */
+  /** True if the route compares strictly, as it does by default. Other routes get the page's requests unchanged. */
   #isStrict = false;
   #isBehind = true;
   /** True once the page has been given the stored messages. */

@@ -23,8 +23,8 @@ export interface ChatHandlerOptions<Context = unknown> {
   /** Adds fields to the `metadata` of a turn's message, at the turn's start and at its end. It runs again for each reload. */
   readonly messageMetadata?: MessageMetadata;
   /**
-   * A page whose messages differ from the stored ones gets `CONFLICT`. `"strict"` also refuses what may come from a cleared page or a
-   * stale tab. `"recent"` accepts that, and so does the default, which warns once. `"ignored"` compares nothing.
+   * A page whose messages differ from the stored ones gets `CONFLICT`. The default, `"strict"`, also refuses what may come from a
+   * cleared page or a stale tab. `"recent"` accepts that, so an edit may abandon messages unseen. `"ignored"` compares nothing.
    */
   readonly pageHistory?: "strict" | "recent" | "ignored";
   /** Maximum request body size in bytes. `useChat` sends all of its messages each time, with their files. Default 16 MiB. */
@@ -72,7 +72,7 @@ export function checkHandlerOptions(options: ChatHandlerOptions) {
   checkKeys("chatHandler", options, OPTIONS);
   const { owner, maxBodyBytes = MAX_BODY_BYTES, maxStreamTime = "1h" } = options;
   const { context, origins, rate = RATE, maxOpen = MAX_OPEN } = options;
-  const { messageMetadata, pageHistory = "recent" } = options;
+  const { messageMetadata, pageHistory = "strict" } = options;
   if (!PAGE_HISTORIES.includes(pageHistory)) {
     throw invalid(`pageHistory is one of ${PAGE_HISTORIES.join(", ")}, not ${quote(pageHistory)}.`);
   }
@@ -107,6 +107,7 @@ export function checkHandlerOptions(options: ChatHandlerOptions) {
     owner,
     context,
     messageMetadata,
+    pageHistory,
     maxBodyBytes,
     maxStreamMs,
     origins,

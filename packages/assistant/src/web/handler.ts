@@ -52,7 +52,6 @@ const STREAM = {
  *
  * const handler = chatHandler({ name: "web" }, "support", {
  *   owner: async (request) => ({ user: await signedIn(request) }),
- *   pageHistory: "strict",
  * });
  * export { handler as DELETE, handler as GET, handler as POST };
  * ```
@@ -89,7 +88,7 @@ function handlerOn(
   assistant: Assistant | string,
   options: ChatHandlerOptions,
 ): (request: Request) => Promise<Response> {
-  const { owner, context, maxBodyBytes, maxStreamMs, origins, rate, maxOpen } =
+  const { owner, context, maxBodyBytes, maxStreamMs, origins, rate, maxOpen, pageHistory } =
     checkHandlerOptions(options);
   const { log } = connection;
   assistantContract(nameOf(assistant)); // a malformed name fails now
@@ -150,7 +149,7 @@ function handlerOn(
         owner: person,
         context: context && (() => context(request, { ...person })),
         messageMetadata: options.messageMetadata,
-        pageHistory: options.pageHistory,
+        pageHistory,
         id: found.id,
         job: found.job,
         query: url.searchParams,

@@ -6,7 +6,6 @@ import type { ConversationEvent } from "../client/events.ts";
 import { DETAIL_INPUTS, checkDetail } from "../log/protocol/detail-inputs.ts";
 import { customerConversation, customerConversations } from "./customer-conversation.ts";
 import type { MessageMetadata } from "./message-metadata.ts";
-import { doubtsOf } from "./ui-doubts.ts";
 import { uiHistory } from "./ui-history.ts";
 import { parseUiRequest, type PageHistory } from "./ui-request.ts";
 import { resumed, streamOf, type UiStream } from "./ui-turns.ts";
@@ -29,7 +28,7 @@ export interface ChatRequest {
   /** Returns the server's context for the message of this request. */
   readonly context?: (() => unknown) | undefined;
   readonly messageMetadata?: MessageMetadata | undefined;
-  readonly pageHistory?: PageHistory | undefined;
+  readonly pageHistory: PageHistory;
 }
 
 /** A response of server-sent events. An error thrown before the first event becomes an HTTP error response. */
@@ -142,7 +141,6 @@ export const CHAT_ROUTES: readonly ChatRoute[] = [
           uiRequest,
           request.signal,
           request.context,
-          doubtsOf(request.mesh, request.pageHistory),
         ),
       );
     },

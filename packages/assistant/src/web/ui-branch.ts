@@ -2,7 +2,7 @@ import { findOnAnyBranch } from "../client/backwards.ts";
 import type { Conversation } from "../client/conversation.ts";
 import { userParts } from "../formats/to-ui.ts";
 import { readState } from "../log/state.ts";
-import { outOfStep, unexplainedCut, type OnDoubt } from "./ui-doubts.ts";
+import { outOfStep, unexplainedCut } from "./ui-doubts.ts";
 import { textIn, type PageList } from "./ui-request.ts";
 
 /* Compares the list of a page with the stored conversation. Nothing of the list is stored, so a page can choose a branch but not write one. */
@@ -25,13 +25,11 @@ interface Stored {
 export async function alignWithPage(
   chat: Conversation,
   id: string,
-  { earlier, isListed, isWhole, seen }: PageList,
+  { earlier, isListed, isStrict, isWhole, seen }: PageList,
   mayBeAbandoned: boolean,
   comparedAt: number | undefined,
-  onDoubt: OnDoubt | undefined,
 ): Promise<string | undefined> {
-  const doubt = isListed ? onDoubt : undefined;
-  if (earlier.length === 0 && !isWhole && !mayBeAbandoned && !doubt) return undefined;
+  if (earlier.length === 0 && !isWhole && !mayBeAbandoned) return undefined;
   const shown = new Set(earlier.map((one) => one.id));
   const { branch, hasMessage, turns } = await branchUntil(chat, id, earlier);
   const shared = branch.findIndex((one) => shown.has(one.id));
@@ -49,8 +47,8 @@ export async function alignWithPage(
     const isChanged = earlier.some(
       (one) => one.text && one.text !== (texts.get(one.id) ?? one.text),
     );
-    if (isChanged || missing.length > 0 || messages.some((one) => texts.has(one.id)))
-      doubt?.("list");
+    const differs = isChanged || missing.length > 0 || messages.some((one) => texts.has(one.id));
+    if (differs && isStrict && isListed) throw outOfStep();
   }
   const current = [...later, ...compared];
   if (hasMessage) return checkKept(current);
@@ -67,10 +65,8 @@ export async function alignWithPage(
   const abandoned = mayBeStored ? await source.viewed(findOnAnyBranch(source, wanted)) : undefined;
   // A greeting and a refused message exist only on the page. An answered message must be stored.
   const hasExchange = others.some((one, at) => one.isUser && others[at + 1]?.isUser === false);
-  if (!abandoned && hasExchange) {
-    if (isWhole || others.some((one) => one.wasStored)) throw outOfStep();
-    doubt?.("list");
-  }
+  if (!abandoned && hasExchange && (isWhole || others.some((one) => one.wasStored)))
+    throw outOfStep();
 
   const answers = later.slice(later.findLastIndex(isMessage) + 1);
   // A regeneration after a wake-up that the page has missed replaces nothing that the page shows.

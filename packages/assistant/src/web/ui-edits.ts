@@ -12,7 +12,7 @@ import type { TurnStream } from "../client/turn-stream.ts";
 import { rewindReceipt } from "../log/branch.ts";
 import { readState } from "../log/state.ts";
 import { alignWithPage } from "./ui-branch.ts";
-import { outOfStep, type OnDoubt } from "./ui-doubts.ts";
+import { outOfStep } from "./ui-doubts.ts";
 import type { PageList, UserMessage, UiRequest } from "./ui-request.ts";
 
 type MessageRequest = Exclude<UiRequest, { type: "approve" }>;
@@ -36,7 +36,6 @@ interface Found {
 export async function turnStarter(
   chat: Conversation,
   uiRequest: MessageRequest,
-  onDoubt: OnDoubt | undefined,
 ): Promise<(options: TurnOptions) => TurnStream> {
   const { type, said, list, messageId } = uiRequest;
   const isKnown =
@@ -55,7 +54,7 @@ export async function turnStarter(
   const regenerate = (given: { id?: string; replaces?: string }) => (options: TurnOptions) =>
     chat.regenerate({ ...options, ...given, comparedAt });
   const replaced =
-    said && list && (await alignWithPage(chat, said.id, list, isKnown, comparedAt, onDoubt));
+    said && list && (await alignWithPage(chat, said.id, list, isKnown, comparedAt));
   if (replaced !== undefined || !isKnown) return send(replaced);
 
   const { message, answer, answers, lastTurn, lastEnd, later, position } = await find(
@@ -77,12 +76,14 @@ export async function turnStarter(
   const isNamed = messageId === id || answer !== undefined;
   const mayAbandon = (one: string) => list?.seen?.has(one) ?? (isEdit || isNamed);
   if (list && !later.every(mayAbandon)) throw outOfStep();
-  if (!isLast && !list?.seen) onDoubt?.("edit");
+  // A page that does not say what it has shown may be a stale tab.
+  const isInDoubt = list?.isStrict && !list.seen;
+  if (!isLast && isInDoubt) throw outOfStep("edit");
   // An edit keeps its message's id, so only the answer proves that the page has seen an earlier edit.
   const hasSeenAnswer = answers.some((one) => list?.seen?.has(one));
   if (list && isEdit && !hasSeenAnswer && (await wasReceived(chat, rewindReceipt(id)))) {
-    if (!list.seen) onDoubt?.("edit");
-    else if (answers.length > 0) throw outOfStep();
+    if (isInDoubt) throw outOfStep("edit");
+    if (list.seen && answers.length > 0) throw outOfStep();
   }
   if (isEdit) return send(id);
   if (type === "send") return send(isLast ? undefined : id);
@@ -95,7 +96,7 @@ export async function turnStarter(
   // Another tab may have regenerated the answer that this page shows.
   if (list && isLast && lastTurn?.regenerates && !hasFailed) {
     if (list.seen && !list.seen.has(answers[0]!)) throw outOfStep();
-    if (!list.seen && answer && answer !== lastTurn) onDoubt?.("edit");
+    if (isInDoubt && answer && answer !== lastTurn) throw outOfStep("edit");
   }
   if (answer === undefined) return regenerate(isLast ? {} : { replaces: id });
 

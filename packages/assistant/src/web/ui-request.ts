@@ -11,7 +11,7 @@ export interface UserMessage {
   readonly ui: Pick<MessageEntry, "parts" | "metadata">;
 }
 
-export const PAGE_HISTORIES = ["recent", "strict", "ignored"] as const;
+export const PAGE_HISTORIES = ["strict", "recent", "ignored"] as const;
 export type PageHistory = (typeof PAGE_HISTORIES)[number];
 
 /** A request's account of the messages that its page shows. */
@@ -31,6 +31,8 @@ export interface PageList {
   readonly seen: ReadonlySet<string> | undefined;
   /** True if the request lists its page's messages, unlike a bare `{ id, message }`. */
   readonly isListed: boolean;
+  /** True if the route refuses a request that an outdated page could have sent as well as a current one. */
+  readonly isStrict: boolean;
   /** True if a message that arrives between the comparison and the command makes the request fail. */
   readonly isExclusive: boolean;
 }
@@ -105,7 +107,7 @@ const Responded = z.object({
  * Extracts the new content of a body: the user's last message with the fields that the page added, or responses to approvals. Throws
  * `INVALID_INPUT`.
  */
-export function parseUiRequest(body: unknown, history: PageHistory = "recent"): UiRequest {
+export function parseUiRequest(body: unknown, history: PageHistory): UiRequest {
   const {
     id,
     messages: posted,
@@ -131,12 +133,14 @@ export function parseUiRequest(body: unknown, history: PageHistory = "recent"): 
       : inBody;
     const seen = seenMessageIds ?? followed?.seen;
     const isListed = posted !== undefined || followed !== undefined;
-    const isWhole = history === "strict" || seenMessageIds !== undefined || isAssistantUi;
+    const isStrict = history === "strict";
+    const isWhole = isStrict || seenMessageIds !== undefined || isAssistantUi;
     // A page's own unanswered message may still be on its way to the host.
-    const isExclusive = history === "strict" && isListed && !earlier.at(-1)?.isUser;
+    const isExclusive = isStrict && isListed && !earlier.at(-1)?.isUser;
     return {
       earlier,
       isListed,
+      isStrict,
       isExclusive,
       isWhole: isListed && isWhole,
       seen: seen && new Set(seen),

@@ -2,7 +2,6 @@ import { canceledError, isMeshError } from "@plexus/core";
 import type { Conversation } from "../client/conversation.ts";
 import type { ConversationEvent } from "../client/events.ts";
 import { UiChunks, type ShownResponse, type UiChunk } from "./ui-chunks.ts";
-import type { OnDoubt } from "./ui-doubts.ts";
 import { turnStarter } from "./ui-edits.ts";
 import { backwards, isTurnStart } from "./ui-history.ts";
 import {
@@ -28,7 +27,6 @@ export async function* streamOf(
   uiRequest: UiRequest,
   signal: AbortSignal,
   contextOf?: () => unknown,
-  onDoubt?: OnDoubt,
 ): UiStream {
   if (uiRequest.type === "approve") {
     const { shown, events, others } = await giveOutputs(
@@ -41,7 +39,7 @@ export async function* streamOf(
     return;
   }
   const options = { context: await contextOf?.(), pageContext: uiRequest.pageContext, signal };
-  const start = await turnStarter(chat, uiRequest, onDoubt);
+  const start = await turnStarter(chat, uiRequest);
   if (uiRequest.outputs?.length) await giveOutputsQuietly(chat, uiRequest.outputs, signal);
   yield* chunksOf(start(options).outline());
 }

@@ -169,7 +169,7 @@ export const settings = z.strictObject({
   /** The origins of the web pages that may call. */
   cors: z.array(origin).default([]),
   /** How the chat routes compare a page's messages with the stored ones, as in `chatHandler`. */
-  pageHistory: z.enum(["strict", "recent", "ignored"]).optional(),
+  pageHistory: z.enum(["strict", "recent", "ignored"]).default("strict"),
   /** Enables HTTPS. Each value is the path of a PEM file. */
   tls: z.strictObject({ cert: z.string(), key: z.string(), ca: z.string().optional() }).optional(),
   /** The agents that the gateway offers. `"*"`, the default, means all agents and assistants; entities and graphs must be named. */

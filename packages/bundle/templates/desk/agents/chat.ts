@@ -27,10 +27,7 @@ async function tagOf(request: Request): Promise<string> {
 }
 
 const mesh = await connect({ name: "chat" });
-const chat = chatHandler(mesh, support, {
-  owner,
-  pageHistory: "strict", // a stale tab gets an error, and erases nothing
-});
+const chat = chatHandler(mesh, support, { owner });
 
 async function answer(request: Request): Promise<Response> {
   const { pathname } = new URL(request.url);
