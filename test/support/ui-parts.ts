@@ -74,7 +74,11 @@ export function pageOf(mesh: Mesh, assistant: string, id = "c") {
       const message = { id: text, role: "user", parts: [{ type: "text", text }] };
       const headers = { "content-type": "application/json" };
       return reading(
-        ask("", { method: "POST", headers, body: JSON.stringify({ id, message, trigger: "submit-message" }) }),
+        ask("", {
+          method: "POST",
+          headers,
+          body: JSON.stringify({ id, message, trigger: "submit-message" }),
+        }),
       );
     },
     resume: () => reading(ask(`/${id}/stream`)),

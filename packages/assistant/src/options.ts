@@ -148,8 +148,16 @@ export function assertTitle(
 /** Validates `show` strictly, so that a misspelled option is not ignored. */
 export function assertShow(show: AssistantShow, assert: Assert): void {
   assert(!Array.isArray(show), "show is an object, such as { cost: false }.");
-  assertKeys("show", show, SHOW_OPTIONS, assert);
-  for (const [name, value] of Object.entries(show)) {
+  assertKeys("show", show, [...SHOW_OPTIONS, "outputs"], assert);
+  const { outputs = false, ...switches } = show;
+  const isList =
+    Array.isArray(outputs) &&
+    outputs.every((one) => typeof one === "string" && /^[\w-]+$/.test(one));
+  assert(
+    isList || typeof outputs === "boolean",
+    'show.outputs is true, false or the names of tools, such as ["weather"].',
+  );
+  for (const [name, value] of Object.entries(switches)) {
     assert(value === undefined || typeof value === "boolean", `show.${name} is true or false.`);
   }
 }

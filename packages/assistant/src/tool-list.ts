@@ -153,6 +153,9 @@ export function isToolClient(item: unknown): item is ToolClient {
   return typeof tools === "function" && typeof close === "function";
 }
 
+/** The name of the tool that asks an assistant. */
+export const askTool = (assistant: string): string => `ask_${assistant}`;
+
 /** The name of the tool that hands a conversation to an assistant. */
 export const transferTool = (assistant: string): string => `transfer_to_${assistant}`;
 

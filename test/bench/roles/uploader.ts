@@ -44,7 +44,10 @@ const uploader = {
   async connect({ servers, namespace }: Place) {
     const mesh = await connect({ servers, mesh: namespace, name: "web", http: false });
     // Each post lists only its own message.
-    handler = chatHandler(mesh, "support", { owner: () => ({ user: "ada" }), pageHistory: "recent" });
+    handler = chatHandler(mesh, "support", {
+      owner: () => ({ user: "ada" }),
+      pageHistory: "recent",
+    });
     return process.pid;
   },
 

@@ -31,7 +31,11 @@ export async function approval(run: Run, auditor: Mesh): Promise<void> {
     const model = { model: "stub", baseUrl: provider.url, price: { input: 1, output: 1 } };
     const llm = process.owned.use(await openModels({ fleet: process.mesh, model }));
     const options = { llm, drainTimeout: "1s" } as const;
-    await serve(process.mesh, assistant("desk", { tools: [refund] }), options);
+    await serve(
+      process.mesh,
+      assistant("desk", { tools: [refund], show: { outputs: true } }),
+      options,
+    );
   };
   const old = await (await run.start("old", program)).current;
 

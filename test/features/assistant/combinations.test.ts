@@ -295,7 +295,11 @@ it("a tool's whole output and its data parts survive a fork and a regeneration",
     input: z.object({}),
     run: (_, { writer }) => (writer!.write({ type: "data-map", data: "Rome" }), "drawn"),
   });
-  const { mesh, chat } = await withModels({ model: "big", tools: [{ weather }, map] });
+  const { mesh, chat } = await withModels({
+    model: "big",
+    tools: [{ weather }, map],
+    show: { outputs: ["weather", "map"] },
+  });
   rig.provider.next(call("weather", "map"), say("Sunny."));
   await chat.send("Rome?", { id: "1" }).result;
   await chat.send("Thanks.").result;

@@ -139,8 +139,8 @@ it("takes the fields of a page's body as its context, apart from the server's, a
     context: (_request, { user }) => ({ ...FREE, locale: `SECRET-${user}` }),
   });
   const post = (id: string, added: object) => {
-    const messages = [{ id, role: "user", parts: [{ type: "text", text: "Hi" }] }];
-    const body = JSON.stringify({ id: "c", messages, ...added });
+    const message = { id, role: "user", parts: [{ type: "text", text: "Hi" }] };
+    const body = JSON.stringify({ id: "c", message, ...added });
     const headers = { "content-type": "application/json" };
     return route(new Request("http://shop.test/chat", { method: "POST", headers, body }));
   };

@@ -7,7 +7,7 @@ import {
   serve,
   type AssistantSpec,
 } from "@plexus/assistant";
-import { agent } from "@plexus/core";
+import { agent, sleep } from "@plexus/core";
 import { startGateway } from "@plexus/gateway";
 import { openModels, tool } from "@plexus/llm";
 import type { Mesh } from "@plexus/mesh";
@@ -16,6 +16,7 @@ import { z } from "zod";
 import { useAssistants } from "../../support/assistants.ts";
 import { testKey } from "../../support/gateway.ts";
 import { silent } from "../../support/mesh.ts";
+import { pageOf } from "../../support/ui-parts.ts";
 
 const rig = useAssistants();
 const OPEN = { exceptions: true, cost: true, model: true, staff: true };
@@ -219,6 +220,43 @@ it.each([
   expect(events).toContain("Billing knows.");
   expect(events).toContain(`"output":"${output}"`);
   expect(events).not.toMatch(/SECRET-reasoning|costUsd/);
+});
+
+it.each([
+  [true, ["balance"], true],
+  [true, [], false],
+  [["other"], true, false],
+])(
+  "with outputs %j and a hand-off to %j, a page gets an output: %s",
+  async (home, outputs, gets) => {
+    const balance = tool("balance", {
+      description: "Reads the balance",
+      input,
+      async *run() {
+        yield "SECRET-progress";
+        await sleep(300);
+        return "SECRET-result";
+      },
+    });
+    await host("billing", { tools: [balance], show: { outputs } });
+    const handoffs = [{ assistant: "billing" }];
+    const { mesh } = await host("shop", { handoffs, show: { outputs: home } });
+    rig.provider.next(calling("transfer_to_billing"), calling("balance"), say("Done."));
+    const page = pageOf(mesh, "shop");
+    const live = page.send();
+    await live.done;
+    const [streamed, loaded] = [JSON.stringify(live.chunks), JSON.stringify(await page.reload())];
+    expect([
+      streamed.includes("SECRET-progress"),
+      streamed.includes("SECRET-result"),
+      loaded.includes("SECRET-result"),
+    ]).toEqual([gets, gets, gets]);
+  },
+);
+
+it("refuses to show the output of a tool that it does not have", async () => {
+  const hosting = host("shop", { tools: [orders], show: { outputs: ["order"] } });
+  await expect(hosting).rejects.toThrow(/show.outputs names "order".*orders/);
 });
 
 it("gives customers their own reason for a refusal", async () => {

@@ -17,6 +17,7 @@ it.each(["its own assistant", "a hand-off"])(
     const weather = tool("weather", {
       description: "Weather",
       input: z.object({}),
+      show: true,
       async *run(_, { writer }) {
         writer!.write(source);
         writer!.write({ type: "data-weather", id: "w", data: "loading" });

@@ -247,9 +247,7 @@ describe("limits in bytes", () => {
     let read = 0;
     async function post(id: string, mib: number): Promise<number> {
       const parts = [{ type: "text", text: "x".repeat(mib * MIB) }];
-      const json = Buffer.from(
-        JSON.stringify({ id, messages: [{ id: "m", role: "user", parts }] }),
-      );
+      const json = Buffer.from(JSON.stringify({ id, message: { id: "m", role: "user", parts } }));
       const body = ReadableStream.from(
         (function* () {
           for (let at = 0; at < json.length; at += 65_536, read += 65_536)

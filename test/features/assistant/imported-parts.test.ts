@@ -15,7 +15,7 @@ const user = (id: string) => ({ id, role: "user", parts: [text("Hi")] });
 const inputSchema = z.object({ a: z.number() });
 
 async function open(show = {}, tools: ReturnType<typeof ownTool>[] = []) {
-  const { mesh } = await rig.host(assistant("shop", { show, tools }));
+  const { mesh } = await rig.host(assistant("shop", { show: { outputs: true, ...show }, tools }));
   const chatOf = (id: string) => conversation(mesh, "shop", id, { user: "ada" });
   return { mesh, chatOf, chat: chatOf("c"), page: pageOf(mesh, "shop") };
 }

@@ -125,8 +125,8 @@ it("refuses a stale tab, a cleared list and a list with a gap, and erases nothin
   expect([await stored(), model.requests.length]).toEqual([before, 4]);
 });
 
-it("lets no stale tab undo an edit by regenerating", async () => {
-  const { open, stored } = await site();
+it("lets no stale tab undo an edit by regenerating, even on a lenient route", async () => {
+  const { open, stored } = await site({}, { pageHistory: "recent" });
   const page = open();
   await page.sendMessage({ text: "One" });
   const outdated = [...page.messages];
@@ -220,8 +220,9 @@ it.each([false, true])(
     for (const text of ["One", "Two"]) await page.sendMessage({ text });
     await page.regenerate();
     expect(textsOf(page.messages)).toEqual(["One", "A1", "Two", "A3"]);
-    await page.sendMessage({ text: "Uno", messageId: page.messages[0]!.id });
-    expect([read(), textsOf(await stored())]).toEqual([["Uno"], ["Uno", "A4"]]);
+    await page.sendMessage({ text: "Due", messageId: page.messages[2]!.id });
+    const edited = ["One", "A1", "Due"];
+    expect([read(), textsOf(await stored())]).toEqual([edited, [...edited, "A4"]]);
   },
 );
 
@@ -313,6 +314,7 @@ it("lets a tool that only writes outlast the default timeout, and gives a late r
   const begun = Promise.withResolvers<void>();
   const draft = tool("draft", {
     description: "Writes",
+    show: true,
     input: z.object({}),
     async run(_, { writer }) {
       for (let data = 0; data < 75 || got.length === 0; data++) {

@@ -89,7 +89,9 @@ const tools = {
 };
 
 async function open(options: AssistantOptions) {
-  const { mesh } = await rig.host(assistant("shop", { tools, ...options }));
+  const { mesh } = await rig.host(
+    assistant("shop", { tools, ...options, show: { outputs: true, ...options.show } }),
+  );
   return { mesh, page: pageOf(mesh, "shop"), chat: conversation(mesh, "shop", "c", ADA) };
 }
 
@@ -134,7 +136,11 @@ it.each(["its own assistant", "an assistant that it was handed to"])(
       await partsOfStreamText(scripted(...everyKind(Promise.resolve())), tools),
     );
     const pause = gate();
-    const own = { model: scripted(...everyKind(pause.opened)), tools, show };
+    const own = {
+      model: scripted(...everyKind(pause.opened)),
+      tools,
+      show: { ...show, outputs: true },
+    };
     const isHanded = who.includes("handed");
     if (isHanded) await rig.host(assistant("travel", own));
     rig.provider.next({

@@ -66,6 +66,23 @@ it("continues a paused search, gives Claude its work back in later steps and tur
   expect(blocks()).toEqual(["text", work, "tool_result", "text", "text"]);
 });
 
+it.each([false, true])(
+  "gives a page the results of a search only if shown: %s",
+  async (isShown) => {
+    const show = { sources: false, outputs: isShown ? ["web_search"] : [] };
+    const { mesh } = await open({ tools: { web_search }, show });
+    rig.provider.next(claude("end_turn", searches, found, says("It rains.")));
+    const page = pageOf(mesh, "news");
+    const live = page.send();
+    await live.done;
+    const got: object[] = [...live.chunks, ...(await page.reload())];
+    expect(got.flatMap((one) => ("output" in one ? one.output !== null : []))).toEqual([
+      isShown,
+      isShown,
+    ]);
+  },
+);
+
 it("leaves out a search that was never finished, and thinking that Claude refuses", async () => {
   const { chat } = await open({ tools: { web_search }, maxSteps: 1 });
   rig.provider.next(claude("pause_turn", says("Wait."), searches));

@@ -68,7 +68,7 @@ it.each(SETTINGS)(
         ...options,
         model: ({ id }) => MODELS[Number(id)]!,
         maxTokens: 900,
-        show: { reasoning: true },
+        show: { outputs: true, reasoning: true },
       }),
     );
     for (const [at, model] of MODELS.entries()) {

@@ -75,7 +75,9 @@ it.each<[string, ToolApprovalConfiguration<typeof tools, unknown>]>([
     stopWhen: stepCountIs(2),
   });
   const expected = outcome(await reading(result.toUIMessageStreamResponse()).done);
-  const { mesh } = await rig.host(assistant("shop", { tools, toolApproval }));
+  const { mesh } = await rig.host(
+    assistant("shop", { tools, toolApproval, show: { outputs: true } }),
+  );
   const page = pageOf(mesh, "shop");
   calling("pay", { usd: 5 });
   const { done, chunks } = page.send();

@@ -37,6 +37,7 @@ async function hostShop(tracked?: Promise<unknown>) {
       description: name,
       input: z.object({ order: z.string() }),
       approve: name !== "track",
+      show: true,
       async run({ order }) {
         ran.push(`${name} ${order}`);
         if (name === "track" || order === "slow") await tracked;
@@ -139,7 +140,8 @@ it("lets useChat run a tool, reload in mid-answer, regenerate, stop and delete",
   expect(third.lastMessage).toEqual(second.lastMessage);
   expect(third.lastMessage!.metadata).toEqual({ status: "stopped" });
 
-  await third.regenerate({ messageId: third.messages[0]!.id });
+  const seenMessageIds = third.messages.map(({ id }) => id);
+  await third.regenerate({ messageId: third.messages[0]!.id, body: { seenMessageIds } });
   expect([third.error, third.messages.length]).toEqual([undefined, 2]);
   expect(await jsonOf(send("/c%2F1", { method: "DELETE" }))).toEqual({ deleted: true });
   expect((await load(send)).messages).toEqual([]);
@@ -320,7 +322,7 @@ it("takes nothing but the last message from a client, and refuses bad requests",
   const refused = await Promise.all([
     through(mesh, undefined)("", posting(body)),
     send("", posting({ id: "c", messages: [forged] })),
-    send("", posting(saying(" ", "m2"))),
+    send("", posting({ ...saying(" ", "m2"), id: "empty" })),
     send("", posting(body, { "content-type": "text/plain" })),
     send("", { ...posting(body), body: "{" }),
     send("/c/events?after=soon"),

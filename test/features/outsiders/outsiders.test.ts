@@ -10,7 +10,7 @@ import { testKey } from "../../support/gateway.ts";
 import { serve } from "../../support/http.ts";
 import { HIDDEN, chatMessage, routes, type Ask } from "./routes.ts";
 import { Broken, CREDENTIALS, Clerk, FOREIGN, FOR_CALLER, Failures } from "./shop.ts";
-import { INSIDE, hostShop } from "./shop.ts";
+import { INSIDE, OUTPUTS, Risk, hostShop } from "./shop.ts";
 
 const rig = useAssistants();
 afterEach(() => void vi.unstubAllEnvs());
@@ -73,6 +73,7 @@ async function start() {
   const log = captureLog();
   const { mesh } = await rig.host(Clerk, {}, REAL_LOG);
   await rig.host(Broken, {}, REAL_LOG);
+  await rig.host(Risk, {}, REAL_LOG);
   const service = await hostShop(mesh);
   const notices: string[] = [];
   const receiver = `http://127.0.0.1:${await serve(async (_, body) => (notices.push(body), [200]))}`;
@@ -164,15 +165,18 @@ it("no route tells an outsider a secret or another tenant's value", async () => 
   const prompts: string[] = [];
   rig.provider.always((request) => {
     prompts.push(JSON.stringify(request));
-    const toolCalls = lastOf(request) === "track" ? [{ name: "track", input: {} }] : [];
-    return { kind: "reply", text: "Sorry.", toolCalls };
+    const said = lastOf(request);
+    const names = { track: ["track"], look: ["card", ...Object.keys(OUTPUTS)] }[said] ?? [];
+    const toolCalls = names.map((name) => ({ name, input: { message: "judge" } }));
+    return { kind: "reply", text: said.endsWith("judge") ? OUTPUTS.ask_risk : "Sorry.", toolCalls };
   });
   const faults: string[] = [];
   const search = (place: string, text: string, marks: string[]) => {
     for (const mark of marks) if (text.includes(mark)) faults.push(`${place} has ${mark}`);
   };
   const credentials = Object.values(CREDENTIALS);
-  const all = [...Object.values(INSIDE), ...credentials, FOREIGN, service, import.meta.dirname];
+  const inside = Object.values({ ...INSIDE, ...OUTPUTS });
+  const all = [...inside, ...credentials, FOREIGN, service, import.meta.dirname];
 
   const { token } = await site.mesh.tokens.issue({ subject: "ada", tenant: "acme", scopes: ["*"] });
   const outsiders = {
@@ -206,7 +210,8 @@ it("no route tells an outsider a secret or another tenant's value", async () => 
   search("a webhook", notices.join(), all);
   search("the provider", prompts.join(), [...credentials, FOREIGN]);
   search("the log", log.join(), [...credentials, FOREIGN]);
-  expect(prompts.join()).toContain(INSIDE.tool);
+  for (const mark of [INSIDE.tool, ...Object.values(OUTPUTS)])
+    expect(prompts.join()).toContain(mark);
   expect(log.join()).toContain(INSIDE.service);
   expect(faults).toEqual([]);
 }, 90_000);

@@ -1,5 +1,6 @@
 // Every route of the gateway, with the requests by which an outsider meets the planted values.
 import { randomUUID } from "node:crypto";
+import { CARD } from "./shop.ts";
 
 export interface Ask {
   /** Default: the route's own path. */
@@ -35,8 +36,8 @@ export function chatMessage(id: string, text: string) {
   return { id, message: { id: randomUUID(), role: "user", parts: [{ type: "text", text }] } };
 }
 
-function a2aMessage(skill: string) {
-  const parts = [{ text: "bad" }];
+function a2aMessage(skill: string, text = "bad") {
+  const parts = [{ text }];
   return { message: { messageId: randomUUID(), role: "ROLE_USER", parts, metadata: { skill } } };
 }
 
@@ -62,6 +63,7 @@ function mcpCalls(path: string): Ask[] {
     ...FAILING.map((name) => call(`shop_${name}`, { input: "bad" }, HIDDEN)),
     call("broken_chat", { message: "Hello" }, "AGENT_FAILED"),
     call("clerk_chat", { message: "track", conversation: "theirs" }, "conversation"),
+    call("clerk_chat", { message: "look" }, "Sorry."),
   ];
 }
 
@@ -151,18 +153,24 @@ export function routes(planted: Planted): Record<string, Ask[]> {
     "GET /assistants": [{ reads: "clerk" }],
     "POST /assistants/:name": [
       { path: "/assistants/clerk", body: chatMessage("own", "track"), reads: "tool-output-error" },
+      { path: "/assistants/clerk", body: chatMessage("tools", "look"), reads: CARD },
       { path: "/assistants/broken", body: chatMessage("own", "Hello"), reads: "errorText" },
     ],
     "GET /assistants/:name/conversations": at("/assistants/clerk/conversations"),
     "GET /assistants/:name/:id/messages": [
       ...ofChat("/messages"),
       { path: "/assistants/clerk/own/messages", reads: "output-error" },
+      { path: "/assistants/clerk/tools/messages", reads: CARD },
     ],
     "GET /assistants/:name/:id/events": [
       { path: "/assistants/clerk/own/events?after=0", reads: "turn-end", isEndless: true },
+      { path: "/assistants/clerk/tools/events?after=0", reads: '"report"', isEndless: true },
     ],
     "GET /assistants/:name/:id/stream": ofChat("/stream"),
-    "GET /assistants/:name/:id/jobs": ofChat("/jobs"),
+    "GET /assistants/:name/:id/jobs": [
+      ...ofChat("/jobs"),
+      { path: "/assistants/clerk/tools/jobs", reads: "audit" },
+    ],
     "POST /assistants/:name/:id/jobs/:job/cancel": ofChat("/jobs/one/cancel"),
     "POST /assistants/:name/:id/stop": ofChat("/stop"),
     "POST /assistants/:name/:id/title": ofChat("/title", { title: "Mine" }),
@@ -199,6 +207,7 @@ export function routes(planted: Planted): Record<string, Ask[]> {
     "ALL /a2a/:agent/*": [
       { path: "/a2a/shop/message:send", body: a2aMessage("find"), reads: HIDDEN },
       { path: "/a2a/shop/message:stream", body: a2aMessage("list"), reads: HIDDEN },
+      { path: "/a2a/clerk/message:stream", body: a2aMessage("chat", "look"), reads: "Sorry." },
       { path: "/a2a/broken/message:send", body: a2aMessage("chat"), reads: "AGENT_FAILED" },
       ...at("/a2a/shop/tasks", `/a2a/shop/tasks/${failedTask}`, `/a2a/shop/tasks/${foreignTask}`),
     ],

@@ -1,10 +1,11 @@
 // A shop in which everything that can fail does so with a marked text, behind a full gateway.
 import { assistant, UserFacingError } from "@plexus/assistant";
-import { MeshError, agent, deadLetterTopic, entity } from "@plexus/core";
+import { MeshError, agent, deadLetterTopic, entity, sleep } from "@plexus/core";
 import { forward } from "@plexus/gateway";
 import { memory, tool } from "@plexus/llm";
 import type { Mesh } from "@plexus/mesh";
 import { END, START, StateGraph, graphTask, hostGraph } from "@plexus/workflow";
+import { tool as sdkTool } from "ai";
 import { z } from "zod";
 import { startService } from "../forward/service.ts";
 
@@ -17,6 +18,16 @@ export const INSIDE = {
   service: "MARK-service",
   provider: "MARK-provider",
 };
+/** What the clerk's tools return, by their names. Its model reads that, and outsiders do not. */
+export const OUTPUTS = {
+  lookup: "MARK-output-tool",
+  notes: "MARK-output-sdk",
+  audit: "MARK-output-job",
+  depot_stock: "MARK-output-agent",
+  archive_stock: "MARK-output-live-agent",
+  ask_risk: "MARK-output-colleague",
+};
+export const CARD = "A card for the page";
 /** Credentials, which do not leave their process. */
 export const CREDENTIALS = {
   environment: "sk-proj-MARKenvironment0123456789abcdefghijklmnop",
@@ -67,7 +78,34 @@ const track = tool("track", {
   input: z.object({}),
   run: () => Promise.reject(exception(INSIDE.tool)),
 });
-export const Clerk = assistant("clerk", { tools: [track], memory: memory("guests") });
+const input = z.object({ message: z.string() });
+/** Options of a tool that reports its output as progress, too. */
+const giving = (output: string) => ({
+  description: "Looks something up",
+  input,
+  async *run(this: void) {
+    yield output;
+    await sleep(150);
+    return output;
+  },
+});
+const stock = { input, output: z.string() };
+const Depot = agent("depot", { capabilities: { stock } });
+const Archive = agent("archive", { capabilities: { stock } });
+export const Risk = assistant("risk", {});
+export const Clerk = assistant("clerk", {
+  tools: [
+    track,
+    tool("card", { ...giving(CARD), show: true }),
+    tool("lookup", giving(OUTPUTS.lookup)),
+    tool("audit", { ...giving(OUTPUTS.audit), background: true }),
+    { notes: sdkTool({ inputSchema: input, execute: giving(OUTPUTS.notes).run }) },
+    Depot,
+    { agent: "archive" }, // an imported MCP server is given in this way
+    Risk,
+  ],
+  memory: memory("guests"),
+});
 export const Broken = assistant("broken", { instructions: fail });
 
 /** Hosts the agent `shop`, the entity `cart` and the graph `refund`. Returns the service's host. */
@@ -84,6 +122,8 @@ export async function hostShop(mesh: Mesh): Promise<string> {
     .compile();
   await hostGraph(mesh, refund);
   await mesh.host(Cart, { add: fail });
+  await mesh.host(Depot, { stock: () => OUTPUTS.depot_stock });
+  await mesh.host(Archive, { stock: () => OUTPUTS.archive_stock });
   await mesh.host(Shop, {
     find: fail,
     coded() {

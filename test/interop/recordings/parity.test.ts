@@ -89,7 +89,7 @@ test.skipIf(!DATA_FOLDER)(
     const recorded = assistant("recorded", {
       model: ({ id }) => `model${id}`,
       tools: ({ id }) => sdks[Number(id)]!.tools,
-      show: { reasoning: true, exceptions: true },
+      show: { outputs: true, reasoning: true, exceptions: true },
     });
     const mesh = await rig.meshes.join();
     await using _ = await serve(mesh, recorded, { llm });

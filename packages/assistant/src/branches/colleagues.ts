@@ -5,7 +5,8 @@ import {
   type Placed,
   type StoredLog,
 } from "../client/backwards.ts";
-import { askTool, askedBy } from "../team/colleague.ts";
+import { askedBy } from "../team/colleague.ts";
+import { askTool } from "../tool-list.ts";
 import type { RewindColleagues } from "./rewinder.ts";
 
 /**

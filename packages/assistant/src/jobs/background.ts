@@ -1,8 +1,7 @@
 import type { Agent, Duration } from "@plexus/core";
 import type { Tool } from "@plexus/llm";
 import type { Assistant } from "../assistant.ts";
-import { askTool } from "../team/colleague.ts";
-import { backgroundCapabilities, readToolList } from "../tool-list.ts";
+import { askTool, backgroundCapabilities, readToolList } from "../tool-list.ts";
 
 /** The work behind a tool with `background: true`. */
 export type Background = { readonly timeout?: Duration | undefined } & (

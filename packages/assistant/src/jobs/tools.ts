@@ -153,6 +153,7 @@ class JobCalls {
       ...given,
       description: isAwaited ? description : `${description} ${IN_BACKGROUND}`,
       background: true,
+      ...(!isAwaited && { show: true }), // a receipt holds only the job's id
       timeout: undefined,
       startJob: async (input, call, approved) => {
         const decided = { reading: readingOf(given, input), ...(approved && { approved }) };

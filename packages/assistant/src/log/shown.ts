@@ -2,6 +2,11 @@ import type { ConversationEntry } from "@plexus/core";
 
 /** The parts of a conversation that its customers get only if the assistant shows them. Staff and your own code get all of them. */
 export interface AssistantShow {
+  /**
+   * The results and the progress of the tools with these names, such as `["weather", "ask_billing"]`, or of all tools. Default: only of
+   * those that have `show: true` or that the user answers.
+   */
+  readonly outputs?: boolean | readonly string[];
   /** The text of an exception that a tool or the `instructions` have thrown, without passwords and keys. Default false. */
   readonly exceptions?: boolean;
   /** The dollars and tokens of replies and turns. Default false. */
@@ -20,10 +25,16 @@ export interface AssistantShow {
   readonly colleagues?: boolean;
 }
 
-/** The names of the {@link AssistantShow} options that are true. Entries and the announcements of hosts hold this form. */
+/**
+ * The names of the {@link AssistantShow} options that are true, and one item for `outputs`: `outputs=a,b`, or `outputs=*` for all. Entries
+ * and the announcements of hosts hold this form. Those of releases before 0.11 lack that item, and leave the choice to the present setting.
+ */
 export type Shown = readonly string[];
 
-const DEFAULTS: Required<AssistantShow> = {
+const OUTPUTS = "outputs=";
+const ALL = "*";
+
+const DEFAULTS: Required<Omit<AssistantShow, "outputs">> = {
   exceptions: false,
   cost: false,
   model: false,
@@ -34,19 +45,40 @@ const DEFAULTS: Required<AssistantShow> = {
   colleagues: false,
 };
 
-export const SHOW_OPTIONS = Object.keys(DEFAULTS) as (keyof AssistantShow)[];
+/** The options that are true or false. */
+export const SHOW_OPTIONS = Object.keys(DEFAULTS) as (keyof typeof DEFAULTS)[];
 
 /** Applies the defaults to an assistant's `show`. */
 export function shownBy(show: AssistantShow = {}): Shown {
-  return SHOW_OPTIONS.filter((name) => show[name] ?? DEFAULTS[name]);
+  const names = show.outputs === true ? [ALL] : show.outputs || [];
+  return [...SHOW_OPTIONS.filter((name) => show[name] ?? DEFAULTS[name]), OUTPUTS + names.join()];
 }
 
 /** The setting assumed for an entry or a host that names none. */
-export const DEFAULT_SHOWN = shownBy();
+export const DEFAULT_SHOWN = switchesIn(shownBy());
+
+function switchesIn(shown: Shown): Shown {
+  return shown.filter((one) => !one.startsWith(OUTPUTS));
+}
+
+function outputsIn(shown: Shown): string[] | undefined {
+  const item = shown.find((one) => one.startsWith(OUTPUTS));
+  return item?.slice(OUTPUTS.length).split(",");
+}
+
+/** Whether a setting shows the output of a tool. Without a name, whether it shows those of all tools. */
+export function showsOutput(shown: Shown, tool = ALL): boolean {
+  return outputsIn(shown)?.some((one) => one === ALL || (one !== "" && one === tool)) ?? false;
+}
 
 /** Intersects two `show` settings, keeping only the details that both reveal. An undefined `limit` hides nothing. */
 export function narrowed(shown: Shown, limit: Shown | undefined): Shown {
-  return limit === undefined ? shown : shown.filter((name) => limit.includes(name));
+  if (limit === undefined) return shown;
+  const switches = switchesIn(shown).filter((name) => limit.includes(name));
+  const lists = [outputsIn(shown), outputsIn(limit)].filter((one) => one !== undefined);
+  if (lists.length === 0) return switches;
+  const isInAll = (name: string) => lists.every((one) => one.includes(name) || one.includes(ALL));
+  return [...switches, OUTPUTS + [...new Set(lists.flat())].filter(isInAll).join()];
 }
 
 /** The entry types that have a field which the assistant's `show` setting may hide from customers. */
@@ -59,11 +91,19 @@ export function withOwnShow(entry: ConversationEntry): ConversationEntry {
 
 /**
  * Stores the setting in an entry, so that readers can apply it while no host runs. If another assistant has stamped the entry already,
- * the stricter choice wins. The default is not stored.
+ * the stricter choice wins. The default is not stored, except in an entry with a tool's output.
  */
 export function stamped<E extends ConversationEntry>(entry: E, shown: Shown): E {
   if (!STAMPED.has(entry.type)) return entry;
   const { show: earlier, ...plain } = entry;
-  const show = narrowed(shown, earlier);
+  const both = narrowed(shown, earlier);
+  const show = hasOutput(entry) ? both : switchesIn(both);
   return (String(show) === String(DEFAULT_SHOWN) ? plain : { ...plain, show }) as E;
+}
+
+function hasOutput(entry: ConversationEntry): boolean {
+  if (entry.type === "job") return entry.job.progress !== undefined;
+  if (entry.type === "tool-result") return !entry.failed;
+  if (entry.type !== "reply") return entry.type === "report";
+  return entry.parts?.some(({ type }) => type === "provider-result") ?? false;
 }

@@ -17,7 +17,7 @@ import { Source } from "../client/source.ts";
 import { TurnStream, type TurnResult } from "../client/turn-stream.ts";
 import { contextOfTurn } from "../log/message-context.ts";
 import { relayedQuestion } from "../log/relayed.ts";
-import type { AssistantAsTool } from "../tool-list.ts";
+import { askTool, type AssistantAsTool } from "../tool-list.ts";
 import { budgetsOf } from "../turn/budget.ts";
 import type { TurnContext } from "../turn/context/context.ts";
 import { FREE, plus } from "../turn/turn-end.ts";
@@ -136,9 +136,6 @@ export class Colleague {
     };
   }
 }
-
-/** The name of the tool that asks an assistant. */
-export const askTool = (assistant: string): string => `ask_${assistant}`;
 
 /** Cancels the work of an assistant that was called as a tool, on one message, begun or not. */
 async function withdraw(source: Source, asked: string): Promise<void> {

@@ -15,11 +15,10 @@ import { outputForModel } from "../ai-sdk/output.ts";
 import { Source } from "../client/source.ts";
 import { refusal } from "../formats/neutral-message.ts";
 import type { CommandInput, CommandOutput } from "../log/protocol/commands.ts";
-import { readHandoffs, readToolList, transferTool } from "../tool-list.ts";
+import { askTool, readHandoffs, readToolList, transferTool } from "../tool-list.ts";
 import { functionBounds, type OptionSite } from "../turn/context/setting.ts";
 import { valuesOf } from "../turn/context/turn-values.ts";
 import { chosenTools } from "./chosen.ts";
-import { askTool } from "./colleague.ts";
 import { assertProtected } from "./safeguards.ts";
 
 /** The conversation that gets imported entries, and the context for a function in `tools`. */

@@ -14,12 +14,18 @@ import type { Assistant } from "../assistant.ts";
 import type { CommandInput } from "../log/protocol/commands.ts";
 import { openCalls } from "../log/transcript.ts";
 import { asserterFor } from "../options.ts";
-import { readHandoffs, readToolList, type AgentAsTools, type ToolList } from "../tool-list.ts";
+import {
+  askTool,
+  readHandoffs,
+  readToolList,
+  type AgentAsTools,
+  type ToolList,
+} from "../tool-list.ts";
 import type { TurnContext } from "../turn/context/context.ts";
 import { screened } from "../turn/tools/reason.ts";
 import { capabilityTools, openTasks, type TeamTool } from "./capabilities.ts";
 import { recordedChoice } from "./chosen.ts";
-import { Colleague, askTool, askedBy, deleteAsked, sourceOfJob } from "./colleague.ts";
+import { Colleague, askedBy, deleteAsked, sourceOfJob } from "./colleague.ts";
 import { LiveAgent } from "./live-agent.ts";
 import { approvalRuleOf, checkApprovable, withToolApproval } from "./tool-approval.ts";
 import { transferTools } from "./transfer.ts";
@@ -73,6 +79,7 @@ export class Team {
     // A function may leave a tool out in one turn and offer it in the next.
     if (assistant.perTurn?.tools === undefined) {
       this.#checkUserApproves();
+      this.#checkShownOutputs();
       this.#checkToolApproval([]);
     }
   }
@@ -173,6 +180,18 @@ export class Team {
       if (!known.has(one))
         this.#mesh.log.warn({ assistant: name }, `in a turn of ${name}, ${text}`);
       warned.set(toolApproval, known.add(one));
+    }
+  }
+
+  /** Validates `show.outputs`, unless it may name the tools of an assistant that takes a hand-off. */
+  #checkShownOutputs(): void {
+    const { name, show, handoffs = [] } = this.#assistant;
+    if (typeof show?.outputs !== "object" || handoffs.length > 0) return;
+    for (const one of show.outputs) {
+      asserterFor(name)(
+        this.#names.includes(one) || this.#live.some((agent) => agent.owns(one)),
+        `show.outputs names ${quote(one)}, which is not in tools.${didYouMean(one, this.#names)}`,
+      );
     }
   }
 

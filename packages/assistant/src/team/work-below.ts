@@ -14,7 +14,8 @@ import { messagesOf, openCalls } from "../log/transcript.ts";
 import { askingTurn } from "./callers.ts";
 import { orRequest } from "./cancel-requests.ts";
 import { openTasks } from "./capabilities.ts";
-import { askTool, askedBy, deleteAsked, sourceOfJob } from "./colleague.ts";
+import { askedBy, deleteAsked, sourceOfJob } from "./colleague.ts";
+import { askTool } from "../tool-list.ts";
 import type { Scope } from "./labels.ts";
 
 /* Stops and deletions that reach the work below a colleague, even if that colleague has no host. */

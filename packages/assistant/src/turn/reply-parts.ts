@@ -1,6 +1,7 @@
 import type { CallIds, PartPiece, ReplyEntry, ReplyPart, ToolLabels } from "@plexus/core";
 import type { Answer, ToolSpec } from "@plexus/llm";
 import { plainParts, type DraftWriter } from "../log/protocol/draft-pieces.ts";
+import { shownBy, showsOutput } from "../log/shown.ts";
 import type { BindableTool } from "./tools/bound-tool.ts";
 import { toolChoiceOf } from "../prompt/model-settings.ts";
 import type { TurnSetting } from "./context/setting.ts";
@@ -37,6 +38,8 @@ export function draftWriter(setting: TurnSetting, ids: StepIds): DraftWriter {
   const write = setting.beginDraft();
   /** The call ids that readers see, by the ids that the model gave. */
   const shown = new Map<string, string>();
+  /** The names of the provider's calls whose outputs this assistant shows, by their ids. */
+  const withOutput = new Map<string, string>();
   let skips = false;
   const forReaders = (piece: PartPiece): PartPiece | undefined => {
     // After a hand-off, readers know only the `show` of the conversation's own assistant.
@@ -44,7 +47,13 @@ export function draftWriter(setting: TurnSetting, ids: StepIds): DraftWriter {
       if (piece.type.startsWith("source-")) return undefined;
       if (piece.type === "text-end") return { type: piece.type };
     }
-    if (piece.type === "provider-call") return { ...piece, ...labelsOf(setting, piece.name) };
+    if (piece.type === "provider-call") {
+      if (showsOutput(shownBy(setting.assistant.show), piece.name))
+        withOutput.set(piece.id, piece.name);
+      return { ...piece, ...labelsOf(setting, piece.name) };
+    }
+    if (piece.type === "provider-result" && withOutput.has(piece.id))
+      return { ...piece, tool: withOutput.get(piece.id)! };
     if (piece.type === "tool-input-delta")
       return shown.has(piece.id) ? { ...piece, id: shown.get(piece.id)! } : undefined;
     if (piece.type !== "tool-input-start") return piece;

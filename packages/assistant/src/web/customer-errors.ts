@@ -17,7 +17,7 @@ const BUSY = "The assistant is busy. Try again in a moment.";
 const UNAVAILABLE = "The assistant is not available now. Try again later.";
 const TURN_FAILED = "The assistant could not answer.";
 const UNREADABLE = "The assistant cannot read this kind of file.";
-const TOOL_FAILED = "The tool has failed.";
+export const TOOL_FAILED = "The tool has failed.";
 
 /** The sentences that replace the messages of Plexus's own errors. */
 const SENTENCES: Readonly<Record<string, string>> = {

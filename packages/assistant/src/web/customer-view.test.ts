@@ -2,7 +2,7 @@ import { MeshError } from "@plexus/core";
 import { expect, it } from "vitest";
 import { assistant } from "../assistant.ts";
 import type { ConversationEvent } from "../client/events.ts";
-import { DEFAULT_SHOWN, SHOW_OPTIONS, stamped } from "../log/shown.ts";
+import { DEFAULT_SHOWN, SHOW_OPTIONS, shownBy, stamped } from "../log/shown.ts";
 import { UserFacingError, marksOf } from "../user-facing-error.ts";
 import { customerEvent } from "./customer-view.ts";
 
@@ -82,6 +82,7 @@ it("replaces a provider's words in the error of a turn, unless diagnostics are s
 it.each([
   [{ costs: false }, 'show has no "costs"'],
   [{ cost: "no" }, "show.cost is true or false"],
+  [{ outputs: "orders" }, "show.outputs is true, false or the names of tools"],
   [[], "show is an object"],
   [false, "show is {"],
 ])("refuses show: %j", (show, problem) => {
@@ -100,6 +101,33 @@ it("tells a customer whose file the model does not read, and does not ask them t
 
 it("hides the text of an error that a tool has returned", () => {
   const errors = [{ path: [], output: "db-3 is down" }];
-  const event = { type: "tool-result", ...place, call, output: {}, errors, ms: 1 };
+  const event = { type: "tool-result", ...place, call, output: {}, errors, isShown: true };
   expect(view(event)!["output"]).toEqual({ name: "Error", message: "The tool has failed." });
+});
+
+it("shows an output that was stored as hidden under no setting, and an older one under the present", () => {
+  const older = { type: "tool-result", turn: "t", call, output: "paid", ms: 1 } as const;
+  const [none, some] = [shownBy(), shownBy({ outputs: ["orders"] })];
+  const outputs = [older, stamped(older, none), stamped(older, some)].map((entry) =>
+    [undefined, none, some].map((current) => view(entry, current)!["output"]),
+  );
+  expect(outputs).toEqual([
+    [null, null, "paid"],
+    [null, null, null],
+    ["paid", null, "paid"],
+  ]);
+});
+
+it("treats the late answer of an assistant as the output of its tool", () => {
+  const report = { type: "report", id: "r", assistant: "risk", text: "Fraud.", waiting: [] };
+  expect(view(report, shownBy())!["text"]).toBe("");
+  expect(view(report, shownBy({ outputs: ["ask_risk"] }))!["text"]).toBe("Fraud.");
+});
+
+it("hides the words of a provider's tool that has failed", () => {
+  const result = { type: "provider-result", id: "p", failed: true };
+  const parts = [{ ...result, output: "db-3 is down" }];
+  expect(view({ ...reply, parts })!["parts"]).toEqual([
+    { ...result, output: "The tool has failed." },
+  ]);
 });

@@ -53,8 +53,7 @@ export async function turnStarter(
   };
   const regenerate = (given: { id?: string; replaces?: string }) => (options: TurnOptions) =>
     chat.regenerate({ ...options, ...given, comparedAt });
-  const replaced =
-    said && list && (await alignWithPage(chat, said.id, list, isKnown, comparedAt));
+  const replaced = said && list && (await alignWithPage(chat, said.id, list, isKnown, comparedAt));
   if (replaced !== undefined || !isKnown) return send(replaced);
 
   const { message, answer, answers, lastTurn, lastEnd, later, position } = await find(

@@ -8,6 +8,7 @@ import { needsStandIn, standIn } from "./stand-in.ts";
 const track = tool("track", {
   description: "Finds the parcel of an order",
   input: z.object({ order: z.string() }),
+  show: true, // the page gets the progress and the result, which otherwise only the model reads
   async *run({ order }, { writer }) {
     for (const asking of ["the warehouse", "the carrier"]) {
       yield { status: `Asking ${asking}…` }; // the page shows this as progress
@@ -43,6 +44,7 @@ const reschedule = tool("reschedule", {
   description: "Moves the delivery to another day",
   input: z.object({ day: z.string() }),
   approve: true, // the customer confirms it on the page: see userApproves
+  show: true,
   run: ({ day }) => ({ deliveredOn: day }),
 });
 

@@ -207,6 +207,8 @@ export interface ToolResultEntry {
   readonly passesTo?: NextSpeaker;
   /** @internal The tool's original output, if `toModelOutput` changed it for the model. Clients receive this value as `output`. */
   readonly fullOutput?: unknown;
+  /** @internal Customers get `output` whatever the assistant's `show` says: the tool has asked for that, or the user has given it. */
+  readonly isShown?: true;
   /** @internal The message of the `UserFacingError` that the tool has thrown. Customers read it in place of `output`. */
   readonly userText?: string;
   /** @internal The code of the tool's error, if Plexus has worded that error for operators. */

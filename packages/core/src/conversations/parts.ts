@@ -38,6 +38,8 @@ type WholePart =
       readonly id: string;
       readonly output: unknown;
       readonly failed?: true;
+      /** @internal In a streamed piece: the tool's name, if the writing assistant shows its output. */
+      readonly tool?: string;
     };
 
 /**

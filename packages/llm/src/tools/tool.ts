@@ -64,6 +64,8 @@ export interface Tool {
   readonly wait?: Duration | undefined;
   /** If set, an assistant runs each call as a background job, and its model gets the job's id at once instead of the result. */
   readonly background?: true;
+  /** If set, an assistant's customers get the tool's result and its progress. */
+  readonly show?: true;
   /** @internal Present if the user or the browser answers its calls. `run` is then never called. */
   readonly byUser?: UserOutput;
   check(input: unknown): Checked;
@@ -118,6 +120,8 @@ export function tool<
         readonly wait?: Duration;
         /** In an assistant: the model gets a receipt at once, and is woken with the result. `timeout` is then the job's deadline. */
         readonly background?: boolean;
+        /** In an assistant: customers get the result and the progress, so that a page can draw them. Default false. */
+        readonly show?: boolean;
         /** Returns the result. A generator yields progress values; the result is its return value, or else its last yielded value. */
         readonly run: (input: z.output<S>, context: C) => unknown;
       },
@@ -126,7 +130,16 @@ export function tool<
     checkOptions(name, options, ["description", "input", "output", "by"]);
     return userTool(name, options);
   }
-  const { description, input, run, approve, timeout, wait, background = false } = options;
+  const {
+    description,
+    input,
+    run,
+    approve,
+    timeout,
+    wait,
+    background = false,
+    show = false,
+  } = options;
   checkOptions(name, options, [
     "description",
     "input",
@@ -134,10 +147,17 @@ export function tool<
     "timeout",
     "wait",
     "background",
+    "show",
     "run",
   ]);
-  if (typeof background !== "boolean")
-    throw new MeshError("INVALID_CONTRACT", `Tool ${name}: background is true or false.`);
+  for (const [option, value] of Object.entries({ background, show })) {
+    if (typeof value !== "boolean")
+      throw new MeshError("INVALID_CONTRACT", `Tool ${name}: ${option} is true or false.`);
+  }
+  if (background && show) {
+    const text = `Tool ${name} runs in the background, so only the model gets its result. To show its progress, give the assistant show: { outputs: [${quote(name)}] }.`;
+    throw new MeshError("INVALID_CONTRACT", text);
+  }
   if (typeof run !== "function") {
     const text = `Tool ${name}: run is a function that returns the result.`;
     throw new MeshError("INVALID_CONTRACT", text);
@@ -154,6 +174,7 @@ export function tool<
     approve: approve as ApprovalRule | undefined,
     timeout,
     ...(background ? { background } : waitOption(name, wait)),
+    ...(show && { show }),
     check: (value) => form.read(value),
     run(value, context) {
       const output = run(value as z.output<S>, context as C);

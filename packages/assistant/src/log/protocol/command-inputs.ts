@@ -187,6 +187,8 @@ export const INPUTS = {
           call: z.string(),
           value: z.unknown(),
           from: z.array(z.string()).optional(),
+          isShown: z.literal(true).optional(),
+          tool: z.string().optional(),
           slot: z.string().optional(),
           index: count.optional(),
           preceding: z.array(z.custom<WrittenPart>()).optional(),

@@ -40,6 +40,10 @@ export interface Progress {
   readonly value: unknown;
   /** Set if the tool is another assistant: the chain of assistant names, from the one that was called down to the one that reports. */
   readonly from?: readonly string[] | undefined;
+  /** @internal Set if the tool has asked that customers get its output. */
+  readonly isShown?: true | undefined;
+  /** @internal The tool's name, if the assistant that runs it shows its output. */
+  readonly tool?: string | undefined;
   /** @internal Set if the value is a data part: the key under which it replaces an earlier data part of the same tool call. */
   readonly slot?: string | undefined;
   /** @internal The place of a data part among those that its call stores. */

@@ -14,6 +14,7 @@ import {
   type ToolResultEntry,
 } from "@plexus/core";
 import type { Tool, ToolContext, ToolSpec } from "@plexus/llm";
+import { shownBy, showsOutput } from "../../log/shown.ts";
 import { messagesOf } from "../../log/transcript.ts";
 import { declaredInput } from "./approved-input.ts";
 import { errorsIn, toCustomerJson } from "../../returned-errors.ts";
@@ -61,7 +62,7 @@ export interface BindableTool extends Tool {
 }
 
 /** A tool for one call. */
-export interface BoundTool extends LoopTool {
+export interface BoundTool extends LoopTool, Pick<Tool, "show"> {
   /** The output for readers, set after the tool has run if it differs from the model's. */
   fullOutput?: unknown;
   /** The errors in the output for readers, set after the tool has run. */
@@ -109,6 +110,7 @@ export async function bindTool(
   const bound: BoundTool = {
     ...described,
     writer,
+    ...(tool.show && { show: true }),
     ...(policy && {
       policy: (input: unknown, signal: AbortSignal) => policy.decide(input, site(signal)),
     }),
@@ -128,7 +130,7 @@ export async function bindTool(
         ...context,
         ...scope,
         ...(turn && { writer: { write } }), // a job belongs to no answer
-        progress: reporter(setting, call, context.signal),
+        progress: reporter(setting, tool, call.id, context.signal),
       });
       bound.errors ??= errorsIn(output);
       return output;
@@ -138,17 +140,20 @@ export async function bindTool(
 }
 
 /** Sends copies of a call's progress to the readers. A value that cannot be sent is logged once, and does not fail the call. */
-function reporter(setting: CallScope, { id, name }: ConversationCall, signal: AbortSignal) {
+function reporter(setting: CallScope, { name, show }: Tool, id: string, signal: AbortSignal) {
   const { assistant, mesh, thread } = setting;
+  const marks = show
+    ? { isShown: show }
+    : showsOutput(shownBy(assistant.show), name) && { tool: name };
   let hasWarned = false;
   return (given: unknown, from?: readonly string[]): void => {
     if (signal.aborted) return;
     try {
-      // Customers get progress unfiltered, and a generator may yield an error as its result.
+      // Customers who get progress get it whole, and a generator may yield an error as its result.
       const value = toCustomerJson(given ?? null);
       if (Buffer.byteLength(JSON.stringify(value)) > MAX_PROGRESS_BYTES)
         throw new RangeError(`it has more than ${MAX_PROGRESS_BYTES} bytes`);
-      setting.progress({ call: id, value, ...(from && { from }) });
+      setting.progress({ call: id, value, ...(from && { from }), ...marks });
     } catch (err) {
       const text = `progress of tool ${name} is not shown: ${errorText(err)}`;
       if (!hasWarned) mesh.log.warn({ assistant: assistant.name, conversation: thread }, text);

@@ -47,11 +47,12 @@ export async function runCall(
   if (failed && marks.userText === undefined)
     reportToolFailure(scope, { call, output }, { label, thrown });
   else countToolCall(scope, label, failed ? "declined" : "ok");
-  const { fullOutput, errors = [] } = (failed ? undefined : tool) ?? {};
+  const { fullOutput, show, errors = [] } = (failed ? undefined : tool) ?? {};
   const written = tool?.writer?.close() ?? [];
   return {
     output,
     ...(fullOutput !== undefined && { fullOutput }),
+    ...(show && { isShown: true }),
     ...(errors.length > 0 && { errors }),
     ...(written.length > 0 && { written }),
     ...(failed && { failed }),

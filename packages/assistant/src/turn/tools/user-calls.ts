@@ -12,7 +12,7 @@ import { countToolCall, reportToolFailure } from "./tool-outcomes.ts";
 
 /** The value or the error that the checks have let pass. It has neither if they have withheld the answer. */
 type Admitted = Pick<AnswerInput, "output" | "error">;
-type Result = Pick<ToolResultEntry, "output" | "fullOutput" | "failed" | "userText">;
+type Result = Pick<ToolResultEntry, "output" | "fullOutput" | "failed" | "userText" | "isShown">;
 
 const WITHHELD = "The user's answer was withheld from you.";
 
@@ -95,7 +95,7 @@ export async function resultOfOutput(
     const output = await withTimeout(() => modelOutput(setting, answer, admitted), bounds);
     countToolCall(setting, call.name, "ok");
     const isSame = JSON.stringify(output) === JSON.stringify(answer.output);
-    return { output, ...(!isSame && { fullOutput: answer.output }) };
+    return { output, isShown: true, ...(!isSame && { fullOutput: answer.output }) };
   } catch (err) {
     setting.effects.signal.throwIfAborted();
     const output = errorText(err);

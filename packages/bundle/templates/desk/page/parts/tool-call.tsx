@@ -50,7 +50,8 @@ export function ToolCall({ chat, part }: { chat: Chat<Message>; part: Call }) {
       <div className="fields">
         <small>Input</small>
         <Value value={input} />
-        {part.state === "output-available" && (
+        {/* The output is null unless the tool or the assistant shows it. */}
+        {part.state === "output-available" && part.output !== null && (
           <>
             <small>{isProgress ? "Progress" : "Result"}</small>
             <Value value={part.output} />
