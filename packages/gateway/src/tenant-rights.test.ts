@@ -110,7 +110,7 @@ test("a token that brings its own tenant is checked at each request", async () =
 });
 
 test("a sender with a tenant's key publishes only that tenant's events", async () => {
-  const senders = { lab: { caller: "lab", events: { "*": Visits }, keepInvalid: true } };
+  const senders = { lab: { caller: "lab", events: { "*": Visits } } };
   const silent = testKey("lab", { ...nothing, tenant: "east" });
   const starting = meshes.gateway({ senders, callers: { keys: [silent.entry] } });
   await expect(starting).rejects.toThrow('perTenant: { "topic:visits": "clinic" }');

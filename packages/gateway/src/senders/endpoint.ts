@@ -162,7 +162,8 @@ export class SenderEndpoint implements Receiver {
 
   async #store(topic: Topic, delivery: Delivery): Promise<void> {
     delivery.caller.topics.assertOwn(topic, delivery.event);
-    const invalid = this.#options.keepInvalid ? asInvalid(topic, delivery.event) : undefined;
+    const { keepInvalid = true } = this.#options;
+    const invalid = keepInvalid ? asInvalid(topic, delivery.event) : undefined;
     await this.#inTime(this.#publish(invalid?.topic ?? topic, delivery, invalid?.value));
     if (invalid) this.#log.invalid(delivery.kind, topic.name, invalid.reason);
     else this.#log.accepted();

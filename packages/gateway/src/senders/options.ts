@@ -32,7 +32,7 @@ const sender = z.strictObject({
   allTenants: rights.shape.allTenants,
   /** The durable topic for each kind of event, such as `"issues.opened"`, `"issues"` or `"*"`. */
   events: z.record(z.string(), contract<Topic>("topic")),
-  /** Stores an authentic body that misses its topic's schema, instead of answering 400. */
+  /** With `false`, an authentic body that misses its topic's schema gets 400, and is not stored. */
   keepInvalid: z.boolean().optional(),
 });
 export type SenderOptions = z.output<typeof sender>;

@@ -141,7 +141,8 @@ test.each([{}, { bodyBytes: 1_048_576 }])(
 test("the most specific entry chooses the topic, and each outcome is counted", async () => {
   const { log, lines } = recordingLog();
   const events = { issues: Main, "issues.closed": Other };
-  const gateway = await meshes.gateway({ senders: { github: { ...github, events } } }, { log });
+  const senders = { github: { ...github, events, keepInvalid: false } };
+  const gateway = await meshes.gateway({ senders }, { log });
   await deliver(gateway, "github", { action: "closed_twice", n: 1 });
   await deliver(gateway, "github", { action: "closed", n: 2 });
   const ping = await deliver(gateway, "github", {}, { headers: { "x-github-event": "ping" } });
@@ -187,7 +188,7 @@ test("a key in the URL posts events if its entry allows that, and is not logged"
       publishes: [Main],
       topics: [Main],
       callers: { keys: [grid.entry, plain.entry, expired.entry] },
-      senders: { grid: { caller: "grid", events: { "com.shop": Other } } },
+      senders: { grid: { caller: "grid", events: { "com.shop": Other }, keepInvalid: false } },
     },
     { log },
   );
@@ -286,28 +287,31 @@ test("verify admits a delivery and names its id and kind, and each dropped kind 
 test.each([
   { durable: { partitions: 2 }, key: ({ repo }: { repo: string }) => repo.trim() },
   { durable: true as const, subject: "forge.stars.{repo}" },
-])("keepInvalid makes dead letters that a mended schema handles, with %o", async (place) => {
-  const Star = z.object({ repo: z.string(), at: z.date(), by: z.string() });
-  const Stars = topic("stars.{repo}", { schema: Star, ...place });
-  const Mended = topic("stars.{repo}", { schema: Star.partial({ by: true }), ...place });
-  const sender = { ...github, events: { issues: Stars }, keepInvalid: true };
-  const gateway = await meshes.gateway({ senders: { github: sender } });
-  const [mesh, seen] = [await meshes.join(), [] as unknown[]];
-  const host = (on: Topic) =>
-    mesh.host(agent("fan", { capabilities: { count: { on } } }), {
-      count: (one) => void seen.push(one),
-    });
-  const first = await host(Stars);
-  const star = { repo: "a", at: new Date(0) };
-  const broken = [{ at: star.at, by: "b" }, { repo: null }, { ...star, at: "soon" }, "null"];
-  for (const body of [star, star, ...broken])
-    expect((await deliver(gateway, "github", body)).status).toBe(202);
-  expect((await deliver(gateway, "github", {}, { key: "wrong" })).status).toBe(401);
-  await expect.poll(() => mesh.tasks.deadLetters.list()).toHaveLength(5);
-  const labels = { sender: "github", outcome: "invalid" };
-  expect(await metric(gateway.mesh, "plexus_gateway_deliveries_total", labels)).toBe(6);
-  await first.drain();
-  await host(Mended);
-  await mesh.tasks.bulk("retry", await mesh.tasks.eligible("retry"));
-  await expect.poll(() => seen).toEqual([star]);
-});
+])(
+  "bodies that miss the schema become dead letters that a mended schema handles, with %o",
+  async (place) => {
+    const Star = z.object({ repo: z.string(), at: z.date(), by: z.string() });
+    const Stars = topic("stars.{repo}", { schema: Star, ...place });
+    const Mended = topic("stars.{repo}", { schema: Star.partial({ by: true }), ...place });
+    const sender = { ...github, events: { issues: Stars } };
+    const gateway = await meshes.gateway({ senders: { github: sender } });
+    const [mesh, seen] = [await meshes.join(), [] as unknown[]];
+    const host = (on: Topic) =>
+      mesh.host(agent("fan", { capabilities: { count: { on } } }), {
+        count: (one) => void seen.push(one),
+      });
+    const first = await host(Stars);
+    const star = { repo: "a", at: new Date(0) };
+    const broken = [{ at: star.at, by: "b" }, { repo: null }, { ...star, at: "soon" }, "null"];
+    for (const body of [star, star, ...broken])
+      expect((await deliver(gateway, "github", body)).status).toBe(202);
+    expect((await deliver(gateway, "github", {}, { key: "wrong" })).status).toBe(401);
+    await expect.poll(() => mesh.tasks.deadLetters.list()).toHaveLength(5);
+    const labels = { sender: "github", outcome: "invalid" };
+    expect(await metric(gateway.mesh, "plexus_gateway_deliveries_total", labels)).toBe(6);
+    await first.drain();
+    await host(Mended);
+    await mesh.tasks.bulk("retry", await mesh.tasks.eligible("retry"));
+    await expect.poll(() => seen).toEqual([star]);
+  },
+);
