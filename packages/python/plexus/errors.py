@@ -2,6 +2,7 @@
 
 import contextlib
 import errno
+import smtplib
 import socket
 from typing import Any
 
@@ -76,6 +77,11 @@ def _facts(error: BaseException) -> dict[str, Any]:
 
 
 def _code(error: BaseException) -> str | None:
+    if isinstance(error, smtplib.SMTPResponseException):
+        return f"SMTP {error.smtp_code}"
+    if isinstance(error, smtplib.SMTPRecipientsRefused) and error.recipients:
+        # One recipient whom the server only defers is worth another try.
+        return f"SMTP {min(code for code, _ in error.recipients.values())}"
     if isinstance(error, socket.gaierror):
         return "EAI_AGAIN" if error.errno == socket.EAI_AGAIN else "ENOTFOUND"
     if isinstance(error, TimeoutError | httpx.TimeoutException):

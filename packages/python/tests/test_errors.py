@@ -1,3 +1,4 @@
+import smtplib
 import socket
 import urllib.error
 from email.message import Message
@@ -67,3 +68,16 @@ def test_a_circle_of_causes_ends():
     error = behind(first := KeyError())
     first.__cause__ = error
     assert len(report(error)["causes"]) == 2
+
+
+@pytest.mark.parametrize(
+    ("error", "code"),
+    [
+        (smtplib.SMTPDataError(451, b"Later."), "SMTP 451"),
+        (smtplib.SMTPSenderRefused(550, b"No.", "a@b.invalid"), "SMTP 550"),
+        (smtplib.SMTPRecipientsRefused({"a": (550, b""), "b": (450, b"")}), "SMTP 450"),
+        (smtplib.SMTPServerDisconnected("Closed."), None),
+    ],
+)
+def test_the_reply_of_a_mail_server_is_reported(error, code):
+    assert report(behind(error))["causes"][1].get("code") == code

@@ -31,6 +31,10 @@ const UNREACHED = [
   "ENETUNREACH",
   "UND_ERR_CONNECT_TIMEOUT",
 ];
+const SMTP_TEMPORARY = Array.from({ length: 100 }, (_, n) => 400 + n);
+/** undici reports a canceled stream and a GOAWAY as `UND_ERR_INFO`, and passes Node's errors on. */
+const HTTP2_BROKEN =
+  /^(UND_ERR_INFO|ERR_HTTP2_(ERROR|STREAM_ERROR|STREAM_CANCEL|SESSION_ERROR|GOAWAY_SESSION|INVALID_SESSION))$/;
 
 /** The paths at which clients keep the error, or the response, that has caused their own error. */
 export const WRAPPED = [
@@ -47,12 +51,14 @@ export const WRAPPED = [
 /** The errors of other clients. The first row that matches counts, and none reads a `message`. */
 // oxfmt-ignore
 export const SIGNS: readonly Sign[] = [
-  // MySQL stops, and MongoDB elects another primary. SMTP's other 4xx concern one mail.
+  // MySQL stops, and MongoDB elects another primary.
   ["down",        { code: ["ER_SERVER_SHUTDOWN"] }],
   ["down",        { codeName: ["NotWritablePrimary", "NotPrimaryNoSecondaryOk", "NotPrimaryOrSecondary", "ShutdownInProgress"] }],
-  ["down",        { responseCode: [421], command: true }],
-  // Amazon SES throttles with 454. For a recipient, that reply can mean a refusal to relay.
+  // Each 4xx of SMTP asks the client to send the mail again later (RFC 5321, 4.2.1), and Amazon SES
+  // throttles with 454. The first two rows are Nodemailer's, and the third is the Python package's.
   ["rate-limit",  { responseCode: [454], code: ["EMESSAGE"] }],
+  ["down",        { responseCode: SMTP_TEMPORARY, command: true }],
+  ["down",        { code: /^SMTP 4\d\d$/ }],
   // HTTP. 529 is Anthropic's overload. 521 to 523 and 530 are Cloudflare's, which reaches no origin.
   ["rate-limit",  { status: [429] }],
   ["down",        { status: [502, 503, 521, 522, 523, 529, 530] }],
@@ -109,6 +115,8 @@ export const SIGNS: readonly Sign[] = [
   // Node.js and undici could not connect.
   ["down",        { code: UNREACHED }],
   ["down",        { code: ["ETIMEDOUT"], syscall: ["connect"] }],
+  // An HTTP/2 server has refused the stream before it began the request (RFC 9113, 8.7).
+  ["down",        { code: ["ERR_HTTP2_STREAM_ERROR"], http2ErrorCode: [7] }],
   // Python's httpx or requests could not connect, in a forwarded handler.
   ["down",        { name: ["ConnectTimeout"] }],
 
@@ -118,7 +126,11 @@ export const SIGNS: readonly Sign[] = [
   ["unclear",     { "error.error.type": ["api_error"] }], // Anthropic's 500 inside a stream
   ["unclear",     { type: ["StripeAPIError"] }], // also an answer that is not JSON, whose status Stripe drops
   // Broken connections. PostgreSQL ends them with 57P01 when it stops.
-  ["unclear",     { code: ["ECONNRESET", "EPIPE", "UND_ERR_SOCKET", "57P01"] }],
+  ["unclear",     { code: ["ECONNRESET", "EPIPE", "UND_ERR_SOCKET", "UND_ERR_RES_CONTENT_LENGTH_MISMATCH", "57P01"] }],
+  ["unclear",     { code: HTTP2_BROKEN }],
+  ["unclear",     { code: ["ECONNECTION"], command: ["CONN"] }], // Nodemailer
+  ["unclear",     { code: ["ESOCKET"], syscall: ["read", "write"] }],
+  ["unclear",     { name: ["RemoteProtocolError", "SMTPServerDisconnected"] }], // Python's httpx and smtplib
   ["unclear",     { "cause.kind": ["ConnectionClosed", "SocketTimeout"], name: ["DriverAdapterError"] }],
   ["unclear",     { status: [0], "cause.code": [""] }], // any other request of Supabase without a response
   // Timeouts: of sockets, axios and undici, of `AbortSignal`, of OpenAI and Anthropic, and of an attempt
