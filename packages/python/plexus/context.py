@@ -4,21 +4,23 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from functools import partial
-from typing import TYPE_CHECKING, Any, Generic, NamedTuple, overload
+from typing import TYPE_CHECKING, Any, Generic, NamedTuple, cast, overload
 from urllib.parse import quote
 
-from pydantic import ValidationError
-
 from .contracts import Capability, Input, Output, State, Topic, Value
+from .defaults import Defaults
 from .effects import run_effect
 from .errors import FinalError
 from .execution import Execution, within
 from .keys import Keys
 from .model_client import http
-from .values import Duration, Key, adapter, encode, from_json, key_of, options_of, to_json
+from .newer_fields import apply_update
+from .values import Duration, Key, adapter, encode, key_of, options_of, problem_in, to_json
 
 if TYPE_CHECKING:
     from openai import AsyncOpenAI
+
+    from .agent import Agent
 
 
 @dataclass(frozen=True)
@@ -51,10 +53,12 @@ class Context:
     has a record returns that record. A refusal of the host raises `plexus.Error`.
     """
 
-    def __init__(self, execution: Execution) -> None:
+    def __init__(self, execution: Execution, agent: "Agent | None" = None) -> None:
         work = execution.work
         self._execution = execution
         self._keys = Keys(execution)
+        self._parse = Defaults(execution, self._keys).parse
+        self._used = [agent, *agent.uses] if agent else []
         self.id: str = work["id"]
         """The same in every execution of this work."""
         self.attempt: int = work["attempt"]
@@ -90,8 +94,9 @@ class Context:
         name = topic if isinstance(topic, str) else topic.name
         if within.get():
             raise FinalError(f"Emit on {name} after the effect, which a later execution skips.")
-        event = {"topic": name, "value": to_json(value, f"the event on {name}"), "key": key}
-        self._execution.events.append(event)
+        named = (one for one in (topic, *self._used) if isinstance(one, Topic) and one.name == name)
+        plain = to_json(value, f"the event on {name}", next((one.model for one in named), Any))
+        self._execution.events.append({"topic": name, "value": plain, "key": key})
 
     @overload
     async def effect(self, key: Key, run: Callable[[str], Any]) -> Any: ...
@@ -105,7 +110,9 @@ class Context:
         Returns the result as JSON data, or as the type in `returns`, in every execution alike.
         """
         adapter(returns)  # refuses a type that would lose a value, before the effect runs
-        return from_json(returns, await run_effect(self._execution, self._keys, key_of(key), run))
+        parts = key_of(key)
+        result = await run_effect(self._execution, self._keys, parts, run, returns)
+        return await self._parse(returns, result, "effect", parts)
 
     @overload
     async def submit(
@@ -115,8 +122,9 @@ class Context:
     async def submit(self, agent: str, task: str, value: Any = None, /, *, key: Key) -> Any: ...
     async def submit(self, *target: Any, key: Key) -> Any:
         """Runs a task as a child, and returns its output. This handler holds nothing meanwhile."""
-        request, returns = _request_for(*target)
-        return from_json(returns, (await self._keyed("/tasks", key, request)).get("output"))
+        request, returns = self._request_for(*target)
+        response = await self._keyed("/tasks", key, request)
+        return await self._parse(returns, response.get("output"), "task", key_of(key))
 
     @overload
     async def call(
@@ -128,13 +136,13 @@ class Context:
     ) -> Any: ...
     async def call(self, *target: Any, key: Key | None = None, **named: Any) -> Any:
         """Calls a capability, and records its output by the key, or else by the input."""
-        request, returns = _request_for(*target, **named)
+        request, returns = self._request_for(*target, **named)
         if key is not None:
             request["key"] = key_of(key)
         turn = self._execution.turns.turn(encode(request | {"input": None} if key else request))
         response = await self._execution.step(self._execution.post("/calls", request), turn)
         await self._execution.take(turn)
-        return from_json(returns, response.get("output"))
+        return await self._parse(returns, response.get("output"), "call", turn.name)
 
     async def command(
         self, entity: str, id: str, command: str, value: Any = None, *, key: Key
@@ -155,15 +163,14 @@ class Context:
         async def perform(request: dict[str, Any]) -> Any:
             found = await self._execution.post("/updates/start", request)
             while not found["done"]:
-                old = None if found["value"] is None else from_json(state.model, found["value"])
-                new = to_json(change(old), f"the value of {state.name}")
+                new = apply_update(state, found["value"], change)
                 found = await self._execution.post("/updates/finish", request | {"value": new})
             return found
 
         parts = key_of(key)
         request = {"state": state.name, "id": id, "key": parts}
         found = await self._keys.once("/updates/start", parts, request, perform)
-        updated: Value = from_json(state.model, found["value"])
+        updated: Value = await self._parse(state.model, found["value"], "update", parts)
         return updated
 
     async def progress(self, value: float | str, note: str | None = None) -> None:
@@ -205,17 +212,12 @@ class Context:
         request = {"question": to_json(question, "the question"), **options_of(options)}
         request["schema"] = adapter(returns).json_schema()
         if otherwise is not None:
-            request["otherwise"] = to_json(otherwise, "otherwise")
+            request["otherwise"] = to_json(otherwise, "otherwise", returns, fills=False)
 
-        def problem_of(given: dict[str, Any]) -> str | None:
-            try:
-                from_json(returns, given["answer"])
-            except ValidationError as error:
-                return "; ".join(" ".join((*map(str, e["loc"]), e["msg"])) for e in error.errors())
-            return None
-
-        given = await self._keyed("/questions", key, request, problem_of)
-        value = from_json(returns, given["answer"])
+        given = await self._keyed(
+            "/questions", key, request, lambda one: problem_in(returns, one["answer"])
+        )
+        value = await self._parse(returns, given["answer"], "answer", key_of(key))
         return Answer(value, given.get("by"), given.get("expired", False))
 
     def openai(self, *, key: Key | None = None) -> "AsyncOpenAI":
@@ -235,11 +237,16 @@ class Context:
         parts, post = key_of(key), partial(self._execution.post, route)
         return await self._keys.once(route, parts, {**request, "key": parts}, post, *check)
 
-
-def _request_for(agent: Any, capability: Any = None, value: Any = None) -> tuple[Any, Any]:
-    """Returns the request for a capability and its input, or for two names and an input."""
-    returns = Any
-    if isinstance(agent, Capability) and agent.agent:
-        returns, value = agent.output, capability
-        agent, capability = agent.agent.name, agent.name
-    return {"agent": agent, "capability": capability, "input": to_json(value, "the input")}, returns
+    def _request_for(self, agent: Any, capability: Any = None, value: Any = None) -> Any:
+        """Returns the request and the output's type, for a capability or two names and an input."""
+        kind = returns = Any
+        if isinstance(agent, Capability) and agent.agent:
+            kind, returns, value = agent.input, agent.output, capability
+            agent, capability = agent.agent.name, agent.name
+        else:
+            for used in self._used:
+                if used.name == agent and capability in getattr(used, "capabilities", ()):
+                    kind = cast("Agent", used).capabilities[capability].input
+        # A new id would make this another request in each execution, so the callee adds defaults.
+        plain = to_json(value, "the input", kind, fills=False)
+        return {"agent": agent, "capability": capability, "input": plain}, returns

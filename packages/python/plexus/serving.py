@@ -14,7 +14,7 @@ from .context import Context
 from .contracts import Capability, Handler
 from .errors import Error, report
 from .execution import Execution
-from .values import encode, from_json, to_json
+from .values import encode, to_json
 
 Scope = MutableMapping[str, Any]
 Receive = Callable[[], Awaitable[Scope]]
@@ -106,12 +106,14 @@ async def invoke(capability: Capability[Any, Any], execution: Execution) -> dict
     for earlier, ended in list(_abandoned.items()):
         if earlier.work["id"] == execution.work["id"]:
             await ended.wait()
+    context = Context(execution, capability.agent)
     try:
-        value = from_json(capability.input, execution.work["input"])
+        value = await context._parse(capability.input, execution.work["input"], "input")
     except ValidationError as error:
         raise Error("INVALID_INPUT", str(error)) from None
-    output = await capability.function(value, Context(execution))
-    return {"output": to_json(output, "the output"), "emit": execution.events}
+    output = await capability.function(value, context)
+    plain = to_json(output, "the output", capability.output, code="INVALID_OUTPUT")
+    return {"output": plain, "emit": execution.events}
 
 
 async def _abandon_if_closed(execution: Execution, receive: Receive) -> None:

@@ -3,15 +3,23 @@
 import json
 import re
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import make_dataclass
 from datetime import timedelta
 from functools import cache
 from typing import Any, NewType, cast
 
-from pydantic import ConfigDict, TypeAdapter
-from pydantic_core import to_jsonable_python
+from pydantic import ConfigDict, TypeAdapter, ValidationError
+from pydantic_core import (
+    CoreConfig,
+    PydanticSerializationError,
+    SchemaSerializer,
+    to_jsonable_python,
+)
 
-from .errors import FinalError
-from .losses import check_schema, check_value
+from .errors import Error, FinalError
+from .fields import Names, added_fields, field_names, fields_in
+from .losses import check_order, check_schema, check_value
+from .parts import part_at
 
 Key = str | Sequence[Any]
 """Names a step: a name, or a name and ids, such as `["refund", order]`."""
@@ -37,33 +45,103 @@ def _checked(kind: Any) -> TypeAdapter[Any]:
 adapter: Callable[[Any], TypeAdapter[Any]] = cache(_checked)
 
 
-def to_json(value: Any, what: str) -> Any:
-    """Returns plain JSON data. Raises `FinalError` for NaN and whatever else JSON cannot hold."""
+@cache
+def factories(kind: Any) -> Names:
+    return field_names(adapter(kind).core_schema, only_factories=True)
+
+
+def to_json(
+    value: Any, what: str, kind: Any = Any, *, code: str = "INVALID_INPUT", fills: bool = True
+) -> Any:
+    """Returns plain JSON data with only the fields of the declared type.
+
+    A value of another type, such as a dict for a model, is parsed first, and gets the defaults if
+    `fills` is true. Raises `Error` with the code if it does not parse, and `FinalError` for NaN and
+    whatever else would not arrive unchanged.
+    """
+    plain = exact_json(value, what, kind)
+    if not fits(kind, value):
+        if problem := problem_in(kind, plain):
+            raise Error(code, f"The type of {what} refuses it: {problem}")
+        value = from_json(kind, given := plain)
+        plain = write(kind, value, round_trip=not fills)
+        if not fills:
+            names = field_names(adapter(kind).core_schema)
+            for (*outer, name), _ in list(added_fields(names, given, plain)):
+                del part_at(plain, outer)[name]
+    check_order(value, plain, what)
+    return plain
+
+
+def exact_json(value: Any, what: str, kind: Any = Any) -> Any:
+    """Like `write`, but raises `FinalError` for NaN and whatever else JSON cannot hold."""
     try:
-        plain = to_jsonable_python(value, bytes_mode="base64")
+        plain = write(kind, value)
         check_value(value, encode(plain))
     except Exception as error:
         raise FinalError(f"JSON cannot hold {what}: {error}") from error
     return plain
 
 
-def from_json(kind: Any, plain: Any) -> Any:
+def write(kind: Any, value: Any, **options: Any) -> Any:
+    """Writes a value by the type. A part of another type is written by its own class."""
+    if kind is Any:
+        return to_jsonable_python(value, bytes_mode="base64")
+    options = {"mode": "json", "by_alias": True, "warnings": False, **options}
+    box, serializer = _writer(kind)
+    return serializer.to_python(box(value), **options)["value"]
+
+
+def fits(kind: Any, value: Any) -> bool:
+    """True if `write` finds the declared type in each part of the value."""
+    try:
+        if kind is not Any:
+            write(kind, value, warnings="error")
+    except PydanticSerializationError:
+        return False
+    return True
+
+
+def from_json(kind: Any, plain: Any, **options: Any) -> Any:
     """Validates as JSON, in which a strict model also takes a text for a date."""
-    return plain if kind is Any else _reader(kind).validate_json(encode(plain))
+    return plain if kind is Any else _reader(kind).validate_json(encode(plain), **options)
+
+
+def problem_in(kind: Any, plain: Any) -> str | None:
+    """Says why JSON does not parse. Unlike pydantic's error, this does not quote the value."""
+    try:
+        from_json(kind, plain)
+    except ValidationError as error:
+        return "; ".join(" ".join((*map(str, one["loc"]), one["msg"])) for one in error.errors())
+    return None
 
 
 @cache
 def _reader(kind: Any) -> TypeAdapter[Any]:
-    """Reads bytes as `to_json` writes them: in base64, except in a model, which has its own way."""
+    """Reads bytes as `write` writes them: in base64, except in a model, which has its own way."""
     adapter(kind)
     # An adapter takes no config for a model or a dataclass, but does for another name of it.
-    return TypeAdapter(
-        cast(Any, NewType("Value", kind)), config=ConfigDict(val_json_bytes="base64")
+    config = ConfigDict(val_json_bytes="base64", ser_json_bytes="base64")
+    return TypeAdapter(cast(Any, NewType("Value", kind)), config=config)
+
+
+@cache
+def _writer(kind: Any) -> tuple[type, SchemaSerializer]:
+    """Returns a dataclass for one value of the type, which carries the config, and its serializer.
+
+    The serializer's own config reaches into models, and would encode their `Base64Bytes` twice.
+    """
+    box = make_dataclass("Box", [("value", NewType("Value", kind))])
+    schema = _reader(box).core_schema
+    is_base64 = all(
+        config.get("ser_json_bytes") == "base64" for *_, config in fields_in(schema, {})
     )
+    own = CoreConfig(ser_json_bytes="base64" if is_base64 else "utf8", ser_json_inf_nan="constants")
+    return box, SchemaSerializer(schema, own)
 
 
 def key_of(key: Key) -> list[Any]:
-    return [key] if isinstance(key, str) else list(to_json(key, "the key"))
+    return [key] if isinstance(key, str) else list(exact_json(key, "the key"))
 
 
 def options_of(options: Mapping[str, Any]) -> dict[str, Any]:
@@ -83,4 +161,4 @@ def _option(name: str, value: Any) -> Any:
     # `where` has the names of the user's fields, and the `time` of `from_` is no duration.
     if isinstance(value, Mapping) and name not in ("where", "from_"):
         return options_of(value)
-    return to_json(value, f"the option {name}")
+    return exact_json(value, f"the option {name}")

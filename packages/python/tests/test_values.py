@@ -39,6 +39,8 @@ class Letter(BaseModel):
         (list[bytes], [BINARY]),
         (Scan, Scan(BINARY)),
         (Letter, Letter(text=b"Dear", seal=b"//77")),
+        (dict[str, Letter], {"a": Letter(text=b"Dear", seal=b"//77")}),
+        (tuple[bytes, Letter], (BINARY, Letter(text=b"Dear", seal=b"//77"))),
     ],
 )
 def test_bytes_come_back_from_a_record_unchanged(kind, value):

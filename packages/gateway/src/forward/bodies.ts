@@ -1,6 +1,14 @@
 // The JSON that a host and its service exchange.
 import type { IncomingMessage } from "node:http";
-import { LongInteger, fromJson, isPlainObject, parseJsonBody, toJsonSchema } from "@plexus/core";
+import {
+  LongInteger,
+  canonicalJson,
+  fromJson,
+  isPlainObject,
+  parseJsonBody,
+  toJson,
+  toJsonSchema,
+} from "@plexus/core";
 import type { z } from "zod";
 import { Refusal } from "../base/errors.ts";
 
@@ -9,6 +17,7 @@ const TOO_LARGE = `A body may have ${MAX_MIB} MiB. Send a reference to what is l
 const LIMITS = { values: 4_000_000, levels: 64 };
 
 const described = new WeakMap<z.ZodType, unknown>();
+const textOf = (part: unknown) => canonicalJson(toJson(part) ?? null);
 
 /** Reads a request or a response. Rejects with a `Refusal` as soon as it is too large. */
 export function readBody(message: IncomingMessage): Promise<Buffer> {
@@ -39,6 +48,31 @@ export function valueFor(schema: z.ZodType, json: unknown): unknown {
     described.getOrInsertComputed(schema, () => toJsonSchema(schema, "input")),
     json,
   );
+}
+
+/**
+ * Turns the JSON of each date, bigint, set, map or binary value of `old` back into that value, if
+ * `next` has it in a field of the same name. No schema does that for the fields of a newer version.
+ */
+export function withStoredValues(old: unknown, next: unknown): unknown {
+  const stored = new Map<string, Map<string, unknown>>();
+  const note = (part: unknown, field: string): void => {
+    if (Array.isArray(part)) for (const one of part) note(one, field);
+    else if (isPlainObject(part)) for (const [name, one] of Object.entries(part)) note(one, name);
+    else if (toJson(part) !== part)
+      stored.getOrInsertComputed(field, () => new Map()).set(textOf(part), part);
+  };
+  const restore = (part: unknown, field: string): unknown => {
+    const found = stored.get(field)?.get(textOf(part));
+    if (found !== undefined) return found;
+    if (Array.isArray(part)) return part.map((one) => restore(one, field));
+    if (!isPlainObject(part)) return part;
+    return Object.fromEntries(
+      Object.entries(part).map(([name, one]) => [name, restore(one, name)]),
+    );
+  };
+  note(old, "");
+  return stored.size === 0 ? next : restore(next, "");
 }
 
 /** Converts parsed JSON that has no schema, so that it can be stored without rounding. */

@@ -7,13 +7,14 @@ import {
   quote,
   readKey,
   toJson,
+  validate,
   type Duration,
   type EffectKey,
 } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import { z } from "zod";
 import { Refusal } from "../base/errors.ts";
-import { valueFor } from "./bodies.ts";
+import { valueFor, withStoredValues } from "./bodies.ts";
 import { anyJson, key, optional, read } from "./fields.ts";
 import { missing } from "./recorded-calls.ts";
 import type { Execution } from "./round.ts";
@@ -145,7 +146,10 @@ function update(
   const change = (old: unknown) => {
     present = toJson(old) ?? null;
     if (asked.value === undefined || shown.get(id) !== canonicalJson(present)) throw unseen;
-    return valueFor(state.schema, asked.value);
+    const next = valueFor(state.schema, asked.value);
+    const exact = withStoredValues(old, next);
+    // The old value is the schema's output, which a transform may have made unfit as its input.
+    return exact === next || validate(state.schema, exact).error ? next : exact;
   };
   const start = async () => {
     try {

@@ -12,6 +12,7 @@ import httpx
 
 from ..agent import Agent
 from ..contracts import Capability, Remote, State, Topic
+from ..defaults import EFFECT
 from ..errors import Error, FinalError, report
 from ..execution import Execution
 from ..serving import invoke
@@ -168,7 +169,7 @@ class Host(httpx.AsyncBaseTransport):
         if "error" in body:
             self.failed.append(key)
             return _ok({})
-        self.world.run.effects.append(readable(key))
+        self.world.run.effects += [] if key[0] == EFFECT else [readable(key)]
         self.records[encode(["/effects/start", key])] = _ok(
             {"done": True, "result": body["result"]}
         )
