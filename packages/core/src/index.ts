@@ -390,6 +390,7 @@ export { ON_WAIT, handlerOnWait, type OnWait } from "./base/ambient/on-wait.ts";
 export {
   DEFAULT_TENANT,
   NO_WORK,
+  RESERVED_TENANT,
   Work,
   currentWork,
   forTenant,

@@ -1,6 +1,15 @@
 import { randomUUID } from "node:crypto";
 import { idOfSend } from "@plexus/mesh";
-import { ChurnSet, commandId, newTicket, currentWork } from "@plexus/core";
+import {
+  ChurnSet,
+  DEFAULT_TENANT,
+  MeshError,
+  RESERVED_TENANT,
+  commandId,
+  conversationAt,
+  newTicket,
+  currentWork,
+} from "@plexus/core";
 import type { Taken } from "../log/protocol/commands.ts";
 import type { Source } from "./source.ts";
 import { TurnStream } from "./turn-stream.ts";
@@ -38,6 +47,9 @@ export function sendInput<Output>(
   { replaces, signal }: Pick<Sending, "replaces"> & { readonly signal: AbortSignal | undefined },
   submit: (id: string, ticket: number, isRead: boolean) => Promise<Taken>,
 ): TurnStream<Output> {
+  // Only turns are refused, so that the conversations that an earlier release has stored still open.
+  if (conversationAt(source.thread).tenant === DEFAULT_TENANT)
+    throw new MeshError("INVALID_INPUT", RESERVED_TENANT);
   const one = { source, input: { id: given.id, replaces, ticket: newTicket() } };
   unconfirmed.add(one);
   const send = (isRead: boolean) => {

@@ -1,6 +1,8 @@
 import {
+  DEFAULT_TENANT,
   MeshError,
   Quotas,
+  RESERVED_TENANT,
   Refusal,
   assistantContract,
   headersOf,
@@ -126,6 +128,7 @@ function handlerOn(
       if (user === undefined || user === null || user === "") {
         throw new Refusal(401, "UNAUTHORIZED", "Sign in to chat.");
       }
+      if (tenant === DEFAULT_TENANT) throw new Refusal(403, "UNAUTHORIZED", RESERVED_TENANT);
       const key = keyOf(login);
       quotas.take(key, rate);
       onAbort(signal, quotas.hold(key));

@@ -1,4 +1,6 @@
 import {
+  DEFAULT_TENANT,
+  RESERVED_TENANT,
   omissible,
   MAX_VALUE_BYTES,
   toTimerMs,
@@ -87,7 +89,7 @@ export const rights = z.strictObject({
     })
     .optional(),
   /** The caller's tenant. The caller's tasks wait in that tenant's queue, and the questions that its work asks belong to that tenant. */
-  tenant: name.optional(),
+  tenant: name.refine((one) => one !== DEFAULT_TENANT, RESERVED_TENANT).optional(),
   /**
    * Keeps a caller with a tenant to that tenant's data, by the parameter that holds the tenant:
    * `{ "topic:orders": "customer", "state:settings": "key", "entity:cart": "key" }`.
@@ -146,7 +148,7 @@ const callers = z.strictObject({
         /** If true, a token may do only what its scopes, such as `call:analyst.*`, allow. */
         scoped: z.boolean().default(false),
         /** The claim that names the tenant. */
-        tenantClaim: z.string().optional(),
+        tenantClaim: z.string().min(1).optional(),
       }),
     )
     .default([]),

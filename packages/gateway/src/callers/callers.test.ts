@@ -125,6 +125,7 @@ test("a client finds the issuer, whose JWTs must have signature, time, audience,
     [{ sub: undefined }, 401],
     [{ iss: `${issuer}/other` }, 401],
     [{ org: "a.>" }, 401],
+    ...["default", "", null, undefined, 0, ["acme"]].map((org): [object, number] => [{ org }, 401]),
     [{ scope: "call:*" }, 403],
     [{ scope: "mesh call:desk.write" }, 404],
   ];

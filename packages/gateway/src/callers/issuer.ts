@@ -1,4 +1,4 @@
-import { isToken } from "@plexus/core";
+import { DEFAULT_TENANT, RESERVED_TENANT, isToken } from "@plexus/core";
 import type { Logger } from "@plexus/mesh";
 import type { ExportedJWKSCache, JWTPayload, JWTVerifyGetKey, createRemoteJWKSet } from "jose";
 import { Refusal } from "../base/errors.ts";
@@ -78,6 +78,7 @@ export class Issuer {
       tenantClaim === undefined ? this.options.tenant : (claims[tenantClaim] as string);
     if (tenantClaim !== undefined && !isToken(tenant))
       return `The token's claim ${tenantClaim} names no tenant.`;
+    if (tenant === DEFAULT_TENANT) return RESERVED_TENANT;
     const scopes = texts(claims["scope"] ?? claims["scp"]).flatMap((one) => one.split(" "));
     const most = this.options.console;
     const who = {

@@ -1,4 +1,4 @@
-import { MeshError } from "@plexus/core";
+import { DEFAULT_TENANT, MeshError, RESERVED_TENANT } from "@plexus/core";
 import type { Settings } from "../base/settings.ts";
 import { LOCAL } from "../facade/facade.ts";
 import type { Identity } from "../facade/authorizer.ts";
@@ -10,6 +10,8 @@ import type { Webhook } from "./webhook.ts";
  */
 export function ownerRightsOf({ identity, task }: Webhook, { callers }: Settings): Identity {
   const { principal, tenant, expiresAt = Infinity } = identity;
+  // An earlier release may have stored such an owner.
+  if (tenant === DEFAULT_TENANT) throw new MeshError("UNAUTHORIZED", RESERVED_TENANT);
   const [, kind, name] = /^(key|certificate):(.*)$/s.exec(principal) ?? [];
   if (kind === undefined) {
     if (principal === "local") {

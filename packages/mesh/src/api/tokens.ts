@@ -1,4 +1,12 @@
-import { MeshError, toMs, type Duration, isMeshError, isToken } from "@plexus/core";
+import {
+  DEFAULT_TENANT,
+  MeshError,
+  RESERVED_TENANT,
+  toMs,
+  type Duration,
+  isMeshError,
+  isToken,
+} from "@plexus/core";
 import type { Session } from "../session.ts";
 import { checkedScopes, missingScope } from "../trust/tokens/scopes.ts";
 import { hashOf, matches, newSecret, readToken, writeToken } from "../trust/tokens/secrets.ts";
@@ -206,6 +214,9 @@ export class MeshTokens {
     until: number,
     scopes: readonly string[],
   ): void {
+    // An earlier release may have issued such a token.
+    if (record.tenant === DEFAULT_TENANT)
+      throw this.#refusal(action, "invalid", record, ` ${RESERVED_TENANT}`);
     if (Date.now() >= record.endsAt) throw this.#refusal(action, "ended", record);
     if (Date.now() >= until) throw this.#refusal(action, "expired", record);
     const missing = missingScope(record.scopes, scopes);
@@ -298,6 +309,7 @@ function checkedSubject(subject: unknown): string {
 }
 
 function checkedTenant(tenant: unknown): string | undefined {
+  if (tenant === DEFAULT_TENANT) throw new MeshError("INVALID_INPUT", RESERVED_TENANT);
   if (tenant === undefined || isToken(tenant)) return tenant;
   const text = "The tenant of a token is a name of letters, digits, _ and -, such as acme.";
   throw new MeshError("INVALID_INPUT", text);

@@ -9,6 +9,9 @@ import type { Handler, RunningSpan, ServedRequest, Step, UnrepeatableJob } from 
 
 /** The tenant of work that names none. */
 export const DEFAULT_TENANT = "default";
+/** Why a caller cannot have {@link DEFAULT_TENANT}: work without a tenant sees that of all tenants. */
+export const RESERVED_TENANT =
+  'The tenant "default" is reserved for work without a tenant. Give the customer another name, such as "default-customer", or give no tenant.';
 
 const store = new AsyncLocalStorage<Work>();
 const NO_TIMEOUTS: readonly WorkTimeout[] = [];
