@@ -1,10 +1,19 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { MAX_TIMER_MS, isMeshError, raceSignal, toMs, type Duration } from "@plexus/core";
+import {
+  MAX_TIMER_MS,
+  decodePayload,
+  encodePayload,
+  isMeshError,
+  raceSignal,
+  toMs,
+  type Duration,
+} from "@plexus/core";
+import { box, derive, unbox } from "@plexus/core/keys";
 import type { Bucket, Entry, Fleet } from "../base/fleet.ts";
 import type { CallTime } from "../base/call-time.ts";
 
-/** A cache entry: an answer, or the claim of the process that is now asking the model. */
-type Cached<T> = { readonly value: T } | { readonly by: string; readonly forMs: number };
+/** A cache entry: an encrypted answer, or the claim of the process that is now asking the model. */
+type Cached = { readonly value: Uint8Array } | { readonly by: string; readonly forMs: number };
 
 /** Where an answer came from. */
 export type CacheOutcome = "hit" | "miss" | "shared";
@@ -18,10 +27,14 @@ export interface CacheOptions {
 
 const MAX_ENTRY_BYTES = 256 * 1024;
 const GRACE_MS = 1_000;
+const ANSWER = Buffer.from("cached answer");
 
 /**
  * The fleet's answer cache. When several processes want the same answer at once, the first to write a claim under the key asks the model,
  * and the others wait for its answer. A miss costs one write. While the broker is unreachable, nothing is cached.
+ *
+ * A prompt may quote any confidential contract, so each answer is encrypted with a key that is derived
+ * from the request's digest. The broker never gets that digest: only who knows the request can read.
  */
 export class Cache {
   readonly #bucket: Bucket;
@@ -84,14 +97,15 @@ export class Cache {
       if (claimed !== false)
         return { value: await this.#ask(key, claimed, forMs, ask, keeps), outcome: "miss" };
       signal.throwIfAborted();
-      const entry = await this.#bucket.get(key).catch(() => undefined); // after an error, try the claim again
-      const found = entry?.value as Cached<T> | undefined;
+      const entry = await this.#bucket.get(entryName(key)).catch(() => undefined); // after an error, try the claim again
+      const found = entry?.value as Cached | undefined;
       if (found === undefined) continue;
-      if ("value" in found) return { value: found.value, outcome: "hit" };
+      if ("value" in found) return { value: decrypt(key, found.value) as T, outcome: "hit" };
       const awaited = await following(() => this.#await(key, found.forMs, signal)).catch(() =>
         signal.throwIfAborted(),
       );
-      if (awaited !== undefined) return { value: awaited.value as T, outcome: "shared" };
+      if (awaited !== undefined)
+        return { value: decrypt(key, awaited.value) as T, outcome: "shared" };
     }
   }
 
@@ -104,8 +118,8 @@ export class Cache {
   async #claim(key: string, forMs: number, revision = 0): Promise<number | undefined | false> {
     try {
       // Store the claim's lifetime: if this process dies, the claim expires silently, so the waiting processes must know when.
-      const claim: Cached<never> = { by: this.#client, forMs };
-      return await this.#bucket.put(key, claim, { revision, ttl: forMs });
+      const claim: Cached = { by: this.#client, forMs };
+      return await this.#bucket.put(entryName(key), claim, { revision, ttl: forMs });
     } catch (error) {
       return isMeshError(error, "CONFLICT") ? false : undefined;
     }
@@ -146,10 +160,13 @@ export class Cache {
 
   /** Writes the answer in the background, so that the caller does not wait for the broker. */
   #writeLater(key: string, answer: unknown, claim: number): void {
-    const written = nextTurn().then(() => {
-      const fits = JSON.stringify(answer).length <= MAX_ENTRY_BYTES;
-      return this.#write(key, fits ? { value: answer } : undefined, claim);
-    });
+    const written = nextTurn()
+      .then(() => {
+        const fits = JSON.stringify(answer).length <= MAX_ENTRY_BYTES;
+        return fits ? { value: encrypt(key, answer) } : undefined;
+      })
+      .catch(() => undefined) // an answer that cannot be encoded is not cached
+      .then((entry) => this.#write(key, entry, claim));
     this.#unwritten.set(key, {
       answer,
       written: written.finally(() => this.#unwritten.delete(key)),
@@ -157,10 +174,12 @@ export class Cache {
   }
 
   /** Replaces the claim with the answer, or deletes the claim if `value` is undefined. */
-  async #write(key: string, value: Cached<unknown> | undefined, claim: number): Promise<void> {
+  async #write(key: string, value: Cached | undefined, claim: number): Promise<void> {
     const ttl = value === undefined ? {} : { ttl: this.#ttlMs };
     // A failure is harmless: either the claim expires, or another process has stored the answer.
-    await this.#bucket.put(key, value, { revision: claim, ...ttl }).catch(() => undefined);
+    await this.#bucket
+      .put(entryName(key), value, { revision: claim, ...ttl })
+      .catch(() => undefined);
   }
 
   /** Waits for another process's answer. Rejects if that process gives up or its claim expires. */
@@ -168,18 +187,18 @@ export class Cache {
     key: string,
     patienceMs: number,
     signal: AbortSignal,
-  ): Promise<{ readonly value: unknown }> {
-    const { promise, resolve, reject } = Promise.withResolvers<{ value: unknown }>();
+  ): Promise<{ readonly value: Uint8Array }> {
+    const { promise, resolve, reject } = Promise.withResolvers<{ value: Uint8Array }>();
     promise.catch(() => undefined); // the promise may reject before the watch has started
     const gone = (): void => reject(new Error("the process that asked the model got no answer"));
     const timer = setTimeout(gone, Math.min(patienceMs, MAX_TIMER_MS));
     const hear = ({ value }: Entry): void => {
-      const found = value as Cached<unknown> | undefined;
+      const found = value as Cached | undefined;
       if (found === undefined) gone();
       else if ("value" in found) resolve(found);
       else timer.refresh();
     };
-    const stop = await this.#bucket.watch(hear, key).catch(() => undefined);
+    const stop = await this.#bucket.watch(hear, entryName(key)).catch(() => undefined);
     try {
       return await raceSignal(promise, signal);
     } finally {
@@ -187,4 +206,16 @@ export class Cache {
       stop?.();
     }
   }
+}
+
+function entryName(digest: string): string {
+  return derive(Buffer.from(digest), "name").toString("base64url");
+}
+
+function encrypt(digest: string, answer: unknown): Uint8Array {
+  return box(derive(Buffer.from(digest), ANSWER), ANSWER, encodePayload(answer));
+}
+
+function decrypt(digest: string, boxed: Uint8Array): unknown {
+  return decodePayload(unbox(derive(Buffer.from(digest), ANSWER), ANSWER, boxed));
 }

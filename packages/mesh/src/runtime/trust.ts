@@ -35,6 +35,8 @@ export interface Trust {
   sign(purpose: string, bytes: Uint8Array): Uint8Array;
   /** @internal Encrypts a copy of a message for the readers of its subject. Undefined if the subject is not confidential. */
   encryptLike(subject: string, bytes: Uint8Array): Encrypted | undefined;
+  /** @internal Encrypts bytes for the readers of a scope. Throws `UNAUTHORIZED` if this role lacks the key. */
+  encrypt(scope: string, bytes: Uint8Array): Encrypted;
   /** @internal Throws `UNAUTHORIZED` if this role lacks the key. */
   decrypt(encrypted: Encrypted): Uint8Array;
   onRejected(listener: (rejected: Rejected) => void): void;

@@ -1,7 +1,9 @@
-import { MeshError, sleep } from "@plexus/core";
+import { MeshError, decodePayload, encodePayload, ruleOf, sleep } from "@plexus/core";
 import { ignoring } from "../../base/expected-errors.ts";
 import type { StreamHistory } from "../../transport/jetstream/history.ts";
 import type { Entry, StoredBucket } from "../state/bucket.ts";
+import type { Runtime } from "../../runtime/runtime.ts";
+import type { Encrypted } from "../../runtime/trust.ts";
 import type { EventSource } from "./event-source.ts";
 import type { JournalServices } from "./services.ts";
 import type { RequestOptions } from "../../runtime/store-client.ts";
@@ -38,6 +40,8 @@ type Recorded<T> = Entry & { readonly value: T };
 const NOTHING: CompactionRecord = { before: 1, intent: 1, purging: false };
 /** Grace period between announcing a compaction and purging, so that readers that are slightly behind can catch up. */
 const NOTICE_MS = 1_000;
+const PROJECTION_KEY = /^[pb]\.(?<kind>[je])\.(?<name>[^.]+)\./;
+const MARK = "encrypted ";
 
 /**
  * The bucket with the bookkeeping of journals. Its key prefixes are `p.` for a projection's state, `b.` for the snapshot from which a
@@ -120,7 +124,8 @@ export class Compactions {
           // The loop repeats only if another process compacted in the meantime.
           const there = await this.get(base);
           const known = there?.value as ProjectionRecord | undefined;
-          if (known && known.version === version && known.sequence >= before - 1) return;
+          if (known && known.version === version && known.sequence >= before - 1)
+            return this.encryptStored(base);
           const kept: ProjectionRecord = { state, sequence, version, folds, token: 0, builds: 0 };
           if (await this.put(base, kept, there?.revision)) return;
         }
@@ -163,18 +168,32 @@ export class Compactions {
     }
   }
 
-  get<T>(key: string, options?: RequestOptions): Promise<Recorded<T> | undefined> {
-    const get = () => this.#bucket.get(key) as Promise<Recorded<T> | undefined>;
-    return this.#services.retryUntilDecided(get, options);
+  /** Encrypts a state that an earlier release has stored, or that is older than its source's protection. */
+  async encryptStored(key: string): Promise<void> {
+    const entry = await this.#services.retryUntilDecided(() => this.#bucket.get(key));
+    if (entry === undefined) return;
+    const encrypted = encryptState(this.#services.runtime, key, entry.value);
+    if (encrypted !== entry.value) await this.put(key, encrypted, entry.revision);
+  }
+
+  async get<T>(key: string, options?: RequestOptions): Promise<Recorded<T> | undefined> {
+    const entry = await this.#services.retryUntilDecided(() => this.#bucket.get(key), options);
+    return entry && (this.#decrypted(entry) as Recorded<T>);
+  }
+
+  #decrypted(entry: Entry): Entry {
+    return { ...entry, value: decryptState(this.#services.runtime, entry.value) };
   }
 
   watch(key: string, listener: (entry: Entry) => void): Promise<() => void> {
-    return this.#services.retryUntilDecided(() => this.#bucket.watch(listener, key));
+    const hear = (entry: Entry): void => listener(this.#decrypted(entry));
+    return this.#services.retryUntilDecided(() => this.#bucket.watch(hear, key));
   }
 
   /** Compare-and-set. Returns the new revision, or 0 if another process or an unconfirmed earlier attempt has written first. */
   async put(key: string, value: unknown, revision = 0, options?: RequestOptions): Promise<number> {
-    const put = () => this.#bucket.put(key, value, { revision });
+    const stored = encryptState(this.#services.runtime, key, value);
+    const put = () => this.#bucket.put(key, stored, { revision });
     return (await this.#services.retryUntilDecided(put, options).catch(ignoring("CONFLICT"))) ?? 0;
   }
 }
@@ -186,4 +205,42 @@ function goneIn(entry: Entry | undefined): number {
 
 function record(entry: Entry | undefined): CompactionRecord {
   return (entry?.value as CompactionRecord | undefined) ?? NOTHING;
+}
+
+/**
+ * The fields that encryption changes in a projection's record. An encrypted record has a text as its
+ * `version`, so that an earlier release takes it for another version, and never for its own state.
+ */
+interface Fields {
+  readonly state: unknown;
+  readonly version: number | string;
+}
+
+function isEncrypted(value: unknown): value is { state: Encrypted; version: string } {
+  return typeof (value as Fields | undefined)?.version === "string";
+}
+
+/**
+ * Encrypts the state of a projection or of its snapshot for the readers of its journal or entity, if
+ * that is confidential. Returns any other value of the bucket as it is.
+ */
+function encryptState({ trust }: Runtime, key: string, value: unknown): unknown {
+  const source = PROJECTION_KEY.exec(key)?.groups;
+  if (trust === undefined || source === undefined || isEncrypted(value)) return value;
+  const { state, version } = value as Fields;
+  const scope = `${source["kind"] === "j" ? "journal" : "agent"}:${source["name"]}`;
+  if (ruleOf(trust.directory, scope).protection !== "confidential") return value;
+  const encrypted = trust.encrypt(scope, encodePayload({ state, version }));
+  return { ...(value as Fields), state: encrypted, version: MARK + version };
+}
+
+/** The reverse of {@link encryptState}. Throws `UNAUTHORIZED` if this process lacks the key. */
+function decryptState({ trust }: Runtime, value: unknown): unknown {
+  if (!isEncrypted(value)) return value;
+  if (trust === undefined) {
+    const text =
+      "The projection is confidential, but this process has no identity. Name one in PLEXUS_CREDS or PLEXUS_IDENTITY.";
+    throw new MeshError("UNAUTHORIZED", text);
+  }
+  return { ...value, ...(decodePayload(trust.decrypt(value.state)) as Fields) };
 }

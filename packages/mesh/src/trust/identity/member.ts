@@ -64,7 +64,10 @@ export class Member implements Trust {
   encryptLike(subject: string, bytes: Uint8Array): Encrypted | undefined {
     const channel = this.#sealer.channels.of(subject);
     if (channel?.rule.protection !== "confidential") return undefined;
-    const { scope } = channel;
+    return this.encrypt(channel.scope, bytes);
+  }
+
+  encrypt(scope: string, bytes: Uint8Array): Encrypted {
     const epoch = this.directory.epochs.findLastIndex((from) => from <= Date.now());
     return { scope, epoch, boxed: box(this.#copyKey(scope, epoch), COPY, bytes) };
   }

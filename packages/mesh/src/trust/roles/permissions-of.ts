@@ -2,7 +2,7 @@ import { ADMIN, demandRole, token, type Isolation, type Role } from "@plexus/cor
 import { inDomain } from "../../transport/permissions/permissions.ts";
 import { isolationFrom } from "../../runtime/isolation.ts";
 import { AllowedSubjects } from "./allowed-subjects.ts";
-import { permit, permitIds, permitScans, join } from "./rights.ts";
+import { permit, permitIds, permitScans, permitSnapshot, join } from "./rights.ts";
 
 /** Where a role is used, and by which process. */
 export interface RoleScope {
@@ -47,6 +47,7 @@ export function permissionsOf(role: Role, scope: RoleScope): RolePermissions {
     permit(allow, grant);
     permitScans(allow, grant);
     permitIds(allow, grant);
+    permitSnapshot(allow, grant);
   }
   // Allow both forms of each subject, because the domain's own server strips the domain before it checks permissions.
   const published = [...allow.published].flatMap((subject) => [subject, inDomain(subject, domain)]);

@@ -123,8 +123,7 @@ const RULES: Readonly<Record<Right, Rule>> = {
   },
   follows(allow, grant) {
     read(allow, grant);
-    const id = `${grant.kind === "journal" ? "j" : "e"}.${grant.name}.${grant.follower}`;
-    const keys = [escapeKey(`f.${id}`), escapeKey(`p.${id}`)];
+    const keys = [followerKey("f", grant), followerKey("p", grant)];
     allow.bucket("journals", ...keys);
     allow.lease(...keys);
   },
@@ -246,6 +245,15 @@ export function permitIds(allow: AllowedSubjects, grant: Grant): void {
   if (!hostsEntity && (grant.right !== "publishes" || !grant.durable)) return;
   for (const verb of ["STREAM.INFO", "STREAM.MSG.GET"]) allow.request(verb, `${allow.mesh}-ids`);
   allow.publish(`${allow.mesh}.id.${hostsEntity ? "=" : ""}${oneToken(grant)}.*`);
+}
+
+/** Lets a projection encrypt a snapshot that is stored in the clear. It works without this, as in 0.10.0. */
+export function permitSnapshot(allow: AllowedSubjects, grant: Grant): void {
+  if (grant.right === "follows") allow.bucket("journals", followerKey("b", grant));
+}
+
+function followerKey(prefix: "f" | "p" | "b", { kind, name, follower }: Grant): string {
+  return escapeKey(`${prefix}.${kind === "journal" ? "j" : "e"}.${name}.${follower}`);
 }
 
 function submit(allow: AllowedSubjects, grant: Grant): void {
