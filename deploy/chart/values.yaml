@@ -123,6 +123,11 @@ networkPolicy:
   restrictEgress: false
   egress: []
 
+# The brokers admit each other by the key `password` of the Secret <name of the brokers>-routes.
+routes:
+  # False: you make that Secret, with letters and digits. Tools that apply the output of `helm template` need that.
+  createSecret: true
+
 # Values of the official NATS chart.
 nats:
   enabled: true
@@ -130,7 +135,11 @@ nats:
     cluster:
       enabled: true
       replicas: 3
-      merge: { ping_interval: 5s }
+      # The variables come from container.env, so that the password stays out of the ConfigMap.
+      merge:
+        ping_interval: 5s
+        authorization: << $ROUTES_LOGIN >>
+        routes: << $ROUTES_URLS >>
     jetstream:
       enabled: true
       # The size is also each broker's max_file_store, unless you set maxSize. The monitor measures its use.
@@ -149,6 +158,11 @@ nats:
   container:
     # Plexus needs this version or a newer one, and the NATS chart's default is older.
     image: { tag: 2.15.4-alpine }
+    # The NATS chart sorts these by name, and a variable can use only those before it.
+    env:
+      ROUTES_KEY: { $tplYaml: '{{ include "plexus.routesKey" . }}' }
+      ROUTES_LOGIN: { $tplYaml: '{{ include "plexus.routesLogin" . }}' }
+      ROUTES_URLS: { $tplYaml: '{{ include "plexus.routesUrls" . }}' }
     merge:
       resources: { requests: { cpu: 250m, memory: 1536Mi } }
       securityContext: &restricted

@@ -67,7 +67,7 @@ spec:
   podSelector: {{ toJson $brokers.podSelector }}
   policyTypes: [Ingress]
   ingress:
-    {{- /* Only brokers reach the ports of routes and monitoring, which ask for no login. */}}
+    {{- /* Only brokers reach the port of routes, and that of monitoring, which asks for no login. */}}
     - from: [{{ toJson $brokers }}]
     - from: {{ prepend ($policy.brokersFrom | default list) $pods | toJson }}
       ports: [{ port: {{ include "plexus.brokerPort" $ }} }]

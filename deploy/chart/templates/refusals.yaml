@@ -24,6 +24,10 @@
 {{- if and $routes.enabled (not (or (and $ca.enabled (or $ca.secretName $ca.configMapName)) $routes.merge $routes.patch)) }}
 {{- fail "nats.config.cluster.tls is enabled, but the brokers would not trust each other's certificates. Set nats.tlsCA.enabled and nats.tlsCA.secretName." }}
 {{- end }}
+{{- $cluster := dig "config" "cluster" "merge" dict $values.nats }}
+{{- if ne (toString $cluster.authorization | contains "$ROUTES_LOGIN") (toString $cluster.routes | contains "$ROUTES_URLS") }}
+{{- fail "nats.config.cluster.merge replaces only one of authorization and routes, so the brokers would refuse each other. Give both, with the same login." }}
+{{- end }}
 {{- $settings := dig "config" "merge" dict $values.nats | keys | join " " }}
 {{- $isOpen := or (contains "no_auth_user" $settings) (not (regexMatch "operator|authorization|accounts|include" $settings)) }}
 {{- $stayOpen := "To keep an open release as it is, render with --open, or set credentials.enabled: false." }}

@@ -129,7 +129,7 @@ describe.skipIf(noHelm)("the chart", () => {
   });
 
   test("makes objects that the schemas of Kubernetes, KEDA and the Prometheus operator accept", async () => {
-    expect(new Set(everything.map(({ kind }) => kind)).size).toBe(12);
+    expect(new Set(everything.map(({ kind }) => kind)).size).toBe(13);
     for (const manifest of [...usual, ...everything]) {
       const models = (await import(moduleOf(manifest))) as Record<
         string,
