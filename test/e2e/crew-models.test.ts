@@ -29,7 +29,7 @@ test("with a model its changes are taken if they do the job and the tests pass, 
   await using model = await startModelServer();
   model.always(renamer);
   const { code, stderr, result, actions } = await crew(
-    ["--seconds", "1", "--seed", "2", "--jobs", sized("1", "9")],
+    ["--unsandboxed", "--seconds", "1", "--seed", "2", "--jobs", sized("1", "9")],
     {
       PLEXUS_LLM_BASE_URL: model.url,
       PLEXUS_LLM_MODEL: "stub-model",
@@ -47,3 +47,11 @@ test("with a model its changes are taken if they do the job and the tests pass, 
   );
   expect(stderr).toContain(`model stub-model at ${model.url}`);
 }, 240_000);
+
+test("a model in the environment is not asked for code that would run without a sandbox", async () => {
+  await using model = await startModelServer();
+  const env = { PLEXUS_LLM_BASE_URL: model.url, PLEXUS_LLM_MODEL: "stub-model" };
+  const { code, result } = await crew(["--seconds", "1", "--jobs", "1"], env);
+  expect([code, model.count]).toEqual([2, 0]);
+  expect(JSON.stringify(result)).toContain("--unsandboxed");
+});

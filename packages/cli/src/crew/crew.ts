@@ -57,12 +57,12 @@ export function crewCommand(): Command {
     .option("--rounds <count>", "repairs after tests and review (default: 2)", wholeNumber)
     .optionsGroup("Where tests run:")
     .addOption(
-      new Option("--sandbox <kind>", "default: bubblewrap where it works").choices([
+      new Option("--sandbox <kind>", "default: bubblewrap; copy isolates nothing").choices([
         "bubblewrap",
         "copy",
       ]),
     )
-    .option("--allow <command>", "without bubblewrap, agents may run this too; repeatable", more)
+    .option("--allow <command>", "with --sandbox copy, agents may run this too; repeatable", more)
     .option("--with <path>", "an ignored or outside path that they need; repeatable", more)
     .option("--env <name>", "a variable that they need; repeatable", repeatable(variable))
     .option("--network", "let them reach the network")

@@ -166,6 +166,7 @@ async function onOwnBroker(job: Job, flags: CrewFlags, signal: AbortSignal): Pro
     settings: {
       ...Object.fromEntries(Object.entries(flags).filter(([name]) => SETTINGS.has(name))),
       ...defined({ timeMs: flags.time, testTimeoutMs: flags.testTimeout }),
+      scripted: job.scripted,
     },
     onEvent: (event) => view.show(event),
     async approve(proposal) {

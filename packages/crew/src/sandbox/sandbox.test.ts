@@ -10,7 +10,7 @@ import {
 import { createServer, type AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, describe, expect, test, vi } from "vitest";
+import { afterAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import { isAlive } from "../../../../test/support/cli.ts";
 import { createRepository } from "../scripted/recording.ts";
 import { refusalOf } from "./bubblewrap.ts";
@@ -122,3 +122,16 @@ test.skipIf(skipsBubblewrap)(
     ).toMatchObject([{ status: "passed" }, { status: "passed" }, { status: "failed" }]);
   },
 );
+
+test("without bubblewrap, a model's code runs only if that was asked for", async () => {
+  const tools = mkdtempSync(join(home, "tools-"));
+  writeFileSync(join(tools, "bwrap"), "#!/bin/sh\necho no namespaces >&2; exit 1\n", {
+    mode: 0o755,
+  });
+  vi.stubEnv("PATH", `${tools}:${process.env["PATH"]}`);
+  onTestFinished(() => void vi.unstubAllEnvs());
+  await expect(run({}, "true")).rejects.toThrow(/has none: no namespaces.*--sandbox copy/);
+  await expect(run({ scripted: true, sandbox: "bubblewrap" }, "true")).rejects.toThrow("has none");
+  for (const options of [{ sandbox: "copy" }, { scripted: true }] as const)
+    expect(await run(options, "true")).toMatchObject([{ status: "passed" }]);
+});

@@ -10,8 +10,10 @@ import { copierOf, type Changes, type Copier } from "./copy.ts";
 import { relocate, relocated } from "./relocate.ts";
 
 export interface SandboxOptions {
-  /** How commands are isolated. Default: bubblewrap where it works, and otherwise only a copy. */
+  /** How commands are isolated. Default: bubblewrap. `copy` isolates nothing. */
   readonly sandbox?: "bubblewrap" | "copy";
+  /** True if no model writes the code, so that a copy serves where bubblewrap does not work. */
+  readonly scripted?: boolean;
   readonly network?: boolean;
   /** The names of additional environment variables to pass to commands. */
   readonly env?: readonly string[];
@@ -106,7 +108,7 @@ export class Sandbox implements AsyncDisposable {
 
   async #prepare(): Promise<void> {
     const { root, prefix } = this.#repository;
-    const { sandbox, network = false, with: wanted = [] } = this.#options;
+    const { sandbox, scripted, network = false, with: wanted = [] } = this.#options;
     const extras = wanted.map((path) => resolve(root, prefix, path));
     const wrong = extras.find((path) => !existsSync(path) || path === root);
     if (wrong)
@@ -127,8 +129,11 @@ export class Sandbox implements AsyncDisposable {
       ...extras.filter((path) => !inside.includes(path)).flatMap(readOnly),
     ];
     this.#refusal = sandbox === "copy" ? "--sandbox copy" : await refusalOf(jail);
-    if (sandbox === "bubblewrap" && !this.isolated)
-      throw new MeshError("INVALID_INPUT", `--sandbox bubblewrap: ${this.#refusal}.`);
+    const asked = sandbox ?? (scripted ? "copy" : "bubblewrap");
+    if (asked === "bubblewrap" && !this.isolated) {
+      const text = `The crew runs a model's code only in a sandbox, and has none: ${this.#refusal}. On Linux, install bubblewrap. With --sandbox copy, that code runs without a sandbox, and can reach your files and the network.`;
+      throw new MeshError("INVALID_INPUT", text);
+    }
     // Mount the copy at the original's path, so that absolute paths in dependencies point into the copy.
     if (this.isolated)
       this.#jail = [

@@ -40,6 +40,7 @@ interface CrewOptions extends SecurityFlags {
   readonly jobs?: number;
   readonly uncoordinated?: true;
   readonly chaos?: true;
+  readonly unsandboxed?: true;
   readonly out?: string;
   readonly server?: string;
   readonly json?: true;
@@ -60,6 +61,7 @@ export function command(): Command {
       "--chaos",
       "kill an agent every other second, and once the broker; nothing is lost all the same",
     )
+    .option("--unsandboxed", "run the code that a model writes, with your files and the network")
     .option("--out <folder>", "where the project goes, with its history; must be empty or new")
     .option("--server <url>", "a running NATS server; default: an embedded one")
     .option("--json", "the timeline as lines of JSON, the outcome as the last one")
@@ -73,6 +75,11 @@ async function runCrew(options: CrewOptions, stop: AbortSignal): Promise<ExitCod
   const { json = false, uncoordinated = false, agents, seed, seconds, jobs } = options;
   if (uncoordinated && (options.server ?? options.chaos) !== undefined) {
     throw new UsageError("--uncoordinated has no broker: leave out --server and --chaos.");
+  }
+  if (namesModel(process.env) && !options.unsandboxed) {
+    throw new UsageError(
+      "The environment names a model, whose code this demo would run without a sandbox. Allow that with --unsandboxed, or unset the PLEXUS_LLM_ variables.",
+    );
   }
   await using stack = new AsyncDisposableStack();
   const out = await outFolder(options.out);
