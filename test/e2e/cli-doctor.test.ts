@@ -291,6 +291,16 @@ test("a single server that flushes every two minutes gets a warning", async () =
   });
 });
 
+test("a single server whose settings cannot be read is not called durable", async () => {
+  await using lazy = await startBroker();
+  // The monitoring endpoint of another broker says nothing about this one.
+  const { checks } = await examine({ url: lazy.url, monitorUrl: broker.monitorUrl });
+  expect(checks["durability"]).toMatchObject({
+    status: "unknown",
+    remedy: expect.stringMatching(/--monitor.*sync_interval: always/) as string,
+  });
+});
+
 test("of a cluster, any server's monitoring endpoint tells how it writes to disk", async () => {
   await using cluster = await startCluster();
   const [one, two] = cluster.brokers as [Broker, Broker];

@@ -6,6 +6,7 @@ import type { JetStreamSettings } from "./settings.ts";
 const DEV_INTERVAL_S = 1;
 const FLUSH =
   "For production, set sync_interval: always in the jetstream block of every server, and restart them one by one.";
+const MONITOR = "Name its monitoring endpoint with --monitor http://host:8222.";
 
 /** Seconds between two flushes. */
 type Sync = number | "always" | "unknown";
@@ -31,7 +32,9 @@ export function durabilityCheck(
         ? "a power failure loses nothing"
         : "a power failure may lose confirmed writes";
     const detail = `tier dev (${why}; ${setting}): what is stored survives a restart, not the loss of ${cluster === undefined ? "the" : "another"} server; ${power}`;
-    return okOrWarn(check, typeof sync !== "number" || sync <= DEV_INTERVAL_S, detail, FLUSH);
+    if (sync === "unknown")
+      return { check, status: "unknown", detail, remedy: `${MONITOR} ${FLUSH}` };
+    return okOrWarn(check, sync === "always" || sync <= DEV_INTERVAL_S, detail, FLUSH);
   }
   const replicated = `cluster ${cluster} places three replicas; ${setting}`;
   if (sync === "unknown") {
@@ -39,7 +42,7 @@ export function durabilityCheck(
       check,
       status: "unknown",
       detail: `tier standard or strict (${replicated})`,
-      remedy: "Name its monitoring endpoint with --monitor http://host:8222.",
+      remedy: MONITOR,
     };
   }
   if (sync === "always") {
@@ -58,6 +61,6 @@ export function durabilityCheck(
 }
 
 function syncOf(settings: JetStreamSettings | undefined): Sync {
-  if (settings === undefined) return "unknown";
-  return settings.sync_always ? "always" : (settings.sync_interval ?? 0) / 1e9;
+  if (settings?.sync_always) return "always";
+  return settings?.sync_interval ? settings.sync_interval / 1e9 : "unknown";
 }
