@@ -88,12 +88,12 @@ test("a good broker is found good, and stays as it is", async () => {
   const { code, checks } = await examine(broker, ...login("admin", "a"));
   expect(code).toBe(0);
   const all = Object.values(checks).filter(
-    ({ check }) => !/^(?:Node|build|open|proc|round trip)/.test(check),
-  ); // these are about the machine
+    ({ check }) => !/^(?:Node|build|open|proc|round trip|durability)/.test(check),
+  ); // these depend on the machine, or on the version of its broker
   expect(all.filter(({ status }) => status !== "ok")).toEqual([]);
   expect(checks).toMatchObject({
     user: { detail: "admin, of account $G" },
-    durability: { detail: expect.stringMatching(/^tier dev \(one server; sync_interval always\)/) },
+    durability: { detail: expect.stringMatching(/^tier dev \(.*sync_interval always\)/) },
   });
   expect(await streams()).toEqual(before);
   await observer.close();

@@ -1,3 +1,4 @@
+import { FLUSHING_BROKER, compareVersions } from "@plexus/core";
 import type { BrokerReport, JetStreamReport } from "@plexus/mesh";
 import { okOrWarn, type Check } from "./check.ts";
 import type { JetStreamSettings } from "./settings.ts";
@@ -24,6 +25,14 @@ export function durabilityCheck(
   }
   const sync = syncOf(settings);
   const setting = `sync_interval ${sync}${typeof sync === "number" ? " s" : ""}`;
+  if (sync === "always" && compareVersions(report.version, FLUSHING_BROKER) < 0) {
+    return {
+      check,
+      status: "warn",
+      detail: `tier ${threeReplicas ? "strict" : "dev"} (${setting}), but nats-server ${report.version} does not flush the folder of a new file: on some file systems, a power failure may lose confirmed writes`,
+      remedy: `Upgrade nats-server to ${FLUSHING_BROKER} or newer.`,
+    };
+  }
   if (!threeReplicas) {
     const why =
       cluster === undefined ? "one server" : `cluster ${cluster} cannot place three replicas`;
