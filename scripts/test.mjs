@@ -10,7 +10,7 @@ import {
 import { tmpdir } from "node:os";
 import { join, relative } from "node:path";
 import { stripVTControlCharacters } from "node:util";
-import { dieWithParent, root, run } from "./child.mjs";
+import { Interrupted, dieWithParent, root, run } from "./child.mjs";
 import {
   provideHelm,
   provideLlama,
