@@ -259,6 +259,13 @@ function dependenciesOf(manifest: string, field = "dependencies"): [name: string
   return Object.entries(fields[field] ?? {});
 }
 
+/** How the range of a dependency must begin. */
+function signOf(name: string, range: string): string {
+  // The NATS packages of different minor versions would each bring their own core.
+  if (name.startsWith("@nats-io/")) return "~";
+  return /^\D+0\./.test(range) ? ">=" : "^"; // for npm, ^0.1 ends below 0.2
+}
+
 // The build would bundle a library that the root does not list, where users can neither audit nor update it.
 it("the package plexus depends on each library of its packages, with a range that admits updates", () => {
   const peers = new Map(dependenciesOf("package.json", "peerDependencies"));
@@ -269,11 +276,6 @@ it("the package plexus depends on each library of its packages, with a range tha
     .filter(([name]) => !/^@(?:a2a-js|bufbuild|grpc)\//.test(name)); // docs/internals/decisions.md says why
   const listed = dependenciesOf("package.json");
   expect(new Set(listed.map(String))).toEqual(new Set(libraries.map(String)));
-  const signOf = (name: string, range: string) => {
-    // The NATS packages of different minor versions would each bring their own core.
-    if (name.startsWith("@nats-io/")) return "~";
-    return /^\D+0\./.test(range) ? ">=" : "^"; // for npm, ^0.1 ends below 0.2
-  };
   const wrong = listed.filter(([name, range]) => !range.startsWith(signOf(name, range)));
   expect(wrong).toEqual([]);
 });

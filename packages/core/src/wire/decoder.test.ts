@@ -30,6 +30,7 @@ const anyValue = fc.letrec((tie) => ({
 
 const view: Cut = (buffer, offset, length) => new Uint8Array(buffer, offset, length);
 const read = (bytes: Uint8Array, to = bytes.length) => decode(bytes, 0, to, view);
+const nested = (depth: number) => new Uint8Array(depth + 1).fill(0x91, 0, depth);
 
 describe("decode", () => {
   it.each([{}, { forceFloat32: true }])(
@@ -63,7 +64,6 @@ describe("decode", () => {
   });
 
   it("reads a hundred lists in each other, and no more", () => {
-    const nested = (depth: number) => new Uint8Array(depth + 1).fill(0x91, 0, depth);
     expect((read(nested(100)) as unknown[]).flat(Infinity)).toEqual([0]);
     expect(() => read(nested(101))).toThrow("deeper than 100 levels");
   });

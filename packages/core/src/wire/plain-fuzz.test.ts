@@ -5,6 +5,7 @@ import { decode, encode } from "@msgpack/msgpack";
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { sized } from "../../../../test/support/size.ts";
+import { isMeshError } from "../base/errors.ts";
 import { decodePayload, encodePayload } from "./codec.ts";
 
 const key = fc.oneof(
@@ -52,8 +53,8 @@ function ifValid(read: () => unknown): unknown {
   try {
     return read();
   } catch (error) {
-    expect(error).toMatchObject({ code: "BAD_MESSAGE" });
-    return undefined;
+    if (isMeshError(error, "BAD_MESSAGE")) return undefined;
+    throw error;
   }
 }
 

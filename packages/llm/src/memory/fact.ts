@@ -54,13 +54,14 @@ export function overflow(
   after: readonly StoredFact[],
   maxFacts: number,
 ): MeshError | undefined {
-  const full = (has: string, remedy = "") => {
-    const text = `The memory is full, so this fact is not kept: it has ${has} about this id. Delete or merge some facts${remedy}.`;
-    return new MeshError("LIMIT_EXCEEDED", text, { retryable: false });
-  };
   if (after.length > Math.max(maxFacts, before.length))
     return full(`${before.length} facts`, maxFacts < MAX_FACTS ? ", or raise maxFacts" : "");
   return textBytes(after) > TEXT_BYTES ? full(`${textBytes(before)} bytes of text`) : undefined;
+}
+
+function full(has: string, remedy = ""): MeshError {
+  const text = `The memory is full, so this fact is not kept: it has ${has} about this id. Delete or merge some facts${remedy}.`;
+  return new MeshError("LIMIT_EXCEEDED", text, { retryable: false });
 }
 
 function textBytes(facts: readonly StoredFact[]): number {
