@@ -13,10 +13,10 @@ from pydantic import ValidationError
 from .effects import run_effect
 from .errors import FinalError
 from .execution import Execution, enclosing_effect
-from .fields import added_fields
+from .fields import added_fields, field_names
 from .keys import Keys
 from .parts import part_at
-from .values import encode, factories, from_json, write
+from .values import adapter, encode, factories, from_json, write
 
 EFFECT = "plexus.defaults"
 
@@ -44,7 +44,7 @@ class Defaults:
                 break
             plain = _filled(plain, await self._record([EFFECT, label, number], _giving(made)))
             value = from_json(kind, plain)
-        return value
+        return from_json(kind, plain)  # `_made` has used up the iterators of `value`
 
 
 def _giving(made: list[Any]) -> Any:
@@ -52,7 +52,8 @@ def _giving(made: list[Any]) -> Any:
 
 
 def _made(kind: Any, plain: Any, value: Any) -> list[Any]:
-    return list(added_fields(factories(kind), plain, write(kind, value)))
+    aliases = field_names(adapter(kind).core_schema)
+    return list(added_fields(factories(kind), plain, write(kind, value), aliases))
 
 
 def _filled(plain: Any, made: list[Any]) -> Any:

@@ -13,7 +13,7 @@ from .errors import Error, FinalError
 from .execution import Ended, Execution, RunningEffect, within
 from .keys import Keys
 from .losses import reordered
-from .values import encode, exact_json, fits, from_json
+from .values import encode, exact_json, from_json, needs_parsing, rereadable
 
 START = "/effects/start"
 FINISH = "/effects/finish"
@@ -64,8 +64,8 @@ def _is_text(plain: Any) -> bool:
 
 def _json_of(result: Any, what: str, returns: Any) -> Any:
     """Writes a result by its type. The effect has run, so what the type would spoil stays as is."""
-    plain = exact_json(result, what, returns)
-    if not fits(returns, result):
+    plain = exact_json(result := rereadable(result), what, returns)
+    if needs_parsing(returns, result, plain):
         with contextlib.suppress(Exception):
             parsed = from_json(returns, plain)
             if from_json(returns, typed := exact_json(parsed, what, returns)) == parsed:

@@ -38,16 +38,28 @@ def fields_in(node: Any, config: Any) -> Iterator[tuple[str, Any, Any]]:
             yield from fields_in(one, config)
 
 
+def classes_in(node: Any) -> Iterator[type]:
+    """Yields the models and dataclasses in a core schema."""
+    if isinstance(node, dict) and node.get("type") in ("model", "dataclass") and "cls" in node:
+        yield node["cls"]
+    if isinstance(node, dict | list | tuple):
+        for one in node.values() if isinstance(node, dict) else node:
+            yield from classes_in(one)
+
+
 def added_fields(
-    names: Names, given: Any, written: Any, path: Path = ()
+    names: Names, given: Any, written: Any, aliases: Names | None = None, path: Path = ()
 ) -> Iterator[tuple[Path, Any]]:
-    """Compares JSON with the JSON of its parse, and yields those of the fields that are new."""
+    """Compares JSON with the JSON of its parse, and yields those of the fields that are new.
+
+    With `aliases`, it also looks inside a field that is given under another of its names.
+    """
     if isinstance(given, list) and isinstance(written, list):
         for index, pair in enumerate(zip(given, written, strict=False)):
-            yield from added_fields(names, pair[0], pair[1], (*path, index))
+            yield from added_fields(names, pair[0], pair[1], aliases, (*path, index))
     elif isinstance(given, dict) and isinstance(written, dict):
         for name, part in written.items():
-            if name in given:
-                yield from added_fields(names, given[name], part, (*path, name))
+            if found := [one for one in (name, *(aliases or {}).get(name, ())) if one in given]:
+                yield from added_fields(names, given[found[0]], part, aliases, (*path, found[0]))
             elif name in names and names[name].isdisjoint(given):
                 yield (*path, name), part

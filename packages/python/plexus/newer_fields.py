@@ -1,5 +1,6 @@
 """Keeps the fields of a stored value that a newer version of its model has written."""
 
+import copy
 import logging
 from collections import Counter
 from collections.abc import Callable, Mapping
@@ -40,6 +41,7 @@ def apply_update(state: State[Any], stored: Any, change: Callable[[Any], Any]) -
         return to_json(change(known), what, kind)
 
     after = to_json(new := change(old), what, kind)
+    meant = copy.deepcopy(after)
     # Each option of a union has its own fields.
     is_same_option = type(from_json(kind, after)) is type(old)
     kept = _restore(new, after, {str(path[-1]) for path in newer})
@@ -47,6 +49,7 @@ def apply_update(state: State[Any], stored: Any, change: Callable[[Any], Any]) -
         if len(path) == 1 and is_same_option and path[0] not in after:
             after[path[0]] = before[path[0]]
             kept.append(path)
+    _drop_older(kind, meant, after, kept)
     fewer = Counter(path[-1] for path in newer) - Counter(path[-1] for path in kept)
     lost = [one for one in newer if one[-1] in fewer and one not in kept]
     if lost := [one for one in lost if _is_erased(one, before, after)]:
@@ -57,6 +60,20 @@ def apply_update(state: State[Any], stored: Any, change: Callable[[Any], Any]) -
             ", ".join(".".join(map(str, path)) for path in lost),
         )
     return after
+
+
+def _drop_older(kind: Any, meant: Any, after: Any, kept: list[Path]) -> None:
+    """Removes a field that a validator reads, such as a former name: it would undo the update."""
+    expected = write(kind, from_json(kind, meant))
+    if write(kind, from_json(kind, after)) == expected:
+        return
+    if write(kind, from_json(kind, meant)) != expected:
+        return  # two parses always differ, as with a validator that sets the time
+    for *outer, name in kept:
+        tried = copy.deepcopy(meant)
+        part_at(tried, outer)[name] = part_at(after, outer)[name]
+        if write(kind, from_json(kind, tried)) != expected:
+            del part_at(after, outer)[name]
 
 
 def _hide_extras(part: Any) -> None:

@@ -2,7 +2,7 @@
 
 import json
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import make_dataclass
 from datetime import timedelta
 from functools import cache
@@ -17,9 +17,9 @@ from pydantic_core import (
 )
 
 from .errors import Error, FinalError
-from .fields import Names, added_fields, field_names, fields_in
+from .fields import Names, added_fields, classes_in, field_names, fields_in
 from .losses import check_order, check_schema, check_value
-from .parts import part_at
+from .parts import objects_in, part_at
 
 Key = str | Sequence[Any]
 """Names a step: a name, or a name and ids, such as `["refund", order]`."""
@@ -59,18 +59,48 @@ def to_json(
     `fills` is true. Raises `Error` with the code if it does not parse, and `FinalError` for NaN and
     whatever else would not arrive unchanged.
     """
-    plain = exact_json(value, what, kind)
-    if not fits(kind, value):
+    plain = exact_json(value := rereadable(value), what, kind)
+    if needs_parsing(kind, value, plain):
         if problem := problem_in(kind, plain):
             raise Error(code, f"The type of {what} refuses it: {problem}")
-        value = from_json(kind, given := plain)
+        source, given, value = value, plain, from_json(kind, plain)
         plain = write(kind, value, round_trip=not fills)
+        _keep_validated(kind, source, given, plain)
         if not fills:
             names = field_names(adapter(kind).core_schema)
             for (*outer, name), _ in list(added_fields(names, given, plain)):
                 del part_at(plain, outer)[name]
     check_order(value, plain, what)
     return plain
+
+
+def rereadable(value: Any) -> Any:
+    """Turns an iterator into a list, because the first write would use it up."""
+    return list(value) if isinstance(value, Iterator) else value
+
+
+def needs_parsing(kind: Any, value: Any, plain: Any) -> bool:
+    """False for instances of the declared models, also with a loose default such as `()`."""
+    if _fits(kind, value):
+        return False
+    sources = [source for _, source, _ in objects_in(value, plain)]
+    return not sources or not all(type(one) in _classes(kind) for one in sources)
+
+
+def _keep_validated(kind: Any, value: Any, given: Any, written: Any) -> None:
+    """Puts back the simple fields of instances, which a second validation may have changed."""
+    for path, source, fields in objects_in(value, given):
+        if isinstance(source, _classes(kind)) and isinstance(
+            holder := part_at(written, path), dict
+        ):
+            for name in holder.keys() & fields.keys():
+                if not any(objects_in(None, fields[name])):
+                    holder[name] = fields[name]
+
+
+@cache
+def _classes(kind: Any) -> tuple[type, ...]:
+    return tuple(classes_in(adapter(kind).core_schema))
 
 
 def exact_json(value: Any, what: str, kind: Any = Any) -> Any:
@@ -92,7 +122,7 @@ def write(kind: Any, value: Any, **options: Any) -> Any:
     return serializer.to_python(box(value), **options)["value"]
 
 
-def fits(kind: Any, value: Any) -> bool:
+def _fits(kind: Any, value: Any) -> bool:
     """True if `write` finds the declared type in each part of the value."""
     try:
         if kind is not Any:
