@@ -209,11 +209,34 @@ it.each([
   },
 );
 
+it("names a colleague's tool that reports progress, without a value that the colleague hides", async () => {
+  const finish = Promise.withResolvers<void>();
+  const score = tool("score", {
+    description: "Scores",
+    input,
+    async *run() {
+      yield { fraud: 0.9 };
+      await finish.promise;
+    },
+  });
+  const risk = assistant("risk", { tools: [score] });
+  const chat = await chatWith(
+    assistant("lead", { tools: [risk], show: { colleagues: true } }),
+    risk,
+  );
+  const turn = chat.send("call ask_risk call score");
+  const events = await until(turn, (one) => one.type === "progress" && "tool" in Object(one.value));
+  expect(events.at(-1)).toHaveProperty("value", { tool: "score" });
+  finish.resolve();
+  await turn.result;
+});
+
 it("shows the progress of a tool two colleagues deep as one flat event, only if the assistants show it", async () => {
   const finish = Promise.withResolvers<void>();
   const read = tool("read", {
     description: "Reads",
     input,
+    show: true,
     async *run() {
       yield { pages: 1 };
       await finish.promise;

@@ -7,6 +7,7 @@ const MAX_TEXT = 500;
 /**
  * Returns a listener that reports the events of a colleague's turn as the progress of the call that has asked it. A value is
  * `{ text }` while the colleague writes, `{ tools }` while it calls tools, and `{ tool, progress }` when one of those reports.
+ * Customers may get these values, so `progress` is left out unless the colleague shows that tool's output.
  */
 export function watcher(
   colleague: string,
@@ -24,12 +25,10 @@ export function watcher(
       for (const { id, name } of event.toolCalls) tools.set(id, name);
       report?.({ tools: [...tools.values()] }, [colleague]);
     } else if (event.type === "progress") {
-      const { call, value, from } = event;
+      const { call, value, from, isShown, tool } = event;
+      const shown = (isShown || tool !== undefined) && { progress: value };
       // Pass up the progress of a more deeply nested assistant unwrapped, so that the event stays flat.
-      report?.(from ? value : { tool: tools.get(call), progress: value }, [
-        colleague,
-        ...(from ?? []),
-      ]);
+      report?.(from ? value : { tool: tools.get(call), ...shown }, [colleague, ...(from ?? [])]);
     }
   };
 }
