@@ -161,6 +161,22 @@ test.each(Object.keys(DERIVED))("the broker cannot read %s", async (name) => {
   expect(await streamsWith(text, site.url, operator)).toEqual([]);
 });
 
+test("an encrypted projection may begin with no state", async () => {
+  await using own = await startSecured([Clinic], { log: silent });
+  const mesh = await own.join("clinic", "clinic");
+  const on = { noted: (seen: unknown) => typeof seen };
+  await using first = await mesh.project(Visits, {
+    name: "last",
+    store: "bucket",
+    initial: undefined,
+    on,
+  });
+  await first.waitFor(
+    (await mesh.journal(Visits).append("ada", { type: "noted", data: "a" })).sequence,
+  );
+  expect(first.state).toBe("undefined");
+});
+
 test("a projection and its snapshot that are stored in the clear open, and are then encrypted", async () => {
   const rolesOf = (source: typeof Menus) => [
     role("cook", { writes: [source], follows: [{ source, name: "last" }] }),

@@ -242,5 +242,6 @@ function decryptState({ trust }: Runtime, value: unknown): unknown {
       "The projection is confidential, but this process has no identity. Name one in PLEXUS_CREDS or PLEXUS_IDENTITY.";
     throw new MeshError("UNAUTHORIZED", text);
   }
-  return { ...value, ...(decodePayload(trust.decrypt(value.state)) as Fields) };
+  const { state, version } = decodePayload(trust.decrypt(value.state)) as Fields;
+  return { ...value, state, version };
 }
