@@ -15,7 +15,7 @@ export const TEMPLATES = {
 export const PAGE_PACKAGES = {
   dependencies: {
     "@ai-sdk/react": "^4.0.217",
-    ai: "^7.1.27",
+    ai: "^7.1.30",
     react: "^19.3.1",
     "react-dom": "^19.3.1",
     "react-markdown": "^10.1.1",

@@ -53,6 +53,6 @@ test("when too many others have written, no process can tell", () => {
 });
 
 test("what is no record is refused", () => {
-  expect(() => decodeState(Buffer.from("nonsense"))).toThrow(/payload/i);
+  expect(() => decodeState(Buffer.from("nonsense"))).toThrow("Malformed MessagePack");
   expect(() => decodeState(Buffer.from([0x92, 0x07, 0x01]))).toThrow("no record of a shared state");
 });
