@@ -168,7 +168,7 @@ test("an encrypted projection may begin with no state", async () => {
   await using first = await mesh.project(Visits, {
     name: "last",
     store: "bucket",
-    initial: undefined,
+    initial: undefined as string | undefined,
     on,
   });
   await first.waitFor(
