@@ -127,7 +127,7 @@ export class Attempt {
     }
   }
 
-  /** The capability's timeout pauses while the handler waits for a person. The deadline does not. */
+  /** The capability's timeout pauses while the handler waits for a person or a child. The deadline does not. */
   #startTimers(): WorkTimeout[] {
     const { scope } = this;
     const finalMs = scope.deadlineMs;

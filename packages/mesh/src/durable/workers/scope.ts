@@ -17,6 +17,7 @@ import {
   type Patience,
 } from "@plexus/core";
 import { EmittingScope } from "../../messaging/calls/emitting-scope.ts";
+import { ChildWaits } from "../../runtime/attempts/child-waits.ts";
 import { mobilityOf, type Mobility } from "../../runtime/attempts/leaving.ts";
 import {
   awaitPerson,
@@ -104,6 +105,7 @@ export class TaskScope extends EmittingScope {
   /** The effects that have begun and are not recorded yet, by their idempotency keys. */
   #unfinished: Map<string, Deeds> | undefined;
   #sends = 0;
+  #childWaits: ChildWaits | undefined;
   readonly #patience: Patience;
 
   constructor(
@@ -220,7 +222,11 @@ export class TaskScope extends EmittingScope {
 
   override beginSend(): () => void {
     this.#sends++;
-    return () => void this.#sends--;
+    this.#childWaits?.update();
+    return () => {
+      this.#sends--;
+      this.#childWaits?.update();
+    };
   }
 
   override waitingForPerson<T>(answer: Promise<T>, isQuestion: boolean): Promise<T> {
@@ -276,7 +282,14 @@ export class TaskScope extends EmittingScope {
   override waiting<T>(outcome: Promise<T>, task?: string): Promise<T> {
     if (task) this.statedAttempts?.awaited(task);
     if (task) this.ledger?.awaited(task);
-    return this.#execution.slot.waiting(outcome, task);
+    const waited = this.#execution.slot.waiting(outcome, task);
+    if (!task || !this.pauseTimeout) return waited;
+    this.#childWaits ??= new ChildWaits({
+      effects: () => this.#unfinished?.keys() ?? [],
+      isSending: () => this.#sends > 0,
+      pauseTimeout: this.pauseTimeout,
+    });
+    return this.#childWaits.add(waited, this.effectKeys);
   }
 
   override returned(): Promise<unknown> | undefined {
@@ -381,12 +394,17 @@ export class TaskScope extends EmittingScope {
     let own = "";
     const work = (key: string) => {
       unfinished.set((own = key), deeds);
+      this.#childWaits?.update();
       return run(key);
+    };
+    const finished = (): void => {
+      unfinished.delete(own);
+      this.#childWaits?.update();
     };
     const outer = this.effectKey;
     // Another execution runs a failed effect again, unless an effect around it is recorded.
     const failed = (): void => {
-      unfinished.delete(own);
+      finished();
       const around = this.#deedsOf(outer);
       if (around === undefined) return;
       around.hasUnsafeWork ||= deeds.hasUnsafeWork;
@@ -394,7 +412,7 @@ export class TaskScope extends EmittingScope {
     };
     const carryOut = (one: NewEffect): Promise<unknown> => {
       const recording = records.carryOut(one);
-      recording.then(() => unfinished.delete(own), failed);
+      recording.then(finished, failed);
       return recording;
     };
     const { ownership } = this.#execution;

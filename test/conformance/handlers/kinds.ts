@@ -1,0 +1,101 @@
+// The five kinds of stored work whose code is a handler. All pieces of a kind have the same key.
+import { agent, entity, journal, topic, type Duration } from "@plexus/core";
+import type { Mesh, TaskContext } from "@plexus/mesh";
+import { z } from "zod";
+
+export type HandlerContext = Pick<TaskContext, "effect" | "signal" | "timeLeftMs">;
+export type Handler = (piece: number, context: HandlerContext) => Promise<unknown>;
+
+interface HostOptions {
+  /** Only tasks and listeners have one. */
+  readonly timeout?: Duration;
+  readonly drainTimeout?: Duration;
+}
+
+interface HandlerKind {
+  host(mesh: Mesh, handler: Handler, options?: HostOptions): Promise<AsyncDisposable>;
+  /** Resolves once the mesh has accepted the piece. */
+  send(mesh: Mesh, piece: number): Promise<unknown>;
+}
+
+/** How long a test waits for anything. */
+export const PATIENTLY = { timeout: 30_000, interval: 20 };
+
+const pauses = { first: "100ms", max: "1s" } as const;
+const retry = { attempts: 10, ...pauses, wait: "1h" } as const;
+const signature = { input: z.number(), output: z.void() };
+const eventsOf = (name: string) =>
+  topic(name, { schema: z.number(), key: () => "key", durable: { partitions: 1 } });
+
+const voided = (handler: Handler) => async (piece: number, context: HandlerContext) =>
+  void (await handler(piece, context));
+const timeoutOf = ({ timeout }: HostOptions = {}) => (timeout ? { timeout } : {});
+const drainOf = ({ drainTimeout }: HostOptions = {}) => (drainTimeout ? { drainTimeout } : {});
+
+export function porter(options?: HostOptions) {
+  const durable = { retry, flow: { concurrency: 1 } };
+  return agent("porter", {
+    capabilities: { run: { ...signature, durable, ...timeoutOf(options) } },
+  });
+}
+
+const Teller = entity("teller", {
+  state: z.null(),
+  initial: null,
+  events: { done: z.null() },
+  fold: { done: () => null },
+  commands: { run: { ...signature, retry } },
+  partitions: 1,
+});
+const Diary = journal("diary", { events: { asked: z.number() } });
+
+export const KINDS = {
+  task: {
+    host: (mesh, handler, options) =>
+      mesh.host(porter(options), { run: voided(handler) }, drainOf(options)),
+    send: (mesh, piece) => mesh.submit(porter(), "run", piece),
+  },
+  listener: {
+    host(mesh, handler, options) {
+      const run = { on: eventsOf("parcels"), durable: { retry }, ...timeoutOf(options) };
+      const Sorter = agent("sorter", { capabilities: { run } });
+      return mesh.host(Sorter, { run: voided(handler) }, drainOf(options));
+    },
+    send: (mesh, piece) => mesh.publish(eventsOf("parcels"), piece),
+  },
+  subscription: {
+    host: (mesh, handler, options) =>
+      mesh.subscribe(eventsOf("letters"), handler, {
+        name: "mailer",
+        retry: pauses,
+        ...drainOf(options),
+      }),
+    send: (mesh, piece) => mesh.publish(eventsOf("letters"), piece),
+  },
+  command: {
+    host: (mesh, handler, options) => mesh.host(Teller, { run: voided(handler) }, drainOf(options)),
+    send: (mesh, piece) => mesh.get(Teller, "key").run.send(piece),
+  },
+  follower: {
+    host: (mesh, handler, options) =>
+      mesh.journal(Diary).follow(({ data }, context) => handler(data, context), {
+        name: "reader",
+        ...drainOf(options),
+      }),
+    send: (mesh, data) => mesh.journal(Diary).append("key", { type: "asked", data }),
+  },
+} as const satisfies Record<string, HandlerKind>;
+
+export type KindName = keyof typeof KINDS;
+
+/** Checks the kinds side by side. Resolves with the error of each one that fails. */
+export async function failingKinds(
+  check: (kind: HandlerKind, name: KindName) => Promise<unknown>,
+  names = Object.keys(KINDS) as readonly KindName[],
+): Promise<Record<string, string>> {
+  const failures: Record<string, string> = {};
+  const judge = (name: KindName) =>
+    check(KINDS[name], name).catch((error: unknown) => (failures[name] = String(error)));
+  await Promise.all(names.map(judge));
+  return failures;
+}
