@@ -136,6 +136,7 @@ export class Attempt {
     if (this.#served.capability.timeout === undefined) return timers;
     const timeout = new WorkTimeout(this.#served.timeoutMs, expire(true));
     const moveDeadline = (): void => {
+      if (scope.ended) return;
       scope.deadlineMs = scope.limitMs = Math.min(finalMs, nowMs() + timeout.leftMs);
     };
     moveDeadline();

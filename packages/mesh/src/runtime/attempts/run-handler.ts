@@ -60,13 +60,17 @@ function returned(scope: Scope, value: unknown): Ending {
   if (scope.broken) return threw(scope, scope.broken);
   scope.hasOutcome = true;
   scope.awaitedResults?.returned();
-  const outcome = (): WorkOutcome => (scope.broken ? { error: scope.broken } : { value });
+  const outcome = (): WorkOutcome => {
+    scope.end();
+    return scope.broken ? { error: scope.broken } : { value };
+  };
   const sending = scope.returned();
   return sending ? sending.then(outcome, (thrown: unknown) => threw(scope, thrown)) : outcome();
 }
 
 function threw(scope: Scope, thrown: unknown): Ending {
   const outcome = (): WorkOutcome => {
+    scope.end();
     if (scope.broken) return { error: scope.broken };
     if (isMeshError(thrown)) return { error: thrown };
     if (scope.canceled) return { error: scope.canceled };

@@ -147,6 +147,13 @@ export class Scope implements Handler, Omit<TaskContext, "emit" | "sleep"> {
     if (this.#renewal) this.deadlineMs = this.#renewal.move(this.deadlineMs, this.limitMs, now);
   }
 
+  /** Frees the code that a finished handler has left running. Its request's budget of time stays. */
+  end(): void {
+    if (this.#canceled) return; // the handler may still run
+    this.ended = true;
+    this.deadlineMs = this.limitMs = budgetEndMs(this.#envelope);
+  }
+
   slept(ms: number): void {
     this.sleptMs = (this.sleptMs ?? 0) + ms;
   }
