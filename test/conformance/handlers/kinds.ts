@@ -12,7 +12,7 @@ interface HostOptions {
   readonly drainTimeout?: Duration;
 }
 
-interface HandlerKind {
+export interface HandlerKind {
   host(mesh: Mesh, handler: Handler, options?: HostOptions): Promise<AsyncDisposable>;
   /** Resolves once the mesh has accepted the piece. */
   send(mesh: Mesh, piece: number): Promise<unknown>;

@@ -24,6 +24,8 @@ export interface Permit {
   idleUntil(outcome: Promise<unknown>): void;
   /** Keeps the death of this process from counting against the work, until it is disposed. */
   excuseDeaths(): AsyncDisposable;
+  /** Call it when a new effect is recorded. Returns a promise if it has to store that a death no longer counts. */
+  noteProgress(): Promise<unknown> | undefined;
   /** Call it when the work has ended, or is no longer to be executed here. */
   end(): void;
 }

@@ -1,6 +1,7 @@
 import {
   MeshError,
   RECORDS,
+  currentWork,
   decodeRecorded,
   encodeEffectResult,
   encodePayload,
@@ -227,7 +228,8 @@ export class EffectRecords {
       if (!isMeshError(error, "MESSAGE_TOO_LARGE")) throw error;
       return this.#storeLarge(effect, this.#clear(readEnvelope(bytes)), origin);
     }
-    if (first === undefined) return decodeRecorded(this.#clear(readEnvelope(bytes)));
+    if (first === undefined)
+      return asProgress(effect, decodeRecorded(this.#clear(readEnvelope(bytes))));
     this.#execution.ownership?.doubt(); // another execution has recorded the effect first
     return this.#adopt(effect, first);
   }
@@ -247,7 +249,7 @@ export class EffectRecords {
     await execution.record(this.#services.store.objects.stream, () => blob.keep());
     const first = await this.#store(id, bytes, blob);
     if (first === undefined || Buffer.compare(first, bytes) === 0)
-      return decodeRecorded(blob.content);
+      return asProgress(effect, decodeRecorded(blob.content));
     execution.ownership?.doubt(); // another execution has recorded the effect first
     await dropBlob(this.#services, owner, blob.reference);
     return this.#adopt(effect, first);
@@ -383,6 +385,13 @@ export class EffectRecords {
     const { key } = this.#execution;
     return key ? key.decrypt(payload) : payload;
   }
+}
+
+/** Passes a newly stored result on, once the death of this host no longer counts against the work. */
+function asProgress(effect: NewEffect, value: unknown): unknown {
+  // Plexus's own records have no origin, and some of them are new in every execution.
+  const storing = effect.finished && currentWork().handler?.runningAttempt?.permit?.noteProgress();
+  return storing ? storing.then(() => value) : value;
 }
 
 function withoutPart(record: EffectRecord): EffectRecord {

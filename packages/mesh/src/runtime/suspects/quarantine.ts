@@ -26,6 +26,7 @@ class Entry implements Permit {
   #waits = 0;
   #excuses = 0;
   #counts = true;
+  #hasProgressed = false;
   #stored: Promise<unknown> | undefined;
   #resolve: (() => void) | undefined;
 
@@ -63,6 +64,14 @@ class Entry implements Permit {
         if (--this.#excuses === 0) await this.countDeath(true);
       },
     };
+  }
+
+  noteProgress(): Promise<unknown> | undefined {
+    // The first death always counts, so that work which has lost no host needs no further write.
+    if (this.work.deaths === 0) return undefined;
+    if (!this.#hasProgressed) this.#excuses++;
+    this.#hasProgressed = true;
+    return this.countDeath(false);
   }
 
   hold(): void {

@@ -1,0 +1,17 @@
+// Hosts every kind. Each execution records one effect more than the last, writes its kind, and hangs.
+import { connect } from "@plexus/mesh";
+import { KINDS, type HandlerKind } from "./kinds.ts";
+
+const [servers, name, steps] = process.argv.slice(2) as [string, string, string];
+const mesh = await connect({ servers, mesh: name, http: false });
+await Promise.all(
+  Object.entries<HandlerKind>(KINDS).map(async ([kindName, kind]) => {
+    await kind.host(mesh, async (_, context) => {
+      for (let step = 0; step < Number(steps); step++)
+        await context.effect(["step", step], () => step);
+      console.log(`${kindName} has got on`);
+      await new Promise(() => undefined);
+    });
+    if (steps === "1") await kind.send(mesh, 1);
+  }),
+);
