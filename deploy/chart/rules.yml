@@ -141,7 +141,7 @@ groups:
       - alert: PlexusBacklogOld
         expr: |
           agent:plexus_task_oldest_age_seconds:max > 600
-          unless agent:plexus_task_backlog:max <= sum by (mesh, agent) (plexus_tasks_running)
+          unless max by (mesh, agent) (plexus_task_runnable) <= sum by (mesh, agent) (plexus_tasks_running)
           unless on (mesh, agent) plexus_task_hosts == 0
           unless on (mesh, agent) plexus_task_queue_paused == 1
         for: 5m

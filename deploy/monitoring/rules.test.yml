@@ -9,7 +9,9 @@ tests:
       - { series: 'plexus_task_hosts{agent="slow"}', values: 1+0x70 }
       - { series: 'plexus_task_queue_paused{agent="slow"}', values: 0+0x70 }
       - { series: 'plexus_tasks_running{agent="slow"}', values: 4+0x70 }
-      - { series: 'plexus_task_backlog{agent="long"}', values: 1+0x70 }
+      - { series: 'plexus_task_runnable{agent="slow"}', values: 50+0x70 }
+      - { series: 'plexus_task_backlog{agent="long"}', values: 9+0x70 } # eight of them sleep
+      - { series: 'plexus_task_runnable{agent="long"}', values: 1+0x70 }
       - { series: 'plexus_task_oldest_age_seconds{agent="long"}', values: 900+0x70 }
       - { series: 'plexus_task_hosts{agent="long"}', values: 1+0x70 }
       - { series: 'plexus_task_queue_paused{agent="long"}', values: 0+0x70 }

@@ -48,6 +48,7 @@ export const WAITING = [
   "streams/replicas",
   "e2e/standstill",
   "e2e/no-progress",
+  "monitoring/sleeping",
   "e2e/busy-models",
   "e2e/thinking",
   "leaf-node",

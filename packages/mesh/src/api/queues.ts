@@ -46,8 +46,8 @@ export class MeshQueues {
         ...(parts.some(({ paused }) => paused) && {
           paused: parts.reduce((sum, { paused = 0 }) => sum + paused, 0),
         }),
-        ...(parts.some(({ asking }) => asking) && {
-          asking: parts.reduce((sum, { asking = 0 }) => sum + asking, 0),
+        ...(parts.some(({ resting }) => resting) && {
+          resting: parts.reduce((sum, { resting = 0 }) => sum + resting, 0),
         }),
         oldestMs: Math.max(...parts.map(({ oldestMs }) => oldestMs)),
         instances: instances.get(agent) ?? 0,

@@ -4,6 +4,7 @@ import { listeningHosts } from "../durable/listeners/subscription.ts";
 import { withinLimits } from "../durable/search/capability-limits.ts";
 import { runningTasks, type HostReport } from "../durable/tasks/host-query.ts";
 import { HISTORY, parseHistory } from "../durable/tasks/message.ts";
+import { restsOf } from "../durable/tasks/resting.ts";
 import { isDueLater, waiting } from "../durable/tasks/status.ts";
 import type { Mesh } from "../mesh.ts";
 import {
@@ -59,6 +60,7 @@ export async function waitingWork(mesh: Mesh, known?: readonly TopicLag[]): Prom
   const lags = (known ?? (await everyLag(mesh))).filter(({ replacedBy }) => !replacedBy);
   const queues = await queuedSubjects(session);
   const runs = queues.size > 0 ? await runningTasks(session.requireOpen()) : new Map();
+  const hosted = { runs, asleep: restsOf(runs).resting };
   const sources = [
     ...lags
       .filter(({ pending, ackPending }) => pending + ackPending > 0)
@@ -71,7 +73,7 @@ export async function waitingWork(mesh: Mesh, known?: readonly TopicLag[]): Prom
     const survey =
       lag && !lag.agent
         ? await surveyNamed(mesh, lag)
-        : await surveyTasks(session, name, queues.get(name) ?? [], runs, lag);
+        : await surveyTasks(session, name, queues.get(name) ?? [], hosted, lag);
     const source = { kind: lag ? "event" : "task", name, topic: lag?.topic } as const;
     return waitsOf(source, survey, holdOf(session, name, lag));
   });
@@ -149,7 +151,7 @@ async function surveyTasks(
   session: Session,
   name: string,
   subjects: readonly string[],
-  runs: ReadonlyMap<string, HostReport>,
+  { runs, asleep }: { runs: ReadonlyMap<string, HostReport>; asleep: ReadonlySet<string> },
   lag: TopicLag | undefined,
 ): Promise<Survey> {
   const [agent = "", capability = ""] = name.split(".");
@@ -171,10 +173,11 @@ async function surveyTasks(
     const run = runs.get(taskId({ subject }));
     if (run === undefined) untaken.push(subject);
     else if (run.waitsFor) state(run.task, reasonAfter(run.waitsFor), run.waitsFor);
+    else if (asleep.has(run.task)) resting += ofTask.get(run.task) ?? 1;
     else running++;
   }
   const messages = await read([...delayed.slice(0, READ.delayed), ...untaken.slice(0, READ.due)]);
-  let oldestAt = Infinity;
+  let [oldestAt, restsAtBroker] = [Infinity, false];
   for (const message of messages) {
     const { waitsFor, dueAt } = waiting(message);
     if (dueAt === undefined) oldestAt = Math.min(oldestAt, message.storedAt);
@@ -182,6 +185,7 @@ async function surveyTasks(
     // A task that is scheduled, sleeps or waits for a child does what its program says.
     if (waitsFor === undefined || waitsFor.code === "WAITING") {
       resting += ofTask.get(taskId(message)) ?? 1;
+      restsAtBroker = true;
       continue;
     }
     const last = dueAt === undefined ? undefined : parseHistory(message.header(HISTORY)).at(-1);
@@ -193,7 +197,7 @@ async function surveyTasks(
     if (task?.successor !== undefined && !queued.has(task.id)) state(task.id, "dead letter");
 
   const unread = Math.max(0, delayed.length - READ.delayed);
-  const isPartial = resting > 0 && unread > 0;
+  const isPartial = restsAtBroker && unread > 0;
   const open = lag ? lag.pending + lag.ackPending : subjects.length;
   const hosts = lag
     ? listeningHosts(runtime, agent, capability, lag.topic)

@@ -74,11 +74,11 @@ export class Observer {
       const events = unqueued[at]!;
       if (typeof events === "string") return events;
       const { runs, ...done } = counted;
-      const { backlog = 0, oldestMs = 0, delayed = 0, asking = 0 } = queues.get(agent) ?? {};
+      const { backlog = 0, oldestMs = 0, delayed = 0, resting = 0 } = queues.get(agent) ?? {};
       if (done.running > 0 && !queues.has(agent)) return `this role needs reads: [${agent}]`;
       return {
         agent,
-        backlog: backlog - asking + events,
+        backlog: backlog - resting + events,
         oldestMs,
         ...done,
         ...(assistantOf(agent) !== undefined && !queues.has(agent) && { turns: runs }),
@@ -89,8 +89,8 @@ export class Observer {
           Math.ceil(performance.now() - (earliest.get(agent) ?? askedMs)),
         ),
         held: stops.some((stop) => (stop.agent ?? agent) === agent),
-        blocked: delayed + asking,
-        expecting: delayed + asking > 0 || scheduled.has(agent),
+        blocked: delayed + resting,
+        expecting: delayed + resting > 0 || scheduled.has(agent),
         queueless: !queues.has(agent) || done.partitions > 0,
       };
     };

@@ -14,7 +14,7 @@ import type { CompileOptions, InvokeOptions, RunResult } from "../runner/graph-o
 import { copiedValue } from "../model/growing-list.ts";
 import { History, type HistoryOptions, type StateSnapshot } from "../runner/history.ts";
 import { newId } from "../model/id.ts";
-import { onlyBacksOff, wakesAt } from "../model/task-lookup.ts";
+import { backoffOf, wakesAt } from "../model/task-lookup.ts";
 import { mermaid } from "./mermaid.ts";
 import type { Plan } from "../model/plan.ts";
 import { asks, interruptsOf } from "../model/interrupt.ts";
@@ -350,7 +350,7 @@ export class CompiledGraph<Input = unknown, Output = unknown> {
       interrupts: waiting ? interruptsOf(run) : [],
       ...(paused.length > 0 ? { paused } : {}),
       ...(waiting && wakesAt(run) < Infinity ? { until: wakesAt(run) } : {}),
-      ...(waiting && onlyBacksOff(run) ? { backsOff: true as const } : {}),
+      ...(waiting && backoffOf(run)),
     };
   }
 }

@@ -72,9 +72,11 @@ export function onlyAsks(run: RunState): boolean {
   return outstanding(run).every((effect) => effect.type === "timer" && asking.has(effect.task));
 }
 
-/** True if a waiting run has a timer although no node has asked to wait, so that it only pauses between attempts. */
-export function onlyBacksOff(run: RunState): boolean {
-  return wakesAt(run) < Infinity && Array.from(waitingTasks(run)).length === 0;
+/** Says whether a waiting run pauses between attempts of a node: `only`, or `also` beside a wait. */
+export function backoffOf(run: RunState): { backsOff?: "only" | "also" } {
+  const waiting = new Set(waitingTasks(run).map(({ id }) => id));
+  if (outstanding(run).every((one) => one.type === "timer" && waiting.has(one.task))) return {};
+  return { backsOff: waiting.size === 0 ? "only" : "also" };
 }
 
 /** When the run next continues by itself, in ms since the epoch. Infinity if only an answer or an event can wake it. */

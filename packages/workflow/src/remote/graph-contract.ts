@@ -86,6 +86,8 @@ export interface RunStatusReply {
   readonly receiving?: true;
   /** The time until the next attempt of a node. Only a sender that has set `pauses` gets it. */
   readonly pauseMs?: number;
+  /** Set while the run only waits as its program says: when it wakes, in ms since the epoch. */
+  readonly sleepsUntil?: number;
   readonly output?: unknown;
   readonly interrupts: readonly Interrupt[];
   /** Set if the output and interrupts are too large for a message. The caller reads them from the thread's records. */

@@ -292,7 +292,7 @@ export class GraphOwner implements ThreadKeeper {
       const reached = await Promise.race([pending.result, late.promise]);
       const asked = reached !== undefined && (reached.interrupts.length > 0 || reached.paused);
       const asleep = reached?.until !== undefined && !asked;
-      if (asleep && waits.pauses && reached.backsOff) {
+      if (asleep && waits.pauses && reached.backsOff === "only") {
         const pauseMs = Math.max(0, reached.until - Date.now());
         return { status: "running", run: reached.run, interrupts: [], pauseMs };
       }
@@ -302,7 +302,8 @@ export class GraphOwner implements ThreadKeeper {
       if (pending.run === "") this.#pending.forget(pending);
       const receiving = isReceiving(this.#graph.plan.name, call.thread);
       const run = reached?.run ?? pending.run;
-      return { status: "running", run, interrupts: [], ...(receiving && { receiving }) };
+      const sleeps = asleep && !reached.backsOff && { sleepsUntil: reached.until };
+      return { status: "running", run, interrupts: [], ...sleeps, ...(receiving && { receiving }) };
     } catch (error) {
       if (!isFailure(error)) throw error;
       this.#report(call.thread, error);

@@ -211,6 +211,7 @@ export class ThreadClient {
     try {
       const reply = await this.lists.ask(thread, send);
       if (reply.receiving) renewTimeouts(work);
+      work.handler?.runSleeps?.(thread, reply.sleepsUntil);
       return reply;
     } catch (error) {
       if (signal?.aborted) {

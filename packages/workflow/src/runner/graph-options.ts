@@ -85,6 +85,6 @@ export interface RunResult<Output> {
   readonly paused?: readonly string[];
   /** If the run also has a timer: when it continues by itself, in ms since the epoch. */
   readonly until?: number;
-  /** @internal Set if the run only pauses between attempts of its nodes, so that no answer or event wakes it before `until`. */
-  readonly backsOff?: true;
+  /** @internal Set if a node pauses between attempts. With `only`, no answer or event wakes it before `until`. */
+  readonly backsOff?: "only" | "also";
 }

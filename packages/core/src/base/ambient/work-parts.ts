@@ -37,6 +37,8 @@ export interface Handler extends ServedRequest {
   readonly statedAttempts?: { warn(consequence: string): void };
   readonly pauseTimeout?: () => Disposable;
   waiting<T>(outcome: Promise<T>, task?: string): Promise<T>;
+  /** Tells a task until when a run that it awaits sleeps. Undefined means that the run is awake. */
+  runSleeps?(thread: string, until: number | undefined): void;
   heldLimits(): string[];
   addCancelLink(link: `run-${string}`): Promise<void>;
 }

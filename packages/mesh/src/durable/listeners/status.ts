@@ -6,9 +6,16 @@ import { HistoryEvidence } from "../../transport/jetstream/history-evidence.ts";
 import { eventsBetween } from "../../transport/jetstream/restore-mark.ts";
 import { AWAITS_TURN, addressOf } from "../../transport/tasks/task-lane.ts";
 import type { TopicLag } from "../../transport/stores/topic-status.ts";
-import { ASKING, runningTasks } from "../tasks/host-query.ts";
+import { IDLE, runningTasks } from "../tasks/host-query.ts";
+import { restsOf, type Rests } from "../tasks/resting.ts";
 import type { TaskServices } from "../tasks/services.ts";
-import { awaitedQuestions, awaitsInput, isDueLater } from "../tasks/status.ts";
+import {
+  awaitedQuestions,
+  awaitsInput,
+  hasDeparted,
+  hasReturned,
+  isDueLater,
+} from "../tasks/status.ts";
 import type { PositionLog } from "./position-log.ts";
 import { deletedUnread, spanOf, type Position } from "./position.ts";
 import { deadTasks, queuedTasks } from "./task-lists.ts";
@@ -24,7 +31,7 @@ export interface StoredSubscription {
   readonly position: Position;
 }
 
-const MAX_ASKED = 100; // the most delayed tasks that are read to see whether they wait for a person
+const MAX_ASKED = 100; // the most delayed tasks, and the most due ones, that are read for their wait
 
 /** Compares a position's keys with the queue. A task may have ended since the position was stored, or while no host dispatched. */
 export async function openKeys({ tasks, agent, capability, position }: StoredSubscription) {
@@ -66,14 +73,29 @@ export async function unstarted({ tasks, agent, capability, position }: StoredSu
 
 export type KeyStatus = Awaited<ReturnType<typeof openKeys>>["keys"][number];
 
-/** Finds the first key whose task does not wait at the broker for a person, as a graph's does. */
-async function firstWithoutQuestion({ store }: TaskServices, keys: readonly KeyStatus[]) {
-  for (const key of keys.slice(0, MAX_ASKED)) {
-    if (key.isRunnable) return key;
-    const queued = await store.queued(key.task!.id).catch(ignoring("UNAUTHORIZED", "UNTRUSTED"));
-    if (queued === undefined || !awaitsInput(queued)) return key;
+/**
+ * Finds the oldest key that does not rest at the broker, as a graph's task does while it asks.
+ * The keys before it that have just woken count from `wokeAt`, the earliest of their wake-ups.
+ */
+async function firstStalled({ store }: TaskServices, keys: readonly KeyStatus[], rests: Rests) {
+  const reads = { due: 0, delayed: 0 };
+  let wokeAt = Infinity;
+  for (const key of keys) {
+    if (key.task === undefined) return { key, wokeAt };
+    let at = rests.wokeAt.get(key.task.id);
+    if (at === undefined) {
+      if (++reads[key.isRunnable ? "due" : "delayed"] > MAX_ASKED) {
+        if (key.isRunnable) return { key, wokeAt };
+        continue;
+      }
+      const queued = await store.queued(key.task.id).catch(ignoring("UNAUTHORIZED", "UNTRUSTED"));
+      if (queued && hasDeparted(queued)) continue;
+      if (!queued || !hasReturned(queued)) return { key, wokeAt };
+      at = queued.storedAt;
+    }
+    wokeAt = Math.min(wokeAt, at);
   }
-  return keys.find(({ isRunnable }) => isRunnable);
+  return { key: undefined, wokeAt };
 }
 
 /** True if the delayed tasks of these keys need a host to notice their answers. */
@@ -123,10 +145,11 @@ export async function lagOf(
   const paused = topics.runtime.halts.holdsTasks(agent, capability);
   const due = keys.filter(({ isRunnable }) => isRunnable);
   const mayAsk = !paused && due.some(({ task }) => task);
-  const asking = mayAsk ? await runningTasks(subscription.tasks.runtime, ASKING) : undefined;
-  const others = keys.filter(({ task }) => !(task && asking?.has(task.id)));
+  const rests = restsOf(mayAsk ? await runningTasks(subscription.tasks.runtime, IDLE) : new Map());
+  const others = keys.filter(({ task }) => !(task && rests.resting.has(task.id)));
   const runnable = others.filter(({ isRunnable }) => isRunnable).length;
-  const stalled = await firstWithoutQuestion(subscription.tasks, others);
+  const stalled = await firstStalled(subscription.tasks, others, rests);
+  const stalledMs = stalled.key === keys[0] ? oldestMs : await ageMs(stalled.key);
   const isWatched =
     !paused && due.length === 0 && (await needsDispatcher(subscription.tasks, keys));
   return {
@@ -139,7 +162,7 @@ export async function lagOf(
     // The keys of unread events are unknown. They count as one, so that an autoscaler starts a host that reads them.
     runnable: paused ? 0 : runnable || Math.min(1, unread + newRetries + Number(isWatched)),
     oldestMs,
-    stalledMs: stalled === keys[0] ? oldestMs : await ageMs(stalled),
+    stalledMs: Math.max(stalledMs, Date.now() - stalled.wokeAt),
     expired:
       expired +
       waiting.length -

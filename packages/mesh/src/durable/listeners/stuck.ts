@@ -12,6 +12,7 @@ import { UNLIMITED } from "../flow/key.ts";
 import { readRecord, type KeyAddress } from "../flow/record.ts";
 import { runningTasks, type RunReport } from "../tasks/host-query.ts";
 import { HISTORY, eventOf, parseHistory } from "../tasks/message.ts";
+import { restsOf } from "../tasks/resting.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { isDueLater, queuedStatus } from "../tasks/status.ts";
 import { MAX_TEXT } from "./event-reader.ts";
@@ -50,8 +51,13 @@ export async function stuckOf(
   const stop = whyStopped(subscription);
   const isLate = (since: number) => stop === "noHost" || now - since > SLOW_MS;
   const most = Math.max(limit, MAX_READ);
-  const troubled = keys.filter(
-    ({ task, isRunnable }) => task && (!isRunnable || isTroubled(running.get(task.id))),
+  const { resting } = restsOf(running);
+  const { asleep = [], troubled = [] } = Object.groupBy(
+    keys.filter(
+      ({ task, isRunnable }) => task && (!isRunnable || isTroubled(running.get(task.id))),
+    ),
+    ({ task }) =>
+      resting.has(task!.id) && !running.get(task!.id)!.waitsFor ? "asleep" : "troubled",
   );
   const untaken = keys.filter(
     ({ task, isRunnable }) => task && isRunnable && !running.has(task.id) && isLate(task.storedAt),
@@ -71,6 +77,15 @@ export async function stuckOf(
     for (const key of await withoutTask(subscription, findTopic, keys, most))
       if (isLate(key.storedAt)) found.push({ ...key, ...STALLS[stop ?? "noTask"] });
   }
+  const whyAsleep = async (id: string) => {
+    const queued = await tasks.store.queued(id);
+    const { dueAt } = running.get(id)!.idle!;
+    const text = dueAt
+      ? `The task sleeps until ${new Date(dueAt).toJSON()}.`
+      : "The task waits for a child, which sleeps or asks a person.";
+    return queued && { key: eventOf(queued)?.key ?? "", ...stall("postponed", "WAITING", text) };
+  };
+  found.push(...(await explained(asleep, limit - found.length, whyAsleep)));
   return found
     .slice(0, limit)
     .toSorted((a, b) => a.sequence - b.sequence)

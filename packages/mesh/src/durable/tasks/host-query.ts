@@ -32,6 +32,10 @@ export interface RunReport {
   readonly note: string | undefined;
   /** The reason why the broker refuses to record the task's outcome, or the question that a listener's handler has asked. */
   readonly waitsFor?: Pick<WireError, "code" | "message">;
+  /** Present while the handler only waits: for a person, for these tasks, or until `dueAt`. */
+  readonly idle?: { readonly children: readonly string[]; readonly dueAt?: number };
+  /** When the handler's last wait for a person or a time ended, in ms since the epoch. */
+  readonly wokeAt?: number;
   /** The data by which duplicate executions of the task decide which one continues. Absent for a host without Plexus. */
   readonly standing?: ExecutionRank;
   /** True while the handler is waiting for a model. */
@@ -107,13 +111,13 @@ export async function isForwarded(runtime: Runtime, task: string): Promise<boole
   return isFound;
 }
 
-/** Selects the running tasks that wait for a person. */
-export const ASKING = "asking";
+/** Selects the running tasks whose reports have `idle` or `wokeAt`. */
+export const IDLE = "idle";
 
 /** Asks all task hosts for their running tasks. Returns the reports by task id. */
 export async function runningTasks(
   runtime: Runtime,
-  only: typeof ASKING | null = null,
+  only: typeof IDLE | null = null,
 ): Promise<Map<string, HostReport>> {
   const runs = new Map<string, HostReport>();
   await queryHosts(runtime, only, (run) => runs.set((run as HostReport).task, run as HostReport));

@@ -97,6 +97,12 @@ export function hasDeparted(message: StoredMessage): boolean {
   return awaitsInput(message) || waiting(message).waitsFor?.code === "WAITING";
 }
 
+/** True if a queued task is due again after such a wait. */
+export function hasReturned(message: StoredMessage): boolean {
+  const { code } = parseHistory(message.header(HISTORY)).at(-1) ?? {};
+  return !isDueLater(message) && (code === "INPUT_REQUIRED" || code === "WAITING");
+}
+
 /** The questions of a task that only its dispatcher wakes. A graph's task has none. */
 export function awaitedQuestions(message: StoredMessage): readonly string[] {
   const last = awaitsInput(message) ? parseHistory(message.header(HISTORY)).at(-1) : undefined;

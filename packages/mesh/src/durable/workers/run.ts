@@ -38,6 +38,7 @@ import {
 } from "../tasks/message.ts";
 import type { Execution, TaskScope } from "./scope.ts";
 import type { CancelLink } from "../tasks/cancel-links.ts";
+import { idlenessOf } from "./idleness.ts";
 import { LinkedWork, type LinkedWorkOwner } from "./linked-work.ts";
 import { isLate, ownError } from "../tasks/own-error.ts";
 import type { PullBreaker } from "./pull-breaker.ts";
@@ -154,6 +155,7 @@ export class TaskRun implements AskingRun, AttemptedWork, Execution, GatedRun, H
       ...(this.scope?.forwarded && { forwarded: true }),
       ...(this.receiving && { receiving: true }),
       ...(shards && { shards }),
+      ...idlenessOf(this),
       ...(code === undefined || message === undefined ? {} : { waitsFor: { code, message } }),
     };
   }

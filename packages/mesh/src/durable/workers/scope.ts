@@ -292,6 +292,10 @@ export class TaskScope extends EmittingScope {
     return this.#childWaits.add(waited, this.effectKeys);
   }
 
+  runSleeps(thread: string, until: number | undefined): void {
+    this.#execution.slot.runSleeps(thread, until);
+  }
+
   override returned(): Promise<unknown> | undefined {
     this.statedAttempts?.returned();
     const sending = this.#endFollowUps();

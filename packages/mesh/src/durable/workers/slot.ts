@@ -22,6 +22,10 @@ export class Slot {
   readonly capability: string;
   /** The subject on which the execution's task is queued. */
   readonly subject: string;
+  /** When the handler's last wait for a person or a time ended, in ms since the epoch. */
+  wokeAt: number | undefined;
+  /** When each awaited run that sleeps will wake, by its thread. */
+  #sleepingRuns: Map<string, number> | undefined;
   /** The handler's open waits, each with the id of the awaited task, if there is one. */
   #waits: Set<{ readonly task: string | undefined }> | undefined;
   /** The tasks that the handler has waited for indirectly, through a workflow run or other tasks. */
@@ -57,10 +61,25 @@ export class Slot {
     return this.#state === "over";
   }
 
+  /** The tasks that the handler itself waits for. */
+  get children(): string[] {
+    return [...(this.#waits ?? [])].flatMap(({ task }) => task ?? []);
+  }
+
+  get sleepingRuns(): readonly number[] {
+    return [...(this.#sleepingRuns?.values() ?? [])].filter((until) => until > Date.now());
+  }
+
   /** The tasks that the handler waits for. */
   *awaited(): Iterable<string> {
-    for (const { task } of this.#waits ?? []) if (task !== undefined) yield task;
+    yield* this.children;
     yield* this.#indirect ?? [];
+  }
+
+  /** @param until undefined if the run is awake */
+  runSleeps(thread: string, until: number | undefined): void {
+    if (until !== undefined) (this.#sleepingRuns ??= new Map()).set(thread, until);
+    else if (this.#sleepingRuns?.delete(thread)) this.wokeAt = Date.now();
   }
 
   /** Records that the handler waits for `task` through a run or other tasks, so that it may lend `task` its slot in a concurrency limit. */
@@ -91,6 +110,8 @@ export class Slot {
 
   waitingForPerson<T>(answer: Promise<T>): Promise<T> {
     this.#slots.asksPeople(this);
+    const wake = (): void => void (this.wokeAt = Date.now());
+    answer.then(wake, wake);
     return this.waiting(answer, undefined);
   }
 

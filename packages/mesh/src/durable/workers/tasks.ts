@@ -24,7 +24,7 @@ import { TaskStore } from "../../transport/tasks/task-store.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { Handle, validateTaskId } from "../tasks/handle.ts";
 import type { Cancellation } from "../tasks/cancellation.ts";
-import { ASKING, type HostReport } from "../tasks/host-query.ts";
+import { IDLE, type HostReport } from "../tasks/host-query.ts";
 import { finalState, readResult } from "../tasks/message.ts";
 import { StoreClient } from "../../runtime/store-client.ts";
 import type { TaskServices } from "../tasks/services.ts";
@@ -308,11 +308,11 @@ export class Tasks {
         if (stalled) respond({ instance, error: stalled.toJSON() });
         continue;
       }
-      for (const run of id === null || id === ASKING
-        ? worker.runs.values()
-        : [worker.runs.get(id)]) {
-        if (run && !run.ownership.released && (id !== ASKING || run.question))
-          respond({ ...worker.chains.reportOf(run), ...run.report, task: run.id, agent });
+      for (const run of id === null || id === IDLE ? worker.runs.values() : [worker.runs.get(id)]) {
+        if (!run || run.ownership.released) continue;
+        const { report } = run;
+        if (id !== IDLE || report.idle || report.wokeAt)
+          respond({ ...worker.chains.reportOf(run), ...report, task: run.id, agent });
       }
     }
   }

@@ -3,7 +3,8 @@ import { getMessage } from "../../transport/jetstream/broker-api.ts";
 import { nowMs } from "../../base/clock.ts";
 import { noneWithoutStream } from "../../transport/jetstream/error.ts";
 import { LANE_PRIORITIES, PINNED, addressOf, isPool } from "../../transport/tasks/task-lane.ts";
-import { ASKING, runningTasks, type HostReport } from "../../durable/tasks/host-query.ts";
+import { IDLE, runningTasks, type HostReport } from "../../durable/tasks/host-query.ts";
+import { restsOf } from "../../durable/tasks/resting.ts";
 import type { TaskServices } from "../../durable/tasks/services.ts";
 
 /** The tasks of an agent that have not ended. */
@@ -15,13 +16,14 @@ export interface Backlog {
   readonly delayed: number;
   /** How many tasks of the backlog are under a pause or a halt. Absent if none are. */
   readonly paused?: number;
-  /** How many tasks of the backlog are events whose handlers wait for a person, without a slot. Absent if none are. */
-  readonly asking?: number;
-  /** How long the oldest task in the backlog has been due, apart from those that are `asking`. */
+  /** How many tasks of the backlog have a handler that only sleeps or waits for a person, without a slot. Absent if none have. */
+  readonly resting?: number;
+  /** How long the oldest task in the backlog has been due, apart from those that are `resting`. One that has rested counts from its wake-up. */
   readonly oldestMs: number;
 }
 
 const BEHIND_ALL = 2 ** 31 - 1; // a list offset past the end, so that the broker counts the subjects without listing any
+const MAX_SKIPPED = 20;
 const FEW = 10_000;
 const SEARCH_MS = 300_000;
 
@@ -37,19 +39,13 @@ export class Backlogs {
     if (all.total === 0 && owner && onlyRetries(services, owner)) return [];
     const agents = owner === undefined ? await this.#sharing(services, all.total) : [owner];
     const backlogs: Backlog[] = [];
-    const asking = all.total > 0 ? await askingOf(services, new Set(agents)) : [];
+    let asked: Promise<Map<string, HostReport>> | undefined;
+    const ask = () => (asked ??= runningTasks(services.runtime, IDLE));
     const lanes = all.total > 0 ? await services.store.lanes() : [];
     for (const agent of agents) {
       const pools = lanes.filter((lane) => lane.agent === agent && isPool(lane.tenant));
-      const own = asking.filter((run) => run.agent === agent);
-      backlogs.push(
-        await backlogOf(
-          services,
-          agent,
-          own.map((run) => run.standing!.sequence),
-          [...new Set(pools.map(({ tenant, priority }) => tenant + priority))],
-        ),
-      );
+      const tokens = new Set(pools.map(({ tenant, priority }) => tenant + priority));
+      backlogs.push(await backlogOf(services, agent, [...tokens], ask));
     }
     return backlogs;
   }
@@ -75,34 +71,32 @@ function onlyRetries({ runtime }: TaskServices, owner: string): boolean {
   return isFailedWorkAgent(owner) || roles.some((scopes) => STORES_LETTERS + owner in scopes);
 }
 
-/** Asks the hosts which handlers wait for a person, because the broker takes their tasks for running ones. */
-async function askingOf({ runtime }: TaskServices, agents: Set<string>): Promise<HostReport[]> {
-  const listens = [...runtime.directory.peers()].some(
-    ({ info }) => info.listens && agents.has(info.agent),
-  );
-  return listens ? [...(await runningTasks(runtime, ASKING)).values()] : [];
-}
-
 /**
- * @param asking the sequences of the agent's tasks whose handlers wait for a person
  * @param pools the priority tokens of the agent's pools
+ * @param ask gets the hosts' reports, because the broker takes resting tasks for running ones
  */
 async function backlogOf(
   services: TaskServices,
   agent: string,
-  asking: number[],
   pools: string[],
+  ask: () => Promise<ReadonlyMap<string, HostReport>>,
 ): Promise<Backlog> {
   const priorities = [...LANE_PRIORITIES, ...pools];
-  const due = priorities.map(async (priority) => {
-    const { total, now, filter } = await count(services, agent, priority);
-    return {
-      total,
-      ageMs: total === 0 ? 0 : now - (await firstStoredAt(services, filter, asking)),
-    };
-  });
+  const due = priorities.map((priority) => count(services, agent, priority));
   const [later, ...lanes] = await Promise.all([count(services, agent, "retry"), ...due]);
   const backlog = lanes.reduce((sum, { total }) => sum + total, 0);
+  const isHosted = [...services.runtime.directory.peers()].some(({ info }) => info.agent === agent);
+  const runs = backlog > 0 && isHosted ? await ask() : new Map<string, HostReport>();
+  const { resting, wokeAt } = restsOf(runs);
+  const own = [...runs.values()].filter((run) => run.agent === agent);
+  const rested = own.filter(({ task }) => resting.has(task) || wokeAt.has(task));
+  const sequences = new Set(rested.map(({ standing }) => standing!.sequence));
+  const ages = await Promise.all(
+    lanes.map(async ({ total, now, filter }) =>
+      total === 0 ? 0 : now - (await firstStoredAt(services, filter, sequences)),
+    ),
+  );
+  const firstWokeAt = own.reduce((at, { task }) => Math.min(at, wokeAt.get(task) ?? at), Infinity);
   // No subject filter matches only the tasks that flow control holds back, so derive their number from the total.
   const keys = await countOf(services, services.runtime.subjects.flow(agent, "*", "*"));
   const all = keys.total === 0 ? 0 : (await count(services, agent, "*")).total;
@@ -120,9 +114,9 @@ async function backlogOf(
       backlog,
       held.reduce((sum, { total }) => sum + total, 0),
     ),
-    asking: Math.min(backlog, asking.length),
+    resting: Math.min(backlog, own.filter(({ task }) => resting.has(task)).length),
     delayed: Math.max(later.total, all - backlog),
-    oldestMs: Math.max(0, ...lanes.map(({ ageMs }) => ageMs)),
+    oldestMs: Math.max(0, ...ages, Date.now() - firstWokeAt),
   };
 }
 
@@ -139,12 +133,14 @@ async function countOf({ js, store }: TaskServices, filter: string) {
 async function firstStoredAt(
   { js, store }: TaskServices,
   filter: string,
-  asking: number[],
+  skipped: ReadonlySet<number>,
 ): Promise<number> {
   const from = (seq: number) => getMessage(js, store.tasks, { seq, next_by_subj: filter });
   let message = await from(1);
-  // Tasks start roughly in order, so those that wait for a slot come after the last one that asks.
-  if (message && asking.includes(message.seq))
-    message = await from(asking.reduce((a, b) => Math.max(a, b)) + 1);
+  for (let reads = 0; message && skipped.has(message.seq) && reads < MAX_SKIPPED; reads++)
+    message = await from(message.seq + 1);
+  // Tasks start roughly in order, so those that wait for a slot come after the last one that rests.
+  if (message && skipped.has(message.seq))
+    message = await from([...skipped].reduce((a, b) => Math.max(a, b)) + 1);
   return message ? Date.parse(message.time) : Infinity;
 }

@@ -97,7 +97,7 @@ function subscriptionSource(): Source {
       ["plexus_subscription_unhosted", "1 while no process hosts a listener"],
       [
         "plexus_subscription_stalled_age_seconds",
-        "The age of a listener's oldest event whose key does not wait for a person",
+        "The age of a listener's oldest event whose key neither sleeps nor waits for a person",
       ],
       ["plexus_subscription_holds_events", "1 while it keeps its topic from deleting events"],
     ],
@@ -187,12 +187,12 @@ const STATELESS: Readonly<Record<string, Source>> = {
       ["plexus_task_queue_paused", "1 while all or some of the queue is paused or halted"],
       [
         "plexus_task_runnable",
-        "The backlog without the tasks that are paused, halted or wait for a person",
+        "The backlog without the tasks that are paused or halted, sleep or wait for a person",
       ],
     ],
     read: async (mesh) =>
       (await mesh.queues.list()).map(
-        ({ agent, backlog, oldestMs, delayed, instances, pauses, paused = 0, asking = 0 }) => {
+        ({ agent, backlog, oldestMs, delayed, instances, pauses, paused = 0, resting = 0 }) => {
           const held =
             pauses.length > 0 || mesh.halts().some((halt) => (halt.agent ?? agent) === agent);
           return [
@@ -202,8 +202,8 @@ const STATELESS: Readonly<Record<string, Source>> = {
             delayed,
             instances,
             Number(held),
-            // Without any host, the tasks that ask would be runnable again, so together they keep one.
-            Math.max(backlog - paused - asking, Math.min(1, asking)),
+            // Without any host, the resting tasks would be runnable again, so together they keep one.
+            Math.max(backlog - paused - resting, Math.min(1, resting)),
           ];
         },
       ),

@@ -47,7 +47,7 @@ export interface TopicLag {
   readonly runnable: number;
   /** The age of the oldest event that has not been handled, or 0 if there is none. */
   readonly oldestMs: number;
-  /** For a listener, `oldestMs` without the keys that wait for a person's answer. */
+  /** For a listener, `oldestMs` without the keys that sleep or wait for a person. A key that has done so counts from its wake-up. */
   readonly stalledMs?: number;
   /** Events that the topic deleted before they were handled. */
   readonly expired: number;
