@@ -63,7 +63,7 @@ async function replay(
     }
   };
   await using subscription = await mesh.subscribe(topic, show, { from, where, showsStopped: true });
-  const ends = [fired(signal), enough.promise];
+  const ends = [fired(signal), enough.promise, subscription.ended];
   if (options.timeout !== undefined && options.follow)
     ends.push(sleep(toMs(options.timeout), undefined, { ref: false }));
   if (!options.follow) ends.push(subscription.caughtUp);

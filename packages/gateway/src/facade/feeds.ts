@@ -67,6 +67,7 @@ export class Feeds {
     where: Where,
     after: number,
     listener: EventListener,
+    onFailed?: () => void,
   ): Promise<() => void> {
     const positions = await TopicPositions.of(this.#mesh, topic);
     let [position, passed] = [positions.sequenceAt(after), 0];
@@ -102,7 +103,7 @@ export class Feeds {
       },
       { where, from: { sequence: seen + 1 }, drainTimeout: 1 },
     );
-    const { caughtUp } = await reader.catch((error: unknown) => {
+    const { caughtUp, ended } = await reader.catch((error: unknown) => {
       leave();
       throw error;
     });
@@ -111,6 +112,7 @@ export class Feeds {
       join();
     };
     caughtUp.then(near, () => undefined);
+    ended.catch(() => (phase === "stored" || phase === "near") && onFailed?.());
     return () => {
       phase = "ended";
       leave();

@@ -28,6 +28,8 @@ export interface FollowOptions {
   /** The position of the last event that the caller has seen, or 0 to replay all stored events. Ignored unless the topic is durable. */
   readonly after?: number | undefined;
   readonly signal?: AbortSignal | undefined;
+  /** Called if the stored events after `after` cannot be read any more. No further event follows. */
+  readonly onFailed?: () => void;
 }
 
 /** An event that a caller wants to publish. */
@@ -107,7 +109,7 @@ export class CallerTopics {
   async follow(
     name: string,
     listener: EventListener,
-    { where = {}, after, signal }: FollowOptions = {},
+    { where = {}, after, signal, onFailed }: FollowOptions = {},
   ): Promise<() => void> {
     const topic = this.contract(name, where);
     if (after !== undefined && !(Number.isSafeInteger(after) && after >= 0)) {
@@ -117,7 +119,7 @@ export class CallerTopics {
     this.#authorizer.sample("topic", name);
     return held(this.#authorizer, signal, () =>
       after !== undefined && topic.durable
-        ? feeds.resume(topic, where, after, listener)
+        ? feeds.resume(topic, where, after, listener, onFailed)
         : feeds.follow(topic, where, listener),
     );
   }

@@ -69,6 +69,7 @@ export function mountTopics(edge: Edge, subscribe: Subscribe): void {
       const stop = await topics.follow(name, senderTo(stream), {
         where,
         after,
+        onFailed: () => stream.end(), // the client reconnects, and then gets the error
       });
       if (fresh && !c.env.outgoing.headersSent)
         void stream.send(frame(String(start), "position", start));

@@ -8,7 +8,6 @@ import { EventCursor } from "./event-cursor.ts";
 import { RunningProjection, ProgressReport, type OnProgress } from "./running-projection.ts";
 import { lastSequence } from "./record-reader.ts";
 import { MemoryProjection } from "./memory-projection.ts";
-import { milestone } from "./milestone.ts";
 import { FollowerLetter } from "./follower-letter.ts";
 
 const TTL = "5s"; // the projection stalls for this long if its leader dies
@@ -31,8 +30,6 @@ export class BucketProjection extends RunningProjection implements Projection<un
   readonly #compactions = this.spec.journals.compactions;
   readonly #source = this.spec.source;
   readonly #key = `p.${this.#source.id}.${this.spec.name}`;
-  readonly #caughtUp = milestone();
-  readonly caughtUp = this.#caughtUp.promise;
   #report = new ProgressReport(0, undefined);
   /** The stored record, as this process last saw it. */
   #stored: Omit<ProjectionRecord, "version"> = {
@@ -76,7 +73,7 @@ export class BucketProjection extends RunningProjection implements Projection<un
       unwatch();
       ignore();
     };
-    this.reached(target).then(this.#caughtUp.resolve, this.#caughtUp.reject);
+    this.catchUpAt(target);
     this.#election = this.spec.journals.leases.elect(this.#key, {
       ttl: TTL,
       onElected: (leadership) => this.#lead(leadership),

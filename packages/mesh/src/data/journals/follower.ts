@@ -10,6 +10,7 @@ import {
   type MeshError,
 } from "@plexus/core";
 import { drainLimits, type DrainLimits } from "../../base/drain-limits.ts";
+import { Lifetime } from "../../base/lifetime.ts";
 import {
   EventAttempts,
   type DeathCount,
@@ -21,7 +22,6 @@ import type { JournalServices } from "./services.ts";
 import type { Delivery } from "../../transport/pulling/delivery.ts";
 import { StreamCursor, type CursorSource } from "../../runtime/stream-cursor.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
-import { milestone } from "./milestone.ts";
 import { unlessForgotten } from "../../runtime/personal-keys.ts";
 import { FollowerLetter } from "./follower-letter.ts";
 
@@ -41,7 +41,10 @@ export interface TimedPosition extends Position {
 export interface JournalSubscription extends AsyncDisposable {
   /** The last event that was handled. */
   readonly position: Position;
-  /** Resolves when all events that were stored at the subscription's start are handled, except any that the broker has lost. */
+  /**
+   * Resolves when this process has handled all events that were stored at the subscription's start, except any that the broker has lost.
+   * Rejects if the subscription fails first, or with `CANCELED` if it is stopped first.
+   */
   readonly caughtUp: Promise<void>;
   /** Resolves when the subscription has stopped. Rejects with the reason if it cannot continue, such as `INCOMPATIBLE_EVENT`. */
   readonly ended: Promise<void>;
@@ -74,10 +77,9 @@ export class Follower implements JournalSubscription {
   readonly #queue: (Delivery | number)[] = [];
   readonly #stopping = new AbortController();
   readonly #patience = { untilMs: Infinity, unneeded: () => this.#stopping.signal.aborted };
-  readonly #caughtUp = milestone();
-  readonly #ended = milestone();
-  readonly caughtUp = this.#caughtUp.promise;
-  readonly ended = this.#ended.promise;
+  readonly #life = new Lifetime();
+  readonly caughtUp = this.#life.caughtUp;
+  readonly ended = this.#life.ended;
   #position: TimedPosition;
   #current: EventAttempts | undefined;
   /** An operator's retry may reach a new leader before the event does. */
@@ -85,7 +87,6 @@ export class Follower implements JournalSubscription {
   #target = Infinity;
   #working: Promise<void> | undefined;
   #drained: Promise<void> | undefined;
-  #stopped: Promise<void> | undefined;
 
   /** @param after the follower starts with the event after this position */
   constructor(
@@ -149,7 +150,7 @@ export class Follower implements JournalSubscription {
   }
 
   stop(): Promise<void> {
-    return (this.#stopped ??= this.#stop());
+    return this.#life.stop(() => this.#stop());
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -162,8 +163,6 @@ export class Follower implements JournalSubscription {
     if (this.#services.runtime.link.connected || !this.#current?.effects.isUsed)
       await this.#working;
     this.#follower.letter?.close();
-    this.#ended.resolve();
-    this.#caughtUp.reject(canceledError("The subscription has ended."));
   }
 
   /** Begins no further event. Resolves when the running handler has ended, or has been canceled at the drain's limit. */
@@ -195,7 +194,7 @@ export class Follower implements JournalSubscription {
         if (typeof record === "number") {
           this.#position = { sequence: record, index: record && Number.MAX_SAFE_INTEGER };
           this.#handled(this.#position);
-          this.#caughtUp.resolve();
+          this.#life.catchUp();
         } else {
           await this.#handleAll(record);
           this.#cursor.release(record);
@@ -248,14 +247,13 @@ export class Follower implements JournalSubscription {
   }
 
   #reach(): void {
-    if (this.#position.sequence >= this.#target) this.#caughtUp.resolve();
+    if (this.#position.sequence >= this.#target) this.#life.catchUp();
   }
 
   #fail(error: MeshError): void {
     const { log } = this.#services.runtime;
     log.error({ err: error, journal: this.#journal.name }, "a journal cannot be followed any more");
-    this.#ended.reject(error);
-    this.#caughtUp.reject(error);
+    this.#life.fail(error);
     void this.#cursor.end();
   }
 }

@@ -478,7 +478,10 @@ describe("events of older versions", () => {
       ) as string,
     });
     const following = await mesh.journal(New).follow(() => undefined);
-    await expect(following.ended).rejects.toMatchObject({ code: "INCOMPATIBLE_EVENT" });
+    const named = await mesh.journal(New).follow(() => undefined, { name: "ledger" });
+    for (const end of [following.ended, following.caughtUp, named.ended, named.caughtUp])
+      await expect(end).rejects.toMatchObject({ code: "INCOMPATIBLE_EVENT" });
+    await named.stop();
     await mesh.journal(New).append("B", { type: "quoted", data: { cents: 7, currency: "USD" } });
     const newer = all(mesh.journal(Old), { key: "B" });
     await expect(newer).rejects.toThrow(

@@ -10,7 +10,6 @@ export class MemoryProjection extends RunningProjection implements Projection<un
   readonly #services = this.spec.journals.services;
   readonly #compactions = this.spec.journals.compactions;
   readonly #source = this.spec.source;
-  #caughtUp = Promise.resolve();
   #state = this.spec.initial();
   #sequence = 0;
   #cursor: EventCursor | undefined;
@@ -23,10 +22,6 @@ export class MemoryProjection extends RunningProjection implements Projection<un
 
   get sequence(): number {
     return this.#sequence;
-  }
-
-  get caughtUp(): Promise<void> {
-    return this.#caughtUp;
   }
 
   /** Starts from a state that is known already, and reports each later sequence. Call it before `open`. */
@@ -56,13 +51,13 @@ export class MemoryProjection extends RunningProjection implements Projection<un
     if (gone > 1) throw this.#missing(gone);
     await this.#cursor?.end();
     this.#clear();
-    await this.#build(onProgress);
-    await this.#caughtUp;
+    await this.reached(await this.#build(onProgress));
   }
 
-  async #build(onProgress: OnProgress): Promise<void> {
+  /** Starts the fold, and resolves with the last stored sequence. */
+  async #build(onProgress: OnProgress): Promise<number> {
     const last = await lastSequence(this.#services, this.#source);
-    if (this.stopped) return;
+    if (this.stopped) return last;
     // Check for compactions each time the cursor opens, because the watch may have missed one during a disconnection.
     const source: EventSource = {
       ...this.#source,
@@ -98,9 +93,9 @@ export class MemoryProjection extends RunningProjection implements Projection<un
       failed: (error) => this.fail(error),
     });
     this.#cursor = cursor;
-    this.#caughtUp = this.reached(last);
-    this.#caughtUp.catch(() => undefined);
+    this.catchUpAt(last);
     await cursor.open();
+    return last;
   }
 
   #clear(): void {

@@ -1,10 +1,10 @@
-import { canceledError, isMeshError, onAbort } from "@plexus/core";
+import { isMeshError, onAbort } from "@plexus/core";
+import { Lifetime, milestone } from "../../base/lifetime.ts";
 import { isRefusal } from "../../runtime/retry-until-decided.ts";
 import { outlivesToken, type Election, type Leadership } from "../leases/election.ts";
 import type { Follower, JournalSubscription, Position } from "./follower.ts";
 import { StoredPosition } from "./position.ts";
 import { assertCanFollow, type JournalContext } from "./context.ts";
-import { milestone } from "./milestone.ts";
 
 /** The dependencies of a named subscription. */
 export interface NamedFollowerContext {
@@ -28,14 +28,12 @@ const TTL = "5s"; // the subscription stalls for this long if its leader dies
 export class NamedFollower implements JournalSubscription {
   readonly #context: NamedFollowerContext;
   readonly #begun = milestone();
-  readonly #caughtUp = milestone();
-  readonly #ended = milestone();
-  readonly caughtUp = this.#caughtUp.promise;
-  readonly ended = this.#ended.promise;
+  readonly #life = new Lifetime();
+  readonly caughtUp = this.#life.caughtUp;
+  readonly ended = this.#life.ended;
   #position: Position = { sequence: 0, index: 0 };
   #follower: Follower | undefined;
   #election: Election | undefined;
-  #stopped: Promise<void> | undefined;
 
   constructor(context: NamedFollowerContext) {
     this.#context = context;
@@ -79,7 +77,7 @@ export class NamedFollower implements JournalSubscription {
   }
 
   stop(): Promise<void> {
-    return (this.#stopped ??= this.#stop());
+    return this.#life.stop(() => this.#stop());
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -90,8 +88,6 @@ export class NamedFollower implements JournalSubscription {
     // Keep the lease until the handler has ended, or the next leader would handle the same event beside it.
     await this.#follower?.drain();
     await this.#election?.resign();
-    this.#ended.resolve();
-    this.#caughtUp.reject(canceledError("The subscription has ended."));
   }
 
   /** Stores the initial position, unless a position exists or another process stores one first. */
@@ -122,11 +118,11 @@ export class NamedFollower implements JournalSubscription {
       const follower = await this.#context.follow(after, handled, stored);
       this.#follower = follower;
       this.#begun.resolve();
-      follower.caughtUp.then(this.#caughtUp.resolve, () => undefined);
+      follower.caughtUp.then(this.#life.catchUp, () => undefined);
       try {
         await Promise.race([over, follower.ended]);
       } catch (error) {
-        this.#ended.reject(error); // any other process with this contract would fail in the same way
+        this.#life.fail(error); // any other process with this contract would fail in the same way
         throw error;
       } finally {
         await follower.stop();

@@ -44,7 +44,10 @@ export interface Projection<State> extends AsyncDisposable {
   readonly state: State;
   /** The sequence of the last event in the state. */
   readonly sequence: number;
-  /** Resolves when the state includes all events that were stored at the projection's start, except any that the broker has lost. */
+  /**
+   * Resolves when the state includes all events that were stored at the projection's start, except any that the broker has lost. Rejects if
+   * the projection fails first, or with `CANCELED` if it is stopped first.
+   */
   readonly caughtUp: Promise<void>;
   /**
    * Resolves when the projection has stopped. Rejects with `INCOMPATIBLE_EVENT`, `COMPACTED`, `AGENT_FAILED` or `MESSAGE_TOO_LARGE` if it

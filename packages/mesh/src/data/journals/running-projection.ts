@@ -1,8 +1,8 @@
 import { MeshError, canceledError, onAbort, toTimerMs } from "@plexus/core";
+import { Lifetime } from "../../base/lifetime.ts";
 import type { DeadlineOptions } from "../../runtime/deadline.ts";
 import type { JournalContext } from "./context.ts";
 import type { ProjectionProgress } from "./projection.ts";
-import { milestone } from "./milestone.ts";
 import type { AnyEvent, EventSource, SourceContract } from "./event-source.ts";
 
 /** An optional callback that receives the progress of a projection's build. */
@@ -36,11 +36,11 @@ export abstract class RunningProjection {
   abstract readonly state: unknown;
   readonly #spec: ResolvedProjection;
   readonly #waiting = new Set<Waiter>();
-  readonly #ended = milestone();
-  readonly ended = this.#ended.promise;
+  readonly #life = new Lifetime();
+  readonly caughtUp = this.#life.caughtUp;
+  readonly ended = this.#life.ended;
   #reached = 0;
   #failure: MeshError | undefined;
-  #stopped: Promise<void> | undefined;
 
   constructor(spec: ResolvedProjection) {
     this.#spec = spec;
@@ -53,7 +53,7 @@ export abstract class RunningProjection {
   }
 
   stop(): Promise<void> {
-    return (this.#stopped ??= this.#end(canceledError("The projection has ended.")));
+    return this.#end(canceledError("The projection has ended."));
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -68,7 +68,7 @@ export abstract class RunningProjection {
   }
 
   protected get stopped(): boolean {
-    return this.#stopped !== undefined;
+    return this.#life.isStopping;
   }
 
   /** Adds a record's events to a state. Throws `AGENT_FAILED` if a handler threw. */
@@ -88,6 +88,11 @@ export abstract class RunningProjection {
     }
     report.count(events.length);
     return next;
+  }
+
+  /** Resolves `caughtUp` when the state reaches `sequence`. */
+  protected catchUpAt(sequence: number): void {
+    this.reached(sequence).then(this.#life.catchUp, () => undefined);
   }
 
   protected reach(sequence: number): void {
@@ -137,15 +142,16 @@ export abstract class RunningProjection {
       { err: error, projection: name },
       "a projection cannot go on",
     );
-    this.#ended.reject(error);
-    this.#stopped ??= this.#end(error);
+    this.#life.fail(error);
+    void this.#end(error);
   }
 
-  async #end(reason: MeshError): Promise<void> {
-    this.#failure = reason;
-    for (const waiter of this.#waiting) waiter.reject(reason);
-    await this.release();
-    this.#ended.resolve();
+  #end(reason: MeshError): Promise<void> {
+    return this.#life.stop(() => {
+      this.#failure = reason;
+      for (const waiter of this.#waiting) waiter.reject(reason);
+      return this.release();
+    });
   }
 }
 

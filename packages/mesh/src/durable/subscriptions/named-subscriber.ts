@@ -9,6 +9,7 @@ import {
   type Topic,
 } from "@plexus/core";
 import { drainLimits, watchForBroker, type DrainLimits } from "../../base/drain-limits.ts";
+import { Lifetime } from "../../base/lifetime.ts";
 import type { Cell } from "../../base/metrics/histogram.ts";
 import { countEvents } from "../../messaging/topics/event-count.ts";
 import { unstatedFrom } from "../../messaging/topics/first-start.ts";
@@ -40,7 +41,9 @@ const QUEUED_MS = 1_000; // how long an event waits for a slot before the member
 
 /** One member of a durable, named subscription. It handles one event per partition at a time. */
 export class NamedSubscriber implements Subscription, LaneOwner {
+  readonly #life = new Lifetime();
   readonly caughtUp = READY;
+  readonly ended = this.#life.ended;
   readonly #services: TopicServices;
   readonly #runtime: Runtime;
   readonly #topic: Topic;
@@ -68,7 +71,6 @@ export class NamedSubscriber implements Subscription, LaneOwner {
   /** The events that have outlasted their stream. Their sequences mean nothing in the new one. */
   readonly #outdated = new WeakSet<OpenEvent>();
   #recovering = false;
-  #ended: Promise<void> | undefined;
   #onIdle: (() => void) | undefined;
 
   constructor(
@@ -141,7 +143,7 @@ export class NamedSubscriber implements Subscription, LaneOwner {
   }
 
   unsubscribe(): Promise<void> {
-    return (this.#ended ??= this.#end());
+    return this.#life.stop(() => this.#end());
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -198,7 +200,7 @@ export class NamedSubscriber implements Subscription, LaneOwner {
     }
     this.#lanes.at(event.partition)!.done(event, answer);
     this.#leave(event, "ended");
-    if (this.#ended && this.#idle) this.#onIdle?.();
+    if (this.#life.isStopping && this.#idle) this.#onIdle?.();
   }
 
   #advance(event: OpenEvent): void {
@@ -208,7 +210,7 @@ export class NamedSubscriber implements Subscription, LaneOwner {
 
   /** Keeps an event for later. Heartbeats continue, so the broker counts no delivery. */
   #postpone(event: OpenEvent, ms: number): void {
-    if (this.#ended) return void this.#handBack(event);
+    if (this.#life.isStopping) return void this.#handBack(event);
     this.#leave(event, "postponed");
     this.#spare(event);
     const wake = async (): Promise<void> => {
@@ -312,12 +314,12 @@ export class NamedSubscriber implements Subscription, LaneOwner {
 
   /** Recovers from a consumer that does not answer: recreates missing consumers, and pulls again. */
   async #recover(why: string): Promise<void> {
-    if (this.#ended || this.#recovering) return;
+    if (this.#life.isStopping || this.#recovering) return;
     this.#recovering = true;
     const { log, stalls } = this.#runtime;
     const [topic, subscription] = [this.#topic.name, this.#name];
     const operation = { agent: `subscription ${subscription}`, what: `read topic ${topic}` };
-    const isOver = () => this.#ended !== undefined || this.#services.closed;
+    const isOver = () => this.#life.isStopping || this.#services.closed;
     while (!isOver()) {
       try {
         await this.#services.resume(() => this.#make(), isOver);

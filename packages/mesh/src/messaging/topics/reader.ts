@@ -10,6 +10,7 @@ import {
   type Topic,
   type MeshError,
 } from "@plexus/core";
+import { Lifetime } from "../../base/lifetime.ts";
 import { runInScope } from "../../runtime/handler-context.ts";
 import { eventValue, type Subscription } from "./subscriber.ts";
 import type { Delivery } from "../../transport/pulling/delivery.ts";
@@ -26,8 +27,9 @@ const WINDOW = 512; // the most events that are requested or waiting for the han
  * memory, and restarts from there if a delivery is missing.
  */
 export class TopicReader implements Subscription {
-  readonly #caughtUp = Promise.withResolvers<void>();
-  readonly caughtUp = this.#caughtUp.promise;
+  readonly #life = new Lifetime();
+  readonly caughtUp = this.#life.caughtUp;
+  readonly ended = this.#life.ended;
   readonly #runtime: Runtime;
   readonly #topic: Topic;
   readonly #handler: (value: unknown, context: StoredEventContext) => unknown;
@@ -44,7 +46,6 @@ export class TopicReader implements Subscription {
   #inHand = 0;
   readonly #showsStopped: boolean;
   readonly #cursor: StreamCursor;
-  #ended: Promise<void> | undefined;
   #received = 0;
 
   constructor(
@@ -62,7 +63,6 @@ export class TopicReader implements Subscription {
     this.#onEnd = onEnd;
     this.#showsStopped = options.showsStopped === true;
     const { store } = services;
-    const { log } = this.#runtime;
     const { from, where = {} } = options;
     const source = {
       open: () => store.open(topic),
@@ -71,8 +71,7 @@ export class TopicReader implements Subscription {
     const events = {
       caughtUp: () => this.#await(this.#inHand),
       take: (delivery: Delivery) => this.#take(delivery),
-      failed: (error: MeshError) =>
-        log.error({ err: error, topic: topic.name }, "a replay gets no events any more"),
+      failed: (error: MeshError) => void this.#fail(error),
     };
     this.#cursor = new StreamCursor(services, source, from, events, WINDOW);
     this.#ignoreHalts = this.#runtime.halts.watch(() => {
@@ -89,12 +88,17 @@ export class TopicReader implements Subscription {
     return 0;
   }
 
-  open(): Promise<void> {
-    return this.#cursor.open();
+  async open(): Promise<void> {
+    try {
+      await this.#cursor.open();
+    } catch (error) {
+      await this.unsubscribe();
+      throw error;
+    }
   }
 
   unsubscribe(): Promise<void> {
-    return (this.#ended ??= this.#end());
+    return this.#life.stop(() => this.#end());
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -103,7 +107,7 @@ export class TopicReader implements Subscription {
 
   #await(events: number): void {
     this.#left = events;
-    if (events === 0) this.#caughtUp.resolve();
+    if (events === 0) this.#life.catchUp();
   }
 
   #take(delivery: Delivery): void {
@@ -125,7 +129,7 @@ export class TopicReader implements Subscription {
   }
 
   #start(event: StoredEvent): void {
-    if (this.#ended) {
+    if (this.#life.isStopping) {
       this.#gate.release();
       return;
     }
@@ -184,9 +188,17 @@ export class TopicReader implements Subscription {
     if (this.#left > 0) this.#await(this.#left - 1);
   }
 
+  /** Ends the reader, once it has handled the events that have arrived. */
+  async #fail(error: MeshError): Promise<void> {
+    const about = { err: error, topic: this.#topic.name };
+    this.#runtime.log.error(about, "a replay gets no events any more");
+    await this.#gate.idle();
+    this.#life.fail(error);
+    await this.unsubscribe();
+  }
+
   async #end(): Promise<void> {
     this.#ignoreHalts();
-    await Promise.resolve(); // yield, so that `#ended` is set
     this.#goOn();
     await this.#cursor.end();
     if (!(await settledWithin(this.#gate.idle(), this.#drainTimeoutMs))) {

@@ -20,6 +20,7 @@ import {
   type Waiting,
 } from "@plexus/core";
 import type { z } from "zod";
+import { Lifetime } from "../../base/lifetime.ts";
 import { nowUs } from "../../base/clock.ts";
 import { Scope, runInScope, type Context } from "../../runtime/handler-context.ts";
 import { explain } from "../../base/schema-issues.ts";
@@ -60,8 +61,13 @@ export interface SubscribeOptions<Parameter extends string = string> {
 
 /** A running subscription. Disposing it handles the events already received, and then ends it. */
 export interface Subscription extends AsyncDisposable {
-  /** For a replay, resolves when all events that were stored at its start are handled. For other subscriptions, resolves at once. */
+  /**
+   * For a replay, resolves when all events that were stored at its start are handled. Rejects if the replay fails first, or with
+   * `CANCELED` if it is stopped first. For other subscriptions, resolves at once.
+   */
   readonly caughtUp: Promise<void>;
+  /** Resolves when the subscription has stopped. Rejects with the reason if a replay cannot continue, such as `UNAUTHORIZED`. */
+  readonly ended: Promise<void>;
   /** Events handled so far. */
   readonly received: number;
   /** Events known to be lost: gaps in a publisher's numbering, and events dropped because of a slow handler, a halt or shutdown. */
@@ -120,11 +126,12 @@ export class Subscriber implements Subscription {
   readonly #drainTimeoutMs: number;
   readonly #onEnd: () => void;
   readonly #running = new ChurnSet<Delivery>();
+  readonly #life = new Lifetime();
   readonly caughtUp = READY;
+  readonly ended = this.#life.ended;
   readonly #ignoreHalts: () => void;
   #received = 0;
   #lost = 0;
-  #ended: Promise<void> | undefined;
   // These fields describe the NATS message, a batch of events, that is being read.
   #subject = "";
   #topicSubject = "";
@@ -208,7 +215,7 @@ export class Subscriber implements Subscription {
   }
 
   unsubscribe(): Promise<void> {
-    return (this.#ended ??= this.#end());
+    return this.#life.stop(() => this.#end());
   }
 
   [Symbol.asyncDispose](): Promise<void> {
