@@ -64,7 +64,12 @@ for (const [path, { dev, optional, link, resolved }] of Object.entries(packages)
     copy(join(path, "package.json"), () => true);
   }
 }
-for (const file of globSync(join(target, "packages/**/*.js"))) keepTokens(file);
+// The price list, the providers and zod are published with their indentation.
+const indented = [
+  "packages/**/*.js",
+  "node_modules/{@pydantic/*/dist,@ai-sdk/*/dist,zod/v4}/**/*.js",
+];
+for (const file of globSync(indented, { cwd: target })) keepTokens(join(target, file));
 if (process.env.GATEWAY === "1")
   copy("dist/lib/console-site.js", () => true, "packages/console/dist/site.js");
 copy("deploy/image", () => true, "image");
