@@ -23,7 +23,8 @@ const LOOKUPS = {
     llm/{begin-call,guard,models,memory/open-memory,services/caller,tools/loop}
     mesh/{mesh,base/log,api/child-call,api/decisions,api/questions,api/traces}
     mesh/data/{journals/client,state/shared-state}
-    mesh/durable/{entities/client,schedules/schedules,search/task-index,tasks/events,tasks/handle,workers/scope}
+    mesh/durable/{entities/client,schedules/schedules,search/task-index,tasks/events,tasks/handle}
+    mesh/durable/workers/{effect-records,scope}
     mesh/durable/isolation/{submit-once,task-router,unresolved-task}
     mesh/messaging/calls/{client,emitting-scope,unary-call}
     mesh/messaging/topics/{durable-publisher,publisher}
