@@ -25,6 +25,7 @@ it("a colleague's progress goes on after the caller's host is killed, and its to
     description: "Reads",
     input: z.object({}),
     timeout: "2m",
+    show: true,
     async *run() {
       runs++;
       yield "first page";
