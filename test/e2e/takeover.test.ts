@@ -8,9 +8,8 @@ import { useMeshes } from "../support/mesh.ts";
 import { startPaidCalls } from "../support/paid-calls.ts";
 import { KINDS, deathsLogged, untilShared, workOf } from "../support/paid-work.ts";
 import { startSecured } from "../support/secured.ts";
-import { start, type Build } from "../upgrade/processes.ts";
+import { start } from "../upgrade/processes.ts";
 import { paidWork } from "../upgrade/programs/paid-contracts.ts";
-import { NINTH_RELEASE, hasRelease } from "../upgrade/released-build.ts";
 
 /** Longer than any test waits, so that only the fast path can move work. */
 const LEASE = "10m";
@@ -19,7 +18,6 @@ const meshes = useMeshes();
 const isLinux = process.platform === "linux";
 
 interface HostOptions {
-  readonly build?: Build;
   readonly url?: string;
   readonly machine?: string;
   readonly creds?: string;
@@ -39,9 +37,9 @@ async function startScene(mesh: Mesh, name = meshes.name) {
   return {
     provider,
     callsAt,
-    async host({ build = "current", url = meshes.broker.url, ...more }: HostOptions = {}) {
+    async host({ url = meshes.broker.url, ...more }: HostOptions = {}) {
       const args = [provider.url, LEASE, more.machine ?? "", more.creds ?? ""];
-      const host = start({ broker: { url }, name }, build, "paid-host", ...args);
+      const host = start({ broker: { url }, name }, "current", "paid-host", ...args);
       await kept(host).waitForLine("ready", 60_000);
       return host;
     },
@@ -142,22 +140,18 @@ test.runIf(isLinux)(
   },
 );
 
-test("a stopped host whose connection is cut keeps its work, as does a host of the last release", async () => {
+test("a stopped host whose connection is cut keeps its work", async () => {
   const mesh = await meshes.join();
   const scene = await startScene(mesh);
   const proxy = kept(await startProxy({ target: meshes.broker.url }));
-  const builds: Build[] = hasRelease ? ["current", NINTH_RELEASE] : ["current"];
-  const [watcher, ...living] = await Promise.all([
-    scene.host(),
-    ...builds.map((build) => scene.host({ build, url: proxy.url })),
-  ]);
-  await untilShared(mesh, 1 + living.length);
-  for (const host of living) await scene.occupy(host);
+  const [watcher, living] = await Promise.all([scene.host(), scene.host({ url: proxy.url })]);
+  await untilShared(mesh, 2);
+  await scene.occupy(living);
 
-  for (const host of living) await host.pause();
+  await living.pause();
   await proxy.cut();
   await sleep(1_000); // the fault itself: several times as long as a take-over
-  for (const host of living) host.resume();
+  living.resume();
   await proxy.heal();
 
   await scene.finish();

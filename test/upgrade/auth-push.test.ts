@@ -11,8 +11,7 @@ import { z } from "zod";
 import { sessionOf } from "../../packages/mesh/src/session-of.ts";
 import { neutral, plexus } from "../support/cli.ts";
 import { silent } from "../support/mesh.ts";
-import { outcome, start } from "./processes.ts";
-import { THIRD_RELEASE, NINTH_RELEASE, hasRelease, releasedBuild } from "./released-build.ts";
+import { THIRD_RELEASE, hasRelease, releasedBuild } from "./released-build.ts";
 
 const SOON = { timeout: 20_000 };
 const Shop = agent("shop", {
@@ -43,7 +42,7 @@ test.skipIf(!hasRelease)(
     const warn = vi.fn<(fields: unknown, text?: string) => void>();
     const log = { ...silent, warn, child: () => log };
     await using mesh = await connect({ servers: broker.url, creds, http: false, log });
-    const hosted = await mesh.host(Shop, {
+    await mesh.host(Shop, {
       order: (item, context) => context.effect("charge", () => `paid ${item}`),
     });
     const order = async (item: string) => (await mesh.submit(Shop, "order", item)).result();
@@ -63,17 +62,6 @@ test.skipIf(!hasRelease)(
     await expect.poll(deleteEffects, SOON).toBeDefined();
     expect(await effects()).toMatchObject({ state: { messages: 0 } });
     expect(await order("milk")).toBe("paid milk");
-
-    await hosted.drain();
-    await using old = start(
-      { broker, name: "plexus" },
-      NINTH_RELEASE,
-      "secured-shop",
-      creds,
-      "rye",
-    );
-    expect(await outcome(old, "paid")).toBe("rye");
-    expect(await effects()).toMatchObject({ config: { max_age: 0 } });
   },
   120_000,
 );

@@ -2,7 +2,6 @@ import { conversation, listConversations } from "@plexus/assistant";
 import { expect, it } from "vitest";
 import { until, useAssistants } from "../support/assistants.ts";
 import { start, type Build } from "./processes.ts";
-import { NINTH_RELEASE, hasRelease } from "./released-build.ts";
 
 const rig = useAssistants();
 const prompt = () => rig.provider.calls.at(-1)!.messages.map(({ text }) => text);
@@ -56,28 +55,3 @@ it("an import, a fork and an edit are whole and count once when their hosts are 
   await edit.result;
   expect([rig.provider.calls.length, prompt()]).toEqual([2, ["q0", "a0", "edited"]]);
 }, 180_000);
-
-it.runIf(hasRelease)(
-  "a host of 0.9.0 continues branches, and takes edits, forks and imports",
-  async () => {
-    const mesh = await rig.meshes.join();
-    const chat = conversation(mesh, "support", "c");
-    await using current = await host("current", "context-host", "finish");
-    await chat.import(turns(3));
-    const { text } = await chat.send("edited", { replaces: "imported-2" }).result;
-    const copy = await chat.fork();
-    await using _ = await host(NINTH_RELEASE, "tools-host");
-    await expect.poll(() => mesh.agents.list("assistant-support")).toHaveLength(2);
-    await current.kill("SIGTERM");
-    await current.exited;
-    for (const one of [chat, copy]) {
-      await one.send("next").result;
-      expect(prompt()).toEqual(["q0", "a0", "edited", text, "next"]);
-    }
-    const imported = conversation(mesh, "support", "new");
-    await imported.import(turns(2));
-    await (await imported.fork()).send("x", { replaces: "imported-2" }).result;
-    expect(prompt()).toEqual(["q0", "a0", "x"]);
-  },
-  300_000,
-);

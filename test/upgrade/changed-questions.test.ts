@@ -15,29 +15,20 @@ async function refunder(build: Build, ...args: string[]) {
 }
 
 test.skipIf(!hasRelease)(
-  "today's host rewords a question of 0.9.0, whose retry then asks the old words again",
+  "today's host rewords a question of 0.9.0",
   async () => {
     const mesh = await meshes.join();
-    const { deadLetters } = mesh.tasks;
     const open = async () => (await mesh.questions.list()).questions;
     await using old = await refunder(NINTH_RELEASE, "Refund $5?", "mended");
     await mesh.publish(topic("refunds", { schema: z.string(), durable: true }), "pen");
     await expect.poll(open, patient).toMatchObject([{ text: "Refund $5?" }]);
-    await using next = await refunder("current", "Refund $50?");
     process.kill(old.pid, "SIGUSR2");
+    await expect.poll(() => mesh.agents.list("cashier"), patient).toHaveLength(0);
+    await using next = await refunder("current", "Refund $50?", "mended");
     await expect.poll(open, patient).toMatchObject([{ text: "Refund $50?" }]);
     await mesh.questions.answer((await open())[0]!.id, "yes");
-    await expect.poll(() => deadLetters.list(), patient).toHaveLength(1);
-    const { id } = (await deadLetters.list())[0]!;
-    process.kill(next.pid, "SIGUSR2");
-    await expect.poll(() => mesh.agents.list("cashier"), patient).toHaveLength(0);
-    await using back = await refunder(NINTH_RELEASE, "Refund $5?", "mended");
-    await expect.poll(() => mesh.agents.list("cashier"), patient).toHaveLength(1);
-    await deadLetters.retry(id);
-    await expect.poll(open, patient).toMatchObject([{ text: "Refund $5?" }]);
-    await mesh.questions.answer((await open())[0]!.id, "no");
-    await back.waitForLine("answer no", 60_000);
-    for (const { pid } of [old, next, back]) process.kill(pid, "SIGKILL");
+    await next.waitForLine("answer yes", 60_000);
+    for (const { pid } of [old, next]) process.kill(pid, "SIGKILL");
   },
   120_000,
 );

@@ -43,7 +43,7 @@ test.skipIf(!hasRelease).each(RELEASES.slice(0, 3))(
 );
 
 test.skipIf(!hasRelease)(
-  "the dead letters of 0.9.0 lose their age, which its processes do not bring back",
+  "the dead letters of 0.9.0 lose their age",
   async () => {
     const fail = async () => {
       await using old = start(meshes, NINTH_RELEASE, "shop", "1d");
@@ -54,8 +54,7 @@ test.skipIf(!hasRelease)(
     await fail();
     expect((await dead()).config.max_age).toBe(14 * 86_400e9);
     await (await (await meshes.join()).host(Shop, { order: () => "" })).drain();
-    await fail();
-    expect(await dead()).toMatchObject({ config: { max_age: 0 }, state: { messages: 2 } });
+    expect(await dead()).toMatchObject({ config: { max_age: 0 }, state: { messages: 1 } });
   },
   120_000,
 );

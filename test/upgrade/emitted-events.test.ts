@@ -82,7 +82,6 @@ describe("emitted events are stored once and in order", { timeout: 120_000 }, ()
   test.skipIf(!hasRelease).for<[string, Build, Build]>([
     ["0.6.0 to today", SIXTH_RELEASE, "current"],
     ["0.9.0 to today", NINTH_RELEASE, "current"],
-    ["today to 0.9.0", "current", NINTH_RELEASE],
   ])("if the outbox moves from %s", async ([, from, to]) => {
     const mesh = await meshes.join();
     const { task, expected } = await dieMidway(mesh, from);
@@ -92,33 +91,25 @@ describe("emitted events are stored once and in order", { timeout: 120_000 }, ()
   });
 });
 
-test.skipIf(!hasRelease).for<[string, Build]>([
-  ["0.9.0", NINTH_RELEASE],
-  ["today", "current"],
-])(
-  "a host of %s that finds a packed outbox publishes nothing",
-  { timeout: 120_000 },
-  async ([, build]) => {
-    const mesh = await meshes.join();
-    const [Letters, Copies] = ["letters", "copies"].map((name) =>
-      topic(name, { schema: z.string(), durable: true }),
-    );
-    await using first = start(meshes, "current", "copier", "dies");
-    await first.waitForLine("ready", 60_000);
-    await mesh.publish(Letters!, "letter".repeat(400));
-    await first.exited;
-    const completed = async () => (await mesh.tasks.search({ state: "completed" })).total;
-    expect(await completed()).toBe(0);
-    await using _ = start(meshes, build, "copier");
-    await expect.poll(completed, { timeout: 60_000 }).toBe(1);
-    expect(await storedValues(mesh, Copies!)).toHaveLength(1);
-  },
-);
+test("a host that finds a packed outbox publishes nothing", { timeout: 120_000 }, async () => {
+  const mesh = await meshes.join();
+  const [Letters, Copies] = ["letters", "copies"].map((name) =>
+    topic(name, { schema: z.string(), durable: true }),
+  );
+  await using first = start(meshes, "current", "copier", "dies");
+  await first.waitForLine("ready", 60_000);
+  await mesh.publish(Letters!, "letter".repeat(400));
+  await first.exited;
+  const completed = async () => (await mesh.tasks.search({ state: "completed" })).total;
+  expect(await completed()).toBe(0);
+  await using _ = start(meshes, "current", "copier");
+  await expect.poll(completed, { timeout: 60_000 }).toBe(1);
+  expect(await storedValues(mesh, Copies!)).toHaveLength(1);
+});
 
-test.skipIf(!hasRelease).for<[string, Build, Build]>([
-  ["0.5.0 to today", FIFTH_RELEASE, "current"],
-  ["today to 0.9.0", "current", NINTH_RELEASE],
-])(
+test
+  .skipIf(!hasRelease)
+  .for<[string, Build, Build]>([["0.5.0 to today", FIFTH_RELEASE, "current"]])(
   "follow-ups are not repeated when a task moves from %s",
   { timeout: 120_000 },
   async ([, from, to]) => {

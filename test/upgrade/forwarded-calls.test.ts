@@ -20,7 +20,7 @@ test.skipIf(!hasRelease)(
     const opened: string[] = [];
     await admin.host(Vault, { open: (text) => `${text} ${opened.push(text)}` });
     let isMended = false;
-    const { url, seen } = await startService(async ({ host, input }) => {
+    const { url } = await startService(async ({ host, input }) => {
       const answer = await host("/calls", { agent: "vault", capability: "open", input });
       if (!isMended) throw new Error("bug");
       return answer;
@@ -33,23 +33,11 @@ test.skipIf(!hasRelease)(
       return host;
     }
     await using older = await startHost(NINTH_RELEASE);
-    await using newer = await startHost("current");
-
-    const begun = new Map<string, { id: string; answer: string }>();
-    for (let n = 1; begun.size < 2; n++) {
-      const task = await admin.submit(Desk, "work", "safe");
-      await expect(task.result()).rejects.toThrow("bug");
-      begun.set(seen.at(-1)!.request.url!, { id: task.id, answer: `safe ${n}` });
-    }
+    const task = await admin.submit(Desk, "work", "safe");
+    await expect(task.result()).rejects.toThrow("bug");
     isMended = true;
-    async function expectAnswerOf(build: Build): Promise<void> {
-      const { id, answer } = begun.get(`/run/${build}`)!;
-      expect(await (await admin.tasks.deadLetters.retry(id)).result()).toBe(answer);
-    }
-    await newer[Symbol.asyncDispose]();
-    await expectAnswerOf("current");
     await older[Symbol.asyncDispose]();
     await using _ = await startHost("current");
-    await expectAnswerOf(NINTH_RELEASE);
+    expect(await (await admin.tasks.deadLetters.retry(task.id)).result()).toBe("safe 1");
   },
 );

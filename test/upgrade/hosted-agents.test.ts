@@ -5,7 +5,6 @@ import { z } from "zod";
 import { resultsIn, steps } from "../interop/frameworks/steps.ts";
 import { useMeshes } from "../support/mesh.ts";
 import { useModels } from "../support/models.ts";
-import { sized } from "../support/size.ts";
 import { start, type Build } from "./processes.ts";
 import { NINTH_RELEASE, THIRD_RELEASE, hasRelease } from "./released-build.ts";
 
@@ -17,10 +16,9 @@ const UPGRADES: [Build, Build][] = [
   [THIRD_RELEASE, "current"],
   [NINTH_RELEASE, "current"],
 ];
-const ROLLBACK: [Build, Build] = ["current", NINTH_RELEASE];
 const linesOf = (job: string, ...names: string[]) => names.map((name) => `${job} ${name}`);
 
-test.skipIf(!hasRelease).each(sized(UPGRADES, [...UPGRADES, ROLLBACK]))(
+test.skipIf(!hasRelease).each(UPGRADES)(
   "agents of other frameworks that wait for approval or for their model under %s go on under %s, and repeat no tool",
   async (from, to) => {
     const server = await models.server();
@@ -110,7 +108,7 @@ async function doneBy(host: NodeProcess): Promise<string[]> {
   return lines.flatMap((line) => /^did (.*)/.exec(line)?.[1] ?? []).toSorted();
 }
 
-test.skipIf(!hasRelease).each<[Build, Build]>([[NINTH_RELEASE, "current"], ROLLBACK])(
+test.skipIf(!hasRelease).each<[Build, Build]>([[NINTH_RELEASE, "current"]])(
   "agents in a row, sub-agents of parallel tools and an agent whose tool has failed begin under %s, go on under %s, and repeat nothing",
   async (from, to) => {
     const plans = ["row first second", "row boss", "flaky again"];

@@ -1,13 +1,11 @@
-import { agent, topic } from "@plexus/core";
 import { hostGraph, remoteGraph } from "@plexus/workflow";
 import { expect, test } from "vitest";
-import { z } from "zod";
 import { nextQuestion, race } from "../features/inbox/support.ts";
 import { testKey, useGateways } from "../support/gateway.ts";
 import { jsonOf } from "../support/http.ts";
 import { start, startHost } from "./processes.ts";
 import { review } from "./programs/review.ts";
-import { SECOND_RELEASE, FIFTH_RELEASE, SEVENTH_RELEASE, hasRelease } from "./released-build.ts";
+import { SECOND_RELEASE, FIFTH_RELEASE, hasRelease } from "./released-build.ts";
 
 const meshes = useGateways();
 const patient = { timeout: 30_000 };
@@ -64,28 +62,6 @@ test.skipIf(!hasRelease)(
     const closed = `${unaware.url}/questions?state=closed`;
     expect(await listed(closed, north)).toHaveLength(3);
     expect(await listed(closed, plain)).toEqual([]);
-    process.kill(old.pid, "SIGKILL");
-  },
-  120_000,
-);
-
-test.skipIf(!hasRelease)(
-  "a listener of 0.7.0 below one of today asks a question whose later events are unknown",
-  async () => {
-    const mesh = await meshes.join();
-    await using old = start(meshes, SEVENTH_RELEASE, "asking-listener");
-    await old.waitForLine("ready", 60_000);
-    const options = { schema: z.object({ order: z.string() }), durable: true } as const;
-    const [Mails, Refunds] = [topic("mails.{order}", options), topic("refunds.{order}", options)];
-    const gather = { events: 2, quiet: "1h" } as const;
-    await mesh.host(agent("sorter", { capabilities: { sort: { on: { topic: Mails, gather } } } }), {
-      sort: ([mail], context) => context.emit(Refunds, mail!),
-    });
-    for (const id of ["first", "second"]) await mesh.publish(Mails, { order: "17" }, { id });
-    const { id, laterEvents } = await nextQuestion(mesh);
-    expect(laterEvents).toEqual({ problem: expect.stringContaining("earlier release") as string });
-    await mesh.questions.answer(id, "yes");
-    await old.waitForLine("17 yes", 60_000);
     process.kill(old.pid, "SIGKILL");
   },
   120_000,

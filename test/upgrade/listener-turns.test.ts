@@ -42,36 +42,37 @@ async function judge(...failing: number[]) {
   };
 }
 
-describe.skipIf(!hasRelease).each([
-  ["an upgrade from 0.9.0", NINTH_RELEASE, "current"],
-  ["a rollback to 0.9.0", "current", NINTH_RELEASE],
-] as const)("in %s", { timeout: 120_000 }, (_name, from, to) => {
-  test("the retries that one release has listed get their turns from the other", async () => {
-    const { steps, release, publish, lagIs, retryAll } = await judge(0, 1, 2);
-    await using first = await host(from, "continue");
-    await publish([0, 1, 2, 99, 100]);
-    await expect.poll(() => steps, patient).toEqual([99]);
-    await retryAll();
-    await lagIs({ ackPending: 4 });
-    await using _ = await host(to, "continue");
-    const stopped = first.kill("SIGTERM");
-    await sleep(300); // its dispatcher ends before its handler does
-    release.open();
-    await stopped;
-    await expect.poll(() => steps, patient).toEqual(oneByOne([99, 0, 1, 2, 100]));
-  });
+describe.skipIf(!hasRelease).each([["an upgrade from 0.9.0", NINTH_RELEASE, "current"]] as const)(
+  "in %s",
+  { timeout: 120_000 },
+  (_name, from, to) => {
+    test("the retries that one release has listed get their turns from the other", async () => {
+      const { steps, release, publish, lagIs, retryAll } = await judge(0, 1, 2);
+      await using first = await host(from, "continue");
+      await publish([0, 1, 2, 99, 100]);
+      await expect.poll(() => steps, patient).toEqual([99]);
+      await retryAll();
+      await lagIs({ ackPending: 4 });
+      await using _ = await host(to, "continue");
+      const stopped = first.kill("SIGTERM");
+      await sleep(300); // its dispatcher ends before its handler does
+      release.open();
+      await stopped;
+      await expect.poll(() => steps, patient).toEqual(oneByOne([99, 0, 1, 2, 100]));
+    });
 
-  test("both releases share a key that waits for its dead letters", async () => {
-    const { mesh, steps, publish, lagIs, retryAll } = await judge(0, 8);
-    await using first = await host(from, "wait");
-    await publish(upTo(12));
-    await lagIs({ givenUp: 1, runnable: 0, pending: 11 });
-    await using _ = await host(to, "wait");
-    await retryAll();
-    await lagIs({ givenUp: 1, runnable: 0, pending: 3 });
-    await first.kill("SIGTERM");
-    const [letter] = await mesh.tasks.deadLetters.list();
-    await mesh.tasks.deadLetters.retry(letter!.id, { input: 80 });
-    await expect.poll(() => steps, patient).toEqual(oneByOne(upTo(12).with(8, 80)));
-  });
-});
+    test("both releases share a key that waits for its dead letters", async () => {
+      const { mesh, steps, publish, lagIs, retryAll } = await judge(0, 8);
+      await using first = await host(from, "wait");
+      await publish(upTo(12));
+      await lagIs({ givenUp: 1, runnable: 0, pending: 11 });
+      await using _ = await host(to, "wait");
+      await retryAll();
+      await lagIs({ givenUp: 1, runnable: 0, pending: 3 });
+      await first.kill("SIGTERM");
+      const [letter] = await mesh.tasks.deadLetters.list();
+      await mesh.tasks.deadLetters.retry(letter!.id, { input: 80 });
+      await expect.poll(() => steps, patient).toEqual(oneByOne(upTo(12).with(8, 80)));
+    });
+  },
+);

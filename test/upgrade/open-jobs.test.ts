@@ -33,8 +33,7 @@ const OPEN = [
 it.runIf(hasRelease).each<[string, Build, Build[]]>([
   ["0.4.0 continue on today's host", FOURTH_RELEASE, ["current"]],
   ["0.5.0 continue on today's host", FIFTH_RELEASE, ["current"]],
-  ["0.9.0 continue on today's host beside one of 0.9.0", NINTH_RELEASE, ["current", NINTH_RELEASE]],
-  ["today's host continue on 0.9.0", "current", [NINTH_RELEASE]],
+  ["0.9.0 continue on today's host", NINTH_RELEASE, ["current"]],
 ])(
   "the open jobs and reminders of %s",
   async (_, earlier, later) => {

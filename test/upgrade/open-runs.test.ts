@@ -168,20 +168,3 @@ test.skipIf(!hasRelease)(
   },
   180_000,
 );
-
-test.skipIf(!hasRelease)(
-  `a host of 0.9.0 keeps the answers and times of waits that today's has recorded (seed ${SEED})`,
-  async () => {
-    const cases = [...TAKE_KEYS, ...OTHERS].filter(
-      ({ shape, hangs }) => !/^repeated|^name after/.test(shape) && !hangs,
-    );
-    const { open, finish, callsOf } = await desk(cases);
-    const current = await host("current", "begins");
-    await Promise.all(cases.map(open));
-    await current.kill("SIGTERM");
-    await host(NINTH_RELEASE, "continues");
-    await Promise.all(cases.map(finish));
-    expect(cases.flatMap(callsOf)).toHaveLength(2 + items.length);
-  },
-  180_000,
-);

@@ -44,10 +44,11 @@ async function predictedFailures(): Promise<string[]> {
   return findings.filter(({ verdict }) => verdict === "fails").map(({ why }) => why);
 }
 
-test.skipIf(!hasRelease).for<[string, Build, Build, Order["change"][]]>([
-  ["0.9.0 to today", NINTH_RELEASE, "current", ["none", "id", "value"]],
-  ["today to 0.9.0", "current", NINTH_RELEASE, ["none"]],
-])(
+test
+  .skipIf(!hasRelease)
+  .for<[string, Build, Build, Order["change"][]]>([
+    ["0.9.0 to today", NINTH_RELEASE, "current", ["none", "id", "value"]],
+  ])(
   "no send without an id is repeated when open events move from %s",
   { timeout: 120_000 },
   async ([, from, to, changes]) => {

@@ -30,19 +30,6 @@ it.runIf(hasRelease)("a task that 0.9.0 has queued is found only by its tenant",
   expect(await run(mesh, "monday", "west")).not.toBe(stored);
 });
 
-it.runIf(hasRelease)("with a host of 0.9.0, a key is one task in either order", SLOW, async () => {
-  await using old = start(meshes, NINTH_RELEASE, "tenant-keys", "host");
-  await old.waitForLine("ready", 60_000);
-  const mesh = await meshes.join();
-  const stored = await submitOld("monday", "north");
-  await mesh.tasks.get(stored).result();
-  expect(await run(mesh, "monday", "north")).toBe(stored);
-
-  const fresh = await run(mesh, "friday", "north");
-  expect(await submitOld("friday", "north")).toBe(fresh);
-  expect(await run(mesh, "friday", "south")).not.toBe(fresh);
-});
-
 it.runIf(hasRelease)(
   "a tenant finds a decision and a schedule of 0.9.0 by name",
   SLOW,

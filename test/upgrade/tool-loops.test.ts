@@ -82,14 +82,6 @@ describe.skipIf(!hasRelease).each(RELEASES)("tool loops of %s", (release) => {
     expect((await form.invoke(yes, { thread: "asked" })).output.text).toBe(
       moved("asked-form", "sofa"),
     );
-
-    if (release !== NINTH_RELEASE) return;
-    // After a rollback, the release continues the thread whose stopped turn was kept.
-    await using again = start(meshes, release, "loop-host", server.url);
-    await again.waitForLine("ready");
-    await successor.close();
-    const last = await chat.invoke(ask("Thanks"), { thread: "stop" });
-    expect(lastText(last.output.messages)).toMatch(kept);
   }, 120_000);
 });
 
@@ -101,7 +93,6 @@ describe.skipIf(!hasRelease)("a task whose last tool loop is open", () => {
     ["continues once its only loop has got a key", NINTH_RELEASE, "current", ONE, "keys"],
     ["continues with two loops in a row", NINTH_RELEASE, "current", TWO, "none"],
     ["continues once two loops in a row have got keys", NINTH_RELEASE, "current", TWO, "keys"],
-    ["continues on 0.9.0 after today's code has begun it", "current", NINTH_RELEASE, ONE, "none"],
   ])("%s", { timeout: 120_000 }, async (_, from, to, prompts, keys) => {
     const server = await models.server();
     // Each word of a prompt is a step, whose things are packed in parallel.

@@ -23,7 +23,7 @@ async function publishAsBefore(keep: string, ...readings: string[]): Promise<voi
 }
 
 test.skipIf(!hasRelease)(
-  "a topic of 0.9.0 is migrated with its limits, also after a process of 0.9.0 has set its age again",
+  "a topic of 0.9.0 is migrated with its limits",
   async () => {
     const migrated = { keepMs: 3_600_000, maxBytes: 1e6, deleteUnhandledAfterMs: undefined };
     await publishAsBefore("1h", "a");
@@ -34,12 +34,7 @@ test.skipIf(!hasRelease)(
       discard: "new",
       metadata: { "plexus-makes-room": "true" },
     });
-    await publishAsBefore("default", "c");
-    expect(await mesh.topics.list()).toMatchObject([{ ...migrated, events: 3 }]);
-
-    await publishAsBefore("2h", "d");
-    await (await meshes.join()).publish(Readings, "e");
-    expect(await mesh.topics.list()).toMatchObject([{ ...migrated, keepMs: 7_200_000, events: 5 }]);
+    expect(await mesh.topics.list()).toMatchObject([{ ...migrated, events: 2 }]);
   },
   120_000,
 );

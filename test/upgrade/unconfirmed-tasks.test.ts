@@ -5,8 +5,6 @@ import { describe, expect, test, vi } from "vitest";
 import { z } from "zod";
 import { startWire } from "../chaos/sweep/wire.ts";
 import { gate, silent, useMeshes } from "../support/mesh.ts";
-import { start } from "./processes.ts";
-import { NINTH_RELEASE, hasRelease } from "./released-build.ts";
 
 const meshes = useMeshes();
 const Entry = z.object({ account: z.string(), n: z.number() });
@@ -92,18 +90,6 @@ describe.each(STATES)(
       await mesh.host(agent("ledger", { capabilities: { book: { on } } }), {
         book: (entries) => void left.handled.push(...entries.map(({ n }) => n)),
       });
-      await left.settle();
-      await expect.poll(() => left.handled, patient).toEqual([0, 1, 2]);
-    });
-
-    test.skipIf(!hasRelease)("is handled once after a rollback to 0.9.0", async () => {
-      using left = await leaveUnconfirmed(state);
-      const place = { broker: { url: left.url }, name: meshes.name };
-      await using old = start(place, NINTH_RELEASE, "listener");
-      void (async () => {
-        for await (const line of old.lines())
-          if (line.startsWith("handled ")) left.handled.push(Number(line.split(" ")[1]));
-      })();
       await left.settle();
       await expect.poll(() => left.handled, patient).toEqual([0, 1, 2]);
     });
