@@ -36,7 +36,7 @@ test.skipIf(!hasRelease)(
     await (await joinAs("guest")).close();
     await using admin = await joinAs("admin");
     const streams = new Streams(sessionOf(admin).requireOpen().link);
-    await streams.update("KV_plexus-leases", { metadata: { "plexus.version": "2" } });
+    await streams.update("KV_plexus-leases", { metadata: { "plexus.version": "3" } });
 
     await expect(joinAs("guest")).rejects.toMatchObject({ details: "newer mesh" });
     const listed = await plexus([
@@ -47,7 +47,7 @@ test.skipIf(!hasRelease)(
       "--creds",
       credsOf("guest"),
     ]);
-    expect(listed).toMatchObject({ code: 4, stderr: expect.stringContaining("in version 2") });
+    expect(listed).toMatchObject({ code: 4, stderr: expect.stringContaining("in version 3") });
   },
   120_000,
 );

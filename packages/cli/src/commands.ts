@@ -155,6 +155,10 @@ export const GROUPS: Readonly<Record<string, Readonly<Record<string, Entry>>>> =
       "bring a backup into a new broker or cluster",
       async () => (await import("./backup/restore.ts")).restoreCommand(),
     ],
+    migrate: [
+      "bring the stored data to this release's version",
+      async () => (await import("./mesh/migrate.ts")).migrateCommand(),
+    ],
     dlq: [
       "retry or discard tasks that have failed for good",
       async () => (await import("./dead-letters/dlq.ts")).dlqCommand(),

@@ -37,7 +37,7 @@ export interface ConnectOptions extends AccessOptions {
   readonly http?: HttpOptions | false;
   /**
    * Called if the broker stores nothing for this mesh, whose name may be misspelled. Receives the names of the meshes that exist. With this
-   * callback, the mesh is created only on first use. Without it, connecting creates the mesh.
+   * callback, the mesh is created only on first use, and migrated only by hosting. Without it, connecting does both.
    */
   readonly absent?: (meshes: readonly string[]) => void;
   /** Whether this process writes to the audit trail, and which calls it records. Default: PLEXUS_AUDIT, else on with an identity. */

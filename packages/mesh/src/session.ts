@@ -1,5 +1,6 @@
 import type { ConnectOptions } from "./connect-options.ts";
-import { assertNoUnsupportedHost } from "./runtime/membership/unsupported-hosts.ts";
+import { migrate } from "./migration.ts";
+import { assertNoOlderHost } from "./runtime/membership/older-hosts.ts";
 import { Features } from "./features.ts";
 import { openLink, type OpenLink } from "./open-link.ts";
 import { ADMIN, MeshError, cancelChildrenOver, isMeshError, toMs } from "@plexus/core";
@@ -96,10 +97,14 @@ export class Session extends Features implements HostingContext {
   readonly #waitingForConnection = new Set<() => void>();
   readonly #dropped: DroppedMessages;
   #closing: Promise<void> | undefined;
+  #hasMigrated = false;
   readonly #ended = new AbortController();
 
-  /** Connects, and waits until the registry is loaded. Throws the same errors as `connect`. */
-  static async open(given: ConnectOptions): Promise<Session> {
+  /**
+   * Connects, and waits until the registry is loaded. Throws the same errors as `connect`.
+   * @param onlyReads if true, the session migrates nothing, and may run beside older hosts
+   */
+  static async open(given: ConnectOptions, { onlyReads = false } = {}): Promise<Session> {
     const options = { ...withDevMesh(given), http: given.http ?? httpFrom("PLEXUS_HTTP_PORT") };
     const maxHops = hopsFrom(options.maxHops);
     isolationFrom(options.isolated); // validate first, so that a bad option leaves no connection to close
@@ -127,7 +132,8 @@ export class Session extends Features implements HostingContext {
       const [objection] = await Promise.all([session.#domains.objection(joined), joined]);
       const refusal = session.#runtime.inbox.refusal ?? objection;
       if (refusal) throw refusal;
-      await assertNoUnsupportedHost(session.#runtime);
+      if (!onlyReads) await assertNoOlderHost(session.#runtime);
+      if (!onlyReads && options.absent === undefined) await session.migrate();
       if (!(await joined) && !(await hasStreams(link, session.mesh)))
         options.absent!(await knownMeshes(link));
     } catch (error) {
@@ -297,6 +303,11 @@ export class Session extends Features implements HostingContext {
       throw new MeshError("NOT_CONNECTED", `This connection to mesh ${this.mesh} is closing.`);
     }
     return this.requireOpen();
+  }
+
+  async migrate(): Promise<void> {
+    if (!this.#hasMigrated) await migrate(this.#runtime, this.leases.store);
+    this.#hasMigrated = true;
   }
 
   /**

@@ -59,6 +59,8 @@ export interface HostingContext {
   requireNotClosing(): Runtime;
   /** Resolves when the broker knows the subscriptions made so far. */
   confirm(): Promise<void>;
+  /** Migrates the mesh, which `connect` has not done if it was given `absent`. */
+  migrate(): Promise<void>;
 }
 
 /** A hosted instance. Disposing the instance drains it. */
@@ -297,6 +299,7 @@ export class Hosting {
     hasDurableWork: boolean,
   ): Promise<Hosted> {
     try {
+      await this.#context.migrate();
       if (hasDurableWork) await this.#context.lifelines.join(info);
       // The broker must know the subscriptions before anyone learns that the instance exists.
       await this.#context.confirm();

@@ -66,7 +66,8 @@ export class ReplayMesh extends Mesh {
   readonly #loading = new AsyncLocalStorage<true>();
 
   static async open(options: ConnectOptions, agent: string | undefined): Promise<ReplayMesh> {
-    return new ReplayMesh(await Session.open({ ...options, audit: false, traces: false }), agent);
+    const quiet = { ...options, audit: false, traces: false };
+    return new ReplayMesh(await Session.open(quiet, { onlyReads: true }), agent);
   }
 
   private constructor(session: Session, agent: string | undefined) {

@@ -41,6 +41,8 @@ export interface InstanceInfo {
   readonly http?: string;
   /** The stored forms and requests that the instance understands. A host without Plexus announces none. */
   readonly features?: readonly HostFeature[];
+  /** @internal The version of the mesh that the instance writes. Releases before 0.11.0 state none. */
+  readonly meshVersion?: number;
   /** Set if the instance obeys `plexus halt`. A host without Plexus does not. */
   readonly obeysHalts?: true;
   /** Set if the instance obeys `plexus queue pause`. */

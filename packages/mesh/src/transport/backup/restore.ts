@@ -140,7 +140,8 @@ class Target {
   async leftovers({ mesh, streams: saved }: Manifest): Promise<string[]> {
     const connection = this.#connection;
     const { streams, silent } = await connection.list();
-    const wanted = new Set(saved.map(({ config }) => config.name));
+    // An empty lease bucket must go too, or its version would pass for that of the restored data.
+    const wanted = new Set([...saved.map(({ config }) => config.name), `KV_${mesh}-leases`]);
     const registry = await connection.streams.info(this.#registry);
     const lasting = streams.filter((one) => isLasting(mesh, one));
     const brokenOff = registry !== undefined && restoreOf(registry) !== undefined;

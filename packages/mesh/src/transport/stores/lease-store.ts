@@ -5,7 +5,7 @@ import type { StreamHistory } from "../jetstream/history.ts";
 import type { JetStream } from "../jetstream/jetstream.ts";
 import type { Link } from "../connection/link.ts";
 import { assertCanPublish, lackingRight } from "../connection/permission-probe.ts";
-import { VERSION_METADATA } from "../streams/mesh-version.ts";
+import { versionMetadata } from "../streams/mesh-version.ts";
 import { KeyValueStream, type StoredValue } from "./key-value-stream.ts";
 
 /** A lease's stored value, and the stream sequence of the write that stored it. */
@@ -30,7 +30,9 @@ export class LeaseStore {
       storage: "file",
       config: {
         description: "Plexus leases: who holds what. Sequences are fencing tokens.",
-        metadata: VERSION_METADATA,
+        get metadata() {
+          return versionMetadata(link);
+        },
       },
       patienceMs: 0,
     });
@@ -56,8 +58,8 @@ export class LeaseStore {
   }
 
   /** Creates the stream, unless it exists. */
-  async make(): Promise<void> {
-    await this.#values.make();
+  async make(metadata?: Record<string, string>): Promise<void> {
+    await this.#values.make("file", metadata && { metadata });
   }
 
   /** Makes sure that this user may take a lease, for callers that take it in the background. Throws `UNAUTHORIZED`. */

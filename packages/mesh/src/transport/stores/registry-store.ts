@@ -18,10 +18,12 @@ import {
 } from "../jetstream/error.ts";
 import type { JetStream } from "../jetstream/jetstream.ts";
 import {
-  VERSION_METADATA,
   assertKnownVersion,
-  checkStoredVersion,
+  hasCurrentVersion,
+  leaseBucketInfo,
+  noteMigrated,
   statesVersion,
+  versionMetadata,
 } from "../streams/mesh-version.ts";
 import { assertRestored } from "../jetstream/restore-mark.ts";
 import { allowManyConsumers } from "../streams/streams.ts";
@@ -159,13 +161,14 @@ export class RegistryStore {
 
   /** Returns the metadata for a new bucket, which states a version only if it was read from disk. */
   async #checkVersion(found: StreamInfo | undefined): Promise<Record<string, string>> {
-    if (found !== undefined && statesVersion(found.config)) {
-      assertKnownVersion(this.#mesh, found.config);
-      return {};
-    }
+    const isStated = found !== undefined && statesVersion(found.config);
     // The calls of a running process must not wait for the lease bucket to elect a leader.
-    if (this.#wasOpened) return {};
-    return (await checkStoredVersion(this.#link, this.#mesh)) ? VERSION_METADATA : {};
+    if (!isStated && this.#wasOpened) return {};
+    const stating = isStated ? found : await leaseBucketInfo(this.#link, this.#mesh);
+    if (typeof stating !== "object") return {};
+    assertKnownVersion(this.#mesh, stating.config);
+    if (hasCurrentVersion(stating.config)) noteMigrated(this.#link);
+    return versionMetadata(this.#link);
   }
 
   /**

@@ -13,6 +13,10 @@ export async function knownMeshes(link: Link): Promise<string[]> {
 
 /** True if the broker has streams of a mesh. After a restart or restore they exist without a registry, until a process joins. */
 export async function hasStreams(link: Link, mesh: string): Promise<boolean> {
-  const found = await new Streams(link, API_TIMEOUT_MS, 0).list(`${mesh}.>`).catch(() => []);
-  return found.some((info) => belongsTo(mesh, info));
+  const streams = new Streams(link, API_TIMEOUT_MS, 0);
+  for (const subject of [`${mesh}.>`, `$KV.${mesh}-leases.>`]) {
+    const found = await streams.list(subject).catch(() => []);
+    if (found.some((info) => belongsTo(mesh, info))) return true;
+  }
+  return false;
 }

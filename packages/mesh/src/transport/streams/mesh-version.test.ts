@@ -12,7 +12,7 @@ const meshes = useMeshes();
 const NEWER = {
   code: "INCOMPATIBLE_BROKER",
   details: "newer mesh",
-  message: expect.stringMatching(/stored in version 2, .* up to 1\. Upgrade Plexus/),
+  message: expect.stringMatching(/stored in version 3, .* up to 2\. Upgrade Plexus/),
 };
 
 const access = () => ({ servers: [meshes.broker.url], timeoutMs: 5_000 });
@@ -29,24 +29,23 @@ async function setMetadata(bucket: string, metadata: Record<string, string>): Pr
 }
 
 async function createMesh(): Promise<void> {
-  await using mesh = await meshes.join();
-  await using _ = await mesh.lock("door", { intent: "create the lease bucket" });
+  await (await meshes.join()).close();
 }
 
-test("a new mesh stores version 1, and a restored one has it too", async () => {
+test("a new mesh stores version 2, and a restored one has it too", async () => {
   using folder = mkdtempDisposableSync(join(tmpdir(), "plexus-version-"));
   await createMesh();
-  expect([await versionOf("leases"), await versionOf("registry")]).toEqual(["1", "1"]);
+  expect([await versionOf("leases"), await versionOf("registry")]).toEqual(["2", "2"]);
 
   await backUpMesh(meshes.name, folder.path, access());
   await (await streams()).delete(streamOf("leases"));
   await restoreMesh(folder.path, access());
-  expect(await versionOf("leases")).toBe("1");
+  expect(await versionOf("leases")).toBe("2");
 });
 
 test("connect refuses a newer mesh, and creates no registry after the broker's restart", async () => {
   await createMesh();
-  for (const bucket of ["leases", "registry"]) await setMetadata(bucket, { "plexus.version": "2" });
+  for (const bucket of ["leases", "registry"]) await setMetadata(bucket, { "plexus.version": "3" });
   await expect(meshes.join()).rejects.toMatchObject(NEWER);
 
   await meshes.broker.restart();
@@ -57,10 +56,7 @@ test("connect refuses a newer mesh, and creates no registry after the broker's r
 test("a registry without a version hides no newer mesh", async () => {
   await createMesh();
   await setMetadata("registry", {});
-  await setMetadata("leases", {});
-  await meshes.join();
-
-  await setMetadata("leases", { "plexus.version": "2" });
+  await setMetadata("leases", { "plexus.version": "3" });
   await expect(meshes.join()).rejects.toMatchObject(NEWER);
 });
 
@@ -69,17 +65,17 @@ test("a newer mesh is neither backed up nor restored, and nothing is written", a
   const [first, second] = [join(folder.path, "first"), join(folder.path, "second")];
   await createMesh();
   await backUpMesh(meshes.name, first, access());
-  await setMetadata("leases", { "plexus.version": "2" });
+  await setMetadata("leases", { "plexus.version": "3" });
   await expect(backUpMesh(meshes.name, second, access())).rejects.toMatchObject(NEWER);
   expect(readdirSync(folder.path)).toEqual(["first"]);
 
   const manifest = await readManifest(first);
-  for (const { config } of manifest.streams) config.metadata = { "plexus.version": "2" };
+  for (const { config } of manifest.streams) config.metadata = { "plexus.version": "3" };
   await (await NewFolder.make(second)).finish(manifest);
   await (await streams()).delete(streamOf("leases"));
   await expect(restoreMesh(second, access())).rejects.toMatchObject({
     code: "INVALID_INPUT",
-    message: expect.stringContaining("its mesh has version 2"),
+    message: expect.stringContaining("its mesh has version 3"),
   });
   await expect(versionOf("leases")).rejects.toThrow("stream not found");
 });

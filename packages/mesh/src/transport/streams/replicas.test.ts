@@ -121,6 +121,7 @@ test("a number of replicas that was set by hand stays as it is", SLOW, async () 
   await expect
     .poll(() => replicas(cluster, mesh).catch(() => {}), PATIENCE)
     .toEqual({
+      "KV_mesh-leases": "3/3",
       "KV_mesh-registry": "3/3",
       "mesh-blobs": "3/3",
       "mesh-dead": "2/2",
