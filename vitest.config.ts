@@ -1,4 +1,4 @@
-import { globSync } from "node:fs";
+import { existsSync, globSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { defineConfig, type TestProjectInlineConfiguration } from "vitest/config";
 import { CAMPAIGNS } from "./test/suite/campaigns.ts";
@@ -43,6 +43,14 @@ const joined = await Promise.all([
     : []),
 ]);
 const loader = new URL("test/suite/load-joined.mjs", import.meta.url).href;
+
+const missing = [...QUICK, ...Object.entries(CAMPAIGNS).flat(2)].filter(
+  (file) => !existsSync(at(file)),
+);
+if (missing.length > 0)
+  throw new Error(
+    `quick.ts or campaigns.ts of test/suite lists what is gone: ${missing.join(", ")}`,
+  );
 
 const all = [...besideSources, acrossPackages];
 const brokerless = withoutBroker(import.meta.dirname, all);

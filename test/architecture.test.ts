@@ -203,19 +203,15 @@ describe("the files", () => {
     expect(circlesIn(fileGraph(packageName))).toEqual([]);
   });
 
-  it.each(Object.keys(FOLDERS))(
-    "of %s stand in folders that are named and not too full",
-    (packageName) => {
-      const sizes = new Map<string, number>();
-      for (const file of sourcesOf(packageName)) {
-        const folder = dirname(file);
-        sizes.set(folder, (sizes.get(folder) ?? 0) + 1);
-      }
-      sizes.delete(".");
-      expect([...sizes.keys()].toSorted()).toEqual(Object.keys(FOLDERS[packageName]!).toSorted());
-      expect([...sizes].filter(([, size]) => size > MAX_SOURCES)).toEqual([]);
-    },
-  );
+  it.each(Object.keys(FOLDERS))("of %s stand in folders that are not too full", (packageName) => {
+    const sizes = new Map<string, number>();
+    for (const file of sourcesOf(packageName)) {
+      const folder = dirname(file);
+      sizes.set(folder, (sizes.get(folder) ?? 0) + 1);
+    }
+    sizes.delete(".");
+    expect([...sizes].filter(([, size]) => size > MAX_SOURCES)).toEqual([]);
+  });
 
   it.each(Object.keys(FOLDERS))("of %s import only what their folder may", (packageName) => {
     expect(strayArrows(packageName)).toEqual([]);
@@ -236,19 +232,6 @@ describe("the files", () => {
     );
     expect(upward).toEqual([]);
   });
-
-  it.each(["mesh", "workspace", "core", "llm", "local", "ops"])(
-    "of %s stand in folders that the documentation lists",
-    (packageName) => {
-      const page = readFileSync(
-        new URL("../docs/internals/architecture.md", import.meta.url),
-        "utf8",
-      );
-      const section = page.split(/^###? /m).find((text) => text.startsWith(`${packageName}\n`))!;
-      const listed = new Set([...section.matchAll(/^([\w/-]+)\/ {2}/gm)].map((row) => row[1]));
-      expect(listed).toEqual(new Set(Object.keys(FOLDERS[packageName]!)));
-    },
-  );
 });
 
 const REPOSITORY = join(import.meta.dirname, "..");

@@ -86,8 +86,15 @@ export const WAITING = [
   "stream-silence",
 ];
 
-/** Those of the test files that are {@link WAITING}, in that order. */
+/**
+ * Those of the test files that are {@link WAITING}, in that order.
+ * @throws Error if a name in the list is not that of exactly one file
+ */
 export function waitingOf(root: string, patterns: readonly string[]): string[] {
   const files = globSync([...patterns], { cwd: root, exclude: ["**/node_modules"] });
-  return WAITING.flatMap((name) => files.filter((file) => file.endsWith(`/${name}.test.ts`)));
+  return WAITING.map((name) => {
+    const found = files.filter((file) => file.endsWith(`/${name}.test.ts`));
+    if (found.length === 1) return found[0]!;
+    throw new Error(`test/suite/waiting.ts lists ${name}, which names ${found.length} test files.`);
+  });
 }
